@@ -14,7 +14,7 @@ pub struct Synced {
     pub syncs: u64,
     /// Events that were acknowledged.
     pub events: u64,
-    /// How long it took.
+    /// The duration of the workload.
     pub took: Duration,
 }
 
@@ -38,7 +38,7 @@ impl Spread {
     }
 }
 
-/// A goal, what was measured for it, and whether it is reached.
+/// A performance goal, its measured value, and whether the goal is met.
 #[derive(Debug, Clone)]
 pub struct Verdict {
     /// The goal's id.
@@ -74,7 +74,7 @@ pub struct Figures {
     pub pauses: Gaps,
     /// Syncs.
     pub synced: Vec<Synced>,
-    /// How long all of it took.
+    /// The duration of the whole benchmark.
     pub took: Duration,
 }
 

@@ -30,7 +30,7 @@ const DEADLINE: Duration = Duration::from_secs(1);
 const STILL: Duration = Duration::from_secs(5);
 /// How long to keep measuring after the first acknowledgement that follows a fault.
 const AFTER: Duration = Duration::from_secs(2);
-/// How long a gap may be before it counts as an outage.
+/// A gap longer than this counts as an outage.
 const OUTAGE: Duration = Duration::from_secs(60);
 
 /// A fault to inject into a leader.

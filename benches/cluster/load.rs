@@ -13,7 +13,7 @@ pub struct Calls {
     times_us: Vec<u64>,
     /// Events that were acknowledged.
     pub events: u64,
-    /// How long it took until the last answer.
+    /// The time from the start until the last response.
     pub took: Duration,
 }
 
@@ -41,8 +41,8 @@ impl Calls {
     }
 }
 
-/// Runs `call` in a loop on `callers` tasks for `span`. It takes the caller's number and returns the number of
-/// acknowledged events.
+/// Calls `call` repeatedly from `callers` tasks until `span` has passed. `call` takes the task's number and returns the
+/// number of acknowledged events.
 ///
 /// # Errors
 /// Fails on the first failed call, since errors would invalidate the measurement.

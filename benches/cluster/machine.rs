@@ -86,7 +86,7 @@ pub fn processors() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// The machine in one line.
+/// Describes the machine in one line.
 pub fn described() -> String {
     let field = |text: &str, name: &str| {
         let line = text.lines().find(|line| line.starts_with(name)).unwrap_or_default();
@@ -98,7 +98,7 @@ pub fn described() -> String {
     format!("{} × {cpu}, {memory}, Linux {}", processors(), kernel.trim())
 }
 
-/// The commit that is checked out, and whether files differ from it.
+/// Describes the current commit and any uncommitted changes.
 pub fn commit() -> String {
     let git = |words: &[&str]| {
         let done = Command::new("git").args(words).stdin(Stdio::null()).output().ok()?;

@@ -13,7 +13,7 @@ use bascule_api::client::endpoints::Endpoints;
 use bascule_api::client::publisher::Publisher;
 use bascule_api::v1::PutEventsRequestEntry;
 use bascule_tests::Outcome;
-use bascule_tests::chance::Air;
+use bascule_tests::chance::SystemAmbient;
 use bascule_tests::client::{Client, entry, target};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
 use tokio::task::JoinSet;
@@ -28,7 +28,7 @@ const BESIDE_BYTES: usize = 250;
 pub const NODES: u32 = 3;
 /// Shard groups: the default of a cluster.
 const GROUPS: u32 = 12;
-/// Connections of the callers to all nodes together.
+/// The total number of client connections, across all nodes.
 pub const CONNECTIONS: usize = 6;
 /// The number of rules created concurrently.
 const MAKERS: usize = 8;
@@ -77,7 +77,7 @@ impl Ours {
         }
         let (mut publishers, mut couriers) = (Vec::new(), JoinSet::new());
         for context in nodes.contexts()? {
-            let (publisher, courier) = Publisher::new(Endpoints::new(&[context], Arc::new(Air), Arc::new(Air))?);
+            let (publisher, courier) = Publisher::new(Endpoints::new(&[context], Arc::new(SystemAmbient), Arc::new(SystemAmbient))?);
             publishers.push(publisher);
             couriers.spawn(courier.run());
         }
@@ -150,7 +150,7 @@ impl Ours {
         self.nodes.numbers().into_iter().map(|number| self.nodes.node(number)?.pid()).collect()
     }
 
-    /// Lines that the target has written since it was emptied.
+    /// Counts the lines written since the log target's output was last cleared.
     ///
     /// # Errors
     /// Fails if the file cannot be read.

@@ -34,7 +34,7 @@ pub enum Work {
 pub struct Row {
     /// The name under which its results are reported.
     pub name: &'static str,
-    /// The goals that need it.
+    /// The performance goals that use this workload.
     pub goals: &'static [&'static str],
     work: Work,
     in_flight: usize,
@@ -122,7 +122,7 @@ impl Sides {
         Ok(Round { bare, samples })
     }
 
-    /// Measures one row.
+    /// Measures one workload.
     ///
     /// # Errors
     /// As [`Sides::round`].

@@ -21,7 +21,7 @@ pub enum Side {
     Validating,
     /// The crate `quamina`, which also exits early.
     Quamina,
-    /// sonic-rs: the whole text validated, nothing looked up.
+    /// sonic-rs, which validates the whole text but looks up no fields.
     Sonic,
     /// The bare structural scan.
     Bare,
@@ -30,7 +30,7 @@ pub enum Side {
 /// All implementations.
 pub const SIDES: [Side; 5] = [Side::Early, Side::Validating, Side::Quamina, Side::Sonic, Side::Bare];
 
-/// How long one side is measured in a round.
+/// How long each implementation is measured per round.
 const STRETCH: Duration = Duration::from_millis(15);
 /// Events between two clock readings.
 const BATCH: usize = 200;

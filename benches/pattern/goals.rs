@@ -20,8 +20,8 @@ impl Spread {
     }
 }
 
-/// The events per second of sonic-rs in an earlier run beside event-ruler on the same input. Scales event-ruler's
-/// recorded results, since it is not run here.
+/// The throughput of sonic-rs, in events per second, when event-ruler's results were recorded on the same input.
+/// event-ruler does not run here, so this value is used to scale its results.
 const SONIC_RECORDED: f64 = 1_520_000.0;
 
 /// A goal's lower or upper bound.

@@ -1,4 +1,5 @@
-//! Events and rules in the shape of the San Francisco parcels that event-ruler benchmarks on, drawn from a fixed seed.
+//! Generates events and rules from a fixed seed. They resemble the San Francisco land parcel data in event-ruler's
+//! benchmarks.
 
 /// A seeded random number generator.
 pub struct Dice(u64);

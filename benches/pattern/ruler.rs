@@ -1,4 +1,5 @@
-//! event-ruler's own benchmark sets, from the folder that `BASCULE_VECTORS` names: `{"r0": pattern, …}` in each file.
+//! Loads event-ruler's benchmark rule sets from the folder in `BASCULE_VECTORS`. Each file has the form
+//! `{"r0": pattern, …}`.
 
 use std::path::Path;
 

@@ -7,7 +7,7 @@ fn five(of: impl Fn(&Parcel) -> String, parcels: &[Parcel]) -> Vec<String> {
     parcels.iter().step_by(parcels.len() / 5).take(5).map(of).collect()
 }
 
-/// The sets of one operator, by name.
+/// Returns the rule sets that use a single operator, with their names.
 pub fn of_one_operator(parcels: &[Parcel]) -> Vec<(&'static str, Vec<String>)> {
     let lot = |matcher: &dyn Fn(&str) -> String| {
         five(|parcel| format!("{{\"properties\":{{\"MAPBLKLOT\":[{}]}}}}", matcher(&parcel.map_lot)), parcels)

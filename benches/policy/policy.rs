@@ -96,7 +96,7 @@ impl<'a> Row<'a> {
         (all[all.len() / 2], all[0], all[all.len() - 1])
     }
 
-    /// Median and range of the ratios to another row's p50 of the same round.
+    /// Divides each round's p50 by that of another case. Returns the median and range of these ratios.
     fn against(&self, other: &Self) -> (f64, f64, f64) {
         let mut all: Vec<f64> =
             self.rounds.iter().zip(&other.rounds).map(|(own, other)| own.at(0.5) / other.at(0.5)).collect();
@@ -105,7 +105,7 @@ impl<'a> Row<'a> {
     }
 }
 
-/// A bus policy with a statement for each of `count` accounts, the last of which is the caller's.
+/// Builds a bus policy with one statement for each of `count` accounts. The caller's account comes last.
 fn bus_policy(count: u64) -> String {
     let one = |at: u64| {
         let account = 111_122_223_333 - (count - 1 - at);
@@ -125,7 +125,8 @@ fn for_everybody(count: u64) -> String {
     document(&(0..count).map(one).collect::<Vec<String>>())
 }
 
-/// Ten statements of an identity policy, each of which is tried: wildcards, variables, five kinds of conditions.
+/// Builds an identity policy whose ten statements must all be evaluated. They use wildcards, variables and five kinds
+/// of condition.
 fn rich() -> String {
     let one = |at: usize| {
         format!(

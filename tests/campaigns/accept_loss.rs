@@ -1,7 +1,7 @@
 //! Starts a daemon once with `--accept-loss` on a `basculed dev` folder, as an operator would.
 //!
-//! Only negative controls need this. A daemon that acknowledged without syncing refuses to start on its data. Checking
-//! that the ledger also detects the loss needs a running daemon.
+//! Only negative controls (runs with a deliberately faulty daemon) need this. A daemon that acknowledged writes without
+//! syncing refuses to restart on its data. But it must be running to check that the ledger also detects the loss.
 
 use std::fs;
 use std::io::{BufRead, BufReader};

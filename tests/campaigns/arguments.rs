@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use bascule_model::ambient::Entropy;
 use bascule_tests::Outcome;
-use bascule_tests::chance::Air;
+use bascule_tests::chance::SystemAmbient;
 
 use crate::failover::plan::FaultCounts;
 
@@ -36,7 +36,7 @@ pub enum CampaignName {
     Queue,
     /// Certificates that are replaced, revoked and removed under load.
     Rotation,
-    /// Nodes of a cluster that are killed, paused, cut off and lose their power, under load.
+    /// Kills, pauses, partitions and powers off cluster nodes under load.
     Failover,
 }
 
@@ -207,7 +207,7 @@ impl Arguments {
 
 fn drawn() -> Outcome<u64> {
     let mut bytes = [0; 4];
-    Air.fill(&mut bytes)?;
+    SystemAmbient.fill(&mut bytes)?;
     Ok(u64::from(u32::from_le_bytes(bytes)))
 }
 
@@ -216,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_read_or_refused() {
+    fn campaign_arguments_are_parsed_or_rejected() {
         let read = |text: &str| Arguments::read(text.split_ascii_whitespace().map(str::to_owned));
         let plain = read("crash").unwrap();
         assert_eq!((plain.name, plain.rounds, plain.limit, plain.planted), (CampaignName::Crash, 100, None, false));

@@ -82,7 +82,7 @@ impl CrashKind {
     }
 }
 
-/// The kind of crash, and the faulty daemon of a negative control.
+/// How to crash the daemon. A negative control also supplies a daemon that skips syncs.
 struct CrashSetup {
     crash: CrashKind,
     planted: Option<NoSyncDaemon>,

@@ -12,7 +12,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, bail};
 use bascule_tests::Outcome;
 
-/// Set in the process that has a mount namespace of its own.
+/// An environment variable that is set once the process runs in a private mount namespace.
 const OWN_ENV: &str = "BASCULE_OWN_MOUNTS";
 /// The size of the sparse image file.
 const IMAGE_BYTES: u64 = 4 << 30;
@@ -20,7 +20,7 @@ const IMAGE_BYTES: u64 = 4 << 30;
 const SHUTDOWN: &str = r#"open(my $f, "<", $ARGV[0]) or die "open: $!\n"; my $flags = pack("L", 2);
 defined(ioctl($f, 0x8004587d, $flags)) or die "ioctl: $!\n";"#;
 
-/// A disk in a file. Dropping it unmounts it.
+/// A file-backed disk, which is unmounted on drop.
 #[derive(Debug)]
 pub struct LoopDisk {
     image: PathBuf,

@@ -1,4 +1,5 @@
-//! `campaign failover`: daemons of one cluster are killed, paused, cut off and lose their power under load, one after the other.
+//! The failover campaign: kills, pauses, partitions and powers off the nodes of a cluster under load, one fault at a
+//! time.
 //!
 //! In: fault counts, a seed and the built programs; for a negative control, the daemon with fault injection.
 //! Out: a line per fault, and a report with availability gaps, event totals and all faults.
@@ -38,11 +39,12 @@ mod session;
 mod status;
 mod world;
 
-/// Entries that are acknowledged between two faults, at least.
+/// Minimum number of entries acknowledged between two faults.
 const BETWEEN_FAULTS: u64 = 1_000;
 /// The number of faults between full audits.
 const AUDIT_EVERY: usize = 10;
-/// How long to wait for an in-flight put at the victim before accepting one at any node.
+/// How long to wait for a put to be in flight at the node chosen for the fault. After that, a put at any node is
+/// enough.
 const UNANSWERED_LIMIT: Duration = Duration::from_secs(2);
 
 /// Longer recoveries are reported as slow, but do not fail the campaign, since the machine may be busy.

@@ -1,6 +1,7 @@
 //! Defines a campaign's lanes: their events, targets and expected outcomes.
 //!
-//! The suffix of an event's mark selects its lanes, so the ledger needs no pattern matcher.
+//! Each event has a mark, a label set by its producer. The mark's suffix selects the lanes, so the ledger needs no
+//! pattern matcher.
 
 /// Where a lane's events go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,7 +28,7 @@ pub enum ExpectedOutcome {
 pub struct Lane {
     /// The rule.
     pub rule: &'static str,
-    /// The target's id, unique over all rules: the lane's name.
+    /// The lane's name, which is also its target id. Unique across all rules.
     pub name: &'static str,
     /// The mark suffixes that the rule matches.
     pub ends: &'static [&'static str],
@@ -135,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lanes_have_names_of_their_own_and_every_mark_has_one() {
+    fn lane_names_are_unique_and_every_mark_has_a_lane() {
         let names: BTreeSet<&str> = LANES.iter().map(|lane| lane.name).collect();
         assert_eq!(names.len(), LANES.len());
         for (mark, expected) in [

@@ -1,8 +1,9 @@
-//! The queue campaign: kills the daemon under subscribers with varied behaviour and accounts for every message.
+//! The queue campaign. Kills the daemon while several kinds of subscriber consume a queue, then checks that no message
+//! was lost.
 //!
 //! In: a message count and a seed; for a negative control, the daemon with fault injection.
 //! Out: whether every acknowledged message was received and deleted; redeliveries by cause; stream states and endings.
-//! Never: a message that is counted as deleted because the queue is empty.
+//! Never: assumes that a message was deleted just because the queue is empty.
 
 mod analysis;
 mod cause;
@@ -22,7 +23,7 @@ use bascule_api::client::subscription::Following;
 use bascule_api::v1::{DescribeQueueRequest, DescribeQueueResponse};
 use bascule_model::ambient::Entropy;
 use bascule_tests::Outcome;
-use bascule_tests::chance::{Air, TestRng};
+use bascule_tests::chance::{SystemAmbient, TestRng};
 use bascule_tests::client::Client;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::ledger::Put;
@@ -50,7 +51,7 @@ const LONG_MESSAGES: u32 = 20_000;
 const MESSAGES_A_KILL: u32 = 10_000;
 /// Deletions between two kills, at least.
 const DELETIONS_A_KILL: u64 = 1_000;
-/// Subscribers over one connection.
+/// The number of subscribers that share one connection.
 const SUBSCRIBERS_A_CONNECTION: usize = 4;
 /// Makes the faulty daemon acknowledge deletions without deleting.
 const PLANT: (&str, &str) = ("BASCULE_PLANT", "no-delete");
@@ -58,7 +59,7 @@ const PLANT: (&str, &str) = ("BASCULE_PLANT", "no-delete");
 const MORE: u64 = 2 * LARGE_BACKLOG;
 /// Maximum backlog before the subscribers start.
 const FIRST_MOST: u64 = 10_000;
-/// Maximum time between kills. A subscriber that has received nothing by then is a finding.
+/// Maximum time between kills. It is reported as a problem if a subscriber receives nothing in this time.
 const STRETCH_LIMIT: Duration = Duration::from_secs(60);
 /// Interval between checks of the queue depth.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -92,7 +93,7 @@ impl QueueWorkload {
         Self { messages: messages.into(), subscribers, kills: kills.into(), hidden_s }
     }
 
-    /// The deletion count by which the last kill must happen, so that a large backlog remains.
+    /// The last kill must happen before this many messages are deleted, so that a large backlog remains.
     fn last_kill(self) -> u64 {
         (self.messages * 9 / 10).min(self.messages.saturating_sub(MORE)).max(self.messages / 2)
     }
@@ -115,7 +116,7 @@ pub struct Kills {
     pub after: Vec<u64>,
     /// Time until the daemon was ready again, in milliseconds.
     pub back_ms: Vec<u64>,
-    /// From each start until every subscriber had a message, in milliseconds.
+    /// For each start, the milliseconds until every subscriber had received a message.
     pub served_ms: Vec<u64>,
 }
 
@@ -273,8 +274,8 @@ impl Campaign {
         Ok(puts)
     }
 
-    /// Builds a backlog of up to half the messages before starting the subscribers. They consume about as fast as
-    /// producers put, so it lasts until after the final kill.
+    /// Builds a backlog of up to half the messages before starting the subscribers. Subscribers and producers run at
+    /// about the same rate, so the backlog outlasts the final kill.
     async fn fill(&mut self, client: &Client) {
         let (least, began) = ((self.shape.messages / 2).min(FIRST_MOST), Instant::now());
         while began.elapsed() < STANDSTILL {
@@ -289,7 +290,7 @@ impl Campaign {
     }
 
     /// Whether the period since the last restart is complete: every subscriber got a message and the backlog was large.
-    /// Also true if waiting longer cannot help, which becomes a finding.
+    /// Also true if waiting longer cannot help; that case is reported as a problem.
     fn is_complete(&mut self) -> bool {
         let (is_served, was_plenty) = self.shared.served();
         if is_served && !self.was_served {
@@ -367,7 +368,7 @@ fn millis(time: Duration) -> u64 {
 fn free_port() -> Outcome<SocketAddr> {
     for _ in 0..100 {
         let mut bytes = [0; 2];
-        Air.fill(&mut bytes)?;
+        SystemAmbient.fill(&mut bytes)?;
         let address = SocketAddr::from(([127, 0, 0, 1], PORTS.0 + u16::from_le_bytes(bytes) % PORTS.1));
         if TcpListener::bind(address).is_ok() {
             return Ok(address);
@@ -381,7 +382,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kills_come_before_the_messages_end() {
+    fn kills_happen_before_messages_run_out() {
         for messages in [1_000, 2_000, 5_000, 20_000, 100_000] {
             let shape = QueueWorkload::of(messages);
             let mut rng = TestRng::seeded(7);

@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_longest_mount_holds_a_path() {
+    fn path_belongs_to_the_longest_matching_mount() {
         let mounts = "/dev/a / ext4 rw 0 0\ntmpfs /tmp tmpfs rw 0 0\n/dev/b /tm xfs rw 0 0\n";
         assert_eq!(file_system(mounts, Path::new("/tmp/x")), "tmpfs");
         assert_eq!(file_system(mounts, Path::new("/home")), "ext4");

@@ -31,7 +31,7 @@ use crate::rotation::page::Page;
 use crate::rotation::victims::{DisconnectCause, DisconnectTiming};
 use crate::say;
 
-/// Callers that put, each over a connection of its own.
+/// The number of producers, each with its own connection.
 const CALLERS: usize = 4;
 /// The names of the subscribed queue, an empty queue and an idle bus.
 const QUEUE: &str = "work";

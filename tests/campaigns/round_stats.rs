@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_table_has_least_median_most_and_sum() {
+    fn table_shows_minimum_median_maximum_and_sum() {
         let round = |acknowledged| Round { acknowledged, back_ms: acknowledged, ..Round::default() };
         let text = table(&[round(5), round(1), round(9)]);
         assert!(text.contains("| acknowledged | 1 | 5 | 9 | 15 |"), "{text}");

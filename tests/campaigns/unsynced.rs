@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_synced_stays_and_the_rest_is_damaged() {
+    fn only_unsynced_data_is_corrupted() {
         let mut rng = TestRng::seeded(4);
         for length in [1, 100, 4_096, 50_000] {
             for synced in [0, length / 3, length - 1] {

@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_are_shown_as_a_shell_takes_them() {
+    fn commands_are_printed_with_shell_quoting() {
         let words = ["rule", "put", "a", "--pattern", r#"{"a":[1]}"#, ""];
         assert_eq!(line(&words), r#"   $ bascule rule put a --pattern '{"a":[1]}' ''"#);
         assert!(line(&[&"x".repeat(500)]).ends_with("x…"));

@@ -30,7 +30,7 @@ mod zones;
 
 /// The demo's event bus.
 const BUS: &str = "shop";
-/// How long everything that was accepted may take to arrive.
+/// Timeout for all accepted events to arrive.
 const ARRIVAL_LIMIT: Duration = Duration::from_secs(90);
 
 /// Prints a line to standard error, ignoring write errors.

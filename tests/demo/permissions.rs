@@ -46,7 +46,8 @@ pub fn role(commands: &Commands) -> Outcome<String> {
     arn(&made)
 }
 
-/// Shows that the service cannot create rules, and which statement allows its puts.
+/// Demonstrates that the service is denied when it tries to create a rule. Also shows the policy statement that allows
+/// it to put events.
 ///
 /// # Errors
 /// Fails if the service is not denied or a command fails.

@@ -52,7 +52,7 @@ pub struct Rule {
     pub expected: u64,
 }
 
-/// A target: a destination of the receiver, or a queue.
+/// A target: either an API destination that points to the test receiver, or a queue.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Target {
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_files_belong_together() {
+    fn demo_files_are_consistent() {
         let script = Script::read().unwrap();
         assert_eq!((script.events.len(), script.rules.len()), (1_000, 12));
         assert_eq!(EXPECTED.lines().count(), script.rules.len());

@@ -14,7 +14,7 @@ use crate::{BUS, permissions, say};
 /// Destination names and their receiver paths. Each target replaces `*` with its rule's name.
 const DESTINATIONS: [(&str, &str); 3] = [("fast", "/ok/*"), ("slow", "/slow/2500/*"), ("gone", "/status/410/*")];
 
-/// The path at which the receiver sees the events of a rule; none for a queue.
+/// Returns the receiver's URL path for a rule's events, or `None` for a queue target.
 #[must_use]
 pub fn path(rule: &Rule, target: &Target) -> Option<String> {
     let name = target.destination.as_deref()?;

@@ -34,7 +34,7 @@ pub struct Row {
     pub name: String,
     /// Events that the rule must match.
     pub expected: u64,
-    /// Acknowledged events that it matched, by the daemon's own count.
+    /// The number of acknowledged events that the rule matched, according to the daemon.
     pub matched: u64,
     /// Acknowledged events that arrived.
     pub delivered: u64,
@@ -42,9 +42,9 @@ pub struct Row {
     pub repeated: u64,
     /// Acknowledged events that are dead letters.
     pub dead: u64,
-    /// Events that were stored although their put was never answered, and arrived or are dead letters.
+    /// Events whose put got no response, but that were delivered or dead-lettered.
     pub unanswered: u64,
-    /// Acknowledged and matched, and neither delivered nor dead.
+    /// Acknowledged, matching events that were neither delivered nor dead-lettered.
     pub missing: u64,
     /// Events that arrived but were never put.
     pub unexpected: u64,
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_right_is_right_and_what_is_planted_is_found() {
+    fn correct_results_pass_and_injected_errors_are_detected() {
         let all = [("1", "a"), ("2", "b"), ("3-again", "d")];
         assert!(check(&all, &[], 3).is_right());
         assert!(check(&all[..2], &all[2..], 3).is_right(), "a dead letter is accounted for");

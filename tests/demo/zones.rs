@@ -39,7 +39,7 @@ const CUT_SPAN: Duration = Duration::from_secs(5);
 const PHASE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for recovery, which takes seconds on an idle machine.
 const BACK_LIMIT: Duration = Duration::from_secs(120);
-/// How long everything that was accepted may take to arrive.
+/// Timeout for all accepted events to arrive.
 const ARRIVAL_LIMIT: Duration = Duration::from_secs(60);
 
 /// Runs the demo and returns whether all events are accounted for.

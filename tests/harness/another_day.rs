@@ -1,4 +1,4 @@
-//! Runs a test in a child process with a shifted wall clock, which the programs it starts inherit.
+//! Runs a test in a child process with a shifted wall clock. Programs started by the test inherit that clock.
 //!
 //! A preloaded library shifts the clock, so programs need no option for it. The monotonic clock is unchanged.
 //! `libfaketime` does not work here: it allocates on its first call, and the daemon's allocator reads the time during

@@ -11,7 +11,7 @@ use bascule_pki::secret::PrivateKey;
 use bascule_pki::spiffe::SpiffeId;
 
 use crate::Outcome;
-use crate::chance::{Air, now_s};
+use crate::chance::{SystemAmbient, now_s};
 use crate::daemon::Daemon;
 
 const HOUR_S: i64 = 3_600;
@@ -165,6 +165,6 @@ fn around_now() -> Validity {
 
 fn serial() -> Outcome<[u8; 16]> {
     let mut bytes = [0; 16];
-    Air.fill(&mut bytes)?;
+    SystemAmbient.fill(&mut bytes)?;
     Ok(bytes)
 }

@@ -12,9 +12,9 @@ pub const SEED_ENV: &str = "BASCULE_SEED";
 
 /// The system's randomness and clock.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Air;
+pub struct SystemAmbient;
 
-impl Entropy for Air {
+impl Entropy for SystemAmbient {
     fn fill(&self, buffer: &mut [u8]) -> Result<(), NoEntropy> {
         let mut done = 0;
         while done < buffer.len() {
@@ -25,7 +25,7 @@ impl Entropy for Air {
     }
 }
 
-impl Clock for Air {
+impl Clock for SystemAmbient {
     fn wall(&self) -> Millis {
         Millis(now_ms())
     }
@@ -60,7 +60,7 @@ impl TestRng {
         let seed = given.unwrap_or_else(|| {
             let mut bytes = [0; 8];
             // If this fails the seed is zero, which is fine.
-            let _ = Air.fill(&mut bytes);
+            let _ = SystemAmbient.fill(&mut bytes);
             u64::from_le_bytes(bytes)
         });
         let _ = io::stderr().write_all(format!("{test}: {SEED_ENV}={seed}\n").as_bytes());

@@ -17,7 +17,7 @@ use bascule_api::v1::{
 use tonic::Status;
 
 use crate::Outcome;
-use crate::chance::Air;
+use crate::chance::SystemAmbient;
 use crate::daemon::Daemon;
 use crate::ledger::Counts;
 use crate::receiver::SECRET;
@@ -94,7 +94,7 @@ impl Client {
     /// # Errors
     /// Fails if the connection cannot be established.
     pub async fn connect(context: &Context) -> Outcome<Self> {
-        let session = context.connect(Arc::new(Air)).await?;
+        let session = context.connect(Arc::new(SystemAmbient)).await?;
         let deadlines = Deadlines { attempt_ms: 30_000, call_ms: 30_000 };
         Ok(Self { session: session.with_deadlines(deadlines) })
     }

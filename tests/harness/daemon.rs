@@ -92,7 +92,7 @@ impl Options {
     }
 }
 
-/// A daemon. Dropping it kills it.
+/// A daemon process, which is killed on drop.
 #[derive(Debug)]
 pub struct Daemon {
     options: Options,

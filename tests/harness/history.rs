@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn orders_that_fit_are_found_and_others_are_not() {
+    fn checker_accepts_only_linearizable_histories() {
         use BusOperation::{Create, Delete, Read, Update};
         use BusResult::{Done, Exists, Found, Missing, Unknown};
         type Row<'a> = (&'a [(BusOperation, u64, u64, BusResult)], bool);

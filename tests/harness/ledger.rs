@@ -27,7 +27,7 @@ pub enum PutStatus {
     Unknown(String),
 }
 
-/// One entry as its producer saw it.
+/// One put entry and the outcome that its producer observed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Put {
     /// The producer's tag for the entry.
@@ -36,7 +36,7 @@ pub struct Put {
     pub fate: PutStatus,
 }
 
-/// Id and mark of an event, as it arrived.
+/// A delivered event, identified by its id and by the label that its producer set in `detail.mark`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReceivedEvent {
     /// `id`; empty if there is none.
@@ -45,7 +45,7 @@ pub struct ReceivedEvent {
     pub mark: String,
 }
 
-/// Reads id and mark out of an event's JSON text.
+/// Extracts `id` and `detail.mark` from an event's JSON text.
 #[must_use]
 pub fn read_event(text: &str) -> Option<ReceivedEvent> {
     let event: Value = serde_json::from_str(text).ok()?;
@@ -164,15 +164,16 @@ pub struct LedgerReport {
     pub expected: usize,
     /// Expected events that were neither delivered nor dead-lettered. They are pending, cancelled or lost.
     pub absent: Vec<LaneMark>,
-    /// Lost events per lane: absent events beyond those that the daemon's counters explain.
+    /// The number of lost events per lane. An absent event is lost unless the daemon's counters account for it.
     pub lost: BTreeMap<String, u64>,
     /// Delivered more than once, and how often.
     pub repeated: BTreeMap<LaneMark, u64>,
-    /// Events that arrived with a mark that was never put, or with a different id, which means they were stored twice.
+    /// Events that were never put, or that arrived with a different id. A different id means that the event was stored
+    /// twice.
     pub unexpected: Vec<(String, ReceivedEvent)>,
     /// Both delivered and dead-lettered.
     pub both: Vec<LaneMark>,
-    /// Lanes whose counts do not add up to what was acknowledged, give or take puts of unknown outcome.
+    /// Lanes whose counters do not match the acknowledged events, even allowing for puts with an unknown outcome.
     pub unbalanced: Vec<String>,
 }
 
@@ -222,7 +223,7 @@ impl LedgerReport {
         self.repeated.values().map(|times| times - 1).sum()
     }
 
-    /// Fails if anything acknowledged is lost, or anything arrived that was not put.
+    /// Checks that no acknowledged event was lost and no unexpected event arrived.
     ///
     /// # Errors
     /// Fails with the report if events are lost or unexpected, or the counters do not add up.

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn skips_are_added_one_line_each_and_a_lost_one_is_an_error() {
+    fn each_skip_appends_a_line_and_write_failures_are_errors() {
         let path = env::temp_dir().join(format!("bascule-skips-{}", process::id()));
         record(&path, "a: no vectors\n").unwrap();
         record(&path, "b: no peers\n").unwrap();

@@ -1,7 +1,7 @@
 //! Network links between nodes, which tests can cut and heal in each direction.
 //!
 //! In: each node's peer address.
-//! Out: network namespaces, where a cut drops packets; or, if those are unavailable, loopback relays that hold data
+//! Out: network namespaces, in which a cut drops packets. If namespaces are unavailable, loopback relays hold data
 //! during a cut to mimic TCP retransmission.
 //! Never: a byte that is lost within a connection, or a cut between a node and the test.
 

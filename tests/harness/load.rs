@@ -1,4 +1,5 @@
-//! Background load from retrying producers to a webhook and a queue, with a final check that no event was lost.
+//! Generates background load: retrying producers send events to a webhook and a queue. A final check verifies that no
+//! event was lost.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -85,7 +86,7 @@ impl Load {
         .await
     }
 
-    /// The longest time since `from` in which nothing was acknowledged.
+    /// Returns the longest gap between acknowledgements since `from`.
     #[must_use]
     pub fn longest_gap(&self, from: Instant) -> Duration {
         self.traffic.longest_gap(from, Instant::now())

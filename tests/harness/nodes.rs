@@ -23,7 +23,7 @@ use tempfile::TempDir;
 use crate::Outcome;
 use crate::binaries::Program;
 use crate::certificates::TestCertificates;
-use crate::chance::Air;
+use crate::chance::SystemAmbient;
 use crate::client::Client;
 use crate::command::CliOutput;
 use crate::daemon::{Daemon, Options, command_in};
@@ -110,7 +110,7 @@ struct NodeLayout {
     admin: SocketAddr,
 }
 
-/// A cluster. Dropping it kills its nodes.
+/// A test cluster, whose nodes are killed on drop.
 #[derive(Debug)]
 pub struct Nodes {
     plan: Plan,
@@ -536,7 +536,7 @@ fn places(home: &Path, zones: &[String], wires: LinkKind) -> Outcome<Vec<NodeLay
 fn free_port() -> Outcome<TcpListener> {
     for _ in 0..PORT_TRIES {
         let mut bytes = [0; 2];
-        Air.fill(&mut bytes)?;
+        SystemAmbient.fill(&mut bytes)?;
         let port = PORTS.start + u16::from_le_bytes(bytes) % (PORTS.end - PORTS.start);
         if let Ok(listener) = TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
             return Ok(listener);

@@ -30,7 +30,7 @@ pub fn allow(action: &str, resource: &str) -> String {
     document(&[("Allow", action, resource)])
 }
 
-/// A document of statements `Sid0`, `Sid1` …: effect, action, resource.
+/// Builds a policy from (effect, action, resource) statements, with the ids `Sid0`, `Sid1` and so on.
 #[must_use]
 pub fn document(statements: &[(&str, &str, &str)]) -> String {
     let each = statements.iter().enumerate().map(|(at, (effect, action, resource))| {

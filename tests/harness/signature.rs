@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_hmac_is_the_rfcs() {
+    fn hmac_matches_the_rfc() {
         // RFC 4231, cases 1, 2 and 6.
         for (key, message, expected) in [
             (vec![0x0b; 20], "Hi There", "b0344c61d8db38535ca8afceaf0bf12b881dc200c9833da726e9376c2e32cff7"),
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn the_specifications_example_verifies_and_others_do_not() {
+    fn specification_example_verifies_and_altered_ones_fail() {
         let (secret, id, time) =
             ("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw", "msg_p5jXN8AQM9LWM0D4loKWxJek", "1614265330");
         let (body, good) = (br#"{"test": 2432232314}"#, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=");

@@ -26,7 +26,7 @@ use crate::producers;
 const ANSWER_LIMIT_MS: u64 = 5_000;
 /// Connection timeout per node.
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
-/// How long after a failover a producer returns to its preferred node.
+/// After a failover, a producer returns to its preferred node after this long.
 const AWAY_SPAN: Duration = Duration::from_secs(1);
 /// How long a put is still retried during shutdown, so that a failover in progress does not count as a rejection.
 const LAST_SPAN: Duration = Duration::from_secs(5);
@@ -51,7 +51,7 @@ pub struct TrafficPlan {
 /// One put with its detail type and outcome.
 #[derive(Debug, Clone)]
 pub struct SentEvent {
-    /// Which of the plan's detail types it has.
+    /// The event's detail type, one of those in the plan.
     pub detail_type: String,
     /// The put's mark and outcome.
     pub put: Put,
@@ -121,7 +121,7 @@ impl Traffic {
         self.state.tries.load(Ordering::Relaxed)
     }
 
-    /// The longest span from `from` to `to` in which nothing was acknowledged.
+    /// Returns the longest gap between acknowledgements from `from` to `to`.
     #[must_use]
     pub fn longest_gap(&self, from: Instant, to: Instant) -> Duration {
         let times = self.state.acknowledged.lock().unwrap_or_else(PoisonError::into_inner);
@@ -264,7 +264,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_longest_silence_counts_both_ends() {
+    fn longest_gap_includes_both_ends() {
         let from = Instant::now();
         let at = |ms: u64| from + Duration::from_millis(ms);
         let check = |times: &[u64], to: u64| {

@@ -2,8 +2,8 @@
 //!
 //! In: a daemon without table compression, and a random canary in every field that users control.
 //! Out: the fields whose canaries are in the data folder while running, after a graceful stop, and after a kill.
-//! Never: trusting an empty result without a control: with encryption disabled by fault injection, the search must find
-//! every stored canary.
+//! Never: trusts an empty search result by itself. As a control, the search must find every stored canary when
+//! encryption is disabled.
 
 mod canary {
     mod canaries;

@@ -60,16 +60,16 @@ fn no_call_fails_while_certificates_are_replaced() -> Outcome {
 }
 
 #[test]
-fn a_subscriber_that_forgets_is_found_out() -> Outcome {
-    long("a_subscriber_that_forgets_is_found_out", &["queue", "--forgetful", "--messages", "2000", "--seed", "1"])
+fn forgetful_subscriber_is_detected() -> Outcome {
+    long("forgetful_subscriber_is_detected", &["queue", "--forgetful", "--messages", "2000", "--seed", "1"])
 }
 
 #[test]
-fn a_daemon_that_does_not_delete_is_found_out() -> Outcome {
+fn daemon_that_skips_deletions_is_detected() -> Outcome {
     if env::var_os(LONG_ENV).is_some() && env::var_os(PLANTED_ENV).is_none() {
-        return Ok(skip("a_daemon_that_does_not_delete_is_found_out", "`BASCULED_PLANTED` names no binary")?);
+        return Ok(skip("daemon_that_skips_deletions_is_detected", "`BASCULED_PLANTED` names no binary")?);
     }
-    long("a_daemon_that_does_not_delete_is_found_out", &["queue", "--planted", "--messages", "2000", "--seed", "1"])
+    long("daemon_that_skips_deletions_is_detected", &["queue", "--planted", "--messages", "2000", "--seed", "1"])
 }
 
 #[test]
@@ -78,9 +78,9 @@ fn nothing_is_lost_by_power_cuts() -> Outcome {
 }
 
 #[test]
-fn a_daemon_that_does_not_sync_is_found_out() -> Outcome {
+fn daemon_that_skips_syncs_is_detected() -> Outcome {
     if env::var_os(LONG_ENV).is_some() && env::var_os(PLANTED_ENV).is_none() {
-        return Ok(skip("a_daemon_that_does_not_sync_is_found_out", "`BASCULED_PLANTED` names no binary")?);
+        return Ok(skip("daemon_that_skips_syncs_is_detected", "`BASCULED_PLANTED` names no binary")?);
     }
-    long("a_daemon_that_does_not_sync_is_found_out", &["power-cut", "--planted", "--rounds", "5"])
+    long("daemon_that_skips_syncs_is_detected", &["power-cut", "--planted", "--rounds", "5"])
 }

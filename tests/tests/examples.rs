@@ -27,7 +27,7 @@ use bascule_tests::skip;
 const EVENTS: usize = 10_000;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_the_rust_examples_put_they_get() -> Outcome {
+async fn rust_examples_receive_the_events_they_put() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", r#"{"source":["example.rust"]}"#).await?;
@@ -55,12 +55,12 @@ async fn what_the_rust_examples_put_they_get() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_the_python_example_puts_it_gets() -> Outcome {
+async fn python_example_receives_the_events_it_puts() -> Outcome {
     let python = std::env::var("BASCULE_PYTHON").unwrap_or_else(|_| "python3".to_owned());
     let has = Command::new(&python).args(["-c", "import grpc, grpc_status, grpc_tools, tomllib"]).output();
     if !has.is_ok_and(|output| output.status.success()) {
         let reason = "python3 has no grpcio; BASCULE_PYTHON may name one that has";
-        skip("examples::what_the_python_example_puts_it_gets", reason)?;
+        skip("examples::python_example_receives_the_events_it_puts", reason)?;
         return Ok(());
     }
     let daemon = Daemon::start(&Options::default())?;

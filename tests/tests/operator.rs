@@ -1,7 +1,7 @@
-//! What an operator does on the first day: install, check, watch, drain and stop nodes.
+//! Tests basic operator tasks: installing, checking, monitoring, draining and stopping nodes.
 //!
 //! In: the built programs, the package and the sample configuration.
-//! Out: their output, logs and metrics, compared with the staged situation.
+//! Out: the programs' output, logs and metrics, checked against the scenario that the test set up.
 //! Never: a change to the machine outside temporary folders.
 
 mod operator {

@@ -175,7 +175,7 @@ impl StoreBuilder<Types, LogStore, GroupMachine<Recorder>, TempDir> for Builder 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn openrafts_own_storage_suite_passes_on_rocksdb() {
+async fn openraft_storage_suite_passes_on_rocksdb() {
     Suite::test_all(Builder).await.unwrap();
 }
 
@@ -196,7 +196,7 @@ fn kept(disks: &Disks) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_group_comes_back_from_its_disks_and_nothing_lies_there_in_clear() {
+async fn group_recovers_from_disk_and_stores_no_plaintext() {
     let folder = tempfile::tempdir().unwrap();
     for run in 1..4_u64 {
         let disks = open(folder.path(), run);

@@ -1,6 +1,7 @@
 //! Tests failing targets: retry policies, EventBridge-compatible dead letters, and isolation between targets.
 //!
-//! In: a daemon, and a receiver that answers 500, hangs, closes or asks for a pause, and heals.
+//! In: a daemon, and a receiver that fails and later recovers. It can return 500, hang, close the connection or request
+//! a pause.
 //! Out: the deliveries and their times, and the attributes of dead letters.
 //! Never: guesses about timing; only ordering and absence are asserted.
 

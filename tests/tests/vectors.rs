@@ -41,7 +41,7 @@ enum Verdict {
     Error(String, String),
 }
 
-/// The text after `Reason: `, or all of it, up to the first line break.
+/// Returns the first line after `Reason: `, or the first line of the text if it has no such marker.
 fn deciding(message: &str) -> String {
     let text = message.split_once("Reason: ").map_or(message, |(_, reason)| reason);
     text.lines().next().unwrap_or_default().to_owned()
@@ -69,9 +69,9 @@ async fn verdict(client: &Client, row: &Row) -> Outcome<Verdict> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_vector_is_judged_as_it_was() -> Outcome {
+async fn every_vector_gives_the_recorded_result() -> Outcome {
     let Some(folder) = env::var_os(VECTORS_ENV) else {
-        return Ok(skip("vectors::every_vector_is_judged_as_it_was", &format!("{VECTORS_ENV} is not set"))?);
+        return Ok(skip("vectors::every_vector_gives_the_recorded_result", &format!("{VECTORS_ENV} is not set"))?);
     };
     let path = Path::new(&folder).join("event-patterns.jsonl");
     let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
@@ -94,7 +94,7 @@ async fn every_vector_is_judged_as_it_was() -> Outcome {
 }
 
 #[test]
-fn the_deciding_text_is_found() {
+fn reason_text_is_extracted_from_messages() {
     for (message, expected) in [
         ("Event pattern is not valid. Reason: Why\n at [Source]", "Why"),
         ("Parameter Event is not valid.", "Parameter Event is not valid."),

@@ -1,7 +1,7 @@
 //! Publishes events to the default bus, retrying when that is safe.
 //!
-//! `cargo run -p bascule-api --features client --example put_events -- ENDPOINT CA CERTIFICATE KEY`, with the values of the context file
-//! that `basculed dev` writes.
+//! Run `cargo run -p bascule-api --features client --example put_events -- ENDPOINT CA CERTIFICATE
+//! KEY` with the values from the context file that `basculed dev` writes.
 
 use std::error::Error;
 use std::fs::{self, File};

@@ -152,7 +152,7 @@ macro_rules! stubs {
 }
 
 stubs! {
-    /// Publishing. Calls through a stub have a deadline; [`Session::call`] adds retry.
+    /// Returns the stub for publishing events. Its calls have a deadline; use [`Session::call`] to add retries.
     events EventsClient;
     /// Buses.
     event_buses EventBusesClient;
@@ -174,7 +174,7 @@ stubs! {
     tags TagsClient;
     /// Quotas, for operators.
     quotas QuotasClient;
-    /// Nodes and groups of the cluster, for operators.
+    /// Returns the stub for managing the cluster's nodes and groups.
     cluster ClusterClient;
     /// Revoked certificates, for operators.
     certificates CertificatesClient;

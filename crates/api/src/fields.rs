@@ -185,7 +185,7 @@ mod tests {
     };
 
     #[test]
-    fn messages_take_what_they_share() {
+    fn matching_fields_are_copied_between_messages() {
         let created = CreateApiDestinationRequest {
             name: "d".to_owned(),
             description: "old".to_owned(),

@@ -45,7 +45,7 @@ pub mod iam {
 
 /// The node-to-node protocol, which is not part of the public API.
 pub mod peer {
-    /// The private calls between nodes, `bascule.peer.v1`: generated, see the comments of `proto/bascule/peer/v1`.
+    /// The private node-to-node API, `bascule.peer.v1`, generated from `proto/bascule/peer/v1`.
     pub mod v1 {
         #![allow(missing_docs, clippy::all, clippy::too_many_lines, clippy::large_futures)]
         tonic::include_proto!("bascule.peer.v1");

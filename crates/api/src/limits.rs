@@ -45,7 +45,7 @@ pub const ATTEMPTS_MAX_COUNT: u32 = 4;
 pub const BACKOFF_FIRST_MS: u64 = 100;
 /// Maximum backoff between attempts.
 pub const BACKOFF_MAX_MS: u64 = 5_000;
-/// Longest wait that a server may ask for; a longer one ends the call.
+/// Maximum retry delay that a server may request. If it requests more, the call fails.
 pub const RETRY_AFTER_MAX_MS: u64 = 20_000;
 /// Maximum number of outstanding messages on one Subscribe stream.
 pub const SUBSCRIBE_CREDITS_MAX_COUNT: u32 = 1_000;
@@ -73,5 +73,5 @@ const _: () = assert!(ATTEMPT_DEADLINE_MS <= ATTEMPT_DEADLINE_MAX_MS);
 const _: () = assert!(ENDPOINT_CONNECT_MAX_MS <= CONNECT_MAX_MS && ENDPOINT_REST_FIRST_MS <= ENDPOINT_REST_MAX_MS);
 const _: () = assert!(BACKOFF_FIRST_MS <= BACKOFF_MAX_MS && BACKOFF_MAX_MS <= RETRY_AFTER_MAX_MS);
 const _: () = assert!(RETRY_AFTER_MAX_MS < CALL_DEADLINE_MS);
-// The longest message, which is sent twice, and the request id always fit the size budget.
+// The size budget must fit the request id and two copies of the longest message.
 const _: () = assert!(2 * MESSAGE_TEXT_MAX_BYTES + 2 * DETAIL_TEXT_MAX_BYTES < DETAILS_TEXT_MAX_BYTES);

@@ -119,7 +119,7 @@ catalogue! {
     ConcurrentModification "CONCURRENT_MODIFICATION" Aborted "ConcurrentModificationException" Later;
     /// The receipt handle does not belong to this queue.
     ReceiptHandleInvalid "RECEIPT_HANDLE_INVALID" InvalidArgument "ReceiptHandleIsInvalid" Never;
-    /// The message of a receipt handle was received again or is gone.
+    /// The receipt handle is out of date: its message has been received again or no longer exists.
     ReceiptHandleStale "RECEIPT_HANDLE_STALE" FailedPrecondition "MessageNotInflight" Never;
 
     /// A quota of the account or bus is used up.
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn every_reason_has_an_error_of_aws_and_a_code() {
+    fn every_reason_has_an_aws_error_and_a_grpc_code() {
         for reason in Reason::ALL {
             assert!(AWS_ERRORS.contains(&reason.aws_error()), "{reason:?}");
             assert_ne!(reason.code(), Code::Ok, "{reason:?}");
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn codes_agree_with_repetition() {
+    fn grpc_codes_agree_with_retry_behaviour() {
         for reason in Reason::ALL {
             match reason.code() {
                 Code::Unavailable | Code::Aborted => assert_eq!(reason.again(), Again::Later, "{reason:?}"),

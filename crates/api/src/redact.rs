@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_shows_what_it_must_hide() {
+    fn debug_output_redacts_sensitive_fields() {
         let secret = || Some(Secret { value: HIDDEN.into() });
         let text = || HIDDEN.to_owned();
         let key = ApiKeyAuthorization { api_key_name: "x-key".into(), api_key_value: secret() };

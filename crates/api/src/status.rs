@@ -40,9 +40,9 @@ pub struct Refusal {
 /// An invalid field or an exceeded quota.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// Path of the field, for instance `entries[2].detail`; or the quota's name and scope.
+    /// The field's path, such as `entries[2].detail`, or the quota's name and scope.
     pub subject: String,
-    /// What is wrong, with limit and value.
+    /// A description of the violation, including the limit and the actual value.
     pub description: String,
 }
 
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn every_reason_comes_back_whole() {
+    fn every_reason_round_trips_through_a_status() {
         for reason in Reason::ALL.iter().copied().filter(|r| r.code() != Code::Unauthenticated) {
             let bare = Refusal::new(reason, "no");
             for refusal in [bare, full(reason)] {
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_made_is_foreign() {
+    fn status_without_a_known_reason_is_foreign() {
         let details = |reason: &str, domain: &str| {
             let mut details = ErrorDetails::new();
             details.set_error_info(reason, domain, HashMap::new());
@@ -285,7 +285,7 @@ mod tests {
         }
     }
 
-    /// Bytes of the trailers: details in base64, the message with every byte percent-encoded at worst.
+    /// Returns the worst-case size of the trailers: the details in base64, plus the fully percent-encoded message.
     fn trailers(status: &Status) -> usize {
         status.details().len().div_ceil(3) * 4 + status.message().len() * 3
     }

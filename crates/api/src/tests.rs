@@ -214,7 +214,7 @@ fn ours() -> Vec<FileDescriptorProto> {
     set.file.into_iter().filter(|file| file.package().starts_with("bascule.")).collect()
 }
 
-/// Number and type (as protobuf writes it) of each field, by message and name.
+/// Returns each field's protobuf number and type, keyed by message and field name.
 fn fields() -> BTreeMap<String, BTreeMap<String, (i32, String)>> {
     let mut all = BTreeMap::new();
     for file in ours() {
@@ -235,7 +235,7 @@ fn check(message: &str, field: &str, number: i32, kind: &str) {
 }
 
 #[test]
-fn the_operations_are_exactly_these() {
+fn operation_list_matches_the_api() {
     let mut found = BTreeSet::new();
     for file in ours() {
         for service in &file.service {
@@ -261,7 +261,7 @@ fn the_operations_are_exactly_these() {
 }
 
 #[test]
-fn every_write_can_be_named_and_tried_and_answers_its_index() {
+fn every_write_has_request_id_validate_only_and_control_index() {
     let mut writes = BTreeSet::new();
     for (service, operations) in OPERATIONS {
         let package = &service[..service.rfind('.').unwrap()];
@@ -280,8 +280,8 @@ fn every_write_can_be_named_and_tried_and_answers_its_index() {
 }
 
 #[test]
-fn whoever_stores_a_policy_is_told_what_it_says_in_vain() {
-    // Fields with the text of a policy; `Content` is a control policy's.
+fn policy_writes_return_warnings() {
+    // These fields hold policy text. Control policies use `Content`.
     let documents = ["policy", "policy_document", "assume_role_policy_document", "content"];
     let mut stored = BTreeSet::new();
     for (message, fields) in fields() {
@@ -318,7 +318,7 @@ fn every_write_verb_is_declared_as_a_write() {
 }
 
 #[test]
-fn every_list_has_pages() {
+fn every_list_is_paginated() {
     // Tag lists are not paginated, as in EventBridge: a resource has at most 50 tags.
     let listed = |name: &&String| name.split('.').any(|part| part.starts_with("List") && !part.contains("Tags"));
     for message in fields().keys().filter(listed) {
@@ -351,7 +351,7 @@ fn enums_begin_with_unspecified_and_carry_their_prefix() {
 }
 
 #[test]
-fn secrets_go_in_and_one_alone_comes_out() {
+fn responses_contain_no_secrets_except_a_generated_one() {
     let reachable = |from: &str| {
         let mut messages = BTreeMap::new();
         for file in ours() {
@@ -379,7 +379,8 @@ fn secrets_go_in_and_one_alone_comes_out() {
     }
 }
 
-/// Paths are those of descriptor.proto: 4 message, 5 enum, 6 service; inside them 2 field, value or method.
+/// The numbers in a path come from descriptor.proto: 4 is a message, 5 an enum and 6 a service. Within those, 2 is a
+/// field, value or method.
 #[test]
 fn everything_has_a_comment() {
     for file in ours() {

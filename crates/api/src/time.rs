@@ -24,7 +24,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_go_there_and_back() {
+    fn timestamps_round_trip() {
         for time in [0, 1, 999, 1_000, 1_795_426_200_999] {
             assert_eq!(millis(&timestamp(Millis(time))), Some(Millis(time)));
         }

@@ -34,15 +34,15 @@ pub struct CliArgs {
     /// Output format
     #[arg(short, long, global = true, help_heading = GLOBAL_HEADING, value_name = "FORMAT", default_value = "table")]
     pub output: OutputFormat,
-    /// Context name or context file; sets the cluster address and your credentials [default: $BASCULE_CONTEXT, then the
-    /// current context, then bascule/context.toml in your configuration folder]
+    /// Context to use, by name or file path. A context holds the cluster address and your credentials [default:
+    /// $BASCULE_CONTEXT, then the current context, then bascule/context.toml in your configuration folder]
     #[arg(long, global = true, help_heading = GLOBAL_HEADING, value_name = "NAME|FILE")]
     pub context: Option<PathBuf>,
-    /// Act as a role, using the session token in this file; the file must be readable only by you [default: the token
-    /// in $BASCULE_SESSION_TOKEN; with no token, you act as your certificate's identity]
+    /// File with a session token for acting as a role; must be readable only by you. Without a token, you act as the
+    /// identity in your certificate [default: the token in $BASCULE_SESSION_TOKEN]
     #[arg(long, global = true, help_heading = GLOBAL_HEADING, value_name = "FILE")]
     pub session_token_file: Option<PathBuf>,
-    /// Timeout for each call, 1 to 60 [default: 10 per attempt, 30 in total]
+    /// Timeout for each call, 1 to 60 seconds [default: 10 per attempt, 30 in total]
     #[arg(long, global = true, help_heading = GLOBAL_HEADING, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=TIMEOUT_MAX_SECONDS))]
     pub timeout: Option<u64>,
     /// When to use colour

@@ -29,7 +29,7 @@ mod failover;
 pub enum ClientConnector {
     /// Connect using a context.
     Context {
-        /// The context or its file, if the command line names one.
+        /// The context name or file given on the command line, if any.
         named: Option<PathBuf>,
         /// Total timeout per call, in seconds; `None` uses the client's defaults.
         timeout_seconds: Option<u64>,
@@ -338,7 +338,7 @@ pub enum RemainingItems {
 /// Reads all pages and returns the first `max_count` items in the order of `key`. Items with equal keys keep their order.
 ///
 /// # Errors
-/// The error of a page, or [`Error::EndlessList`].
+/// Fails if a page cannot be fetched, or with [`Error::EndlessList`].
 pub async fn first_items<T, K: Ord, F, W>(
     max_count: usize,
     key: fn(&T) -> K,

@@ -40,7 +40,7 @@ pub enum EntrySource {
 /// Reads the next entry, or `None` at the end.
 ///
 /// # Errors
-/// Where the unreadable entry starts, and what is wrong.
+/// Fails if an entry is unreadable. The error gives the entry's position and the problem.
 pub fn next(events: &mut Events) -> Result<Option<NumberedEntry>, (Origin, Problem)> {
     let Some(item) = events.next().map_err(|problem| (events.unread(), problem))? else { return Ok(None) };
     match parse::entry(&item) {
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_entries_or_say_why_not() {
+    fn entry_lines_parse_or_report_the_problem() {
         let rows = [
             ("", "nothing".to_owned()),
             ("  \t", "nothing".to_owned()),
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn puts_are_full_but_within_the_limits() {
+    fn batches_are_filled_up_to_the_limits() {
         let mib = 1024 * 1024;
         let rows: [(&[usize], &[&[u64]]); 7] = [
             (&[], &[]),
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_are_those_of_put_events() {
+    fn entry_sizes_match_put_events() {
         let mut wire = PutEventsRequestEntry {
             source: "ab".to_owned(),
             detail_type: "ü".to_owned(),

@@ -387,7 +387,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// Why the cluster refused, if that is what happened.
+    /// The cluster's error reason, if it rejected a request.
     pub fn reason(&self) -> Option<Reason> {
         match self {
             Self::Call(failed) => match &failed.source {

@@ -2,7 +2,7 @@
 //!
 //! In: any command or usage error.
 //! Out: an explanation for people or programs, with the exit code.
-//! Never: a secret, an error without a hint, or an exit code that claims more than is known.
+//! Never: prints a secret, omits the hint, or reports an unknown outcome as certain.
 
 use std::error::Error as _;
 use std::io::{self, Write};

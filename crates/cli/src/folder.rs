@@ -204,7 +204,7 @@ impl Setup {
         }
     }
 
-    /// The files of this setup, by their path within the folder.
+    /// Renders this setup as files, keyed by their path within the folder.
     ///
     /// # Errors
     /// Fails if a value cannot be serialized as YAML.

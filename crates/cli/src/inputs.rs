@@ -27,7 +27,7 @@ pub use problem::Problem;
 /// The argument value that means stdin.
 pub const STDIN: &str = "-";
 
-/// Replaces a leading `~` by the home folder. A shell does not do that in a file, or after `@` or `=`.
+/// Expands a leading `~` to the home folder. The shell does not expand it inside a file, or after `@` or `=`.
 pub fn expand_home(path: impl AsRef<Path>) -> PathBuf {
     let path = path.as_ref();
     match (path.strip_prefix("~"), std::env::home_dir()) {
@@ -36,9 +36,9 @@ pub fn expand_home(path: impl AsRef<Path>) -> PathBuf {
     }
 }
 
-/// The file that an argument names as `@FILE`, as `-`, or as `file://FILE` like in the AWS CLI.
+/// Returns the path if the argument refers to a file: `@FILE`, `-`, or the AWS CLI's `file://FILE`.
 fn file_argument(value: &str) -> Option<&Path> {
-    // With a placeholder it is an input template.
+    // A `file://` value that contains a `<placeholder>` is an input template, not a path.
     let url = value.strip_prefix("file://").filter(|path| !path.contains('<'));
     value.strip_prefix('@').or(url).or((value == STDIN).then_some(value)).map(Path::new)
 }
@@ -59,7 +59,7 @@ pub fn is_stream(path: &Path) -> bool {
 /// Extracts the PEM blocks from the bytes of a file.
 ///
 /// # Errors
-/// [`Error::Unreadable`] with the line of a damaged block.
+/// Fails with [`Error::Unreadable`] if a block is damaged. The error gives the line number.
 pub fn pem(what: &'static str, path: &Path, bytes: &[u8]) -> Result<String, Error> {
     bascule_pki::pem::normalize(bytes).map_err(|source| Error::Unreadable { what, path: path.to_owned(), source })
 }
@@ -84,7 +84,7 @@ pub fn bytes(what: &'static str, path: &Path, max_bytes: u64) -> Result<Vec<u8>,
     read_limited(what, path, File::open(resolve(path)).map_err(unreadable)?, max_bytes)
 }
 
-/// The bytes of a file that only its owner may read.
+/// Reads a file that must be readable only by its owner.
 ///
 /// # Errors
 /// Fails like [`bytes`], or with [`Error::InsecureFileMode`].
@@ -145,7 +145,7 @@ impl Inputs {
     /// Lines of a file, or of stdin for `-`.
     ///
     /// # Errors
-    /// Fails with [`Error::Unreadable`], [`Error::StdinTwice`].
+    /// Fails with [`Error::Unreadable`] or [`Error::StdinTwice`].
     pub fn lines(&mut self, flag: &'static str, path: &Path) -> Result<LineInput, Error> {
         let LineInput { from, size_bytes } = self.open(flag, path)?;
         let from = encoding::decoded(from).map_err(|source| Error::Unreadable {
@@ -176,7 +176,7 @@ impl Inputs {
         file_argument(value).map_or_else(|| Ok(value.to_owned()), |path| self.read_text(flag, path))
     }
 
-    /// The PEM blocks of a file, or of the standard input for `-`.
+    /// Reads the PEM blocks from a file, or from stdin for `-`.
     ///
     /// # Errors
     /// The file cannot be read, or has a damaged block.
@@ -192,7 +192,7 @@ impl Inputs {
         single_line(self.secret(flag, path)?, path.display())
     }
 
-    /// The document of a policy from a file, or from stdin for `-`.
+    /// Reads a policy document from a file, or from stdin for `-`.
     ///
     /// # Errors
     /// Fails if the input is unreadable, too large or not text.
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_lose_one_line_break_and_are_never_told() {
+    fn secrets_drop_one_trailing_newline_and_never_appear_in_errors() {
         let long = [vec![b'x'; 8_192], b"\r\n".to_vec()].concat();
         let longer = vec![b'x'; 8_193];
         type Row<'a> = (&'a [u8], Result<&'a [u8], &'a str>);
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn documents_come_from_three_places() {
+    fn documents_are_read_from_argument_file_or_stdin() {
         let mut all = inputs(b"{\"a\":1}");
         assert_eq!(all.document("--detail", "{}").unwrap(), "{}");
         assert_eq!(all.document("--detail", "-").unwrap(), "{\"a\":1}");
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_cut_at_their_ends() {
+    fn input_is_split_at_line_endings() {
         let mut from = Cursor::new(b"a\r\n\nbcd\ne".to_vec());
         let mut seen = Vec::new();
         while let Some(read) = line(&mut from, 3).unwrap() {

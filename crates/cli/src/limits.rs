@@ -11,11 +11,11 @@ pub const CONTEXT_NAME_MAX_CHARS: usize = 64;
 pub const FOLDER_FILES_MAX_COUNT: usize = 10_000;
 /// Maximum size of a file in a resource folder.
 pub const FOLDER_FILE_MAX_BYTES: u64 = 16 * 1024 * 1024;
-/// Most entries of hidden folders that are searched for definitions before `--prune` deletes anything.
+/// Maximum number of entries in hidden folders that `--prune` checks for definitions before deleting anything.
 pub const FOLDER_HIDDEN_MAX_COUNT: usize = 100_000;
 /// Deepest nesting in a YAML file.
 pub const YAML_MAX_DEPTH: usize = 64;
-/// Most memory that the nodes of a YAML file may take, with aliases expanded.
+/// Maximum memory for a parsed YAML file, after expanding aliases.
 pub const YAML_TREE_MAX_BYTES: usize = 64 * 1024 * 1024;
 /// Maximum size of the parsed input of an import, and of the values that its templates compute.
 pub const IMPORT_MAX_BYTES: usize = 256 * 1024 * 1024;
@@ -81,7 +81,7 @@ pub const SUBSCRIBE_BATCH_COUNT: usize = 20;
 pub const SUBSCRIBE_VIEWED_MAX_COUNT: u64 = 100_000;
 /// Time limit for closing a subscription, not counting the final status lines.
 pub const SUBSCRIBE_END_MAX_MS: u64 = 5_000;
-/// The part of that limit spent waiting for delete confirmations; the rest is for releasing messages.
+/// How much of the closing time limit is spent waiting for delete confirmations. The rest is used to release messages.
 pub const SUBSCRIBE_CONFIRM_MAX_MS: u64 = 3_000;
 /// Time limit for writing each final status line.
 pub const SUBSCRIBE_STATUS_MAX_MS: u64 = 200;
@@ -108,7 +108,7 @@ const _: () = assert!(SUBSCRIBE_CONFIRM_MAX_MS < SUBSCRIBE_END_MAX_MS);
 const _: () = assert!(IN_FLIGHT_COUNT <= IN_FLIGHT_MAX_COUNT);
 const _: () = assert!(TIMEOUT_MAX_SECONDS * 1_000 <= ATTEMPT_DEADLINE_MAX_MS);
 
-/// How long `cluster drain` waits by default until the node can be stopped.
+/// Default time that `cluster drain` waits for the node to become safe to stop.
 pub const DRAIN_WAIT_SECONDS: u64 = 60;
 /// How often `cluster drain` asks whether the node can be stopped.
 pub const DRAIN_POLL_MS: u64 = 200;

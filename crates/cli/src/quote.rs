@@ -14,7 +14,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_stay_one_word() {
+    fn quoted_text_stays_one_shell_word() {
         let rows = [
             ("arn:aws:iam::000000000001:role/a+b=c,d.e@f_g-h", "arn:aws:iam::000000000001:role/a+b=c,d.e@f_g-h"),
             ("", "''"),

@@ -52,7 +52,8 @@ pub mod user;
 pub mod version;
 pub mod whoami;
 
-/// The resource types that `commands!` describes. `apply` creates them in this order, so list a type after those it refers to.
+/// The resource types defined with `commands!`. `apply` creates them in this order, so list each type after its
+/// dependencies.
 pub static RESOURCE_TYPES: &[&crate::folder::generic::ResourceType] = &[&destination::TYPE];
 
 /// The connection settings, inputs and outputs available to a command.
@@ -69,7 +70,7 @@ pub struct CliContext {
     pub out: AsyncOutput,
     /// Stderr, for progress messages.
     pub stderr: AsyncOutput,
-    /// The context or its file, if the command line names one.
+    /// The context name or file given on the command line, if any.
     pub named: Option<PathBuf>,
     /// Reads an environment variable.
     pub variable: EnvLookup,
@@ -195,10 +196,10 @@ pub enum Noun {
     /// Publish, inspect and tail events.
     #[command(subcommand)]
     Event(event::Verb),
-    /// Manage users, the identities of services with their own client certificates.
+    /// Manage users. A user represents a service that connects with a client certificate.
     #[command(subcommand)]
     User(user::Verb),
-    /// Manage the access keys that users sign requests with.
+    /// Manage users' access keys for signing requests.
     #[command(subcommand, after_help = key::AFTER_HELP)]
     Key(key::Verb),
     /// Manage roles, which users and rules assume temporarily.
@@ -234,7 +235,7 @@ pub enum Noun {
     /// Show your current identity.
     #[command(after_help = whoami::AFTER_HELP)]
     Whoami,
-    /// Preview the changes that `apply` would make, validated by the cluster.
+    /// Preview and validate the changes that `apply` would make.
     Plan(folder::PlanArgs),
     /// Update the cluster to match a folder of YAML files.
     Apply(folder::Apply),
@@ -257,7 +258,8 @@ pub struct WriteArgs {
     /// Run all checks without making the change
     #[arg(long)]
     pub validate_only: bool,
-    /// Idempotency key: a retry with the same id within 10 minutes does not repeat the change [default: a random id]
+    /// Idempotency key. If you retry with the same id within 10 minutes, the change is applied only once [default: a
+    /// random id]
     #[arg(long, value_name = "ID")]
     pub request_id: Option<String>,
 }
@@ -265,7 +267,7 @@ pub struct WriteArgs {
 /// Options shared by all commands that read configuration.
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub struct ReadArgs {
-    /// Accept data up to 10 seconds old instead of confirming it with a majority of nodes
+    /// Read without checking with a majority of nodes; the data may be up to 10 seconds old
     #[arg(long)]
     pub allow_stale: bool,
 }

@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_that_starts_is_there_and_not_ready() {
+    async fn starting_node_is_live_but_not_ready() {
         let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = socket.local_addr().unwrap();
         let metrics = Arc::new(MetricsRegistry::start().unwrap());

@@ -2,7 +2,7 @@
 //! keys.
 //!
 //! These keys give full control of the cluster. They are sent only after the control group has accepted the caller's
-//! token, over a connection that the caller verified against the CA hash in that token (see [design
+//! token. The caller verifies the connection against the CA hash in that token (see [design
 //! decisions](../../../docs/design-decisions.md)).
 
 use std::path::PathBuf;
@@ -112,7 +112,8 @@ impl JoinHandler {
         ControlChange { command, record: Bytes::new(), only_in_term: None }
     }
 
-    /// Names the token's zone only if a dry run in that zone succeeds, so a caller without a valid token learns nothing.
+    /// Builds the error for a denied join. It names the token's zone only if a dry run in that zone succeeds, so a
+    /// caller without a valid token learns nothing.
     async fn denial(&self, admit: AdmitNode) -> JoinRefusal {
         let view = self.view_store.current();
         let token = view.members.tokens().find(|token| token.id == admit.token);

@@ -31,8 +31,8 @@ pub struct Arguments {
 pub enum Verb {
     /// Initialize a new cluster: create the data folder, keys and certificates. Fails if any of them already exist.
     Init(ConfigArgs),
-    /// Join an existing cluster with a join token, and fetch a node id, keys and a certificate. Fails if this node
-    /// already has data or keys.
+    /// Join an existing cluster using a join token. The node receives its id, keys and certificate from the cluster.
+    /// Fails if the node already has data or keys.
     Join(Join),
     /// Run a development node on loopback, with generated keys and certificates.
     Dev(Dev),
@@ -96,7 +96,7 @@ pub struct CaArgs {
 #[derive(Debug, Args)]
 #[group(id = "whose", required = true, multiple = false, args = ["name", "dns"])]
 pub struct Issue {
-    /// Locates the cluster CA.
+    /// Options for finding the cluster CA.
     #[command(flatten)]
     pub founded: CaArgs,
     /// Issue the certificate for the identity `spiffe://<cluster id>/NAME`.
@@ -108,7 +108,7 @@ pub struct Issue {
     /// How long the certificate is valid, at most 365d.
     #[arg(long, value_name = "SPAN", value_parser = doctor::parse_duration, default_value = CLIENT_VALID_DEFAULT)]
     pub valid: i64,
-    /// The output directory for the certificate, key, CA certificate and context file. Existing files are never
+    /// The directory for the new certificate, its key, the CA certificate and a context file. Existing files are never
     /// overwritten.
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
@@ -118,7 +118,7 @@ pub struct Issue {
 #[derive(Debug, Args)]
 #[group(id = "which", required = true, multiple = false, args = ["serial", "certificate"])]
 pub struct Revoke {
-    /// Locates the cluster CA.
+    /// Options for finding the cluster CA.
     #[command(flatten)]
     pub founded: CaArgs,
     /// Revoke the certificate with this serial number.
@@ -153,7 +153,7 @@ pub struct Doctor {
     /// Print the report as JSON.
     #[arg(long)]
     pub json: bool,
-    /// The lowest severity that causes a non-zero exit code.
+    /// Exit with a non-zero code if any check has this severity or worse.
     #[arg(long, value_name = "VERDICT", default_value = "fail")]
     pub fail_on: FailOn,
     /// Warn if a certificate expires within this time, for example 30d [default: 30d, or a third of the certificate's
@@ -175,9 +175,9 @@ pub struct Config {
 pub enum ConfigVerb {
     /// Print the JSON Schema of the configuration file.
     Schema,
-    /// Print the reference of all settings (docs/configuration.md).
+    /// Print the documentation of all settings (docs/configuration.md).
     Docs,
-    /// Print the effective value of each setting and its source.
+    /// Print each setting's effective value and where it was set.
     Print(Print),
 }
 

@@ -72,7 +72,8 @@ pub fn load(
     check_identity(settings, &identity)?;
     let root = LocalProvider::load(&settings.root_key, folder.path(), Arc::clone(&env.entropy))?;
     let keys = NodeKeys::load(folder.path(), identity.cluster, &root)?;
-    // Handle keys are not in the control state yet, so derive them from the index key with distinct labels.
+    // The keys that sign receipt handles and page tokens are not in the control state yet. Derive them from the index
+    // key, using distinct labels.
     let handles = Arc::new(HandleKeys::new(&keys.index, None));
     let sessions = Arc::new(SessionKeys::new(identity.cluster, &keys.index, Arc::clone(&env.entropy)));
     let index = IndexKey::new(&keys.index);

@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_is_told_of_a_day_before_its_end() {
+    fn revocation_list_warns_one_day_before_expiry() {
         const DAY: i64 = 86_400;
         for (until, expected) in [
             (None, CrlStatus::Valid),

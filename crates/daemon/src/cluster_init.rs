@@ -1,5 +1,5 @@
-//! Initializes the cluster: only the first start after `init` proposes `Init`, which includes the organization and its
-//! first administrator. A cluster that predates organizations gets one on its next start.
+//! Initializes the cluster. The first start after `init` proposes the `Init` command, which also creates the
+//! organization and its first administrator. A cluster that predates organizations gets one on its next start.
 
 use std::time::Duration;
 

@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn an_identity_is_read_back_and_anything_else_is_refused() {
+    fn identity_file_round_trips_and_invalid_content_is_rejected() {
         let text = String::from_utf8(identity(InitState::New).render().unwrap()).unwrap();
         for begun in [InitState::New, InitState::Formed, InitState::Joined, InitState::Member] {
             assert_eq!(NodeIdentity::parse(&identity(begun).render().unwrap()), Ok(identity(begun)));
@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_is_made_once_and_used_by_one() {
+    fn data_folder_is_created_once_and_locked_exclusively() {
         let outer = tempfile::tempdir().unwrap();
         let path = outer.path().join("a/data");
         assert!(matches!(DataDir::open(&path), Err(Error::NotInitialised { .. })));
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_begun_cluster_lost_is_not_begun_anew() {
+    fn lost_databases_are_not_silently_recreated() {
         let outer = tempfile::tempdir().unwrap();
         let folder = DataDir::create(outer.path()).unwrap();
         folder.set_identity(&identity(InitState::Joined)).unwrap();

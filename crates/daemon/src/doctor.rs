@@ -25,7 +25,7 @@ const EXIT_FAIL: u8 = 2;
 /// Exit code for warnings with `--fail-on warn`.
 const EXIT_WARN: u8 = 1;
 
-/// The lowest severity that causes a non-zero exit code.
+/// Exit with a non-zero code if any check has this severity or worse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum FailOn {
     /// Warnings and failures.
@@ -50,7 +50,7 @@ pub struct DoctorOptions {
     pub sources: ConfigSources,
     /// The output format.
     pub form: ReportFormat,
-    /// The lowest severity that causes a non-zero exit code.
+    /// Exit with a non-zero code if any check has this severity or worse.
     pub fail_on: FailOn,
     /// How long before a certificate expires to warn.
     pub expiry_seconds: Option<i64>,

@@ -211,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_planted_without_the_feature() {
+    fn fault_injection_requires_the_cargo_feature() {
         assert_eq!(InjectedFault::read(None).unwrap(), InjectedFault::Nothing);
         for value in ["no-sync", "no-seal", "no-delete"] {
             assert_eq!(InjectedFault::read(Some(value)).is_ok(), cfg!(feature = "planted"), "{value}");

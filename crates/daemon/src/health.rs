@@ -95,14 +95,14 @@ mod tests {
     }
 
     #[test]
-    fn a_listener_on_all_addresses_is_asked_on_loopback() {
+    fn wildcard_listener_is_queried_on_loopback() {
         for (told, asked) in [("0.0.0.0:1", "127.0.0.1:1"), ("[::]:1", "[::1]:1"), ("10.0.0.1:1", "10.0.0.1:1")] {
             assert_eq!(reachable(told.parse().unwrap()), asked.parse().unwrap());
         }
     }
 
     #[test]
-    fn nobody_there_is_an_error() {
+    fn unreachable_node_fails_the_health_check() {
         let socket = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = socket.local_addr().unwrap();
         drop(socket);

@@ -96,7 +96,7 @@ pub const READ_THROUGH_LIMIT_MS: u64 = 10_000;
 pub const PROBE_LIMIT_SYNCS: usize = 500;
 /// Bytes written before each test sync, about the size of a small log entry.
 pub const PROBE_WRITE_BYTES: usize = 4_096;
-/// `doctor` warns if the median sync latency exceeds this, which server disks do not.
+/// `doctor` warns if the median sync latency exceeds this. Server disks are faster.
 pub const SYNC_GOOD_US: u64 = 10_000;
 /// `doctor` fails if the median sync latency exceeds this, which is too slow for a cluster.
 pub const SYNC_BAD_US: u64 = 100_000;
@@ -112,7 +112,7 @@ pub const OPEN_FILES_SPARE_COUNT: u64 = 1_024;
 pub const CLOCK_MIN_MS: u64 = 1_767_225_600_000;
 /// The latest plausible system time: the start of 2100.
 pub const CLOCK_MAX_MS: u64 = 4_102_444_800_000;
-/// How long before a certificate expires `doctor` warns, capped at a third of its lifetime.
+/// `doctor` warns this long before a certificate expires, but not before the last third of its lifetime.
 pub const EXPIRY_WARN_SECONDS: i64 = 30 * 86_400;
 /// Maximum number of server names that `doctor` tests with a handshake.
 pub const HANDSHAKE_LIMIT_NAMES: usize = 16;
@@ -126,7 +126,7 @@ pub const SEEDS_LIMIT_COUNT: usize = 8;
 pub const SEED_LIMIT_MS: u64 = 2_000;
 /// `doctor` warns if two nodes' clocks differ by more than this.
 pub const CLOCK_OFF_WARN_MS: u64 = 500;
-/// `doctor` fails above this clock difference, at which a node gives up leadership.
+/// `doctor` fails if clocks differ by more than this. A node with such a clock gives up leadership.
 pub const CLOCK_OFF_FAIL_MS: u64 = bascule_replication::limits::CLOCK_SKEW_LIMIT_MS;
 /// Timeout for the readiness request of `basculed health`.
 pub const HEALTH_LIMIT_MS: u64 = 3_000;
@@ -165,5 +165,5 @@ pub const QUORUM_LOG_INTERVAL_MS: u64 = 10_000;
 pub const EARLY_API_AFTER_MS: u64 = 3_000;
 /// How often the file of peer addresses is compared with the view.
 pub const PEER_ADDRESSES_INTERVAL_MS: u64 = 1_000;
-/// The most that is read of the file of peer addresses.
+/// Maximum number of bytes read from the peer address file.
 pub const PEER_ADDRESSES_LIMIT_BYTES: u64 = 256 * 1_024;

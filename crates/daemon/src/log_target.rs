@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_strangers_become_harmless_file_names() {
+    fn untrusted_names_become_safe_file_names() {
         let long = "x".repeat(600);
         for (group, expected) in [
             ("orders", "orders.jsonl"),
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_go_to_their_groups_file_and_few_are_open() {
+    fn each_log_group_has_a_file_and_open_files_are_limited() {
         let outer = tempfile::tempdir().unwrap();
         let (folder, data) = (outer.path().join("logs"), outer.path().join("data"));
         std::fs::create_dir(&data).unwrap();
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn the_data_folder_takes_no_lines() {
+    fn log_target_rejects_the_data_folder() {
         let outer = tempfile::tempdir().unwrap();
         let data = outer.path().join("data");
         std::fs::create_dir(&data).unwrap();

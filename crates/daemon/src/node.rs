@@ -217,7 +217,8 @@ impl RunningNode {
             match tokio::time::timeout(Duration::from_millis(EARLY_API_AFTER_MS), &mut begin).await {
                 Ok(confirmed) => confirmed?,
                 Err(_) => {
-                    // No majority yet. Serve `cluster status`: all other calls fail until the view is confirmed below.
+                    // There is no majority yet. Start serving so that `cluster status` works. All other calls fail
+                    // until the view is confirmed below.
                     if services.view_store.current().cluster.is_some() {
                         enforcer.apply();
                         early_api = Some(open_api().await?);
@@ -266,8 +267,8 @@ impl RunningNode {
     }
 }
 
-/// Creates a flag file when the node first sees a peer. After data loss, the rows may no longer show that peers have a
-/// copy.
+/// Creates a flag file when the node first sees a peer. If the node later loses its rows, the flag still shows that
+/// peers have a copy.
 fn flag_first_peer(folder: &DataDir, groups: &Arc<Groups>, runtimes: &Runtimes) {
     let (path, groups) = (folder.peers_flag(), Arc::downgrade(groups));
     if path.exists() {

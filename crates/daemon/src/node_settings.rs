@@ -1,4 +1,4 @@
-//! Reconciles a node's configuration with its data folder, in the same way for a start and for `doctor`.
+//! Reconciles a node's configuration with its data folder. Used both at startup and by `doctor`.
 
 use crate::certificates::NODE_KEY;
 use crate::config::{self, ConfigSources, InvalidConfig, Settings};

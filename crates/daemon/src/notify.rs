@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_arrive_as_datagrams() {
+    fn notifications_arrive_as_datagrams() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("notify");
         let socket = UnixDatagram::bind(&path).unwrap();

@@ -13,7 +13,8 @@ use bascule_routing::view_store::ViewStore;
 use crate::data_dir;
 use crate::limits::{PEER_ADDRESSES_INTERVAL_MS, PEER_ADDRESSES_LIMIT_BYTES};
 
-/// The file in the data folder, with one line `ID=host:port` per member. The node itself never connects by it.
+/// The file's name in the data folder. It has one `ID=host:port` line per member. The node does not use it to connect
+/// to peers.
 const FILE: &str = "peers";
 
 /// Peer addresses by node.

@@ -1,5 +1,5 @@
-//! Keeps revocations in sync on a running node. Revocations in the control group go to the listeners and the local
-//! list; entries that `basculed revoke` added to the local list go to the control group.
+//! Keeps revocations in sync on a running node. Revocations stored in the control group are applied to the listeners
+//! and the local list. Entries that `basculed revoke` adds to the local list are proposed to the control group.
 //!
 //! In: the view, the local revocation list.
 //! Out: revoked serial numbers for the listeners, a re-signed list, proposals.

@@ -70,7 +70,7 @@ pub struct BoundAddresses {
 /// Runs the daemon until it receives a stop signal or fails. The last log line gives the reason and any advice.
 ///
 /// # Errors
-/// Fails with [`Error::Told`] after logging the cause.
+/// Fails with [`Error::AlreadyReported`] after logging the cause.
 pub fn run(options: RunOptions) -> Result<(), Error> {
     let air = Env { clock: Arc::new(System), entropy: Arc::new(System) };
     let (log, node) = (options.settings.log, &options.settings.node);
@@ -216,7 +216,7 @@ impl NodeRun<'_> {
                 }
                 ended = self.runtimes.monitor.first() => {
                     tracing::warn!(kind = ?ended.kind, "a critical task exited during startup");
-                    // A failing start makes its tasks exit, so wait briefly for the start's own, more specific error.
+                    // Tasks also exit when startup fails. Wait briefly for the startup error, which is more specific.
                     let start_result = timeout(Duration::from_millis(START_ERROR_LIMIT_MS), start).await;
                     return Err(start_result.ok().and_then(Result::err).unwrap_or(Error::TaskExited(ended)));
                 }

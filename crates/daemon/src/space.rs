@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_is_a_part_of_the_disk_or_a_size_or_the_lesser_of_both() {
+    fn threshold_is_a_percentage_a_size_or_the_smaller_of_both() {
         for (text, on_a_small_disk, on_a_large_one) in [
             ("10%", 102 * MIB + 419_430, 102 * GIB + 429_496_729),
             ("5GiB", 5 * GIB, 5 * GIB),
@@ -151,13 +151,14 @@ mod tests {
     }
 
     #[test]
-    fn limits_that_can_never_be_in_order_are_found() {
+    fn misordered_thresholds_are_detected() {
         for (warn, refuse, pause, expected) in [
             ("15%,20GiB", "10%,5GiB", "5%,1GiB", None),
             ("10%", "20%", "1%", Some("storage.refuse_free")),
             ("10%", "5%", "6%", Some("storage.pause_free")),
             ("1GiB", "2GiB", "0", Some("storage.refuse_free")),
-            // This order is valid for some disk sizes; on the others, the larger threshold applies to both.
+            // These thresholds are in order for some disk sizes. For other sizes, the larger threshold is used for both
+            // stages.
             ("10%", "5GiB", "1GiB", None),
             ("0", "0", "0", None),
         ] {
@@ -167,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn free_space_decides_what_is_still_written() {
+    fn free_space_determines_the_disk_stage() {
         let limits = limits("300MiB", "200MiB", "100MiB");
         use DiskPressure::{Ample, Low, Paused, Refusing};
         for (free_mib, before, expected) in [
@@ -195,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn the_words_of_a_full_disk_are_known() {
+    fn disk_full_errors_are_recognized() {
         let full = std::io::Error::from_raw_os_error(rustix::io::Errno::NOSPC.raw_os_error()).to_string();
         let quota = std::io::Error::from_raw_os_error(rustix::io::Errno::DQUOT.raw_os_error()).to_string();
         assert!(is_full(&full) && is_full(&format!("a write: {quota}")));
@@ -203,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn the_disk_of_a_folder_is_looked_at() {
+    fn disk_space_of_a_folder_is_measured() {
         let folder = tempfile::tempdir().unwrap();
         let space = limits("0", "0", "0").measure(folder.path(), DiskPressure::Ample).unwrap();
         assert!(space.total_bytes > 0 && space.free_bytes <= space.total_bytes && space.stage == DiskPressure::Ample);

@@ -241,7 +241,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clocks_go_on_and_chance_differs() {
+    fn clocks_advance_and_random_bytes_differ() {
         let (wall, boot) = (System.wall(), System.boot());
         assert!(wall.0 > 1_700_000_000_000, "{wall:?}");
         thread::sleep(Duration::from_millis(5));
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn only_ends_that_matter_are_told() {
+    fn only_unexpected_task_exits_are_reported() {
         use LeaderTaskLifetime::{Groups, Terms};
         check(TaskKind::Listener, Terms, Act::Returns, false, Some(false));
         check(TaskKind::Listener, Terms, Act::Returns, true, None);

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hold_is_read_back_and_a_broken_file_counts_as_none() {
+    fn upgrade_hold_round_trips_and_a_corrupt_file_is_ignored() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("upgrade");
         let file = UpgradeFile::at(path.clone());

@@ -111,8 +111,8 @@ async fn deliver(
     recorded(context.callers.call(&lane.target, order).await)
 }
 
-/// Rechecks permissions after decryption, which can be slow, and returns the latest view. Checks the original `lane`
-/// even if it has changed, because that is the target being called.
+/// Rechecks permissions after decryption, which can be slow, and returns the latest view. The check uses the original
+/// `lane` even if the target has since changed, because the attempt calls the original target.
 fn reauthorize(
     context: &DeliveryContext,
     asked: Arc<View>,

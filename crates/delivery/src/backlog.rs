@@ -123,7 +123,8 @@ fn sample(
     Ok(Some(backlog))
 }
 
-/// When the oldest pending event was accepted. It is at the watermark, or it is some target's first parked delivery.
+/// Returns when the oldest pending event was accepted. That event is either at the watermark or the first parked
+/// delivery of a target.
 fn oldest_pending(rows: &dyn Read) -> Result<Option<Millis>, Error> {
     let mut oldest = read::pending_events(rows, Sequence(0), 1)?.first().map(|event| event.sequence);
     let mut from = Uid(0);

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn attributes_are_those_of_eventbridge() {
+    fn dead_letter_attributes_match_eventbridge() {
         let dead = |exhausted, attempts| DeadDelivery {
             target: Uid(7),
             sequence: Sequence(3),

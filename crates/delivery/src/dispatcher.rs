@@ -1,5 +1,5 @@
-//! Drives delivery for one group that this node leads: loads rows, starts attempts and proposes commands, as `GroupDeliveryState`
-//! decides.
+//! Drives delivery for one group that this node leads. `GroupDeliveryState` makes the decisions; the dispatcher loads
+//! rows, starts attempts and proposes commands.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -229,8 +229,8 @@ impl Dispatcher {
         Ok(more)
     }
 
-    /// Whether attempts may start. They may not if another node could be the leader, or the view could show a revoked
-    /// permission.
+    /// Whether attempts may start. False if another node could be the leader, or if the view could still contain a
+    /// revoked permission.
     fn may_attempt(&self) -> bool {
         self.context.may_attempt(self.group, self.term)
     }

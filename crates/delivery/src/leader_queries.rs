@@ -97,7 +97,8 @@ fn purging(found: &[(u64, Sequence, Uid)], mark: PurgeMark) -> (Vec<Item>, Optio
     let old = found.iter().filter(|(_, sequence, _)| *sequence < mark.end);
     let items: Vec<_> = old.map(|(_, sequence, target)| Item { sequence: sequence.0, target: target.0 }).collect();
     let last = found.last().filter(|_| found.len() >= PURGE_CHUNK_ROWS);
-    // Newer messages with the same due time could fill every chunk, so move past that time.
+    // A chunk may hold only messages that are newer than the purge and share one due time. Skip past that time, or the
+    // scan would never advance.
     let stuck = items.is_empty() && last.is_some_and(|(due_ms, ..)| *due_ms == mark.due_ms);
     let next = last.map(|(due_ms, ..)| PurgeMark { due_ms: due_ms + u64::from(stuck), ..mark });
     (items, next)
@@ -274,7 +275,8 @@ impl LeaderQueries for LocalQueries {
     }
 }
 
-/// Computes a target's backlog: its references, plus pending events above the watermark that have none.
+/// Computes a target's backlog. Counts its references, plus the pending events above the watermark that have no
+/// reference.
 fn target_backlog(
     rows: &dyn Read,
     target: Uid,
@@ -329,7 +331,7 @@ fn is_pending_for(event: &StoredEvent, rule: Uid, minted: ControlIndex) -> bool 
     event.stamped_at() >= minted && event.stamp.rules.binary_search(&rule.0).is_ok()
 }
 
-/// What a queue holds in one group at group time `now`.
+/// Returns a queue's message counts in one group at group time `now`.
 pub(crate) fn queue_depth(rows: &dyn Read, queue: Uid, now: Millis) -> Result<Depth, shard::Error> {
     let messages = read::visible(rows, queue, COUNT_LIMIT_ROWS + 1)?;
     let mut depth = Depth { more: messages.len() > COUNT_LIMIT_ROWS, ..Depth::default() };
@@ -341,9 +343,9 @@ pub(crate) fn queue_depth(rows: &dyn Read, queue: Uid, now: Millis) -> Result<De
         depth.delayed =
             read::delayed(rows, queue, now.0, usize::try_from(depth.in_flight).unwrap_or(COUNT_LIMIT_ROWS))?;
     }
-    // The oldest message may be in flight and beyond those counted, but it usually has the lowest sequence number. Dead
-    // letters arrive out of order, so also use the first due time: for a message never received, that is its arrival
-    // time.
+    // The count may have missed the oldest message if it is in flight. That message usually has the lowest sequence
+    // number. Dead letters arrive out of order, so also check the earliest due time. For a message that was never
+    // received, the due time is its arrival time.
     let by_event = read::first_message(rows, queue)?.map(|message| message.enqueued().0);
     depth.oldest_ms = by_event.into_iter().chain(first_due_ms).min().unwrap_or_default();
     let size = read::counts(rows, queue)?.size.filter(|size| size.whole);

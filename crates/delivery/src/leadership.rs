@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_follower_hears_what_its_group_applied() {
+    async fn leader_is_notified_of_applied_effects() {
         let leadership = Leadership::new();
         let group = GroupId(1);
         let appended = |last| Effect::Appended { first: Sequence(1), last: Sequence(last) };
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_queue_is_forgotten_with_its_last_waiter() {
+    async fn queue_entry_is_removed_with_its_last_waiter() {
         let leadership = Leadership::new();
         leadership.leading(GroupId(1), 1);
         let (first, second) = (leadership.queue(Uid(3)), leadership.queue(Uid(3)));

@@ -15,7 +15,7 @@ pub const LANE_BEHIND_LIMIT_MS: u64 = 5_000;
 pub const LANE_OPEN_LIMIT_ATTEMPTS: usize = 128;
 /// Maximum concurrent attempts per lane once half of the group's unconfirmed limit is in flight.
 pub const LANE_SHARE_ATTEMPTS: usize = 16;
-/// A rate-limited lane's concurrency is its rate per second times this, because an attempt takes at most five seconds.
+/// Multiplied by a lane's rate per second to get its concurrency limit. An attempt takes at most five seconds.
 pub const OPEN_PER_RATE_ATTEMPTS: usize = 5;
 /// Maximum deliveries in memory per lane: a full window plus as many references.
 pub const LANE_HELD_LIMIT_DELIVERIES: usize = 2 * WINDOW_LIMIT_EVENTS;
@@ -41,7 +41,7 @@ pub const PARK_LIMIT_ROWS: usize = 1_024;
 pub const COMMANDS_LIMIT_BYTES: usize = 1_048_576;
 /// Maximum commands per proposal. A log entry allows slightly more.
 pub const COMMANDS_LIMIT_COUNT: usize = 900;
-/// Pause before rescanning a lane's references, per hundred that were skipped as not yet due.
+/// Pause before rescanning a lane's references, for every hundred references that the last scan skipped.
 pub const REFS_RESCAN_MS_PER_HUNDRED: u64 = 10;
 /// Minimum pause before rescanning a lane's references.
 pub const REFS_RESCAN_MIN_MS: u64 = 100;

@@ -168,7 +168,7 @@ pub fn references(
             continue;
         }
         let Some(event) = read::event(rows, sequence)? else {
-            // INVARIANT SH-2: a reference owns its event's row.
+            // INVARIANT SH-2: an event's row is kept as long as a reference to it exists.
             let torn =
                 shard::Error::Inconsistent { table: bascule_statemachine::table_ids::Table::Refs, invariant: "SH-2" };
             return Err(Error::Rows(torn));

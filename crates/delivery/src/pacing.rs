@@ -12,7 +12,7 @@ use bascule_model::uid::Sequence;
 
 /// The wait before the first retry, before jitter.
 const FIRST_BACKOFF_MS: u64 = 1_000;
-/// The longest wait between retries, before jitter: 185 of them fill most of a day.
+/// The longest wait between retries, before jitter. With this wait, 185 retries take most of a day.
 const LONGEST_BACKOFF_MS: u64 = 480_000;
 /// Consecutive failed first attempts that open the circuit breaker.
 const BREAKER_FAILURES: u32 = 10;
@@ -42,7 +42,7 @@ pub struct LaneLimits {
     pub rate_per_s: Option<u32>,
     /// Retries after the first attempt, 0 to 185.
     pub retries: u32,
-    /// Age past which nothing is retried, counted from acceptance.
+    /// Maximum event age for retries, counted from when the event was accepted.
     pub age_ms: u64,
 }
 
@@ -78,7 +78,7 @@ pub enum AttemptReport {
         /// How long to pause the whole lane, because the target is throttling calls.
         quiet_ms: u64,
     },
-    /// An internal error prevented the call. Counts neither as an attempt nor against the target.
+    /// An internal error prevented the call. This counts neither as an attempt nor as a target failure.
     Held,
     /// A policy denied the call. Does not count as an attempt.
     Forbidden {

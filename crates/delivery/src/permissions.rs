@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_is_looked_at_soon_and_everything_now_and_then() {
+    fn permissions_are_rechecked_after_changes_and_periodically() {
         let view = |index| View::of(ControlIndex(index), bascule_statemachine::control::state::State::default());
         let mut rights = PermissionChecker::default();
         assert_eq!(rights.due(ControlIndex(1)), Millis(0));

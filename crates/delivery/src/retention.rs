@@ -18,8 +18,8 @@ use crate::limits::{RETENTION_CHUNK_ROWS, RETENTION_INTERVAL_MS};
 
 const _: () = assert!(2 * RETENTION_CHUNK_ROWS <= EXPIRE_LIMIT_ROWS);
 
-/// Runs until `stop` is set. To keep idle rounds cheap, an expired row after a full chunk of newer rows is deleted only
-/// later.
+/// Runs until `stop` is set. To keep idle rounds cheap, a scan stops at a full chunk of unexpired rows. Expired rows
+/// beyond that chunk are deleted in a later round.
 pub(crate) async fn run(context: &DeliveryContext, leadership: &Leadership, mut stop: watch::Receiver<bool>) {
     let mut ticks = tokio::time::interval(Duration::from_millis(RETENTION_INTERVAL_MS));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_lies_in_any_account_is_kept_for_so_long() {
+    fn retention_periods_cover_all_accounts() {
         let key_id = Bytes::copy_from_slice(KeyId::from_random([1; 12]).as_bytes());
         let bus = |uid, account| rows::BusRow {
             uid,

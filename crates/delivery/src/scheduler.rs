@@ -1,8 +1,8 @@
-//! Fires scheduled rules: the control leader puts one event per due time and records that it did.
+//! Fires scheduled rules. For each due time, the control leader puts one event and records the firing.
 //!
 //! In: the view's schedules, and the time.
-//! Out: a stored event for that rule only, then the due time in the rule's row.
-//! Never: fires more than the latest of a rule's missed due times.
+//! Out: an event addressed only to the scheduled rule, then a record of the firing in the rule's row.
+//! Never: replays every missed due time of a rule; only the latest one fires.
 //!
 //! The event id derives from the rule and due time and also serves as the client token. A new leader can therefore
 //! repeat a put without creating a duplicate

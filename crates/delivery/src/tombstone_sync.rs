@@ -1,4 +1,5 @@
-//! Runs on the control leader and sends tombstones of deleted buses and queues to each shard group until it confirms.
+//! Sends the tombstones of deleted buses and queues to each shard group, retrying until the group confirms them. Runs
+//! on the control leader.
 
 use std::time::Duration;
 

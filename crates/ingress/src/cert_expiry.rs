@@ -1,9 +1,9 @@
-//! Tracks certificates that expire soon and are not renewed automatically: client certificates seen by this node, and
-//! the node's own.
+//! Tracks certificates that expire soon and are not renewed automatically. This covers the node's own certificates and
+//! those of its clients.
 //!
 //! In: the certificate of each connection, the time.
 //! Out: one log line a day for each expiring certificate; the full list for the cluster status.
-//! Never: an entry for a certificate that is renewed in time, or an unbounded number of entries.
+//! Never: lists a certificate that is renewed in time, or grows without a limit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_ends_soon_a_month_before_or_in_the_last_third_of_a_short_life() {
+    fn expiry_warning_starts_a_month_ahead_or_in_the_last_third_of_validity() {
         for (life, left, expected) in [
             (YEAR, 31 * DAY, false),
             (YEAR, 30 * DAY, false),
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_caller_is_named_once_a_day_until_it_has_another_certificate() {
+    fn expiring_client_certificate_is_logged_daily_until_renewed() {
         let clock = Arc::new(ManualClock(AtomicU64::new(0)));
         let expiring_certs = ExpiryTracker::new(Arc::clone(&clock) as _);
         let at = |days: i64| clock.0.store((days * DAY) as u64, Ordering::SeqCst);

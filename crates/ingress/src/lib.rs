@@ -1,8 +1,8 @@
 //! Serves the API: listeners, the middleware stack, request handlers and error mapping.
 //!
 //! In: untrusted bytes over mTLS.
-//! Out: requests that were authenticated, authorized and validated, in an order that types enforce; responses, or
-//! errors with a reason.
+//! Out: responses, or errors with a reason. The type system ensures that each request is authenticated, authorized and
+//! validated, in that order.
 //! Never: invoking a target, accessing storage directly, proposing for an unauthorized caller, or serving a unary call
 //! without a deadline.
 

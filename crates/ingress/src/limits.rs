@@ -1,4 +1,4 @@
-//! Limits of this crate, each named with its unit last.
+//! The limits of this crate. Each name ends with its unit.
 
 use bascule_api::limits::{ATTEMPT_DEADLINE_MAX_MS, SUBSCRIBE_CREDITS_MAX_COUNT};
 
@@ -18,13 +18,12 @@ pub const UNFINISHED_LIMIT_MS: u64 = 10_000;
 pub const CONTROL_FRAMES_LIMIT_COUNT: u32 = 20_000;
 /// The window in which control frames are counted.
 pub const CONTROL_FRAMES_WINDOW_MS: u64 = 10_000;
-/// How long before its client certificate expires a connection is drained, at most.
+/// A connection is drained at most this long before its client certificate expires.
 pub const DRAIN_EARLY_LIMIT_MS: u64 = 60_000;
-/// For certificates close to expiry, the lead time for draining is the validity remaining at the handshake divided by
-/// this.
+/// If a client certificate is close to expiry, its connection is drained with 1/N of the time left, measured from the
+/// handshake.
 pub const DRAIN_EARLY_PART: u64 = 4;
-/// Connections are drained early by up to the maximum age divided by this, so that clients do not all reconnect at
-/// once.
+/// Connections are drained early by up to 1/N of their maximum age, so that clients do not all reconnect at once.
 pub const DRAIN_JITTER_PART: u64 = 10;
 /// Time that a draining connection has to finish its calls before it is aborted.
 pub const DRAIN_GRACE_MS: u64 = 65_000;
@@ -196,7 +195,7 @@ const _: () = assert!(SUBSCRIBE_PAUSE_FIRST_MS <= SUBSCRIBE_PAUSE_LIMIT_MS);
 pub const MAJORITY_CACHE_MS: u64 = 500;
 /// How long `DescribeCluster` waits for a majority before it responds with the last known state.
 pub const STATUS_MAJORITY_LIMIT_MS: u64 = 2_000;
-/// How long after its last error a target without pending events still counts as failing.
+/// A target with no pending events counts as failing for this long after its last error.
 pub const FAILING_TARGET_WINDOW_MS: u64 = 5 * 60 * 1_000;
 
 /// Size of one queue message, and of all messages of one SendMessage call.

@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_list_is_the_contracts() {
+    fn operations_match_the_api_descriptors() {
         // Method names appear verbatim in the descriptors, so a wrong name in the list would not be found.
         let contract = bascule_api::FILE_DESCRIPTOR_SET;
         for operation in Operation::ALL {

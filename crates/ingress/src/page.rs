@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_follow_each_other_and_tokens_hold_for_their_listing_alone() {
+    fn page_tokens_continue_only_their_own_listing() {
         let keys = HandleKeys::new(&Secret::new([3; 32]), None);
         let names = ["a", "b", "c", "d", "e"];
         let items = || names.iter().map(|name| (*name, *name));

@@ -1,6 +1,6 @@
 //! Rewords the rejection reasons of the control state machine for callers.
 //!
-//! The state machine stores these texts in the rows of remembered requests. All builds must store the same bytes, so the
+//! The state machine stores these texts in its saved replies to requests. All builds must store the same bytes, so the
 //! texts cannot be changed there.
 
 use bascule_model::fault::Fault;

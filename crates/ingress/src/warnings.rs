@@ -1,4 +1,4 @@
-//! Warns about parts of a policy that have no effect when the policy is stored.
+//! When a policy is stored, warns about any parts of it that have no effect.
 
 use bascule_api::v1::PolicyWarning;
 use bascule_policy::lint::{self, Finding};

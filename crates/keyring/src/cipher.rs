@@ -14,7 +14,7 @@ use crate::secret::Secret;
 pub(crate) const TAG_BYTES: usize = 16;
 /// Bytes of a key commitment.
 pub(crate) const COMMITMENT_BYTES: usize = 32;
-/// Bytes of a subkey and its commitment, derived in one go.
+/// The combined size of a subkey and its commitment, which are derived together.
 const DERIVED_BYTES: usize = Secret::LEN_BYTES + COMMITMENT_BYTES;
 
 /// An encryption key with its public key commitment. Without a commitment, a GCM ciphertext can be valid under several
@@ -25,7 +25,8 @@ pub(crate) struct Subkey {
 }
 
 impl Subkey {
-    /// HKDF(`parent`, salt = `salt`, info = `label` and `owner`), 64 bytes: the subkey, then its commitment (RFC 5869).
+    /// Derives 64 bytes with HKDF (RFC 5869): the subkey, then its commitment. The input key is `parent`, the salt is
+    /// `salt`, and the info is `label` and `owner`.
     pub(crate) fn derive(parent: &Secret, salt: &[u8], label: &str, owner: &[u8]) -> Result<Self, Error> {
         let mut derived = Zeroizing::new([0; DERIVED_BYTES]);
         let length = u8::try_from(label.len()).map_err(|_| Error::CipherRefused)?;

@@ -28,7 +28,7 @@ impl RecordKind {
     pub const ALL: &'static [Self] =
         &[Self::Event, Self::Input, Self::Message, Self::Audit, Self::Credentials, Self::Definition, Self::AccessKey];
 
-    /// The kind of a number; `None` for numbers that this build does not know.
+    /// Converts a stored number to a kind. Returns `None` if this build does not know the number.
     #[must_use]
     pub fn from_number(number: u8) -> Option<Self> {
         Self::ALL.iter().copied().find(|kind| *kind as u8 == number)

@@ -1,4 +1,4 @@
-//! Data keys (one per bus, and per archive that has its own) and a bounded cache of unwrapped keys.
+//! Data keys, and a bounded cache of unwrapped keys. Each bus has a data key, and an archive may have its own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_let_go() {
+    fn cached_keys_can_be_evicted() {
         let keys = DataKeys::default();
         let drawn = drawn(3);
         for (key, now) in drawn.iter().zip([10, 20, 30]) {

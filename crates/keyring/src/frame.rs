@@ -1,5 +1,5 @@
-//! The encrypted frame format: a payload encrypted with its own content key, plus one slot per data key with the
-//! wrapped content key.
+//! The format of an encrypted frame. The payload is encrypted with its own content key. The frame has one slot per data
+//! key, and each slot holds a wrapped copy of the content key.
 //!
 //! Layout of format 1, in bytes: format (1), slot count (1), slots (136 each), ciphertext, tag (16). A slot: key id
 //! (16), salt (32), counter (8, big-endian), commitment (32), wrapped content key (32), tag (16).

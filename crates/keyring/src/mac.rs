@@ -6,7 +6,8 @@ use crate::secret::Secret;
 /// Bytes of each MAC.
 pub const MAC_BYTES: usize = 16;
 
-/// The key for names in row keys, ordering keys and client tokens; equal on every node, never rotated.
+/// The MAC key that hides row names, ordering keys and client tokens. It is the same on every node and is never
+/// rotated.
 #[derive(Debug)]
 pub struct IndexKey(MacKey);
 
@@ -96,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_names_are_apart_by_use_and_owner() {
+    fn macs_of_equal_names_differ_by_purpose_and_owner() {
         let key = IndexKey::new(&Secret::new([1; 32]));
         let other = IndexKey::new(&Secret::new([2; 32]));
         let macs = [
@@ -117,7 +118,8 @@ mod tests {
 
     #[test]
     fn the_mac_is_hmac_sha_256() {
-        // RFC 4231 has no 32-byte key with our framing, so the framing is rebuilt here from the library's plain HMAC.
+        // No RFC 4231 test vector has a 32-byte key and our framing. Compute the expected value with the library's
+        // plain HMAC instead.
         let secret = Secret::new([1; 32]);
         let mut framed = Vec::new();
         for part in [&b"bascule token content"[..], b"x"] {

@@ -69,7 +69,7 @@ mod tests {
     use crate::testing::CounterEntropy;
 
     #[test]
-    fn a_spent_sealer_is_replaced() {
+    fn exhausted_salt_is_replaced() {
         let nonces = Nonces::<16>::with_limit(Arc::new(CounterEntropy::new(1)), 3).unwrap();
         let taken: Vec<_> = (0..9).map(|_| nonces.take().unwrap()).collect();
         let sealers: BTreeSet<_> = taken.iter().map(|(salt, _)| *salt).collect();
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn without_entropy_a_spent_sealer_seals_no_more() {
+    fn exhausted_salt_fails_without_entropy() {
         let steps = Arc::new(CounterEntropy::new(1));
         let nonces = Nonces::<16>::with_limit(steps.clone(), 1).unwrap();
         nonces.take().unwrap();

@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_prints_nothing() {
+    fn secret_is_redacted_in_debug_output() {
         let secret = Secret::new([0x5a; 32]);
         let text = format!("{secret:?}");
         assert_eq!(text, "Secret(..)");

@@ -1,5 +1,5 @@
-//! Encrypts role session claims into tokens that only this cluster can read and only the original certificate identity
-//! can use.
+//! Encrypts a role session's claims into a token. Only this cluster can read the token, and only the original
+//! certificate identity can use it.
 //!
 //! Layout of format 1, in bytes: format (1), salt (32), commitment (32), ciphertext, tag (16). Each token has its own
 //! key, so a zero nonce is safe.
@@ -29,7 +29,8 @@ pub struct SessionKeys {
 }
 
 impl SessionKeys {
-    /// Derives the session key from a cluster-wide secret, which can therefore have other uses too.
+    /// Derives the session key from a cluster-wide secret. Deriving a separate key lets the secret be used for other
+    /// purposes too.
     #[must_use]
     pub fn new(cluster: ClusterId, shared: &Secret, entropy: Arc<dyn Entropy>) -> Self {
         let secret = Secret::new(cipher::hmac_sha256(shared.expose(), &[LABEL.as_bytes(), &cluster.0]));
@@ -106,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_opens_beside_its_bearer_alone() {
+    fn token_decrypts_only_for_its_bearer() {
         let own = keys(1, 1);
         let token = own.encrypt(BEARER, b"claims").unwrap();
         assert_eq!(own.decrypt(BEARER, &token).unwrap().as_slice(), b"claims");
@@ -121,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn no_bit_of_a_token_may_differ() {
+    fn any_bit_flip_invalidates_a_token() {
         let own = keys(1, 1);
         let token = own.encrypt(BEARER, b"claims of a role").unwrap();
         for at in 0..token.len() {
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn claims_that_are_too_long_make_no_token() {
+    fn oversized_claims_are_rejected() {
         let own = keys(1, 1);
         let most = SESSION_TOKEN_LIMIT_BYTES - HEAD_BYTES - TAG_BYTES;
         let token = own.encrypt(BEARER, &vec![7; most]).unwrap();

@@ -54,7 +54,7 @@ mod tests {
     use crate::secret::Secret;
 
     #[test]
-    fn the_oldest_goes_first() {
+    fn oldest_subkey_is_evicted_first() {
         let subkeys = Subkeys::<1>::new(2);
         let secret = Secret::new([1; 32]);
         for salt in [[1], [2], [2], [3]] {

@@ -5,7 +5,8 @@ use crate::cipher;
 /// Bytes of a signature.
 pub const SIGNATURE_BYTES: usize = 32;
 
-/// HMAC-SHA-256 under a receiver's secret over `id.timestamp.body`; `timestamp` is in seconds since the Unix epoch.
+/// Computes the HMAC-SHA-256 of `id.timestamp.body` with the receiver's secret. `timestamp` is in seconds since the
+/// Unix epoch.
 #[must_use]
 pub fn sign(secret: &[u8], id: &str, timestamp: u64, body: &[u8]) -> [u8; SIGNATURE_BYTES] {
     cipher::hmac_sha256(secret, &[id.as_bytes(), b".", timestamp.to_string().as_bytes(), b".", body])

@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn arns_are_read_and_refused() {
+    fn valid_arns_parse_and_invalid_ones_are_rejected() {
         let edge = format!("arn:aws:events:us-east-1:000000000000:{}", "a".repeat(1600 - 38));
         for text in [
             "arn:aws:events:us-east-1:000000000000:event-bus/default",
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn arns_of_elsewhere_are_told_apart() {
+    fn arns_of_other_regions_or_partitions_are_detected() {
         for (text, told) in [
             ("arn:aws:sqs:us-east-1:123456789012:q", ""),
             (
@@ -446,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn one_arn_stands_for_all_its_spellings() {
+    fn all_spellings_of_an_arn_have_one_canonical_form() {
         for (given, expected) in [
             ("events:us-east-1:000000000000:event-bus/b", "event-bus/b"),
             ("events:us-east-1:000000000000:event-bus:b", "event-bus/b"),
@@ -469,7 +469,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_parses_shows_as_it_was(text in "(arn|aws|:|events|us-east-1|000000000000|x|/| ){0,14}") {
+        fn parsed_arns_display_unchanged(text in "(arn|aws|:|events|us-east-1|000000000000|x|/| ){0,14}") {
             if let Ok(arn) = Arn::parse("Arn", &text) {
                 prop_assert_eq!(arn.to_string(), text);
             }

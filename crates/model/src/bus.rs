@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn descriptions_and_keys_hold_at_their_borders() {
+    fn bus_description_and_key_limits_are_enforced() {
         for (description, key, good) in [
             (0, None, true),
             (512, Some("a".repeat(2_048)), true),

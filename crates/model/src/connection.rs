@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn connections_hold_at_their_borders_and_show_no_secret() {
+    fn connection_limits_are_enforced_without_revealing_secrets() {
         let secret = || Secret::new("s3cret".to_owned());
         let key = |header: &str| Auth::ApiKey { header: header.to_owned(), value: secret() };
         let basic = |user: &str| Auth::Basic { user: user.to_owned(), password: secret() };

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn endpoints_hold_at_their_borders() {
+    fn endpoint_limits_are_enforced() {
         let long = |length: usize| format!("https://h/{}", "p".repeat(length - 10));
         for (endpoint, good) in [
             ("https://h", true),
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn methods_are_read_by_their_words() {
+    fn http_methods_parse_by_name() {
         for method in Method::ALL {
             assert_eq!(Method::parse(method.word()), Ok(method));
         }

@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_refused_in_the_services_words() {
+    fn entry_errors_use_eventbridge_wording() {
         let needed = |name: &str| format!("Parameter {name} is not valid. Reason: {name} is a required argument.");
         let none = String::new();
         for (entry, message) in [
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn calls_hold_at_their_borders() {
+    fn put_call_limits_are_enforced() {
         let big = |detail: usize| Entry { detail: "x".repeat(detail), ..entry() };
         for (entries, good) in [
             (vec![], false),

@@ -180,7 +180,7 @@ pub enum Fault {
         /// The resource name.
         name: String,
     },
-    /// An epoch that the permit depends on has changed, so the call must be authorized again at `index`.
+    /// Permissions may have changed since the call was authorized. It must be authorized again at `index`.
     #[error("permissions changed at control index `{index}`, after the call was authorized")]
     Conflict {
         /// The index at which to authorize again.

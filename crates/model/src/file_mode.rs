@@ -1,4 +1,5 @@
-//! The one exception to the rule that only its owner may read a file with a secret.
+//! Recognizes systemd credentials. They are the only exception to the rule that a secret file must be readable only by
+//! its owner.
 
 /// Whether a file has the mode and ownership that systemd's `LoadCredential=` gives it.
 ///

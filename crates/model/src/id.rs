@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_length_before_each_field_keeps_neighbours_apart() {
+    fn length_prefixes_keep_hashed_fields_distinct() {
         assert_ne!(hash("x", &[b"ab", b"c"]), hash("x", &[b"a", b"bc"]));
         assert_ne!(hash("xa", &[b"b"]), hash("x", &[b"ab"]));
         assert_ne!(hash("x", &[b"", b"a"]), hash("x", &[b"a", b""]));
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_read_back_from_their_text() {
+    fn ids_round_trip_through_text() {
         let id = EventId::from_random([0xff; 16]);
         assert_eq!(id.to_string(), "ffffffff-ffff-4fff-bfff-ffffffffffff");
         assert_eq!(EventId::parse(&id.to_string()), Some(id));

@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_identity_has_one_text() {
+    fn identity_has_one_valid_spelling() {
         let long = format!("spiffe://d/{}", "a".repeat(2_037));
         for good in [
             "spiffe://example.org/ns/a/sa/b",

@@ -8,7 +8,7 @@ use crate::limits::{
     POLICY_NAME_LIMIT_CHARS, PRINCIPAL_NAME_LIMIT_CHARS, QUEUE_NAME_LIMIT_CHARS, ZONE_NAME_LIMIT_CHARS,
 };
 
-/// `[.\-_A-Za-z0-9]`, which rules, targets, connections and API destinations share.
+/// Checks for `[.\-_A-Za-z0-9]`, the characters allowed in rule, target, connection and API destination names.
 const fn is_plain(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_')
 }
@@ -21,7 +21,7 @@ const fn is_queue(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_')
 }
 
-/// `[\w+=,.@-]`, which IAM's names share (`reference_iam-quotas`).
+/// Checks for `[\w+=,.@-]`, the characters allowed in IAM names (`reference_iam-quotas`).
 const fn is_iam(byte: u8) -> bool {
     is_plain(byte) || matches!(byte, b'+' | b'=' | b',' | b'@')
 }
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn names_hold_at_their_borders() {
+    fn name_limits_are_enforced() {
         let of = |length: usize| "a".repeat(length);
         let (l64, l65, l80, l81, l256, l257) = (of(64), of(65), of(80), of(81), of(256), of(257));
         let plain_bad = ["", &l65, "a/b", "a b", "ä", "a:b", "a\n", "*"];

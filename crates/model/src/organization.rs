@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn names_hold_at_their_borders() {
+    fn name_limits_are_enforced() {
         let of = |length: usize| "ä".repeat(length);
         for (name, unit, account) in [
             (of(1), true, true),

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_and_durations_hold_at_their_borders() {
+    fn path_and_duration_limits_are_enforced() {
         let of = |length: usize| format!("/{}/", "a".repeat(length - 2));
         for (path, good) in [
             (NO_PATH, true),

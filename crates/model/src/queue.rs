@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn queues_hold_at_their_borders() {
+    fn queue_limits_are_enforced() {
         let queue = Queue::new(QueueName::parse("q").unwrap());
         assert_eq!(queue.check(), Ok(()));
         for (visibility_s, retention_s, good) in

@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_passes_at_its_rate_and_a_seconds_worth_more() {
+    fn key_is_limited_to_its_rate_plus_a_one_second_burst() {
         for per_second in [1, 10, 50, 1_000] {
             let mut rates = buckets();
             let mut passes = |at: u64| (0..3).filter(|_| rates.take("a", per_second, 1, at).is_ok()).count() as u64;
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_as_told_passes() {
+    fn request_passes_after_the_reported_wait() {
         let mut bucket = Bucket::default();
         let mut now_ms = 1_000;
         for _ in 0..10 {
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn many_at_once_are_charged_for_all() {
+    fn batch_is_charged_for_every_item() {
         let mut rates = buckets();
         rates.take("a", 100, 60, 1_000).unwrap();
         assert!(rates.take("a", 100, 60, 1_000).is_err());

@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_hold_at_their_borders() {
+    fn rule_limits_are_enforced() {
         let of = |length: usize| Some("p".repeat(length));
         let all = RuleState::EnabledWithAllManagementEvents;
         for (bus, pattern, schedule, state, description, good) in [
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_that_is_too_long_is_told_with_its_length() {
+    fn overlong_pattern_error_includes_the_length() {
         for (length, message) in [
             (2_049, "characters per event pattern would be `2049`, the limit is 2048".to_owned()),
             (

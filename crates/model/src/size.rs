@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_are_read_as_they_are_written() {
+    fn byte_sizes_parse_and_format() {
         for (text, bytes) in [
             ("0", Some(0)),
             ("1048576", Some(1 << 20)),

@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tags_hold_at_their_borders() {
+    fn tag_limits_are_enforced() {
         let of = |length: usize| "t".repeat(length);
         let many: Vec<(String, String)> = (0..51).map(|nth| (nth.to_string(), String::new())).collect();
         let many =

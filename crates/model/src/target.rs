@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn retry_policies_hold_at_their_borders() {
+    fn retry_policy_limits_are_enforced() {
         for (attempts, age_s, good) in
             [(0, 60, true), (185, 86_400, true), (186, 60, false), (0, 59, false), (0, 86_401, false)]
         {
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn targets_hold_at_their_borders() {
+    fn target_limits_are_enforced() {
         let at = "us-east-1:000000000000";
         let queue = target(&format!("sqs:{at}:q"));
         let bus = target(&format!("events:{at}:event-bus/b"));

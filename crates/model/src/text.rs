@@ -35,7 +35,7 @@ impl Utf16 {
     }
 }
 
-/// The bytes are in an unsupported encoding. Holds none of them, because they may be secret.
+/// The bytes are in an unsupported encoding. The error omits the bytes, because they may be secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("line {line} is not valid UTF-8 or UTF-16; save the file as UTF-8")]
 pub struct BadEncoding {

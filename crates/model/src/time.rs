@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_go_there_and_back() {
+    fn timestamps_round_trip() {
         for (text, millis) in [
             ("1970-01-01T00:00:00Z", 0),
             ("2026-11-23T09:30:00Z", 1_795_426_200_000),

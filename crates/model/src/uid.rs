@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_incarnation_orders_before_any_counter() {
+    fn incarnation_takes_precedence_over_counter_in_ordering() {
         let old = Uid::new(1, (1 << 48) - 1).unwrap();
         let new = Uid::new(2, 0).unwrap();
         assert!(old < new);

@@ -65,7 +65,7 @@ impl Block {
     /// Whether the block contains `address`.
     #[must_use]
     pub fn contains(&self, address: Address) -> bool {
-        // A shift by the whole width is the empty mask: then every address of the family is inside.
+        // Shifting by the full width means an empty mask, which matches every address of the family.
         match (self.address, address) {
             (Address::V4(own), Address::V4(other)) => {
                 (own ^ other).checked_shr(32 - u32::from(self.bits)).unwrap_or_default() == 0

@@ -11,18 +11,19 @@ use crate::parse;
 /// represented.
 pub type Text = Box<[u8]>;
 
-/// A field's path: the keys from the root, split at their dots too, since `a.b` and `{"a":{"b":…}}` are one path.
+/// A field's path, as a list of keys from the root. Keys are split at dots, because `a.b` and `{"a":{"b":…}}` are the
+/// same path.
 pub type Path = Vec<Text>;
 
-/// A pattern. An event matches if one alternative does.
+/// A parsed pattern. It matches an event if any of its alternatives matches.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Pattern {
-    /// More than one only with `$or`.
+    /// The alternatives. A pattern without `$or` has exactly one.
     pub alternatives: Vec<Conjunction>,
 }
 
-/// One alternative of a pattern: every field needs a value that one of its matchers accepts. Sorted, so fields with a
-/// common prefix are adjacent.
+/// One alternative of a pattern. It matches if, for every field, one of the field's matchers accepts a value. Fields
+/// are sorted, so those with a common prefix are adjacent.
 pub type Conjunction = BTreeMap<Path, Vec<Matcher>>;
 
 /// A condition on a single value.

@@ -79,7 +79,7 @@ pub fn lists(alternatives: &[Conjunction]) -> BTreeMap<&Path, Vec<&[Matcher]>> {
     all
 }
 
-/// Whether the fields share a parent object that may be an array element. `detail` itself never is one.
+/// Whether the fields share a parent object that could be an array element. `detail` is never an array element.
 fn may_share_an_array(one: &Path, other: &Path) -> bool {
     let common = one.iter().zip(other).take_while(|(one, other)| one == other).count();
     common > usize::from(one.first().is_some_and(|first| **first == *b"detail"))

@@ -88,15 +88,16 @@ fn choose(
     visits: &mut usize,
     mut add: impl FnMut(ElementSelection, &mut usize) -> Result<(), TooManyCombinations>,
 ) -> Result<(), TooManyCombinations> {
-    // A selection of just this element or one of its ancestors is the least restrictive, so no other needs checking.
+    // Selecting only this element, or one of its ancestors, restricts later fields the least. Other selections can then
+    // be skipped.
     for place in ancestors(event, ancestor_at_depth(event, element, before)) {
         count_visit(event, visits)?;
         if selections.contains(&[place][..]) {
             return add(vec![element], visits);
         }
     }
-    // In a regular event a path leads through only one array per element, so every other selection chose a conflicting
-    // element.
+    // Without repeated keys or nested arrays, a path passes through only one array per element. All other selections
+    // therefore conflict with this element.
     if !event.irregular {
         return Ok(());
     }

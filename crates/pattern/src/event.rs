@@ -40,7 +40,8 @@ pub(crate) struct Element {
     pub(crate) depth: u32,
 }
 
-/// A parsed event. Takes memory in proportion to the text, whatever its shape: paths and elements point to their parents.
+/// A parsed event. Paths and elements point to their parents, so memory use is proportional to the text size for any
+/// event.
 #[derive(Debug, Clone)]
 pub struct Event {
     nodes: HashMap<(u32, Text), u32>,
@@ -139,7 +140,7 @@ impl Event {
         u32::try_from(self.elements.len() - 1).unwrap_or(u32::MAX)
     }
 
-    /// Follows a dotted key. Returns the node of its first segment, and the node and depth of its last.
+    /// Follows a dotted key. Returns the first segment's node, and the last segment's node and depth.
     fn descend(&mut self, mut node: u32, mut depth: u32, key: &[u8]) -> (u32, (u32, u32)) {
         let mut first = None;
         for part in key.split(|byte| *byte == b'.') {

@@ -2,7 +2,7 @@
 
 use crate::event::characters;
 
-/// Bytes of a character's longest form: three characters of four bytes.
+/// Maximum size of a character after case conversion: three characters of four bytes each.
 const FORM_MAX_BYTES: usize = 12;
 
 /// Whether `value` starts with `pattern` (or equals it, if `whole` is set), ignoring case.
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cases_are_passed_over_at_both_ends() {
+    fn prefix_and_suffix_matching_ignore_case() {
         let rows = [
             ("straße", "STRASSE", true, true, true),
             ("sse", "Straße", false, false, false),
@@ -100,7 +100,7 @@ mod tests {
 
     /// Trying every start position would take hours here.
     #[test]
-    fn a_long_end_is_found_at_once() {
+    fn suffix_match_is_fast_on_long_values() {
         let value = "ß".repeat(500_000);
         assert!(ends("ß".repeat(4_000).as_bytes(), value.as_bytes()));
         assert!(!ends(format!("b{}", "ß".repeat(4_000)).as_bytes(), value.as_bytes()));

@@ -24,11 +24,12 @@ pub const ELEMENTS_LIMIT_VISITS: usize = 250_000;
 pub const EXPLAINED_VALUES_MAX_COUNT: usize = 3;
 /// Longest text that an explanation shows.
 pub const EXPLAINED_TEXT_MAX_CHARS: usize = 96;
-/// Maximum conjunctions under one index key before they are split by a second key.
+/// Maximum number of conjunctions (pattern alternatives) listed under one index key. A longer list is split by a second
+/// key.
 pub const LIST_MAX_ITEMS: usize = 64;
 /// Maximum number of successive key lookups that lead to a conjunction.
 pub const GROUP_LIMIT_LEVELS: u32 = 3;
-/// Maximum keys of a field used to split a list, because a conjunction is listed under each key.
+/// A field can split a list only if it has at most this many keys, because the conjunction is listed under each key.
 pub const SPLIT_FIELD_MAX_KEYS: usize = 4;
 /// Maximum distinct prefix or suffix lengths looked up per path.
 pub const LENGTHS_MAX_COUNT: usize = 8;
@@ -38,7 +39,7 @@ pub const EXCEPT_MAX_KINDS: usize = 16;
 pub const PART_LIMIT_RATIO: usize = 3;
 /// Maximum rules merged during an update. Larger merges are deferred until the caller asks for them.
 pub const MERGE_NOW_LIMIT_RULES: usize = 512;
-/// Number of events after which scratch memory that grew for a much larger event is released.
+/// After this many events, scratch memory is released if it is much larger than they needed.
 pub const SCRATCH_KEPT_EVENTS: u32 = 4_096;
 /// Scratch memory for events up to this size is never released.
 pub const SCRATCH_KEPT_BYTES: usize = 64 << 10;

@@ -1,5 +1,5 @@
-//! Parses a pattern into alternatives: `$or` multiplies the alternatives so far, and a repeated path replaces the
-//! earlier condition.
+//! Parses a pattern into alternatives. Each `$or` branch is combined with every alternative parsed so far. If a path is
+//! repeated, the later condition wins.
 
 use crate::address::{Address, Block};
 use crate::ast::{Conjunction, Matcher, Path, Pattern, Range, Text};
@@ -113,7 +113,7 @@ impl<'t> Parser<'t> {
         self.reader.next()?.ok_or(Invalid::Ended)
     }
 
-    /// Reads the rest of an object into every alternative so far.
+    /// Parses the rest of an object and adds its fields to every alternative.
     fn object(&mut self, mut alternatives: Alternatives, in_or: bool) -> Result<Alternatives, Invalid> {
         self.depth += 1;
         if self.depth > PATTERN_LIMIT_DEPTH {

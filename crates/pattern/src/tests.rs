@@ -107,7 +107,7 @@ fn beyond_the_probes() {
 }
 
 #[test]
-fn hostile_shapes_end_soon() {
+fn hostile_events_finish_quickly() {
     let deep = |depth: usize| format!("{{\"a\":{}1{}}}", "[".repeat(depth), "]".repeat(depth));
     assert!(Event::parse(&deep(900)).is_ok());
     assert!(Event::parse(&deep(1_100)).is_err());
@@ -129,7 +129,7 @@ fn hostile_shapes_end_soon() {
 
 proptest! {
     #[test]
-    fn any_text_is_answered(pattern in r#"[\{\}\[\]":,a-c*\\0-9$.\-<>= ]{0,60}"#, event in r#"[\{\}\[\]":,a-c\\u0-9.\-eE ]{0,60}"#) {
+    fn arbitrary_text_causes_no_panic(pattern in r#"[\{\}\[\]":,a-c*\\0-9$.\-<>= ]{0,60}"#, event in r#"[\{\}\[\]":,a-c\\u0-9.\-eE ]{0,60}"#) {
         let _ = verdict(&pattern, &event);
     }
 

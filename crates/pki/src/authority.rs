@@ -229,9 +229,9 @@ fn params(leaf: &Leaf, validity: Validity, serial: [u8; 16]) -> Result<Certifica
     Ok(params)
 }
 
-/// Returns the extended key usages. A SPIFFE certificate must have both or neither (X.509-SVID, section 4.4); a
-/// client's has no DNS name, so it cannot impersonate a server. A client certificate with a DNS name could, so it gets
-/// client authentication only.
+/// Returns the extended key usages. A SPIFFE certificate must allow both client and server authentication, or neither
+/// (X.509-SVID, section 4.4). This is safe, because a SPIFFE client certificate has no DNS name and cannot impersonate
+/// a server. A client certificate with a DNS name gets client authentication only.
 fn key_usages(leaf: &Leaf) -> Vec<ExtendedKeyUsagePurpose> {
     use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
     match leaf {
@@ -249,7 +249,8 @@ fn base_params(validity: Validity, mut serial: [u8; 16]) -> Result<CertificatePa
     let mut params = CertificateParams::default();
     params.not_before = not_before;
     params.not_after = not_after;
-    // RFC 5280 4.1.2.2: positive and not zero; a set top bit would make it negative or a byte longer.
+    // A serial number must be positive (RFC 5280, section 4.1.2.2). Setting the top bit would make it negative or one
+    // byte longer.
     serial[0] = (serial[0] & 0x7f) | 0x40;
     params.serial_number = Some(SerialNumber::from_slice(&serial));
     Ok(params)

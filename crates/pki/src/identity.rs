@@ -6,8 +6,9 @@ use crate::error::Error;
 use crate::limits::{DNS_LABEL_MAX_BYTES, DNS_NAME_MAX_BYTES, SPIFFE_ID_MAX_BYTES};
 use crate::spiffe::SpiffeId;
 
-/// A peer's identity: the certificate's only URI, ignoring any DNS names (X.509-SVID 2 allows them), or its only DNS
-/// name if it has no URI. Other certificates have no identity.
+/// A peer's identity. If the certificate has exactly one URI, that is the identity, and DNS names are ignored
+/// (X.509-SVID 2 allows them). If it has no URI and exactly one DNS name, that name is the identity. Other certificates
+/// have no identity.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PeerIdentity {
     /// A SPIFFE ID.
@@ -120,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn one_name_is_an_identity() {
+    fn single_alternative_name_is_the_identity() {
         check(&["spiffe://td/a"], &[], Ok("spiffe://td/a"));
         check(&["spiffe://td/a"], &["x.test", "y.test"], Ok("spiffe://td/a"));
         check(&["https://ci.test/job/7"], &[], Ok("https://ci.test/job/7"));
@@ -135,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn any_other_is_nobody() {
+    fn ambiguous_or_invalid_names_give_no_identity() {
         check(&[], &[], Err("`0` DNS names"));
         check(&[], &["a.test", "b.test"], Err("`2` DNS names"));
         // A repeated name counts as two names.

@@ -1,4 +1,4 @@
-//! Applies the X.509 and SPIFFE rules for client certificates that the TLS library's chain verification does not cover.
+//! Checks client certificates against the X.509 and SPIFFE rules that the TLS library does not enforce.
 //!
 //! Sources: X.509-SVID, sections 4.1 to 4.4 and 5.2; RFC 5280, sections 4.2.1.3 and 4.2.1.12.
 

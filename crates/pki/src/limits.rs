@@ -21,7 +21,7 @@ pub const PARSED_SERIAL_MAX_CHARS: usize = 64;
 pub const RETRY_AFTER_POLLS_COUNT: u32 = 10;
 /// Largest certificate signing request, as PEM.
 pub const REQUEST_MAX_BYTES: usize = 8 * 1_024;
-/// Longest join token. The maximum number of members with the longest addresses fits.
+/// Maximum length of a join token. This is enough for a full member list with the longest addresses.
 pub const TOKEN_MAX_CHARS: usize = 8 * 1_024;
 /// Longest id of a join token.
 pub const TOKEN_ID_MAX_BYTES: usize = 64;

@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_named_in_one_way() {
+    fn node_identity_has_one_canonical_form() {
         check("spiffe://CLUSTER/node/1", Ok(1));
         check("spiffe://CLUSTER/node/18446744073709551615", Ok(u64::MAX));
         for (id, part) in [
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_nodes_certificate_has_its_name_first_and_no_other_nodes() {
+    fn node_certificate_lists_its_own_name_first_and_no_other_node() {
         let names = ["n3.example.test".to_owned(), "10.0.0.3".to_owned()];
         let Leaf::Node(all, id) = leaf(CLUSTER, NodeId(3), &names).unwrap() else { panic!() };
         assert_eq!(all[0], format!("node-3.{CLUSTER}.bascule.internal"));

@@ -31,7 +31,7 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
 /// Returns the blocks of a PEM file. Ignores indentation, line endings, missing line breaks, and text between blocks in any encoding.
 ///
 /// # Errors
-/// `InvalidData` with the line of a damaged block. The message quotes nothing from the file.
+/// Fails with `InvalidData` if a block is damaged. The error gives the line number but quotes nothing from the file.
 pub fn normalize(bytes: &[u8]) -> io::Result<String> {
     let text = Zeroizing::new(text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned()));
     let at = |offset, problem: &str| invalid(format!("line {}: {problem}", text::position(&text, offset).0));
@@ -57,7 +57,7 @@ pub fn normalize(bytes: &[u8]) -> io::Result<String> {
     Ok(std::mem::take(&mut blocks))
 }
 
-/// Copies the block whose label starts `text`, and returns what follows the block.
+/// Copies one block. `text` must start at the block's label. Returns the text after the block.
 fn copy_block<'a>(text: &'a str, to: &mut String) -> Result<&'a str, &'static str> {
     const TRUNCATED: &str = "this PEM block has no matching END line; copy the whole block again";
     let (label, rest) = text.split_once(DASHES).ok_or(TRUNCATED)?;

@@ -117,14 +117,14 @@ mod tests {
     }
 
     #[test]
-    fn our_own_request_gives_its_key() {
+    fn generated_request_yields_its_public_key() {
         let (request, key) = certificate_request().unwrap();
         let pair = KeyPair::from_pem(key.expose_pem()).unwrap();
         assert_eq!(public_key(&request).unwrap().der_bytes(), pair.der_bytes());
     }
 
     #[test]
-    fn whatever_a_request_asks_for_beside_is_refused() {
+    fn requested_names_and_extensions_are_rejected() {
         check(&asking(|params| params.distinguished_name.push(DnType::CommonName, "node-1")), "asks for a name");
         let more = "attributes or extensions";
         check(&asking(|params| params.subject_alt_names.push(SanType::DnsName("a.test".try_into().unwrap()))), more);
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_that_was_touched_is_refused() {
+    fn tampered_request_is_rejected() {
         let (one, _) = certificate_request().unwrap();
         let (other, _) = certificate_request().unwrap();
         check(&format!("{one}{other}"), "exactly one");

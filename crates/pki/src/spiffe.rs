@@ -7,8 +7,9 @@ use crate::limits::{SPIFFE_ID_MAX_BYTES, TRUST_DOMAIN_MAX_BYTES};
 
 const SCHEME: &str = "spiffe://";
 
-/// `spiffe://<trust domain>/<path>`, checked: lower-case trust domain, a path that is not empty, no `.`, `..` or empty
-/// segment, no percent encoding, query, fragment, port or user. Source: SPIFFE-ID 2.1 to 2.3 and X.509-SVID 5.2.
+/// A validated `spiffe://<trust domain>/<path>`. The trust domain is lower case. The path is not empty and has no `.`,
+/// `..` or empty segments. Percent encoding, queries, fragments, ports and user names are not allowed. Source:
+/// SPIFFE-ID 2.1 to 2.3 and X.509-SVID 5.2.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SpiffeId {
     text: String,

@@ -134,7 +134,7 @@ pub(crate) async fn refusal(server: &ServerTls, config: &Arc<ClientConfig>) -> O
 }
 
 #[tokio::test]
-async fn clients_are_judged_by_their_certificate() {
+async fn client_certificates_are_verified() {
     let (ca, other) = (authority("ours"), authority("theirs"));
     let clock = manual_clock();
     let good = client_leaf(&ca, LONG, 2);
@@ -184,7 +184,7 @@ async fn clients_are_judged_by_their_certificate() {
 }
 
 #[tokio::test]
-async fn a_handshake_agrees_on_what_the_house_wants() {
+async fn handshake_negotiates_the_expected_parameters() {
     let ca = authority("ours");
     let server = server(&ca, &[], &manual_clock());
     let leaf = client_leaf(&ca, LONG, 2);
@@ -205,7 +205,7 @@ async fn a_handshake_agrees_on_what_the_house_wants() {
 }
 
 #[tokio::test]
-async fn a_reload_swaps_and_a_bad_one_keeps_the_old() {
+async fn reload_swaps_the_configuration_unless_it_is_invalid() {
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name);
     let (old, new) = (authority("old"), authority("new"));
@@ -241,7 +241,7 @@ async fn a_reload_swaps_and_a_bad_one_keeps_the_old() {
 }
 
 #[tokio::test]
-async fn a_live_peer_is_cut_when_its_certificate_ends() {
+async fn open_connection_is_rejected_when_its_certificate_expires() {
     let ca = authority("ours");
     let clock = manual_clock();
     let server = server(&ca, &[], &clock);
@@ -254,7 +254,7 @@ async fn a_live_peer_is_cut_when_its_certificate_ends() {
 }
 
 #[tokio::test]
-async fn a_silent_client_is_cut_in_time() {
+async fn silent_client_times_out() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let _silent = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     let (tcp, _) = listener.accept().await.unwrap();
@@ -263,7 +263,7 @@ async fn a_silent_client_is_cut_in_time() {
 }
 
 #[tokio::test]
-async fn our_own_client_judges_the_server_too() {
+async fn client_verifies_the_server() {
     let (ca, other) = (authority("ours"), authority("theirs"));
     let clock = manual_clock();
     let server = server(&ca, &[], &clock);
@@ -296,7 +296,7 @@ async fn our_own_client_judges_the_server_too() {
 }
 
 #[test]
-fn material_that_does_not_hold_is_refused() {
+fn invalid_tls_material_is_rejected() {
     let ca = authority("ours");
     let clock: Arc<dyn Clock> = manual_clock();
     let (a, b) = (server_leaf(&ca, 1), server_leaf(&ca, 2));
@@ -314,7 +314,7 @@ fn material_that_does_not_hold_is_refused() {
 }
 
 #[test]
-fn an_authority_is_taken_up_only_with_its_own_key() {
+fn ca_loads_only_with_its_own_key() {
     let (ca, other) = (authority("ours"), authority("theirs"));
     let again = Authority::from_pem(ca.certificate_pem(), ca.key().clone(), NOW).unwrap();
     let leaf = client_leaf(&again, LONG, 2);
@@ -329,7 +329,7 @@ fn an_authority_is_taken_up_only_with_its_own_key() {
 }
 
 #[test]
-fn a_key_file_is_its_owners_alone() {
+fn key_file_is_accessible_only_to_its_owner() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("key.pem");
     let key = authority("ours").key().clone();
@@ -357,7 +357,7 @@ fn a_key_file_is_its_owners_alone() {
 }
 
 #[test]
-fn a_peer_with_other_than_one_uri_is_nobody() {
+fn spiffe_id_requires_exactly_one_uri() {
     use rcgen::{CertificateParams, KeyPair, SanType};
     for (uris, expected) in [
         (&["spiffe://td/a"][..], Ok("/a")),
@@ -408,7 +408,7 @@ pub(crate) fn custom_leaf(ca: &Authority, change: impl FnOnce(&mut rcgen::Certif
 }
 
 #[tokio::test]
-async fn a_certificate_is_its_one_name_or_nobody() {
+async fn certificate_identity_requires_exactly_one_name() {
     use rcgen::ExtendedKeyUsagePurpose::{Any, ClientAuth, CodeSigning, ServerAuth};
     use rcgen::SanType::{DnsName, Rfc822Name, URI};
     let ca = authority("ours");
@@ -457,7 +457,7 @@ async fn a_certificate_is_its_one_name_or_nobody() {
 }
 
 #[test]
-fn names_that_are_no_text_are_not_passed_over() {
+fn malformed_names_are_not_ignored() {
     use rcgen::{CertificateParams, CustomExtension, ExtendedKeyUsagePurpose, KeyPair};
     let peer = |names: &[u8]| {
         let mut params = CertificateParams::default();
@@ -476,7 +476,7 @@ fn names_that_are_no_text_are_not_passed_over() {
 }
 
 #[tokio::test]
-async fn changed_files_are_noticed_once_they_stand() {
+async fn changed_files_are_reloaded_once_stable() {
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name);
     let ca = authority("ours");
@@ -522,7 +522,7 @@ async fn changed_files_are_noticed_once_they_stand() {
 }
 
 #[tokio::test]
-async fn an_authority_that_ends_vouches_for_nobody() {
+async fn expired_ca_is_no_longer_trusted() {
     let short = Validity { not_before_unix_s: NOW - DAY, not_after_unix_s: NOW + 60 };
     let (brief, long) = (Authority::create("brief", short, [7; 16]).unwrap(), authority("long"));
     let clock = manual_clock();

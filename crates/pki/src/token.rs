@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_read_back_and_shows_no_secret() {
+    fn join_token_round_trips_and_hides_its_secret() {
         let made = token("t-1_A", &["n1.test:6473", "10.0.0.2:1", "[::1]:65535"]).unwrap();
         let text = made.render().unwrap();
         assert!(text.starts_with("bascule1.") && text.is_ascii() && !text.contains('='));
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_token_is_refused_without_its_text() {
+    fn malformed_join_token_is_rejected_without_quoting_it() {
         let text = token("t", &["n1.test:6473"]).unwrap().render().unwrap();
         check_refused("", "does not begin");
         check_refused("bascule2.AAAAAAAAAAAAAAAA", "does not begin");
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_and_members_have_one_form() {
+    fn token_ids_and_member_addresses_are_validated() {
         for (id, members, part) in [
             ("", &["a:1"][..], "id"),
             ("a b", &["a:1"], "id"),

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn files_are_read_once_they_stand_still() {
+    fn watcher_waits_until_files_are_stable() {
         let mut watch = FileWatch::default();
         watch.mark_loaded(at(1));
         assert!(!watch.poll(at(1)));
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused_is_read_again_after_a_while() {
+    fn failed_load_is_retried_after_a_delay() {
         let mut watch = FileWatch::default();
         watch.mark_loaded(at(1));
         watch.mark_failed();

@@ -1,4 +1,5 @@
-//! IP addresses and blocks of them: `reference_policies_elements_condition_operators`, IP address operators.
+//! IP addresses and CIDR blocks for the IP address condition operators
+//! (`reference_policies_elements_condition_operators`).
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

@@ -1,4 +1,4 @@
-//! ARNs in policies: patterns that are compared part by part, and the forms that `Resource` takes.
+//! Parses ARN patterns in policies, including `Resource` entries, and compares them part by part.
 //!
 //! Sources: `reference_policies_elements_condition_operators`, ARN operators; `reference_policies_elements_resource`.
 
@@ -11,7 +11,7 @@ use crate::meter::MeteredRequest;
 use crate::piece::{Case, TemplatePiece};
 use crate::template::{PolicyTemplate, TemplateMatch, Wildcards};
 
-/// Colons between the six parts. The sixth may have more of its own.
+/// The number of colons that separate an ARN's six parts. The last part may contain further colons.
 const COLONS: usize = 5;
 /// The evaluation cost of splitting an ARN.
 const PARTS_STEPS: usize = 16;

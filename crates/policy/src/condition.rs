@@ -17,7 +17,7 @@ use crate::request::{KeyLookup, Request, Value};
 use crate::template::{PolicyTemplate, TemplateMatch};
 use crate::truth::{self, Truth};
 
-/// One key under one operator.
+/// A single condition: one operator applied to one key.
 #[derive(Debug, Clone)]
 pub struct Condition {
     pub operator: Operator,
@@ -151,7 +151,7 @@ impl Condition {
         }
     }
 
-    /// Several values of a policy are alternatives; for a negated operator none of them may match.
+    /// The condition passes if any of the policy's values matches. With a negated operator, it passes if none does.
     fn passes(&self, value: Value<'_>, request: &MeteredRequest<'_, '_>) -> Truth {
         let matches = self.matches(value, request);
         if self.operator.negated { matches.not() } else { matches }

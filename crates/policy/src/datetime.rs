@@ -1,4 +1,5 @@
-//! Dates and times of conditions: W3C's profile of ISO 8601, or seconds since 1970: `reference_policies_elements_condition_operators`.
+//! Parses dates and times in conditions, given in the W3C profile of ISO 8601 or as seconds since 1970
+//! (`reference_policies_elements_condition_operators`).
 
 use std::fmt;
 
@@ -67,7 +68,7 @@ fn time_of_day(text: &str) -> Option<i128> {
             (number(second, 2)?, fraction.map_or(Some(0), fraction_nanos)?)
         }
     };
-    // A leap second counts as the first of the next minute.
+    // A leap second counts as the first second of the next minute.
     if parts.next().is_some() || hour > 23 || minute > 59 || second > 60 {
         return None;
     }
@@ -103,7 +104,8 @@ const fn days_of(year: i64, month: i64) -> i64 {
     }
 }
 
-/// Days from 1970-01-01 to the given day. Counts years from March, so that the leap day is the last: Hinnant, `days_from_civil`.
+/// Returns the days since 1970-01-01, using Hinnant's `days_from_civil`. It starts each year in March, so that the leap
+/// day comes last.
 const fn days_before(year: i64, month: i64, day: i64) -> i64 {
     let year = if month <= 2 { year - 1 } else { year };
     let era = year.div_euclid(400);
@@ -133,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moments_are_read_as_the_model_reads_them() {
+    fn time_parsing_agrees_with_the_model_crate() {
         for text in ["1970-01-01T00:00:00Z", "2000-02-29T23:59:59Z", "2026-11-23T09:30:00Z", "2100-03-01T00:00:00Z"] {
             let model = Millis::parse(text).unwrap();
             assert_eq!(PolicyTime::read(text), Some(PolicyTime::of(model)), "{text}");
@@ -156,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn each_day_follows_the_one_before() {
+    fn consecutive_dates_are_one_day_apart() {
         let mut expected = -135_140;
         for year in 1_600..2_405 {
             for month in 1..=12 {
@@ -173,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn formatted_times_round_trip() {
         // Step by a prime number of seconds, about a day and a half, so that all date and time fields vary.
         for at in 0..60_000_u64 {
             let time = Millis(at * 129_607_000);
@@ -185,13 +187,13 @@ mod tests {
     }
 
     #[test]
-    fn clocks_are_read_to_their_last_digit() {
+    fn times_of_day_parse_at_full_precision() {
         let midnight = PolicyTime::read("2026-03-01").unwrap().0;
         for (text, nanos) in [
             ("00:00Z", 0),
             ("23:59Z", 86_340_000_000_000),
             ("23:59:59Z", 86_399_000_000_000),
-            // A leap second is the first of the next minute.
+            // A leap second counts as the first second of the next minute.
             ("23:59:60Z", 86_400_000_000_000),
             ("00:00:01.5Z", 1_500_000_000),
             ("00:00:00.000000001Z", 1),
@@ -211,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_moment_is_refused() {
+    fn invalid_times_are_rejected() {
         for text in [
             "",
             "-",

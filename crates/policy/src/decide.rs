@@ -13,14 +13,14 @@ use crate::meter::MeteredRequest;
 use crate::policy::{DenyCause, Policy, PrincipalMatch};
 use crate::request::{PrincipalKind, Request};
 
-/// Control policies attached to one node of an organisation's tree. Each level has to allow.
+/// The control policies attached to one root, unit or account. Every level must allow the request.
 pub type ControlLevel = Box<[Arc<Policy>]>;
 
 /// All policies that apply to one decision.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Layers<'a> {
-    /// Service control policies from the root of the caller's organisation down to its account. Empty where none apply:
-    /// no organisation, or its management account.
+    /// Service control policies, from the organization root down to the caller's account. Empty for the management
+    /// account, or if there is no organization.
     pub scps: &'a [ControlLevel],
     /// Resource control policies from the organization root down to the resource's account.
     pub rcps: &'a [ControlLevel],
@@ -42,13 +42,13 @@ pub enum Consent {
     /// An identity policy of the same account is enough.
     #[default]
     Either,
-    /// The resource has to allow as well: role trust policies and key policies.
+    /// The resource's policy must also allow the request. This applies to role trust policies and key policies.
     Explicit,
 }
 
-/// Decides a request and never fails: a `DenyCause` that cannot be evaluated applies, and such an `Allow` does not. It
-/// allocates only for an ARN operand that is a whole-ARN variable, or a case-insensitive comparison with a variable.
-/// Work is bounded by [`DECISION_LIMIT_STEPS`](crate::limits::DECISION_LIMIT_STEPS).
+/// Decides a request. This never fails: if a statement cannot be evaluated, a `Deny` applies and an `Allow` does not.
+/// Work is bounded by [`DECISION_LIMIT_STEPS`](crate::limits::DECISION_LIMIT_STEPS). Memory is allocated only for a
+/// variable that stands for a whole ARN operand or is compared case-insensitively.
 pub fn decide<'a>(request: &Request<'_>, layers: &Layers<'a>) -> Decision<'a> {
     match evaluate(request, layers) {
         Ok(grant) => Decision::Allowed(grant),

@@ -1,4 +1,4 @@
-//! Decimal numbers, compared digit by digit: no rounding, no largest number.
+//! Decimal numbers of any size, compared digit by digit without rounding.
 
 use std::cmp::Ordering;
 

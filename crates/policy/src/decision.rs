@@ -1,4 +1,4 @@
-//! What was decided, and why: which layer, which policy, which statement.
+//! An authorization decision, with the layer, policy and statement that caused it.
 
 use std::fmt;
 
@@ -49,7 +49,7 @@ pub enum Denial<'a> {
     Implicit {
         /// The layer without an allow.
         layer: Layer,
-        /// For control policies the level that does not allow, counted from the root of the organisation.
+        /// For control policies: the level that lacks an allow, counted from the organization root.
         level: Option<usize>,
     },
 }
@@ -61,7 +61,7 @@ pub enum Layer {
     Scp,
     /// Resource control policies of the resource's account.
     Rcp,
-    /// Policies of the resource, a role's trust policy among them.
+    /// The resource's policies, including a role's trust policy.
     Resource,
     /// Policies of the caller.
     Identity,

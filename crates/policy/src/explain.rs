@@ -22,7 +22,7 @@ pub struct Explanation<'a> {
 pub struct EvaluatedStatement<'a> {
     /// The statement.
     pub source: StatementRef<'a>,
-    /// For control policies the level, counted from the root of the organisation.
+    /// For control policies: the level, counted from the organization root.
     pub level: Option<usize>,
     /// The evaluation result.
     pub outcome: StatementResult<'a>,

@@ -1,6 +1,6 @@
-//! Wildcard matching. Each segment between two `*` is matched at its earliest position, which needs no backtracking and
-//! bounds the work by the product of both lengths. Every step is metered, and a result is valid only if the budget is
-//! not exhausted.
+//! Wildcard matching. Each segment between two `*` is matched at its earliest position, so no backtracking is needed.
+//! The work is at most the pattern length times the value length. Every step is metered, and a result is valid only if
+//! the budget is not exhausted.
 
 use crate::meter::MeteredRequest;
 use crate::piece::{Case, TemplatePiece};

@@ -151,7 +151,7 @@ mod tests {
     use crate::policy::Policy;
 
     #[test]
-    fn what_differs_has_places_of_its_own() {
+    fn distinct_principals_and_actions_get_distinct_index_entries() {
         let mut statements = String::new();
         let mut add = |principal: &str, action: &str| {
             write!(

@@ -254,7 +254,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_stay_as_they_are_written() {
+    fn numbers_keep_their_original_text() {
         for text in ["0", "-0", "7", "10", "-120", "0.5", "-0.050", "12.25", "1e5", "1E5", "1e+05", "1e-5", "-1.5E-10"]
         {
             assert_eq!(read(text), Ok(JsonNode::Number(text.to_owned())), "{text}");
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn words_lists_and_objects_are_read_to_their_ends() {
+    fn literals_arrays_and_objects_parse_completely() {
         let number = |text: &str| JsonNode::Number(text.to_owned());
         let rows = [
             ("null", JsonNode::Null),
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn white_space_counts_inside_strings_alone() {
+    fn whitespace_counts_only_inside_strings() {
         for (text, count) in [
             ("{ \"a\" :\t\"b c\"\r\n}", 11),
             (r#"{"a":"x\" y"}"#, 13),

@@ -65,7 +65,7 @@ pub fn document(kind: DocumentKind, text: &str, limit_chars: usize) -> Result<Ve
     Ok(statements)
 }
 
-/// Whether a document names a resource by an ARN that lacks parts.
+/// Whether the document has a resource ARN with fewer than six parts.
 pub fn has_short_arn(text: &str) -> bool {
     let Ok(JsonNode::Object(members)) = json::read(text) else { return false };
     let is_short =
@@ -232,7 +232,7 @@ impl StatementParser {
     }
 }
 
-/// Returns whichever of an element and its `Not` form is present, and rejects having both.
+/// Returns an element or its `Not` form, whichever is present. Fails if both are.
 fn pair<'n>(
     members: &'n ObjectMembers,
     plain: &'static str,

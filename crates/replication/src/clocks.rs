@@ -48,8 +48,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_minority_of_wrong_clocks_moves_nothing() {
-        // Voters, own wall clock, peers' (wall, age of the reading) → median.
+    fn minority_of_wrong_clocks_does_not_move_the_median() {
+        // Each case has the voters, the local wall clock, each peer's (wall clock, age of reading), and the expected
+        // median.
         let check = |voters: usize, own: u64, peers: &[(u64, u64)], expected: Option<u64>| {
             let boot = BootMillis(100_000);
             let peers: Vec<_> = peers
@@ -73,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn two_seconds_are_too_much() {
+    fn clock_skew_limit_is_two_seconds() {
         assert_eq!(excessive_skew(Millis(10_000), Millis(8_000)), None);
         assert_eq!(excessive_skew(Millis(10_001), Millis(8_000)), Some(2_001));
         assert_eq!(excessive_skew(Millis(5_999), Millis(8_000)), Some(2_001));

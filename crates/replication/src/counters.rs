@@ -107,9 +107,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_election_is_a_vote_for_oneself_and_a_leader_is_counted_once() {
+    fn elections_count_self_votes_and_each_leader_counts_once() {
         let counters = GroupCounters::default();
-        // Term, candidate, whether the vote is committed → node 1's election and leader counts so far.
+        // Each case has a vote (term, candidate, committed) and node 1's expected election and leader counts.
         for (term, node, committed, expected) in [
             (1, 1, false, (1, 0)),
             (1, 1, true, (1, 1)),

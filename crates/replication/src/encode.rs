@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_ours_is_refused() {
+    fn invalid_encodings_are_rejected() {
         assert!(matches!(read_log_id(&Bytes::new()), Err(EncodeError::Codec { source: CodecError::Empty, .. })));
         assert!(matches!(
             read_vote(&Bytes::from_static(&[2])),

@@ -234,8 +234,8 @@ impl<M: Machine> Group<M> {
         }
         let mut voters = now.membership_config.membership().get_joint_config().iter();
         let alone = voters.all(|voters| voters.len() == 1);
-        // The leader measures from when it sent the request and followers from when they received it, so the leader's
-        // lease expires first.
+        // The leader's lease starts when it sends the request. A follower's starts when it receives the request. The
+        // leader's therefore expires first.
         let limit = limit.min(self.lease());
         let confirmed = now.last_quorum_acked.is_some_and(|at| at.into_inner().elapsed() < limit);
         (alone || confirmed).then_some(term)
@@ -249,7 +249,7 @@ impl<M: Machine> Group<M> {
     /// any other term.
     ///
     /// # Errors
-    /// [`ProposeError`]. Only [`ProposeError::NotLeading`] guarantees that nothing was written.
+    /// Fails with [`ProposeError`]. Only [`ProposeError::NotLeading`] guarantees that nothing was written.
     pub async fn propose(
         &self,
         proposal: Proposal,

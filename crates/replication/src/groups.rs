@@ -215,8 +215,8 @@ fn gated(ports: GroupsPorts, timing: Timing) -> (Arc<HandshakeGate>, GroupsPorts
 }
 
 impl Groups {
-    /// Starts all groups of this node. Where this node is the only voter, waits until it leads and has applied the log.
-    /// Other groups catch up in the background.
+    /// Starts all groups of this node. If this node is a group's only voter, waits until it leads that group and has
+    /// applied the log. Other groups catch up in the background.
     ///
     /// # Errors
     /// Fails if any group does not start.
@@ -370,8 +370,8 @@ impl Groups {
         if let Some(leader) = group.leader().filter(is_here) {
             return Some(leader);
         }
-        // A replica learns about elections from Raft sooner than from node heartbeats, so ignore those. The exception
-        // is a long silence, which may mean that this replica was removed without notice.
+        // Ignore node heartbeats here, because a replica learns about elections sooner from Raft. The exception is a
+        // long silence, which may mean that this replica was removed without notice.
         let is_left = now.since(self.started) > PEER_INFO_TTL_MS && !heard.within(now, PEER_INFO_TTL_MS);
         if group.is_member(self.node) && !is_left {
             return None;

@@ -18,8 +18,8 @@ pub const NODE_WAITING_LIMIT_BYTES: usize = 64 * 1_048_576;
 pub const GROUP_WAITING_LIMIT_CALLS: usize = 8_192;
 /// Size of the in-memory cache of each group's newest log entries.
 pub const RECENT_LIMIT_BYTES: usize = 2 * 1_048_576;
-/// Entries in flight per group, not counting one that did not fit into the batch. The next batch accumulates meanwhile.
-/// An entry has the same overhead for one event as for a thousand, so fewer, larger entries are cheaper.
+/// Maximum log entries in flight per group. An entry for commands that did not fit into the batch is not counted. The
+/// next batch accumulates meanwhile. Each entry has a fixed overhead, so fewer, larger entries are cheaper.
 pub const GROUP_OPEN_LIMIT_ENTRIES: usize = 1;
 /// Maximum control commands in flight.
 pub const CONTROL_OPEN_LIMIT_COMMANDS: usize = 256;
@@ -27,13 +27,14 @@ pub const CONTROL_OPEN_LIMIT_COMMANDS: usize = 256;
 pub const STAMP_AHEAD_LIMIT_MS: u64 = 2_000;
 /// Interval between log compaction checks.
 pub const COMPACTION_INTERVAL_MS: u64 = 1_000;
-/// With low disk space: log bytes after which a group's rows are flushed.
+/// When disk space is low, a group's rows are flushed after this many bytes of log writes.
 pub const LOW_DISK_UNFLUSHED_BYTES: u64 = 1_048_576;
-/// With low disk space: log bytes kept for an unresponsive replica.
+/// When disk space is low, this many log bytes are kept for an unresponsive replica.
 pub const LOW_DISK_ABSENT_BYTES: u64 = 64 * 1_048_576;
-/// With low disk space: log bytes kept for a replica that responds but lags.
+/// When disk space is low, this many log bytes are kept for a replica that responds but lags.
 pub const LOW_DISK_PRESENT_BYTES: u64 = 1_024 * 1_048_576;
-/// With low disk space: flushed entries kept for the next leader.
+/// When disk space is low, each node keeps this many log entries after a flush. If it becomes the leader, it uses them
+/// to catch up replicas that lag slightly.
 pub const LOW_DISK_NEAR_ENTRIES: u64 = 16;
 /// Consecutive compaction checks without progress before a replica is reported as stalled.
 pub const STALLED_LIMIT_TIMES: u32 = 30;
@@ -53,8 +54,8 @@ pub const SNAPSHOT_PAUSE_MS: u64 = 500;
 /// Consecutive interruptions without progress before a snapshot is abandoned and must start over. That is 30 seconds if
 /// the peer rejects it, or 150 seconds if the peer does not respond.
 pub const SNAPSHOT_LIMIT_BREAKS: u32 = 60;
-/// How many intervals of [`COMPACTION_INTERVAL_MS`] a receiver keeps a partial snapshot from a silent sender. The sender
-/// may be busy with another group's snapshot.
+/// How long a partial snapshot is kept while its sender is silent, in multiples of [`COMPACTION_INTERVAL_MS`]. The
+/// sender may be busy with another group's snapshot.
 pub const PARTIAL_SNAPSHOT_LIMIT_TIMES: u32 = 600;
 /// How long a control change or linearizable read waits for a leader: twice the maximum election timeout plus 500 ms.
 pub const LEADER_WAIT_LIMIT_MS: u64 = 2_300;
@@ -73,8 +74,9 @@ pub const HEARTBEAT_INTERVAL_MS: u64 = 1_000;
 pub const HEARTBEAT_LIMIT_MS: u64 = 900;
 /// How long a Raft RPC waits for the first heartbeat with its peer. Roughly the timeout of a vote request.
 pub const GATE_WAIT_LIMIT_MS: u64 = 300;
-/// How long the gate stays closed for peers that have responded, in case a slower peer reports lost entries. Shorter
-/// than the election timeout. The first round after startup waits for the full heartbeat timeout instead.
+/// How long to wait for slower peers before opening the handshake gate for those that have responded. A slower peer may
+/// still report lost entries. This is shorter than the election timeout. The first round after startup waits for the
+/// full heartbeat timeout instead.
 pub const GATHER_LIMIT_MS: u64 = 150;
 /// How far a node's published log state may lag behind what it has acknowledged to the leader.
 pub const OWN_STATE_LIMIT_MS: u64 = 50;
@@ -95,8 +97,8 @@ pub const REBALANCE_INTERVAL_MS: u64 = 500;
 pub const STEP_LIMIT_MS: u64 = 10_000;
 /// Pause before the next leadership transfer after one that failed or did not last.
 pub const HAND_OVER_PAUSE_MS: u64 = 15_000;
-/// Leadership counts as stable after this long. Longer than a stopping node, or one with a skewed clock, can appear
-/// healthy.
+/// Leadership counts as stable after this long. A node that is stopping or has a skewed clock cannot appear healthy for
+/// this long.
 pub const LEADER_STABLE_MS: u64 = 2_000;
 /// A log with more entries than this is compacted at startup. A node that restarts often might otherwise never reach
 /// the byte threshold.

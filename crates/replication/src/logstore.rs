@@ -33,8 +33,8 @@ pub struct LogStore {
     counters: Arc<GroupCounters>,
 }
 
-/// A cache of the newest entries. Apply and each follower's replication read them immediately, and would otherwise each
-/// load, verify and decode them.
+/// A cache of the newest log entries. The state machine and each follower's replication task read them right away.
+/// Without the cache, each reader would load, verify and decode them again.
 #[derive(Default)]
 struct TailCache {
     entries: VecDeque<Entry>,
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_the_log_is_told_and_nothing_else() {
+    fn cache_serves_only_the_log_tail() {
         let mut recent = TailCache::default();
         check(&recent, 0, 9, 1_000, None);
         (5..9).for_each(|index| recent.push(entry(1, index, 100)));

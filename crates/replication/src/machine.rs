@@ -42,7 +42,7 @@ pub enum ApplyReply {
 pub struct EntryPosition {
     /// Index in the group's log.
     pub index: u64,
-    /// The term whose leader wrote it.
+    /// The term in which the entry was written.
     pub term: u64,
 }
 

@@ -1,4 +1,5 @@
-//! Encodes and decodes the proposals and questions that a node forwards to a leader. All other code sees them as types.
+//! Encodes and decodes the proposals and queries that a node forwards to a leader. All other code works with the
+//! decoded types.
 //!
 //! Each payload is a version byte followed by a message of `statemachine::codec`. It travels in a `bytes` field for two reasons: the
 //! version byte is not valid protobuf, and generated code would silently drop unknown fields, which a leader must reject.
@@ -51,7 +52,7 @@ where
     Ok(decode_response(group, response, |bytes| forward::read_replies(bytes, count)))
 }
 
-/// Sends a question through `call` and decodes the response.
+/// Sends a query through `call` and decodes the response.
 ///
 /// # Errors
 /// The error of `call`.
@@ -117,10 +118,10 @@ pub async fn serve_proposal(
     Ok(ProposeAnswer { result: Some(result) })
 }
 
-/// Decodes a question from `peer`, passes it to `local` and encodes the result.
+/// Decodes a query from `peer`, passes it to `local` and encodes the result.
 ///
 /// # Errors
-/// [`PeerError::Refused`] if the question is invalid, or the error of `local`.
+/// Fails with [`PeerError::Refused`] if the query is invalid, or with the error from `local`.
 pub async fn serve_question(local: &dyn Peers, peer: NodeId, request: AskRequest) -> Result<AskAnswer, PeerError> {
     let query =
         ForwardedQuery::read(&request.question).map_err(|error| PeerError::Refused { peer, why: error.to_string() })?;

@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_later_lead_that_was_heard_of_late_counts() {
+    fn recent_leader_report_with_the_highest_term_wins() {
         let known = PeerTable::default();
         let heard = |at, group, term, leads| PeerInfo {
             address: String::new(),

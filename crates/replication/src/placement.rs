@@ -8,11 +8,12 @@
 //!
 //! 1. Replicas are placed only on usable nodes: active or draining ones.
 //! 2. The control group has five, three or one voter: the most that the usable nodes allow. All other usable nodes
-//!    are learners, because each needs a view. A shard group has `replicas`, three or one voter in the same way. With
-//!    two nodes, the second is a learner.
+//!    are learners, because each needs a view. Likewise, a shard group has `replicas`, three or one voter. With two
+//!    nodes, the second is a learner.
 //! 3. Voters of a group are in different zones, or spread evenly where there are fewer zones.
-//! 4. Shard replicas move to active nodes while that reduces a load difference of two or more and the rules above
-//!    allow it. With fewer than three nodes they do not move, because a third node would undo the moves.
+//! 4. If two nodes' loads differ by two or more, shard replicas move to the less loaded node, provided that it is
+//!    active and the rules above allow it. Replicas do not move in a cluster of fewer than three nodes, because adding
+//!    a third would undo the moves.
 //! 5. A group's first voter is its preferred leader, and is an active node if possible. Leaders are balanced across
 //!    nodes to within one where the replicas allow it, then across zones.
 //!
@@ -36,7 +37,7 @@ pub use step::{CurrentMembership, next_step};
 
 /// Number of control group voters, given enough nodes.
 const CONTROL_VOTERS_COUNT: usize = 5;
-/// Number of voters when there are at least this many nodes, but too few for the full count.
+/// The fallback number of voters, used if there are too few nodes for the full count.
 const VOTERS_COUNT: usize = 3;
 
 /// The properties of a node that matter for placement.

@@ -141,7 +141,7 @@ impl Proposer {
     pub(crate) async fn run(mut self) {
         let mut open: FuturesUnordered<PortFuture<'static, ()>> = FuturesUnordered::new();
         loop {
-            // A call that could not join the previous batch, because of its size or term, does not wait for that batch.
+            // If a call's size or term kept it out of the previous batch, propose it without waiting for that batch.
             if open.len() >= GROUP_OPEN_LIMIT_ENTRIES + usize::from(self.held.is_some()) {
                 open.next().await;
                 continue;

@@ -57,7 +57,7 @@ fn of(index: u64, changes: &Batch) -> u64 {
     hash
 }
 
-/// The windows of one group at this node.
+/// The digests of one group's recent log windows on this node.
 #[derive(Debug, Default)]
 pub struct RowDigests {
     /// Completed windows, oldest first.
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_that_store_the_same_have_the_same_digests() {
+    fn identical_replicas_have_equal_digests() {
         let mut ours = applied(1..=200, 0);
         // A node that started later has only the windows that it saw completely.
         let theirs = applied(30..=200, 0);
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_difference_is_found_whoever_is_ahead() {
+    fn mismatch_is_found_whichever_replica_is_ahead() {
         let difference = vec![(TWO, DigestMismatch { from: 65, to: 128 })];
         let theirs = applied(1..=130, 100).last().unwrap();
         let mut ahead = applied(1..=300, 0);
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deletion_is_no_empty_row_and_order_counts() {
+    fn digest_distinguishes_deletions_empty_rows_and_order() {
         let key = |number| Key::new(Table::Meta, [Part::Number(number)]);
         let batches = [
             vec![(key(1), None)],
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_costs_no_more_than_its_window() {
+    fn gap_invalidates_only_its_own_window() {
         let mut digests = applied(1..=64, 0);
         // Entries up to 99 came as a snapshot.
         for index in 100..=192 {

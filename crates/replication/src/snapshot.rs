@@ -60,8 +60,8 @@ pub(crate) struct PartialSnapshot {
     checks: u32,
 }
 
-/// The lock held while receiving or installing a snapshot. A group allows only one, because it becomes the next
-/// generation.
+/// The lock held while receiving or installing a snapshot. A group can receive only one snapshot at a time, because the
+/// snapshot becomes the next generation of its tables.
 pub(crate) type SnapshotSlot = OwnedMutexGuard<Option<PartialSnapshot>>;
 
 /// A completely received snapshot.
@@ -132,7 +132,7 @@ impl GroupSnapshots {
         self.flushed.load(Ordering::Acquire)
     }
 
-    /// Pins the rows; with `flush`, they are on disk when this returns, so that the log may be purged.
+    /// Pins the rows. If `flush` is set, also writes them to disk before returning, so that the log can be purged.
     pub(crate) async fn pin(&self, flush: bool) -> io::Result<GroupSnapshot> {
         let (snapshots, DiskWorker { spawn, group }) = (Arc::clone(&self.snapshots), self.worker.clone());
         let pinned = self.worker.work(move || {

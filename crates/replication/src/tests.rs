@@ -258,7 +258,7 @@ impl StoreBuilder<Types, LogStore, GroupMachine<Recorder>, ()> for Builder {
 }
 
 #[tokio::test]
-async fn openrafts_own_storage_suite_passes() {
+async fn openraft_storage_suite_passes() {
     Suite::test_all(Builder { copies: Arc::default() }).await.unwrap();
 }
 
@@ -270,7 +270,7 @@ fn commands(range: std::ops::Range<u64>) -> Vec<Entry> {
 }
 
 #[tokio::test]
-async fn a_long_stretch_of_the_log_becomes_several_batches_in_order() {
+async fn long_log_range_is_applied_in_ordered_batches() {
     let (tables, recorder) = (MemoryTables::default(), Recorder::default());
     let told = Arc::clone(&recorder.told);
     let mut machine = machine(&tables, recorder);
@@ -314,7 +314,7 @@ fn proposal(number: u64) -> Proposal {
 }
 
 #[tokio::test]
-async fn a_group_of_one_answers_and_remembers() {
+async fn single_node_group_replies_and_recovers_its_rows() {
     let (log, tables) = (Arc::new(MemoryLog::default()), MemoryTables::default());
     let group = group_over(&log, &tables).await;
     group.initialize(NODE, Peer::default()).await.unwrap();
@@ -344,7 +344,7 @@ async fn a_group_of_one_answers_and_remembers() {
 }
 
 #[tokio::test]
-async fn what_was_applied_before_the_start_does_not_count_as_flushed() {
+async fn entries_applied_before_startup_do_not_count_as_flushed() {
     let (log, tables) = (Arc::new(MemoryLog::default()), MemoryTables::default());
     let group = group_over(&log, &tables).await;
     group.initialize(NODE, Peer::default()).await.unwrap();
@@ -368,7 +368,7 @@ async fn what_was_applied_before_the_start_does_not_count_as_flushed() {
 }
 
 #[tokio::test]
-async fn a_proposal_for_a_term_that_is_over_is_not_written() {
+async fn proposal_for_a_past_term_is_not_written() {
     let (log, tables) = (Arc::new(MemoryLog::default()), MemoryTables::default());
     let group = group_over(&log, &tables).await;
     group.initialize(NODE, Peer::default()).await.unwrap();
@@ -384,7 +384,7 @@ async fn a_proposal_for_a_term_that_is_over_is_not_written() {
 }
 
 #[tokio::test]
-async fn timing_that_contradicts_itself_is_refused() {
+async fn inconsistent_timeouts_are_rejected() {
     let (log, tables) = (Arc::new(MemoryLog::default()), MemoryTables::default());
     let store = LogStore::new(log as Arc<dyn Log>, GROUP);
     let timing = Timing { heartbeat_ms: 500, election_min_ms: 60, election_max_ms: 120 };

@@ -1,9 +1,9 @@
 //! Computes group time, which a leader writes into its entries and uses to decide what is due.
 //!
-//! Group time is the wall clock, clamped to within two seconds of the cluster median. Without a median, it gains at
-//! most two seconds on the boot clock per term, which limits how much a wrong clock affects leases and retention. It
-//! never goes back or stops: while the clock is behind the last timestamp, group time advances at half speed. After a
-//! clock is set back, something due in one minute is therefore due in two.
+//! Group time is the wall clock, clamped to within two seconds of the cluster median. If there is no median, group time
+//! can run at most two seconds ahead of the boot clock per term. This limits the effect of a wrong clock on leases and
+//! retention. Group time never goes back or stops: while the clock is behind the last timestamp, it advances at half
+//! speed. After a clock is set back, a one-minute wait therefore takes two minutes.
 
 use bascule_model::time::{BootMillis, Millis};
 
@@ -23,7 +23,7 @@ pub(crate) enum TimeReference {
 /// Generates one group's timestamps on this node.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Timestamper {
-    /// The first stamp of the term being led, with the boot clock at that time.
+    /// The first timestamp of this leader's term, and the boot clock at that time.
     began: Option<(u64, Millis, BootMillis)>,
     /// The last timestamp taken from a clock, and its boot time. Group time advances from there at half speed or
     /// faster.
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stamps_never_go_back_and_never_run_ahead() {
+    fn timestamps_never_go_back_or_run_ahead() {
         let mut stamper = Timestamper::after(Millis(1_000), BootMillis(10));
         // Term, wall clock, boot clock → stamp.
         for (term, wall, boot, expected) in [
@@ -98,10 +98,10 @@ mod tests {
     }
 
     #[test]
-    fn a_quorum_says_what_time_it_is() {
+    fn majority_determines_group_time() {
         let mut stamper = Timestamper::after(Millis(1_000), BootMillis(10));
         let median = |at| TimeReference::Median(Millis(at));
-        // Term, wall clock, boot clock, time reference → timestamp.
+        // Each case has the term, wall clock, boot clock, time reference and expected timestamp.
         for (term, wall, boot, agreed, expected) in [
             // Without a median, the wall clock is ignored at first, then capped by the boot clock.
             (1, 9_000_000, 10, TimeReference::Unknown, 1_000),
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_is_set_back_makes_nothing_wait_for_it() {
+    fn group_time_advances_after_a_clock_is_set_back() {
         let mut stamper = Timestamper::after(Millis(0), BootMillis(0));
         let hour_ms = 3_600_000;
         assert_eq!(stamper.stamp(1, Millis(2 * hour_ms), BootMillis(0), TimeReference::Alone), Millis(2 * hour_ms));

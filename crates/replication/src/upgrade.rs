@@ -27,7 +27,7 @@ impl UpgradeHold {
     }
 }
 
-/// Records since when all nodes have supported a higher level than the cluster's.
+/// Records when all nodes began to support a higher feature level than the cluster's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReadySince {
     /// The level.
@@ -41,7 +41,7 @@ pub struct ReadySince {
 pub struct UpgradeState {
     /// Whether the upgrade is held.
     pub hold: UpgradeHold,
-    /// Since when all nodes have been ready. Reset at startup, because an older build may have run in between.
+    /// When all nodes became ready. Reset at startup, because an older build may have run in the meantime.
     pub ready: Option<ReadySince>,
 }
 
@@ -129,7 +129,7 @@ mod tests {
     #[test]
     fn the_level_rises_a_day_after_every_node_supports_it() {
         let mut notes = UpgradeState::default();
-        // Hours since startup, reported levels → the hour at which the level will be raised.
+        // Each case has the hours since startup, the reported levels, and the hour at which the level should be raised.
         let mut check = |hour: u64, highest: &[Option<u32>], expected: Option<u64>| {
             let (upgrade, next) = evaluate(Millis(hour * HOUR_MS), 0, &members(highest), notes);
             notes = next;
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_keeps_it_from_rising_is_named() {
+    fn nodes_blocking_the_upgrade_are_listed() {
         let highest = [Some(1), Some(0), None];
         let (upgrade, _) = evaluate(Millis(5), 0, &members(&highest), UpgradeState::default());
         assert_eq!((upgrade.older, upgrade.silent), (vec![NodeId(2)], vec![NodeId(3)]));
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn the_latest_word_on_a_hold_counts() {
+    fn latest_hold_change_wins() {
         let hold = |held, at| UpgradeHold { held, changed: Millis(at) };
         for (a, b, expected) in [
             (hold(true, 5), hold(false, 6), hold(false, 6)),

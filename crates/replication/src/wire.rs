@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn appends_read_back_and_gaps_are_refused() {
+    fn appends_round_trip_and_gaps_are_rejected() {
         for (previous, indexes) in [(None, vec![0, 1, 2]), (Some(4), vec![5, 6]), (Some(4), vec![]), (None, vec![])] {
             let wire = append(GroupId(7), request(previous, &indexes));
             assert_eq!(wire.group, 7);

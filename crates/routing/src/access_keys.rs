@@ -82,8 +82,8 @@ pub async fn generate(
     Ok(GeneratedAccessKey { id, secret, sealed })
 }
 
-/// Returns the key with this id and its secret, if it exists. It does not check whether the account is closed; `rights`
-/// does that.
+/// Returns the key with this id and its secret, if it exists. The authorizer, not this function, checks whether the
+/// account is closed.
 ///
 /// # Errors
 /// Fails if the secret cannot be decrypted. The caller must then be rejected.

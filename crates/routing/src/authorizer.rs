@@ -36,7 +36,7 @@ use crate::view::View;
 pub const EVENTS_SERVICE: &str = "events.amazonaws.com";
 /// The action for assuming a role.
 pub const ASSUME_ROLE: &str = "sts:AssumeRole";
-/// The only reason given to a caller from another account when the resource's account does not allow the request.
+/// The generic reason shown to a cross-account caller when the resource's account does not allow the request.
 const NOT_ADMITTED: &str = "no resource policy allows it";
 /// The condition key for the account that created a rule.
 pub const CREATOR: &str = "events:creatorAccount";

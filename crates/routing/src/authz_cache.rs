@@ -23,8 +23,8 @@ struct CachedDecision {
 }
 
 impl AuthzCache {
-    /// Whether all events may be delivered to the lane's queue. The result is cached for [`AUTHZ_CACHE_TTL_MS`], or until
-    /// an epoch changes.
+    /// Whether the lane may deliver to its queue without a permission check per event. Cached until
+    /// [`AUTHZ_CACHE_TTL_MS`] passes or an epoch changes.
     pub(crate) fn is_allowed(&self, view: &View, rule: &Rule, lane: &Arc<Lane>, now: Millis) -> bool {
         let holds = |known: &&CachedDecision| known.is_fresh(now) && known.inputs.is_current(view, rule, lane);
         if let Some(known) = self.0.read().get(&lane.uid).filter(holds) {

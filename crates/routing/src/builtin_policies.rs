@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_is_a_policy_and_found_by_its_arn() {
+    fn built_in_policies_are_valid_and_found_by_arn() {
         for builtin in all() {
             let arn = builtin.arn_for("aws").unwrap();
             Policy::parse(kind(builtin.kind), builtin.name, builtin.document).unwrap();

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credentials_read_back_and_show_no_secret() {
+    fn credentials_round_trip_and_hide_secrets() {
         let secret = || Secret::new("s3cret-of-32-characters-or-more!".to_owned());
         let parameter = |place, hidden| Parameter { place, name: "n".to_owned(), value: secret(), hidden };
         let auths = [

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_object_and_nothing_else() {
+    fn detail_must_be_exactly_one_object() {
         let nested = |levels: usize| format!("{}{}", "{\"a\":".repeat(levels - 1) + "{", "}".repeat(levels));
         let arrays = |levels: usize| format!("{{\"a\":{}{}}}", "[".repeat(levels - 1), "]".repeat(levels - 1));
         for (detail, good) in [

@@ -36,7 +36,7 @@ pub enum TailItem {
 pub struct AcceptedEvent {
     /// Its id.
     pub id: EventId,
-    /// Its text, as rules see it.
+    /// The event's JSON text, as matched against rules.
     pub text: Bytes,
 }
 
@@ -51,8 +51,8 @@ impl std::fmt::Debug for AcceptedEvent {
 struct TailQueue {
     events: VecDeque<AcceptedEvent>,
     bytes: usize,
-    /// Events dropped after the last one in `events`. While it is nonzero, new events are dropped too, so that the gap
-    /// stays at the end.
+    /// The number of events dropped after the last one in `events`. While this count is nonzero, new events are dropped
+    /// too, so that the gap stays at the end.
     missed: u64,
 }
 
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tap_sees_its_bus_from_now_on() {
+    fn tail_receives_new_events_of_its_bus() {
         let tails = Arc::new(TailRegistry::default());
         pass(&tails, 7, passing(0, 9));
         let first = tails.open(Uid(7)).unwrap();
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_does_not_look_misses_and_hears_how_much() {
+    fn slow_tail_gets_a_count_of_missed_events() {
         let tails = Arc::new(TailRegistry::default());
         let tap = tails.open(Uid(7)).unwrap();
         (0..TAIL_LIMIT_EVENTS + 3).for_each(|_| pass(&tails, 7, passing(1, 1)));
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn taps_are_bounded_and_come_back() {
+    fn tails_are_limited_and_released() {
         let tails = Arc::new(TailRegistry::default());
         let mut open: Vec<_> = (0..TAILS_LIMIT_COUNT).map(|_| tails.open(Uid(1)).unwrap()).collect();
         assert_eq!(tails.open(Uid(2)).err(), Some(TooManyTails));
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_wait_hears_what_comes() {
+    async fn waiting_tail_wakes_on_a_new_event() {
         let tails = Arc::new(TailRegistry::default());
         let tap = tails.open(Uid(7)).unwrap();
         let (heard, ()) = tokio::join!(tap.next(), async { pass(&tails, 7, passing(5, 1)) });
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_event_says_is_not_printed() {
+    fn debug_output_omits_event_content() {
         assert!(!format!("{:?}", passing(1, 20)).contains("xxx"));
     }
 }

@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_bound_stays_and_spreads() {
+    fn keyed_group_selection_is_stable_and_spread_out() {
         let groups: Vec<_> = (1..=12).map(GroupId).collect();
         let of = |key: u64| group_for_key(&groups, AccountId::default(), Uid(7), &key.to_be_bytes()).unwrap();
         assert_eq!(of(5), of(5));

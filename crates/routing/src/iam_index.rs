@@ -203,12 +203,12 @@ impl IamIndex {
         Some(units)
     }
 
-    /// The account's epoch; zero if the organisation has no such account.
+    /// Returns the account's epoch, or zero if the account is not in the organization.
     pub(crate) fn epoch(&self, account: AccountId) -> u64 {
         self.account(account).map_or(0, |account| account.epoch)
     }
 
-    /// The organisation's epoch; zero without one.
+    /// Returns the organization's epoch, or zero if there is no organization.
     pub(crate) fn organization_epoch(&self) -> u64 {
         self.organization.as_ref().map_or(0, |organization| organization.epoch)
     }

@@ -1,4 +1,4 @@
-//! Limits of this crate, each named with its unit last.
+//! The limits of this crate. Each name ends with its unit.
 
 use bascule_pattern::limits::JSON_LIMIT_DEPTH;
 
@@ -26,8 +26,8 @@ pub const AUTHZ_CACHE_TTL_MS: u64 = 1_000;
 pub const FRESHNESS_INTERVAL_MS: u64 = 1_000;
 /// Maximum age of a view that is used for authorization.
 pub const STALENESS_LIMIT_MS: u64 = 10_000;
-/// How long a put searches for a group with a leader. It is below the common client deadline of one second, because an
-/// explicit error tells the client that nothing was written, while a timeout does not.
+/// How long a put searches for a group with a leader. This is below the common client deadline of one second, so that
+/// the client gets an error instead of a timeout. Only the error tells it that nothing was written.
 pub const PUT_LEADER_LIMIT_MS: u64 = 700;
 /// Pause between searches for a group with a leader.
 pub const PUT_RETRY_MS: u64 = 20;

@@ -23,7 +23,7 @@ pub struct JoinToken {
     pub created: Millis,
     /// When it expires.
     pub expires: Millis,
-    /// The node that joined with it.
+    /// The node that used this token to join.
     pub used_by: Option<NodeId>,
 }
 
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_view_has_nodes_by_effects_and_as_a_whole() {
+    fn view_loads_nodes_from_effects_and_from_full_state() {
         let (mut kept, mut state) = (View::default(), State::default());
         for row in rows() {
             let effect = Effect::Upsert(Box::new(row));

@@ -1,4 +1,4 @@
-//! Persistent maps whose clones share unchanged entries, which makes cloning the view for every change cheap.
+//! Persistent maps. Clones share unchanged entries, so the view can be cloned cheaply for every change.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_keeps_what_it_had() {
+    fn clone_is_unaffected_by_later_changes() {
         let mut map = Map::default();
         (0..1_000_u32).for_each(|key| assert!(map.insert(key, key).is_none()));
         let before = map.clone();

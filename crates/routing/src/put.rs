@@ -440,7 +440,8 @@ fn tail_copy(bus: &Bus, id: EventId, text: &Bytes) -> (Uid, AcceptedEvent) {
     (bus.uid, AcceptedEvent { id, text: text.clone() })
 }
 
-/// The counter of delivery attempts. It is defined here because the append itself delivers to plain queue targets.
+/// The counter of delivery attempts. It is defined here because direct queue targets receive an event as part of the
+/// append.
 #[must_use]
 pub fn delivery_attempts_counter(meter: &Meter) -> Counter<u64> {
     meter

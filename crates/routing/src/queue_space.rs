@@ -207,8 +207,9 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_takes_what_its_limits_leave() {
-        // Limits, current size, nodes → number of ten-byte messages that this node may add.
+    fn queue_accepts_messages_up_to_its_remaining_capacity() {
+        // Each case has the limits, the current size, the number of nodes, and how many ten-byte messages this node may
+        // add.
         for (limits, held, nodes, expected) in [
             ((5, 0), (0, 0), 1, 5),
             ((5, 0), (3, 900), 1, 2),
@@ -241,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_queue_says_what_it_takes() {
+    fn full_queue_error_states_the_limit() {
         for (limits, expected) in
             [((5, 0), "limit is 5 messages"), ((0, 9), "limit is 9 bytes"), ((5, 9), "5 messages or 9 bytes")]
         {

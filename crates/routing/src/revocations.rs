@@ -63,7 +63,7 @@ impl Revocations {
         self.0.is_empty()
     }
 
-    /// Serial numbers with their rows, in their order.
+    /// Iterates over the revocations in serial number order.
     pub fn iter(&self) -> impl Iterator<Item = (&Bytes, &Revocation)> {
         self.0.iter()
     }
@@ -90,7 +90,7 @@ mod tests {
     use crate::view::View;
 
     #[test]
-    fn a_view_has_revoked_certificates_by_effects_and_as_a_whole() {
+    fn view_loads_revocations_from_effects_and_from_full_state() {
         let row = |serial: &'static [u8]| RevokedCertificateRow {
             certificate: Some(RevokedCertificate {
                 serial: Bytes::from_static(serial),

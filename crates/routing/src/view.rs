@@ -86,7 +86,7 @@ impl View {
         let rows = rows.chain(state.roles.into_values().map(Row::Role));
         let rows = rows.chain(state.users.into_values().map(Row::User));
         let rows = rows.chain(state.data_keys.into_values().map(Row::DataKey));
-        // A rule needs its bus and a target its rule, so they come in this order.
+        // Load buses, then rules, then targets, because each depends on the one before.
         let rows = rows.chain(state.buses.into_values().map(Row::Bus));
         let rows = rows.chain(state.rules.into_values().map(Row::Rule));
         let rows = rows.chain(state.targets.into_values().map(Row::Target));

@@ -21,8 +21,8 @@ use crate::view::View;
 #[derive(Default)]
 struct PendingViewUpdates {
     rebuilt: Option<(ControlIndex, State)>,
-    /// Pending effects. Apply never waits here; the size is bounded by the control group's in-flight entries, because
-    /// the builder keeps up.
+    /// Effects waiting for the builder. The state machine never blocks on this queue. The builder keeps up, so the size
+    /// is bounded by the control group's in-flight entries.
     effects: Vec<Effect>,
     /// Completed matcher merges.
     merged: Vec<(Uid, MergeResult)>,

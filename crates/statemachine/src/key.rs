@@ -86,7 +86,8 @@ impl Key {
     }
 }
 
-/// Rows of one table whose leading numbers are `prefix` and whose next number is at least `from`.
+/// A range of rows in one table. Their keys start with the numbers in `prefix`, followed by a number of at least
+/// `from`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Range {
     /// The table.
@@ -131,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_take_what_they_say() {
+    fn ranges_contain_the_expected_keys() {
         let key = |parts: &[u64]| Key::new(Table::Refs, parts.iter().map(|number| Part::Number(*number)));
         let all = Range::all(Table::Refs, [7]);
         let some = Range { from: Some(3), to: Some(5), ..all.clone() };
@@ -148,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn canonical_bytes_keep_neighbours_apart() {
+    fn canonical_key_encoding_is_unambiguous() {
         let names = |a: &str, b: &str| Key::new(Table::Buses, [a.into(), b.into()]).canonical();
         assert_ne!(names("ab", "c"), names("a", "bc"));
     }

@@ -77,7 +77,8 @@ const _: () = assert!(SCAN_CHUNK_ROWS <= CHECKPOINT_STEP_LIMIT_ROWS);
 const _: () = assert!(DETACH_PENDING_LIMIT_ROWS <= CHECKPOINT_OUTCOMES_LIMIT_ROWS);
 // A message has two rows, which must be deleted together.
 const _: () = assert!(TOMBSTONE_LIMIT_ROWS.is_multiple_of(2));
-// A response must fit a receive's messages, or dead letters of which the last is as large as an entry.
+// A response must have space for the messages of one receive. It must also fit a page of dead letters, even if the last
+// one is as large as a log entry.
 const _: () = assert!(RECEIVE_LIMIT_BYTES * 2 <= RESPONSE_LIMIT_BYTES);
 const _: () = assert!(DEAD_LETTER_PAGE_LIMIT_BYTES + COMMANDS_LIMIT_BYTES <= RESPONSE_LIMIT_BYTES);
 const _: () = assert!(SETTLE_LIMIT_ROWS >= RECEIVE_LIMIT_ROWS);

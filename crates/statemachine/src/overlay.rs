@@ -52,7 +52,8 @@ impl Read for Overlay<'_> {
 
     fn scan(&self, range: &Range, limit_rows: usize) -> Result<Vec<(Key, Bytes)>, TableError> {
         let laid: BTreeMap<&Key, &Option<Bytes>> = self.changes.iter().filter(|(key, _)| range.contains(key)).collect();
-        // Each change can hide one row below, so this many are enough to fill the limit.
+        // Each buffered change hides at most one underlying row, so reading this many rows is enough to reach the
+        // limit.
         let below = self.below.scan(range, limit_rows.saturating_add(laid.len()))?;
         let mut rows: BTreeMap<Key, Bytes> = below.into_iter().collect();
         for (key, change) in laid {
@@ -118,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_hide_what_lies_below() {
+    fn overlay_changes_hide_underlying_rows() {
         let mut below = InMemory::default();
         below.write(Batch { changes: (0..6).map(|n| (key(n), Some(Bytes::from(vec![0])))).collect() });
         let mut over = Overlay::over(&below);

@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_ordered_and_read_back() {
+    fn table_numbers_are_ordered_and_round_trip() {
         for pair in Table::ALL.windows(2) {
             assert!((pair[0] as u8) < pair[1] as u8, "{pair:?}");
         }

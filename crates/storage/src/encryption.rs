@@ -35,7 +35,7 @@ pub trait StorageCipher: Send + Sync {
     /// Fails if authentication fails or the format is unknown.
     fn decrypt(&self, context: &[u8], encrypted: &[u8]) -> Result<Vec<u8>, CipherError>;
 
-    /// The MAC of `name` under the index key; `label` keeps equal names of different tables apart.
+    /// Computes the MAC of `name` with the index key. `label` gives the same name a different MAC in each table.
     fn name(&self, label: &str, name: &str) -> [u8; 16];
 }
 
@@ -47,7 +47,7 @@ pub struct KeyringCipher {
 }
 
 impl KeyringCipher {
-    /// The two keys of one cluster.
+    /// Creates the cipher from a cluster's at-rest and index keys.
     #[must_use]
     pub const fn new(at_rest: AtRestCipher, index: IndexKey) -> Self {
         Self { at_rest, index }

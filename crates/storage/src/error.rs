@@ -129,7 +129,7 @@ pub enum Error {
         group: GroupId,
         /// The last synced index according to the marker.
         marker: u64,
-        /// The index at which the log ends, purged ones included.
+        /// The log's last index, counting purged entries.
         log: Option<u64>,
     },
     /// Records after the damage show that the damaged data had been synced.

@@ -100,8 +100,8 @@ impl DatabaseFiles {
         self.manifest.last_sequence.max(next.saturating_sub(1))
     }
 
-    /// Returns the first lost and last synced sequence numbers if later records show that the damaged data had been
-    /// synced.
+    /// Checks whether later records show that the damaged data had been synced. If so, returns the first lost and the
+    /// last synced sequence number.
     #[must_use]
     pub fn synced_after_damage(&self) -> Option<(u64, u64)> {
         let wal = self.wal.as_ref().filter(|wal| wal.damage.is_some())?;

@@ -18,7 +18,7 @@ pub fn physical(key: &Key, cipher: &dyn StorageCipher) -> Vec<u8> {
     for part in &key.parts {
         match part {
             Part::Number(number) => bytes.extend_from_slice(&number.to_be_bytes()),
-            // Including the table in the label hides from a disk reader that two tables contain the same name.
+            // Include the table in the label, so that the files do not reveal when two tables contain the same name.
             Part::Name(name) => bytes.extend_from_slice(&cipher.name(&format!("row {}", key.table as u8), name)),
             Part::Bytes(sixteen) => bytes.extend_from_slice(sixteen),
         }
@@ -99,7 +99,7 @@ mod tests {
     use crate::encryption::toy::FakeCipher;
 
     #[test]
-    fn canonical_keys_read_back() {
+    fn canonical_keys_round_trip() {
         for parts in [
             vec![],
             vec![Part::Number(7), Part::Name("a name".into()), Part::Bytes([3; 16])],
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_keep_their_order_and_bounds_their_sides() {
+    fn key_encoding_preserves_order_and_range_bounds() {
         let at = |n: u64| physical(&Key::new(Table::Events, [Part::Number(n)]), &FakeCipher);
         assert!(at(255) < at(256) && at(256) < at(u64::MAX));
         let (first, end) = bounds(&Range { from: Some(3), to: Some(5), ..Range::all(Table::Events, []) });

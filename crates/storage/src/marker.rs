@@ -21,7 +21,8 @@ use crate::stamp::{OwnerStamp, STAMP_BYTES};
 
 const MAGIC: &[u8; 4] = b"BSM\x01";
 const HEAD_BYTES: usize = 4 + 4 + 4;
-/// Starts the stamp, which follows the marks so that the first release (commit 0de5cab) ignores it.
+/// The bytes that start the owner stamp. The stamp comes after the marks, so that the first release (commit 0de5cab)
+/// ignores it.
 const STAMP_MAGIC: &[u8; 4] = b"BSS\x01";
 /// Size of the trailer: the stamp and the last synced sequence number.
 const TRAILER_BYTES: usize = STAMP_BYTES + 8;
@@ -198,7 +199,7 @@ impl Marker {
         self.rewrite().and_then(|()| self.sync(now)).map_err(failed)
     }
 
-    /// Milliseconds until [`Marker::sync_if_due`] has something to sync; none if nothing was written.
+    /// Returns the milliseconds until [`Marker::sync_if_due`] will sync, or `None` if nothing was written.
     #[must_use]
     pub fn due_in(&self, now: BootMillis) -> Option<u64> {
         self.dirty.then(|| MARKER_SYNC_MS.saturating_sub(now.since(self.synced_at)))
@@ -233,8 +234,8 @@ impl Marker {
         self.rewrite()
     }
 
-    /// Lowers a group's mark to the last record that survives a truncation and syncs it, unless it is already that low.
-    /// Returns the group's truncation count.
+    /// Lowers a group's mark to the last record that survives a truncation, then syncs the marker. A mark that is
+    /// already low enough is left unchanged. Returns the group's truncation count.
     ///
     /// # Errors
     /// Fails on an I/O error, in which case the log must not be truncated.
@@ -394,11 +395,11 @@ mod tests {
     }
 
     #[test]
-    fn a_slot_torn_at_any_length_leaves_the_other() {
+    fn torn_slot_leaves_the_other_slot_readable() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("synced");
         let mut marker = Marker::create(Box::new(MarkerFile::at(&path)), BTreeMap::new(), BootMillis(0)).unwrap();
-        // Two synced rewrites, so that both slots hold something older before the torn one.
+        // Write and sync twice, so that both slots hold older data before the torn write.
         for index in [5, 6] {
             marker.raise([(GroupId(1), 0, mark(index))]).unwrap();
             marker.stop(BootMillis(1)).unwrap();
@@ -436,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn a_marker_says_whose_it_is_and_one_of_an_older_build_does_not() {
+    fn marker_has_an_owner_unless_an_older_build_wrote_it() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("synced");
         let read = || read(&MarkerFile::at(&path)).unwrap().unwrap();
@@ -458,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_submitted_before_a_lowering_does_not_raise() {
+    fn writes_submitted_before_truncation_do_not_raise_the_mark() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("synced");
         let mut marker = Marker::create(Box::new(MarkerFile::at(&path)), BTreeMap::new(), BootMillis(0)).unwrap();

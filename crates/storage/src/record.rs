@@ -67,7 +67,7 @@ pub fn read<'a>(context: &[u8], bytes: &'a [u8]) -> Result<(u8, &'a [u8]), Recor
 #[must_use]
 pub fn field(bytes: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(4 + bytes.len());
-    // A field is a key, an id or a row, each far below 4 GiB; a longer one would fail its read.
+    // Keys, ids and rows are all far below 4 GiB. A longer field would be rejected when read.
     out.extend_from_slice(&u32::try_from(bytes.len()).unwrap_or(u32::MAX).to_be_bytes());
     out.extend_from_slice(bytes);
     out
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_flipped_bit_and_every_cut_is_seen() {
+    fn every_bit_flip_and_truncation_is_detected() {
         let whole = write(b"here", BODY_ENCRYPTED, &[&field(b"key"), b"row"]);
         let (flags, body) = read(b"here", &whole).unwrap();
         assert_eq!((flags, take_field(body).unwrap()), (BODY_ENCRYPTED, (&b"key"[..], &b"row"[..])));

@@ -214,7 +214,7 @@ impl TrialDir {
 
 impl Drop for TrialDir {
     fn drop(&mut self) {
-        // The next start removes what is left.
+        // If this fails, the next startup removes the directory.
         if let Err(error) = self.remove() {
             tracing::warn!(folder = %self.0.display(), %error, "cannot remove the temporary recovery directory");
         }

@@ -1,5 +1,5 @@
-//! The on-disk encoding of a row. The key is encrypted if it contains a name, and the value if its key or table is
-//! encrypted.
+//! The on-disk encoding of a row. The key is encrypted if it contains a name. The value is encrypted if the key is, or
+//! if its table requires it.
 
 use bascule_model::uid::GroupId;
 use bascule_statemachine::key::Key;

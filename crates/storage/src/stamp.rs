@@ -95,7 +95,7 @@ impl OwnerStamps {
         Ok(())
     }
 
-    /// Checks that no database is older than a part that is stamped after it.
+    /// Checks the start counts. A database's count must be at least that of every part that is stamped after it.
     ///
     /// # Errors
     /// Fails with [`Error::StaleCopy`].
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn stamps_are_read_back_and_nothing_else_is() {
+    fn owner_stamps_round_trip_and_invalid_ones_are_rejected() {
         let stamp = OwnerStamp { owner: OWNER, starts: 9 };
         assert_eq!(OwnerStamp::from_row(&stamp.to_row()), Some(stamp));
         assert_eq!(OwnerStamp::from_bytes(&stamp.to_bytes()[1..]), None);
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_database_is_older_where_what_is_written_after_it_has_seen_more_starts() {
+    fn older_database_is_detected_by_its_start_count() {
         for (log, tables, marker, older) in [
             (None, None, None, None),
             // Starts that were interrupted partway through stamping.
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn every_part_of_another_owner_is_named() {
+    fn every_part_with_another_owner_is_reported() {
         let paths = ["log", "tables", "synced"].map(Path::new);
         let other = StorageOwner { node: NodeId(4), ..OWNER };
         let foreign = Some(OwnerStamp { owner: other, starts: 1 });

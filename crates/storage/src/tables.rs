@@ -147,7 +147,7 @@ impl Database {
         written.and_then(|()| self.db.flush()).map_err(open_error("table database"))
     }
 
-    /// Reads some rows of each group, to see that they were written under this cluster's keys.
+    /// Reads a few rows of each group to check that they were encrypted with this cluster's keys.
     pub(crate) fn sample(&self, limit_rows: usize) -> Result<(), TableError> {
         for group in self.groups() {
             let mut left = limit_rows;

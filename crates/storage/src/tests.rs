@@ -104,7 +104,7 @@ fn every_flipped_byte_of_a_row_is_an_error() {
 }
 
 #[test]
-fn a_snapshot_is_pinned_and_installed_or_leaves_the_old() {
+fn snapshot_installs_completely_or_keeps_the_old_rows() {
     let (a, b, switch) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap(), SimulatedDisk::default());
     let from = open(a.path(), &SimulatedDisk::default());
     put(&from, event(1), b"one", 1);
@@ -140,7 +140,7 @@ fn a_snapshot_is_pinned_and_installed_or_leaves_the_old() {
 }
 
 #[test]
-fn a_snapshot_goes_on_behind_what_came_of_it() {
+fn snapshot_resumes_after_the_received_chunks() {
     let (a, b) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (from, to) = (open(a.path(), &SimulatedDisk::default()), open(b.path(), &SimulatedDisk::default()));
     let rows: Vec<_> = (1..=40).map(|number| (event(number), Bytes::from(vec![7; 100_000]))).collect();
@@ -179,7 +179,7 @@ fn a_snapshot_goes_on_behind_what_came_of_it() {
 }
 
 #[test]
-fn names_are_nowhere_in_the_folder() {
+fn names_are_not_stored_in_plain_text() {
     let folder = tempfile::tempdir().unwrap();
     let database = open(folder.path(), &SimulatedDisk::default());
     let key = Key::new(Table::Queues, ["recognisable-account".into(), "recognisable-queue".into()]);

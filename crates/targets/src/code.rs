@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_word_is_one_code() {
+    fn dead_letter_codes_are_unique_and_round_trip() {
         assert_eq!(DeadLetterCode::ALL.iter().collect::<BTreeSet<_>>().len(), DeadLetterCode::ALL.len());
         for code in DeadLetterCode::ALL {
             assert_eq!(DeadLetterCode::parse(code.as_str()), Some(code));

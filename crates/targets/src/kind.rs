@@ -85,7 +85,8 @@ pub trait TargetKind: Send + Sync {
     fn invoker(&self, ports: &Arc<TargetPorts>) -> Box<dyn Invoker>;
 }
 
-/// The name in `arn:aws:bascule:REGION:ACCOUNT:target/LABEL/NAME`, the ARN of a target whose kind has no AWS service.
+/// Extracts NAME from `arn:aws:bascule:REGION:ACCOUNT:target/LABEL/NAME`. Target kinds without an AWS equivalent use
+/// this ARN format.
 #[must_use]
 pub fn own_name<'a>(arn: &'a Arn, label: &str) -> Option<&'a str> {
     let (kind, name) = arn.resource_of("bascule", "target")?.split_once('/')?;
@@ -131,7 +132,7 @@ pub enum TargetObstacle {
 pub struct Rate {
     /// The rate-limited resource. All targets that use it share the limit.
     pub of: Uid,
-    /// Calls in a second, at least one.
+    /// Maximum calls per second; at least 1.
     pub per_second: u32,
 }
 

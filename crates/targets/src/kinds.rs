@@ -21,7 +21,7 @@ use bascule_routing::view::View;
 use crate::kind::{Invocation, Invoker, TargetKind, TargetPorts};
 use crate::outcome::AttemptOutcome;
 
-/// Every kind, in the order in which messages name them.
+/// All target kinds, in the order used in messages.
 static KINDS: &[&dyn TargetKind] =
     &[&queue::Queue, &event_bus::EventBus, &api_destination::ApiDestination, &log_group::LogGroup];
 
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn arns_lead_to_their_kind() {
+    fn arns_resolve_to_their_target_kind() {
         let at = "us-east-1:000000000000";
         let unknown = "Unknown target type. Supported: queue, event bus, API destination, log group";
         for (text, expected) in [
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_has_its_own_words() {
+    fn target_kind_names_and_labels_are_unique() {
         for word in [TargetKind::name, TargetKind::label] {
             let words: BTreeSet<&str> = KINDS.iter().map(|kind| word(*kind)).collect();
             assert_eq!(words.len(), KINDS.len(), "{words:?}");

@@ -1,4 +1,4 @@
-//! Limits on calls to targets, each named with its unit last.
+//! The limits on calls to targets. Each name ends with its unit.
 
 /// Timeout for connecting and receiving the response headers. Matches EventBridge's API destinations.
 pub const HTTP_LIMIT_MS: u64 = 5_000;

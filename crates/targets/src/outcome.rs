@@ -42,7 +42,7 @@ pub enum AttemptOutcome {
     Forbidden {
         /// Whether the denial covers the whole lane.
         scope: DeliveryScope,
-        /// The index of the view that denied it.
+        /// The control index of the view that denied the delivery.
         index: ControlIndex,
         /// The reason for the denial.
         message: String,
@@ -80,7 +80,7 @@ impl AttemptOutcome {
         Self::Refused { code: DeadLetterCode::NoResource, message: format!("{what} does not exist") }
     }
 
-    /// The resource that a target's ARN names was not found. Says so if the cause is the ARN's region.
+    /// The failure for a target that does not exist. If the ARN has the wrong region, the message says so.
     #[must_use]
     pub fn missing_target(view: &View, arn: &Arn, what: &str) -> Self {
         match (arn.scope(), &view.cluster) {

@@ -1,4 +1,4 @@
-//! The cluster under test: the harness' nodes, each in a zone of its own, and the disks below them whose power can be cut.
+//! The cluster under test: one node per zone, with disks that can simulate power loss.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -119,7 +119,7 @@ mod tests {
     use crate::failover::page::tests::strike;
 
     #[test]
-    fn gaps_stand_beside_their_goals() {
+    fn gaps_are_shown_with_their_goals() {
         let mut strikes: Vec<FaultRecord> = (1..=100).map(|nth| strike(Fault::Kill, Role::Shards, nth)).collect();
         strikes.push(strike(Fault::Kill, Role::Both, 1_400));
         strikes.push(strike(Fault::Kill, Role::Control, 1_600));

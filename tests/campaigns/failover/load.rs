@@ -15,7 +15,7 @@ use bascule_api::v1::{
     TagResourceRequest,
 };
 use bascule_tests::Outcome;
-use bascule_tests::chance::Air;
+use bascule_tests::chance::SystemAmbient;
 use bascule_tests::client::entry;
 use bascule_tests::ledger::{Put, PutStatus};
 use tokio::task::JoinSet;
@@ -67,7 +67,7 @@ pub struct Load {
 /// Fails if a context is invalid.
 pub fn start(contexts: &[Context], recorder: &Arc<LoadRecorder>, rules: &[String]) -> Outcome<Load> {
     let over = |deadlines| -> Outcome<Endpoints> {
-        Ok(Endpoints::new(contexts, Arc::new(Air), Arc::new(Air))?.with_deadlines(deadlines))
+        Ok(Endpoints::new(contexts, Arc::new(SystemAmbient), Arc::new(SystemAmbient))?.with_deadlines(deadlines))
     };
     let puts = over(PUT_DEADLINES)?;
     let mut tasks = JoinSet::new();
@@ -88,7 +88,8 @@ async fn produce(number: usize, nodes: Endpoints, recorder: Arc<LoadRecorder>) {
     let mut next = 0;
     loop {
         ticks.tick().await;
-        // Become busy before checking for a pause, so that "paused and idle" guarantees that no call starts.
+        // Mark this caller as busy before checking for a pause. Then no call can start once the load is both paused and
+        // idle.
         let _work = recorder.work();
         if recorder.is_held() {
             continue;
@@ -209,7 +210,7 @@ fn word(error: &Error) -> String {
     }
 }
 
-/// The values that tags of these rules hold, by slot.
+/// Reads the tag values of these rules, keyed by slot.
 ///
 /// # Errors
 /// Fails if the tags cannot be read.
@@ -265,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_certainly_was_not_written_is_repeated() {
+    fn only_definitely_unwritten_puts_are_retried() {
         let word = |told: EntryAttempt| match told {
             EntryAttempt::Over(PutStatus::Acknowledged(_)) => "acknowledged",
             EntryAttempt::Over(PutStatus::Refused(_)) => "refused",
@@ -291,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_have_places_of_their_own() {
+    fn slots_have_distinct_locations() {
         let places: std::collections::BTreeSet<_> = (0..3 * KEYS).map(slot_location).collect();
         assert_eq!(places.len() as u64, 3 * KEYS);
         assert!(places.iter().all(|(rule, _)| *rule < 3));

@@ -12,7 +12,7 @@ const NAMED: usize = 5;
 /// Where an event goes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lane {
-    /// To a receiver, which may get it again after a failover.
+    /// Delivery to a webhook receiver. A failover may cause duplicates.
     Hook,
     /// To a queue. The message is enqueued exactly once, when its put is applied.
     Queue,
@@ -36,7 +36,7 @@ type Arrivals = BTreeMap<String, u64>;
 /// The acknowledged and delivered events so far.
 #[derive(Debug, Default)]
 pub struct Oracle {
-    /// Mark → id and the number of the acknowledgement.
+    /// For each acknowledged mark, the event id and the acknowledgement's sequence number.
     acknowledged: BTreeMap<String, (String, u64)>,
     unknown: BTreeSet<String>,
     arrived: BTreeMap<String, Arrivals>,
@@ -113,7 +113,7 @@ impl Oracle {
         self.repeats
     }
 
-    /// Counts the events among the first `of_first` acknowledged ones that have not arrived.
+    /// Counts how many of the first `of_first` acknowledged events have not arrived.
     #[must_use]
     pub fn missing(&self, of_first: u64) -> u64 {
         self.missing.range(..=of_first).count() as u64
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_repeated_or_strange_is_seen() {
+    fn missing_duplicate_and_unexpected_events_are_detected() {
         use Lane::{Hook, Queue};
         check(&[("1", "a"), ("5", "b")], &[(Hook, "1", "a"), (Queue, "5", "b")], 0, 0, 0);
         check(&[("1", "a"), ("5", "b")], &[(Queue, "5", "b")], 1, 0, 0);
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_acknowledged_are_waited_for_alone() {
+    fn missing_count_covers_only_the_first_acknowledged_events() {
         let mut oracle = Oracle::default();
         for mark in ["1", "2", "3"] {
             oracle.put(put(mark, PutStatus::Acknowledged(mark.to_owned())));

@@ -273,7 +273,7 @@ pub mod tests {
     }
 
     #[test]
-    fn a_page_counts_and_lists() {
+    fn report_counts_and_lists_faults() {
         let strikes = [
             strike(Fault::Kill, Role::Control, 100),
             strike(Fault::Kill, Role::Shards, 300),

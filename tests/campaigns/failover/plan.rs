@@ -50,11 +50,11 @@ impl Fault {
 /// A node's leadership role at the time of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// The leader of the control group, and of nothing else.
+    /// The node leads only the control group.
     Control,
-    /// A leader of shard groups, and not of the control group.
+    /// The node leads only shard groups.
     Shards,
-    /// The leader of the control group, which leads a shard group too.
+    /// The node leads both the control group and a shard group.
     Both,
     /// A node that leads no group.
     Follower,
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plan_has_what_is_wanted_over_all_roles_and_comes_from_its_seed_alone() {
+    fn fault_plan_covers_all_roles_and_is_deterministic() {
         let wanted = FaultCounts { kills: 200, cuts: 60, power: 30 };
         let made = plan(wanted, &mut TestRng::seeded(7));
         let count = |fault, role| made.iter().filter(|row| **row == (fault, role)).count();

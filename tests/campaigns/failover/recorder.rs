@@ -233,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_gap_is_the_longest_and_an_open_one_counts() {
+    fn longest_gap_includes_the_current_one() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         let mut gap = Gap::begin(start);
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_write_is_seen_and_one_that_is_open_is_none() {
+    fn lost_write_is_detected_but_an_in_flight_write_is_not_lost() {
         let acknowledged = BTreeMap::from([(1, 10), (2, 11)]);
         let writes = Writes { acknowledged, sent: Some((1, 12)), count: 2 };
         for (found, wrong) in [
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waited_longest_is_seen() {
+    fn longest_producer_wait_is_recorded() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         let recorder = LoadRecorder::new(2, start);

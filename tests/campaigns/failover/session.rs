@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use bascule_api::client::{Context, Deadlines};
 use bascule_tests::Outcome;
-use bascule_tests::chance::Air;
+use bascule_tests::chance::SystemAmbient;
 use bascule_tests::client::Client;
 
 /// Connection timeout.
@@ -36,7 +36,7 @@ impl LazyClient {
         if let Some(open) = &self.open {
             return Ok(open.clone());
         }
-        let connecting = tokio::time::timeout(CONNECT_LIMIT, self.context.connect(Arc::new(Air)));
+        let connecting = tokio::time::timeout(CONNECT_LIMIT, self.context.connect(Arc::new(SystemAmbient)));
         let session = connecting.await.context("no connection in time")??;
         let deadlines = Deadlines { attempt_ms: self.attempt_ms, call_ms: self.attempt_ms };
         let client = Client::over(session.with_deadlines(deadlines));

@@ -149,8 +149,8 @@ impl ObservedCluster {
         nodes.iter().any(|node| self.role(*node).role == role)
     }
 
-    /// Picks a node other than the control leader whose draining may give some node `role`. Returns `None` if draining
-    /// cannot help.
+    /// Picks a node to drain so that some node may end up with `role`. Never picks the control leader. Returns `None`
+    /// if draining cannot help.
     #[must_use]
     pub fn to_drain(&self, role: Role, nodes: &[u64]) -> Option<u64> {
         let control = self.0.get(&CONTROL)?.leader;
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_victim_has_its_role_or_comes_near() {
+    fn victim_has_the_requested_or_closest_role() {
         let nodes = [1, 2, 3];
         let check = |leaders: &[u64], role: Role, victims: &[u64], found: Role| {
             let seen = sight(&leaders.iter().map(|leader| (*leader, 4)).collect::<Vec<_>>());
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sight_is_whole_or_not_and_terms_are_counted() {
+    fn status_reports_health_and_term_changes() {
         let seen = sight(&[(1, 4), (1, 2)]);
         assert!(seen.is_healthy(2, 3) && !seen.is_healthy(3, 3) && !seen.is_healthy(2, 5));
         assert!(!sight(&[(1, 4), (0, 2)]).is_healthy(2, 3));

@@ -33,7 +33,7 @@ const TAGGED: usize = 5;
 const STEER_LIMIT: Duration = Duration::from_secs(3);
 /// Timeout for in-flight calls to finish after a pause.
 const REST_LIMIT: Duration = Duration::from_secs(30);
-/// How long the load before a fault may take, on a machine that does other work too.
+/// Timeout for the load phase before a fault. Allows for a busy machine.
 const LOAD_LIMIT: Duration = Duration::from_secs(120);
 
 /// The cluster under test with its load and records.
@@ -158,7 +158,7 @@ impl FailoverEnv {
         }
     }
 
-    /// Drains a node if that may give some node `role`. Returns the drained node.
+    /// Tries to give some node `role` by draining a node. Returns the drained node.
     ///
     /// # Errors
     /// Fails if no node responds or the drain is rejected.

@@ -20,8 +20,8 @@ pub struct QueueAnalysis {
     pub unknown_came: u64,
     /// Acknowledged events that no subscriber received.
     pub lost: Vec<String>,
-    /// Messages that were received, but that their last holder cannot have deleted. They are lost if the queue is
-    /// empty.
+    /// Messages that were received but cannot have been deleted by their last recipient. If the queue is empty, they
+    /// are lost.
     pub vanished: Vec<String>,
     /// Messages whose deletion was acknowledged.
     pub deleted: u64,
@@ -46,7 +46,7 @@ pub struct QueueAnalysis {
     pub at_kill: u64,
     /// Other receipts that may have expired before the subscriber settled them.
     pub late: u64,
-    /// Receipts that were held past the first timeout, by extensions, and then deleted.
+    /// Receipts that were extended past their first timeout and then deleted.
     pub kept: u64,
     /// Descriptions of premature redeliveries and ignored settlements.
     pub early: Vec<String>,
@@ -161,8 +161,8 @@ fn twice(message: &Message) -> Option<String> {
     number.or_else(|| message.began_anew.then(|| "it was received for the first time at two times".to_owned()))
 }
 
-/// Finds a receipt that arrived after a deletion by the same or an earlier receipt was acknowledged. A receipt that was
-/// in transit while a later one deleted the message does not count.
+/// Finds a message that was received after its deletion was acknowledged. The deletion must have used the same or an
+/// earlier receipt. It does not count if the receipt was still in transit when a later receipt deleted the message.
 fn resurrected(receipts: &[Receipt]) -> Option<&Receipt> {
     receipts.iter().find(|after| {
         let deleted =
@@ -211,7 +211,7 @@ mod tests {
         }
     }
 
-    /// Analyses a script of `SUBSCRIBER:IO_TIMEOUT` items. `h2@9` receives receipt 2 at second 9. `a2`, `n2` and `e2` ack,
+    /// Analyses a script of `SUBSCRIBER:STEP` items. `h2@9` receives receipt 2 at second 9. `a2`, `n2` and `e2` ack,
     /// nack and extend it. `d2`, `s2` and `r2` get the response done, stale or no leader. `o2` receives it from a
     /// stream older than the last kill. `b` breaks the stream, `x` abandons it, and `k` kills the daemon.
     fn played(script: &str) -> QueueAnalysis {
@@ -267,7 +267,7 @@ mod tests {
             ("0:h1@1 0:n1 0:d1 0:h2@2 0:a2 0:d2", vec![RedeliveryCause::Nack]),
             // A late nack does not cause the redelivery.
             ("0:h1@1 0:n1@6 0:h2@7 0:s1 0:a2 0:d2", vec![RedeliveryCause::Timeout]),
-            // A nack whose response was lost does cause it, even if its retry is stale.
+            // A nack causes a redelivery even if its response was lost and its retry is stale.
             ("0:h1@1 0:n1 k 0:b 1:h2@2 0:s1 1:a2 1:d2", vec![RedeliveryCause::Nack]),
             ("0:h1@1 0:x 1:h2@7 1:a2 1:d2", vec![RedeliveryCause::Abandoned]),
             ("0:h1@1 0:a1 k 1:h2@7 0:s1 1:a2 1:d2", vec![RedeliveryCause::Timeout]),
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_correct_daemon_does_is_found() {
+    fn incorrect_daemon_behaviour_is_detected() {
         for (script, finds) in [
             // A kill rolls back a receive and its acknowledged deletion.
             ("0:h1@1 0:a1 0:d1 0:b 1:h1@3 1:a1 1:d1", vec!["twice", "resurrected"]),
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lost_or_comes_back_is_found() {
+    fn lost_and_resurrected_messages_are_detected() {
         let nothing = QueueAnalysis::of(&[put("m")], &QueueHistory::default(), HIDDEN_MS);
         assert_eq!((nothing.owed, nothing.lost.len()), (1, 1));
         let kept = played("0:h1@1");

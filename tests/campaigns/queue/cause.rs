@@ -48,8 +48,9 @@ impl RedeliveryCause {
 
 /// The earliest time at which each receipt of a message can have been issued.
 ///
-/// The server reports the time of the first. Each later receipt requires the previous one to be released or to expire,
-/// at least one visibility timeout after its issue or its last acknowledged extension.
+/// The server reports when it issued the first receipt. A later receipt can be issued only after the previous one is
+/// released or expires. A receipt lasts at least one visibility timeout from its issue or its last acknowledged
+/// extension.
 #[derive(Debug)]
 pub struct Times {
     /// The earliest times of receipts 1, 2, …, plus that of the next receipt.

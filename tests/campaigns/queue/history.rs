@@ -2,7 +2,7 @@
 //!
 //! In: receipts, settlement requests and responses, and abandoned streams.
 //! Out: those observations, grouped by message.
-//! Never: analysis, which is the job of [`account`](super::account).
+//! Never: analysis, which is the job of [`analysis`](super::analysis).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -89,7 +89,7 @@ pub struct Receipt {
 pub struct Message {
     /// Id of its event.
     pub event: String,
-    /// The mark that its producer gave it.
+    /// The label that the producer gave the event.
     pub mark: String,
     /// The first receive time reported by the server, in Unix milliseconds.
     pub first_received_ms: u64,

@@ -43,7 +43,7 @@ struct Bounds {
     nacks: u64,
     /// Receipts held on abandoned streams.
     left: u64,
-    /// Credits of streams that ended without having been closed.
+    /// The total credits of streams that ended without a graceful close.
     unheard: u64,
     /// Receipts that were unsettled or in transit during a kill, or were not settled in time.
     timeout: u64,

@@ -90,7 +90,7 @@ pub struct Subscriber {
     pub number: usize,
     /// The subscriber's behaviour.
     pub behaviour: SubscriberBehaviour,
-    /// Its connection, which it may share.
+    /// The subscriber's connection, which may be shared with others.
     pub session: Session,
     /// The subscription's parameters.
     pub following: Following,

@@ -1,5 +1,5 @@
-//! The subscribers' shared state, which checks that each gets messages between any two kills and none starves while
-//! there is a backlog.
+//! State shared by the subscribers. Checks that every subscriber receives messages between kills, and that none starves
+//! while there is a backlog.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -82,7 +82,7 @@ pub struct Counts {
     pub states: BTreeMap<String, u64>,
     /// The number of ended streams by reason.
     pub ends: BTreeMap<String, u64>,
-    /// Credits of streams that ended without having been closed.
+    /// The total credits of streams that ended without a graceful close.
     pub lent: u64,
     /// Streams that the client library stopped retrying.
     pub given_up: Vec<String>,
@@ -191,7 +191,7 @@ impl SubscriberMonitor {
     }
 
     /// Announces that a subscriber is opening a stream, and returns the number of kills so far. Returns `None` before
-    /// the start, and during a kill, when the stream could belong to either daemon process.
+    /// the start. Also returns `None` during a kill, because the stream could reach either the old or the new daemon.
     #[must_use]
     pub fn opens(&self, subscriber: usize) -> Option<u64> {
         let mut period = locked(&self.period);
@@ -286,8 +286,8 @@ impl SubscriberMonitor {
         }
     }
 
-    /// Closes the period that a kill or the campaign's end terminates. Every subscriber must have received a message in
-    /// it, and the backlog must have been large for that check to be meaningful.
+    /// Ends the current period, at a kill or at the end of the campaign. Checks that every subscriber received a
+    /// message during the period. Also checks that the backlog was large, or the first check would mean nothing.
     pub fn end_period(&self) {
         let mut period = locked(&self.period);
         let (after, plenty_s) = (period.kills, period.plenty.as_secs());
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn one_is_stuck_that_gets_nothing_while_there_is_plenty() {
+    fn subscriber_without_messages_during_a_backlog_is_stuck() {
         let shared = SubscriberMonitor::new(2);
         shared.state(1, "SUBSCRIPTION_STATE_NO_LEADER");
         let (plenty, few) = (Some(LARGE_BACKLOG), Some(LARGE_BACKLOG - 1));
@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn only_streams_of_after_a_kill_serve_after_it() {
+    fn only_streams_opened_after_a_kill_count_as_served() {
         let shared = SubscriberMonitor::new(1);
         assert!(!shared.received(0), "before its first word");
         assert!(serve(&shared, 0));
@@ -425,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn stretches_without_service_or_plenty_are_found() {
+    fn periods_without_messages_or_backlog_are_reported() {
         let shared = SubscriberMonitor::new(2);
         assert!(serve(&shared, 0) && serve(&shared, 0) && serve(&shared, 1));
         shared.record_backlog(Some(LARGE_BACKLOG));

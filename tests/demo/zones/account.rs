@@ -182,7 +182,7 @@ fn line(out: &mut dyn Write, cells: [String; 7], verdict: &str) -> io::Result<()
 mod tests {
     use super::*;
 
-    /// Two acknowledged, one unknown.
+    /// Checks a row for three puts: two acknowledged and one with an unknown outcome.
     fn check(arrived: &[(&str, &str)]) -> Row {
         let arrived: Vec<ReceivedEvent> =
             arrived.iter().map(|(mark, id)| ReceivedEvent { mark: (*mark).to_owned(), id: (*id).to_owned() }).collect();
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_right_is_right_and_what_is_planted_is_found() {
+    fn correct_results_pass_and_injected_errors_are_detected() {
         let all = [("1", "a"), ("2", "b")];
         assert!(is_right(check(&all), 0));
         let lost = check(&all[..1]);

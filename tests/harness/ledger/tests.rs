@@ -31,7 +31,7 @@ fn delivered(pairs: &[(&str, &str, &str)]) -> LedgerReport {
 const ALL: [(&str, &str, &str); 3] = [("hook", "a", "1"), ("hook", "b", "2"), ("queue", "b", "2")];
 
 #[test]
-fn a_complete_run_is_in_order() {
+fn complete_run_passes() {
     let account = delivered(&ALL);
     account.ensure_exact().unwrap();
     assert_eq!(account.expected, 3);
@@ -74,7 +74,7 @@ fn unexpected_events_are_found() {
 }
 
 #[test]
-fn dead_pending_and_cancelled_are_no_loss_and_counts_must_add_up() {
+fn dead_pending_and_cancelled_events_are_not_lost_if_counts_match() {
     let counts = |pending, cancelled| Counts { delivered: 1, pending, cancelled, ..Counts::default() };
     for (told, lost, balanced) in [
         (Some(counts(1, 0)), 0, true),

@@ -13,7 +13,7 @@ fn hear(from: &mut TcpStream, bytes: usize, within: Duration) -> usize {
     from.read_exact(&mut all).map_or(0, |()| bytes)
 }
 
-/// A connection from node 1 to node 2: both of its ends.
+/// Connects node 1 to node 2 and returns both ends of the connection.
 fn connected(links: &Links, called: SocketAddr) -> (TcpStream, TcpStream) {
     let here = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let (listener, near) = match &links.means {
@@ -35,7 +35,7 @@ fn connected(links: &Links, called: SocketAddr) -> (TcpStream, TcpStream) {
 }
 
 #[test]
-fn a_cut_holds_bytes_in_its_direction_alone_and_healing_gives_them() {
+fn cut_blocks_one_direction_until_healed() {
     let (long, short) = (Duration::from_secs(20), Duration::from_millis(200));
     for kind in [LinkKind::Relays, LinkKind::possible()] {
         let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();

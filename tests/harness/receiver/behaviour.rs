@@ -83,7 +83,7 @@ pub struct RequestCounters {
 }
 
 impl RequestCounters {
-    /// The answer to the next request of `delivery` at `path`.
+    /// Returns the response to the next request for `delivery` at `path`.
     pub fn answer(&mut self, behaviour: Behaviour, path: &str, delivery: &str) -> MockResponse {
         match behaviour {
             Behaviour::Always(answer) => answer,
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_say_how_they_behave() {
+    fn url_paths_select_the_behaviour() {
         let status = |status, after_ms, retry_after_s| {
             Some(Behaviour::Always(MockResponse::Status { status, after_ms, retry_after_s }))
         };
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_depends_on_the_past_does() {
+    fn stateful_behaviours_count_earlier_requests() {
         let mut memory = RequestCounters::default();
         let mut codes = |behaviour, delivery, count: usize| -> Vec<u16> {
             (0..count).map(|_| memory.answer(behaviour, "/p", delivery).code()).collect()

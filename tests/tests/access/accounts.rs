@@ -93,7 +93,7 @@ impl TwoAccounts {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_account_admits_another_and_no_longer() -> Outcome {
+async fn cross_account_access_can_be_granted_and_revoked() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let world = TwoAccounts::of(&daemon).await?;
     let operator = world.principals.operator();
@@ -137,7 +137,7 @@ async fn one_account_admits_another_and_no_longer() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn both_sides_have_to_agree() -> Outcome {
+async fn both_accounts_must_allow_access() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let world = TwoAccounts::of(&daemon).await?;
     world.policy("", &format!(r#"{{"AWS":"{B}"}}"#)).await?;
@@ -159,7 +159,7 @@ async fn both_sides_have_to_agree() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_32_what_is_anothers_looks_as_what_is_not_there() -> Outcome {
+async fn row_32_foreign_and_missing_resources_look_the_same() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let world = TwoAccounts::of(&daemon).await?;
     world.b.allow("publisher", &allow("*", "*")).await?;
@@ -194,7 +194,7 @@ async fn row_32_what_is_anothers_looks_as_what_is_not_there() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_14_a_rule_is_no_way_into_another_account() -> Outcome {
+async fn row_14_rule_cannot_bypass_cross_account_permissions() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let world = TwoAccounts::of(&daemon).await?;
     // B's administrator has full access in B, and makes A's queue and bus the targets of a rule in B.

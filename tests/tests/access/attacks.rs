@@ -45,7 +45,7 @@ async fn row_01_an_allow_before_a_deny_does_not_win() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_02_a_star_in_a_variables_value_is_a_letter() -> Outcome {
+async fn row_02_star_in_a_variable_value_is_literal() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let own = on_condition(r#"{"StringLike":{"events:detail-type":"${events:source}.*"}}"#);
@@ -66,7 +66,7 @@ async fn row_02_a_star_in_a_variables_value_is_a_letter() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_03_a_negated_operator_holds_for_a_key_that_is_not_there() -> Outcome {
+async fn row_03_negated_operator_is_true_for_a_missing_key() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let user = principals.user("user", "").await?;
@@ -87,7 +87,7 @@ async fn row_03_a_negated_operator_holds_for_a_key_that_is_not_there() -> Outcom
 
 /// Request fields that refer to other resources are authorized too.
 #[tokio::test(flavor = "multi_thread")]
-async fn row_05_no_field_reaches_what_its_caller_may_not() -> Outcome {
+async fn row_05_resources_referenced_by_fields_are_authorized() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
@@ -142,7 +142,7 @@ async fn row_05_no_field_reaches_what_its_caller_may_not() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_15_nobody_speaks_in_the_name_of_the_house() -> Outcome {
+async fn row_15_reserved_event_sources_are_rejected() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let user = principals.user("user", &allow("events:PutEvents", BUS)).await?;
@@ -164,7 +164,7 @@ async fn row_15_nobody_speaks_in_the_name_of_the_house() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_19_json_that_is_made_to_hurt_is_refused_at_once() -> Outcome {
+async fn row_19_malicious_json_is_rejected_quickly() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let operator = Client::operator(&daemon).await?;
     operator.queued("inbox", r#"{"detail":{"a":[{"exists":true}]}}"#).await?;
@@ -233,7 +233,7 @@ async fn row_20_no_pattern_makes_a_match_slow() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_33_policies_that_are_too_much_are_refused_when_they_come() -> Outcome {
+async fn row_33_excessive_policies_are_rejected_on_write() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();

@@ -152,7 +152,7 @@ fn attacks() -> Vec<(&'static str, Round)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_17_floods_of_frames_end() -> Outcome {
+async fn row_17_frame_floods_are_stopped() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.put_one(entry("test.flood", "t", "{}")).await?;
@@ -191,7 +191,7 @@ fn told(what: &str, ended: &AttackResult, grown: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_17_headers_and_streams_have_their_bounds() -> Outcome {
+async fn row_17_headers_and_streams_are_limited() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.queue("inbox").await?;
@@ -264,7 +264,7 @@ fn bomb(bytes: usize) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_22_a_bomb_is_not_inflated() -> Outcome {
+async fn row_22_compression_bomb_is_not_inflated() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.put_one(entry("test.bomb", "t", "{}")).await?;

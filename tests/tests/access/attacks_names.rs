@@ -70,7 +70,7 @@ async fn call_result(context: &Context) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_09_names_that_are_tricks() -> Outcome {
+async fn row_09_deceptive_certificate_names_are_rejected() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let forge = CertificateForger::of(&daemon)?;
     let uri = |text: String| -> Outcome<SanType> { Ok(URI(text.try_into()?)) };

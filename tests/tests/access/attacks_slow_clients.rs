@@ -15,7 +15,8 @@ use tokio::time::timeout;
 
 use super::wire;
 
-/// The server's timeouts for handshakes and unfinished requests, and slack for its one-second checks on a busy machine.
+/// The server's timeouts for handshakes and unfinished requests, plus a margin. The server checks only once a second,
+/// and the machine may be busy.
 const HANDSHAKE: Duration = Duration::from_secs(5);
 const UNFINISHED: Duration = Duration::from_secs(10);
 const SLACK: Duration = Duration::from_secs(4);
@@ -47,7 +48,7 @@ async fn ended(mut from: impl tokio::io::AsyncRead + Unpin) -> Instant {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_18_slow_clients_are_cut_in_time() -> Outcome {
+async fn row_18_slow_clients_are_disconnected() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let context = daemon.context()?;
@@ -108,7 +109,7 @@ async fn closed_at_once(mut tcp: TcpStream) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_18_a_flood_of_handshakes_is_of_its_address_alone() -> Outcome {
+async fn row_18_handshake_flood_affects_only_its_own_address() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let before = daemon.rss_bytes()?;
@@ -142,7 +143,7 @@ async fn row_18_a_flood_of_handshakes_is_of_its_address_alone() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_18_an_address_has_so_many_connections() -> Outcome {
+async fn row_18_connections_are_limited_per_address() -> Outcome {
     let daemon = Daemon::start(&Options::default().set("limits.address_connections=4"))?;
     let context = daemon.context()?;
     let mut held = Vec::new();
@@ -159,7 +160,7 @@ async fn row_18_an_address_has_so_many_connections() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_connection_that_grows_old_ends_in_peace() -> Outcome {
+async fn old_connection_closes_gracefully() -> Outcome {
     let daemon = Daemon::start(&Options::default().set("limits.connection_age_ms=1000"))?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", r#"{"source":["test.old"]}"#).await?;

@@ -132,7 +132,7 @@ fn producing(client: Client, stop: watch::Receiver<bool>) -> JoinHandle<(u64, Op
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_10_whoever_is_revoked_is_cut_off_within_five_seconds() -> Outcome {
+async fn row_10_revoked_client_is_disconnected_within_five_seconds() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let certificates = TestCertificates::of(&daemon)?;
     Client::operator(&daemon).await?.queued("inbox", r#"{"source":["test.other"]}"#).await?;
@@ -163,8 +163,9 @@ async fn row_10_whoever_is_revoked_is_cut_off_within_five_seconds() -> Outcome {
         Ok((wire::metric(&daemon, "bascule_streams", "TailEvents").await? <= 1.0).then_some(()))
     })
     .await?;
-    // Buffered data may still be readable, so check the daemon's metric. It aborts the idle and the non-reading
-    // connection. Streams end as soon as the node sees the revocation, and their clients then disconnect.
+    // Buffered data may still be readable, so check the daemon's metric. The daemon aborts two connections: the idle
+    // one and the one that is not reading. Streams end as soon as the node sees the revocation, and their clients then
+    // disconnect.
     ensure!(wire::metric(&daemon, "bascule_connections_ended_total", "unknown").await? >= 2.0, "{}", daemon.log_tail());
     told.push(("a client that reads nothing", placed.elapsed()));
     for (what, took) in &told {
@@ -189,7 +190,7 @@ async fn answered(context: &Context) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_10_an_end_or_another_authority_cuts_off_too() -> Outcome {
+async fn row_10_expiry_or_ca_replacement_disconnects_clients() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let certificates = TestCertificates::of(&daemon)?;
     Client::operator(&daemon).await?.queued("inbox", r#"{"source":["test.other"]}"#).await?;
@@ -365,7 +366,7 @@ impl fmt::Debug for CompletedHandshake {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_11_a_list_of_the_clusters_own_authority_that_is_over_locks_out_whom_it_names_alone() -> Outcome {
+async fn row_11_expired_cluster_ca_list_rejects_only_listed_clients() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let certificates = TestCertificates::of(&daemon)?;
     let (good, bad) = (certificates.known("operator")?, certificates.known("operator")?);
@@ -386,7 +387,7 @@ fn now_s() -> Outcome<i64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_11_a_configured_list_that_is_over_lets_nobody_in() -> Outcome {
+async fn row_11_expired_configured_list_rejects_all_clients() -> Outcome {
     let home = tempfile::tempdir()?;
     let options = Options::default().home(home.path());
     let lists = home.path().join("lists.pem");

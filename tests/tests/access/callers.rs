@@ -33,7 +33,7 @@ async fn ensure_connection_rejected(who: &str, context: &Context, identity: bool
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn strangers_are_refused_in_the_handshake() -> Outcome {
+async fn untrusted_clients_are_rejected_in_the_handshake() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let certificates = TestCertificates::of(&daemon)?;
     ensure_connection_rejected("no certificate", &daemon.context()?, false).await?;
@@ -48,7 +48,7 @@ async fn strangers_are_refused_in_the_handshake() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_known_caller_who_is_not_the_operator_may_do_nothing() -> Outcome {
+async fn authenticated_caller_without_permissions_is_denied() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let certificates = TestCertificates::of(&daemon)?;
     let operator = Client::operator(&daemon).await?;
@@ -147,7 +147,7 @@ async fn every_entry_is_refused(client: &Client, path: &str) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_call_without_an_end_is_refused() -> Outcome {
+async fn call_without_a_deadline_is_rejected() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let channel = raw::channel(&daemon.context()?, true).await?;
     let mut buses = EventBusesClient::new(channel);
@@ -164,7 +164,7 @@ async fn a_call_without_an_end_is_refused() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn methods_that_are_none_are_refused_too() -> Outcome {
+async fn unknown_methods_are_rejected() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let channel = raw::channel(&daemon.context()?, true).await?;
     for method in ["bascule.v1.Events/Absent", "bascule.v2.Events/PutEvents", "x/y", "grpc.health.v1.Health/Absent"] {

@@ -19,7 +19,7 @@ const B: &str = "111111111111";
 
 /// Omitting a target's role must not let a caller use the rule's role without `iam:PassRole`.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rules_role_takes_pass_role_too() -> Outcome {
+async fn using_the_role_of_a_rule_requires_pass_role() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
@@ -47,7 +47,7 @@ async fn a_rules_role_takes_pass_role_too() -> Outcome {
 
 /// Role chaining cannot carry a source identity into a role that does not allow setting it.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_chain_carries_no_name_where_it_could_not_be_said() -> Outcome {
+async fn role_chaining_cannot_bypass_source_identity_permission() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
@@ -80,7 +80,7 @@ async fn a_chain_carries_no_name_where_it_could_not_be_said() -> Outcome {
 
 /// A simulation shows no more of another account than a call would.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_simulation_shows_no_others_policies() -> Outcome {
+async fn simulation_hides_policies_of_other_accounts() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let b = principals.account(B, "").await?;
@@ -114,7 +114,7 @@ async fn a_simulation_shows_no_others_policies() -> Outcome {
 
 /// Policy simulations are bounded, and even the most expensive ones do not block other calls.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_simulation_holds_up_nobody() -> Outcome {
+async fn simulation_does_not_block_other_calls() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let auditor = principals.user("auditor", &allow("iam:SimulatePrincipalPolicy", "*")).await?;
@@ -189,7 +189,7 @@ async fn own_deny_statements_reveal_nothing() -> Outcome {
 
 /// A long poll ends when its permission is revoked.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_receive_that_waits_ends_with_its_right() -> Outcome {
+async fn long_poll_ends_when_permission_is_revoked() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
@@ -218,7 +218,7 @@ async fn a_receive_that_waits_ends_with_its_right() -> Outcome {
 
 /// A put that waits for a control index is authorized against the state after the wait.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_put_that_waits_is_decided_by_what_it_waits_for() -> Outcome {
+async fn waiting_put_is_authorized_against_the_awaited_state() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
@@ -250,7 +250,7 @@ async fn a_put_that_waits_is_decided_by_what_it_waits_for() -> Outcome {
 
 /// All sessions of a caller share one rate limit.
 #[tokio::test(flavor = "multi_thread")]
-async fn sessions_share_their_callers_rate() -> Outcome {
+async fn sessions_share_the_rate_limit_of_their_caller() -> Outcome {
     let daemon = Daemon::start(&Options::default().set("limits.principal_calls_per_second=40"))?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();

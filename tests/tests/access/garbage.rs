@@ -64,7 +64,7 @@ fn invalid_utf8() -> Bytes {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_kind_of_garbage_has_a_clear_answer() -> Outcome {
+async fn malformed_input_gets_a_clear_error() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let channel = raw::channel(&daemon.context()?, true).await?;
     let rows = [

@@ -82,7 +82,7 @@ async fn old_versions_are_not_offered() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_is_spoken_in_the_clear() -> Outcome {
+async fn plain_text_connections_are_rejected() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     for plain in [
         &b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0"[..],

@@ -66,7 +66,7 @@ async fn error_reason(context: &Context) -> Outcome<Option<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_certificate_that_was_issued_is_known_until_it_is_revoked() -> Outcome {
+async fn issued_certificate_is_accepted_until_revoked() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let config = configuration(&daemon)?;
     let out = daemon.home().join("app");

@@ -204,7 +204,7 @@ fn described(set: &[u8]) -> BTreeSet<String> {
 }
 
 #[test]
-fn the_table_is_the_contract() {
+fn operation_table_matches_the_api() {
     let described = described(FILE_DESCRIPTOR_SET);
     assert_eq!(methods(), described);
     assert_eq!(described.len(), OPERATIONS.iter().map(|(_, methods)| methods.len()).sum::<usize>());
@@ -216,7 +216,7 @@ fn the_table_is_the_contract() {
 }
 
 #[test]
-fn a_planted_operation_is_missed() {
+fn injected_operation_mismatch_is_detected() {
     let mut set = FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).unwrap();
     let service = set.file.iter_mut().find_map(|file| file.service.first_mut()).unwrap();
     let mut planted = service.method[0].clone();

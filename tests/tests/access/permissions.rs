@@ -1,8 +1,8 @@
 //! Tests that each operation needs exactly its documented permissions.
 //!
 //! In: a daemon, an operator who creates the fixtures, and a user `probe` whose only policy changes for each check.
-//! Out: proof that each request is denied with no policy, with a statement for a sibling resource, or with an explicit
-//! deny, and succeeds with exactly its permissions. Each denial names the action and resource.
+//! Out: proof that each request succeeds with exactly its permissions. It must be denied with no policy, with a policy
+//! for a similar resource, and with an explicit deny. Each denial names the action and resource.
 //! Never: an operation without a row; `the_table_has_a_row_for_every_operation` checks this against the API.
 //!
 //! Rows are ordered so that each can succeed. A denied call must have no effect: the control index must not advance,
@@ -88,7 +88,7 @@ struct ObservedDenial {
     message: String,
 }
 
-/// Builds a row whose denial is the call's status and for which any response is a success. Resources are
+/// Builds a test row that expects a denial as the call's status and accepts any response as success. Resources are
 /// `service:resource` or `*`.
 fn row(method: &'static str, request: &impl Message, asks: &[(&'static str, &str)]) -> Row {
     let asks = asks.iter().map(|(action, resource)| (*action, full(resource))).collect();
@@ -121,7 +121,7 @@ impl Row {
     }
 }
 
-/// `service:resource` as an ARN of the daemon's account.
+/// Expands `service:resource` to an ARN in the daemon's account.
 fn full(resource: &str) -> String {
     match resource.split_once(':') {
         Some(("arn", _)) | None => resource.to_owned(),
@@ -180,8 +180,8 @@ impl<'a> Probe<'a> {
         Ok(Self { principals, channel: raw::channel(&context, true).await?, arn: full("iam:user/probe") })
     }
 
-    /// Runs all rows without a policy, then tests each in turn. Each is thus denied both before and after its resources
-    /// are created, which shows that denials do not reveal existence.
+    /// Runs all rows without a policy, then tests each row in turn. Each request is therefore denied both before and
+    /// after its resources exist. This shows that a denial does not reveal whether they exist.
     async fn walk(&self, rows: &[Row]) -> Outcome {
         for row in rows {
             self.without(row).await.with_context(|| format!("{} first", row.method))?;
@@ -254,8 +254,9 @@ impl<'a> Probe<'a> {
         Ok(self.principals.operator().session().users().tag_user(request).await?.into_inner().control_index)
     }
 
-    /// Returns the row's denial, and checks that it changed nothing: marker changes before and after it must have
-    /// consecutive indexes. Retries, because the daemon's background cleanup may come in between.
+    /// Returns the row's denial and checks that the call changed nothing. To do so, it makes a harmless change before
+    /// and after the call and expects consecutive control indexes. It retries if the daemon's background cleanup comes
+    /// in between.
     async fn refused(&self, row: &Row) -> Outcome<ObservedDenial> {
         for _ in 0..MARKED_LIMIT_TIMES {
             let before = self.mark().await?;
@@ -406,7 +407,7 @@ fn the_table_has_a_row_for_every_operation() {
 }
 
 #[test]
-fn rows_are_of_single_resources() {
+fn permission_rows_name_specific_actions_and_resources() {
     for row in table() {
         assert!(!row.asks.is_empty(), "{} asks for nothing", row.method);
         for (action, arn) in &row.asks {

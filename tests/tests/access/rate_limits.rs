@@ -26,7 +26,7 @@ async fn throttled(client: &Client, calls: usize) -> Outcome<usize> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_principal_that_calls_too_often_waits_alone() -> Outcome {
+async fn throttling_affects_only_the_offending_principal() -> Outcome {
     let daemon = Daemon::start(&Options::default().set("limits.principal_calls_per_second=20"))?;
     let principals = TestPrincipals::of(&daemon).await?;
     let own = document(&[("Allow", "events:ListEventBuses", "*")]);
@@ -38,7 +38,7 @@ async fn a_principal_that_calls_too_often_waits_alone() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bus_takes_no_more_than_it_may() -> Outcome {
+async fn bus_rate_limit_is_enforced() -> Outcome {
     let daemon = Daemon::start(&Options::default().set("limits.bus_events_per_second=50"))?;
     let operator = Client::operator(&daemon).await?;
     operator.bus("calm").await?;

@@ -46,7 +46,7 @@ async fn tailed(client: &Client) -> Result<Option<Says>, Error> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_subscription_reads_the_queue_of_the_sessions_account() -> Outcome {
+async fn subscription_reads_the_queue_in_the_session_account() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let other = principals.account(OTHER, "").await?;
@@ -66,7 +66,7 @@ async fn a_subscription_reads_the_queue_of_the_sessions_account() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_command_follows_and_deletes_as_the_session() -> Outcome {
+async fn cli_subscribes_and_deletes_as_the_session() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let other = principals.account(OTHER, "").await?;
@@ -99,7 +99,7 @@ fn write_private(path: &Path, text: &str) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stream_may_what_the_role_may_and_ends_with_its_sessions() -> Outcome {
+async fn stream_has_role_permissions_and_ends_with_its_session() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();

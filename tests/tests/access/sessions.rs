@@ -42,7 +42,7 @@ async fn put(client: &Client, bus: &str) -> Outcome<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_session_is_its_role_and_not_its_caller() -> Outcome {
+async fn session_has_the_permissions_of_its_role_only() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     principals.operator().bus("other").await?;
@@ -127,7 +127,7 @@ async fn a_session_policy_only_narrows() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_may_not_is_told_the_same_as_of_no_role() -> Outcome {
+async fn denied_and_missing_roles_give_the_same_error() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let every = allow("sts:AssumeRole", "*");
@@ -157,7 +157,7 @@ async fn who_may_not_is_told_the_same_as_of_no_role() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_session_is_asked_with_is_checked() -> Outcome {
+async fn assume_role_parameters_are_validated() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let condition = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"000000000000"},
@@ -202,7 +202,7 @@ async fn what_a_session_is_asked_with_is_checked() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn sessions_end_with_what_they_stand_on() -> Outcome {
+async fn sessions_end_on_revocation_or_role_deletion() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
@@ -241,7 +241,7 @@ async fn sessions_end_with_what_they_stand_on() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn row_06_a_token_is_nobody_elses() -> Outcome {
+async fn row_06_token_cannot_be_used_by_another_identity() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();

@@ -30,7 +30,7 @@ fn of_principal(principal: &str, action: &str, resource: &str) -> String {
 const KEY: (&str, &str) = ("CONDITION_KEY_UNKNOWN", "Statement[0].Condition.StringEquals.aws:SourceAcount");
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_way_to_store_a_policy_tells_what_it_says_in_vain() -> Outcome {
+async fn every_policy_write_warns_about_ineffective_parts() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let session = client.session();
@@ -102,7 +102,7 @@ async fn control_and_resource_policies(client: &Client, typo: &str) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_warning_names_what_is_wrong_and_a_sound_policy_has_none() -> Outcome {
+async fn warnings_name_the_problem_and_valid_policies_have_none() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let folder = tempfile::tempdir()?;
     let path = folder.path().join("policy.json");

@@ -86,7 +86,7 @@ fn integer(mut value: usize) -> Vec<u8> {
     bytes
 }
 
-/// The header block of a call of `method`, `package.Service/Method`.
+/// Builds the header block for a call to `method`, given as `package.Service/Method`.
 pub fn call(method: &str) -> Vec<u8> {
     [
         field(":method", "POST"),

@@ -31,8 +31,8 @@ fn nothing(when: &str, found: &CanaryHits) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_lies_plain_in_the_data_folder() -> Outcome {
-    let canaries = Canaries::new(&mut TestRng::from_env("nothing_lies_plain_in_the_data_folder"));
+async fn data_folder_contains_no_plaintext() -> Outcome {
+    let canaries = Canaries::new(&mut TestRng::from_env("data_folder_contains_no_plaintext"));
     let search = Search::new(&canaries.all);
     let mut daemon = Daemon::start(&options())?;
     let receiver = Receiver::start(&daemon)?;
@@ -68,8 +68,8 @@ async fn nothing_lies_plain_in_the_data_folder() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn everything_lies_plain_where_sealing_is_planted_away() -> Outcome {
-    const NAME: &str = "canary::everything_lies_plain_where_sealing_is_planted_away";
+async fn all_canaries_are_found_when_encryption_is_disabled() -> Outcome {
+    const NAME: &str = "canary::all_canaries_are_found_when_encryption_is_disabled";
     let Some(planted) = env::var_os(PLANTED_ENV).map(PathBuf::from) else {
         return Ok(skip(NAME, &format!("{PLANTED_ENV} is not set"))?);
     };

@@ -1,4 +1,5 @@
-//! Searches all files in a folder for pieces of each canary in several encodings.
+//! Searches all files in a folder for canaries, the random values that the test sent. Each canary is split into pieces,
+//! and each piece is searched for in several encodings.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs;
@@ -12,7 +13,7 @@ use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 
 /// Hex digits per piece. Short enough that a record split across two blocks still contains a whole piece.
 const PIECE_DIGITS: usize = 32;
-/// Length of the prefix by which pieces are indexed.
+/// The search looks up each piece of a canary by its first bytes. This is the number of those bytes.
 const HEAD_BYTES: usize = 8;
 
 /// A random marker value for one field.
@@ -129,7 +130,8 @@ fn encodings(digits: &[u8]) -> Vec<Vec<u8>> {
     all
 }
 
-/// Returns, for each of the three alignments, the base64 characters that do not depend on the surrounding bytes.
+/// Returns the base64 forms to search for, one for each of the three byte alignments. Characters that depend on the
+/// surrounding bytes are left out.
 fn in_base64(word: &[u8]) -> Vec<Vec<u8>> {
     let mut all = Vec::new();
     for before in 0..3 {
@@ -145,7 +147,7 @@ fn in_base64(word: &[u8]) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn every_spelling_is_found_wherever_it_stands_and_nothing_else() {
+fn search_finds_every_encoding_at_any_offset_without_false_hits() {
     let mut rng = TestRng::seeded(7);
     let canaries = [Canary::new("here", 64, &mut rng), Canary::new("there", 32, &mut rng)];
     let search = Search::new(&canaries);

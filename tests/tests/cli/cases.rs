@@ -17,7 +17,8 @@ const RULE: &str = "bascule rule put w --pattern @$F";
 const SECRET: &str = "bascule connection create $F --api-key-name x-api-key --api-key-value-file $F";
 const CHECK: &str = "basculed check --config $F";
 
-/// The file, a shell script that uses it as `$F`, whether the script succeeds, and a part of its output.
+/// Each case has a file, a shell script that uses the file as `$F`, whether the script should succeed, and text
+/// expected in its output.
 const CASES: &[(&str, &str, bool, &str)] = &[
     ("config.toml", CHECK, true, ""),
     ("config-tilde.toml", CHECK, false, ":4: `node.data` is `~/bascule`"),

@@ -9,7 +9,7 @@ use bascule_tests::daemon::{Daemon, Options};
 use super::terminal::{Terminal, files};
 
 #[test]
-fn a_daemons_own_context_gets_a_name() -> Outcome {
+fn daemon_context_can_be_saved_under_a_name() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let terminal = Terminal::open()?;
     let none = terminal.expect_exit("bus list", 2)?;
@@ -43,7 +43,7 @@ fn a_daemons_own_context_gets_a_name() -> Outcome {
 }
 
 #[test]
-fn every_format_is_written_and_errors_are_in_it_too() -> Outcome {
+fn results_and_errors_support_every_output_format() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let terminal = Terminal::open()?.with("BASCULE_CONTEXT", &daemon.context_path().display().to_string());
     ensure!(terminal.expect_exit("bus list", 0)?.output.starts_with("NAME "), "table");

@@ -1,4 +1,5 @@
-//! Tests `plan`, `apply` and `export`: an export applied to an empty node is exported again byte for byte.
+//! Tests `plan`, `apply` and `export`. Applying an export to an empty node and exporting again must give identical
+//! files.
 
 use std::fs;
 
@@ -14,7 +15,7 @@ fn terminal(daemon: &Daemon) -> Outcome<Terminal> {
     Ok(Terminal::open()?.with("BASCULE_CONTEXT", &daemon.context_path().display().to_string()))
 }
 
-/// Buses, rules, targets of each kind, connections with secrets.
+/// Creates buses, rules, targets of each kind, and connections with secrets.
 async fn fill(client: &Client) -> Outcome {
     let dead = client.queue("dead").await?;
     let inbox = client.queue("inbox").await?;
@@ -46,7 +47,7 @@ async fn fill(client: &Client) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_setup_goes_to_another_node_and_comes_back_the_same() -> Outcome {
+async fn export_round_trips_through_another_node() -> Outcome {
     let busy = Daemon::start(&Options::default())?;
     fill(&Client::operator(&busy).await?).await?;
     let from = terminal(&busy)?;
@@ -87,7 +88,7 @@ async fn a_setup_goes_to_another_node_and_comes_back_the_same() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn changes_deletions_and_failures_are_told() -> Outcome {
+async fn changes_deletions_and_failures_are_reported() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.queued("old", r#"{"source":["old"]}"#).await?;
@@ -136,7 +137,7 @@ async fn changes_deletions_and_failures_are_told() -> Outcome {
 /// A queue and its rule may be declared in any order. A queue that is never created causes a warning in text and JSON
 /// output.
 #[tokio::test(flavor = "multi_thread")]
-async fn plan_and_apply_warn_of_targets_that_will_not_be_there() -> Outcome {
+async fn plan_and_apply_warn_about_missing_targets() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let terminal = terminal(&daemon)?;
     let dir = terminal.path("setup");

@@ -124,7 +124,7 @@ fn change(terminal: &Terminal) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_whole_setting_goes_to_an_empty_node_and_comes_back_the_same() -> Outcome {
+async fn full_export_round_trips_through_an_empty_node() -> Outcome {
     let full = Daemon::start(&Options::default())?;
     let from = terminal(&full)?;
     fill(&from)?;
@@ -204,7 +204,7 @@ fn settings_of(terminal: &Terminal, context: &Context) -> Outcome<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_may_not_read_a_part_is_told_which() -> Outcome {
+async fn export_reports_sections_the_caller_cannot_read() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let statements = [("Allow", "events:*", "*"), ("Allow", "sqs:*", "*"), ("Allow", "iam:*Role*", "*")];
@@ -246,7 +246,7 @@ fn earlier(folder: &Path) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_folder_of_an_earlier_release_leaves_alone_what_it_does_not_know() -> Outcome {
+async fn folder_from_an_earlier_release_leaves_newer_sections_unchanged() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let terminal = terminal(&daemon)?;
     let folder = terminal.path("folder");

@@ -98,7 +98,7 @@ async fn queue_depth(client: &Client) -> Outcome<(u64, u64)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_followed_queue_outlives_its_daemon_and_ends_with_a_signal() -> Outcome {
+async fn subscribe_survives_a_daemon_restart_and_exits_on_a_signal() -> Outcome {
     // The daemon must restart on the same address.
     let place: SocketAddr = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
     let (mut daemon, client) = inbox(&Options::default().grpc(place)).await?;
@@ -126,7 +126,7 @@ async fn a_followed_queue_outlives_its_daemon_and_ends_with_a_signal() -> Outcom
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_only_looked_at_stays() -> Outcome {
+async fn viewed_messages_are_not_deleted() -> Outcome {
     let (daemon, client) = inbox(&Options::default()).await?;
     put(&client, 5).await?;
     let mut following = StreamingCommand::start(&daemon, &["--count", "2", "--visibility-timeout", "600"])?;
@@ -154,7 +154,7 @@ async fn put_large(client: &Client, count: usize) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signal_ends_a_followed_queue_while_nobody_reads() -> Outcome {
+async fn signal_stops_subscribe_while_its_output_is_blocked() -> Outcome {
     let (daemon, client) = inbox(&Options::default()).await?;
     for signal in [Signal::TERM, Signal::INT] {
         let mut following = StreamingCommand::start(&daemon, &["--delete", "--visibility-timeout", "600"])?;
@@ -172,7 +172,7 @@ async fn a_signal_ends_a_followed_queue_while_nobody_reads() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signal_ends_a_tail_while_nobody_reads() -> Outcome {
+async fn signal_stops_tail_while_its_output_is_blocked() -> Outcome {
     let (daemon, client) = inbox(&Options::default()).await?;
     let mut following = StreamingCommand::run(&daemon, &["event", "tail"], Stdio::piped())?;
     let told = following.child.stderr.take().context("its errors are not piped")?;
@@ -186,7 +186,7 @@ async fn a_signal_ends_a_tail_while_nobody_reads() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disk_gives_back_what_was_not_written() -> Outcome {
+async fn full_disk_releases_unwritten_messages() -> Outcome {
     let (daemon, client) = inbox(&Options::default()).await?;
     put(&client, 5).await?;
     let full = OpenOptions::new().write(true).open("/dev/full")?;
@@ -201,7 +201,7 @@ async fn a_full_disk_gives_back_what_was_not_written() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn looking_shows_each_message_once_and_leaves_it_where_it_is() -> Outcome {
+async fn viewing_shows_each_message_once_and_keeps_it_queued() -> Outcome {
     let (daemon, client) = inbox(&Options::default()).await?;
     let dead_letter_target_arn = client.queue("dead").await?;
     let policy = RedrivePolicy { dead_letter_target_arn, max_receive_count: 3 };

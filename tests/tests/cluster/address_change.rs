@@ -19,7 +19,7 @@ async fn ensure_puts(nodes: &Nodes, asked: &[u64]) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_addresses_change_at_once_and_then_one_alone() -> Outcome {
+async fn cluster_survives_address_changes_of_all_nodes_and_of_one() -> Outcome {
     let mut nodes = Nodes::form(&Plan::zones(3)).await?;
     let client = nodes.client(1).await?;
     client.queued("kept", r#"{"source":["test.moved"]}"#).await?;

@@ -10,7 +10,7 @@ use bascule_tests::receiver::Receiver;
 use bascule_tests::traffic::{self, SentEvent, Traffic};
 use bascule_tests::wait::{self, WAIT_TIMEOUT};
 
-/// Events that are acknowledged before the kill, while the node is dead, and after it is back.
+/// The number of events to acknowledge in each phase: before the kill, while the node is down, and after its restart.
 const PROGRESS_EVENTS: usize = 60;
 /// The names of the webhook lane and the queue lane.
 const LANES: [&str; 2] = ["hook", "kept"];
@@ -78,6 +78,6 @@ async fn the_leader_of_the_control_group_is_killed() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_leader_of_a_group_of_events_is_killed() -> Outcome {
+async fn shard_group_leader_is_killed() -> Outcome {
     check(2).await
 }

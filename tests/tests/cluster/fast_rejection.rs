@@ -8,7 +8,7 @@ use bascule_api::client::Deadlines;
 use bascule_api::client::endpoints::Endpoints;
 use bascule_api::v1::PutEventsRequest;
 use bascule_tests::Outcome;
-use bascule_tests::chance::Air;
+use bascule_tests::chance::SystemAmbient;
 use bascule_tests::client::{Client, entry, reason, target};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::wait::{self, WAIT_TIMEOUT};
@@ -27,7 +27,7 @@ async fn put(client: &Client, control_index: u64) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_cut_off_says_that_a_put_was_not_written() -> Outcome {
+async fn partitioned_leader_reports_puts_as_not_written() -> Outcome {
     let nodes = Nodes::form(&Plan::zones(3)).await?;
     let client = nodes.client(1).await?;
     let arn = client.queue("kept").await?;
@@ -35,7 +35,8 @@ async fn a_leader_that_is_cut_off_says_that_a_put_was_not_written() -> Outcome {
     let index = client.targets("", "kept", vec![target("kept", &arn)]).await?;
     let victim = nodes.leader(1, &nodes.numbers()).await?;
     let there = Client::over(nodes.client(victim).await?.session().clone().with_deadlines(SECOND));
-    let everywhere = Endpoints::new(&nodes.contexts()?, Arc::new(Air), Arc::new(Air))?.with_deadlines(SECOND);
+    let everywhere =
+        Endpoints::new(&nodes.contexts()?, Arc::new(SystemAmbient), Arc::new(SystemAmbient))?.with_deadlines(SECOND);
     wait::until("a put is taken", WAIT_TIMEOUT, async || Ok(put(&there, index).await.is_empty().then_some(()))).await?;
 
     nodes.links().cut_off(victim)?;

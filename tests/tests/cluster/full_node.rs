@@ -1,5 +1,5 @@
-//! Tests nearly full disks: one full node of three gives up leadership without an outage, and two cause events to be
-//! rejected until space is freed.
+//! Tests nearly full disks in a three-node cluster. One full node gives up leadership without an outage. With two full
+//! nodes, events are rejected until space is freed.
 
 use std::fs;
 
@@ -44,7 +44,7 @@ async fn answered(nodes: &Nodes, code: &str) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_full_node_of_three_leads_nothing_and_stops_nobody() -> Outcome {
+async fn one_full_node_gives_up_leadership_without_an_outage() -> Outcome {
     let mut nodes = Nodes::form(&Plan::zones(3)).await?;
     let client = nodes.client(1).await?;
     client.rule("", "kept", r#"{"source":["test.full"]}"#).await?;

@@ -74,7 +74,7 @@ async fn faults(nodes: &mut Nodes, recorder: &Recorder) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_control_planes_histories_are_linearizable_through_faults() -> Outcome {
+async fn control_plane_stays_linearizable_under_faults() -> Outcome {
     let mut rng = TestRng::from_env("histories");
     let mut nodes = Nodes::form(&Plan::zones(3)).await?;
     let contexts = nodes.numbers().into_iter().zip(nodes.planned_contexts()?).collect();

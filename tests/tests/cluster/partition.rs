@@ -1,5 +1,5 @@
-//! Tests that a node cut off from the majority writes nothing, and after ten seconds stops authorizing calls with its
-//! stale view.
+//! Tests a node that is cut off from the majority. It must write nothing, and must stop authorizing calls after ten
+//! seconds.
 
 use std::time::{Duration, Instant};
 
@@ -63,7 +63,7 @@ impl PartitionMode {
         }
     }
 
-    /// Whether this error is expected. A node that still receives may have learned of the revocation.
+    /// Whether this error is expected. A node that still receives traffic may have learned of the revocation.
     fn allows_error(self, reason: &str) -> bool {
         reason == "STALE_VIEW" || (self == Self::Outgoing && reason == "ACCESS_DENIED")
     }
@@ -90,8 +90,8 @@ impl PartitionClients {
         Ok(Self { victim, user: user.to_owned(), alice, operator, others })
     }
 
-    /// Revokes the permission through the majority. Returns how long afterwards the last accepted put started, and the
-    /// error of the next put.
+    /// Revokes the permission on the majority side. Returns the time from the revocation to the start of the last
+    /// accepted put, and the error of the next put.
     async fn revoke(&self) -> Outcome<(Duration, String)> {
         let denied = document(&[("Deny", PUT, "*")]);
         let revoke = async || Ok(self.others.allow(&self.user, &denied).await.ok());
@@ -163,7 +163,7 @@ async fn flap(nodes: &Nodes, victim: u64) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_that_is_cut_off_writes_nothing_and_lets_nobody_in() -> Outcome {
+async fn partitioned_follower_stops_writing_and_authorizing() -> Outcome {
     let nodes = Nodes::form(&Plan::zones(3)).await?;
     for (cut, user) in [(PartitionMode::Both, "alice"), (PartitionMode::Outgoing, "bob")] {
         let leader = nodes.leader(0, &nodes.numbers()).await?;
@@ -173,7 +173,7 @@ async fn a_follower_that_is_cut_off_writes_nothing_and_lets_nobody_in() -> Outco
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_control_leader_that_is_cut_off_writes_nothing_and_lets_nobody_in() -> Outcome {
+async fn partitioned_control_leader_stops_writing_and_authorizing() -> Outcome {
     let nodes = Nodes::form(&Plan::zones(3)).await?;
     for (cut, user) in [(PartitionMode::Both, "alice"), (PartitionMode::Incoming, "bob")] {
         check(nodes.leader(0, &nodes.numbers()).await?, &nodes, cut, user).await?;
@@ -182,7 +182,7 @@ async fn a_control_leader_that_is_cut_off_writes_nothing_and_lets_nobody_in() ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_control_leader_that_is_cut_off_again_and_again_soon_knows_what_the_others_wrote() -> Outcome {
+async fn repeatedly_partitioned_control_leader_catches_up_quickly() -> Outcome {
     let nodes = Nodes::form(&Plan::zones(3)).await?;
     let victim = nodes.leader(0, &nodes.numbers()).await?;
     let cast = PartitionClients::at(&nodes, victim, "alice").await?;

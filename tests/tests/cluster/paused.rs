@@ -1,4 +1,4 @@
-//! Tests that a leader that hangs and resumes neither loses nor duplicates events that the new leader handled.
+//! Pauses and resumes a leader. Events handled by the new leader must be neither lost nor duplicated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

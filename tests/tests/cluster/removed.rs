@@ -18,7 +18,7 @@ use bascule_pki::token::Token;
 use bascule_replication::peers::{PeerError, Peers as _};
 use bascule_replication::transport::connections::{self, PeerConnections, PeerDirectory};
 use bascule_tests::Outcome;
-use bascule_tests::chance::Air;
+use bascule_tests::chance::SystemAmbient;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
 use bascule_tests::wait::{self, WAIT_TIMEOUT};
 use tokio::io::AsyncReadExt;
@@ -38,7 +38,7 @@ fn files_of(nodes: &Nodes, cluster: ClusterId) -> Outcome<PeerTls> {
         crls: Vec::new(),
         own_crl: None,
     };
-    Ok(PeerTls::load(cluster, source, Arc::new(Air))?)
+    Ok(PeerTls::load(cluster, source, Arc::new(SystemAmbient))?)
 }
 
 /// Returns a node's real peer address, bypassing the relays.
@@ -83,7 +83,7 @@ async fn is_cut(stream: &mut TlsStream) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_certificate_of_a_node_that_was_removed_opens_nothing() -> Outcome {
+async fn certificate_of_a_removed_node_is_rejected() -> Outcome {
     // Use relays, because the test itself connects as a peer.
     let nodes = Nodes::form(&Plan { ways: Ways::Relayed, ..Plan::zones(4) }).await?;
     let cluster = Token::parse(&nodes.token("").await?)?.cluster();
@@ -96,8 +96,8 @@ async fn the_certificate_of_a_node_that_was_removed_opens_nothing() -> Outcome {
         tls: Arc::clone(&tls),
         directory: Arc::new(StaticDirectory(others)),
         spawn: Arc::new(Tasks),
-        clock: Arc::new(Air),
-        entropy: Arc::new(Air),
+        clock: Arc::new(SystemAmbient),
+        entropy: Arc::new(SystemAmbient),
     });
     let mut open = Vec::new();
     for number in nodes.others(REMOVED_NODE) {

@@ -1,5 +1,5 @@
-//! Tests that all nodes reject a revoked certificate within five seconds under load, and that a restarted node does so
-//! from its first call.
+//! Tests that all nodes reject a revoked certificate within five seconds under load. A restarted node must reject it
+//! from the first call.
 
 use std::fs;
 use std::path::PathBuf;
@@ -144,7 +144,7 @@ async fn a_certificate_revoked_on_one_node_under_load_is_refused_by_all_within_f
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_was_away_refuses_what_was_revoked_meanwhile_from_its_first_call_on() -> Outcome {
+async fn restarted_node_enforces_missed_revocations_from_its_first_call() -> Outcome {
     let mut nodes = Nodes::form(&Plan::zones(3)).await?;
     let operator = nodes.client(1).await?;
     let principals = TestPrincipals::of(nodes.node(1)?).await?;

@@ -49,7 +49,7 @@ fn sent(nodes: &Nodes, numbers: &[u64]) -> Outcome<f64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rows_that_are_cut_off_in_the_middle_go_on_where_they_stopped() -> Outcome {
+async fn interrupted_snapshot_transfer_resumes() -> Outcome {
     let mut plan = Plan::zones(3);
     plan.zones.push("zone-3".to_owned());
     let mut nodes = Nodes::begin(&plan, 3).await?;

@@ -1,5 +1,5 @@
-//! Tests that a node restored from an older data folder is detected before it votes or replicates, and exits while the
-//! others continue.
+//! Tests a node that is restored from an older data folder. It must exit before it votes or replicates, while the other
+//! nodes continue.
 
 use std::fs;
 use std::path::Path;
@@ -37,7 +37,7 @@ async fn puts(nodes: &Nodes, number: u64) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_log_went_back_is_stopped_before_it_follows_and_the_others_go_on() -> Outcome {
+async fn node_with_a_rolled_back_log_stops_while_others_continue() -> Outcome {
     let mut nodes = Nodes::form(&Plan::zones(3)).await?;
     let client = nodes.client(1).await?;
     client.queued("kept", r#"{"source":["test.went-back"]}"#).await?;
@@ -64,7 +64,7 @@ async fn a_node_whose_log_went_back_is_stopped_before_it_follows_and_the_others_
         ensure!(refused.contains(words), "`{words}` is not said: {refused}");
     }
 
-    // Had an openraft leader seen the rolled-back log, it would have stopped its group and its node.
+    // If an openraft leader had seen the rolled-back log, the leader's group and node would have stopped.
     for number in &others {
         ensure!(nodes.node_mut(*number)?.is_running()?, "node {number} ended with it");
         puts(&nodes, *number).await?;
@@ -81,7 +81,7 @@ fn accept_loss(nodes: &Nodes, number: u64) -> Outcome<(Option<i32>, String)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_node_of_several_accepts_a_loss() -> Outcome {
+async fn accept_loss_is_rejected_in_a_multi_node_cluster() -> Outcome {
     let mut nodes = Nodes::form(&Plan::zones(3)).await?;
     // Check the initial node, which knows its peers from stored state, and a node that joined.
     for number in [1, 2] {

@@ -34,7 +34,7 @@ fn check(nodes: &Nodes, number: u64, token: &str, what: &str) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_token_lets_one_node_in_once_into_its_zone() -> Outcome {
+async fn token_admits_one_node_once_in_its_zone() -> Outcome {
     let mut nodes = Nodes::first(&Plan::zones(3))?;
     let client = nodes.client(1).await?;
     let elsewhere = nodes.token("zone-3").await?;

@@ -12,7 +12,7 @@ use bascule_tests::wait::{self, WAIT_TIMEOUT};
 const SILENCE_LIMIT: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_zone_of_two_nodes_is_lost_and_puts_go_on() -> Outcome {
+async fn puts_continue_after_losing_a_zone_of_two_nodes() -> Outcome {
     let mut plan = Plan::zones(3);
     plan.zones = (0..6).map(|at| format!("zone-{}", at % 3 + 1)).collect();
     plan.groups = 6;

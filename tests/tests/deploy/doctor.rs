@@ -45,7 +45,7 @@ fn write(folder: &Path, grpc: &str, admin: &str) -> Outcome<std::path::PathBuf> 
 }
 
 #[test]
-fn before_and_after_init() -> Outcome {
+fn doctor_works_before_and_after_init() -> Outcome {
     let folder = tempfile::tempdir()?;
     let config = write(folder.path(), "127.0.0.1:0", "127.0.0.1:0")?;
     let (report, exit) = doctor(&config, &[])?;
@@ -96,7 +96,7 @@ fn before_and_after_init() -> Outcome {
 }
 
 #[test]
-fn beside_a_running_node() -> Outcome {
+fn doctor_works_on_a_running_node() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let (grpc, admin) = (daemon.grpc()?.to_string(), daemon.admin()?.to_string());
     let config = write(daemon.home(), &grpc, &admin)?;

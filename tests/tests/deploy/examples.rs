@@ -40,7 +40,7 @@ fn every_example_is_accepted() -> Outcome {
 }
 
 #[test]
-fn what_the_daemon_prints_lies_in_the_tree() -> Outcome {
+fn generated_files_are_up_to_date() -> Outcome {
     for (verb, path) in [("schema", "config/basculed.schema.json"), ("docs", "docs/configuration.md")] {
         let text = fs::read_to_string(root().join(path)).with_context(|| path.to_owned())?;
         let printed = basculed(&["config", verb])?;
@@ -50,7 +50,7 @@ fn what_the_daemon_prints_lies_in_the_tree() -> Outcome {
 }
 
 #[test]
-fn the_image_asks_the_daemon_whether_it_is_well() -> Outcome {
+fn container_image_uses_the_daemon_health_check() -> Outcome {
     let text = fs::read_to_string(root().join("deploy/container/Containerfile"))?;
     for line in ["USER 65532:65532", "VOLUME /var/lib/bascule", "ENTRYPOINT [\"/usr/bin/basculed\"]"] {
         ensure!(text.lines().any(|own| own == line), "the Containerfile lacks `{line}`");

@@ -18,7 +18,7 @@ fn cluster(words: &[&str], config: &Path) -> Outcome<Output> {
 }
 
 #[test]
-fn the_command_hands_over_to_the_daemon() -> Outcome {
+fn cli_delegates_to_the_daemon() -> Outcome {
     // The daemon is in the same folder as the CLI, as in the package.
     ensure!(Program::Daemon.find()?.parent() == Program::Command.find()?.parent(), "two folders");
     let folder = tempfile::tempdir()?;

@@ -48,8 +48,8 @@ fn runnable(folder: &Path) -> Outcome<PathBuf> {
 }
 
 #[test]
-fn systemd_knows_every_line_of_the_unit() -> Outcome {
-    const NAME: &str = "deploy::systemd_knows_every_line_of_the_unit";
+fn systemd_accepts_every_directive_in_the_unit() -> Outcome {
+    const NAME: &str = "deploy::systemd_accepts_every_directive_in_the_unit";
     let folder = tempfile::tempdir()?;
     let path = runnable(folder.path())?;
     let Some(output) = analyze(&["verify"], &path)? else {
@@ -92,7 +92,7 @@ fn the_unit_is_hardened() -> Outcome {
 }
 
 #[test]
-fn the_unit_promises_what_the_daemon_does() -> Outcome {
+fn unit_matches_daemon_behaviour() -> Outcome {
     let unit = unit()?;
     let says = |line: &str| unit.lines().any(|own| own == line);
     for line in ["Type=notify", "RestartPreventExitStatus=78", "ExecReload=/bin/kill -HUP $MAINPID", "LimitCORE=0"] {
@@ -122,7 +122,7 @@ fn next_notification(socket: &UnixDatagram) -> Outcome<String> {
 }
 
 #[test]
-fn a_manager_hears_ready_reloading_and_stopping() -> Outcome {
+fn service_manager_is_notified_of_ready_reloading_and_stopping() -> Outcome {
     let folder = tempfile::tempdir()?;
     let path = folder.path().join("notify");
     let socket = UnixDatagram::bind(&path)?;

@@ -85,7 +85,7 @@ fn holds(folder: &Path, bytes: &[u8]) -> Outcome<bool> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn principals_have_two_access_keys_that_show_their_secrets_once() -> Outcome {
+async fn principals_have_up_to_two_access_keys_with_secrets_shown_once() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     new_user(&client, "ci").await?;
@@ -126,7 +126,7 @@ async fn principals_have_two_access_keys_that_show_their_secrets_once() -> Outco
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn principals_get_no_second_access_key_for_a_request_that_is_repeated() -> Outcome {
+async fn principals_get_no_second_access_key_on_retry() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
@@ -151,7 +151,7 @@ async fn principals_get_no_second_access_key_for_a_request_that_is_repeated() ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn principals_have_access_keys_of_their_own_by_no_name() -> Outcome {
+async fn principals_manage_their_own_access_keys_without_a_user_name() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();

@@ -68,7 +68,7 @@ async fn row_04_a_batch_with_a_forbidden_entry() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn limits_are_refused_as_a_whole_and_by_their_number() -> Outcome {
+async fn exceeding_a_limit_fails_the_whole_call_and_names_the_limit() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let many =
@@ -128,7 +128,7 @@ async fn a_dry_run_changes_nothing() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_control_call_made_twice_is_made_once() -> Outcome {
+async fn repeated_control_call_is_applied_once() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let create = |name: &str| bascule_api::v1::CreateEventBusRequest {

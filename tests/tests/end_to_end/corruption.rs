@@ -1,4 +1,4 @@
-//! Tests that corrupt data is either harmless, or rejected by both the node and `doctor` with the file's name.
+//! Tests corrupt data. Unless the corruption is harmless, both the node and `doctor` must report it and name the file.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -105,7 +105,7 @@ impl DataCorruption<'_> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn damaged_or_foreign_data_ends_the_start_with_78_and_is_named_by_node_and_doctor() -> Outcome {
+async fn damaged_or_foreign_data_exits_with_78_and_is_reported_by_node_and_doctor() -> Outcome {
     let mut daemon = filled().await?;
     let (data, older, newest) = (daemon.data(), daemon.home().join("older"), daemon.home().join("newest"));
     copy(&data, &older)?;
@@ -144,7 +144,7 @@ async fn damaged_or_foreign_data_ends_the_start_with_78_and_is_named_by_node_and
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_row_ends_the_node_with_78_once_it_is_needed() -> Outcome {
+async fn reading_a_damaged_row_exits_with_78() -> Outcome {
     let mut daemon = filled().await?;
     let path = longest(&daemon.data().join("tables"), ".sst")?;
     let mut bytes = fs::read(&path)?;
@@ -166,7 +166,7 @@ async fn a_damaged_row_ends_the_node_with_78_once_it_is_needed() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_torn_end_that_was_never_synced_is_cut_off_and_said() -> Outcome {
+async fn unsynced_torn_tail_is_truncated_and_reported() -> Outcome {
     let mut daemon = filled().await?;
     for rubbish in [vec![0; 5_000], vec![0x5a; 3], vec![0x5a; 9_000]] {
         let path = longest(&daemon.data().join("log"), ".log")?;

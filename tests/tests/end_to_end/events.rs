@@ -87,7 +87,7 @@ async fn an_event_is_shown_until_its_last_delivery_has_ended() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_nobody_is_owed_is_not_found() -> Outcome {
+async fn event_without_pending_deliveries_is_not_found() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.queued("kept", r#"{"source":["test.kept"]}"#).await?;
@@ -109,7 +109,7 @@ async fn what_nobody_is_owed_is_not_found() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_event_keeps_its_id_on_the_next_bus_and_goes_with_its_last_target() -> Outcome {
+async fn forwarded_event_keeps_its_id_and_is_removed_with_its_last_target() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;

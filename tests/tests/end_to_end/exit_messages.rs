@@ -57,7 +57,7 @@ fn names(line: &str, parts: &[&str]) -> Outcome {
 }
 
 #[test]
-fn the_last_line_of_a_node_that_does_not_start_says_why_and_what_to_do() -> Outcome {
+fn failed_start_logs_cause_and_advice_last() -> Outcome {
     let made = SingleNodeSetup::new()?;
     // The port is in use.
     let held = TcpListener::bind("127.0.0.1:0")?;
@@ -86,7 +86,7 @@ fn the_last_line_of_a_node_that_does_not_start_says_why_and_what_to_do() -> Outc
 }
 
 #[test]
-fn the_last_line_of_a_node_whose_data_are_damaged_says_which_and_what_to_do() -> Outcome {
+fn damaged_data_logs_location_and_advice_last() -> Outcome {
     let made = SingleNodeSetup::new()?;
     Daemon::start(&made.options())?.end()?;
     fs::write(made.home.path().join("data/log/CURRENT"), "MANIFEST-999999\n")?;
@@ -95,7 +95,7 @@ fn the_last_line_of_a_node_whose_data_are_damaged_says_which_and_what_to_do() ->
 }
 
 #[test]
-fn the_last_line_of_a_node_that_is_told_to_stop_names_the_signal() -> Outcome {
+fn graceful_stop_logs_the_signal_last() -> Outcome {
     let made = SingleNodeSetup::new()?;
     let mut daemon = Daemon::start(&made.options())?;
     let second = made.refused(&made.options())?;

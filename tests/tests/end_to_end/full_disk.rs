@@ -1,5 +1,5 @@
-//! Tests that a filling disk causes early rejection of events, and that a completely full disk causes no data loss and
-//! needs no restart.
+//! Tests low disk space. Events are rejected before the disk is full. Even a completely full disk causes no data loss
+//! and needs no restart.
 
 use std::fs;
 use std::time::Duration;
@@ -31,9 +31,9 @@ async fn becomes(client: &Client, code: &str) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_disk_that_fills_up_takes_no_events_until_it_has_room_again() -> Outcome {
+async fn nearly_full_disk_rejects_events_until_space_is_freed() -> Outcome {
     if let Some(why) = small_disk::unavailable_reason() {
-        return Ok(skip("a_disk_that_fills_up_takes_no_events_until_it_has_room_again", &why)?);
+        return Ok(skip("nearly_full_disk_rejects_events_until_space_is_freed", &why)?);
     }
     let home = tempfile::tempdir()?;
     let daemon = Daemon::start(&small_disk::options(home.path(), DISK_MIB)?)?;
@@ -119,18 +119,18 @@ async fn fill_to_the_end(limits: &[&str]) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_disk_filled_to_its_end_and_freed_again_loses_nothing() -> Outcome {
+async fn completely_full_disk_loses_no_data() -> Outcome {
     match small_disk::unavailable_reason() {
-        Some(why) => Ok(skip("a_disk_filled_to_its_end_and_freed_again_loses_nothing", &why)?),
+        Some(why) => Ok(skip("completely_full_disk_loses_no_data", &why)?),
         None => fill_to_the_end(&[]).await,
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn databases_that_run_out_of_room_are_opened_again_once_there_is_some() -> Outcome {
+async fn databases_reopen_once_disk_space_is_available() -> Outcome {
     let limits = ["storage.warn_free=0", "storage.refuse_free=0", "storage.pause_free=0"];
     match small_disk::unavailable_reason() {
-        Some(why) => Ok(skip("databases_that_run_out_of_room_are_opened_again_once_there_is_some", &why)?),
+        Some(why) => Ok(skip("databases_reopen_once_disk_space_is_available", &why)?),
         None => fill_to_the_end(&limits).await,
     }
 }

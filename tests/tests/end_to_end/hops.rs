@@ -40,7 +40,7 @@ async fn bus(client: &Client, name: &str) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_event_goes_to_another_bus_as_it_is_and_no_further() -> Outcome {
+async fn event_is_forwarded_unchanged_for_one_hop_only() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     role(&client).await?;
@@ -78,7 +78,7 @@ async fn an_event_goes_to_another_bus_as_it_is_and_no_further() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_the_other_bus_does_not_want_is_delivered_all_the_same() -> Outcome {
+async fn forwarded_event_without_a_match_counts_as_delivered() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     role(&client).await?;
@@ -102,7 +102,7 @@ async fn what_the_other_bus_does_not_want_is_delivered_all_the_same() -> Outcome
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn hops_that_cannot_be_are_refused() -> Outcome {
+async fn invalid_hops_are_rejected() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     role(&client).await?;

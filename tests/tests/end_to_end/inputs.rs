@@ -25,7 +25,7 @@ fn constant(input: &str) -> Target {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_target_gets_what_its_input_makes_of_the_event() -> Outcome {
+async fn target_receives_the_transformed_event() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let rows = [
@@ -95,7 +95,7 @@ async fn http_targets_get_bodies_and_parameters_of_the_event() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_no_json_is_a_dead_letter_with_the_event_in_it() -> Outcome {
+async fn invalid_json_output_dead_letters_the_original_event() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let arn = client.queue("inbox").await?;
@@ -111,7 +111,7 @@ async fn what_is_no_json_is_a_dead_letter_with_the_event_in_it() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn inputs_that_can_never_be_are_refused() -> Outcome {
+async fn invalid_target_inputs_are_rejected() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let arn = client.queue("inbox").await?;

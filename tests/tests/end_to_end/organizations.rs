@@ -131,7 +131,7 @@ async fn units_and_accounts_make_a_tree() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn control_policies_are_attached_and_the_last_stays() -> Outcome {
+async fn control_policies_attach_and_the_last_cannot_be_detached() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let all = organization(&client).await?;
@@ -191,7 +191,7 @@ async fn control_policies_are_attached_and_the_last_stays() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_tree_that_cannot_be_is_refused_by_its_field() -> Outcome {
+async fn invalid_tree_changes_report_the_field() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let root = organization(&client).await?.root_id;
@@ -237,7 +237,7 @@ async fn a_tree_that_cannot_be_is_refused_by_its_field() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn control_policies_that_cannot_be_are_refused_by_their_field() -> Outcome {
+async fn invalid_control_policies_report_the_field() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let root = organization(&client).await?.root_id;
@@ -275,7 +275,7 @@ async fn control_policies_that_cannot_be_are_refused_by_their_field() -> Outcome
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn listings_have_pages_and_repeats_happen_once() -> Outcome {
+async fn listings_are_paginated_and_retries_are_idempotent() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let root = organization(&client).await?.root_id;

@@ -65,7 +65,7 @@ fn sids(policy: &str) -> Outcome<Vec<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn statements_of_a_bus_come_and_go() -> Outcome {
+async fn bus_statements_can_be_added_and_removed() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.bus("orders").await?;
@@ -128,7 +128,7 @@ async fn statements_of_a_bus_come_and_go() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn policies_about_anything_else_are_refused() -> Outcome {
+async fn policies_for_other_resources_are_rejected() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.bus("orders").await?;
@@ -161,7 +161,7 @@ async fn policies_about_anything_else_are_refused() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_queue_has_a_policy_until_it_goes() -> Outcome {
+async fn queue_policy_lasts_until_deleted() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.queue("inbox").await?;
@@ -190,7 +190,7 @@ async fn a_queue_has_a_policy_until_it_goes() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn statements_that_come_at_once_all_stay() -> Outcome {
+async fn concurrently_added_statements_are_all_kept() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.bus("orders").await?;

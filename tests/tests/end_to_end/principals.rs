@@ -86,7 +86,7 @@ async fn policy(client: &Client, arn: &str) -> Result<Policy, String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_user_is_made_changed_and_kept() -> Outcome {
+async fn user_is_created_updated_and_persisted() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     own_policy(&client).await?;
@@ -183,7 +183,7 @@ async fn a_user_goes(client: &Client, name: String) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_role_is_made_changed_and_goes() -> Outcome {
+async fn role_is_created_updated_and_deleted() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let roles = client.session().roles();
@@ -308,7 +308,7 @@ async fn a_policy_has_versions() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn users_that_cannot_be_are_refused_by_their_field() -> Outcome {
+async fn invalid_users_report_the_field() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let first = CreateUserRequest { identities: vec![text("dns:taken.test")], ..new_user("first") };
@@ -367,7 +367,7 @@ async fn users_that_cannot_be_are_refused_by_their_field() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn roles_and_policies_that_cannot_be_are_refused_by_their_field() -> Outcome {
+async fn invalid_roles_and_policies_report_the_field() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let invalid = |field: &str| is("VALIDATION_FAILED", field);
@@ -403,7 +403,7 @@ async fn roles_and_policies_that_cannot_be_are_refused_by_their_field() -> Outco
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_tried_out_changes_nothing_and_what_is_repeated_happens_once() -> Outcome {
+async fn dry_runs_change_nothing_and_retries_are_idempotent() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let users = client.session().users();

@@ -47,7 +47,7 @@ async fn a_full_queue_takes_messages_again_once_some_are_deleted() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_full_queue_never_takes_becomes_a_dead_letter() -> Outcome {
+async fn delivery_to_a_queue_that_stays_full_is_dead_lettered() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let (small, letters) = (limited(&client, "small", 0, 2_000).await?, client.queue("letters").await?);
@@ -66,7 +66,7 @@ async fn what_a_full_queue_never_takes_becomes_a_dead_letter() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_limits_of_a_queue_with_messages_can_be_set_and_taken_away() -> Outcome {
+async fn limits_can_be_set_and_removed_on_a_non_empty_queue() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", PATTERN).await?;

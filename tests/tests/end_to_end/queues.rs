@@ -19,7 +19,7 @@ async fn receive_one(client: &Client, queue: &str, hidden_s: Option<u32>) -> Out
     until("a message", WAIT_TIMEOUT, async || Ok(client.receive(queue, hidden_s).await?.pop())).await
 }
 
-/// The code of each handle's result, empty for those that are deleted.
+/// Deletes messages and returns each receipt handle's error code, which is empty on success.
 async fn delete(client: &Client, queue: &str, handles: &[&str]) -> Outcome<Vec<String>> {
     let request = DeleteMessageRequest {
         queue_name: queue.to_owned(),
@@ -44,7 +44,7 @@ async fn change(client: &Client, queue: &str, handle: &str, seconds: u32) -> Res
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn messages_are_hidden_given_back_and_deleted() -> Outcome {
+async fn messages_are_hidden_released_and_deleted() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", r#"{"source":["test.queue"]}"#).await?;
@@ -94,7 +94,7 @@ async fn a_trace_header_travels_with_its_event() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_message_comes_back_when_its_time_is_over() -> Outcome {
+async fn message_reappears_after_its_visibility_timeout() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", r#"{"source":["test.queue"]}"#).await?;
@@ -106,7 +106,7 @@ async fn a_message_comes_back_when_its_time_is_over() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_receive_that_waits_hears_of_a_new_message() -> Outcome {
+async fn long_poll_returns_a_new_message() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", r#"{"source":["test.queue"]}"#).await?;
@@ -158,7 +158,7 @@ async fn many_messages_are_each_received_once() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_queue_that_holds_more_than_is_counted_says_so() -> Outcome {
+async fn queue_reports_when_its_count_is_capped() -> Outcome {
     /// The maximum number of messages that one group counts.
     const COUNTED: u64 = 10_000;
     let daemon = Daemon::start(&Options::default().set("node.groups=1"))?;

@@ -23,7 +23,7 @@ async fn create(client: &Client, name: &str, to: &str, max_receive_count: u32) -
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_received_too_often_goes_to_the_other_queue() -> Outcome {
+async fn message_received_too_often_moves_to_the_dead_letter_queue() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let dead = client.queue("dead").await?;
@@ -58,7 +58,7 @@ async fn what_was_received_too_often_goes_to_the_other_queue() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_the_other_queue_a_message_stays() -> Outcome {
+async fn message_stays_if_the_dead_letter_queue_is_missing() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let dead = client.queue("dead").await?;
@@ -76,7 +76,7 @@ async fn without_the_other_queue_a_message_stays() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn policies_that_cannot_be_are_refused() -> Outcome {
+async fn invalid_redrive_policies_are_rejected() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let dead = client.queue("dead").await?;
@@ -97,7 +97,7 @@ async fn policies_that_cannot_be_are_refused() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_purge_deletes_what_lies_there_and_nothing_else() -> Outcome {
+async fn purge_deletes_only_existing_messages() -> Outcome {
     const MESSAGES: u64 = 1_300;
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;

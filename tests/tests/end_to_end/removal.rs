@@ -35,7 +35,7 @@ async fn delete_rule(client: &Client, bus: &str, rule: &str) -> Result<(), Strin
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_removed_target_is_called_no_more() -> Outcome {
+async fn removed_target_is_no_longer_called() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
@@ -76,7 +76,7 @@ async fn connection_arn(client: &Client, name: &str) -> Outcome<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_deleted_queue_takes_its_messages_along() -> Outcome {
+async fn deleting_a_queue_deletes_its_messages() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", r#"{"source":["test.queue"]}"#).await?;
@@ -102,7 +102,7 @@ async fn a_deleted_queue_takes_its_messages_along() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bus_goes_when_its_rules_are_gone() -> Outcome {
+async fn bus_can_be_deleted_once_it_has_no_rules() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;

@@ -64,7 +64,7 @@ async fn a_restart_repeats_nothing_and_loses_nothing() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_idle_restart_keeps_everything_and_calls_nobody() -> Outcome {
+async fn idle_restart_keeps_state_and_calls_no_targets() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
@@ -83,7 +83,7 @@ async fn an_idle_restart_keeps_everything_and_calls_nobody() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn certificates_are_read_anew_on_a_signal() -> Outcome {
+async fn certificates_are_reloaded_on_a_signal() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let old = Client::operator(&daemon).await?;
     let before = shown_certificate(&daemon).await?;

@@ -120,7 +120,7 @@ async fn role_for(client: &Client, destination: &str) -> Outcome<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_role_that_is_deleted_stops_a_thousand_deliveries_and_brings_them_back() -> Outcome {
+async fn deliveries_pause_when_their_role_is_deleted_and_later_resume() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
@@ -157,7 +157,7 @@ async fn a_role_that_is_deleted_stops_a_thousand_deliveries_and_brings_them_back
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn policy_and_trust_of_a_role_are_asked_each_time() -> Outcome {
+async fn role_permissions_and_trust_are_checked_for_each_delivery() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let queue = client.queue("inbox").await?;
@@ -187,7 +187,7 @@ async fn policy_and_trust_of_a_role_are_asked_each_time() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bus_of_another_account_takes_what_both_sides_allow() -> Outcome {
+async fn cross_account_bus_target_needs_permission_from_both_accounts() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let (client, far) = (principals.operator(), principals.account(FAR, "").await?);
@@ -244,7 +244,7 @@ async fn a_bus_of_another_account_takes_what_both_sides_allow() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_event_that_a_policy_refuses_waits_by_itself() -> Outcome {
+async fn denied_event_does_not_block_other_events() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.bus("other").await?;
@@ -273,7 +273,7 @@ async fn an_event_that_a_policy_refuses_waits_by_itself() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_role_the_service_goes_where_it_is_let() -> Outcome {
+async fn service_delivers_without_a_role_only_where_allowed() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let (client, far) = (principals.operator(), principals.account(FAR, "").await?);
@@ -302,7 +302,7 @@ async fn without_a_role_the_service_goes_where_it_is_let() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_puts_a_target_without_a_role_needs_its_right() -> Outcome {
+async fn adding_a_target_without_a_role_needs_invoke_permission() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let client = principals.operator();
@@ -333,7 +333,7 @@ async fn who_puts_a_target_without_a_role_needs_its_right() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_role_that_the_service_cannot_take_is_refused() -> Outcome {
+async fn role_that_the_service_cannot_assume_is_rejected() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let (client, far) = (principals.operator(), principals.account(FAR, "").await?);
@@ -367,7 +367,7 @@ async fn a_role_that_the_service_cannot_take_is_refused() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn dead_letters_are_laid_where_the_service_may() -> Outcome {
+async fn dead_letters_go_only_to_queues_that_allow_the_service() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
@@ -388,7 +388,7 @@ async fn dead_letters_are_laid_where_the_service_may() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_forbidden_for_too_long_is_dead_for_want_of_permission() -> Outcome {
+async fn delivery_denied_for_too_long_is_dead_lettered() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let (queue, letters) = (client.queue("inbox").await?, client.queue("letters").await?);

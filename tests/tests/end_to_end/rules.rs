@@ -45,7 +45,7 @@ async fn each_rule_gets_what_it_matches_and_nothing_else() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn events_that_nothing_wants_are_acknowledged_and_gone() -> Outcome {
+async fn unmatched_events_are_acknowledged_and_dropped() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let before = client.put_one(entry("test.nobody", "t", "{}")).await?;
@@ -100,7 +100,7 @@ async fn a_disabled_rule_matches_nothing_until_it_is_enabled() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_targets_of_a_rule_get_each_event_and_buses_are_apart() -> Outcome {
+async fn all_targets_get_each_event_and_buses_are_isolated() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.bus("other").await?;

@@ -18,7 +18,7 @@ fn rule(name: &str, schedule: &str) -> PutRuleRequest {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_due_time_fires_once_over_a_kill() -> Outcome {
+async fn schedule_fires_once_across_a_kill() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let arn = client.queue("minutes").await?;

@@ -203,7 +203,7 @@ async fn credits_are_respected_and_acks_delete() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn messages_are_given_back_and_kept() -> Outcome {
+async fn messages_can_be_released_and_extended() -> Outcome {
     let (_daemon, client) = inbox().await?;
     put(&client, 1).await?;
     let mut wire = RawSubscription::start(&client, "inbox", 10, LONG_S).await?;
@@ -259,7 +259,7 @@ async fn refusal(client: &Client, actions: Vec<Option<Action>>) -> Outcome<Refus
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_is_refused_with_field_limit_and_value() -> Outcome {
+async fn invalid_requests_report_field_limit_and_value() -> Outcome {
     let (_daemon, client) = inbox().await?;
     client.queue("other").await?;
     let begun = || Some(start("inbox", 600, None));
@@ -383,7 +383,7 @@ async fn a_deleted_queue_ends_its_streams() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stop_is_said_and_a_kill_loses_nothing() -> Outcome {
+async fn shutdown_is_announced_and_a_kill_loses_nothing() -> Outcome {
     let (mut daemon, client) = inbox().await?;
     let put_ids = put(&client, 20).await?;
     let mut wire = RawSubscription::start(&client, "inbox", 8, 1).await?;

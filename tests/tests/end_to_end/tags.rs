@@ -42,7 +42,7 @@ fn set(arn: &str, own: &[(&str, &str)]) -> TagResourceRequest {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tags_come_stay_and_go() -> Outcome {
+async fn tags_are_added_kept_and_removed() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let request = CreateEventBusRequest {
@@ -71,7 +71,7 @@ async fn tags_come_stay_and_go() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tags_of_an_api_destination_stay_when_it_changes_and_decide() -> Outcome {
+async fn api_destination_tags_survive_updates_and_affect_authorization() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let client = principals.operator();
@@ -108,7 +108,7 @@ async fn tags_of_an_api_destination_stay_when_it_changes_and_decide() -> Outcome
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tags_that_cannot_be_are_refused() -> Outcome {
+async fn invalid_tags_are_rejected() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.bus("orders").await?;
@@ -140,7 +140,7 @@ async fn tags_that_cannot_be_are_refused() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn quotas_are_said_set_and_kept() -> Outcome {
+async fn quotas_are_reported_updated_and_enforced() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let described = async |client: &Client| {

@@ -64,7 +64,7 @@ async fn end(tail: &mut Tail) -> Outcome<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_accepted_and_matches_is_shown() -> Outcome {
+async fn tail_shows_accepted_matching_events() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.bus("other").await?;
@@ -96,7 +96,7 @@ async fn what_is_accepted_and_matches_is_shown() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_comes_from_another_bus_is_shown_where_it_comes() -> Outcome {
+async fn tail_shows_events_forwarded_to_its_bus() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.bus("second").await?;
@@ -112,7 +112,7 @@ async fn what_comes_from_another_bus_is_shown_where_it_comes() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_shown_is_told() -> Outcome {
+async fn tail_reports_skipped_events() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let mut slow = tail(&client, tail_request("", "", 1)).await?;
@@ -149,7 +149,7 @@ async fn what_is_not_shown_is_told() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tails_are_refused_and_end_for_reasons() -> Outcome {
+async fn rejected_and_ended_tails_give_a_reason() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.bus("short").await?;
@@ -205,7 +205,7 @@ async fn tails_are_refused_and_end_for_reasons() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_does_not_read_holds_up_no_stop() -> Outcome {
+async fn stalled_client_does_not_delay_shutdown() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let mut deaf = tail(&Client::operator(&daemon).await?, tail_request("", "", 1_000)).await?;
@@ -228,7 +228,7 @@ async fn a_client_that_does_not_read_holds_up_no_stop() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_command_shows_them_line_by_line() -> Outcome {
+async fn cli_tail_prints_one_line_per_event() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     let mut command = Command::new(Program::Command.find()?);

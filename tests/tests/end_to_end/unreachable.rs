@@ -1,5 +1,5 @@
-//! Tests that permanently unreachable targets, dead-letter queues and roles are rejected, and temporarily unreachable
-//! ones cause a warning.
+//! Tests unreachable targets, dead-letter queues and roles. A permanent problem causes an error, and a temporary one
+//! causes a warning.
 
 use anyhow::{Context as _, ensure};
 use bascule_api::iam::v1::DeleteRoleRequest;
@@ -152,7 +152,7 @@ async fn settings_of_buses_queues_and_destinations_are_refused_alike() -> Outcom
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_target_that_is_not_there_yet_is_written_with_a_warning() -> Outcome {
+async fn missing_target_is_stored_with_a_warning() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     carrier(&client).await?;
@@ -215,7 +215,7 @@ async fn a_connection_in_use_is_not_deleted() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn deleting_what_rules_still_use_is_warned_of() -> Outcome {
+async fn deleting_a_resource_in_use_gives_a_warning() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     carrier(&client).await?;

@@ -50,7 +50,7 @@ fn signed(record: &Record) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn retries_keep_their_id_and_are_signed_anew() -> Outcome {
+async fn retries_keep_their_id_and_get_a_new_signature() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
@@ -75,7 +75,7 @@ async fn retries_keep_their_id_and_are_signed_anew() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_command_puts_and_sets_up_as_well() -> Outcome {
+async fn cli_can_create_resources_and_put_events() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;

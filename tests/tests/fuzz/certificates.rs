@@ -8,7 +8,7 @@ use bascule_pki::authority::{Authority, Leaf, Validity};
 use bascule_pki::secret::PrivateKey;
 use bascule_pki::server::ServerTls;
 use bascule_pki::spiffe::SpiffeId;
-use bascule_tests::chance::{Air, now_s};
+use bascule_tests::chance::{SystemAmbient, now_s};
 
 use super::run;
 
@@ -37,7 +37,7 @@ fn pem_is_read_or_refused() {
     let leaf = authority.issue(&Leaf::Server(vec!["localhost".to_owned()]), validity, [2; 16]).unwrap();
     let list = authority.revocation_list(&[vec![9; 16]], 1, validity).unwrap();
     let texts = [authority.certificate_pem(), leaf.certificate_pem.as_str(), leaf.key.expose_pem(), list.as_str()];
-    let clock: Arc<dyn Clock> = Arc::new(Air);
+    let clock: Arc<dyn Clock> = Arc::new(SystemAmbient);
     run::each("pem", &run::corpus(texts), |input| {
         let text = String::from_utf8_lossy(input).into_owned();
         let key = PrivateKey::from_pem(text.clone());

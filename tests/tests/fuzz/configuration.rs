@@ -18,7 +18,7 @@ const ENDS: [i32; 2] = [0, 78];
 const COMPLAINTS_FACTOR: usize = 64;
 
 #[test]
-fn configurations_are_sound_or_refused() -> Outcome {
+fn fuzzed_configurations_are_valid_or_rejected() -> Outcome {
     let example = fs::read(concat!(env!("CARGO_MANIFEST_DIR"), "/../config/basculed.toml"))?;
     let small = b"[node]\ndata = \"/d\"\nregion = \"us-east-1\"\naccount = \"000000000000\"\n[listen]\ngrpc = \"127.0.0.1:0\"\n".to_vec();
     let corpus = [example, small];

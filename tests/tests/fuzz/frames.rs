@@ -8,12 +8,12 @@ use bascule_keyring::encryptor::FrameEncryptor;
 use bascule_keyring::frame;
 use bascule_model::id::{ClusterId, EventId};
 use bascule_model::uid::Uid;
-use bascule_tests::chance::Air;
+use bascule_tests::chance::SystemAmbient;
 
 use super::run;
 
 #[test]
-fn changed_frames_do_not_open() {
+fn tampered_frames_do_not_decrypt() {
     let context = FrameContext {
         cluster: ClusterId([1; 16]),
         bus: Uid(7),
@@ -21,8 +21,8 @@ fn changed_frames_do_not_open() {
         kind: RecordKind::Event,
         stamp_hash: [3; 16],
     };
-    let keys: Vec<Arc<DataKey>> = (0..2).map(|_| Arc::new(DataKey::generate(&Air).unwrap())).collect();
-    let sealer = FrameEncryptor::start(Arc::new(Air)).unwrap();
+    let keys: Vec<Arc<DataKey>> = (0..2).map(|_| Arc::new(DataKey::generate(&SystemAmbient).unwrap())).collect();
+    let sealer = FrameEncryptor::start(Arc::new(SystemAmbient)).unwrap();
     let seal = |payload: &[u8], keys: &[Arc<DataKey>]| sealer.encrypt(payload, &context, keys).unwrap().to_vec();
     let corpus = vec![
         seal(b"", &keys[..1]),

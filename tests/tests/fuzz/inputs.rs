@@ -35,7 +35,7 @@ fn schedules_are_read_or_refused() {
 }
 
 #[test]
-fn paths_find_or_find_nothing() {
+fn fuzzed_input_paths_cause_no_panic() {
     let corpus = run::corpus([
         "$",
         "$.detail.a-b_c/d[0]",
@@ -59,7 +59,7 @@ fn paths_find_or_find_nothing() {
 }
 
 #[test]
-fn templates_make_json_or_nothing() {
+fn fuzzed_templates_produce_json_or_fail() {
     let corpus = run::corpus([
         r#""<a> is in <b>""#,
         r#"{"a": <a>, "b": "<b>", "c": [1, <c>, "\"<a>\""], "d": {"e": <aws.events.event>}}"#,

@@ -143,7 +143,7 @@ fn stretch(length: usize, rng: &mut TestRng) -> std::ops::Range<usize> {
 }
 
 #[test]
-fn a_seed_makes_the_same_inputs_again_and_they_differ() {
+fn seeded_inputs_are_reproducible_and_varied() {
     let corpus = [b"{\"a\":[1,2]}".to_vec(), b"spiffe://a/b".to_vec()];
     let all = |seed: u64| (0..200).map(|n| mutated(&corpus, &mut TestRng::seeded(seed + n))).collect::<Vec<_>>();
     assert_eq!(all(7), all(7));

@@ -62,7 +62,7 @@ fn patterns_are_parsed_or_refused() {
 }
 
 #[test]
-fn events_are_parsed_and_decided_or_refused() {
+fn fuzzed_events_are_matched_or_rejected() {
     let patterns = patterns();
     let patterns: Vec<Pattern> =
         patterns.iter().filter_map(|text| Pattern::parse(str::from_utf8(text).unwrap()).ok()).collect();

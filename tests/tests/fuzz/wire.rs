@@ -180,12 +180,12 @@ async fn over_a_daemon(name: &str, fuzz: impl AsyncFnOnce(&Client, u64) -> Outco
 
 // The client must keep being polled, or the daemon would wait for it to close its connection.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_receipt_is_taken_that_was_not_given() -> Outcome {
+async fn forged_receipts_are_rejected() -> Outcome {
     over_a_daemon("receipts", receipts).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_token_is_taken_that_was_not_given() -> Outcome {
+async fn forged_page_tokens_are_rejected() -> Outcome {
     over_a_daemon("tokens", tokens).await
 }
 
@@ -195,6 +195,6 @@ async fn entries_are_accepted_or_refused() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn settings_are_sound_or_refused() -> Outcome {
+async fn fuzzed_settings_are_valid_or_rejected() -> Outcome {
     over_a_daemon("settings", settings).await
 }

@@ -1,4 +1,4 @@
-//! Every link in the manual, and every page that the code names, leads to an existing file and heading.
+//! Checks that each link in the manual, and each page mentioned in the code, points to an existing file and heading.
 
 use std::fs;
 use std::path::Path;

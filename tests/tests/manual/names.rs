@@ -1,4 +1,4 @@
-//! Every setting, metric, log line, error code and source path that the manual names exists.
+//! Checks that the settings, metrics, log lines, error codes and source paths mentioned in the manual exist.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -60,7 +60,8 @@ pub fn inline_code(page: &str) -> impl Iterator<Item = &str> {
     prose(page).flat_map(|text| text.split('`').skip(1).step_by(2))
 }
 
-/// Fails with all problems, or if so few items were checked that the extraction must be broken.
+/// Fails if there are problems, listing them all. Also fails if very few items were checked, which means that the
+/// extraction is broken.
 pub fn report(problems: &[String], checked: usize, at_least: usize) -> Outcome {
     ensure!(problems.is_empty(), "\n{}", problems.join("\n"));
     ensure!(checked >= at_least, "only {checked} items were found to check");

@@ -1,4 +1,5 @@
-//! Runs the README's quick start and the getting-started page in a shell, and compares the output that they show.
+//! Runs the commands in the README's quick start and the getting-started page, and compares their output with the
+//! documented output.
 
 use std::os::unix::fs::symlink;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! `cluster status`, `cluster drain`, `doctor` and the log, on clusters whose nodes stop.
+//! Tests `cluster status`, `cluster drain`, `doctor` and the log while nodes are stopped.
 
 use std::fs;
 

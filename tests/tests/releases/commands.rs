@@ -244,8 +244,8 @@ async fn replayed(node: &mut Daemon, released: &ReleasedBinaries) -> Outcome<rep
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_released_command_line_and_log_mean_to_todays_build_what_they_meant() -> Outcome {
-    let name = "releases::commands::the_released_command_line_and_log_mean_to_todays_build_what_they_meant";
+async fn released_cli_and_log_behave_the_same_on_the_current_build() -> Outcome {
+    let name = "releases::commands::released_cli_and_log_behave_the_same_on_the_current_build";
     let Some(released) = ReleasedBinaries::find(name)? else { return Ok(()) };
     let today = Program::Daemon.find()?;
     let (old, new) = tokio::join!(initialized_cluster(&released.basculed), initialized_cluster(&today));
@@ -282,7 +282,7 @@ async fn the_released_command_line_and_log_mean_to_todays_build_what_they_meant(
 }
 
 #[test]
-fn the_script_is_read_as_a_shell_reads_it() {
+fn script_lines_are_split_like_shell_words() {
     for (line, expected) in [
         ("bus list", &["bus", "list"][..]),
         ("put --detail '{\"a\": 1}' x", &["put", "--detail", "{\"a\": 1}", "x"]),

@@ -42,7 +42,7 @@ struct Fixture {
     holds: Value,
     /// The messages, by queue and id.
     messages: Value,
-    /// By queue, the receipts of messages that were in flight.
+    /// The receipts of in-flight messages, keyed by queue.
     in_flight: Value,
     pending: Vec<deliveries::Pending>,
     secrets: deliveries::Secrets,
@@ -124,9 +124,9 @@ async fn everything_is_there() -> Outcome {
 }
 
 #[test]
-fn a_data_folder_of_format_1_opens_whole() -> Outcome {
+fn format_1_data_folder_is_fully_readable() -> Outcome {
     let said: Fixture = serde_json::from_str(&fs::read_to_string(fixture().join("fixture.json"))?)?;
-    another_day::run("releases::format_1::a_data_folder_of_format_1_opens_whole", said.made.unix_s + LATER_S, || {
+    another_day::run("releases::format_1::format_1_data_folder_is_fully_readable", said.made.unix_s + LATER_S, || {
         tokio::runtime::Runtime::new()?.block_on(everything_is_there())
     })
 }

@@ -30,11 +30,11 @@ use bascule_storage::raftlog::rocks::RocksDisk;
 use bascule_storage::raftlog::{Disk, LogOptions, Logs, SyncMode};
 use bascule_storage::tables::{Compression, Database};
 use bascule_tests::Outcome;
-use bascule_tests::chance::Air;
+use bascule_tests::chance::SystemAmbient;
 use bytes::Bytes;
 use serde::Deserialize;
 
-/// One more than the number of entries that the released daemon replays at startup without flushing.
+/// The smallest number of replayed entries that makes the released daemon flush at startup.
 const BLANKS: u64 = 10_001;
 /// How long the log database may take to close.
 const CLOSE_LIMIT: Duration = Duration::from_secs(10);
@@ -82,7 +82,7 @@ impl Folder {
     pub(super) fn open(data: &Path, root: &Path) -> Outcome<Self> {
         let identity: Identity = serde_json::from_str(&fs::read_to_string(data.join("identity"))?)?;
         let cluster = ClusterId::parse(&identity.cluster).context("the folder's cluster has no id")?;
-        let air: Arc<dyn Entropy> = Arc::new(Air);
+        let air: Arc<dyn Entropy> = Arc::new(SystemAmbient);
         let keys = NodeKeys::load(data, cluster, &LocalProvider::load(root, data, Arc::clone(&air))?)?;
         let index = IndexKey::new(&keys.index);
         let seal: Arc<dyn StorageCipher> =
@@ -94,7 +94,7 @@ impl Folder {
             disk,
             marker: Box::new(MarkerFile::at(&data.join("synced"))),
             cipher: seal,
-            clock: Arc::new(Air),
+            clock: Arc::new(SystemAmbient),
             stamp: None,
             accept_loss: false,
             sync: SyncMode::Real,
@@ -160,8 +160,9 @@ impl Folder {
     }
 }
 
-/// Replays the log of `recorded` with the current state machines and compares all rows with `flushed`. That is a copy
-/// of the folder whose logs were padded after `ends` and then applied by another build.
+/// Replays the log in `recorded` with the current state machines and compares the resulting rows with those in
+/// `flushed`. `flushed` is a copy of the same folder. Its logs were padded after `ends` and then applied by another
+/// build.
 pub(super) fn compare(recorded: &Folder, flushed: &Folder, ends: &BTreeMap<GroupId, u64>) -> Outcome<CommandCoverage> {
     let mut applied = CommandCoverage::default();
     for (group, end) in ends {

@@ -93,8 +93,8 @@ async fn too_late(nodes: &mut Nodes, number: u64, released: &Path, today: &Path)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn three_nodes_are_upgraded_under_load_and_one_goes_back_meanwhile() -> Outcome {
-    let name = "releases::rolling::three_nodes_are_upgraded_under_load_and_one_goes_back_meanwhile";
+async fn three_nodes_upgrade_under_load_with_one_rollback() -> Outcome {
+    let name = "releases::rolling::three_nodes_upgrade_under_load_with_one_rollback";
     let Some(released) = ReleasedBinaries::find(name)? else { return Ok(()) };
     let (today, bascule) = (Program::Daemon.find()?, Program::Command.find()?);
     let plan = Plan { binary: Some(released.basculed.clone()), ..Plan::zones(3) };

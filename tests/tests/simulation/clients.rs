@@ -33,7 +33,7 @@ use super::rows::NodeRows;
 pub(crate) const QUEUE: u64 = 50;
 const NAMES: u64 = 4;
 
-/// The simulated nodes, shared by the clients and the nemesis.
+/// The simulated nodes, shared by the clients and the fault injector (nemesis).
 pub(crate) type Nodes = Arc<Mutex<Vec<Node>>>;
 
 /// The state of a simulated client.

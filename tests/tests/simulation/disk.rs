@@ -81,7 +81,7 @@ fn patch(file: &mut Option<Vec<u8>>, offset: usize, bytes: &[u8]) {
     }
 }
 
-/// The disk as one run of a node sees it. Clones share it.
+/// A node's disk, from one start until the next crash. Clones share it.
 #[derive(Clone, Default)]
 pub(crate) struct NodeDisk(Arc<Mutex<State>>);
 

@@ -162,7 +162,7 @@ impl History {
         self.state.lock().lines.clone()
     }
 
-    /// One hash of everything that happened and when.
+    /// Returns a hash of the whole history, including its timing.
     pub(crate) fn hash(&self) -> String {
         let mut hash = Sha256::new();
         for line in &self.state.lock().lines {

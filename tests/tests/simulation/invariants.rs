@@ -1,6 +1,6 @@
 //! The invariants that every history must satisfy, one per file.
 //!
-//! In: the history, what arrived, and the rows of all nodes after everything was healed.
+//! In: the history, the deliveries, and every node's rows after all faults are healed.
 //! Out: a description of each violation.
 //! Never: inspecting intermediate node state.
 

@@ -70,7 +70,7 @@ mod tests {
     use bascule_model::uid::NodeId;
 
     #[test]
-    fn orders_that_fit_are_found_and_others_are_not() {
+    fn checker_accepts_only_linearizable_histories() {
         use SimOperation::{Create, Delete, Read};
         use SimResult::{Done, Exists, Found, Missing, Unknown};
         type Row<'a> = (&'a [(SimOperation, u64, u64, SimResult)], bool);

@@ -22,7 +22,7 @@ use super::rng::SimRng;
 /// Maximum syncs in flight.
 const OPEN_LIMIT_SYNCS: usize = 4_096;
 
-/// How slow a node's disk is, which the nemesis changes.
+/// A node's disk latency, which injected faults can change.
 #[derive(Default)]
 pub(crate) struct DiskLatency {
     /// Maximum sync latency in milliseconds.

@@ -1,4 +1,5 @@
-//! One node: production groups on a simulated disk and network, started, crashed and started again.
+//! A simulated node that can start, crash and restart. It runs the production Raft groups on a simulated disk and
+//! network.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

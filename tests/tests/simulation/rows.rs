@@ -18,7 +18,7 @@ use bascule_statemachine::table_ids::Table;
 
 use super::injected_faults::InjectedBug;
 
-/// Chunks of a snapshot: enough for a connection to break between two.
+/// The number of chunks per snapshot. There are several, so that a connection can break during a transfer.
 const CHUNKS: u8 = 4;
 
 #[derive(Clone, Default)]
@@ -36,7 +36,7 @@ struct Group {
 /// The content of snapshots in transit, shared by all nodes.
 pub(crate) type Copies = Arc<Mutex<Vec<Arc<InMemory>>>>;
 
-/// The rows of one run of a node. Clones share them.
+/// A node's rows, from one start until the next crash. Clones share them.
 #[derive(Clone)]
 pub(crate) struct NodeRows {
     groups: Arc<Mutex<BTreeMap<GroupId, Group>>>,
@@ -50,7 +50,7 @@ impl NodeRows {
         Self { groups: Arc::default(), copies, up, bug }
     }
 
-    /// What is left after a crash, for the next run.
+    /// Returns the rows that survive a crash.
     pub(crate) fn crash(&self, up: Arc<AtomicBool>) -> Self {
         let mut left = BTreeMap::new();
         for (id, group) in &*self.groups.lock() {

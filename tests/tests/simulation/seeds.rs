@@ -68,7 +68,7 @@ fn fixed(first: Option<u64>, count: Option<u64>, jobs: usize) {
 
 /// A seed always produces the same history, regardless of concurrent runs.
 #[test]
-fn one_seed_is_one_history() {
+fn same_seed_gives_the_same_history() {
     let seed = 3;
     let beside = std::thread::spawn(move || simulate(seed + 1, InjectedBug::Nothing));
     let one = simulate(seed, InjectedBug::Nothing);
@@ -105,7 +105,7 @@ fn entries_acknowledged_before_a_quorum_has_them_are_found() {
 }
 
 #[test]
-fn a_vote_that_is_forgotten_is_found() {
+fn lost_vote_is_detected() {
     found(InjectedBug::LostVote, 40);
 }
 
@@ -120,6 +120,6 @@ fn stale_reads_are_found() {
 }
 
 #[test]
-fn exceptions_that_checkpoints_forget_are_found() {
+fn outcomes_dropped_by_checkpoints_are_detected() {
     found(InjectedBug::DroppedException, 40);
 }

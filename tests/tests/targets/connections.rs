@@ -40,7 +40,7 @@ fn api_key() -> Method {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_api_key_is_a_header() -> Outcome {
+async fn api_key_is_sent_as_a_header() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
@@ -53,7 +53,7 @@ async fn an_api_key_is_a_header() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn basic_authentication_is_the_rfcs() -> Outcome {
+async fn basic_authentication_follows_the_rfc() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
@@ -76,7 +76,7 @@ fn oauth(receiver: &Receiver) -> Method {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn oauth_tokens_are_asked_for_kept_and_asked_for_again_when_refused() -> Outcome {
+async fn oauth_tokens_are_cached_and_refetched_after_rejection() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
@@ -88,7 +88,7 @@ async fn oauth_tokens_are_asked_for_kept_and_asked_for_again_when_refused() -> O
     assert_eq!(second.headers.get("authorization"), Some(&token), "the token was not kept");
     let asked = receiver.at("/token")?;
     assert_eq!(asked.len(), 1);
-    // RFC 6749, section 2.3.1: both are form-encoded before they are joined.
+    // The client id and secret are form-encoded before they are joined (RFC 6749, section 2.3.1).
     let credentials = asked[0].headers["authorization"].strip_prefix("Basic ").context("not basic")?;
     let credentials = String::from_utf8(STANDARD.decode(credentials)?)?;
     ensure!(
@@ -176,7 +176,7 @@ async fn a_connection_without_credentials_sends_nothing_and_new_ones_are_used_at
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_secret_is_told_by_descriptions_dead_letters_or_logs() -> Outcome {
+async fn descriptions_dead_letters_and_logs_contain_no_secrets() -> Outcome {
     let daemon = Daemon::start(&Options::default().set("log.level=trace"))?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;

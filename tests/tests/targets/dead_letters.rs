@@ -98,7 +98,7 @@ async fn set_up(
     Ok(arns)
 }
 
-/// The row's path with its name as a label, so that rows do not share one.
+/// Appends the row's name to its URL path, so that each row has a unique path.
 fn labelled(row: &Row) -> String {
     let (path, query) =
         row.path.split_once('?').map_or((row.path, String::new()), |(path, query)| (path, format!("?{query}")));
@@ -126,7 +126,7 @@ fn attempts_are_paced(receiver: &Receiver) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_queue_of_ones_own_gets_them_with_eventbridges_attributes() -> Outcome {
+async fn dead_letter_queue_gets_eventbridge_attributes() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
@@ -158,7 +158,7 @@ async fn a_queue_of_ones_own_gets_them_with_eventbridges_attributes() -> Outcome
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_bus_keeps_those_of_targets_without_a_queue() -> Outcome {
+async fn bus_stores_dead_letters_of_targets_without_a_queue() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
@@ -194,7 +194,7 @@ async fn the_bus_keeps_those_of_targets_without_a_queue() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_target_that_is_not_there_is_a_dead_letter() -> Outcome {
+async fn missing_target_causes_a_dead_letter() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", r#"{"source":["test.dead"]}"#).await?;

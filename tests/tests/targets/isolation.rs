@@ -17,7 +17,7 @@ use bascule_tests::wait::{WAIT_TIMEOUT, until};
 const RECOVERY: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn sick_targets_hold_up_nobody_and_heal() -> Outcome {
+async fn failing_targets_do_not_block_others_and_recover() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
@@ -69,7 +69,7 @@ async fn sick_targets_hold_up_nobody_and_heal() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_receiver_that_is_gone_is_found_again_elsewhere() -> Outcome {
+async fn deliveries_resume_when_the_receiver_moves() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let mut first = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
@@ -92,7 +92,7 @@ async fn a_receiver_that_is_gone_is_found_again_elsewhere() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_destination_is_called_no_faster_than_it_says() -> Outcome {
+async fn destination_rate_limit_is_enforced() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;

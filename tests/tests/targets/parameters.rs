@@ -21,7 +21,7 @@ fn pairs(pairs: &[(&str, &str)]) -> std::collections::BTreeMap<String, String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn parameters_are_put_where_they_belong_and_the_connection_wins() -> Outcome {
+async fn parameters_are_placed_correctly_and_the_connection_takes_precedence() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;

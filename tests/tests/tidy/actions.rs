@@ -1,5 +1,4 @@
-//! Checks that the catalogue of actions and condition keys used for policy warnings matches those used in
-//! authorization.
+//! Checks that policy warnings and authorization use the same actions and condition keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,14 +56,14 @@ fn findings(sources: &[Source], catalogue: &BTreeSet<String>, everywhere: &BTree
 }
 
 #[test]
-fn the_catalogue_is_what_requests_ask_for() {
+fn action_catalogue_matches_required_permissions() {
     let catalogue = catalog::actions().chain(catalog::KEYS.iter().map(|key| (*key).to_owned())).collect();
     let everywhere = catalog::keys_of_every_request().map(str::to_owned).collect();
     project::assert_no_findings(&findings(&project::rust(), &catalogue, &everywhere));
 }
 
 #[test]
-fn planted_names_are_found() {
+fn injected_names_are_detected() {
     let set = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<BTreeSet<_>>();
     let path = "crates/ingress/src/stack/access/a.rs";
     for (path, text, expected) in [

@@ -84,7 +84,7 @@ fn findings(sources: &[Source]) -> Vec<Finding> {
 }
 
 #[test]
-fn nothing_is_taken_from_the_air() {
+fn time_randomness_and_spawning_are_passed_in() {
     project::assert_no_findings(&findings(&project::rust()));
 }
 

@@ -120,7 +120,7 @@ fn forbidden_dependencies_are_found() {
 }
 
 #[test]
-fn the_table_has_no_circle_and_no_stranger() {
+fn dependency_table_has_no_cycles_or_unknown_crates() {
     // The graph is acyclic if repeatedly removing crates without dependencies leaves none.
     let mut left: Vec<_> = DEPENDENCIES.to_vec();
     while !left.is_empty() {

@@ -43,12 +43,12 @@ fn findings(sources: &[Source]) -> Vec<Finding> {
 }
 
 #[test]
-fn nothing_is_left_over() {
+fn source_has_no_leftovers() {
     project::assert_no_findings(&findings(&project::written()));
 }
 
 #[test]
-fn planted_leftovers_are_found() {
+fn injected_leftovers_are_detected() {
     let [word, second, third] = WORDS;
     let rows = [
         ("a.rs", "fn f() {\n    todo!()\n}".to_owned(), Some(2)),

@@ -88,7 +88,7 @@ fn files_and_functions_are_short() {
 }
 
 #[test]
-fn planted_long_ones_are_found() {
+fn overlong_files_and_functions_are_detected() {
     let body = |lines: usize| format!("{{\n{}}}", "    f();\n".repeat(lines - 2));
     let long = MAX_FN_LINES + 1;
     let tests = format!("{}#[cfg(test)]\nmod tests {{\n{}}}\n", "//\n".repeat(MAX_FILE_LINES), "//\n".repeat(9));

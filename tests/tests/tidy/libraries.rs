@@ -146,12 +146,12 @@ fn who(crate_names: AllowedCrates) -> String {
 }
 
 #[test]
-fn each_library_is_known_to_its_rooms_alone() {
+fn libraries_are_used_only_by_allowed_crates() {
     project::assert_no_findings(&findings(&project::packages()));
 }
 
 #[test]
-fn planted_libraries_are_found() {
+fn disallowed_libraries_are_detected() {
     let rows = [
         ("routing", "rocksdb", Kind::Normal, true),
         ("storage", "rocksdb", Kind::Normal, false),

@@ -1,4 +1,4 @@
-//! No log call uses a field name that every log line already has. The daemon would write it as `field_NAME`.
+//! Checks that no log call uses the name of a standard log field. The daemon would rename such a field to `field_NAME`.
 
 use super::project::{self, Finding, Source};
 

@@ -41,7 +41,7 @@ fn findings(map: &str, crates: &[String]) -> Vec<Finding> {
 }
 
 #[test]
-fn the_map_matches_the_tree() {
+fn architecture_page_matches_the_crates() {
     let map = fs::read_to_string(project::root().join(MAP)).expect("the map is there");
     let entries = fs::read_dir(project::root().join("crates")).expect("crates/ can be listed").flatten();
     let crate_names = entries.filter(|entry| entry.path().join("Cargo.toml").is_file());
@@ -51,7 +51,7 @@ fn the_map_matches_the_tree() {
 }
 
 #[test]
-fn planted_gaps_are_found() {
+fn gaps_in_the_architecture_page_are_detected() {
     let map = "# House\n\n`c` elsewhere\n\n## Crates\n\n| room | is |\n|---|---|\n| `a` | one |\n\nBegun: `b`.\n\n## After\n`c`\n";
     let rows: [(&[&str], &[usize]); 5] =
         [(&["a"], &[]), (&["a", "b"], &[]), (&["a", "c"], &[5]), (&["b"], &[9]), (&["c"], &[9, 5])];

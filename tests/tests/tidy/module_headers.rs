@@ -30,7 +30,8 @@ fn findings(sources: &[Source]) -> Vec<Finding> {
     found
 }
 
-/// A lib.rs, a mod.rs, or `name.rs` beside a folder `name` that holds more than the file's own tests.
+/// Whether the file is the root of a crate or folder module: lib.rs, mod.rs, or `name.rs` next to a folder `name`. A
+/// folder that contains only tests does not count.
 fn is_folder(source: &Source, sources: &[Source], tests: &TestOnly) -> bool {
     let (_, name) = source.path.rsplit_once('/').unwrap_or(("", &source.path));
     let inside = format!("{}/", source.path.trim_end_matches(".rs"));

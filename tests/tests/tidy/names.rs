@@ -24,13 +24,13 @@ fn findings(paths: &[String]) -> Vec<Finding> {
 }
 
 #[test]
-fn every_name_says_something() {
+fn file_and_folder_names_are_specific() {
     let paths: Vec<String> = project::rust().into_iter().map(|source| source.path).collect();
     project::assert_no_findings(&findings(&paths));
 }
 
 #[test]
-fn planted_names_are_found() {
+fn injected_names_are_detected() {
     let rows = [
         ("crates/common/src/lib.rs", Some("crates/common")),
         ("crates/a/src/utils.rs", Some("crates/a/src/utils.rs")),

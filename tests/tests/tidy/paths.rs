@@ -1,6 +1,6 @@
 //! Extracts the paths (`a::b::c`), macros and attributes that a Rust file uses outside tests, with their lines.
 //!
-//! Works on tokens, so comments and strings never count and the insides of macros do.
+//! The extraction works on tokens, so it ignores comments and strings but includes macro bodies.
 
 use std::collections::BTreeSet;
 
@@ -115,7 +115,8 @@ fn attribute(trees: &[TokenTree], at: usize) -> Option<(&Group, usize)> {
     }
 }
 
-/// `cfg(test)`, `cfg(all(test, …))`, `test`, `tokio::test(…)`; not `cfg(not(test))` and not `cfg(any(test, …))`.
+/// Whether an attribute marks test-only code: `cfg(test)`, `cfg(all(test, …))`, `test` or `tokio::test(…)`. False for
+/// `cfg(not(test))` and `cfg(any(test, …))`.
 fn is_test(attribute: &Group) -> bool {
     let text: String = attribute.stream().to_string().chars().filter(|c| !c.is_whitespace()).collect();
     let starts = ["cfg(test)", "cfg(all(test,", "tokio::test"];
@@ -198,7 +199,7 @@ fn check(text: &str, reach: ScanExtent, wanted: &[&str], present: bool) {
 }
 
 #[test]
-fn names_are_found_where_code_is_and_nowhere_else() {
+fn names_are_extracted_only_from_code() {
     let rows: [(&str, ScanExtent, &[&str], bool); 15] = [
         ("fn f() { a::b::c(); }", ScanExtent::OutsideTests, &["b", "c"], true),
         ("use a::{b, c::d};", ScanExtent::OutsideTests, &["a", "b"], true),

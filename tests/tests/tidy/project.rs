@@ -8,7 +8,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-/// One file: its path from the root of the tree with `/` between folders, and its text.
+/// A source file's text and its `/`-separated path from the project root.
 #[derive(Debug, Clone)]
 pub struct Source {
     pub path: String,
@@ -76,7 +76,7 @@ impl Package {
     }
 }
 
-/// Fails with every finding on a line of its own.
+/// Fails if there are findings, printing one per line.
 pub fn assert_no_findings(findings: &[Finding]) {
     let list: Vec<String> = findings.iter().map(Finding::to_string).collect();
     assert!(list.is_empty(), "{} finding(s):\n{}", list.len(), list.join("\n"));
@@ -216,7 +216,7 @@ fn metadata_is_read_with_kinds_and_lines() {
 }
 
 #[test]
-fn the_tree_is_really_read() {
+fn project_files_are_loaded() {
     let files = rust();
     let has = |path: &str| files.iter().any(|file| file.path == path);
     assert!(has("crates/model/src/lib.rs") && has("tests/tests/tidy/project.rs"), "{} files", files.len());

@@ -1,4 +1,4 @@
-//! Stored rows stay inside the state machine and the few files that convert them to domain types.
+//! Checks that only the state machine and a few conversion files use stored row types.
 
 use syn::visit::{self, Visit};
 
@@ -7,7 +7,7 @@ use super::project::{self, Finding, Source};
 
 const STATE_MACHINE: &str = "crates/statemachine/";
 
-/// These files build the view. They may take rows, but must not hand them out.
+/// These files build the view. They may accept rows as input, but must not expose them.
 const CONVERTERS: &[&str] = &[
     "crates/routing/src/membership.rs",
     "crates/routing/src/iam_index.rs",

@@ -274,7 +274,7 @@ impl Endpoints {
         }
     }
 
-    /// The session with this node. Clones share the connection, and each clone can call under another role.
+    /// Returns a session for this node. Clones share the connection, but each can use a different role.
     async fn session(&self, at: usize) -> Result<Session, Error> {
         Ok(self.connected(at).await?.with_token(self.token.clone()))
     }

@@ -65,7 +65,7 @@ impl Publisher {
     /// the future is dropped, the event may or may not be published.
     ///
     /// # Errors
-    /// Fails with [`PublishError::Call`] with the error of [`Endpoints::put_events`]; [`PublishError::Closed`].
+    /// Fails with [`PublishError::Call`] if [`Endpoints::put_events`] fails, or with [`PublishError::Closed`].
     pub async fn publish(&self, entry: PutEventsRequestEntry) -> PublishReply {
         let (told, answer) = oneshot::channel();
         self.entries.send(QueuedPublish { entry, told }).await.map_err(|_| PublishError::Closed)?;
@@ -116,8 +116,8 @@ impl Courier {
     }
 }
 
-/// An upper bound on the entry's size under the PutEvents limit: its encoded length plus the 14 bytes that a timestamp
-/// counts for.
+/// Returns an upper bound on the entry's size as PutEvents counts it: the encoded length, plus 14 bytes for a
+/// timestamp.
 fn size_bytes(entry: &PutEventsRequestEntry) -> usize {
     entry.encoded_len() + 14
 }
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_waits_leaves_together_and_each_hears_its_own_answer() {
+    async fn queued_entries_are_batched_and_get_individual_results() {
         let (answers, calls) = told(&[ServerBehavior::Accepts], 25, 1).await;
         for (nth, answer) in answers.into_iter().enumerate() {
             assert_eq!(answer.unwrap().event_id, format!("{nth}@0"));
@@ -187,14 +187,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_call_never_has_more_bytes_than_it_may() {
+    async fn batches_stay_within_the_byte_limit() {
         let (answers, calls) = told(&[ServerBehavior::Accepts], 9, PUT_EVENTS_LIMIT_BYTES / 3).await;
         assert!(answers.iter().all(Result::is_ok));
         assert!(calls.iter().all(|entries| *entries <= 2), "{calls:?}");
     }
 
     #[tokio::test]
-    async fn one_that_is_refused_takes_no_other_with_it() {
+    async fn rejected_entry_does_not_fail_other_entries() {
         let (answers, calls) = told(&[ServerBehavior::Partly(Reason::AccessDenied)], 3, 1).await;
         let refused = answers.iter().filter(|answer| !answer.as_ref().unwrap().error_code.is_empty()).count();
         // The scripted server accepts the first entry of each call.
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_call_that_is_refused_for_one_entry_refuses_that_one() {
+    async fn batch_rejected_for_one_entry_fails_only_that_entry() {
         let (answers, calls) = told(&[ServerBehavior::RefusesSource(2)], 8, 1).await;
         for (nth, answer) in answers.into_iter().enumerate() {
             assert_eq!(answer.is_err(), nth == 2, "{nth}: {answer:?}");
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_no_node_takes_and_what_no_courier_carries_is_told() {
+    async fn failed_calls_and_closed_publishers_return_errors() {
         let (answers, _) = told(&[ServerBehavior::Refuses(Reason::AccessDenied)], 3, 1).await;
         for answer in answers {
             let PublishError::Call(error) = answer.unwrap_err() else { panic!("the courier runs") };

@@ -103,7 +103,8 @@ fn retry_hint(status: &Status) -> RetryHint {
     }
 }
 
-/// Whether the server gave a retry hint or throttled the caller, which switching nodes would not avoid.
+/// Whether the server asked the caller to wait, with a retry hint or by throttling. Switching nodes would not avoid
+/// this wait.
 pub(super) fn asks_to_wait(status: &Status) -> bool {
     let throttled = Refusal::from_status(status).is_ok_and(|refusal| refusal.reason == Reason::Throttled);
     throttled || !matches!(retry_hint(status), RetryHint::Nothing)
@@ -178,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn waits_double_to_the_cap_and_end() {
+    fn backoff_doubles_up_to_the_cap_until_attempts_run_out() {
         let status = refused(Reason::Throttled);
         let rows = [(1, 100, 50), (2, 200, 100), (3, 400, 200), (4, 800, 400), (5, 1_000, 500)];
         for (attempt, longest, shortest) in rows {
@@ -218,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_have_happened_is_repeated_only_freely() {
+    fn unknown_outcome_is_retried_only_for_idempotent_calls() {
         let rows = [
             (refused(Reason::NoLeader), true, true),
             (refused(Reason::ConcurrentModification), true, true),

@@ -394,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_passes_is_waited_for() {
+    fn only_transient_errors_are_retried() {
         let schedule = Schedule { attempts_max_count: u32::MAX, ..Schedule::default() };
         let refused = |reason| Refusal::new(reason, "no").to_status();
         let told = Refusal::new(Reason::Draining, "no").with_retry_after(Duration::from_millis(1_500)).to_status();

@@ -60,7 +60,7 @@ const QUICK: Schedule =
     Schedule { attempts_max_count: 3, backoff_first_ms: 2, backoff_max_ms: 4, retry_after_max_ms: 100 };
 const BRIEF: Deadlines = Deadlines { attempt_ms: 3_000, call_ms: 5_000 };
 
-/// One call against the script: its outcome, and the deadline header of each attempt.
+/// Makes one call to the scripted server. Returns the result and each attempt's deadline header.
 async fn run(
     answers: Vec<Status>,
     stall_ms: u64,
@@ -95,7 +95,7 @@ fn refused(reason: Reason) -> Status {
 }
 
 #[tokio::test]
-async fn attempts_follow_the_answers() {
+async fn retries_depend_on_the_response() {
     let throttled = || Refusal::new(Reason::Throttled, "no").with_retry_after(Duration::from_millis(5)).to_status();
     let once = Repeat::IfRefused;
     let rows = [
@@ -119,7 +119,7 @@ async fn attempts_follow_the_answers() {
 }
 
 #[tokio::test]
-async fn a_large_refusal_arrives() {
+async fn large_error_status_reaches_the_client() {
     let long = "ä".repeat(5_000);
     let mut refusal = Refusal::new(Reason::ValidationFailed, &long).with_request_id("9f0c");
     for n in 0..50 {
@@ -133,7 +133,7 @@ async fn a_large_refusal_arrives() {
 }
 
 #[tokio::test]
-async fn a_silent_server_costs_one_deadline() {
+async fn unresponsive_server_times_out_after_one_deadline() {
     let rows = [(Deadlines { attempt_ms: 60, call_ms: 5_000 }, 60), (Deadlines { attempt_ms: 3_000, call_ms: 60 }, 60)];
     for (deadlines, expected) in rows {
         let (outcome, seen) = run(vec![], 20_000, deadlines, Repeat::IfRefused).await;

@@ -42,7 +42,8 @@ impl Interceptor for Envelope {
     }
 }
 
-/// The token of a role's session, as its header. It is a secret: with it and the certificate, anyone can act as the role.
+/// A role's session token, stored as a header value. Keep it secret: anyone who has both the token and the certificate
+/// can act as the role.
 #[derive(Clone)]
 pub(super) struct SessionToken(MetadataValue<Ascii>);
 

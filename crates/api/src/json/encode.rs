@@ -71,7 +71,7 @@ fn object(members: &JsonMembers, message: &DynamicMessage, style: Style) -> Obje
     out
 }
 
-/// The value at the end of a path of fields, if it is to be written.
+/// Encodes the value at a field path. Returns `None` if the value is omitted.
 fn field(path: &[FieldDescriptor], message: &DynamicMessage, style: Style) -> Option<Value> {
     let (first, rest) = path.split_first()?;
     if !rest.is_empty() {
@@ -104,7 +104,7 @@ fn field(path: &[FieldDescriptor], message: &DynamicMessage, style: Style) -> Op
     }
 }
 
-/// The members of an object as a list of objects with `Key` and `Value`.
+/// Converts an object to a list of objects with `Key` and `Value` members.
 fn pairs(value: Value) -> Value {
     let Value::Object(members) = value else { return value };
     let pair = |(key, value)| {

@@ -140,7 +140,7 @@ impl JsonOptions {
         }
     }
 
-    /// Adds the fields of a message in the order of their declaration, which the descriptor's own iterator does not keep.
+    /// Adds a message's fields in declaration order. The descriptor's own iterator uses a different order.
     fn fill(&self, members: &mut JsonMembers, message: &MessageDescriptor, before: &[FieldDescriptor]) {
         let declared = message.descriptor_proto().field.iter();
         for field in declared.filter_map(|field| message.get_field_by_name(field.name())) {
@@ -214,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_rule_makes_names() {
+    fn json_names_follow_one_naming_rule() {
         for (field, member) in [("event_bus_name", "EventBusName"), ("arn", "Arn"), ("path_2", "Path2"), ("a__b", "AB")]
         {
             assert_eq!(pascal(field), member);
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn every_message_has_members_with_names_of_their_own() {
+    fn member_names_are_unique_in_each_message() {
         fn check(message: &str, members: &JsonMembers) {
             for (at, (name, member)) in members.0.iter().enumerate() {
                 let place = format!("{message}.{name}");
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn every_field_has_a_form() {
+    fn every_field_has_a_json_form() {
         for message in JSON_NAMES.pool.all_messages().filter(|message| message.full_name().starts_with("bascule.")) {
             for field in message.fields() {
                 let strange = matches!(field.kind(), Kind::Float | Kind::Double);

@@ -22,7 +22,7 @@ fn read<M: ContractMessage>(json: &str) -> Result<M, String> {
 }
 
 #[test]
-fn answers_have_eventbridges_names_in_the_order_of_declaration() {
+fn responses_use_eventbridge_names_in_declaration_order() {
     let rule =
         Rule { name: "paid".into(), event_bus_name: "b".into(), state: 1, arn: "a".into(), ..Default::default() };
     let queue = Queue { name: "q".into(), visibility_timeout_seconds: 30, ..Default::default() };
@@ -93,7 +93,7 @@ fn there_and_back<M: ContractMessage + Debug + PartialEq>(message: &M) {
 }
 
 #[test]
-fn what_is_written_reads_back() {
+fn json_messages_round_trip() {
     let http = HttpParameters {
         header_parameters: [("x.a".to_owned(), String::new())].into(),
         path_parameter_values: vec!["p".into(), String::new()],
@@ -120,7 +120,7 @@ fn what_is_written_reads_back() {
 }
 
 #[test]
-fn wrong_documents_are_refused_with_the_place_and_what_is_allowed() {
+fn invalid_documents_report_the_path_and_allowed_values() {
     fn check<M: ContractMessage + Debug>(rows: &[(&str, &str)]) {
         for (json, expected) in rows {
             let error = read::<M>(json).unwrap_err();

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// The arguments' debug text, or the first line of the error and its tips.
+/// Parses a command line. Returns the arguments' `Debug` output, or the error's first line and tips.
 fn told(line: &str) -> String {
     // `_` stands for a space within a word.
     let words = std::iter::once("bascule").chain(line.split(' ').filter(|word| !word.is_empty()));
@@ -22,13 +22,13 @@ fn told(line: &str) -> String {
 }
 
 #[test]
-fn the_definition_is_sound() {
+fn cli_definition_is_valid() {
     use clap::CommandFactory;
     CliArgs::command().debug_assert();
 }
 
 #[test]
-fn right_lines_are_understood() {
+fn valid_command_lines_parse() {
     let rows = [
         ("bus create orders --description all_orders", "description: Some(\"all orders\")"),
         ("bus list --prefix o", "prefix: \"o\""),
@@ -97,7 +97,7 @@ fn right_lines_are_understood() {
 }
 
 #[test]
-fn right_lines_about_who_may_do_what_are_understood() {
+fn valid_iam_command_lines_parse() {
     let rows = [
         ("user create shop --attach a --attach b --identity dns:a", "attach: [\"a\", \"b\"]"),
         ("user identity set shop --none", "none: true"),
@@ -122,7 +122,7 @@ fn right_lines_about_who_may_do_what_are_understood() {
 }
 
 #[test]
-fn likely_mistakes_are_named() {
+fn common_usage_mistakes_are_reported() {
     let rows = [
         ("bus creat orders", "error: unrecognized subcommand 'creat' | tip: a similar subcommand exists: 'create'"),
         ("buses list", "error: unrecognized subcommand 'buses' | tip: some similar subcommands exist: 'user', 'bus'"),
@@ -193,7 +193,7 @@ fn likely_mistakes_are_named() {
 }
 
 #[test]
-fn mistakes_about_who_may_do_what_are_named() {
+fn iam_usage_mistakes_are_reported() {
     let rows = [
         (
             "role create r --trust a --for-rules",
@@ -228,7 +228,7 @@ fn mistakes_about_who_may_do_what_are_named() {
 }
 
 #[test]
-fn connections_are_authorised_one_way_and_whole() {
+fn connections_need_exactly_one_complete_auth_method() {
     let rows = [
         ("connection update c", "error: the following required arguments were not provided:"),
         (
@@ -264,7 +264,7 @@ fn connections_are_authorised_one_way_and_whole() {
 }
 
 #[test]
-fn what_is_missing_is_told_to_programs_too() {
+fn missing_arguments_appear_in_machine_readable_errors() {
     let rows = [
         (
             "rule put paid",
@@ -283,7 +283,7 @@ fn what_is_missing_is_told_to_programs_too() {
 }
 
 #[test]
-fn secrets_have_no_place_on_the_command_line_and_are_not_repeated() {
+fn secrets_are_rejected_as_arguments_and_not_echoed() {
     let lines = [
         "connection create c --api-key-name x --api-key-value hunter2",
         "connection create c --api-key-name x --api-key-value=hunter2",
@@ -305,7 +305,7 @@ fn secrets_have_no_place_on_the_command_line_and_are_not_repeated() {
 }
 
 #[test]
-fn a_glance_finds_the_format() {
+fn argument_scan_finds_the_output_format() {
     let rows = [
         ("bus list", OutputFormat::Table, Color::Auto),
         ("-o json bus lst", OutputFormat::Json, Color::Auto),
@@ -322,7 +322,7 @@ fn a_glance_finds_the_format() {
 }
 
 #[test]
-fn colours_are_for_terminals() {
+fn colour_is_used_only_on_terminals() {
     let rows = [
         (Color::Auto, true, None, true),
         (Color::Auto, false, None, false),

@@ -23,7 +23,8 @@ impl Failover {
     /// Tries the endpoints in order, within `limit_ms` in total.
     ///
     /// # Errors
-    /// [`Error::Connect`] for a single endpoint or a mistake in the context; otherwise [`Error::NoEndpoint`].
+    /// Fails with [`Error::Connect`] if the context is invalid or its only endpoint is unreachable. Otherwise a failure
+    /// is reported as [`Error::NoEndpoint`].
     pub async fn connect(
         contexts: Vec<Context>,
         entropy: &Arc<dyn Entropy>,
@@ -53,7 +54,8 @@ impl Failover {
         self.current.load(Ordering::Relaxed)
     }
 
-    /// Moves the session to the next endpoint after `failed` that responds, unless a concurrent request has done so.
+    /// Switches the session from the endpoint `failed` to the next one that responds. Does nothing if a concurrent
+    /// request has already switched.
     pub async fn switch(&self, session: &Session, failed: usize) {
         let others = self.contexts.iter().enumerate().cycle().skip(failed + 1);
         for (index, context) in others.take(self.contexts.len().saturating_sub(1)) {

@@ -21,7 +21,7 @@ use crate::verbs::tests::render_result;
 use crate::verbs::{self, CliContext};
 
 #[tokio::test]
-async fn lists_are_followed_to_their_end() {
+async fn lists_fetch_all_pages() {
     let rows: [(&[&str], Option<usize>); 4] =
         [(&[""], Some(1)), (&["a", "b", ""], Some(3)), (&["a", "a"], None), (&["a", "b", "b"], None)];
     for (tokens, expected) in rows {
@@ -60,7 +60,7 @@ async fn a_limited_list_has_the_first_items_of_all_pages() {
 }
 
 #[test]
-fn alerts_about_certificates_are_told_from_others() {
+fn certificate_alerts_are_distinguished_from_other_errors() {
     let rows = [
         ("transport error: connection error: received fatal alert: CertificateExpired", Some("CertificateExpired")),
         ("received fatal alert: UnknownCA", Some("UnknownCA")),
@@ -83,14 +83,14 @@ fn alerts_about_certificates_are_told_from_others() {
 }
 
 #[test]
-fn operations_have_the_contracts_names() {
+fn operation_names_match_the_api() {
     for (function, name) in [("put_rule", "PutRule"), ("list_targets_by_rule", "ListTargetsByRule")] {
         assert_eq!(operation(function), name);
     }
 }
 
 #[test]
-fn a_time_given_is_the_time_waited() {
+fn explicit_timeout_is_honoured() {
     assert_eq!(deadlines(None), Deadlines::default());
     assert_eq!(deadlines(Some(3)), Deadlines { attempt_ms: 3_000, call_ms: 3_000 });
 }
@@ -150,7 +150,7 @@ fn gist(out: &str) -> (&str, &str) {
 }
 
 #[tokio::test]
-async fn what_stands_between_is_told() {
+async fn connection_failures_are_explained() {
     let (ours, other) = (authority(1), authority(2));
     let server = ours.issue(&Leaf::Server(vec!["127.0.0.1".into()]), lasting(-60, 600), [3; 16]).unwrap();
     let [good, late] = [leaf(&ours, lasting(-60, 600), 4), leaf(&ours, lasting(-60, -10), 5)];

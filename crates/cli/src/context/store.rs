@@ -1,7 +1,7 @@
 //! The file of named contexts that `bascule context` maintains in the configuration folder.
 //!
 //! In: the file's text, names.
-//! Out: a context by its name, the file's text after a change.
+//! Out: contexts looked up by name, and the updated file.
 //! Never: stores a key or certificate in the file, only their paths.
 
 use std::collections::BTreeMap;
@@ -190,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_book_reads_back_as_written() {
+    fn saved_contexts_round_trip() {
         let mut store = ContextStore::default();
         store.put("dev", SavedContext::File("/home/me/my \"bus\"/context.toml".into()));
         let settings = ContextSettings {
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_named_with_their_line() {
+    fn errors_report_their_line_number() {
         let rows = [
             ("curent = \"a\"", "`/x` line 1: unknown key `curent`"),
             ("current = 1", "`/x` line 1: `current` must be a string"),

@@ -51,7 +51,7 @@ fn files_are_read_or_refused_with_their_line() {
 }
 
 #[test]
-fn the_file_is_found_in_order() {
+fn context_lookup_follows_precedence_order() {
     let all = [(VARIABLE, "/env.toml"), ("XDG_CONFIG_HOME", "/xdg"), ("HOME", "/home/me")];
     let xdg = [("XDG_CONFIG_HOME", "/xdg"), ("HOME", "/home/me")];
     let odd = [(VARIABLE, ""), ("XDG_CONFIG_HOME", "relative"), ("HOME", "/home/me")];

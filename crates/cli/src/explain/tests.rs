@@ -82,7 +82,7 @@ fn errors_say_what_why_and_what_next() {
 }
 
 #[test]
-fn contexts_and_folders_are_told_of_alike() {
+fn context_and_folder_errors_use_the_standard_format() {
     let rows = [
         (
             Error::ContextUnknown {
@@ -126,7 +126,7 @@ fn contexts_and_folders_are_told_of_alike() {
 }
 
 #[test]
-fn what_is_wrong_here_is_told_alike() {
+fn local_errors_use_the_standard_format() {
     let rows = [
         (
             Error::NoContext { looked: vec!["/home/me/.config/bascule/context.toml".into()] },
@@ -187,7 +187,7 @@ fn what_is_wrong_here_is_told_alike() {
 }
 
 #[test]
-fn exit_codes_tell_refused_from_unreachable_from_unknown() {
+fn exit_codes_distinguish_refused_unreachable_and_unknown() {
     let refused = |reason| Failure::Refused(Box::new(Refusal::new(reason, "no")));
     let foreign = |code| Failure::Foreign { code, message: String::new() };
     let rows = [
@@ -216,7 +216,7 @@ fn exit_codes_tell_refused_from_unreachable_from_unknown() {
 }
 
 #[test]
-fn an_unknown_put_is_not_said_to_be_repeatable() {
+fn unknown_put_outcome_is_not_reported_as_safe_to_retry() {
     let source = Failure::Deadline { deadline_ms: 1 };
     let error = failed("PutEvents", Intent::Write, Repeat::IfRefused, None, source);
     let report = explain(&error);
@@ -234,7 +234,7 @@ fn every_reason_has_a_hint_for_people() {
 }
 
 #[test]
-fn errors_are_json_for_programs() {
+fn errors_can_be_printed_as_json() {
     let pattern = Refusal::new(Reason::ValidationFailed, "the name is too long")
         .with_field("name", "70 characters, at most 64")
         .with_request_id("9f0c");
@@ -254,7 +254,7 @@ fn errors_are_json_for_programs() {
 }
 
 #[test]
-fn texts_of_others_do_not_rule_the_terminal() {
+fn untrusted_text_cannot_control_the_terminal() {
     let report = text(&refusal(Refusal::new(Reason::ValidationFailed, "a\u{1b}[2Jb\nc")));
     assert!(report.contains("a\\u{1b}[2Jb\\nc"), "{report}");
     let mut out = Vec::new();

@@ -18,8 +18,8 @@ pub struct ApplyIdentity {
     pub identity: String,
 }
 
-/// Returns the cluster id. Takes it from the trust domain of `identity` if the cluster issued that certificate, and
-/// otherwise asks the cluster.
+/// Returns the cluster id. If the cluster issued the certificate, the id is the trust domain of `identity`. Otherwise
+/// this asks the cluster.
 pub async fn cluster_id(identity: &str, client: &ApiClient) -> Option<String> {
     let domain = identity.strip_prefix(SPIFFE).and_then(|rest| rest.split('/').next()).unwrap_or_default();
     let groups: Vec<usize> = domain.split('-').map(str::len).collect();

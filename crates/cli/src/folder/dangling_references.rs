@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_step_and_no_cluster_has_is_missing() {
+    fn reference_missing_from_folder_and_cluster_causes_a_warning() {
         let queue = format!("arn:aws:sqs:{AT}:q");
         let gone = "b/r/t: queue `q` is neither in the folder nor in the cluster: events for it become dead letters until it is created";
         let bare = rule(&queue, "");
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_deleted_is_used_only_by_what_stays() {
+    fn deletion_warns_only_about_remaining_references() {
         let bare = rule(&format!("arn:aws:sqs:{AT}:q"), "");
         let live = setup(&format!("Queues: [{{Name: q}}]\n{bare}"));
         assert!(told(&Setup::default(), &live, true).is_empty(), "the target goes first");

@@ -1,4 +1,4 @@
-//! `plan`, `apply` and `export` for every resource type that `commands!` describes.
+//! Implements `plan`, `apply` and `export` for the resource types defined with `commands!`.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -29,7 +29,7 @@ pub struct ResourceType {
     pub title: &'static str,
     /// Its top-level key in a file.
     pub section: &'static str,
-    /// What comes before `/NAME` in its ARNs.
+    /// The resource type in an ARN: the part before `/NAME`.
     pub arn_type: &'static str,
     /// Its fields in file order, by protobuf name.
     pub fields: &'static [(&'static str, Presence)],
@@ -48,7 +48,7 @@ type Write = for<'a> fn(&'a ApiClient, StepAction, &'a Definition, &'a WriteArgs
 /// Whether a file must have a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Presence {
-    /// It must.
+    /// The field must be set.
     Required,
     /// The field has a default, which is never exported.
     Optional,
@@ -68,7 +68,7 @@ impl ResourceType {
     /// Reads this type's section of a document.
     ///
     /// # Errors
-    /// The first unknown key, missing key or invalid value.
+    /// Fails on the first unknown key, missing key or invalid value.
     pub fn read(&self, document: &Node) -> Result<Vec<Definition>, Problem> {
         let Some(section) = document.get(self.section) else { return Ok(Vec::new()) };
         let yaml::Value::List(items) = &section.value else { return Err(section.expected("a list")) };
@@ -110,7 +110,7 @@ pub struct Definition {
 }
 
 impl Definition {
-    /// The ARNs of the resources that it refers to.
+    /// The ARNs that this resource refers to.
     pub fn references(&self) -> impl Iterator<Item = &str> {
         self.fields.iter().filter_map(|(key, value)| match value {
             Value::Text(arn) if key.ends_with("Arn") => Some(arn.as_str()),
@@ -118,7 +118,7 @@ impl Definition {
         })
     }
 
-    /// Converts it back to the create request.
+    /// Converts the definition back to a create request.
     ///
     /// # Errors
     /// `M` is the request of another type.

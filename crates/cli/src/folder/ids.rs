@@ -1,7 +1,7 @@
 //! Placeholders for cluster-generated ids, which make a folder portable between clusters.
 //!
-//! `<cluster>` stands for the trust domain of the cluster's own certificates, `<organization>` and `<root>` for the
-//! organization and the root of its tree, `<unit:/Shops/Europe>` for an organizational unit by its path.
+//! `<cluster>` stands for the trust domain of the cluster's certificates. `<organization>` stands for the organization
+//! and `<root>` for its root. `<unit:/Shops/Europe>` stands for the organizational unit at that path.
 
 use crate::error::Error;
 
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_are_written_as_words_and_read_back() {
+    fn ids_round_trip_through_placeholders() {
         let rows = [
             ("r-team", "<root>"),
             ("ou-team-11111111", "<unit:/Shops>"),
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_without_an_id_is_named() {
+    fn unresolved_placeholder_is_reported() {
         for (text, placeholder) in [("<unit:/New>/*", "<unit:/New>"), ("a <organization>", ORGANIZATION)] {
             let refused = IdPlaceholders::default().resolved(text).unwrap_err().to_string();
             assert!(refused.contains(&format!("`{placeholder}`")), "{refused}");

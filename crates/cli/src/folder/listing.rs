@@ -1,4 +1,4 @@
-//! Lists the files of a folder: those that are read, and those that are ignored but must be reported.
+//! Lists a folder's resource files, and the skipped files that need a warning.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -13,7 +13,7 @@ use crate::limits::{FOLDER_FILE_MAX_BYTES, FOLDER_FILES_MAX_COUNT, FOLDER_HIDDEN
 pub struct Listing {
     /// The YAML files to read.
     pub files: Vec<PathBuf>,
-    /// Files that look like definitions but have another extension, and links to folders, which are not followed.
+    /// Skipped entries: links to folders, and files that look like definitions but have the wrong extension.
     pub skipped: Vec<PathBuf>,
     hidden: Vec<PathBuf>,
 }
@@ -22,7 +22,7 @@ impl Listing {
     /// Lists a folder.
     ///
     /// # Errors
-    /// A folder cannot be read, or has too many files.
+    /// Fails if a folder is unreadable or has too many files.
     pub fn of(dir: &Path) -> Result<Self, Error> {
         let mut listing = Self::default();
         listing.walk(dir)?;
@@ -96,7 +96,8 @@ fn is_exported_bus(path: &Path) -> bool {
     is_yaml(path) && path.is_file() && names_itself() == Some(true)
 }
 
-/// Whether a line starts with a top-level key of the folder format, in YAML or JSON. An unreadable file might.
+/// Whether the file may define resources: one of its lines starts with a known top-level key, in YAML or JSON. Also
+/// true if the file is unreadable.
 fn has_definitions(path: &Path) -> bool {
     if !path.is_file() || has_extension(path, &["md", "rst", "adoc"]) {
         return false;

@@ -157,7 +157,7 @@ pub struct ApplyPlan {
     pub left_alone_count: usize,
 }
 
-/// Options that control pruning and the rewriting of secrets, which cannot be compared.
+/// Options for pruning resources and for rewriting secrets. Changed secrets cannot be detected by comparison.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct PlanOptions {
     /// Delete resources that are not in the folder.
@@ -373,7 +373,7 @@ fn surplus(wanted: &Setup, live: &Setup) -> Vec<StepResource> {
     prune_section(&mut all, (&wanted.users, &live.users), StepResource::User);
     prune_section(&mut all, (&wanted.roles, &live.roles), StepResource::Role);
     prune_section(&mut all, (&wanted.policies, &live.policies), StepResource::Policy);
-    // Accounts are closed by `State`, and never deleted.
+    // Accounts are never deleted. They are closed by setting `State`.
     prune_section(&mut all, (&wanted.units, &live.units), StepResource::Unit);
     prune_section(&mut all, (&wanted.control_policies, &live.control_policies), StepResource::ControlPolicy);
     all

@@ -47,7 +47,7 @@ fn told(text: &str) -> String {
 }
 
 #[test]
-fn a_folder_reads_back_as_the_same_bytes() {
+fn folder_round_trips_byte_for_byte() {
     let first = setup(WHOLE).unwrap();
     let folder = tempfile::tempdir().unwrap();
     first.write(folder.path(), OverwriteMode::OwnFiles).unwrap();
@@ -74,7 +74,7 @@ fn a_folder_reads_back_as_the_same_bytes() {
 }
 
 #[test]
-fn mistakes_are_named_with_line_and_suggestion() {
+fn folder_errors_have_a_line_and_a_suggestion() {
     let rows = [
         ("Queues:\n  - Name: a\n    Visibilty: 3\n", "line 3: unknown key `Visibilty` | "),
         ("EventBus:\n  Name: a\n  Rulez: []\n", "line 3: unknown key `Rulez` | did you mean `Rules`?"),
@@ -122,7 +122,7 @@ fn steps(wanted: &str, live: &str, options: PlanOptions) -> Vec<String> {
 }
 
 #[test]
-fn steps_come_in_the_order_of_what_needs_what() {
+fn steps_are_in_dependency_order() {
     let none = "Queues: []\n";
     let options = PlanOptions::default();
     assert_eq!(
@@ -188,7 +188,7 @@ Quotas: {QueuesPerAccount: 7}
 "#;
 
 #[test]
-fn parts_come_before_what_needs_them_and_go_after_it() {
+fn sections_are_created_before_and_deleted_after_their_dependents() {
     let options = PlanOptions::default();
     let all = format!("{WHOLE}{PARTS}");
     let mut empty = setup("Quotas: {QueuesPerAccount: 9}\n").unwrap();
@@ -228,7 +228,7 @@ fn parts_come_before_what_needs_them_and_go_after_it() {
 }
 
 #[test]
-fn parts_read_back_as_the_same_bytes_and_empty_ones_stay() {
+fn sections_round_trip_including_empty_ones() {
     let folder = tempfile::tempdir().unwrap();
     let first = setup(PARTS).unwrap();
     first.write(folder.path(), OverwriteMode::OwnFiles).unwrap();
@@ -244,7 +244,7 @@ fn parts_read_back_as_the_same_bytes_and_empty_ones_stay() {
 }
 
 #[test]
-fn mistakes_in_parts_are_named_with_line_and_value() {
+fn section_errors_report_line_and_value() {
     let rows = [
         ("Users:\n- {UserName: a}\n- UserNam: b\n", "line 3: `UserNam`: unknown field, did you mean `UserName`?"),
         ("Users:\n- Description: a\n", "line 2: `UserName` is missing | add `UserName`"),

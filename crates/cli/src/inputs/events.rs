@@ -1,4 +1,4 @@
-//! Splits a stream of events into JSON values, one in memory at a time.
+//! Splits a stream of events into JSON values, keeping only one in memory at a time.
 //!
 //! The stream may hold JSON Lines, objects that span several lines, arrays of objects, and `{"Entries": [...]}`.
 //! This module only finds the boundaries of each value; the caller parses it.
@@ -16,9 +16,9 @@ const REQUEST: &[u8] = br#"{"Entries":["#;
 /// Where an event is in its file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Origin {
-    /// The line on which it starts, counted from 1.
+    /// The line on which the event starts, counted from 1.
     pub line: u64,
-    /// Its number in the file, counted from 1, if the line alone may not identify it.
+    /// The event's number in the file, counted from 1. Set only if the line number could be ambiguous.
     pub entry: Option<u64>,
 }
 
@@ -30,9 +30,9 @@ impl From<u64> for Origin {
 
 /// The text of one event.
 pub struct Item {
-    /// Where it starts.
+    /// The event's position in the input.
     pub origin: Origin,
-    /// The number of characters before it on its first line.
+    /// The number of characters before the event on its first line.
     indent: usize,
     /// Not checked yet.
     pub bytes: Vec<u8>,
@@ -63,7 +63,7 @@ pub struct Events {
     count: u64,
     /// The line on which the previous event ended.
     previous_line: u64,
-    /// The brackets that must still close the current array or request.
+    /// The closing brackets still expected for the current array or request.
     closers: &'static [u8],
     /// The number of bytes read so far.
     pub read_bytes: u64,

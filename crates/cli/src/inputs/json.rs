@@ -64,7 +64,7 @@ pub fn type_name(json: &str) -> &'static str {
     }
 }
 
-/// Says why a text is not a JSON object, if it is not.
+/// Returns the reason why the text is not a JSON object, or `None` if it is one.
 pub fn object_problem(text: &str) -> Option<String> {
     match syntax_error(text) {
         Some(error) => Some(error.to_string()),

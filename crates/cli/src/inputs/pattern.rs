@@ -26,7 +26,8 @@ pub fn locate(error: Error, argument: &str, text: &str) -> Error {
     Error::Located { location, source: Box::new(error) }
 }
 
-/// The errors and warnings of `pattern lint`. A rule that matches everything is usually intended, so that is not reported.
+/// Returns the errors and warnings that `pattern lint` would report. Omits the finding that a pattern matches
+/// everything, which is usually intended.
 pub fn warnings(text: &str) -> Vec<Warning> {
     let findings = lint(text).unwrap_or_default().into_iter();
     findings

@@ -31,7 +31,7 @@ impl Problem {
             None => "remove it;".to_owned(),
         };
         let hint = format!("{advice} the allowed keys are `{}`", allowed.join("`, `"));
-        // Without a space after the colon, YAML takes `Password:secret` for a key.
+        // Without a space after the colon, YAML parses all of `Password:secret` as a key.
         let key = key.split_inclusive([':', '=']).next().unwrap_or(key);
         Self::new(line, format!("unknown key `{}`", crate::output::truncate_cell(key))).with_hint(hint)
     }
@@ -47,7 +47,7 @@ impl Problem {
         Self { hint: Some(hint.into()), ..self }
     }
 
-    /// Adds the file. `form` describes a valid file, and is the hint unless there is a better one.
+    /// Adds the file name to the problem. `form` describes a valid file and serves as the default hint.
     pub fn in_file(self, path: &Path, form: &str) -> Error {
         let hint = self.hint.unwrap_or_else(|| form.to_owned());
         Error::Input { path: path.to_owned(), line: self.line, problem: self.text, hint }

@@ -1,4 +1,4 @@
-//! Reads YAML 1.2 into a tree whose nodes remember their line, so that every later error can name it.
+//! Parses YAML 1.2 into a tree. Each node keeps its line number for error messages.
 //!
 //! In: YAML text.
 //! Out: one tree per document, or a problem with its line.
@@ -17,7 +17,7 @@ mod deserialize;
 /// A value and its position.
 #[derive(Debug, Clone)]
 pub struct Node {
-    /// The line of its key, or of the value itself if it has no key.
+    /// The line of the node's key, or of its value if there is no key.
     pub line: u64,
     /// Its key in the enclosing mapping, or empty.
     pub key: String,
@@ -79,7 +79,7 @@ impl Node {
     /// Converts the value. An empty value counts as an absent key.
     ///
     /// # Errors
-    /// The line and key of the first value that does not fit.
+    /// Fails on the first invalid value, giving its line and key.
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, Problem> {
         T::deserialize(self).map_err(|problem| self.locate(problem))
     }
@@ -88,7 +88,7 @@ impl Node {
 /// Parses all documents of a file, and leaves out empty ones.
 ///
 /// # Errors
-/// Invalid syntax, an unknown tag, a repeated key, or a tree that is too large.
+/// Fails on invalid syntax, an unknown tag, a duplicate key, or a tree that is too large.
 pub fn documents(text: &str) -> Result<Vec<Node>, Problem> {
     parse(text, tagged)
 }

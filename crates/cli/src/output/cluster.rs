@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_with_what_to_do() {
+    fn cluster_problems_are_shown_with_remedies() {
         let well = || node(1, NodeState::Active, true, 0);
         for (nodes, groups, starts) in [
             (vec![well()], vec![group(1, 1, [true; 3])], vec![]),
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn an_upgrade_says_what_is_left_to_do() {
+    fn upgrade_status_shows_the_remaining_steps() {
         let begun = Upgrade { level: 0, next_level: 0, highest_level: 1, ..Upgrade::default() };
         let ready = Upgrade { next_level: 1, ..begun.clone() };
         let at = bascule_api::time::timestamp(bascule_model::time::Millis(86_400_000));
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn certificates_that_end_are_said_with_what_to_do() {
+    fn expiring_certificates_are_shown_with_remedies() {
         for (owner, start, part) in [
             (
                 CertificateOwner::Caller,
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn disks_that_fill_up_are_told_by_how_much() {
+    fn low_disk_space_is_shown_with_sizes() {
         let mib = 1 << 20;
         for (stage, expected) in [
             (DiskStage::Ample, None),
@@ -424,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_is_a_line_for_each_group() {
+    fn plan_shows_one_line_per_group() {
         let step = |group_id, action: PlanAction, node_ids: &[u64]| PlanStep {
             group_id,
             action: action.into(),

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn documents_are_indented_and_say_the_same() {
+    fn indenting_preserves_document_content() {
         let rows = [
             ("{}", "{}"),
             ("[ ]", "[]"),

@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_is_packed_and_stays_what_it_is() {
+    fn compacting_preserves_json_content() {
         for (text, expected) in [
             (
                 r#"{ "a" : 1.50 , "b c" : " \" \\" , "b c":[ 1e3 ,null ] }"#,
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tailed_event_is_a_line() {
+    fn tailed_event_prints_as_one_line() {
         let text =
             r#"{"time":"2026-01-02T03:04:05Z","source":"shop","detail-type":"Paid\u001b[2J","detail":{ "n": 1 }}"#;
         let event = TailedEvent { event_id: "i".to_owned(), event: text.to_owned() };

@@ -512,7 +512,7 @@ LINE  CODE                    MESSAGE
 }
 
 #[test]
-fn json_keeps_the_order_and_spells_what_terminals_obey() {
+fn json_keeps_field_order_and_escapes_terminal_controls() {
     let record = Record::new().text("Name", "b").text("Arn", "a\u{9b}31m\u{7f}ü");
     let view = CommandOutput::one(record);
     assert_eq!(text(&view, OutputFormat::Json), "{\n  \"Name\": \"b\",\n  \"Arn\": \"a\\u009b31m\\u007fü\"\n}\n");
@@ -520,7 +520,7 @@ fn json_keeps_the_order_and_spells_what_terminals_obey() {
 }
 
 #[test]
-fn long_cells_are_cut_in_lists_alone() {
+fn long_cells_are_truncated_only_in_lists() {
     let record = || Record::new().text("Name", &"ü".repeat(200));
     let list = CommandOutput::list("Things", vec![record()], &[("NAME", "Name")], &[], "none");
     assert_eq!(text(&list, OutputFormat::Table), format!("NAME\n{}…\n", "ü".repeat(96)));
@@ -529,7 +529,7 @@ fn long_cells_are_cut_in_lists_alone() {
 }
 
 #[test]
-fn only_heads_are_bold_and_only_in_colour() {
+fn only_headers_are_bold_and_only_with_colour() {
     let view = CommandOutput::list("Things", vec![Record::new().text("Name", "a")], &[("NAME", "Name")], &[], "none");
     let mut out = Vec::new();
     view.write(OutputFormat::Table, true, &mut out).unwrap();

@@ -45,8 +45,8 @@ struct TreeRenderer<'a> {
 }
 
 impl TreeRenderer<'_> {
-    /// Renders the descendants of `parent` as lines and as a record. Each is consumed once, so a cyclic response cannot
-    /// cause a loop.
+    /// Renders the descendants of `parent`, both as lines and as a record. Each descendant is visited only once, so a
+    /// cycle in the response cannot cause an endless loop.
     fn render(&mut self, parent: &str, before: &str, depth: usize, lines: &mut Vec<String>) -> Record {
         if depth == TREE_MAX_DEPTH {
             return Record::new();
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_hangs_below_its_parent() {
+    fn tree_nests_items_under_their_parents() {
         let units = [unit("a", "r-1"), unit("b", "a"), unit("c", "r-1")];
         let accounts = [account("1", "r-1"), account("2", "b"), account("3", "c")];
         let expected = "root r-1 of o-1, managed by 1; scp: S, T; rcp: R\n\
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_hangs_on_nothing_is_told_and_circles_end() {
+    fn tree_lists_orphans_and_tolerates_cycles() {
         let units = [unit("a", "b"), unit("b", "a"), unit("self", "self")];
         let text = shown(&units, &[account("9", "gone")]);
         assert!(text.ends_with("no parent was found for:\n  b\n  a\n  self\n  9\n"), "{text}");

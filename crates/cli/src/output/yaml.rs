@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_text_reads_back() {
+    fn every_string_round_trips_through_yaml() {
         let texts = [
             "",
             " a ",

@@ -16,7 +16,7 @@ fn file(bytes: &[u8], mode: u32) -> (TempDir, PathBuf) {
     (folder, path)
 }
 
-/// The token, or the code of the error and its exit code.
+/// Returns the token, or the error code and exit code.
 fn read(source: &IdentitySource) -> Result<Option<String>, (String, u8)> {
     source.token().map(|token| token.map(|token| token.0)).map_err(|error| {
         let told = explain(&error);
@@ -26,7 +26,7 @@ fn read(source: &IdentitySource) -> Result<Option<String>, (String, u8)> {
 }
 
 #[test]
-fn tokens_come_from_the_file_that_is_named_else_from_the_environment() {
+fn token_file_takes_precedence_over_the_environment() {
     let (_folder, path) = file(b"of.file\n", 0o600);
     let rows = [
         (Some(&*path), Some("of.variable"), Some("of.file"), Some(TokenLocation::File(path.clone()))),
@@ -42,7 +42,7 @@ fn tokens_come_from_the_file_that_is_named_else_from_the_environment() {
 }
 
 #[test]
-fn what_is_no_token_is_refused_and_not_shown() {
+fn malformed_token_is_rejected_and_not_printed() {
     let unusable = Err(("CREDENTIALS_UNUSABLE", 2));
     type Row<'a> = (&'a [u8], u32, Result<&'a str, (&'a str, u8)>);
     let long = [b'x'; 16 * 1024 + 1];

@@ -15,7 +15,7 @@ use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, 
 /// The subcommands for accounts.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Create an account with its default bus, and a role that administers it
+    /// Create an account with a default bus and an administrator role
     Create(Create),
     /// List accounts, including closed ones
     List(List),
@@ -40,7 +40,7 @@ pub struct Create {
     /// Id of the parent root or unit [default: the root]
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     parent: String,
-    /// Name of the administrator role to create in the account; the management account can assume it [default:
+    /// Name of the new account's administrator role, which the management account can assume [default:
     /// OrganizationAccountAccessRole]
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     role_name: String,

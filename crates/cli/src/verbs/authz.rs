@@ -26,7 +26,7 @@ const AFTER_HELP: &str = "Exit codes: 0 all actions are allowed; 1 an action is 
 /// The `bascule authz` subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Explain whether an action is allowed, which statement decides, and why the others do not apply
+    /// Explain why an action is allowed or denied, statement by statement
     #[command(after_help = AFTER_HELP)]
     Explain(Explain),
     /// Check several actions against several resources, optionally with draft policies
@@ -37,8 +37,8 @@ pub enum Verb {
 /// The decision to explain.
 #[derive(Debug, Args)]
 pub struct Explain {
-    /// ARN of a user, role or role session; in your own account, `user/NAME` or `role/NAME` (including any path) also
-    /// works
+    /// ARN of a user, role or role session. In your own account you can write `user/NAME` or `role/NAME`; include the
+    /// path if there is one
     principal: String,
     /// Action, such as `events:PutEvents`
     action: String,
@@ -54,8 +54,8 @@ pub struct Explain {
 /// The decisions to make.
 #[derive(Debug, Args)]
 pub struct Simulate {
-    /// ARN of a user, role or role session; in your own account, `user/NAME` or `role/NAME` (including any path) also
-    /// works
+    /// ARN of a user, role or role session. In your own account you can write `user/NAME` or `role/NAME`; include the
+    /// path if there is one
     principal: String,
     /// Action, such as `events:PutEvents`; may be repeated
     #[arg(long = "action", value_name = "ACTION", required = true)]
@@ -66,7 +66,8 @@ pub struct Simulate {
     /// Condition key with comma-separated values (write `\,` for a literal comma); may be repeated
     #[arg(long = "key", value_name = "KEY=VALUE[,VALUE]")]
     keys: Vec<String>,
-    /// File with an extra identity policy to treat as attached to the principal, or `-` for stdin; may be repeated
+    /// File with a draft identity policy, or `-` for stdin. The policy is evaluated as if it were attached to the
+    /// principal; may be repeated
     #[arg(long = "policy", value_name = "FILE")]
     policies: Vec<PathBuf>,
     #[command(flatten)]
@@ -194,7 +195,8 @@ impl PrincipalArg {
         }
     }
 
-    /// For a session, adds a note that the decision is for its role and may differ for the session.
+    /// If the principal is a session, adds a note that its role was evaluated instead. The session's own result may
+    /// differ.
     fn with_session_note(&self, mut view: CommandOutput) -> CommandOutput {
         if let Self::RoleOf { session, .. } = self {
             let text =
@@ -205,8 +207,8 @@ impl PrincipalArg {
     }
 }
 
-/// Derives a role's ARN from a session's ARN, since denials name sessions but simulations take roles. Correct only for
-/// roles without a path, which session ARNs omit.
+/// Derives a role's ARN from a session's ARN. Denials name sessions, but simulations need roles. Session ARNs omit the
+/// role's path, so the result is correct only for roles without one.
 fn role_of(session: &str) -> Option<String> {
     let parts: Vec<&str> = session.splitn(6, ':').collect();
     let ["arn", partition, "sts", "", account, resource] = parts[..] else { return None };
@@ -251,7 +253,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn principals_are_named_by_arn_or_within_the_own_account() {
+    fn principals_are_given_by_arn_or_short_name() {
         let rows = [
             ("arn:aws:iam::000000000001:user/a/b", Some("Arn(\"arn:aws:iam::000000000001:user/a/b\")")),
             (

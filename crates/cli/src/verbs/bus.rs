@@ -70,7 +70,7 @@ pub struct BusSettingsArgs {
     /// Description, at most 512 characters; empty for none
     #[arg(long)]
     description: Option<String>,
-    /// Key that wraps the bus's data key; empty for the cluster's key
+    /// Key that encrypts the bus's data key; leave empty to use the cluster's key
     #[arg(long, value_name = "KEY")]
     kms_key_identifier: Option<String>,
     /// Queue for events whose encryption failed permanently

@@ -49,7 +49,8 @@ pub enum Verb {
     /// Manage the tokens that let new nodes join
     #[command(subcommand)]
     Token(token::Verb),
-    /// Move all leadership off a node, and wait until it can be stopped; it keeps its replicas
+    /// Prepare a node for shutdown: transfer leadership to other nodes and wait until stopping is safe. The node keeps
+    /// its replicas
     Drain(drain::Drain),
     /// Let a drained node lead again
     Resume(NodeArgs),
@@ -57,7 +58,7 @@ pub enum Verb {
     Restart(restart::Restart),
     /// Move a node's replicas away and remove it permanently; without `--yes`, only show the plan
     Remove(Remove),
-    /// Finish an upgrade once every node runs the new build, or hold it
+    /// Finish or postpone an upgrade. Finishing requires the new build on every node
     #[command(subcommand)]
     Upgrade(upgrade::Verb),
     /// Replace a node with another and wait until its replicas have moved; without `--yes`, only show the plan

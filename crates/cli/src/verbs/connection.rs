@@ -2,7 +2,7 @@
 //!
 //! In: names and settings as arguments; secrets from files or stdin.
 //! Out: connections without their secrets.
-//! Never: a secret from an argument, or in any output.
+//! Never: takes a secret as an argument, or prints one.
 
 use bascule_api::v1::{
     ConnectionState, CreateConnectionRequest, DeauthorizeConnectionRequest, DeleteConnectionRequest,
@@ -29,7 +29,7 @@ pub enum Verb {
     List(List),
     /// Show a connection's details, without its secrets
     Describe(Describe),
-    /// Update a connection; new credentials fully replace the old ones, and other omitted settings stay unchanged
+    /// Update a connection. Omitted settings stay unchanged; new credentials replace all of the old ones
     Update(Box<Update>),
     /// Destroy a connection's secrets but keep the connection; use `update` to set new ones
     Deauthorize(ConnectionArgs),
@@ -42,7 +42,7 @@ pub enum Verb {
 pub enum ConnectionStateArg {
     /// Ready for use.
     Authorized,
-    /// Without credentials, or the authorization server refused them.
+    /// The connection has no credentials, or the authorization server rejected them.
     Deauthorized,
     /// Asking the authorization server.
     Authorizing,
@@ -122,7 +122,7 @@ pub struct Update {
     /// Description, at most 512 characters; empty for none
     #[arg(long)]
     description: Option<String>,
-    /// Key that encrypts the secrets; empty for the cluster's key
+    /// Key that encrypts the secrets; leave empty to use the cluster's key
     #[arg(long, value_name = "KEY")]
     kms_key_identifier: Option<String>,
     #[command(flatten)]

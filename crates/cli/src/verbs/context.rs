@@ -53,7 +53,7 @@ pub struct Add {
     #[arg(long, value_name = "PATH", required_unless_present = "endpoint",
         conflicts_with_all = ["endpoint", "ca", "certificate", "key", "role"])]
     file: Option<PathBuf>,
-    /// Address of a node, `https://HOST:PORT`; repeat it to add nodes that are tried in order
+    /// Address of a node, `https://HOST:PORT`; may be repeated, and the nodes are tried in order
     #[arg(long, value_name = "URL", value_delimiter = ',', requires_all = ["ca", "certificate", "key"])]
     endpoint: Vec<String>,
     /// Name or ARN of a role to assume for every command, unless a session token is given

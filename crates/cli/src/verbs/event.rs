@@ -60,8 +60,9 @@ pub struct Put {
     /// Time of the event, in RFC 3339 format [default: the time it is accepted]
     #[arg(long, value_parser = entries::seconds)]
     time: Option<u64>,
-    /// File of entries (Source, DetailType, Detail, Resources, Time, EventBusName, TraceHeader) as JSON Lines, a JSON array or
-    /// `{"Entries": [...]}`; `-` for stdin. A file is checked before anything is sent; a pipe stops at the first unreadable entry
+    /// File of events, or `-` for stdin. Accepts JSON Lines, a JSON array or `{"Entries": [...]}`. Entry fields:
+    /// Source, DetailType, Detail, Resources, Time, EventBusName, TraceHeader. A file is checked before anything is
+    /// sent. With a pipe, publishing stops at the first unreadable entry
     #[arg(long, alias = "entries", value_name = "FILE",
         conflicts_with_all = ["source", "detail_type", "detail", "bus", "resources", "time"])]
     file: Option<PathBuf>,
@@ -69,8 +70,8 @@ pub struct Put {
     #[arg(long, value_name = "COUNT", default_value_t = IN_FLIGHT_COUNT, requires = "file",
         value_parser = clap::value_parser!(u8).range(1..=i64::from(IN_FLIGHT_MAX_COUNT)))]
     in_flight: u8,
-    /// Route the events with configuration at least as new as this index; pass a change's `ControlIndex` to make sure
-    /// that the change applies
+    /// Make sure that a recent configuration change applies to these events; pass the `ControlIndex` that the change
+    /// returned
     #[arg(long, value_name = "INDEX", default_value_t = 0, hide_default_value = true)]
     min_control_index: u64,
     /// Run all checks without publishing

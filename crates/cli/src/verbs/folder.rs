@@ -50,12 +50,13 @@ pub struct Apply {
 /// The options shared by `plan` and `apply`.
 #[derive(Debug, Args)]
 pub struct FolderArgs {
-    /// Folder with `.yaml` files, as `bascule export` writes them
+    /// Folder of `.yaml` files in the format written by `bascule export`
     dir: PathBuf,
     /// Delete resources that exist in the cluster but not in the folder
     #[arg(long)]
     prune: bool,
-    /// Rewrite the secrets of all connections; needed after a secret changes, because stored secrets cannot be compared
+    /// Rewrite the secrets of all connections. Use this after changing a secret, because such changes cannot be
+    /// detected
     #[arg(long)]
     renew_secrets: bool,
 }
@@ -172,8 +173,8 @@ async fn validate_step(
     }
 }
 
-/// Whether validation depends on an earlier step: a queue whose dead-letter queue is new, or a target whose role is new
-/// or changed.
+/// Whether the step can be validated only after an earlier step has run. This applies to a queue with a new dead-letter
+/// queue, and to a target with a new or changed role.
 fn needs_earlier(step: &ApplyStep, steps: &[ApplyStep]) -> bool {
     match &step.thing {
         StepResource::Queue(QueueDocument { redrive_policy: Some(redrive), .. }) => {

@@ -119,7 +119,7 @@ async fn create(it: Create, client: &ApiClient) -> Result<CliOutcome, Error> {
     let undo = format!("bascule key delete {} --user {}", key.access_key_id, quote::word(&key.user_name));
     let outcome = match secret_access_key {
         Some(secret) => CliOutcome::done(access_key::created(named, &key, secret.value, control_index)),
-        // The request id was used before, too long ago for the secret to be returned again.
+        // This is a retry of an old request, so the cluster no longer returns the secret.
         None => {
             let text = format!("{named} by an earlier request; its secret was shown then and is not shown again");
             CliOutcome::changed(text, Record::of(&key), control_index)

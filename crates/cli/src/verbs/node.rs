@@ -13,7 +13,7 @@ use crate::verbs::{CliContext, CliOutcome};
 /// The subcommands for one node.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Check whether a node can be stopped without any group losing its leader or majority; exits with 1 if not
+    /// Check whether a node is safe to stop; exits with 1 if a group would lose its leader or majority
     CanStop(CanStop),
 }
 

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parameters_are_taken_apart_or_refused_without_their_value() {
+    fn pairs_parse_and_errors_omit_the_value() {
         type Row<'a> = (&'a [&'a str], Result<&'a [(&'a str, &'a str)], &'a str>);
         let rows: [Row<'_>; 7] = [
             (&[], Ok(&[])),
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn places_are_told_or_refused_without_their_value() {
+    fn parameter_locations_parse_and_errors_omit_the_value() {
         let form = "PLACE:NAME=VALUE";
         let rows = [
             ("header:x-a=b=c", Ok((ParameterPlace::Header, "x-a", "b=c"))),

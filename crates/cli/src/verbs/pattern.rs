@@ -35,8 +35,7 @@ pub enum Verb {
     /// Test a pattern against events, or an event against a bus's rules; exits with 0 on a match and 1 otherwise
     #[command(after_help = AFTER_HELP)]
     Test(Test),
-    /// Find likely mistakes in a pattern or a bus's rules: conditions that never match, always match, have no effect or
-    /// are expensive
+    /// Check a pattern or a bus's rules for conditions that never match, always match, have no effect or are expensive
     #[command(after_help = lint::AFTER_HELP)]
     Lint(lint::Lint),
 }
@@ -53,10 +52,10 @@ pub struct Test {
     /// File of events as JSON Lines or a JSON array, `-` for the standard input; may be repeated
     #[arg(long = "events", value_name = "FILE", conflicts_with_all = ["bus", "remote"])]
     files: Vec<PathBuf>,
-    /// Name or ARN of a bus: test the event against all of its rules
+    /// Test the event against all rules of this bus, given by name or ARN
     #[arg(long, conflicts_with = "remote")]
     bus: Option<String>,
-    /// Evaluate on the cluster with TestEventPattern, which does not explain mismatches; the event must have `id`,
+    /// Run the test on the cluster, using TestEventPattern. Mismatches are not explained. The event must have `id`,
     /// `account`, `source`, `time`, `region` and `detail-type`
     #[arg(long)]
     remote: bool,

@@ -30,7 +30,7 @@ pub enum Verb {
     List(List),
     /// Show a policy and all its versions
     Show(Show),
-    /// Delete a policy that is not attached, with its versions
+    /// Delete a policy and all its versions; the policy must be detached first
     Delete(Delete),
     /// Manage a policy's versions
     #[command(subcommand)]

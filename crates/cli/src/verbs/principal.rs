@@ -39,7 +39,7 @@ pub struct Show {
     pub reading: ReadArgs,
 }
 
-/// The user or role to delete, or the role whose sessions to revoke.
+/// Arguments that name a user or role, for `delete` and `revoke-sessions`.
 #[derive(Debug, Args)]
 pub struct PrincipalNameArgs {
     /// Name
@@ -224,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn policies_are_named_by_arn_or_by_a_shipped_name() {
+    fn policies_are_given_by_arn_or_built_in_name() {
         let own = "arn:aws:iam::000000000001:policy/team/Shop";
         let rows = [
             (own, Some(own)),

@@ -104,7 +104,7 @@ pub struct Create {
     /// A tag. Can be repeated.
     #[arg(long = "tag", value_name = "KEY=VALUE")]
     tags: Vec<String>,
-    /// Key that wraps the queue's data key [default: the cluster's key]
+    /// Key that encrypts the queue's data key [default: the cluster's key]
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     kms_key_identifier: String,
     #[command(flatten)]

@@ -44,8 +44,8 @@ pub(super) fn operation(request: &'static str) -> &'static str {
 /// `answers` the response fields that hold the resource. `required` and `optional` are the flags besides name and
 /// description, and `filters` the flags of `list`; each maps to a request field.
 ///
-/// It also defines `TYPE` for `plan`, `apply` and `export`; see `ResourceType` for `title`, `section` and `arn_type`. An optional field
-/// ends with `= VALUE` if the server's default is not zero or empty.
+/// The macro also defines `TYPE`, which `plan`, `apply` and `export` use. See `ResourceType` for `title`, `section` and
+/// `arn_type`. If an optional field has a server default other than zero or empty, append `= VALUE` to it.
 macro_rules! commands {
     (
         one: $article:literal $one:literal,

@@ -39,7 +39,7 @@ pub enum Verb {
     Update(Update),
     /// Delete a role with its inline policies
     Delete(PrincipalNameArgs),
-    /// Replace a role's trust policy, which says who may assume it; existing sessions stay valid
+    /// Replace the trust policy, which controls who can assume the role; existing sessions stay valid
     Trust(SetTrust),
     /// Attach a managed policy to a role
     Attach(Attachment),
@@ -76,7 +76,7 @@ pub struct Create {
     /// Maximum session duration, 3,600 to 43,200 seconds [default: 3,600]
     #[arg(long, value_name = "SECONDS")]
     max_session_seconds: Option<u32>,
-    /// Managed policy that limits what the role may do
+    /// Permissions boundary: a managed policy that sets the role's maximum permissions
     #[arg(long, value_name = "ARN", default_value = "", hide_default_value = true)]
     boundary: String,
     /// Tag; may be repeated
@@ -98,7 +98,7 @@ pub struct Update {
     /// Maximum session duration, 3,600 to 43,200 seconds
     #[arg(long, value_name = "SECONDS")]
     max_session_seconds: Option<u32>,
-    /// Managed policy that limits what the role may do; empty for none
+    /// Permissions boundary: a managed policy that sets the role's maximum permissions; an empty value removes it
     #[arg(long, value_name = "ARN")]
     boundary: Option<String>,
     #[command(flatten)]

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn each_shell_gets_a_script_with_every_noun() {
+    fn completion_scripts_list_every_command() {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
             let script = printed(&completion(&Completion { shell }));
             for noun in CliArgs::command().get_subcommands() {
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn each_verb_has_a_page() {
+    fn each_subcommand_has_a_man_page() {
         let folder = tempfile::tempdir().unwrap();
         let dir = folder.path().join("man1");
         man(&Man { words: Vec::new(), dir: Some(dir.clone()) }).unwrap();

@@ -51,8 +51,8 @@ pub async fn write_flushed(to: &mut AsyncOutput, bytes: &[u8]) -> Result<PipeSta
     }
 }
 
-/// Listens for Ctrl-C and SIGTERM. Once it exists, these signals no longer kill the process, so the caller must handle
-/// them: the first starts a graceful shutdown, and the second cuts it short.
+/// Listens for Ctrl-C and SIGTERM. After a listener is created, these signals no longer kill the process, so the caller
+/// must handle them. The first signal starts a graceful shutdown, and the second aborts it.
 #[derive(Debug)]
 pub struct InterruptListener {
     /// `None` if the handler could not be installed, in which case the signal kills the process as usual.
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_reader_may_leave() {
+    async fn closed_pipe_is_not_an_error() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let mut to = async_output(file.as_file().as_fd()).unwrap();
         assert_eq!(write_flushed(&mut to, b"one\n").await.unwrap(), PipeState::Open);
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_waits_for_a_reader_can_give_up() {
+    async fn blocked_write_can_be_cancelled() {
         let (reader, pipe) = io::pipe().unwrap();
         let mut to = async_output(pipe.as_fd()).unwrap();
         let much = vec![b'x'; 1024 * 1024];

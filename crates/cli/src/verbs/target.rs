@@ -44,7 +44,7 @@ pub struct Put {
     /// Name or ARN of the bus
     #[arg(long, default_value = "default")]
     bus: String,
-    /// Id within the rule, 1 to 64 characters from `.-_A-Za-z0-9`
+    /// Target id, unique within the rule; 1 to 64 characters from `.-_A-Za-z0-9`
     #[arg(long, required_unless_present = "file")]
     id: Option<String>,
     /// ARN of the target, such as a queue or an API destination
@@ -68,7 +68,7 @@ pub struct Put {
     /// Query parameter of the HTTP request, `NAME=VALUE`; may be repeated
     #[arg(long = "query", value_name = "NAME=VALUE")]
     queries: Vec<String>,
-    /// Value for the next `*` in the API destination's URL; may be repeated
+    /// Value that replaces a `*` in the API destination's URL; repeat for each `*`, in order
     #[arg(long = "path-value", value_name = "VALUE")]
     path_values: Vec<String>,
     /// Constant to send instead of the event: JSON, `@FILE`, or `-` for stdin
@@ -80,10 +80,10 @@ pub struct Put {
     /// Template for the payload, with `<variable>` placeholders: text, `@FILE`, or `-` for stdin
     #[arg(long, value_name = "TEMPLATE", conflicts_with_all = ["input", "input_path"])]
     input_template: Option<String>,
-    /// Variable of the template and its path, `NAME=$.detail.id`; may be repeated
+    /// Template variable and the event field that fills it, such as `NAME=$.detail.id`; may be repeated
     #[arg(long = "input-variable", value_name = "NAME=PATH", requires = "input_template")]
     input_variables: Vec<String>,
-    /// JSON file of targets, or `-` for stdin: a list, or an object with `Targets` as printed by `target list -o json`.
+    /// JSON file of targets, or `-` for stdin. Accepts a list of targets, or the output of `target list -o json`.
     /// Target fields: Id, Arn, RoleArn, RetryPolicy, DeadLetterConfig, HttpParameters, Input, InputPath,
     /// InputTransformer
     #[arg(long, value_name = "FILE", conflicts_with_all = ["id", "arn", "role_arn", "max_retry_attempts",

@@ -158,7 +158,7 @@ async fn check(rows: &[(&str, &[&str], &str)]) {
 }
 
 #[tokio::test]
-async fn buses_and_rules_are_asked_for_as_said() {
+async fn bus_and_rule_commands_send_the_expected_requests() {
     check(&[
         ("bus create o --description d --kms-key-identifier k --dead-letter-arn q --log-level trace --event-source-name s", &["name: \"o\"", "description: \"d\"", "kms_key_identifier: \"k\"", "arn: \"q\"", "level: Trace", "event_source_name: \"s\"", "validate_only: false"], "bus `o` created"),
         ("bus describe o --allow-stale", &["name: \"o\"", "allow_stale: true"], "Name:  o"),
@@ -177,7 +177,7 @@ async fn buses_and_rules_are_asked_for_as_said() {
 }
 
 #[tokio::test]
-async fn targets_destinations_and_connections_are_asked_for_as_said() {
+async fn target_destination_and_connection_commands_send_the_expected_requests() {
     check(&[
         ("target put --rule r --bus b --id i --arn a --role-arn o --max-retry-attempts 0 --max-event-age-seconds 60 --dead-letter-arn d --header h=1 --query q=2 --path-value p", &["rule: \"r\"", "event_bus_name: \"b\"", "id: \"i\"", " arn: \"a\"", "role_arn: \"o\"", "maximum_retry_attempts: Some(0)", "maximum_event_age_seconds: Some(60)", "arn: \"d\"", "header_parameters: {\"h\": \"1\"}", "query_string_parameters: {\"q\": \"2\"}", "path_parameter_values: [\"p\"]"], "target `i` written"),
         ("target put --rule r --id i --arn a", &["retry_policy: None", "dead_letter_config: None", "http_parameters: None"], "target `i` written"),
@@ -205,7 +205,7 @@ async fn targets_destinations_and_connections_are_asked_for_as_said() {
 }
 
 #[tokio::test]
-async fn queues_and_the_operators_accounts_are_asked_for_as_said() {
+async fn queue_and_operator_commands_send_the_expected_requests() {
     check(&[
         (
             "queue create q --visibility-timeout 0 --message-retention 60",
@@ -275,7 +275,7 @@ async fn queues_and_the_operators_accounts_are_asked_for_as_said() {
 }
 
 #[tokio::test]
-async fn what_does_not_end_well_has_its_exit_code() {
+async fn failures_have_the_expected_exit_codes() {
     let rows = [
         ("pattern test --remote --pattern {} --event []", 1, "no match"),
         ("target remove --rule r --id a --id b", 1, "1 removed, 1 failed"),
@@ -326,7 +326,7 @@ fn without_request(text: &str) -> String {
 }
 
 #[tokio::test]
-async fn what_is_not_there_is_not_deleted_and_one_is_told_where_to_look() {
+async fn deleting_a_missing_resource_gives_a_hint() {
     let (out, exit, seen) = run_line("queue delete gone", "").await;
     assert_eq!(
         without_request(&out),
@@ -338,7 +338,7 @@ async fn what_is_not_there_is_not_deleted_and_one_is_told_where_to_look() {
 }
 
 #[tokio::test]
-async fn a_lost_answer_to_a_write_says_how_to_repeat_it() {
+async fn lost_write_response_explains_how_to_retry() {
     let rows = [
         (
             "queue delete slow --request-id r7",
@@ -359,7 +359,7 @@ async fn a_lost_answer_to_a_write_says_how_to_repeat_it() {
 }
 
 #[tokio::test]
-async fn changes_tell_programs_their_index_and_validation_needs_nothing_more() {
+async fn changes_output_their_index_and_validation_needs_no_resource() {
     let rows = [
         ("bus create o -o json", r#"{"Name":"o","ControlIndex":7}"#),
         ("bus create o -o json --validate-only", r#"{"ControlIndex":7}"#),

@@ -19,7 +19,7 @@ use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, required_f
 /// The subcommands for users.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Create a user, the identity of a service with its own client certificate
+    /// Create a user for a service that connects with a client certificate
     Create(Create),
     /// List the account's users
     List(List),
@@ -29,7 +29,7 @@ pub enum Verb {
     Update(Update),
     /// Delete a user and its inline policies; its certificate identities can then be reused
     Delete(PrincipalNameArgs),
-    /// Manage the certificate identities that map to a user
+    /// Manage which client certificates authenticate as a user
     #[command(subcommand)]
     Identity(IdentityVerb),
     /// Attach a managed policy to a user
@@ -64,10 +64,11 @@ pub struct Create {
     /// Description, at most 1,000 characters
     #[arg(long, default_value = "", hide_default_value = true)]
     description: String,
-    /// Certificate identity that maps to this user: a SPIFFE id, `dns:NAME` or `uri:URI`; may be given up to 5 times
+    /// Name in the client certificate that identifies this user: a SPIFFE id, `dns:NAME` or `uri:URI`; may be given up
+    /// to 5 times
     #[arg(long = "identity", value_name = "ID")]
     identities: Vec<String>,
-    /// Managed policy that limits what the user may do
+    /// Permissions boundary: a managed policy that sets the user's maximum permissions
     #[arg(long, value_name = "ARN", default_value = "", hide_default_value = true)]
     boundary: String,
     /// Tag; may be repeated
@@ -89,7 +90,7 @@ pub struct Update {
     /// Description, at most 1,000 characters; empty for none
     #[arg(long)]
     description: Option<String>,
-    /// Managed policy that limits what the user may do; empty for none
+    /// Permissions boundary: a managed policy that sets the user's maximum permissions; an empty value removes it
     #[arg(long, value_name = "ARN")]
     boundary: Option<String>,
     #[command(flatten)]
@@ -105,7 +106,7 @@ pub struct SetIdentities {
     /// A SPIFFE id, `dns:NAME` or `uri:URI`; may be repeated, up to 5 times
     #[arg(long = "identity", value_name = "ID")]
     identities: Vec<String>,
-    /// Remove all identities, so that no certificate maps to this user
+    /// Remove all identities, so that no certificate can authenticate as this user
     #[arg(long)]
     none: bool,
     #[command(flatten)]

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_stand_beside_their_caller() {
+    fn short_names_expand_to_arns_in_the_account_of_the_caller() {
         let rows = [
             ("arn:aws:iam::000000000001:user/shop", Some("arn:aws:iam::000000000001:role/r")),
             ("arn:aws-eu:sts::000000000002:assumed-role/a/b", Some("arn:aws-eu:iam::000000000002:role/r")),

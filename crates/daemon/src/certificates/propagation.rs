@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_of_the_node_are_read() {
+    fn propagation_responses_parse() {
         for (answer, expected) in [
             ("HTTP/1.0 200 OK\r\n\r\nrevoked on all nodes\n", PropagationReply::Everywhere),
             ("HTTP/1.0 409 Conflict\r\na: b\r\n\r\nan upgrade\n", PropagationReply::LocalOnly("an upgrade".to_owned())),
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unreachable_node_is_named_with_what_to_do() {
+    fn unreachable_node_is_reported_with_advice() {
         let socket = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = socket.local_addr().unwrap();
         drop(socket);

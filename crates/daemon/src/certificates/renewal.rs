@@ -90,8 +90,8 @@ pub struct RenewalReport {
     pub renewed: Vec<CertPurpose>,
 }
 
-/// Returns whether a certificate needs renewal: less than a third of its lifetime remains, or it is not valid yet
-/// because the clock was ahead when it was issued.
+/// Returns whether a certificate needs renewal. It does if less than a third of its lifetime remains. It also does if
+/// it is not valid yet, which means that the clock was ahead when it was issued.
 #[must_use]
 pub const fn is_due(facts: &CertInfo, now_unix_s: i64) -> bool {
     let life = facts.not_after_unix_s.saturating_sub(facts.not_before_unix_s);

@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_meant_is_found() {
+    fn misspelled_keys_get_a_suggestion() {
         let known = ["data", "id", "zone", "max_unconfirmed_deliveries"];
         for (wrong, meant) in [
             ("dta", Some("data")),

@@ -297,7 +297,7 @@ fn with_found(kind: ValueType, found: &str) -> String {
 /// Parses a path. `~` is refused because `init` and the service often run as different users, and would use different folders.
 ///
 /// # Errors
-/// The path starts with something that only a shell expands.
+/// Fails if the path starts with `~` or `$`, which only a shell expands.
 pub fn path(text: &str) -> Result<PathBuf, String> {
     match text.starts_with(['~', '$']) {
         true => Err(format!("is `{text}`, but basculed does not expand `~` or variables; write the full path")),

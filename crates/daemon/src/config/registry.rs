@@ -208,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_sections_with_keys_and_stand_once() {
+    fn key_names_have_a_section_and_are_unique() {
         for (at, key) in KEYS.iter().enumerate() {
             let (section, name) = key.parts();
             let word = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_lowercase() || b == b'_');
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn every_key_says_what_it_is_and_every_number_its_unit() {
+    fn every_key_has_a_description_and_every_number_a_unit() {
         for key in KEYS {
             assert!(key.about.len() > 20 && key.about.ends_with('.'), "{}: `{}`", key.name, key.about);
             let counts = matches!(key.kind, ValueType::Count(..)) && key.name != "node.id";

@@ -29,7 +29,7 @@ fn check(text: &str, expected: &[&str]) {
 }
 
 #[test]
-fn what_is_wrong_is_told_with_its_line() {
+fn config_errors_report_their_line() {
     let node = |more: &str| format!("{NEEDED}{more}\n");
     check(NEEDED, &[]);
     check(&node("dta = \"/x\""), &["b.toml:4: unknown key `dta` in `[node]`; did you mean `data`?"]);
@@ -71,7 +71,7 @@ fn what_is_wrong_is_told_with_its_line() {
 }
 
 #[test]
-fn everything_wrong_is_told_at_once() {
+fn all_config_errors_are_reported_together() {
     let text = "[node]\nregion = 5\nzoen = \"a\"\n[limits]\ncalls = 0\n[nowhere]\n";
     check(
         text,
@@ -86,7 +86,7 @@ fn everything_wrong_is_told_at_once() {
 }
 
 #[test]
-fn broken_toml_is_told_with_its_line() {
+fn toml_syntax_errors_report_their_line() {
     for (text, line) in [("[node\n", 1), ("[node]\nid = = 1\n", 2), ("[node]\nid = 1\nid = 2\n", 3)] {
         let problems = load_config(&format!("{text}{}", NEEDED.replace("[node]\n", "")), &[], &[]).unwrap_err();
         assert!(
@@ -100,7 +100,7 @@ fn broken_toml_is_told_with_its_line() {
 }
 
 #[test]
-fn what_settings_demand_of_each_other_is_told() {
+fn conflicting_settings_are_reported() {
     let with = |more: &str| load_config(&format!("{NEEDED}{more}"), &[], &[]).unwrap_err().join(" | ");
     let exposed = with("[listen]\nadmin = \"0.0.0.0:6472\"");
     assert!(
@@ -138,7 +138,7 @@ fn what_settings_demand_of_each_other_is_told() {
 }
 
 #[test]
-fn each_layer_covers_those_below() {
+fn later_config_sources_override_earlier_ones() {
     let text = format!("{NEEDED}zone = \"file\"\nid = 2\n[limits]\ncalls = 7\n");
     let variables = [("BASCULE__NODE__ID", "3"), ("BASCULE__NODE__ZONE", "variable"), ("OTHER__NODE__ID", "x")];
     let settings = load_config(&text, &variables, &["node.id=4", "tls.names=a,b", "limits.stop_ms=2_000"]).unwrap();
@@ -163,7 +163,7 @@ fn each_layer_covers_those_below() {
 }
 
 #[test]
-fn what_a_verb_decides_nobody_else_may_say() {
+fn values_fixed_by_a_subcommand_cannot_be_overridden() {
     let of = |variables: Vec<(String, String)>| ConfigSources {
         defaults: vec![("node.region", "us-east-1".into()), ("node.account", "000000000000".into())],
         variables,
@@ -179,7 +179,7 @@ fn what_a_verb_decides_nobody_else_may_say() {
 }
 
 #[test]
-fn a_node_is_found_where_it_says_or_listens() {
+fn advertised_address_defaults_to_the_listen_address() {
     for (more, address, seeds) in [
         ("", Some("127.0.0.1:6473"), 0),
         ("[listen]\npeer = \"10.0.0.1:7\"", Some("10.0.0.1:7"), 0),
@@ -196,7 +196,7 @@ fn a_node_is_found_where_it_says_or_listens() {
 }
 
 #[test]
-fn a_default_may_be_left_out_by_a_verb() {
+fn subcommand_can_omit_a_default() {
     let of = |flags: &[&str]| ConfigSources {
         defaults: vec![("node.region", "us-east-1".into()), ("node.account", "000000000000".into())],
         flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
@@ -209,14 +209,14 @@ fn a_default_may_be_left_out_by_a_verb() {
 }
 
 #[test]
-fn relative_paths_are_taken_from_the_files_folder() {
+fn relative_paths_resolve_against_the_config_folder() {
     let settings = load_config(&format!("{NEEDED}data = \"d\"\n[keys]\nroot = \"k\""), &[], &[]).unwrap();
     assert_eq!(settings.node.data.parent(), settings.root_key.parent());
     assert!(settings.node.data.is_absolute());
 }
 
 #[test]
-fn the_example_is_accepted_and_says_every_key_with_its_default() {
+fn example_config_is_valid_and_lists_every_default() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/basculed.toml");
     let text = std::fs::read_to_string(&path).unwrap();
     let example = read(&ConfigSources { file: Some(path), ..ConfigSources::default() }).unwrap();
@@ -246,7 +246,7 @@ fn commented(line: &str) -> Option<&str> {
 }
 
 #[test]
-fn what_is_commented_out_in_the_example_is_sound_too() {
+fn commented_out_example_settings_are_valid() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/basculed.toml");
     let text = std::fs::read_to_string(path).unwrap();
     let uncommented: Vec<&str> = text
@@ -266,13 +266,13 @@ fn golden(path: &str, command: &str, text: &str) {
 }
 
 #[test]
-fn schema_and_page_in_the_tree_are_what_the_binary_prints() {
+fn checked_in_schema_and_reference_are_up_to_date() {
     golden("config/basculed.schema.json", "config schema", &schema::schema());
     golden("docs/configuration.md", "config docs", &reference::page());
 }
 
 #[test]
-fn the_schemas_bounds_are_the_readers() {
+fn schema_bounds_match_the_parser() {
     let schema: serde_json::Value = serde_json::from_str(&schema::schema()).unwrap();
     for key in KEYS {
         let (section, name) = key.parts();
@@ -304,7 +304,7 @@ fn the_schemas_bounds_are_the_readers() {
 }
 
 #[test]
-fn every_value_is_told_with_its_layer() {
+fn every_value_is_printed_with_its_source() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("b.toml");
     std::fs::write(&path, format!("{NEEDED}zone = \"z\"\n")).unwrap();

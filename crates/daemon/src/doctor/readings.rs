@@ -243,8 +243,8 @@ pub struct CertFile {
 pub struct PeerReadings {
     /// The peer port, or `None` if there is no peer listener.
     pub port: Option<PortReadings>,
-    /// The node id that peers would accept the certificate for, or why they would reject it. The outer error means that
-    /// this could not be checked.
+    /// The node id that peers would read from the certificate, or the reason why they would reject it. The outer error
+    /// means that the check could not run.
     pub certificate: Observation<Result<u64, String>>,
     /// The responses of the probed peers.
     pub seeds: Observation<Vec<PeerProbe>>,

@@ -150,7 +150,7 @@ fn of_node(change: impl FnOnce(&mut NodeReadings)) -> impl FnOnce(&mut Readings)
 }
 
 #[test]
-fn every_check_is_told_once_and_in_order() {
+fn every_check_is_reported_once_in_order() {
     let told: Vec<Check> = report(|_| {}).findings.iter().map(|finding| finding.check).collect();
     assert_eq!(told, Check::ALL);
     let report = report(|readings| {
@@ -164,7 +164,7 @@ fn every_check_is_told_once_and_in_order() {
 }
 
 #[test]
-fn the_machine_is_judged() {
+fn host_problems_are_reported() {
     use CheckStatus::{Fail, Ok as Well, Skipped, Warn};
     type Change = fn(&mut HostReadings);
     let rows: [(Check, CheckStatus, &str, Change); 20] = [
@@ -202,7 +202,7 @@ fn the_machine_is_judged() {
 }
 
 #[test]
-fn the_disk_is_judged() {
+fn disk_problems_are_reported() {
     use CheckStatus::{Fail, Ok as Well, Skipped, Warn};
     type Change = fn(&mut DiskReadings);
     let rows: [(Check, CheckStatus, &str, Change); 20] = [
@@ -238,7 +238,7 @@ fn log(inside: bool, access: Observation<Option<(u32, u32)>>) -> Option<LogDirRe
 }
 
 #[test]
-fn folder_keys_and_ports_are_judged() {
+fn folder_key_and_port_problems_are_reported() {
     use CheckStatus::{Fail, Ok as Well, Skipped, Warn};
     type Change = fn(&mut NodeReadings);
     let down: Change = |node| {
@@ -303,7 +303,7 @@ fn folder_keys_and_ports_are_judged() {
 }
 
 #[test]
-fn stored_data_is_judged() {
+fn stored_data_problems_are_reported() {
     use CheckStatus::{Fail, Ok as Well, Skipped};
     let whole = |cuts: &[&str], is_read_through| {
         let cuts = cuts.iter().map(|&cut| cut.to_owned()).collect();
@@ -375,7 +375,7 @@ fn certificates_are_judged() {
 }
 
 #[test]
-fn the_other_nodes_are_judged() {
+fn peer_problems_are_reported() {
     use CheckStatus::{Fail, Ok as Well, Skipped, Warn};
     type Change = fn(&mut PeerReadings);
     let alone: Change = |peers| {
@@ -413,7 +413,7 @@ fn the_other_nodes_are_judged() {
 }
 
 #[test]
-fn without_a_file_defaults_are_looked_at() {
+fn defaults_are_checked_without_a_config_file() {
     let report = report(|readings| readings.configuration.file = None);
     assert_eq!(found(&report, Check::Configuration).status, CheckStatus::Skipped);
     assert_eq!((report.verdict(), exit(&report, FailOn::Warn)), (CheckStatus::Ok, 0));
@@ -436,7 +436,7 @@ fn golden(name: &str, text: &str) {
 }
 
 #[test]
-fn what_is_said_is_stable() {
+fn report_format_is_stable() {
     let report = mixed();
     golden("doctor.json", &report.json("0.0.0").unwrap());
     golden("doctor.txt", &report.text());

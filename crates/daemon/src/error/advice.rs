@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ended_a_task_is_said_in_the_place_of_the_task() {
+    fn task_exit_is_replaced_by_its_root_cause() {
         let ended = |panicked| Error::TaskExited(TaskExit { kind: TaskKind::Leading, panicked });
         let full = || Some("No space left on device".to_owned());
         let stopped = GroupStopCause::Stopped { group: GroupId(3), why: "an unknown command".to_owned() };

@@ -81,7 +81,7 @@ fn mode(path: &Path) -> u32 {
 }
 
 #[test]
-fn what_init_makes_can_be_started_and_is_for_its_owner_alone() {
+fn init_creates_usable_owner_only_files() {
     let fixture = Fixture::initialized();
     fixture.start(&[]).unwrap();
     for name in
@@ -105,7 +105,7 @@ fn what_init_makes_can_be_started_and_is_for_its_owner_alone() {
 }
 
 #[test]
-fn nodes_have_the_clusters_own_certificates_wherever_the_others_come_from() {
+fn node_certificates_always_come_from_the_cluster_ca() {
     let external =
         ["tls.certificate=/x/a.pem", "tls.key=/x/a.key", "tls.authorities=/x/b.pem", "tls.operators=spiffe://a/b"];
     for (flags, count) in [(&[][..], 8), (&external, 4)] {
@@ -127,7 +127,7 @@ fn nodes_have_the_clusters_own_certificates_wherever_the_others_come_from() {
 }
 
 #[test]
-fn a_folder_without_a_cluster_is_no_new_cluster() {
+fn uninitialized_folder_does_not_start_a_new_cluster() {
     let fixture = Fixture::new();
     fixture.check(&[], "Run `basculed init` only to create a new cluster");
     assert!(!fixture.at("data").exists(), "a start made something");
@@ -136,7 +136,7 @@ fn a_folder_without_a_cluster_is_no_new_cluster() {
 }
 
 #[test]
-fn init_makes_nothing_where_anything_is() {
+fn init_creates_nothing_if_any_path_exists() {
     for name in ["data/anything", "keys/root.key", "pki/authority.pem", "pki/context.toml"] {
         let fixture = Fixture::new();
         data_dir::create_dir(fixture.at(name).parent().unwrap()).unwrap();
@@ -163,7 +163,7 @@ fn walk(folder: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn keys_that_others_may_read_stop_the_start() {
+fn keys_readable_by_others_prevent_startup() {
     let fixture = Fixture::initialized();
     for (name, said) in [("keys/root.key", "has mode `0640`"), ("pki/server.key", "has mode `0640`")] {
         fs::set_permissions(fixture.at(name), fs::Permissions::from_mode(0o640)).unwrap();
@@ -182,7 +182,7 @@ fn a_root_key_inside_the_data_folder_stops_the_start() {
 }
 
 #[test]
-fn what_cannot_be_read_verified_or_decrypted_stops_the_start() {
+fn unreadable_or_damaged_files_prevent_startup() {
     for (name, said) in [
         ("keys/root.key", "is not a valid key file"),
         ("data/keys", "is not a valid key file"),
@@ -215,7 +215,7 @@ fn what_cannot_be_read_verified_or_decrypted_stops_the_start() {
 }
 
 #[test]
-fn what_never_changes_is_not_changed_by_the_configuration() {
+fn configuration_cannot_change_immutable_settings() {
     let fixture = Fixture::initialized();
     for (flag, said) in [
         ("node.id=2", "`node.id` is `2`"),
@@ -230,7 +230,7 @@ fn what_never_changes_is_not_changed_by_the_configuration() {
 }
 
 #[test]
-fn log_lines_of_users_stay_out_of_the_data_folder() {
+fn log_target_folder_must_be_outside_the_data_folder() {
     let fixture = Fixture::initialized();
     symlink(fixture.at("data"), fixture.at("logs")).unwrap();
     let flag = format!("delivery.log_folder={}", fixture.at("logs/lines").display());
@@ -238,7 +238,7 @@ fn log_lines_of_users_stay_out_of_the_data_folder() {
 }
 
 #[test]
-fn one_folder_has_one_daemon() {
+fn second_daemon_cannot_use_the_same_folder() {
     let fixture = Fixture::initialized();
     let held = DataDir::open(&fixture.at("data")).unwrap();
     let error = fixture.start(&[]).unwrap_err();
@@ -263,7 +263,7 @@ fn issued(fixture: &Fixture, whose: ClientSubject, valid_seconds: i64, out: &str
 }
 
 #[test]
-fn a_caller_gets_one_name_and_all_that_it_needs() {
+fn issue_writes_one_identity_and_all_client_files() {
     const DAY: i64 = 86_400;
     let fixture = Fixture::initialized();
     let cluster = data_dir::identity(&fixture.at("data")).unwrap().cluster;
@@ -298,7 +298,7 @@ fn a_caller_gets_one_name_and_all_that_it_needs() {
 }
 
 #[test]
-fn what_cannot_be_issued_is_refused_and_leaves_nothing() {
+fn invalid_issue_request_leaves_no_files() {
     const DAY: i64 = 86_400;
     let fixture = Fixture::initialized();
     let name = |name: &str| ClientSubject::Name(name.to_owned());
@@ -338,7 +338,7 @@ fn what_cannot_be_issued_is_refused_and_leaves_nothing() {
 }
 
 #[test]
-fn the_list_of_the_revoked_only_grows() {
+fn revocation_list_only_grows() {
     let fixture = Fixture::initialized();
     let settings = fixture.settings(&[]);
     let revoked = |which: CertSelector| {

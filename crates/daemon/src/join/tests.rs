@@ -233,7 +233,7 @@ fn try_join(machine: &TestHost, flags: &[&str], number: Option<u64>, token: &str
 }
 
 #[test]
-fn a_node_gets_everything_but_an_operator() {
+fn joined_node_gets_all_files_except_an_operator_certificate() {
     let (member, machine) = (TestMember::new(|_| {}), TestHost::new());
     // The first of two members is unreachable.
     let gone = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
@@ -276,7 +276,7 @@ fn a_node_gets_everything_but_an_operator() {
 }
 
 #[test]
-fn where_the_apis_certificates_come_from_elsewhere_none_is_made_for_it() {
+fn join_issues_no_api_certificate_if_it_is_external() {
     let (member, machine) = (TestMember::new(|answer| answer.revocations.clear()), TestHost::new());
     let external =
         ["tls.certificate=/x/a.pem", "tls.key=/x/a.key", "tls.authorities=/x/b.pem", "tls.operators=spiffe://a/b"];
@@ -286,7 +286,7 @@ fn where_the_apis_certificates_come_from_elsewhere_none_is_made_for_it() {
 }
 
 #[test]
-fn what_does_not_fit_is_refused_and_leaves_nothing() {
+fn invalid_join_response_is_rejected_and_leaves_no_files() {
     fn check(member: &TestMember, flags: &[&str], number: Option<u64>, token: &str, part: &str, exit: u8) {
         let machine = TestHost::new();
         let error = try_join(&machine, flags, number, token).expect_err(part);
@@ -335,7 +335,7 @@ fn what_does_not_fit_is_refused_and_leaves_nothing() {
 }
 
 #[test]
-fn what_could_not_be_written_is_told_with_what_was() {
+fn failed_write_reports_the_files_already_created() {
     let machine = TestHost::new();
     // Put a file where the key directory should be, after the preflight check has passed.
     let keys = machine.at("keys");

@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_start_needs_more_than_the_last_limit() {
+    fn restart_needs_more_space_than_the_pause_threshold() {
         let space = |stage, free_bytes| DataDisk { stage, free_bytes, ..DataDisk::default() };
         assert!(has_space(&space(DiskPressure::Refusing, 1)) && has_space(&space(DiskPressure::Ample, 1)));
         assert!(!has_space(&space(DiskPressure::Paused, 1)));

@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_are_read_with_their_prefix_and_nothing_else_is() {
+    fn only_metrics_with_the_prefix_are_exported() {
         let metrics = MetricsRegistry::start().unwrap();
         let meter = metrics.meter();
         watch_process(&meter, Arc::new(System));

@@ -1,4 +1,4 @@
-//! Builds the leader's commands: parks, detaches, dead letters, attaches and finally the checkpoint.
+//! Builds the leader's commands in this order: park, detach, dead letter, attach, checkpoint.
 
 use std::collections::BTreeSet;
 
@@ -54,14 +54,15 @@ impl GroupDeliveryState {
         batch.commands
     }
 
-    /// Adds the checkpoint. It must come after all commands for deliveries that its watermark passes.
+    /// Adds the checkpoint. Commands for deliveries below the new watermark must come before it.
     fn checkpoint(&mut self, batch: &mut CommandBatch) {
         let rises = self.next_watermark();
         if self.ended.is_empty() && rises.is_none() {
             return;
         }
         let outcomes: Vec<Outcome> = self.ended.drain(..self.ended.len().min(CHECKPOINT_OUTCOMES_LIMIT_ROWS)).collect();
-        // Keep the watermark while outcomes remain: below it, they could not be distinguished from duplicates.
+        // Advance the watermark only once all outcomes are included. An outcome that arrives below the watermark looks
+        // like a duplicate.
         let watermark = if self.ended.is_empty() { rises } else { None }.unwrap_or(self.watermark);
         self.sent.push(InFlightCommand::Checkpoint { outcomes: outcomes.clone() });
         batch.add(Kind::Checkpoint(Checkpoint { watermark: watermark.0, outcomes }));

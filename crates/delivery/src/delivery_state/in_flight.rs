@@ -26,7 +26,7 @@ impl InFlightCommand {
     }
 }
 
-/// A reply that is impossible for its command during this term. The delivery state must not commit anything more.
+/// A reply that the command cannot produce in this term. After this error, the delivery state must not commit anything.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[error("unexpected reply `{0:?}` from the state machine to a delivery command")]
 pub struct UnexpectedReply(pub Option<Reply>);

@@ -1,4 +1,5 @@
-//! One lane's state: its deliveries in memory, and which references to read or write.
+//! The in-memory state of one lane: its loaded deliveries, and the references to read or write. A reference is a stored
+//! row that records one pending delivery.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +23,7 @@ pub(super) enum AttachState {
     Attached,
     /// A detach command is in flight.
     Detaching,
-    /// The lane's deliveries are stored as references, and new events get them automatically.
+    /// The lane's deliveries are stored as references. Each new event gets a reference automatically.
     Detached,
     /// An attach command is in flight.
     Attaching,
@@ -53,11 +54,11 @@ pub(super) struct LaneState {
     pub(super) references: usize,
     /// Where to continue reading references, or `None` if there is nothing to read.
     pub(super) reading: Option<Sequence>,
-    /// The last reference that was read or written.
+    /// The sequence number of the last reference that this lane loaded or stored.
     pub(super) seen: Sequence,
-    /// The earliest due time of the skipped references.
+    /// The earliest due time among the references that were skipped because they are not due soon.
     pub(super) rest_due: Option<Millis>,
-    /// The earliest time for the next scan. Finding due references means rereading all skipped ones.
+    /// The earliest time for the next scan. Scans are spaced out because each one rereads all skipped references.
     rest_from: Millis,
     passed: u64,
     /// When to next check the age of references that are not in memory.

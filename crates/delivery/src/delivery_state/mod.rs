@@ -30,7 +30,7 @@ use crate::pacing::{AttemptReport, ExhaustedLimit, LaneFull, PendingDelivery, Re
 pub use in_flight::UnexpectedReply;
 pub use items::{AttemptStart, DeadDelivery, LaneTarget, ReferenceRead};
 
-/// An event with deliveries that are neither finished nor referenced.
+/// An event that holds back the watermark: at least one of its deliveries is unfinished and has no stored reference.
 #[derive(Debug)]
 struct WindowEvent {
     accepted: Millis,
@@ -89,8 +89,8 @@ impl GroupDeliveryState {
     /// Adds an event and its pending targets. Finished and referenced deliveries must not be included.
     ///
     /// # Errors
-    /// Fails with [`LaneFull`] if a lane has no capacity, which DL-1 rules out. Nothing more may then be committed, or the
-    /// delivery would be skipped.
+    /// Fails with [`LaneFull`] if a lane is full, which would violate invariant DL-1. The caller must then stop
+    /// committing, or the delivery would be skipped.
     pub fn event(&mut self, sequence: Sequence, accepted: Millis, targets: &[LaneTarget]) -> Result<(), LaneFull> {
         let mut outstanding = BTreeSet::new();
         for target in targets {
@@ -136,8 +136,8 @@ impl GroupDeliveryState {
     /// Records that a target has unread references. `target` is `None` if it was deleted.
     pub fn references_added(&mut self, uid: Uid, target: Option<LaneTarget>) {
         let lane_state = self.lane_state(uid, target);
-        // Appends add references in sequence order, and parked ones are already known, so continue after the last one
-        // seen.
+        // Resume reading after the last reference seen. New events add their references in sequence order, and the
+        // references of parked deliveries are already known.
         if lane_state.reading.is_none() {
             lane_state.reading = Some(Sequence(lane_state.seen.0 + 1));
         }
@@ -298,7 +298,8 @@ impl GroupDeliveryState {
         lanes.chain(rest).min()
     }
 
-    /// Whether there is, or soon will be, something to propose: outcomes, parks, a watermark, a lane that falls behind.
+    /// Whether a proposal is needed now or soon: to record outcomes, park deliveries, advance the watermark or detach a
+    /// lagging lane.
     #[must_use]
     pub fn is_busy(&self) -> bool {
         let news = !self.ended.is_empty() || !self.dead.is_empty() || self.next_watermark().is_some();

@@ -13,8 +13,8 @@ use crate::limits::PERMISSION_CHECK_MS;
 use crate::pacing::PendingDelivery;
 
 impl GroupDeliveryState {
-    /// Sets whether deliveries to a target are allowed, or why not. Returns true if that changed. A denied lane starts
-    /// no attempts.
+    /// Marks a target as allowed, or as denied with a reason. Returns true if this is a change. A denied lane starts no
+    /// attempts.
     pub fn permit(&mut self, uid: Uid, permitted: Result<(), String>) -> bool {
         let Some(lane_state) = self.lane_states.get_mut(&uid).filter(|lane_state| !lane_state.gone) else {
             return false;
@@ -39,8 +39,8 @@ impl GroupDeliveryState {
 }
 
 impl LaneState {
-    /// Whether the stored detach reason is out of date. It must be "forbidden" once a denied lane has pending
-    /// deliveries, and only until the denial ends.
+    /// Whether the stored detach reason is out of date. The reason must become "forbidden" when a denied lane has
+    /// pending deliveries, and must change again when the denial ends.
     pub(super) fn is_reason_stale(&self) -> bool {
         match self.attach_state {
             AttachState::Attached => self.forbidden.is_some() && !self.held.is_empty(),

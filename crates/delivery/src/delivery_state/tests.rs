@@ -17,7 +17,7 @@ use world::{Mode, TARGETS, World};
 
 const SECOND_MS: u64 = 1_000;
 
-/// Steps of `step_ms`, with `appends` events before each.
+/// Runs steps of `step_ms`, appending `appends` events before each step.
 fn run(world: &mut World, steps: u64, step_ms: u64, appends: u64) {
     for _ in 0..steps {
         for _ in 0..appends {
@@ -45,7 +45,7 @@ fn settle(world: &mut World) -> String {
 }
 
 #[test]
-fn what_is_taken_is_delivered_once() {
+fn accepted_events_are_delivered_once() {
     let mut world = World::new(1);
     run(&mut world, 50, 10, 20);
     assert_eq!(settle(&mut world), "11:1000 12:1000 21:1000");
@@ -53,7 +53,7 @@ fn what_is_taken_is_delivered_once() {
 }
 
 #[test]
-fn a_refusal_is_a_dead_letter_and_holds_up_nobody() {
+fn rejected_delivery_is_dead_lettered_without_blocking_others() {
     let mut world = World::new(2);
     world.mode(12, Mode::Refuses);
     run(&mut world, 20, 10, 10);
@@ -65,7 +65,7 @@ fn a_refusal_is_a_dead_letter_and_holds_up_nobody() {
 }
 
 #[test]
-fn a_lane_that_fails_is_detached_and_comes_back_from_references() {
+fn failing_lane_is_detached_and_recovers_from_references() {
     let mut world = World::new(3);
     world.mode(12, Mode::Fails);
     run(&mut world, 120, 100, 10);
@@ -98,7 +98,7 @@ fn a_target_down_for_a_day_keeps_memory_flat_and_dead_letters_by_age() {
 }
 
 #[test]
-fn poison_events_take_no_room_from_the_others() {
+fn poison_events_do_not_crowd_out_others() {
     let mut world = World::new(8);
     world.mode(12, Mode::Fails);
     run(&mut world, 120, 100, 100);
@@ -113,7 +113,7 @@ fn poison_events_take_no_room_from_the_others() {
 }
 
 #[test]
-fn only_open_attempts_make_lanes_share() {
+fn only_in_flight_attempts_limit_the_share_of_a_lane() {
     let lane = |uid, open| {
         let limits = LaneLimits { held: 4_096, open, rate_per_s: None, retries: 0, age_ms: 24 * 3_600 * SECOND_MS };
         LaneTarget { uid: Uid(uid), rule: Uid(1), minted: ControlIndex(1), limits }
@@ -139,7 +139,7 @@ fn only_open_attempts_make_lanes_share() {
 }
 
 #[test]
-fn a_park_that_was_taken_in_part_leaves_nothing_behind() {
+fn partly_applied_park_loses_no_deliveries() {
     let mut world = World::new(9);
     // One park command rewrites at most 32 MiB of rows, which 64 deliveries of this size exceed.
     world.frame = vec![7; 700 * 1_024].into();
@@ -167,7 +167,7 @@ fn half_of_the_attempts_failing_keeps_memory_flat() {
 }
 
 #[test]
-fn what_is_owed_to_a_target_that_is_gone_is_cancelled() {
+fn pending_deliveries_to_a_deleted_target_are_cancelled() {
     let mut world = World::new(6);
     world.mode(12, Mode::Fails);
     world.mode(21, Mode::Fails);
@@ -191,7 +191,7 @@ fn what_is_owed_to_a_target_that_is_gone_is_cancelled() {
 }
 
 #[test]
-fn a_crash_repeats_no_more_than_was_unconfirmed() {
+fn crash_repeats_only_unconfirmed_deliveries() {
     let mut world = World::new(7);
     for crash in 1..=20 {
         run(&mut world, 7, 40, 200);
@@ -208,7 +208,7 @@ proptest! {
 
     /// Every delivery finishes exactly once, in any order of appends, failures, lost replies, removals and crashes.
     #[test]
-    fn everything_ends_exactly_once(seed in any::<u64>()) {
+    fn deliveries_finish_exactly_once_under_random_faults(seed in any::<u64>()) {
         let mut world = World::new(seed);
         world.loses_answers = true;
         for _ in 0..150 {

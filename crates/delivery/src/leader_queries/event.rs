@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn each_arrival_is_shown_while_it_is_owed() {
+    fn each_arrival_is_shown_while_pending() {
         let mut rows = InMemory::default();
         run(&mut rows, Kind::Append(Append { events: vec![put(), put()], token: None }));
         assert_eq!(found(&rows, 1), Some(vec![(Uid(11), DeliveryProgress::Pending)]));

@@ -16,7 +16,7 @@ fn owed(sequence: u64) -> PendingDelivery {
 
 const FAILED: AttemptReport = AttemptReport::Failed { retry_after_ms: None, quiet_ms: 0 };
 
-/// Fails one delivery until it is given up. Returns the attempts, the limit reached and the time.
+/// Fails one delivery until retries stop. Returns the number of attempts, the limit that was reached, and the time.
 fn fail_until_dead(limits: LaneLimits, retry_after_ms: Option<u64>) -> (u32, Option<ExhaustedLimit>, Millis) {
     let mut lane = LanePacer::new(limits);
     lane.accept(owed(1)).unwrap();
@@ -48,7 +48,7 @@ fn retries_end_at_the_limit_that_comes_first() {
 }
 
 #[test]
-fn the_default_policy_spends_most_of_its_day() {
+fn default_retry_policy_spans_most_of_a_day() {
     let (attempts, exhausted, at) = fail_until_dead(limits(), None);
     assert!(exhausted.is_some());
     assert!(attempts > 150, "{attempts}");
@@ -74,7 +74,7 @@ fn a_target_down_for_a_day_keeps_the_lane_at_its_bound() {
 }
 
 #[test]
-fn a_target_that_asks_for_quiet_gets_it_for_all_its_deliveries() {
+fn pause_requested_by_a_target_applies_to_the_whole_lane() {
     let mut lane = LanePacer::new(limits());
     lane.accept(owed(1)).unwrap();
     lane.accept(owed(2)).unwrap();
@@ -94,7 +94,7 @@ fn a_target_that_asks_for_quiet_gets_it_for_all_its_deliveries() {
 }
 
 #[test]
-fn what_one_delivery_must_wait_for_silences_no_other() {
+fn retry_delay_of_one_delivery_does_not_delay_others() {
     let mut lane = LanePacer::new(limits());
     lane.accept(owed(1)).unwrap();
     lane.accept(owed(2)).unwrap();
@@ -110,7 +110,7 @@ fn what_one_delivery_must_wait_for_silences_no_other() {
 }
 
 #[test]
-fn what_was_not_made_is_no_attempt() {
+fn postponed_call_does_not_count_as_an_attempt() {
     let mut lane = LanePacer::new(LaneLimits { retries: 0, ..limits() });
     lane.accept(owed(1)).unwrap();
     let mut now = Millis(0);
@@ -162,7 +162,7 @@ fn the_breaker_probes_with_one_and_closes_on_success() {
 }
 
 #[test]
-fn what_failed_before_neither_opens_the_breaker_nor_keeps_it_open() {
+fn repeated_failures_of_a_delivery_do_not_affect_the_breaker() {
     let mut lane = LanePacer::new(LaneLimits { open: 100, ..limits() });
     for sequence in 0..30 {
         lane.accept(PendingDelivery { attempts: 3, ..owed(sequence) }).unwrap();
@@ -184,7 +184,7 @@ fn what_failed_before_neither_opens_the_breaker_nor_keeps_it_open() {
 }
 
 #[test]
-fn a_rate_holds_over_any_stretch_longer_than_its_burst() {
+fn rate_limit_holds_over_any_period_longer_than_the_burst() {
     for rate in [1, 7, 300, 5_000] {
         let mut lane =
             LanePacer::new(LaneLimits { held: usize::MAX, open: usize::MAX, rate_per_s: Some(rate), ..limits() });
@@ -206,7 +206,7 @@ fn a_rate_holds_over_any_stretch_longer_than_its_burst() {
 }
 
 #[test]
-fn what_grows_too_old_ends_without_an_attempt_and_what_is_let_go_is_gone() {
+fn expired_and_removed_deliveries_get_no_attempt() {
     let mut lane = LanePacer::new(LaneLimits { age_ms: 60_000, ..limits() });
     for (sequence, accepted, due) in [(1, 0, 500_000), (2, 10, 0), (3, 90_000, 70_000)] {
         lane.accept(PendingDelivery { accepted: Millis(accepted), due: Millis(due), ..owed(sequence) }).unwrap();
@@ -268,7 +268,7 @@ proptest! {
 }
 
 #[test]
-fn what_a_policy_refuses_is_no_attempt_and_due_again_when_rights_change() {
+fn denied_delivery_is_not_counted_and_retries_on_permission_change() {
     let mut lane = LanePacer::new(limits());
     for sequence in 1..=3 {
         lane.accept(owed(sequence)).unwrap();
@@ -277,7 +277,8 @@ fn what_a_policy_refuses_is_no_attempt_and_due_again_when_rights_change() {
     let first = lane.next(now).unwrap();
     let verdict = lane.report(first.sequence, AttemptReport::Forbidden { wait_ms: Some(10_000) }, now, 0);
     assert_eq!(verdict, Some(RetryDecision::Retry { attempts: 0, due: Millis(11_000) }));
-    // A delivery denied with its whole lane is due as soon as the lane resumes, before individually denied ones.
+    // If the whole lane was denied, its deliveries are due as soon as it resumes. Deliveries that were denied
+    // individually come later.
     let second = lane.next(now).unwrap();
     let verdict = lane.report(second.sequence, AttemptReport::Forbidden { wait_ms: None }, now, 0);
     assert_eq!(verdict, Some(RetryDecision::Retry { attempts: 0, due: now }));

@@ -1,5 +1,5 @@
-//! Tests schedules against the real control state machine in virtual time, with leaders that fail between a put and its
-//! record.
+//! Tests schedules against the real control state machine in virtual time. Leaders fail after putting an event but
+//! before recording the firing.
 
 use std::collections::BTreeMap;
 
@@ -154,7 +154,7 @@ fn random(seed: &mut u64) -> u64 {
 }
 
 #[test]
-fn every_due_time_fires_whatever_leaders_do() {
+fn every_due_time_fires_despite_leader_failures() {
     for seed in 1..40_u64 {
         let mut random_value = seed;
         let mut world = World::at("2028-02-20T00:00:30Z");
@@ -188,7 +188,7 @@ fn every_due_time_fires_whatever_leaders_do() {
 }
 
 #[test]
-fn of_what_was_missed_the_last_is_caught_up_with_once() {
+fn only_the_latest_missed_due_time_fires() {
     let mut world = World::at("2026-11-20T08:00:00Z");
     let daily = world.rule("daily", "cron(0 9 * * ? *)", RuleState::Enabled);
     let often = world.rule("often", "rate(5 minutes)", RuleState::Enabled);
@@ -203,7 +203,7 @@ fn of_what_was_missed_the_last_is_caught_up_with_once() {
 }
 
 #[test]
-fn rules_that_are_off_or_changed_begin_anew() {
+fn disabled_or_changed_rules_restart_their_schedule() {
     let mut world = World::at("2026-11-20T08:00:00Z");
     let rule = world.rule("r", "rate(10 minutes)", RuleState::Disabled);
     world.now = Millis::parse("2026-11-20T08:35:00Z").unwrap();
@@ -232,7 +232,7 @@ fn rules_that_are_off_or_changed_begin_anew() {
 }
 
 #[test]
-fn a_clock_that_is_wrong_for_a_moment_silences_nothing() {
+fn briefly_wrong_clock_does_not_suppress_firings() {
     let at = |text: &str| Millis::parse(text).unwrap();
     // The state machine rejects a firing time in the future.
     let mut world = World::at("2026-11-26T08:00:00Z");
@@ -246,7 +246,7 @@ fn a_clock_that_is_wrong_for_a_moment_silences_nothing() {
 }
 
 #[test]
-fn a_rule_that_fails_is_put_off() {
+fn failed_rule_backs_off() {
     let mut world = World::at("2026-11-26T08:00:00Z");
     let rule = world.rule("r", "rate(5 minutes)", RuleState::Enabled);
     world.now = world.now.plus(5 * MINUTE_MS);

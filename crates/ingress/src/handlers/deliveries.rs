@@ -106,7 +106,8 @@ fn newest_failure(attempts: Vec<LastAttempts>) -> Option<LastAttempts> {
     Some(LastAttempts { succeeded_ms, ..failure })
 }
 
-/// Without pending events no retry can show that the target has recovered, so an old error stops counting.
+/// Whether the target counts as failing. If no events are pending, no retry can show a recovery, so old errors are
+/// ignored.
 fn is_failing(last: &LastAttempts, pending: u64, now: Millis) -> bool {
     last.failed_ms >= last.succeeded_ms && (pending > 0 || now.since(Millis(last.failed_ms)) < FAILING_TARGET_WINDOW_MS)
 }

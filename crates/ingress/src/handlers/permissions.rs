@@ -457,8 +457,8 @@ impl ApiService {
         Ok(found.document.clone())
     }
 
-    /// Whether this request id was already applied, which means that an earlier attempt removed the statement. Probes
-    /// with a dry run and a dummy content hash: the state machine rejects that for a known request id.
+    /// Whether an earlier attempt with this request id already removed the statement. To find out, this sends a dry run
+    /// with a dummy content hash. The state machine rejects the dry run if it knows the request id.
     async fn was_applied(&self, permit: &Authorized, write_options: &WriteOptions, kind: Kind) -> bool {
         if write_options.request_id.is_empty() {
             return false;

@@ -361,8 +361,8 @@ impl ApiService {
         Ok(messages)
     }
 
-    /// Returns received messages that cannot be decrypted yet to the queue, to be visible after `visible_in_ms`. The
-    /// receive does not count towards the redrive limit, because no consumer saw them.
+    /// Puts messages back in the queue if they cannot be decrypted yet. They become visible after `visible_in_ms`. No
+    /// consumer saw them, so the receive does not count towards the redrive limit.
     pub(super) async fn return_to_queue(&self, group: GroupId, received: &[LeasedMessage], visible_in_ms: u64) {
         let settlements = received.iter().map(|received| Settlement {
             receipt: Some(received.receipt),

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn handles_read_back_and_no_other_does() {
+    fn receipt_handles_round_trip_and_forged_ones_are_rejected() {
         let keys = HandleKeys::new(&Secret::new([1; 32]), None);
         let receipt = Receipt { queue: 9, sequence: u64::MAX, target: 1 << 48, received: u32::MAX };
         let untimed = write(&keys, GroupId(3), &receipt, None);

@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_and_arns_lead_to_the_same() {
+    fn names_and_arns_resolve_to_the_same_resource() {
         let account = AccountId::from_number(1).unwrap();
         let scope = Scope::new("aws", "us-east-1", account).unwrap();
         for (given, name) in [

@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn failures_are_states_or_ends() {
+    fn failures_change_the_stream_state_or_end_it() {
         for reason in Reason::ALL.iter().copied() {
             let expected = match reason {
                 Reason::KeyUnavailable => Some(State::KeyUnavailable),

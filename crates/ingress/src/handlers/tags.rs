@@ -26,7 +26,7 @@ struct TaggedResource {
 }
 
 enum TaggedKind {
-    /// A bus, or a rule on it.
+    /// A bus, or one of its rules.
     Bus { bus: String, rule: Option<String> },
     /// A generic resource, such as an API destination.
     Other(ResourceKey),

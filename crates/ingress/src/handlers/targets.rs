@@ -168,8 +168,8 @@ fn input_to_api(input: &Input) -> Target {
     }
 }
 
-/// Returns the usable targets and adds the others to `failed`. A target and its dead-letter queue must be in this
-/// region, it must not be the rule's own bus, and the events service must be able to assume its role.
+/// Returns the usable targets and adds the others to `failed`. A usable target is in this region, as is its dead-letter
+/// queue. It is not the rule's own bus, and the events service can assume its role.
 fn usable_targets(
     view: &View,
     rule: &Arn,

@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cut_is_for_good() {
+    fn abort_is_permanent() {
         let abort = AbortSignal::default();
         let check =
             |abort: &AbortSignal| abort.check(&Context::from_waker(Waker::noop())).map_err(|error| error.kind());

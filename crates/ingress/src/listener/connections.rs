@@ -231,9 +231,10 @@ impl Drop for ClientSlot {
     }
 }
 
-/// Returns the time from the handshake until the connection is drained: its maximum age with jitter, or shortly before
-/// its certificate expires, so that a client with a renewed certificate loses no calls. A certificate that is about to
-/// expire causes no early drain, because the client would keep reconnecting with it.
+/// Returns how long after the handshake to drain the connection. This is normally the maximum age, with jitter. If the
+/// certificate expires first, draining starts shortly before then, so that a client with a renewed certificate loses no
+/// calls. The exception is a certificate that is already about to expire, because the client would keep reconnecting
+/// with it.
 fn drain_after_ms(left_ms: u64, age_limit_ms: u64, key: u64) -> u64 {
     let aged = age_limit_ms - (age_limit_ms / DRAIN_JITTER_PART) * (key % 8) / 8;
     let early_ms = (left_ms / DRAIN_EARLY_PART).min(DRAIN_EARLY_LIMIT_MS);

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_waits_is_told_and_so_is_whoever_comes_later() {
+    fn drain_signal_reaches_current_and_later_waiters() {
         let drain = DrainSignal::default();
         let mut waits = Box::pin(drain.triggered());
         let mut cx = Context::from_waker(Waker::noop());

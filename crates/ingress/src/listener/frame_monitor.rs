@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_begun_is_unfinished_until_it_ends() {
+    fn partial_frames_are_tracked_until_complete() {
         let preface = &b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..];
         let settings = frame(4, 0, &[]);
         let open = [preface, &settings].concat();
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_that_ask_for_nothing_are_borne_so_many_at_a_time() {
+    fn control_frames_are_limited_per_window() {
         let ping = frame(PING, 0, &[0; 8]);
         let mut flooded = pace();
         assert!(flooded.feed(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", || BootMillis(1)));

@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_is_one_bearers_or_refused() {
+    fn authorization_header_must_hold_one_bearer_token() {
         let of = |values: &[&str]| {
             let mut metadata = MetadataMap::new();
             for value in values {

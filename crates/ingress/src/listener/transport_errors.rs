@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_library_refuses_gets_a_reason() {
+    fn grpc_library_errors_get_a_reason() {
         for (status, reason, message) in [
             (
                 Status::out_of_range("Error, decoded message length too large: found 9 bytes, the limit is: 4 bytes"),
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn other_answers_stay_as_they_are() {
+    fn other_responses_pass_unchanged() {
         let ours = Refusal::new(Reason::Internal, "a fault of ours").to_status();
         let told = Status::from_header_map(answered(&ours).headers()).unwrap();
         assert_eq!(Refusal::from_status(&told).unwrap().reason, Reason::Internal);

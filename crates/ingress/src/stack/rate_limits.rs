@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rate_of_none_is_without_limit() {
+    fn zero_rate_means_unlimited() {
         for (per_second, expected) in [(0, 1_000), (1, 1), (10, 10)] {
             let rates = KeyedRateLimiter::new(per_second);
             let passed = (0..1_000).filter(|_| rates.take("a", 1, BootMillis(5)).is_ok()).count();

@@ -89,8 +89,8 @@ impl StallDetector {
     }
 }
 
-/// Whether a stream is stalled. Shutdown wakes all healthy streams, so one not polled since then gets a shorter
-/// timeout.
+/// Whether a stream is stalled. Shutdown wakes all healthy streams, so a stream that has not been polled since shutdown
+/// began gets a shorter timeout.
 fn is_stalled(polled: BootMillis, drains_since: Option<BootMillis>, now: BootMillis) -> bool {
     let quiet_ms = now.since(polled);
     let drain = drains_since.filter(|since| *since > polled);
@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_polled_does_not_stall() {
+    fn polled_stream_is_not_stalled() {
         for (polled, drains_since, now, expected) in [
             (0, None, 0, false),
             (0, None, STALLED_LIMIT_MS, false),
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn pulses_go_with_their_streams() {
+    fn activity_records_are_removed_with_their_streams() {
         let registered = Arc::new(StallDetector::default());
         let pulses: Vec<_> = (0..3)
             .map(|ms| registered.register(Operation::TailEvents, AbortSignal::default(), BootMillis(ms)))

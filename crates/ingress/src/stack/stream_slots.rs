@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_are_bounded_and_come_back() {
+    fn stream_slots_are_limited_and_released() {
         let slots = Arc::new(StreamSlots::default());
         let take = |connection: usize| slots.take(connection).map_err(|refusal| (refusal.reason, refusal.message));
         let mut open: Vec<StreamSlot> = (0..CONNECTION_LIMIT_SUBSCRIPTIONS).map(|_| take(1).unwrap()).collect();

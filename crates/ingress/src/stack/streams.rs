@@ -1,8 +1,8 @@
 //! Runs streams through the middleware stages when they open, and rechecks them while they are open.
 //!
-//! A handler receives either a [`StreamPermit`], or an [`OpeningStream`] that becomes an [`OpenStream`] once the first request is
-//! authorized, so it cannot proceed without a permit. The first request names the stream's resource. Every later
-//! request is authenticated, authorized and validated like a unary call.
+//! A handler cannot proceed without a permit. It receives either a [`StreamPermit`] or an [`OpeningStream`]. The latter
+//! becomes an [`OpenStream`] once the first request, which names the resource, is authorized. Every later request is
+//! authenticated, authorized and validated like a unary call.
 
 use std::future::ready;
 use std::pin::Pin;
@@ -38,7 +38,7 @@ pub struct StreamPermit {
 }
 
 impl StreamPermit {
-    /// The permit with which it was opened.
+    /// Returns the permit that authorized the stream.
     #[must_use]
     pub const fn permit(&self) -> &Authorized {
         &self.permit
@@ -112,7 +112,7 @@ pub struct OpenStream<Q> {
 }
 
 impl<Q: StreamPermissions> OpenStream<Q> {
-    /// The permit with which it was opened.
+    /// Returns the permit that authorized the stream.
     #[must_use]
     pub const fn permit(&self) -> &Authorized {
         self.held.permit()

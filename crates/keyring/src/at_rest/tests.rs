@@ -15,7 +15,7 @@ fn at_rest(cluster: u8, secret: u8, seed: u64) -> AtRestCipher {
 const ROW: RowLocation<'static> = RowLocation::Row { group: GroupId(1), table: 2, key: b"key" };
 
 #[test]
-fn a_row_opens_at_its_own_place_only() {
+fn row_decrypts_only_at_its_own_location() {
     let salt = at_rest(1, 1, 1);
     for plain in [&b""[..], b"plain text", &[0; 5_000]] {
         let encrypted = salt.encrypt(&ROW, plain).unwrap();
@@ -42,7 +42,7 @@ fn a_row_opens_at_its_own_place_only() {
 }
 
 #[test]
-fn format_1_stays_as_it_is() {
+fn format_1_is_stable() {
     // Stored rows last for years. If this fails, add a new format number and keep a reader for the old one.
     let encrypted = at_rest(1, 1, 1).encrypt(&ROW, b"plain").unwrap();
     assert_eq!(
@@ -68,7 +68,7 @@ fn every_flipped_bit_is_refused() {
 }
 
 #[test]
-fn no_nonce_comes_twice_even_after_restarts() {
+fn nonces_never_repeat_across_restarts() {
     let mut heads = BTreeSet::new();
     let mut bodies = BTreeSet::new();
     for start in 0..5 {
@@ -83,7 +83,7 @@ fn no_nonce_comes_twice_even_after_restarts() {
 }
 
 #[test]
-fn made_up_sealers_do_not_fill_the_cache() {
+fn forged_salts_do_not_fill_the_cache() {
     let salt = at_rest(1, 1, 1);
     let mut encrypted = salt.encrypt(&ROW, b"plain").unwrap();
     encrypted[1..=SALT_BYTES].copy_from_slice(&[9; SALT_BYTES]);
@@ -93,7 +93,7 @@ fn made_up_sealers_do_not_fill_the_cache() {
 
 proptest! {
     #[test]
-    fn any_bytes_are_refused_in_peace(bytes in proptest::collection::vec(any::<u8>(), 0..200), known in any::<bool>()) {
+    fn arbitrary_bytes_are_rejected_without_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200), known in any::<bool>()) {
         let mut bytes = bytes;
         if let (true, Some(first)) = (known, bytes.first_mut()) {
             *first = FORMAT;
@@ -106,7 +106,7 @@ proptest! {
 
 #[cfg(feature = "planted-faults")]
 #[test]
-fn a_planted_fault_leaves_rows_plain() {
+fn injected_fault_leaves_rows_unencrypted() {
     for (sealing, plain) in [(Sealing::Off, true), (Sealing::On, false)] {
         let entropy = Arc::new(CounterEntropy::new(1));
         let salt = AtRestCipher::start_with(ClusterId([1; 16]), Secret::new([1; 32]), entropy, sealing).unwrap();

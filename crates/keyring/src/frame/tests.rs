@@ -29,7 +29,7 @@ fn key(seed: u64) -> Arc<DataKey> {
     Arc::new(DataKey::generate(&CounterEntropy::new(1_000 + seed)).unwrap())
 }
 
-/// The same key as if a restarted process had unwrapped it again.
+/// Returns a fresh copy of the key, as a restarted process would unwrap it.
 fn reloaded(key: &DataKey) -> Arc<DataKey> {
     Arc::new(DataKey::new(key.id(), Secret::new(*key.secret().expose())))
 }
@@ -39,7 +39,7 @@ fn among(keys: &[Arc<DataKey>]) -> impl Fn(KeyId) -> Option<Arc<DataKey>> {
 }
 
 #[test]
-fn every_key_of_a_frame_opens_it() {
+fn every_key_of_a_frame_can_decrypt_it() {
     let keys = [key(1), key(2), key(3)];
     for length in [0, 1, 15, 16, 17, 1_000, PAYLOAD_LIMIT_BYTES] {
         let payload = vec![0x42; length];
@@ -54,7 +54,7 @@ fn every_key_of_a_frame_opens_it() {
 }
 
 #[test]
-fn format_1_stays_as_it_is() {
+fn format_1_is_stable() {
     // Stored frames last for years. If this fails, add a new format number and keep a reader for the old one.
     let frame = encryptor(1).encrypt(b"payload", &context(), &[key(1)]).unwrap();
     let print = hex::encode(crate::cipher::digest("print", &[&frame]));
@@ -62,7 +62,7 @@ fn format_1_stays_as_it_is() {
 }
 
 #[test]
-fn the_payload_is_not_in_the_frame() {
+fn frame_contains_no_plaintext_payload() {
     let canary = b"canary-canary-canary";
     let frame = encryptor(1).encrypt(canary, &context(), &[key(1)]).unwrap();
     assert!(!frame.windows(6).any(|window| window == b"canary"));
@@ -91,7 +91,7 @@ fn every_flipped_bit_is_refused() {
 }
 
 #[test]
-fn a_flip_in_anothers_slot_never_changes_the_payload() {
+fn bit_flip_in_another_slot_never_changes_the_payload() {
     let keys = [key(1), key(2)];
     let frame = encryptor(1).encrypt(b"small", &context(), &keys).unwrap();
     let foreign = HEAD_BYTES * 8..(HEAD_BYTES + SLOT_BYTES) * 8;
@@ -106,7 +106,7 @@ fn a_flip_in_anothers_slot_never_changes_the_payload() {
 }
 
 #[test]
-fn row_12_a_frame_opens_at_its_own_place_only() {
+fn row_12_frame_decrypts_only_with_its_own_context() {
     let keys = [key(1)];
     let frame = encryptor(1).encrypt(b"payload", &context(), &keys).unwrap();
     let here = context();
@@ -172,7 +172,7 @@ fn a_copy_keeps_one_slot() {
 }
 
 #[test]
-fn a_slot_must_commit_to_the_key_that_opens_it() {
+fn slot_commitment_must_match_the_key() {
     // The crafted slot has a valid tag under the looked-up key; only its commitment is wrong.
     let (right, other) = (key(1), key(2));
     let associated = context().encode(FORMAT);
@@ -200,7 +200,7 @@ fn equal_secrets_under_two_ids_share_no_subkey() {
 }
 
 #[test]
-fn what_cannot_be_sealed_is_named() {
+fn invalid_encryption_input_is_reported() {
     let one = key(1);
     let many: Vec<_> = (0..=FRAME_LIMIT_SLOTS as u64).map(key).collect();
     let sealer = encryptor(1);
@@ -220,7 +220,7 @@ fn nonce_of(frame: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn no_nonce_comes_twice_even_after_restarts() {
+fn nonces_never_repeat_across_restarts() {
     const SEALS: usize = 100_000;
     const STARTS: usize = 5;
     let original = key(1);
@@ -237,7 +237,7 @@ fn no_nonce_comes_twice_even_after_restarts() {
 }
 
 #[test]
-fn frames_of_many_sealers_open_after_their_subkeys_left_the_cache() {
+fn frames_decrypt_after_their_subkeys_are_evicted() {
     let keys = [key(1)];
     let frames: Vec<_> = (0..200).map(|seed| encryptor(seed).encrypt(b"payload", &context(), &keys).unwrap()).collect();
     for frame in frames.iter().chain(frames.iter().rev()) {
@@ -247,7 +247,7 @@ fn frames_of_many_sealers_open_after_their_subkeys_left_the_cache() {
 
 proptest! {
     #[test]
-    fn any_bytes_are_refused_in_peace(bytes in proptest::collection::vec(any::<u8>(), 0..600), known in any::<bool>()) {
+    fn arbitrary_bytes_are_rejected_without_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..600), known in any::<bool>()) {
         let mut bytes = bytes;
         if known && bytes.len() > 1 {
             bytes[0] = FORMAT;
@@ -261,7 +261,7 @@ proptest! {
     }
 
     #[test]
-    fn what_was_sealed_opens(payload in proptest::collection::vec(any::<u8>(), 0..300), slots in 1_u64..5, seed: u64) {
+    fn encrypted_frames_round_trip(payload in proptest::collection::vec(any::<u8>(), 0..300), slots in 1_u64..5, seed: u64) {
         let keys: Vec<_> = (0..slots).map(key).collect();
         let frame = encryptor(seed).encrypt(&payload, &context(), &keys).unwrap();
         prop_assert_eq!(&*decrypt(&frame, &context(), among(&keys)).unwrap(), &payload);
@@ -270,7 +270,7 @@ proptest! {
 
 #[cfg(feature = "planted-faults")]
 #[test]
-fn a_planted_fault_leaves_payloads_plain() {
+fn injected_fault_leaves_payloads_unencrypted() {
     use crate::encryptor::Sealing;
 
     let sealer = |sealing| FrameEncryptor::start_with(Arc::new(CounterEntropy::new(1)), sealing).unwrap();

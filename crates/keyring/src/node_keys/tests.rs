@@ -66,7 +66,7 @@ fn an_altered_file_is_refused() {
 }
 
 #[test]
-fn the_two_keys_cannot_change_places() {
+fn node_keys_cannot_be_swapped() {
     let data = tempfile::tempdir().unwrap();
     let entropy = CounterEntropy::new(7);
     NodeKeys::generate(&entropy).unwrap().create(data.path(), CLUSTER, &root(1), &entropy).unwrap();
@@ -83,7 +83,7 @@ fn the_two_keys_cannot_change_places() {
 
 proptest! {
     #[test]
-    fn any_bytes_are_refused_in_peace(bytes in proptest::collection::vec(any::<u8>(), 0..200), known in any::<bool>()) {
+    fn arbitrary_bytes_are_rejected_without_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200), known in any::<bool>()) {
         let mut bytes = bytes;
         if known {
             let mut whole = MAGIC.to_vec();

@@ -90,7 +90,7 @@ impl LocalProvider {
         hex::encode(self.id)
     }
 
-    /// The key itself, for handing it to another member over an authenticated session.
+    /// Returns the raw key, to send to another member over an authenticated connection.
     #[must_use]
     pub const fn secret(&self) -> &Secret {
         &self.secret
@@ -114,7 +114,7 @@ impl KeyProvider for LocalProvider {
         let associated = [&context.encode(), &bytes[..]].concat();
         let start = bytes.len();
         bytes.extend_from_slice(secret.expose());
-        // The salt makes the subkey new for each wrap, so its counter stays at zero.
+        // Each wrap uses a new salt and therefore a new subkey, so the counter can always be zero.
         let tag = subkey.encrypt(0, &associated, &mut bytes[start..])?;
         bytes.extend_from_slice(&tag);
         WrappedKey::new(bytes).ok_or(Error::CipherRefused)

@@ -97,7 +97,7 @@ fn rates_are_due_from_their_anchor() {
 }
 
 #[test]
-fn what_was_missed_is_the_last_due_time() {
+fn catch_up_returns_the_latest_missed_due_time() {
     let cron = Schedule::parse("cron(0 9 ? * MON-FRI *)").unwrap();
     for (now, after, due) in [
         // After several missed days, only the latest due time is returned.
@@ -117,7 +117,7 @@ fn what_was_missed_is_the_last_due_time() {
 }
 
 #[test]
-fn the_next_time_is_the_one_that_a_minute_by_minute_walk_finds() {
+fn next_due_time_matches_a_brute_force_search() {
     for expression in
         ["cron(7/13 3,5,21 ? * 2#3,4 *)", "cron(7/13 3,5,21 ? * 4L *)", "cron(3 */7 2/9 * ? *)", "cron(0 12 15W * ? *)"]
     {
@@ -135,7 +135,7 @@ fn the_next_time_is_the_one_that_a_minute_by_minute_walk_finds() {
 }
 
 #[test]
-fn what_is_no_schedule_is_refused() {
+fn invalid_schedules_are_rejected() {
     for (expression, why) in [
         ("", "`rate(…)` or `cron(…)`"),
         ("at(2026-11-26T00:00:00)", "`rate(…)` or `cron(…)`"),

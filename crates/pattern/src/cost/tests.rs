@@ -13,7 +13,7 @@ fn many(count: usize, one: impl Fn(usize) -> String) -> String {
 }
 
 #[test]
-fn an_excess_names_the_field_the_figure_and_the_limit() {
+fn complexity_error_names_field_amount_and_limit() {
     let joined = r#""a":{"x":["1"],"y":["2"]}"#;
     let rows = [
         (
@@ -45,7 +45,7 @@ fn an_excess_names_the_field_the_figure_and_the_limit() {
 
 /// Without the limit, each of these patterns used 10 to 100 MB.
 #[test]
-fn memory_is_refused_before_it_is_taken() {
+fn memory_limit_is_checked_before_allocating() {
     let thousand = format!("\"p\":{{{}}},\"q\":{{{}}},\"r\":{{{}}}", or(10), or(10), or(10));
     let deep = format!("{}{}{}", r#""$or":[{"a":[2]},{"#.repeat(40), r#""a":[1]"#, "}]".repeat(40));
     for pattern in [

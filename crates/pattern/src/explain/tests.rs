@@ -13,7 +13,7 @@ fn told(pattern: &str, event: &str) -> String {
 }
 
 #[test]
-fn the_first_field_that_fails_is_told() {
+fn first_failing_field_is_reported() {
     let rows = [
         (r#"{"source":["shop"]}"#, r#"{"source":"shop"}"#, "match"),
         (r#"{"source":["shop",null]}"#, r#"{"source":"till"}"#, r#"`source`: expected ["shop",null], found "till""#),
@@ -74,8 +74,8 @@ fn agree(pattern: &str, event: &str) -> Result<(), String> {
         (Ok(false), Ok(Some(it))) if !it.mismatches.is_empty() && it.mismatches.len() <= it.alternatives_count => {
             Ok(())
         }
-        // The evaluator applies the limit to the whole pattern, the explanation to each part, so either may fail
-        // without the other.
+        // The evaluator applies the limit to the whole pattern, while the explanation applies it to each part. One may
+        // therefore fail when the other succeeds.
         (Err(_), _) | (_, Err(_)) => Ok(()),
         (matches, explained) => Err(format!("{pattern} on {event}: {matches:?}, but {explained:?}")),
     }

@@ -21,7 +21,8 @@ pub enum Code {
     ValueCovered,
     /// An alternative of `$or` that another covers.
     AlternativeCovered,
-    /// An `anything-but` shares a list with other values, although only one entry has to match.
+    /// An `anything-but` is in a list with other values. This is misleading, because the list matches if any one entry
+    /// does.
     AnythingButBeside,
     /// An `anything-but` may behave unexpectedly for missing fields and arrays.
     AnythingButPartial,

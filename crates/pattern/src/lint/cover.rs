@@ -65,8 +65,8 @@ pub fn accept_every_value(matchers: &[Matcher]) -> bool {
 /// Returns each redundant item with an item that covers it. All redundant items can be removed together.
 pub fn covered<T: Copy>(all: &[T], covers: impl Fn(T, T) -> bool) -> Vec<(T, T)> {
     let (mut left, mut found) = (vec![true; all.len()], Vec::new());
-    // Go backwards to keep the first of two equivalent items. Only items still kept may cover another: `covers` is
-    // incomplete, so three items may cover each other in a cycle.
+    // Iterate backwards, so that the first of two equivalent items is kept. A removed item must not cover another one:
+    // `covers` misses some cases, so three items could cover each other in a cycle.
     for (at, narrow) in all.iter().enumerate().rev() {
         let mut others = all.iter().enumerate().filter(|(other, _)| *other != at && left[*other]);
         if let Some((_, wide)) = others.find(|(_, wide)| covers(**wide, *narrow)) {
@@ -194,7 +194,7 @@ fn clash(one: &Matcher, other: &Matcher) -> bool {
 }
 
 fn contains(wide: &Range, narrow: &Range) -> bool {
-    // A bound that belongs to the narrow range must belong to the wide one.
+    // If the narrow range includes a bound, the wide range must include it too.
     let reaches = |inside: bool, same: bool, wide: bool, narrow: bool| inside || (same && (wide || !narrow));
     let bottom = wide.bottom.is_none_or(|(bound, wide)| {
         narrow.bottom.is_some_and(|(value, narrow)| reaches(value > bound, value == bound, wide, narrow))

@@ -166,10 +166,10 @@ fn is_like(model: u8, byte: u8, folded: bool) -> bool {
     is(byte) || (folded && (is(byte.to_ascii_lowercase()) || is(byte.to_ascii_uppercase())))
 }
 
-/// Whether an alternative matches no event of a bus, some, or all.
+/// Returns whether an alternative matches none, some or all of a bus's events.
 pub fn share(conjunction: &Conjunction) -> MatchExtent {
     let shares = || conjunction.iter().map(|(path, matchers)| FieldSchema::of(path).share(matchers));
-    // Two detail values may be in different elements of an array, and then do not match together.
+    // Two detail values do not match together if they are in different elements of an array.
     let inside = conjunction.keys().filter(|path| FieldSchema::of(path) == FieldSchema::Anything).count();
     if shares().any(|share| share == MatchExtent::None) {
         MatchExtent::None

@@ -15,7 +15,7 @@ fn finding_codes(pattern: &str) -> Vec<String> {
 }
 
 #[test]
-fn what_people_get_wrong_is_found() {
+fn common_pattern_mistakes_are_found() {
     let rows: [(&str, &[&str]); 41] = [
         (r#"{"source":["shop"],"detail-type":["Order"],"detail":{"state":["paid",{"prefix":"re"}]}}"#, &[]),
         (r#"{"source":["shop"],"detail":{"a":[{"exists":false}],"b":["x",{"exists":false}]}}"#, &[]),
@@ -85,14 +85,14 @@ fn what_people_get_wrong_is_found() {
 }
 
 #[test]
-fn of_alternatives_that_cover_each_other_in_a_ring_one_stays() {
+fn one_of_mutually_covering_alternatives_is_kept() {
     let pattern = r#"{"$or":[{"version":[{"anything-but":[""]}]},{"source":[""]},{"version":[{"exists":true}]}],
         "source":[{"prefix":""}]}"#;
     assert_eq!(alternatives::covered(&Pattern::parse(pattern).unwrap().alternatives).len(), 2);
 }
 
 #[test]
-fn many_combinations_and_long_patterns_are_remarked_on() {
+fn many_combinations_and_long_patterns_are_reported() {
     let or = |name: &str| format!("\"{name}\":{{\"$or\":[{}]}}", [r#"{"x":[1]}"#; 11].join(","));
     assert!(
         finding_codes(&format!("{{\"detail\":{{{},{}}}}}", or("a"), or("b"))).contains(&"COMBINATIONS_MANY".to_owned())
@@ -102,7 +102,7 @@ fn many_combinations_and_long_patterns_are_remarked_on() {
 }
 
 #[test]
-fn sentences_say_what_to_do() {
+fn lint_messages_suggest_a_fix() {
     let rows = [
         (
             r#"{"detail_type":["x"]}"#,
@@ -298,7 +298,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(if std::env::var_os("BASCULE_LONG").is_some() { 200_000 } else { 2_000 }))]
 
     #[test]
-    fn what_is_called_certain_is_so(pattern in pattern(), events in prop::collection::vec(event(), 8)) {
+    fn definite_findings_hold_for_random_events(pattern in pattern(), events in prop::collection::vec(event(), 8)) {
         let text = pattern.to_string();
         for event in events {
             if let Err(problem) = check_findings(&text, &Event::parse(&event.to_string()).unwrap()) {

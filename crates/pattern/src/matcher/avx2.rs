@@ -131,7 +131,7 @@ fn bits(block: &Block) -> [u64; 8] {
     let mut bits = [0; 8];
     for bits in bits.iter_mut().rev() {
         *bits = tops(halves);
-        // The next lower bit of each byte becomes its top one.
+        // Shift the next bit of each byte into the top position.
         halves = halves.map(|half| _mm256_add_epi8(half, half));
     }
     bits

@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn every_byte_at_every_place() {
+    fn kernels_agree_on_every_byte_at_every_position() {
         for byte in 0..=255_u8 {
             for place in 0..64 {
                 for fill in [0, b'x', b'"', 0xFF] {

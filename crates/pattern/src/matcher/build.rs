@@ -1,5 +1,5 @@
-//! Builds a segment: indexes each conjunction by its most selective field, and by a further field where many share a
-//! key.
+//! Builds a segment, the index for a set of rules. Each conjunction (one alternative of a pattern) is indexed by its
+//! most selective field. If many conjunctions share a key, they are split by another field.
 
 use std::collections::BTreeMap;
 
@@ -29,11 +29,11 @@ pub struct Field<'p> {
 #[derive(Debug, Clone, Copy)]
 pub struct PendingConjunction {
     pub sub: u32,
-    /// Bitmask of the fields already used to index it.
+    /// Bitmask of the fields already used to index this conjunction.
     pub used: u64,
     /// Position of the field used in the root group, if all its keys are exact; otherwise [`NONE`].
     known: u32,
-    /// Whether a hit on the last key proves the whole conjunction.
+    /// Whether the conjunction is known to match once its last key is found.
     settled: bool,
 }
 
@@ -74,7 +74,7 @@ struct Builder<'p> {
     scopes: u32,
 }
 
-/// The kinds of keys of one group while it is built.
+/// The kinds of key used by the group being built.
 #[derive(Default)]
 struct GroupProbes {
     known: IntMap<(PathId, AnchorKind, u8, u8), usize>,
@@ -318,7 +318,7 @@ impl<'p> Builder<'p> {
         (first as u32, (self.segment.places.len() - first) as u32)
     }
 
-    /// Builds the posting for conjunctions that share a key.
+    /// Builds the posting (the index value) for conjunctions that share a key.
     fn posting(&mut self, drafts: &[PendingConjunction], level: u32) -> Posting {
         if let [draft] = drafts {
             return Posting::item(self.item(*draft));

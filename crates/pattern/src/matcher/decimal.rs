@@ -48,7 +48,8 @@ fn digits(text: &[u8]) -> Digits {
     found
 }
 
-/// The double that is nearest to the JSON number in the first `len` bytes of a text, and whether it is known to be exact.
+/// Parses the JSON number in the first `len` bytes of a text. Returns the nearest double and whether it is known to be
+/// exact.
 #[inline]
 pub fn read(text: &[u8], len: usize) -> (f64, Exactness) {
     read_fast(text, len).unwrap_or_else(|| read_slow(&text[..len]))
@@ -87,7 +88,7 @@ fn read_fast(text: &[u8], len: usize) -> Option<(f64, Exactness)> {
 fn read_digits(text: &[u8], mut at: usize, mut number: u64) -> (u64, usize) {
     while let Some(eight) = text.get(at..).and_then(<[u8]>::first_chunk::<8>) {
         let digits = u64::from_le_bytes(*eight) ^ (ONES * u64::from(b'0'));
-        // Digits are below ten: six more do not carry into the upper half of their byte.
+        // Find the non-digits. A digit is below 10, so adding 6 leaves the upper four bits of its byte clear.
         let others = (digits | digits.wrapping_add(ONES * 6)) & (ONES * 0xF0);
         if others != 0 {
             let count = others.trailing_zeros() as usize / 8;
@@ -130,7 +131,8 @@ const ONES: u64 = 0x0101_0101_0101_0101;
 #[inline]
 fn nearest(digits: u64, near: f64, power: u64) -> Option<(f64, Exactness)> {
     let (mantissa, exponent) = (near.to_bits() & ((1 << 52) - 1) | 1 << 52, (near.to_bits() >> 52) as i32 - 1_075);
-    // `digits / power` is at least 0.01, so that the shift is 59 at most, and ten units of the last digit fit a word.
+    // `digits / power` is at least 0.01, so the shift is at most 59. Ten times the weight of the last digit then fits
+    // in 64 bits.
     let shift = u32::try_from(-exponent).ok().filter(|shift| *shift < 60)?;
     // Doubles are unevenly spaced around a power of two. Leave that case to the standard library.
     if !((1 << 52) + 1 < mantissa && mantissa < (1 << 53) - 1) {
@@ -271,7 +273,7 @@ mod tests {
     /// Tests decimals at and near the midpoint between two doubles. Half of the cases are near a power of two, where
     /// the spacing changes.
     #[test]
-    fn close_to_the_middle() {
+    fn decimals_near_a_midpoint_round_correctly() {
         let (mut asked, mut easy, mut state) = (0, 0, 7_u64);
         for round in 0..20_000 {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -322,7 +324,7 @@ mod tests {
         }
 
         #[test]
-        fn doubles_are_their_own_text(value in any::<f64>().prop_filter("finite", |value| value.is_finite())) {
+        fn formatted_doubles_parse_like_the_reference(value in any::<f64>().prop_filter("finite", |value| value.is_finite())) {
             prop_assert_eq!(ours(&format!("{value}")), Number::read(&format!("{value}")));
             prop_assert_eq!(ours(&format!("{value:e}")), Number::read(&format!("{value:e}")));
         }

@@ -24,7 +24,7 @@ impl VisitBudget {
 /// State carried from one field to the next. Its buffers are reused between events.
 #[derive(Debug, Clone, Default)]
 pub struct ElementJoin {
-    /// Elements that the fields so far can share with the next.
+    /// The array elements that the next field may share with the preceding fields.
     now: Vec<u32>,
     next: Vec<u32>,
     /// Per element: the step in which it was last marked, and the mark.
@@ -101,8 +101,9 @@ impl ElementJoin {
         Ok(true)
     }
 
-    /// Processes one field. Without repeated keys a path is unique within an element. Two leaves are then compatible
-    /// exactly if, along their common path prefix, one's element equals or contains the other's.
+    /// Processes one field. Without repeated keys, a path is unique within an element. So to check two leaves, it is
+    /// enough to compare their elements along the common path prefix. The leaves are compatible if one element equals
+    /// or contains the other.
     fn advance(&mut self, fields: &impl JoinFields, at: usize, (before, shared): (u32, u32), elements: &[Element]) {
         self.next.clear();
         self.begin(elements.len());
@@ -207,8 +208,8 @@ fn search(fields: &impl JoinFields, leaves: &Leaves, paths: &Paths) -> Result<bo
             let mut alone = vec![false; elements.len()];
             selections.alone.iter().for_each(|element| alone[*element as usize] = true);
             for element in taken {
-                // A selection of just this element or one of its ancestors is the least restrictive, so no other needs
-                // checking.
+                // Selecting only this element, or one of its ancestors, restricts later fields the least. Other
+                // selections can then be skipped.
                 if is_inside(elements, ancestor_at_depth(elements, element, before), &alone, &mut budget)? {
                     next.alone.push(ancestor_at_depth(elements, element, shared));
                 } else {

@@ -1,6 +1,6 @@
-//! Indexes conjunctions that consist of one `anything-but` by their excluded values. A lookup finds those that exclude
-//! a value; all others match. Excluded conjunctions are evaluated individually only for inexact keys or arrays with
-//! several values.
+//! Indexes conjunctions that consist of a single `anything-but`. The keys are the excluded values: a lookup finds the
+//! conjunctions that exclude a value, and all others match. The conjunctions found need evaluating only if the key is
+//! inexact or an array has several values.
 
 use crate::ast::Matcher;
 use crate::limits::EXCEPT_MAX_KINDS;

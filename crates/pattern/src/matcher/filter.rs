@@ -2,7 +2,7 @@
 
 use crate::matcher::anchor::{Anchor, AnchorKind};
 
-/// The bit of a letter, which is the same in upper and lower case.
+/// Returns a letter's filter bit, ignoring case.
 #[inline]
 fn letter(byte: u8) -> u32 {
     1 << (byte % 32)
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_added_is_never_lacking() {
+    fn filter_has_no_false_negatives() {
         let keys: Vec<Vec<u8>> = (0..300_u32).map(|at| format!("{:x}", at * at).into_bytes()).collect();
         for few in keys.chunks(5) {
             let mut filter = KeyFilter::default();

@@ -298,14 +298,14 @@ fn behind(marks: u64, white: u64, carry: &mut u64) -> u64 {
     sum & !white
 }
 
-/// The brackets of several blocks, packed into one bit each (first in the lowest bit), so that block boundaries do not
-/// matter.
+/// The brackets of several blocks, packed together so that block boundaries do not matter. Each bracket takes one bit,
+/// starting from the lowest.
 #[derive(Clone, Copy, Default)]
 struct Brackets {
     count: u32,
     open: u64,
     curly: u64,
-    /// Brackets with array-only content since the previous bracket. `in_object` is the same for object-only content.
+    /// Marks each bracket whose preceding content is valid only in an array. `in_object` does the same for objects.
     in_array: u64,
     in_object: u64,
     /// Whether array-only or object-only content follows the last bracket.

@@ -26,7 +26,7 @@ pub fn of(seed: u64, bytes: &[u8]) -> u64 {
         rest = more;
     }
     let (low, high) = match rest.len() {
-        // The two words overlap, so that each byte is in one of them.
+        // The two words overlap, so together they cover every byte.
         8.. => (word(rest), word(&rest[rest.len() - 8..])),
         4.. => (half(rest), half(&rest[rest.len() - 4..])),
         1.. => (u64::from(rest[0]) << 8 | u64::from(rest[rest.len() / 2]), u64::from(rest[rest.len() - 1])),
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_byte_and_the_length_count() {
+    fn hash_depends_on_every_byte_and_the_length() {
         let mut seen = HashSet::new();
         for length in 0..70 {
             let plain = vec![b'a'; length];

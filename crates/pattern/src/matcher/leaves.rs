@@ -1,4 +1,5 @@
-//! Reusable storage for an event's leaf values at the paths that rules use, and the array elements that contain them.
+//! Stores the event values that rules test, and the array elements that contain them. The storage is reused between
+//! events.
 
 use std::cell::Cell;
 

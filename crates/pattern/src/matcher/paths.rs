@@ -12,8 +12,8 @@ pub const OUTSIDE: PathId = u32::MAX;
 struct Child {
     /// The key's first eight bytes, padded with zeros.
     head: u64,
-    /// Masks the key's bytes in `head`. Never matches if the key contains a quote or backslash, which JSON text must
-    /// escape.
+    /// Selects the key's bytes in `head`. A key with a quote or backslash never matches this way, because JSON text
+    /// escapes those characters.
     mask: u64,
     key: Text,
     node: PathId,
@@ -220,8 +220,9 @@ impl Paths {
     }
 }
 
-/// Returns a mask for up to eight leading bytes of `key`. A key that needs escapes must never match raw text: it gets a
-/// zero mask, or a full mask if its head is zero, since JSON never contains eight zero bytes.
+/// Returns a mask for the first eight bytes of `key`, or fewer if it is shorter. A key that needs escapes must never
+/// match raw text, so it gets a zero mask. If its head is zero, it gets a full mask instead, because JSON never
+/// contains eight zero bytes.
 fn mask(key: &[u8]) -> u64 {
     if key.iter().any(|byte| matches!(byte, b'"' | b'\\')) {
         return if head(key) == 0 { !0 } else { 0 };
@@ -242,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_are_found_again() {
+    fn inserted_paths_can_be_looked_up() {
         let text = |text: &str| Text::from(text.as_bytes());
         let mut paths = Paths::default();
         let mut all = Vec::new();
@@ -263,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_in_a_text_is_the_same_key() {
+    fn key_sliced_from_text_equals_a_standalone_key() {
         let text = b"abcdefghij/-mnopqrst";
         for start in 0..=text.len() {
             for len in 0..=text.len() - start {

@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_keeps_what_it_had() {
+    fn clone_is_unaffected_by_later_changes() {
         let mut removed = RemovedSet::default();
         assert!(!removed.has(9_000));
         removed.add(9_000);

@@ -1,4 +1,4 @@
-//! Extracts the leaf values that rules use from an event, skipping other objects and arrays by their brackets.
+//! Scans an event for the values that rules test. Irrelevant objects and arrays are skipped by matching their brackets.
 
 use crate::matcher::block::BLOCK_BYTES;
 use crate::matcher::leaves::{LeafKind, Leaves};
@@ -64,7 +64,8 @@ impl<'s, 't, S: OutlineSource> Scan<'s, 't, S> {
         Self { paths, leaves, stack, source, text, top, block: 0, rest: !0 }
     }
 
-    /// Collects the leaves of the top-level object, treating it as the value at `node`. Ignores trailing text.
+    /// Scans the top-level JSON object and collects the values that rules test. `node` is the object's path within the
+    /// event. Text after the object is ignored.
     #[inline(always)]
     pub fn object(self, node: PathId) -> Result<(), MalformedJson> {
         if node == OUTSIDE || !self.paths.has_children(node) {

@@ -25,7 +25,8 @@ pub struct SearchScratch {
     visited: Vec<u32>,
     /// Per conjunction: the generation in which its array elements were checked.
     joined: Vec<u32>,
-    /// Per conjunction: the generation in which the path's first visited value hit one of its excluded keys.
+    /// For each conjunction, the last generation in which one of its excluded keys matched the path's first visited
+    /// value.
     excluded: Vec<u32>,
     folded: Vec<u8>,
     /// The location of the string whose lower-case copy is in `folded`.
@@ -223,8 +224,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Matches the `anything-but` conjunctions of a path. Those that do not exclude the first visited value match
-    /// immediately. The others are evaluated if they could still match.
+    /// Matches the `anything-but` conjunctions of a path. A conjunction matches immediately unless it excludes the
+    /// first value visited. In that case it is evaluated, if it could still match.
     fn except(&mut self, number: TableScope, leaf: &Leaf, string: Option<&'a [u8]>) -> SearchResult {
         let segment = self.segment;
         let at = segment.lists.len() + segment.groups.len() + number as usize;
@@ -278,7 +279,8 @@ impl<'a> Search<'a> {
         let Ranges { line, postings, next, before } = &segment.lines[probe.scope as usize];
         let first = segment.lists.len() + segment.groups.len() + segment.excepts.len() + *before as usize;
         let mut node = next[line.node(self.seen.double(leaf))] as usize;
-        // Most numbers of a long array reach a node that was already visited, together with its ancestors.
+        // In a long array, most numbers lead to a node that was already visited. Its ancestors have then been visited
+        // too.
         if node == 0 || self.work.visited[first + node] == self.work.generation || !self.seen.is_double(leaf) {
             return Ok(());
         }

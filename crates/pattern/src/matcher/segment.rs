@@ -113,8 +113,8 @@ impl KeyProbe {
 pub struct Segment {
     pub table: KeyTable,
     pub subs: Vec<RuleConjunction>,
-    /// Concatenated programs. Each is a clause count, the position of the clause that the root key proves, and the
-    /// clauses in path order.
+    /// All programs, concatenated. A program has three parts: the number of clauses, the position of the clause already
+    /// checked by the root lookup, and the clauses in path order.
     pub programs: Vec<u32>,
     pub clauses: Vec<Clause>,
     pub items: Vec<PostingItem>,
@@ -144,7 +144,7 @@ impl Segment {
         &self.items[ends[0] as usize..ends[1] as usize]
     }
 
-    /// Returns the position of the clause that the root key proves, and all clauses.
+    /// Returns a program's contents: the position of the clause already checked by the root lookup, and all clauses.
     #[inline]
     pub fn program(&self, program: u32) -> (u32, &[u32]) {
         let rest = &self.programs[program as usize..];

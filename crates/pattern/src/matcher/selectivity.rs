@@ -1,4 +1,4 @@
-//! Estimates how common a key is in events from the number of conjunctions that use it, the only evidence available.
+//! Estimates how often a key occurs in events. The only evidence available is how many conjunctions use the key.
 
 use crate::ast::Matcher;
 use crate::matcher::anchor::Anchor;

@@ -69,7 +69,7 @@ impl KeyTable {
         self.find(scope, key, self.hash(scope, key)).ok()
     }
 
-    /// The key's value, [`NONE`] if it is not there.
+    /// Returns the key's value, or [`NONE`] if the key is missing.
     #[inline]
     pub fn get(&self, scope: TableScope, key: &[u8]) -> u32 {
         self.entry(scope, key).map_or(NONE, |entry| self.entries[entry as usize].value)
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_found_again_and_scopes_apart() {
+    fn keys_are_found_only_in_their_own_scope() {
         let mut table = KeyTable::with_capacity(0);
         for number in 0_u32..5_000 {
             let entry = table.insert(number % 3, &number.to_string().into_bytes());

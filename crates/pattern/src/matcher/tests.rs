@@ -88,7 +88,7 @@ fn one_set(seed: u64, scratch: &mut Scratch, tally: &mut MatchStats) {
 
 /// Set `BASCULE_LONG` to test 10,000 rule sets (100,000 in a release build). `BASCULE_SEED` sets the first seed.
 #[test]
-fn the_reference_says_the_same() {
+fn matcher_agrees_with_the_reference_evaluator() {
     let first = std::env::var("BASCULE_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(0);
     let sets = match std::env::var_os("BASCULE_LONG") {
         Some(_) if cfg!(debug_assertions) => 10_000,
@@ -171,7 +171,7 @@ fn deep_texts() {
 
 /// After any single or bulk update, the matcher behaves like a fresh build and earlier clones are unchanged.
 #[test]
-fn changes_are_as_a_fresh_build() {
+fn updated_matcher_equals_a_fresh_build() {
     let (mut scratch, mut found, mut again) = (Scratch::default(), Vec::new(), Vec::new());
     for seed in 0..25 {
         let mut rng = PatternRng(seed + 1_000_000);
@@ -303,7 +303,7 @@ fn keys_with_quotes_and_backslashes() {
 
 /// Every element leads to the rule. Checking all 60,000 leaves for each of them would take hours.
 #[test]
-fn an_array_is_joined_once_an_event() {
+fn array_elements_are_checked_once_per_event() {
     let pattern = Pattern::parse(r#"{"a": {"x": [1], "y": [1]}}"#).unwrap();
     let matcher = Matcher::build([(7, Arc::new(pattern))]);
     let (mut scratch, mut found) = (Scratch::default(), Vec::new());
@@ -317,7 +317,7 @@ fn an_array_is_joined_once_an_event() {
 /// Deeply nested arrays under a repeated key give each element hundreds of ancestors. Without the limit this would take
 /// hours.
 #[test]
-fn deep_arrays_of_repeated_keys_are_given_up() {
+fn deep_arrays_with_repeated_keys_hit_the_work_limit() {
     let pattern = Pattern::parse(r#"{"a": {"x": [1], "y": [2]}}"#).unwrap();
     let matcher = Matcher::build([(7, Arc::new(pattern.clone()))]);
     let (mut scratch, mut found) = (Scratch::default(), Vec::new());
@@ -330,7 +330,7 @@ fn deep_arrays_of_repeated_keys_are_given_up() {
 
 /// Memory needed by one large event is eventually released, while memory for typical events is kept.
 #[test]
-fn memory_of_a_large_event_is_given_back() {
+fn memory_for_a_large_event_is_released() {
     let pattern = Pattern::parse(r#"{"a": [1]}"#).unwrap();
     let matcher = Matcher::build([(7, Arc::new(pattern))]);
     let (mut scratch, mut found) = (Scratch::default(), Vec::new());

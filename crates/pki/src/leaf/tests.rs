@@ -16,7 +16,7 @@ const WORKLOAD: &str = "spiffe://td.test/a";
 type Row = (&'static str, IsCa, &'static [Key], &'static [Use], Option<HandshakeRejection>);
 
 #[tokio::test]
-async fn a_leaf_that_may_sign_is_refused_and_one_that_names_no_use_is_not() {
+async fn signing_leaf_is_rejected_and_leaf_without_usages_is_accepted() {
     let ca = authority("ours");
     let server = server(&ca, &[], &manual_clock());
     let leaf = || IsCa::ExplicitNoCa;
@@ -62,7 +62,7 @@ async fn a_leaf_that_may_sign_is_refused_and_one_that_names_no_use_is_not() {
 }
 
 #[tokio::test]
-async fn an_unknown_authority_is_named_before_the_shape_of_its_leaf() {
+async fn unknown_ca_is_reported_before_leaf_errors() {
     let (ca, other) = (authority("ours"), authority("theirs"));
     let own = custom_leaf(&other, |params| params.key_usages = vec![KeyCertSign]);
     let got = refusal(&server(&ca, &[], &manual_clock()), &foreign_client(&ca, Some(&own), V13)).await;
@@ -70,7 +70,7 @@ async fn an_unknown_authority_is_named_before_the_shape_of_its_leaf() {
 }
 
 #[test]
-fn issued_workload_certificates_name_both_uses_and_sign_nothing() {
+fn issued_workload_certificates_have_both_usages_and_cannot_sign() {
     let ca = authority("ours");
     let workload = || SpiffeId::parse(WORKLOAD).unwrap();
     for (leaf, server, client) in [

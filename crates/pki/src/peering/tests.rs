@@ -80,7 +80,7 @@ async fn comes(
 }
 
 #[tokio::test]
-async fn nodes_know_each_other_by_their_certificates() {
+async fn nodes_authenticate_each_other_by_certificate() {
     let (ca, clock) = (authority("ours"), manual_clock());
     let (one, two) = (node(&ca, 1, &[], &clock), node(&ca, 2, &[], &clock));
     let (came, called) = meet(&one, false, async |tcp| two.connect(tcp, NodeId(1), LIMIT).await).await;
@@ -96,7 +96,7 @@ async fn nodes_know_each_other_by_their_certificates() {
 }
 
 #[tokio::test]
-async fn only_a_node_of_the_cluster_comes_in_as_one() {
+async fn only_cluster_nodes_are_accepted_as_peers() {
     let (ca, other, clock) = (authority("ours"), authority("theirs"), manual_clock());
     let gone = node_leaf(&ca, CLUSTER, 3, LONG);
     let server = node(&ca, 1, &[list(&ca, &[&gone])], &clock);
@@ -135,7 +135,7 @@ async fn only_a_node_of_the_cluster_comes_in_as_one() {
 }
 
 #[tokio::test]
-async fn the_protocol_says_which_of_two_doors() {
+async fn alpn_selects_the_peer_or_join_protocol() {
     let (ca, clock) = (authority("ours"), manual_clock());
     let server = node(&ca, 1, &[], &clock);
     let own = node_leaf(&ca, CLUSTER, 2, LONG);
@@ -158,7 +158,7 @@ async fn the_protocol_says_which_of_two_doors() {
 }
 
 #[tokio::test]
-async fn a_caller_gets_the_node_that_it_means() {
+async fn client_verifies_the_node_that_it_connects_to() {
     let (ca, other, clock) = (authority("ours"), authority("theirs"), manual_clock());
     let (gone, two) = (node_leaf(&ca, CLUSTER, 2, LONG), node_leaf(&ca, CLUSTER, 2, LONG));
     let gone_caller = node_leaf(&ca, CLUSTER, 4, LONG);
@@ -196,7 +196,7 @@ async fn a_caller_gets_the_node_that_it_means() {
 }
 
 #[tokio::test]
-async fn who_joins_trusts_what_the_token_names() {
+async fn joining_node_trusts_the_ca_pinned_in_the_token() {
     let (ca, other, clock) = (authority("ours"), authority("theirs"), manual_clock());
     let time: Arc<dyn Clock> = clock.clone();
     let pin = ca.fingerprint_sha256().unwrap();
@@ -244,7 +244,7 @@ async fn who_joins_trusts_what_the_token_names() {
 }
 
 #[tokio::test]
-async fn a_key_that_never_left_gets_a_certificate_for_what_the_authority_says() {
+async fn signed_request_gets_the_names_chosen_by_the_ca() {
     let (ca, clock) = (authority("ours"), manual_clock());
     let (request, key) = crate::request::certificate_request().unwrap();
     let leaf = node::leaf(CLUSTER, NodeId(2), &[]).unwrap();

@@ -41,7 +41,7 @@ fn serial_numbers_are_the_same_with_and_without_zeros() {
 }
 
 #[test]
-fn serial_numbers_are_read_as_people_write_them() {
+fn serial_numbers_parse_in_common_notations() {
     let long = "41".repeat(20);
     for (text, expected) in [
         ("4a01ff", Some(&[0x4a, 0x01, 0xff][..])),
@@ -67,7 +67,7 @@ fn serial_numbers_are_read_as_people_write_them() {
 }
 
 #[tokio::test]
-async fn who_the_cluster_has_revoked_is_refused_at_once_and_stays_refused_after_a_reload() {
+async fn cluster_revocation_applies_immediately_and_survives_reload() {
     let (ca, clock) = (authority("ours"), manual_clock());
     let server = ServerTls::load(source(&server_leaf(&ca, 1), &ca, &[]), clock.clone()).unwrap();
     let (gone, stays) = (client_leaf(&ca, LONG, 2), client_leaf(&ca, LONG, 3));
@@ -91,7 +91,7 @@ async fn who_the_cluster_has_revoked_is_refused_at_once_and_stays_refused_after_
 }
 
 #[tokio::test]
-async fn a_list_of_the_clusters_own_authority_that_is_over_locks_nobody_out() {
+async fn expired_cluster_ca_list_does_not_lock_out_clients() {
     let (ca, clock) = (authority("ours"), manual_clock());
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name);
@@ -128,7 +128,7 @@ async fn a_list_of_the_clusters_own_authority_that_is_over_locks_nobody_out() {
 }
 
 #[tokio::test]
-async fn a_node_that_the_cluster_has_revoked_is_refused_whoever_calls() {
+async fn revoked_node_is_rejected_in_both_directions() {
     const CLUSTER: ClusterId = ClusterId([7; 16]);
     let (ca, clock) = (authority("ours"), manual_clock());
     let leaf = |number: u64| {

@@ -1,4 +1,4 @@
-//! Generates random policies that are close enough to a request for every element to affect some decisions.
+//! Generates random policies that nearly match a request, so that every policy element affects some decisions.
 
 use serde_json::{Map, Value as Json, json};
 

@@ -19,7 +19,7 @@ use crate::documents::{PolicyShape, document, resource_control};
 use crate::requests::RandomRequest;
 use crate::rng::SplitMix;
 
-/// The policies of one decision, by layer. Levels have one policy each.
+/// The policies for one decision, by layer. Each organization level has one policy.
 struct Documents {
     scps: Vec<Json>,
     rcps: Vec<Json>,

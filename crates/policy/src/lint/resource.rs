@@ -14,7 +14,7 @@ use crate::template::{PolicyTemplate, Wildcards};
 const DEFAULT_BUS: &str = ":rule/default/";
 
 impl Linter<'_> {
-    /// Checks a `ResourceType` entry and returns the resource types that it can match, if any.
+    /// Checks a `Resource` entry and returns the resource types that it can match, if any.
     pub(super) fn resource(
         &mut self,
         text: &str,

@@ -138,7 +138,7 @@ mod tests {
     use crate::template::{PolicyTemplate, Wildcards};
 
     #[test]
-    fn patterns_meet_what_they_can_match() {
+    fn patterns_intersect_the_arn_formats_they_can_match() {
         let bus = "arn:PARTITION:events:REGION:ACCOUNT:event-bus/NAME";
         for (pattern, form, expected) in [
             ("arn:aws:events:us-east-1:000000000000:event-bus/shop", bus, true),

@@ -31,7 +31,7 @@ fn check(rest: &str, expected: &[(LintCode, &str, &str)]) {
 }
 
 #[test]
-fn actions_that_there_are_not_are_found() {
+fn unknown_actions_are_reported() {
     use LintCode::{ActionUnknown as Unknown, ServiceUnknown as Elsewhere};
     for (action, code, part) in [
         ("events:PutEvent", Unknown, "so it denies nothing; did you mean `events:PutEvents`?"),
@@ -66,7 +66,7 @@ fn actions_that_there_are_not_are_found() {
 }
 
 #[test]
-fn actions_that_there_are_pass_in_any_case_and_with_any_wildcard() {
+fn known_actions_pass_in_any_case_and_with_wildcards() {
     for action in
         ["*", "events:*", "events:Put*", "events:?utEvents", "EVENTS:PUTEVENTS", "events:*Event*", "iam:*Role"]
     {
@@ -78,7 +78,7 @@ fn actions_that_there_are_pass_in_any_case_and_with_any_wildcard() {
 }
 
 #[test]
-fn arns_that_no_resource_can_have_are_found() {
+fn impossible_arns_are_reported() {
     use LintCode::{Blank, ResourceImpossible as Impossible, ServiceUnknown as Elsewhere};
     for (arn, code, part) in [
         (&*format!("{HERE}:event-bus/shop "), Blank, "it has trailing whitespace; remove it"),
@@ -115,7 +115,7 @@ fn arns_that_no_resource_can_have_are_found() {
 }
 
 #[test]
-fn arns_that_some_resource_can_have_pass() {
+fn possible_arns_pass() {
     for arn in [
         "*",
         "arn:*:*:*:*:*",
@@ -142,7 +142,7 @@ fn arns_that_some_resource_can_have_pass() {
 }
 
 #[test]
-fn actions_are_held_against_what_they_are_on() {
+fn actions_are_checked_against_their_resource_types() {
     use LintCode::ActionNotOnResource as Apart;
     let (bus, rule, queue) = (format!("{HERE}:event-bus/a"), format!("{HERE}:rule/a"), "arn:aws:sqs:*:*:a");
     for (actions, resources, expected) in [
@@ -179,7 +179,7 @@ fn actions_are_held_against_what_they_are_on() {
 }
 
 #[test]
-fn conditions_in_vain_are_found() {
+fn ineffective_conditions_are_reported() {
     use LintCode::{Blank, KeyUnknown};
     let with = |condition: &str, expected: &[(LintCode, &str, &str)]| {
         check(&format!(r#""Action":"*","Resource":"*","Condition":{condition}"#), expected);
@@ -209,7 +209,7 @@ fn conditions_in_vain_are_found() {
 }
 
 #[test]
-fn a_cluster_says_where_its_resources_are() {
+fn arns_outside_the_cluster_scope_are_reported() {
     let scope = Scope::new("aws", "eu-west-1", AccountId::parse("000000000000").unwrap()).unwrap();
     for (region, expected) in [("us-east-1", 1), ("eu-west-1", 0), ("*", 0), ("eu-*", 0), ("us-*", 1)] {
         let arn = format!("arn:aws:events:{region}:000000000000:event-bus/a");
@@ -223,7 +223,7 @@ fn a_cluster_says_where_its_resources_are() {
 }
 
 #[test]
-fn findings_are_bounded_and_nothing_is_said_of_what_is_no_policy() {
+fn findings_are_bounded_and_invalid_policies_have_none() {
     let actions: Vec<_> = (0..200).map(|nth| format!(r#""events:Nothing{nth}""#)).collect();
     let text = statement(&format!(r#""Action":[{}],"Resource":"*""#, actions.join(",")));
     assert_eq!(found(DocumentKind::Identity, &text, None).len(), FINDINGS_LIMIT_COUNT);

@@ -69,7 +69,7 @@ fn row_19_hostile_json_is_refused_at_once() {
 }
 
 #[test]
-fn row_33_too_large_and_unknown_is_refused() {
+fn row_33_oversized_and_unknown_input_is_rejected() {
     let many = vec![r#"{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}"#; 10_000].join(",");
     assert!(Policy::parse(DocumentKind::Resource, "p", &format!("{{\"Statement\":[{many}]}}")).is_err());
     let text = r#"{"Statement":{"Effect":"Allow","Action":"*","Resource":"*","Condition":{"StringIsh":{"a:b":"c"}}}}"#;
@@ -77,7 +77,7 @@ fn row_33_too_large_and_unknown_is_refused() {
 }
 
 #[test]
-fn row_20_long_values_are_not_copied_without_end() {
+fn row_20_copying_of_long_values_is_bounded() {
     let long = "x".repeat(1 << 20);
     let other = format!("{}y", &long[1..]);
     for operator in ["StringEquals", "StringEqualsIgnoreCase", "StringLike", "ArnLike"] {
@@ -95,7 +95,7 @@ fn row_20_long_values_are_not_copied_without_end() {
 }
 
 #[test]
-fn a_policy_that_cannot_be_read_or_stands_wrongly_denies() {
+fn unreadable_or_misplaced_policy_denies() {
     let all = policy(DocumentKind::Identity, "all", ALL);
     let lost = Arc::new(Policy::unreadable(DocumentKind::Identity, "lost"));
     let resource = [all.clone()];
@@ -116,7 +116,7 @@ fn a_policy_that_cannot_be_read_or_stands_wrongly_denies() {
 }
 
 #[test]
-fn keys_that_contradict_themselves_are_unclear() {
+fn duplicate_keys_are_indeterminate() {
     let text =
         r#"{"Statement":{"Effect":"Allow","Action":"*","Resource":"*","Condition":{"StringEquals":{"x:team":"a"}}}}"#;
     let own = [policy(DocumentKind::Identity, "own", text)];
@@ -126,7 +126,7 @@ fn keys_that_contradict_themselves_are_unclear() {
 }
 
 #[test]
-fn tags_whose_keys_differ_in_case_alone_are_unclear() {
+fn tag_keys_differing_only_in_case_are_indeterminate() {
     let text = r#"{"Statement":{"Effect":"Allow","Action":"*","Resource":"*","Condition":{"StringEquals":{"aws:PrincipalTag/Team":"a"}}}}"#;
     let own = [policy(DocumentKind::Identity, "own", text)];
     for (tags, expected) in [(&[("team", "a")][..], true), (&[("team", "a"), ("Team", "b")][..], false)] {
@@ -140,7 +140,7 @@ fn tags_whose_keys_differ_in_case_alone_are_unclear() {
 }
 
 #[test]
-fn of_several_resource_policies_the_most_direct_counts() {
+fn most_direct_resource_policy_match_wins() {
     let of = |principal: &str| {
         let text = format!(
             r#"{{"Statement":{{"Effect":"Allow","Principal":{{"AWS":"{principal}"}},"Action":"*","Resource":"*"}}}}"#
@@ -201,7 +201,7 @@ fn decisions_and_explanations_name_the_statement() {
 }
 
 #[test]
-fn explanations_say_whom_a_statement_is_about() {
+fn explanations_report_the_principal_match() {
     let of = |principal: &str| {
         let principal = match principal {
             "*" => "\"*\"".to_owned(),
@@ -240,7 +240,7 @@ fn explanations_say_whom_a_statement_is_about() {
 }
 
 #[test]
-fn explanations_say_what_cannot_be_compared() {
+fn explanations_report_indeterminate_comparisons() {
     let text = r#"{"Version":"2012-10-17","Statement":[
         {"Effect":"Allow","Action":"*","NotResource":"arn:aws:events:us-east-1:111122223333:event-bus/${x:none}"},
         {"Effect":"Allow","Action":"*","NotResource":"arn:aws:events:us-east-1:111122223333:event-bus/${x:none}","Condition":{"Bool":{"x:a":"true"}}},
@@ -262,7 +262,7 @@ fn explanations_say_what_cannot_be_compared() {
     });
 }
 
-/// A bus policy with a statement for each of `count` accounts, the last of which is the fixture's.
+/// Builds a bus policy with one statement for each of `count` accounts. The fixture's account comes last.
 fn bus_policy(count: u64) -> Arc<Policy> {
     let mut statements = String::new();
     for at in 0..count {
@@ -279,7 +279,7 @@ fn bus_policy(count: u64) -> Arc<Policy> {
 }
 
 #[test]
-fn a_thousand_statements_are_not_looked_at() {
+fn index_skips_unrelated_statements() {
     for count in [10, 1_000] {
         let policy = bus_policy(count);
         with_request("user", "events:putevents", BUS, &json!({"events:source": "shop"}), |request| {
@@ -302,7 +302,7 @@ fn listing(kind: DocumentKind, effect: &str, pattern: &str) -> Arc<Policy> {
 }
 
 #[test]
-fn row_20_work_without_end_is_refused() {
+fn row_20_evaluation_work_is_bounded() {
     let all = policy(DocumentKind::Identity, "all", ALL);
     let long = format!("{BUS}{}", "a".repeat(1_980));
     let hostile = [500, 250, 125, 0].map(|count| format!("arn:*:*:*:*:*{}?z*", "a?".repeat(count)));

@@ -21,8 +21,8 @@ const PRINCIPAL_TAGS: &[Tag<'_>] = &[("department", "payments"), ("bus", "orders
 const RESOURCE_TAGS: &[Tag<'_>] = &[("stage", "prod")];
 const REQUEST_TAGS: &[Tag<'_>] = &[("stage", "prod"), ("owner", "Bob")];
 
-/// Returns a test principal: `user`, `session` or `root` in the home account, the same with the prefix `other-` in
-/// another organization, or the service `events`.
+/// Returns a test principal by name. `user`, `session` and `root` are in the home account. With the prefix `other-`,
+/// they are in another organization. `events` is the service.
 pub fn principal(name: &str) -> Principal<'static> {
     let member = |kind, account: &str, org, id| Principal {
         kind,

@@ -446,8 +446,8 @@ fn chance_values() -> &'static [&'static str] {
 }
 
 #[test]
-fn any_text_is_answered() {
-    let mut rng = SplitMix::of("policy::any_text_is_answered");
+fn arbitrary_text_causes_no_panic() {
+    let mut rng = SplitMix::of("policy::arbitrary_text_causes_no_panic");
     let start = r#"{"Version":"2012-10-17","Statement":[{"Sid":"a","Effect":"Allow","Principal":{"AWS":"*"},"Action":["events:*"],"Resource":"arn:aws:events::111122223333:${aws:username, 'x'}","Condition":{"StringLike":{"a:b":["\u00e4*",1.5,true]},"DateLessThan":{"a:c":"2026-01-01T00:00:00Z"}}}]}"#;
     let letters: Vec<char> = start.chars().chain("\u{0}\u{FEFF}ä\\eE+-".chars()).collect();
     for _ in 0..count(10_000) {
@@ -482,7 +482,7 @@ fn any_text_is_answered() {
 }
 
 #[test]
-fn the_worst_glob_ends_soon() {
+fn worst_case_glob_finishes_quickly() {
     let value = "a".repeat(2_048);
     for pattern in [
         "*a".repeat(1_024),

@@ -20,7 +20,7 @@ fn kind(word: &str) -> DocumentKind {
 }
 
 #[test]
-fn refusals_name_place_value_and_limit() {
+fn errors_name_location_value_and_limit() {
     let rows = table(include_str!("refusals.tsv"), 3);
     let mut wrong = Vec::new();
     for cells in &rows {
@@ -36,7 +36,7 @@ fn refusals_name_place_value_and_limit() {
     assert!(wrong.is_empty(), "{}:\n{}", wrong.len(), wrong.join("\n"));
 }
 
-/// A policy of the kind with `chars` characters, none of them white space.
+/// Builds a policy of the given kind with `chars` characters and no whitespace.
 fn of_size(kind: DocumentKind, chars: usize) -> String {
     let (principal, resource, action) = match kind {
         DocumentKind::Trust => (r#""Principal":"*","#, "", "sts:AssumeRole"),
@@ -57,7 +57,7 @@ fn of_size(kind: DocumentKind, chars: usize) -> String {
 }
 
 #[test]
-fn documents_have_their_size() {
+fn document_size_limits_are_enforced() {
     for kind in DocumentKind::ALL {
         let limit = document_limit_chars(kind);
         let (edge, above) = (of_size(kind, limit), of_size(kind, limit + 1));
@@ -81,7 +81,7 @@ fn documents_have_their_size() {
 }
 
 #[test]
-fn policies_have_their_count_of_statements() {
+fn statement_count_limit_is_enforced() {
     let of = |count: usize| {
         let statements = vec![r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#; count].join(",");
         Policy::parse_within(DocumentKind::Identity, "p", &format!("{{\"Statement\":[{statements}]}}"), usize::MAX)
@@ -98,7 +98,7 @@ fn policies_have_their_count_of_statements() {
 }
 
 #[test]
-fn forms_that_just_pass() {
+fn valid_boundary_cases_are_accepted() {
     let rows = [
         ("identity", r#"{"Statement":{"Sid":"","Effect":"Allow","Action":"*","Resource":"*"}}"#),
         ("identity", r#"{"Statement":[{"Effect":"Deny","NotAction":"iam:*","NotResource":"arn:aws:s3:::b"}]}"#),

@@ -80,7 +80,7 @@ fn conditions_hold_as_documented() {
 }
 
 #[test]
-fn every_operator_has_rows_on_both_sides() {
+fn every_operator_has_passing_and_failing_cases() {
     let mut seen = BTreeSet::new();
     for row in condition_rows() {
         let operators: Vec<&String> = row.condition.as_object().unwrap().keys().collect();
@@ -125,7 +125,7 @@ const OPERATOR_SWAPS: [(&str, &str); 21] = [
 ];
 
 #[test]
-fn a_planted_operator_is_noticed() {
+fn injected_operator_fault_is_detected() {
     let rows = condition_rows();
     for (right, planted) in OPERATOR_SWAPS {
         let noticed = rows.iter().any(|row| {
@@ -142,7 +142,7 @@ fn a_planted_operator_is_noticed() {
 }
 
 #[test]
-fn statements_are_about_what_is_documented() {
+fn statements_apply_as_documented() {
     let rows = table(include_str!("statements.tsv"), 7);
     let mut wrong = Vec::new();
     for cells in &rows {
@@ -291,7 +291,7 @@ fn layers_decide_as_documented() {
 }
 
 #[test]
-fn a_planted_hole_in_a_layer_is_noticed() {
+fn injected_layer_fault_is_detected() {
     let rows = layer_rows();
     let planted: [(&str, Change); 10] = [
         ("no service control policies", |owned| owned.scps.clear()),

@@ -33,7 +33,7 @@ fn holds(operator: &str, wanted: &Json, values: Values<'_>) -> Truth {
 }
 
 #[test]
-fn values_with_types_compare_as_they_are_written() {
+fn typed_values_are_compared_by_operator() {
     let four: IpAddr = Ipv4Addr::new(10, 1, 2, 3).into();
     let six: IpAddr = Ipv6Addr::LOCALHOST.into();
     let account = AccountId::parse(HOME).unwrap();
@@ -115,7 +115,7 @@ fn keys_come_from_the_request_itself() {
 }
 
 #[test]
-fn long_values_that_have_types_fit() {
+fn longest_typed_values_fit_the_buffer() {
     let six: IpAddr = "2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff".parse().unwrap();
     assert_eq!(Value::Address(six).formatted().text(), "2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff");
     assert_eq!(Value::Number(i64::MIN).formatted().text(), "-9223372036854775808");
@@ -125,7 +125,7 @@ fn long_values_that_have_types_fit() {
 }
 
 #[test]
-fn every_letter_of_base64_has_its_bits() {
+fn every_base64_character_decodes() {
     let letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let bits: String = (0..64).map(|value| format!("{value:06b}")).collect();
     let bytes: Vec<u8> = (0..48).map(|at| u8::from_str_radix(&bits[at * 8..at * 8 + 8], 2).unwrap()).collect();
@@ -151,7 +151,7 @@ fn steps(pattern: &str, value: &str, case: Case, context: &Json) -> (TemplateMat
 }
 
 #[test]
-fn each_piece_and_stride_is_counted() {
+fn glob_steps_are_metered() {
     let (long, far) = ("a".repeat(64), format!("{}b", "a".repeat(160)));
     let (start, middle) = (format!("{long}*"), format!("*{long}c*"));
     let behind = format!("{}*c*", "a".repeat(20));
@@ -185,7 +185,7 @@ fn each_piece_and_stride_is_counted() {
 }
 
 #[test]
-fn what_is_tried_in_part_is_unclear() {
+fn partly_evaluated_match_is_indeterminate() {
     let value = format!("{}b", "a".repeat(60));
     // The first pattern matches, and the second does not.
     for (pattern, fit) in [("*?b*", TemplateMatch::Yes), ("*?c*", TemplateMatch::No)] {
@@ -238,7 +238,7 @@ fn each_comparison_is_counted() {
 }
 
 #[test]
-fn what_is_not_tried_is_unclear() {
+fn conditions_beyond_the_budget_are_indeterminate() {
     let rows = [
         json!({"StringEquals": {"x:key": "a"}}),
         json!({"StringNotEquals": {"x:key": "a"}}),

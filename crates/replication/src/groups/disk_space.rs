@@ -21,8 +21,8 @@ use crate::peers::{PeerError, PeerStream};
 /// A follower's responses to append requests.
 type AppendResponses = PeerStream<Result<AppendAnswer, PeerError>>;
 
-/// Returns the error for a leader when this node has paused writes for lack of disk space. The leader retries after a
-/// delay.
+/// Returns the error to send to a leader while this node has paused writes for lack of disk space. The leader retries
+/// after a delay.
 pub(super) fn disk_full(peer: NodeId) -> PeerError {
     let why = "the node's disk is nearly full, and writes are paused until space is freed";
     PeerError::Unreachable { peer, why: why.to_owned() }
@@ -117,8 +117,8 @@ impl Groups {
         }
     }
 
-    /// Passes append requests to a shard group until one with entries arrives while writes are paused. The responses
-    /// then end with an error, because after a clean end the leader would assume that nothing is left to send.
+    /// Passes append requests to a shard group. If entries arrive while writes are paused, ends the response stream
+    /// with an error. If the stream ended normally, the leader would assume that nothing is left to send.
     pub(super) fn append_until_paused(
         &self,
         leader: NodeId,
@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_takes_events_while_its_leader_and_a_majority_have_room() {
+    fn group_accepts_events_while_leader_and_majority_have_disk_space() {
         let check = |leader: Option<u64>, voters: &[u64], full: &[u64], expected: Option<u64>| {
             let space = |stage| DataDisk { stage, ..DataDisk::default() };
             let stage = |node: &u64| if full.contains(node) { DiskPressure::Refusing } else { DiskPressure::Low };

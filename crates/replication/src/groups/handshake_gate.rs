@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn whoever_waits_at_the_gate_passes_when_it_opens_and_gives_up_in_time() {
+    async fn gate_waiters_pass_when_it_opens_or_time_out() {
         let gate = gate();
         assert!(matches!(gate.pass(PEER).await, Err(PeerError::Unreachable { peer: PEER, .. })));
         gate.heartbeat_requested().await;
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_peer_that_is_refused_is_shut_out_and_its_reason_told_once() {
+    async fn rejected_peer_is_blocked_and_logged_once() {
         let gate = gate();
         gate.open(PEER);
         assert!(gate.close(PEER, "it has format 2"));
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_node_that_has_just_started_votes_when_a_lease_is_over_or_its_leader_wishes() {
+    async fn restarted_node_votes_only_after_a_lease_or_for_a_transfer() {
         let gate = gate();
         gate.open(PEER);
         let (vote, handed) = (VoteRequest::default(), VoteRequest { transfer: true, ..VoteRequest::default() });
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_stream_ends_where_the_gate_is_shut_before_it() {
+    async fn stream_ends_when_the_gate_closes() {
         let gate = gate();
         gate.open(PEER);
         let mut flow = gate.while_open(PEER, Box::pin(stream::iter(1..)));

@@ -25,7 +25,7 @@ use crate::upgrade::UpgradeHold;
 /// The outcome of sending a heartbeat to one peer.
 #[derive(Debug)]
 pub(super) enum HeartbeatOutcome {
-    /// The peer responded. Lists the acknowledgments that it received from this node but that the local logs lack.
+    /// The peer responded. Holds what this node acknowledged to the peer but cannot find in its local logs.
     Behind(Vec<AckClaim>),
     /// The peer reports that this node was removed.
     Removed(NodeId),
@@ -33,7 +33,7 @@ pub(super) enum HeartbeatOutcome {
     TooOld {
         /// The level.
         level: u32,
-        /// The build that raised the cluster to it.
+        /// The build that raised the cluster to this feature level.
         build: String,
     },
     /// The peer did not respond, or rejected the heartbeat.

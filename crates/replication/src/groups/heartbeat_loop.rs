@@ -22,7 +22,7 @@ use crate::limits::{GATHER_LIMIT_MS, HEARTBEAT_INTERVAL_MS, HEARTBEAT_LIMIT_MS};
 struct HeartbeatRound {
     behind: Vec<AckClaim>,
     removed_by: BTreeSet<NodeId>,
-    /// Set if this build does not support the cluster's feature level: that level and the build that raised it.
+    /// The cluster's feature level and the build that raised it. Set only if this build does not support that level.
     too_new: Option<(u32, String)>,
     answered: BTreeSet<NodeId>,
 }
@@ -97,7 +97,7 @@ impl HeartbeatRound {
 }
 
 /// Sends heartbeats every second, and immediately to new peers. Gives up leadership while the local clock is too far
-/// off. Returns, which stops the node, if a local log has lost entries or the node was removed from the cluster.
+/// off. Returns if a local log has lost entries or the node was removed from the cluster. Returning stops the node.
 pub(super) async fn run(groups: Arc<Groups>, mut stopped: watch::Receiver<bool>) {
     let mut ticks = tokio::time::interval(Duration::from_millis(HEARTBEAT_INTERVAL_MS));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

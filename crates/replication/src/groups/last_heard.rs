@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_never_heard_is_not_of_late() {
+    fn leader_never_heard_from_is_not_recent() {
         let lately = LastHeard::default();
         assert!(!lately.within(BootMillis(0), 500));
         lately.record(BootMillis(0));

@@ -67,7 +67,7 @@ mod tests {
     const OTHER: NodeId = NodeId(2);
 
     #[test]
-    fn a_lead_that_was_kept_may_be_offered_again_and_one_that_was_not_waits() {
+    fn leadership_transfer_waits_longer_after_an_unstable_one() {
         let mut offers = TransferThrottle::default();
         assert!(!offers.try_transfer(GROUP, OTHER, BootMillis(0)), "nobody was seen to lead");
         assert_eq!(look(&mut offers, ME, 0, 20_000), [2_000, 17_000], "nobody took it");

@@ -24,7 +24,7 @@ use crate::machine::Machine;
 /// How much log a node keeps per group. Byte counts cover writes since the node started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogRetention {
-    /// Log bytes after which rows are flushed, so that the log can be purged.
+    /// Rows are flushed after this many bytes of log writes, so that the log can be purged.
     pub unflushed_bytes: u64,
     /// Log bytes that a leader keeps for an unresponsive replica, so that a short outage needs no snapshot.
     pub absent_bytes: u64,
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_are_flushed_when_much_was_written_whoever_wrote_it() {
+    fn rows_are_flushed_after_enough_writes_on_any_node() {
         let (mut compaction, now) = (CompactionState::default(), LogProgress { last: 1_000, ..LogProgress::default() });
         for (written_mib, expected) in [(0, false), (64, false), (65, true), (66, false), (129, false), (130, true)] {
             assert_eq!(compaction.is_due(now, written_mib * MIB), expected, "{written_mib} MiB");
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_fills_up_keeps_little_of_the_log() {
+    fn low_disk_space_reduces_log_retention() {
         let usual = LogRetention::default();
         let mut compaction = CompactionState::default();
         assert!(!compaction.update_pressure(usual, DiskPressure::Ample, 0));
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn what_many_short_lives_left_in_the_log_is_flushed_once_after_a_start() {
+    fn long_log_is_flushed_once_after_startup() {
         for (last, expected) in [(15_000, false), (15_001, true)] {
             let mut compaction = CompactionState::default();
             assert!(!compaction.is_due(LogProgress::default(), 0), "the log was not read yet");
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_stays_for_a_replica_that_lacks_it_and_not_for_ever() {
+    fn log_is_kept_for_a_lagging_replica_up_to_a_limit() {
         let everybody = [replica(9_990, true), replica(10_000, true)];
         let slow = [replica(2_000, true), replica(10_000, true)];
         let gone = [replica(2_000, false), replica(10_000, true)];
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_answers_and_gets_no_further_is_told_once() {
+    fn stalled_replica_is_reported_once() {
         let mut compaction = CompactionState::default();
         let mut told = |replica: ReplicaProgress, times: u32| -> Vec<u32> {
             (1..=times).filter(|_| !compaction.stalled(&[replica]).is_empty()).collect()

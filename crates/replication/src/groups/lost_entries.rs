@@ -1,4 +1,4 @@
-//! Detects that this node has lost log entries or a vote that it had acknowledged, in which case it must not vote.
+//! Detects whether this node has lost log entries or a vote after acknowledging them. If it has, it must not vote.
 
 use std::collections::BTreeMap;
 
@@ -129,9 +129,10 @@ mod tests {
     }
 
     #[test]
-    fn a_log_is_doubted_before_it_is_given_up() {
+    fn log_loss_is_suspected_before_it_is_confirmed() {
         let ours = |last| [1, 2].map(|group| GroupState { group, term: 3, last, ..GroupState::default() });
-        // The leader's claims and the last local index in each round → whether a loss is suspected or confirmed.
+        // Each round has the leader's claims, the last local index, and whether a loss should be suspected or
+        // confirmed.
         let check = |rounds: &[(&[u32], u64)], expected: &str| {
             let mut suspected = SuspectedLosses::default();
             let weighed = rounds.iter().map(|(says, last)| {
@@ -155,8 +156,9 @@ mod tests {
     }
 
     #[test]
-    fn only_a_leader_of_now_knows_of_a_log_or_a_vote_that_went_back() {
-        // The response's (leads, term), the acknowledged (term, index), the local (term, last) → whether data was lost.
+    fn only_a_current_leader_can_report_a_lost_log_or_vote() {
+        // Each case has the response (leads, term), the acknowledgment (term, index), the local state (term, last
+        // index), and whether data was lost.
         let check = |(leads, term), (followed, index), (own_term, last), expected: bool| {
             let state = |term, last, leads| GroupState {
                 group: 1,

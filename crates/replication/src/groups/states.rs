@@ -34,8 +34,8 @@ fn state<M: Machine>(id: GroupId, group: &Group<M>, node: NodeId) -> GroupState 
     }
 }
 
-/// Returns what a peer has acknowledged to this leader. No lease is needed: acknowledged entries are on the peer's disk
-/// unless a later leader truncated them, in which case the peer has a higher term.
+/// Returns what a peer has acknowledged to this leader. No lease is needed, because acknowledged entries stay on the
+/// peer's disk. Only a later leader can truncate them, and then the peer has a higher term.
 pub(super) fn matching<M: Machine>(id: GroupId, group: &Group<M>, of: NodeId) -> Option<Matching> {
     let term = group.term()?;
     let known = group.replicas().into_iter().find(|replica| replica.node == of)?;

@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_sleep_is_noticed_and_dated_where_it_ends() {
+    fn only_a_suspend_is_detected_and_is_dated_at_wake_up() {
         let began = Instant::now();
         let sleep = SuspendDetector::new(BootMillis(5_000), began);
         // Monotonic time since startup, the boot clock, and the expected time awake, in milliseconds.

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_answer_shows_that_a_node_is_there() {
+    fn one_response_marks_a_peer_as_responsive() {
         let (all, at) = (UnresponsivePeers::default(), BootMillis);
         let owes = |node, now| all.is_overdue(NodeId(node), at(now));
         assert!(!owes(1, 900), "nothing was sent");

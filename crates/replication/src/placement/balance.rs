@@ -29,8 +29,8 @@ pub(super) trait MovableLoad {
     fn restore(&mut self, mark: Self::Mark);
 }
 
-/// Moves units until no path leads from a node to one with at least two units fewer. Terminates because each round
-/// lowers the sum of squared loads.
+/// Moves units of load from heavier nodes to reachable nodes that have at least two units fewer, until there are none.
+/// This terminates because each round lowers the sum of squared loads.
 pub(super) fn even_out(moves: &mut impl MovableLoad) {
     move_while(moves, |load, from, to| count(load, from) >= count(load, to) + 2);
 }

@@ -52,7 +52,7 @@ pub(super) fn choose(
     lead.leaders
 }
 
-/// Leaderships as a load that can move between active voters.
+/// Treats each group's leadership as a unit of load that can move between active voters.
 struct LeaderLoad<'a, 'nodes> {
     usable_nodes: &'a UsableNodes<'nodes>,
     placed: &'a VotersByGroup,

@@ -118,7 +118,7 @@ impl GroupPlacer<'_, '_> {
     }
 }
 
-/// Replicas of shard groups as a load that moves from node to node.
+/// Treats each shard replica as a unit of load that can move between nodes.
 struct ReplicaLoad<'a, 'nodes> {
     usable_nodes: &'a UsableNodes<'nodes>,
     placed: &'a mut VotersByGroup,

@@ -73,7 +73,7 @@ fn a_cluster_grows_and_shrinks() {
     let groups = shards(12);
     let mut all = initial_assignments(12);
     let control = |all: &[Assignment]| (numbers(&all[0].voters), numbers(&all[0].learners));
-    // Zones, voters and learners of the control group, replicas of each node.
+    // Each case has the zones, the control group's expected voters and learners, and each node's expected replicas.
     for (zones, voters, learners, replicas) in [
         ("a", vec![1], vec![], vec![12]),
         ("ab", vec![1], vec![2], vec![12, 0]),
@@ -103,7 +103,7 @@ fn a_cluster_grows_and_shrinks() {
 }
 
 #[test]
-fn who_drains_leads_nothing_and_keeps_the_rest() {
+fn draining_node_loses_leadership_but_keeps_replicas() {
     for zones in ["ab", "abc", "abcabc", "aab"] {
         let (mut nodes, groups) = (nodes(zones), shards(12));
         let all = carried_out(&initial_assignments(12), &plan(&nodes, &groups, &initial_assignments(12), 3));
@@ -133,8 +133,8 @@ fn two_nodes_that_lead_three_groups_both_take_events() {
 }
 
 #[test]
-fn a_node_more_takes_its_share_and_no_more() {
-    // Zones before; zones after; the fewest and most replicas that may move.
+fn added_node_gets_only_its_share_of_replicas() {
+    // Each case has the zones before and after, and the minimum and maximum number of replicas that may move.
     for (before, after, fewest, most) in [
         ("abc", "abca", 6, 6),
         ("abcabc", "abcabca", 4, 4),
@@ -160,7 +160,7 @@ fn moved(before: &[Assignment], after: &[Assignment]) -> usize {
 }
 
 #[test]
-fn nothing_is_planned_for_nobody() {
+fn plan_is_empty_without_usable_nodes() {
     assert_eq!(plan(&[], &shards(3), &initial_assignments(3), 3), RebalancePlan::default());
     let leaving = [node(1, "a", NodeState::Leaving)];
     assert_eq!(plan(&leaving, &shards(3), &initial_assignments(3), 3), RebalancePlan::default());

@@ -178,7 +178,7 @@ fn cut(wire: &MemoryNetwork, node: NodeId) {
 }
 
 #[tokio::test]
-async fn a_group_of_three_goes_on_without_its_leader() {
+async fn three_node_group_survives_leader_failure() {
     let wire = Arc::new(MemoryNetwork::default());
     let nodes = three(&wire).await;
     let old = nodes[0].group.lease_term().expect("a leader that a quorum confirms");
@@ -217,7 +217,7 @@ async fn a_group_of_three_goes_on_without_its_leader() {
 }
 
 #[tokio::test]
-async fn whoever_lost_everything_is_sent_the_rows_and_each_chunk_once() {
+async fn empty_replica_receives_each_snapshot_chunk_once() {
     let wire = Arc::new(MemoryNetwork::default());
     let nodes = three(&wire).await;
     let first = &nodes[0].group;
@@ -278,7 +278,7 @@ fn pinned(node: &Node) -> (SnapshotHead, Vec<SnapshotPart>) {
 }
 
 #[tokio::test]
-async fn a_snapshot_that_breaks_off_leaves_the_group_as_it_was_and_goes_on_where_it_stopped() {
+async fn interrupted_snapshot_leaves_the_group_unchanged_and_resumes() {
     let wire = Arc::new(MemoryNetwork::default());
     let nodes = three(&wire).await;
     let (first, third) = (&nodes[0].group, &nodes[2]);
@@ -331,7 +331,7 @@ async fn a_snapshot_that_breaks_off_leaves_the_group_as_it_was_and_goes_on_where
 }
 
 #[tokio::test]
-async fn what_came_of_a_snapshot_whose_sender_stays_away_is_dropped() {
+async fn partial_snapshot_from_a_silent_sender_is_discarded() {
     let wire = Arc::new(MemoryNetwork::default());
     let nodes = three(&wire).await;
     let third = &nodes[2];

@@ -14,7 +14,7 @@ use crate::peers::PeerStream;
 
 type Shared<T> = Arc<Mutex<Option<PeerStream<T>>>>;
 
-/// Drops the request stream when it is dropped itself.
+/// A guard that drops the request stream when it goes out of scope.
 pub(super) struct CancelOnDrop<T>(Shared<T>);
 
 /// The stream given to the HTTP library.

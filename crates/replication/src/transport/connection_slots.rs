@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_take_no_nodes_place_and_a_node_no_others() {
+    fn clients_and_nodes_cannot_take_the_slots_of_other_nodes() {
         let slots = Arc::new(PeerSlots::default());
         let handshakes: Vec<_> =
             (0..ADDRESS_LIMIT_HANDSHAKES).map(|_| slots.reserve_handshake(from(1)).unwrap()).collect();
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn who_joins_has_few_places_and_a_rate() {
+    fn join_connections_are_limited_in_number_and_rate() {
         let slots = Arc::new(PeerSlots::default());
         let held: Vec<_> = std::iter::from_fn(|| slots.join(BootMillis(5_000))).collect();
         assert_eq!(held.len(), JOIN_LIMIT_CONNECTIONS);

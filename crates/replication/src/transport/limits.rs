@@ -44,8 +44,8 @@ pub const STREAM_WINDOW_BYTES: u32 = 262_144;
 pub const SEND_BUFFER_BYTES: usize = 1_048_576;
 /// Maximum size of a call's header list.
 pub const HEADERS_LIMIT_BYTES: u32 = 16 * 1_024;
-/// Maximum calls reset before being accepted; one more closes the connection (CVE-2023-44487). High, because peers
-/// cancel all calls of a group at once.
+/// Maximum number of calls that a peer may reset before they are accepted. Exceeding it closes the connection
+/// (CVE-2023-44487). The limit is high because peers cancel all calls of a group at once.
 pub const CONNECTION_LIMIT_RESETS_PENDING: usize = 512;
 /// Maximum calls that this side resets for protocol errors; one more closes the connection (CVE-2025-8671).
 pub const CONNECTION_LIMIT_RESETS_LOCAL: usize = 1_024;

@@ -75,7 +75,7 @@ mod tests {
     const PEER: NodeId = NodeId(2);
 
     #[test]
-    fn what_was_certainly_not_done_stays_so_on_the_way() {
+    fn no_effect_errors_survive_status_conversion() {
         let why = || "why".to_owned();
         for (told, nothing_done) in [
             (PeerError::Refused { peer: PEER, why: why() }, true),
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_peers_own_words_refuse() {
+    fn only_a_status_from_the_peer_counts_as_a_rejection() {
         for (code, refused) in [
             (Code::PermissionDenied, true),
             (Code::InvalidArgument, true),

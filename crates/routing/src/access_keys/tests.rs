@@ -126,7 +126,7 @@ async fn drawn(world: &KeyFixture, uid: u64) -> GeneratedAccessKey {
 }
 
 #[tokio::test]
-async fn a_key_is_drawn_as_iam_draws_them_and_shows_its_secret_to_nobody() {
+async fn generated_key_has_iam_format_and_hides_its_secret() {
     let world = KeyFixture::begun().await;
     let mut seen = BTreeSet::new();
     for _ in 0..50 {
@@ -142,7 +142,7 @@ async fn a_key_is_drawn_as_iam_draws_them_and_shows_its_secret_to_nobody() {
 }
 
 #[test]
-fn letters_are_those_of_base32_and_base64() {
+fn encoding_matches_base32_and_base64() {
     // The unpadded test vectors from RFC 4648, section 10.
     assert_eq!(encode(b"fooba", ID_ALPHABET), "MZXW6YTB");
     assert_eq!(encode(b"foobar", SECRET_ALPHABET), "Zm9vYmFy");
@@ -151,7 +151,7 @@ fn letters_are_those_of_base32_and_base64() {
 }
 
 #[tokio::test]
-async fn a_key_is_found_by_its_id_with_user_secret_and_whether_it_is_in_force() {
+async fn key_lookup_returns_user_secret_and_status() {
     let world = KeyFixture::begun().await;
     let key = drawn(&world, 5).await;
     let id = key.id.as_str();
@@ -170,7 +170,7 @@ async fn a_key_is_found_by_its_id_with_user_secret_and_whether_it_is_in_force() 
 }
 
 #[tokio::test]
-async fn a_sealed_secret_opens_in_its_own_row_alone() {
+async fn secret_decrypts_only_for_its_own_row() {
     let world = KeyFixture::begun().await;
     let (key, other) = (drawn(&world, 5).await, drawn(&world, 5).await);
     let id = key.id.as_str();
@@ -195,7 +195,7 @@ async fn a_sealed_secret_opens_in_its_own_row_alone() {
 }
 
 #[tokio::test]
-async fn without_a_key_or_chance_nothing_is_drawn() {
+async fn key_generation_fails_without_a_data_key_or_randomness() {
     let world = KeyFixture::begun().await;
     let view = world.with(&[user(5, ACCOUNT, Vec::new()), user(6, ACCOUNT + 1, Vec::new())]);
     let other = view.iam.user(AccountId::from_number(ACCOUNT + 1).unwrap(), "u6").unwrap();

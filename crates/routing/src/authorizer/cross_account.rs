@@ -2,8 +2,8 @@
 //!
 //! In: a view, the principal's ARN, attributes supplied by the owner, and an action on the owner's resource.
 //! Out: the outcome of the owner's own statements, and whether the other account allows the action.
-//! Never: revealing the other account's policies, tags or organization path, or whether a principal exists that the
-//! resource does not allow.
+//! Never: revealing the other account's policies, tags or organization path. A principal's existence is revealed only
+//! if the resource allows it.
 
 use std::sync::{Arc, LazyLock};
 

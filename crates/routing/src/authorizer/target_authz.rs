@@ -4,9 +4,9 @@
 //! Out: success, or a human-readable reason for the denial.
 //! Never: allowing delivery to another account's resource unless that resource grants it.
 //!
-//! With a role, its session is authorized like any other caller. Without one, the events service acts as itself. It may
-//! then invoke targets in the rule's account unless explicitly denied, because the target's creator had that
-//! permission. In other accounts the resource policy must allow it.
+//! If the target has a role, the role's session is authorized like any other caller. Otherwise the events service is
+//! the caller. The service may invoke targets in the rule's account unless explicitly denied, because the target's
+//! creator had that permission. A target in another account must allow the service in its resource policy.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ use crate::view::{self, Lane, View};
 pub const SEND_MESSAGE: &str = "sqs:SendMessage";
 /// The action of delivering to an event bus. Its requests carry the event's source and detail type.
 pub const PUT_EVENTS: &str = "events:PutEvents";
-/// The action of delivering to a target that has no AWS service with an action of its own.
+/// The action for delivering to a target kind that has no equivalent AWS action.
 pub const INVOKE_TARGET: &str = "bascule:InvokeTarget";
 
 /// Which events may be delivered to a target.
@@ -170,7 +170,7 @@ pub fn rule_arn(view: &View, lane: &Lane) -> Option<Arn> {
     Some(Arn::rule(&view.cluster.as_ref()?.scope.of_account(account), &bus.name, &rule.name))
 }
 
-/// The role in which the lane's target is invoked: its own, else its rule's.
+/// Returns the role used to invoke the lane's target: the target's role if it has one, otherwise the rule's.
 fn role_of(view: &View, lane: &Lane) -> Option<String> {
     let of_rule = || view.rule(lane.rule)?.settings.role.as_ref();
     lane.target.role.as_ref().or_else(of_rule).map(ToString::to_string)

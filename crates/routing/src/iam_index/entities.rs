@@ -267,7 +267,8 @@ pub struct User {
     pub description: String,
     /// Its policies and tags.
     pub grants: Grants,
-    /// Its certificate identities. `Err` holds the text of one that this build cannot parse, which authenticates nobody.
+    /// The user's certificate identities. If this build cannot parse an identity, `Err` holds its text and it cannot be
+    /// used to authenticate.
     pub identities: Vec<Result<Identity, String>>,
     /// Its access keys, ordered by id.
     pub access_keys: Vec<AccessKey>,
@@ -306,7 +307,7 @@ pub struct AccessKey {
     pub id: String,
     /// Whether it can be used.
     pub active: bool,
-    /// Only `access_keys` decrypts it.
+    /// The encrypted secret. Only the `access_keys` module decrypts it.
     pub(crate) encrypted_secret: Bytes,
     /// When it was created.
     pub created: Millis,
@@ -364,7 +365,7 @@ pub struct ManagedPolicy {
     pub versions: Vec<Version>,
     /// The number of the version that applies.
     pub default_version: u32,
-    /// How many principals, accounts, units or roots it is attached to.
+    /// The number of principals, accounts, units and roots that the policy is attached to.
     pub attachments: u32,
     /// How many principals use it as their permissions boundary.
     pub bounded: u32,

@@ -42,7 +42,8 @@ fn member(number: u64, parent: &str) -> AccountRow {
     AccountRow { number, parent: parent.to_owned(), attached: full(), epoch: number, ..AccountRow::default() }
 }
 
-/// `r-aaaa` has `ou-aaaa-1` with account 2, and below it `ou-aaaa-2` with account 3.
+/// Builds a tree. The root `r-aaaa` contains `ou-aaaa-1`, which contains account 2 and `ou-aaaa-2`. Account 3 is in
+/// `ou-aaaa-2`.
 fn tree() -> IamIndex {
     let mut iam = IamIndex::default();
     iam.put_organization(organization());
@@ -55,7 +56,7 @@ fn tree() -> IamIndex {
 }
 
 #[test]
-fn accounts_stand_in_the_tree() {
+fn accounts_are_located_in_the_tree() {
     let iam = tree();
     for (number, path, levels) in [
         (1, Some("o-aaaaaaaaaa/r-aaaa/"), None),
@@ -76,14 +77,14 @@ fn accounts_stand_in_the_tree() {
 }
 
 #[test]
-fn rows_that_lead_in_a_circle_lead_nowhere() {
+fn cyclic_unit_rows_give_no_path() {
     let mut iam = tree();
     iam.put_unit(unit(1, "ou-aaaa-1", "ou-aaaa-2", full()));
     assert_eq!(iam.path(account(3)), None);
     assert!(iam.levels(account(3), PolicyKind::ServiceControl).unwrap().iter().any(|level| level.is_empty()));
 }
 
-/// Whether a user with these policies may do something under these levels.
+/// Whether a user with these policies is allowed, given these levels of control policies.
 fn allowed(levels: &[Box<[Arc<Policy>]>], identity: &[Arc<Policy>], boundary: Option<&Policy>) -> bool {
     let kind = PrincipalKind::User { arn: "arn:aws:iam::000000000003:user/u", name: "u" };
     let request = Request {
@@ -99,7 +100,7 @@ fn allowed(levels: &[Box<[Arc<Policy>]>], identity: &[Arc<Policy>], boundary: Op
 }
 
 #[test]
-fn what_this_build_cannot_read_denies() {
+fn unreadable_policies_deny() {
     let mut iam = tree();
     let good = [compile_policy(Document::Identity, "own", ALLOW)];
     let levels = |iam: &IamIndex| iam.levels(account(3), PolicyKind::ServiceControl).unwrap();
@@ -125,7 +126,7 @@ fn what_this_build_cannot_read_denies() {
 }
 
 #[test]
-fn an_arn_leads_to_its_own_alone() {
+fn arn_resolves_only_to_its_own_entity() {
     let mut iam = tree();
     let version = VersionRow { number: 2, document: ALLOW.to_owned(), created_ms: 0 };
     let row = PolicyRow {
@@ -188,7 +189,7 @@ fn user(uid: u64, name: u8, identities: &[u8], keys: &[u8]) -> UserRow {
 proptest! {
     /// Follows the state machine's rules: names, identities and access keys are unique, and users are never renamed.
     #[test]
-    fn changes_lead_where_a_beginning_does(changes in changes()) {
+    fn incremental_updates_match_a_full_rebuild(changes in changes()) {
         let mut iam = IamIndex::default();
         let mut model: BTreeMap<u64, (u8, Vec<u8>, Vec<u8>)> = BTreeMap::new();
         for change in changes {

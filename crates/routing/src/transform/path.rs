@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_find_what_stands_there() {
+    fn input_paths_select_the_expected_values() {
         let event = r#" {"a":{"b-c":[1.10,{"d":"x"},{"d":[]}],"e/f":null,"t":1,"t":2},"r":["one","two"],"ü":"u"} "#;
         for (path, found) in [
             ("$", Some(event.trim())),
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_path_is_refused() {
+    fn invalid_input_paths_are_rejected() {
         for bad in [
             "",
             "a",

@@ -116,7 +116,7 @@ fn in_string(raw: &str) -> String {
     }
 }
 
-/// The name of the placeholder with which the text begins.
+/// Returns the name of the placeholder at the start of the text.
 fn variable(text: &str) -> Option<&str> {
     let (name, _) = text.strip_prefix('<')?.split_once('>')?;
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-' | b'.');

@@ -31,9 +31,10 @@ fn made(input: &Input) -> Result<String, String> {
     transform.apply(EVENT_TEXT, ABOUT).map_err(|refused| refused.to_string())
 }
 
-/// <https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-transform-target-input.html>: the kinds of its examples.
+/// Covers each kind of example in
+/// <https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-transform-target-input.html>.
 #[test]
-fn templates_give_what_the_page_says() {
+fn templates_match_the_documented_examples() {
     for (template, expected) in [
         (r#""instance <instance> is in <state>""#, r#""instance i-0123456789 is in RUNNING""#),
         (r#""instance \"<instance>\" is in <state>""#, r#""instance \"i-0123456789\" is in RUNNING""#),
@@ -71,7 +72,7 @@ fn templates_give_what_the_page_says() {
 }
 
 #[test]
-fn what_no_event_can_make_right_is_refused_at_once() {
+fn always_invalid_templates_are_rejected_at_compile_time() {
     for (template, told) in [
         (r#""<nobody>""#, "InputTemplate for target t contains invalid placeholder nobody."),
         (r#""<aws.events.other>""#, "InputTemplate for target t contains invalid placeholder aws.events.other."),
@@ -103,7 +104,7 @@ fn what_no_event_can_make_right_is_refused_at_once() {
 }
 
 #[test]
-fn what_an_event_breaks_is_a_failed_delivery() {
+fn event_specific_transform_errors_fail_the_delivery() {
     let compiled = |template: &str| Transform::compile("t", &input(template)).unwrap().apply(EVENT_TEXT, ABOUT);
     for template in [r#"{"a": <missing>}"#, r#"{"a": "<said>"}"#, "<missing>"] {
         assert!(matches!(compiled(template), Err(TransformError::NotJson(_))), "{template}");
@@ -130,7 +131,7 @@ fn constants_and_parts() {
 }
 
 #[test]
-fn deep_paths_over_long_events_end() {
+fn deep_paths_on_large_events_are_bounded() {
     let path = format!("${}", ".a".repeat(120));
     let paths: Vec<_> = (0..100).map(|nth| (format!("v{nth}"), path.clone())).collect();
     let template = (0..100).map(|nth| format!("<v{nth}>")).collect::<Vec<_>>().join(",");

@@ -32,7 +32,7 @@ pub struct Bus {
     pub account: AccountId,
     /// Its name.
     pub name: BusName,
-    /// What its owner configured.
+    /// The bus's settings.
     pub settings: bus::Bus,
     /// Its tags.
     pub tags: BTreeMap<String, String>,
@@ -95,7 +95,7 @@ pub struct Rule {
     pub creator: AccountId,
     /// Its name.
     pub name: RuleName,
-    /// What its owner configured.
+    /// The rule's settings.
     pub settings: rule::Rule,
     /// Its tags.
     pub tags: BTreeMap<String, String>,

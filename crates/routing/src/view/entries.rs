@@ -21,7 +21,7 @@ pub struct Queue {
     pub uid: Uid,
     /// The owning account.
     pub account: AccountId,
-    /// What its owner configured.
+    /// The queue's settings.
     pub settings: queue::Queue,
     /// The text of its resource policy; empty if it has none.
     pub document: String,

@@ -90,7 +90,7 @@ impl View {
         self.resources.list(kind, account)
     }
 
-    /// The resources of an account that refer to the one with this uid.
+    /// Returns the account's resources that refer to the given uid.
     pub fn users_of(&self, account: AccountId, uid: Uid) -> impl Iterator<Item = &Arc<Resource>> {
         self.resources.users(account, uid)
     }

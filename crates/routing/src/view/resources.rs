@@ -69,7 +69,7 @@ impl Resource {
         })
     }
 
-    /// The uid of the resource of this kind that it refers to.
+    /// Returns the uid of the referenced resource of the given kind.
     #[must_use]
     pub fn reference(&self, kind: &str) -> Option<Uid> {
         self.references.get(kind).map(|(_, uid)| *uid)

@@ -115,7 +115,7 @@ pub struct Init {
     /// Region of all ARNs.
     #[prost(string, tag = "4")]
     pub region: String,
-    /// The shard groups, ascending; each confirms every tombstone.
+    /// The shard group ids, in ascending order. Each of these groups must confirm every tombstone.
     #[prost(uint32, repeated, tag = "5")]
     pub groups: Vec<u32>,
     /// If absent, EventBridge's quotas apply.
@@ -145,8 +145,8 @@ pub struct RaiseLevel {
     /// The proposing build. Older builds name it in their error when they can no longer start.
     #[prost(string, tag = "2")]
     pub build: String,
-    /// The control index of the last node change when the members' levels were checked. The command is rejected if a
-    /// node has joined since.
+    /// The control index of the latest node change, as read when checking the members' levels. The command is rejected
+    /// if a node has joined since.
     #[prost(uint64, tag = "3")]
     pub placement_at: u64,
 }
@@ -439,12 +439,12 @@ pub struct Fired {
     /// The rule's uid, which distinguishes it from a later rule with the same name.
     #[prost(uint64, tag = "2")]
     pub uid: u64,
-    /// When it was due, milliseconds.
+    /// The due time, in milliseconds.
     #[prost(uint64, tag = "3")]
     pub due_ms: u64,
 }
 
-/// An encoded fault: its type number from `control::reply`, and its text and number fields in order.
+/// An encoded fault: a type code from `control::reply`, plus its string and integer fields, each in order.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Fault {
     /// The fault's type number.

@@ -92,7 +92,7 @@ mod tests {
     use crate::codec::shard::Stamp;
 
     #[test]
-    fn what_is_not_ours_is_refused() {
+    fn invalid_encodings_are_rejected() {
         let stamp = Stamp { control_index: 9, rules: vec![1, 2], ..Stamp::default() };
         let bytes = encode(&stamp);
         assert_eq!(decode::<Stamp>(&bytes), Ok(stamp));
@@ -108,10 +108,10 @@ mod tests {
         assert!(matches!(with(|b| b.truncate(4)), Err(CodecError::Malformed(_))));
     }
     #[test]
-    fn another_nodes_fields_stand_in_order() {
+    fn reordered_fields_from_a_peer_are_rejected() {
         let receipt = crate::codec::shard::Receipt { queue: 1, sequence: 2, ..Default::default() };
         assert_eq!(decode_foreign(&encode(&receipt)), Ok(receipt));
-        // Of the same length and meaning, with the fields swapped.
+        // Swap the fields, which changes neither the length nor the meaning.
         let swapped = Bytes::from_static(&[VERSION, 0x10, 2, 0x08, 1]);
         assert_eq!(decode(&swapped), Ok(receipt));
         assert_eq!(decode_foreign::<crate::codec::shard::Receipt>(&swapped), Err(CodecError::NotCanonical));

@@ -47,7 +47,7 @@ mod tests {
     use crate::codec::{decode, encode};
 
     #[test]
-    fn a_payload_comes_back_and_shows_nothing() {
+    fn payload_round_trips_and_is_redacted() {
         let payload =
             Payload { body: Bytes::from_static(b"{}"), trace_header: "Root=1-5e".to_owned(), attributes: Vec::new() };
         assert_eq!(decode::<Payload>(&encode(&payload)), Ok(payload.clone()));

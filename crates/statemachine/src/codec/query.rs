@@ -224,7 +224,7 @@ pub struct Depth {
     /// Messages that can be received now.
     #[prost(uint64, tag = "1")]
     pub visible: u64,
-    /// Messages that are received and neither deleted nor visible again.
+    /// Messages that have been received and are still hidden.
     #[prost(uint64, tag = "2")]
     pub in_flight: u64,
     /// When the oldest message was enqueued, in group time.
@@ -289,7 +289,7 @@ pub struct TargetStatusMessage {
     /// Whether there are more than were counted.
     #[prost(bool, tag = "4")]
     pub more: bool,
-    /// Why its lane is detached, if it is.
+    /// The reason why the target's lane is detached, if any.
     #[prost(enumeration = "DetachReason", optional, tag = "5")]
     pub detached: Option<i32>,
     /// The leader's newest attempts. Since feature level 1.
@@ -297,7 +297,7 @@ pub struct TargetStatusMessage {
     pub last_attempts: Option<LastAttempts>,
 }
 
-/// A node's newest successful and newest failed attempt to deliver to one target.
+/// This node's latest successful and latest failed delivery attempt for one target.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct LastAttempts {
     /// Time of the success in Unix milliseconds; zero if none is known.

@@ -41,7 +41,7 @@ pub struct Entry {
     /// Group time in milliseconds since the Unix epoch, stamped by the leader; never less than the entry before.
     #[prost(uint64, tag = "1")]
     pub time_ms: u64,
-    /// Zero, or the term whose leader proposed this; apply drops the entry if its own term differs.
+    /// If nonzero, the entry takes effect only if it was written in this term.
     #[prost(uint64, tag = "2")]
     pub only_in_term: u64,
     /// The commands, applied in order.
@@ -197,7 +197,7 @@ pub enum FinalStatus {
     DeadLettered = 2,
     /// The rule, target, queue or bus was deleted.
     Cancelled = 3,
-    /// Its key was destroyed, or its frame fails authentication.
+    /// The event's key was destroyed, or its encrypted frame fails authentication.
     Undecryptable = 4,
     /// The bus's own dead-letter table was full.
     Expired = 5,
@@ -212,7 +212,7 @@ pub struct Outcome {
     /// The target's uid.
     #[prost(uint64, tag = "2")]
     pub target: u64,
-    /// How it ended.
+    /// The delivery's final state.
     #[prost(enumeration = "FinalStatus", tag = "3")]
     pub terminal: i32,
     /// A short reason code such as `rule-gone`. Empty if delivered.
@@ -332,12 +332,12 @@ pub struct RefRow {
 /// Row of `Exceptions`.
 #[derive(Clone, PartialEq, Message)]
 pub struct ExceptionRow {
-    /// The finished targets of an event above the watermark, sorted by uid.
+    /// The uids of the targets whose delivery has finished, sorted. Stored for events above the watermark.
     #[prost(uint64, repeated, tag = "1")]
     pub done: Vec<u64>,
 }
 
-/// Row of `Counts`. A bus uses only `held`, a queue only `due_from_ms` and `size`, and a target the other fields.
+/// Row of `Counts`. A bus uses only `held`. A queue uses only `due_from_ms` and `size`. A target uses the other fields.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct CountRow {
     /// Successful deliveries.
@@ -441,7 +441,7 @@ pub struct MessageRow {
     /// When the message was enqueued, in group time.
     #[prost(uint64, tag = "6")]
     pub enqueued_ms: u64,
-    /// When it is visible next, group time.
+    /// When the message next becomes visible, in group time.
     #[prost(uint64, tag = "7")]
     pub due_ms: u64,
     /// How often it was received.
@@ -453,7 +453,7 @@ pub struct MessageRow {
     /// The frame's record kind, as numbered by `keyring`.
     #[prost(uint32, tag = "10")]
     pub kind: u32,
-    /// When it was first received, group time; zero before that.
+    /// When the message was first received, in group time. Zero if it has not been received.
     #[prost(uint64, tag = "11")]
     pub first_received_ms: u64,
 }
@@ -512,7 +512,7 @@ pub struct Receipt {
     /// The target's uid, which distinguishes messages from the same event in one queue.
     #[prost(uint64, tag = "3")]
     pub target: u64,
-    /// The receive count that the handle was made for.
+    /// The message's receive count when the receipt handle was issued.
     #[prost(uint32, tag = "4")]
     pub received: u32,
 }

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn reasons_are_cut_between_characters() {
+    fn reasons_are_truncated_at_character_boundaries() {
         let long = "ß".repeat(ERROR_TEXT_LIMIT_CHARS + 1);
         assert_eq!(truncate_reason(&long), "ß".repeat(ERROR_TEXT_LIMIT_CHARS));
         assert_eq!(check_reason(truncate_reason(&long)), Ok(truncate_reason(&long)));

@@ -32,8 +32,7 @@ pub(super) enum EpochOwner {
     Organization,
 }
 
-/// The encoded fields of a row that affect authorization, per epoch owner. Owners that the row does not affect are
-/// absent.
+/// The fields of a row that affect authorization, encoded separately for each affected account or organization.
 pub(super) type AuthFingerprint = BTreeMap<EpochOwner, Bytes>;
 
 /// Computes the authorization fingerprint of an encoded row.
@@ -62,7 +61,8 @@ pub(super) fn check_unchanged(ctx: &CommandContext<'_, '_>, command: &Command) -
     if moved { Err(Fault::Conflict { index: ctx.index }.into()) } else { Ok(()) }
 }
 
-/// Advances to `index` each epoch for which a changed row's fingerprint differs between `before` and `rows`.
+/// Compares each changed row's fingerprint in `before` and `rows`. If they differ, advances the affected epoch to
+/// `index`.
 ///
 /// INVARIANT CO-1: a command advances an epoch if and only if it changes data that authorization reads. This is
 /// detected by comparing rows, so no command can forget to do it.
@@ -159,7 +159,8 @@ pub(super) fn unit(row: &UnitRow) -> AuthFingerprint {
     one(EpochOwner::Organization, &UnitRow { uid, id, parent, attached, ..UnitRow::default() })
 }
 
-/// Fingerprints an account: parent and policies for the organization's epoch, and the closed flag for its own.
+/// Fingerprints an account. Its parent and policies affect the organization's epoch. Its closed flag affects the
+/// account's own epoch.
 pub(super) fn account(row: &AccountRow) -> AuthFingerprint {
     let AccountRow { number, parent, closed, attached, .. } = row.clone();
     let mut fingerprint =

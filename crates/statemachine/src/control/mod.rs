@@ -61,7 +61,7 @@ use crate::ports::tables::{Read, TableError};
 pub struct ControlPosition {
     /// Its index.
     pub index: u64,
-    /// The term whose leader wrote it.
+    /// The term in which the entry was written.
     pub term: u64,
 }
 
@@ -86,7 +86,7 @@ pub enum Error {
     NewerLevel {
         /// The level.
         level: u32,
-        /// The build that raised the cluster to it.
+        /// The build that raised the cluster to this feature level.
         build: String,
     },
     /// The log index or the uid counter exceeds 48 bits.

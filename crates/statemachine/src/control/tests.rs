@@ -26,7 +26,8 @@ use crate::overlay::InMemory;
 
 const DAY_MS: u64 = 86_400_000;
 
-/// The rows, the state built from effects, and a clock.
+/// A test fixture for the control state machine. It holds the stored rows, an in-memory state that is updated from each
+/// command's effects, and a clock.
 #[derive(Default)]
 struct World {
     rows: InMemory,
@@ -126,7 +127,7 @@ fn uid(counter: u64) -> u64 {
     Uid::new(7, counter).unwrap().0
 }
 
-/// Returns a success for the uid with this counter. Zero means no uid.
+/// Builds the expected success result for a resource, given the counter part of its uid. Zero means no uid.
 fn done(counter: u64) -> Outcome {
     Outcome::Done(CommandSuccess::for_uid(if counter == 0 { 0 } else { uid(counter) }))
 }
@@ -240,7 +241,7 @@ fn queue(name: &str, visibility_ms: u64) -> Kind {
 }
 
 #[test]
-fn a_cluster_begins_once() {
+fn cluster_is_initialized_only_once() {
     let mut world = World::default();
     let refused = world.run(queue("q", 1));
     assert!(matches!(refused, Outcome::Refused(Fault::Unavailable { .. })), "{refused:?}");
@@ -366,7 +367,7 @@ fn rules() {
 }
 
 #[test]
-fn targets_keep_their_uid_with_their_arn() {
+fn target_keeps_its_uid_while_its_arn_is_unchanged() {
     let mut world = World::initialized();
     let put = |list: &[(&str, String)]| targets("default", "r", list);
     let failed = |id: &str, fault: Fault| {
@@ -454,7 +455,7 @@ fn connections_and_destinations() {
 }
 
 #[test]
-fn what_is_not_said_of_a_queue_stays() {
+fn queue_update_keeps_omitted_settings() {
     let mut world = World::initialized();
     let update = |name: &str, visibility_ms, max_messages| {
         Kind::UpdateQueue(wire::UpdateQueue {
@@ -490,7 +491,7 @@ fn queues() {
 }
 
 #[test]
-fn a_request_is_answered_once_a_day() {
+fn requests_are_deduplicated_for_a_day() {
     let mut world = World::initialized();
     let create = world.bus("a");
     assert_eq!(world.request(create, "id", b"a"), done(2));
@@ -539,7 +540,7 @@ fn entries_of_another_term_and_stale_writers_change_nothing() {
 }
 
 #[test]
-fn what_a_later_build_says_stops_the_group() {
+fn command_from_a_newer_build_stops_the_group() {
     let world = World::initialized();
     let unknown_state = Kind::PutRule(wire::Rule { bus: "default".to_owned(), state: 99, ..wire::Rule::default() });
     for command in [None, Some(Command::default()), Some(Command { kind: Some(unknown_state), ..Command::default() })] {

@@ -1,4 +1,4 @@
-//! The cluster, its nodes and their assignments as domain types, for the view and for code that runs without one.
+//! Domain types for the cluster, its nodes and their group assignments. Used by the view, and by code that has no view.
 
 use bascule_model::arn::Scope;
 use bascule_model::id::ClusterId;
@@ -91,7 +91,7 @@ impl ClusterNode {
 /// Reads the cluster; `None` before it is initialized.
 ///
 /// # Errors
-/// [`Error`] if a row cannot be read or decoded.
+/// Fails if a row cannot be read or decoded.
 pub fn cluster(read: &dyn Read) -> Result<Option<Cluster>, Error> {
     let invalid = || CodecError::Malformed("the cluster id or scope is invalid".to_owned()).into();
     state::meta(read)?.map(|row| Cluster::from_row(&row).ok_or_else(invalid)).transpose()
@@ -100,7 +100,7 @@ pub fn cluster(read: &dyn Read) -> Result<Option<Cluster>, Error> {
 /// Reads all nodes, including removed ones, ordered by id.
 ///
 /// # Errors
-/// [`Error`] if a row cannot be read or decoded.
+/// Fails if a row cannot be read or decoded.
 pub fn nodes(read: &dyn Read) -> Result<Vec<ClusterNode>, Error> {
     Ok(state::nodes(read)?.into_iter().map(ClusterNode::from_row).collect())
 }
@@ -108,7 +108,7 @@ pub fn nodes(read: &dyn Read) -> Result<Vec<ClusterNode>, Error> {
 /// Reads the assignments, ordered by group.
 ///
 /// # Errors
-/// [`Error`] if a row cannot be read or decoded.
+/// Fails if a row cannot be read or decoded.
 pub fn assignments(read: &dyn Read) -> Result<Vec<Assignment>, Error> {
     Ok(state::assignments(read)?.iter().filter_map(|row| row.assignment.as_ref()).map(Assignment::of).collect())
 }

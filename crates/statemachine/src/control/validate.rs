@@ -5,8 +5,8 @@ use crate::codec::control::{
     Principal, PrincipalKind, ResourceKind, ResourceName, RuleState,
 };
 
-/// Whether this build knows the command and all its enum values. Unknown ones would stop the group; missing ones are
-/// merely rejected by apply.
+/// Whether this build knows the command and all its enum values. An unknown value would stop the group, whereas a
+/// missing value only causes the command to be rejected.
 pub(crate) fn is_known(command: &Command) -> bool {
     let Some(kind) = &command.kind else { return false };
     // No wildcard arm, so that each new kind must be checked for enum fields.

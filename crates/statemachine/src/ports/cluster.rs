@@ -180,7 +180,7 @@ pub enum StopBlocker {
     NoLeader(GroupId),
     /// The node leads a group: it should be drained first.
     Leads(GroupId),
-    /// Without the node a group could commit nothing.
+    /// Stopping the node would leave a group without a majority.
     NoQuorum {
         /// The group.
         group: GroupId,
@@ -229,7 +229,7 @@ impl Status {
         self.groups.iter().filter(|(_, group)| group.leader == Some(node)).count()
     }
 
-    /// Why the node should not be stopped now; empty if it may be.
+    /// Returns the reasons not to stop the node now. Empty if stopping is safe.
     #[must_use]
     pub fn stop_blockers(&self, node: NodeId) -> Vec<StopBlocker> {
         let mut obstacles = Vec::new();
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_may_stop_where_the_others_are_enough() {
+    fn node_may_stop_if_enough_others_remain() {
         let (yes, no) = (true, false);
         let no_quorum = |left, needed| StopBlocker::NoQuorum { group: GroupId(7), left, needed };
         for (leader, replicas, margin, obstacles) in [

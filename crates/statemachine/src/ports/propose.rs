@@ -107,8 +107,8 @@ pub struct LedGroup {
     pub limit_bytes: usize,
 }
 
-/// Proposes commands to a group's leader, local or remote, and returns the replies once they are durable and applied
-/// there. Never writes a command twice: an unknown outcome is reported as an error.
+/// Proposes commands to a group's leader, local or remote. Replies are returned once the commands are durable and the
+/// leader has applied them. A command is never written twice: an unknown outcome is reported as an error.
 ///
 /// One caller's commands to a group are applied in call order. Commands from several callers may share an entry.
 pub trait Propose: Send + Sync {
@@ -130,14 +130,14 @@ pub trait Propose: Send + Sync {
     /// The shard groups that this node leads now, ascending.
     fn led_groups(&self) -> Vec<LedGroup>;
 
-    /// Returns the shard groups led by other nodes, sorted by id, but with those of unresponsive leaders last.
+    /// Returns the shard groups led by other nodes, sorted by id. Groups with an unresponsive leader come last.
     fn remote_groups(&self) -> Vec<GroupId>;
 
     /// Whether this node holds the group's leader lease for `term`, so that no other node can be its leader.
     fn holds_lease(&self, group: GroupId, term: u64) -> bool;
 
-    /// Returns the disk shortage, on the leader or too many replicas, that prevents a group from accepting events.
-    /// Other commands may still be proposed.
+    /// Returns the disk shortage that prevents a group from accepting events, if any. It can be on the leader or on too
+    /// many replicas. Other commands may still be proposed.
     fn disk_shortage(&self, _: GroupId) -> Option<DiskShortage> {
         None
     }

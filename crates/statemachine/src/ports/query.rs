@@ -61,7 +61,7 @@ pub enum LeaderQueryError {
 pub struct Depth {
     /// Messages that can be received now.
     pub visible: u64,
-    /// Messages that are received and neither deleted nor visible again.
+    /// Messages that have been received and are still hidden.
     pub in_flight: u64,
     /// When the oldest message was enqueued, in group time. Zero if there is none.
     pub oldest_ms: u64,
@@ -121,7 +121,7 @@ pub struct TargetBacklog {
     pub oldest_ms: u64,
     /// Whether there are more than were counted.
     pub more: bool,
-    /// Why its lane is detached, if it is.
+    /// The reason why the target's lane is detached, if any.
     pub detached: Option<DetachReason>,
     /// The leader's newest attempts. Always `None` below feature level 1.
     pub last_attempts: Option<LastAttempts>,
@@ -192,8 +192,8 @@ pub trait LeaderQueries: Send + Sync {
     /// Counts a queue's messages in a group.
     fn depth(&self, group: GroupId, queue: Uid) -> PortFuture<'_, Result<Depth, LeaderQueryError>>;
 
-    /// Returns up to `limit_rows` of a bus's dead letters in a group, in order, following the sequence number and
-    /// target in `after`.
+    /// Returns up to `limit_rows` of a bus's dead letters in a group, in order. Starts after the position `after`, a
+    /// sequence number and target.
     fn dead_letters(
         &self,
         group: GroupId,

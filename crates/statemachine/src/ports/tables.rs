@@ -45,7 +45,7 @@ pub trait Read: Send + Sync {
     /// The row at `key`.
     ///
     /// # Errors
-    /// [`TableError`]; a damaged row is an error, never `None`.
+    /// Fails with [`TableError`]. A damaged row is always an error, never `None`.
     fn get(&self, key: &Key) -> Result<Option<Bytes>, TableError>;
 
     /// Returns up to `limit_rows` rows of `range`, sorted by their numeric key parts. The order of names and ids is
@@ -56,7 +56,7 @@ pub trait Read: Send + Sync {
     fn scan(&self, range: &Range, limit_rows: usize) -> Result<Vec<(Key, Bytes)>, TableError>;
 }
 
-/// Changes that become visible together or not at all, in the order of logical keys.
+/// Row changes that are applied atomically, sorted by logical key.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Batch {
     /// New row, or `None` to delete.

@@ -1,4 +1,5 @@
-//! Appends events: assigns sequence numbers and writes event rows, direct messages and references for detached lanes.
+//! Appends events. Assigns sequence numbers, then writes event rows and direct queue messages. For detached lanes, it
+//! also writes references.
 
 use bascule_model::uid::{Sequence, Uid};
 

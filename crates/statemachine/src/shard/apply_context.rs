@@ -192,8 +192,8 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
         self.lanes = None;
     }
 
-    // INVARIANT SH-1: a delivery finishes at most once. It is pending if it has a reference, or if its event is stored
-    // at or above the watermark and the target is neither finished nor direct.
+    // INVARIANT SH-1: a delivery finishes at most once. A delivery with a reference is pending. Without a reference, it
+    // is pending only if its event is stored at or above the watermark and its target is neither finished nor direct.
     pub(super) fn delivery_status(&mut self, sequence: u64, target: u64) -> Result<StoredDelivery, Error> {
         // INVARIANT SH-2: an event without a row has no references.
         let Some(event) = self.fetch::<EventRow>(&rows::event(sequence))? else {
@@ -358,7 +358,7 @@ pub(super) fn stamp(row: &EventRow) -> Result<&Stamp, Error> {
     stamp.ok_or(Error::Inconsistent { table: Table::Events, invariant: "SH-7" })
 }
 
-/// Whether the target's message was made when the event was appended.
+/// Whether the target is direct, meaning that its queue message was created when the event was appended.
 pub(super) fn is_direct(stamp: &Stamp, target: u64) -> bool {
     stamp.direct.binary_search_by_key(&target, |direct| direct.target).is_ok()
 }

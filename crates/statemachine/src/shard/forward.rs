@@ -108,7 +108,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn commands_that_no_leader_may_propose_are_told() {
+    fn invalid_forwarded_commands_are_rejected() {
         let check = |commands: Vec<Command>, expected_text: &str| {
             assert_eq!(read_commands(&write_commands(commands)).unwrap_err().to_string(), expected_text);
         };
@@ -133,7 +133,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn replies_are_one_for_each_command() {
+    fn reply_count_must_match_command_count() {
         let (replies, count) = (every(), every().len());
         let bytes = write_replies(&replies);
         assert_eq!(read_replies(&bytes, count), Ok(replies));

@@ -18,8 +18,8 @@ struct RewriteBudget {
     refs: u32,
 }
 
-/// Writes references for the listed deliveries. For a whole lane, also writes them for events that the leader has not
-/// read, then marks the lane as detached.
+/// Writes a reference for each listed delivery. When detaching a whole lane, also writes references for the events that
+/// the leader has not read, then marks the lane as detached.
 ///
 /// Stopping halfway is safe, because the references written so far act as parked deliveries.
 pub(super) fn detach(ctx: &mut ShardApplyContext<'_, '_>, detach: &Detach) -> Result<Reply, Error> {

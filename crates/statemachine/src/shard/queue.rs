@@ -1,4 +1,5 @@
-//! Receives queue messages in (due, sequence) order, and deletes or delays them given their latest receipt.
+//! Receives queue messages, ordered by due time and then sequence number. Deleting or delaying a message requires its
+//! latest receipt.
 
 use crate::codec::shard::{Attribute, MessageRow, Receipt, Receive, Redrive, Settle};
 use crate::key::Range;

@@ -117,7 +117,7 @@ pub fn reference(read: &dyn Read, target: Uid, sequence: Sequence) -> Result<Opt
     rows::fetch(read, &rows::reference(target.0, sequence.0))
 }
 
-/// At most `limit_rows` references of a target whose sequence is at least `from`, in order.
+/// Returns up to `limit_rows` of a target's references in order, starting at sequence number `from`.
 ///
 /// # Errors
 /// Fails if a row is unreadable or corrupt.
@@ -251,7 +251,7 @@ pub fn stored_before(read: &dyn Read, uid: Uid, before_ms: u64, limit_rows: usiz
     Ok(old)
 }
 
-/// At most `limit_rows` detached lanes whose target is at least `from`, in order.
+/// Returns up to `limit_rows` detached lanes in order, starting at target uid `from`.
 ///
 /// # Errors
 /// Fails if a row is unreadable or corrupt.

@@ -23,7 +23,7 @@ pub struct StoredEvent {
     pub frame: Bytes,
     /// When the group accepted it.
     pub accepted: Millis,
-    /// How many references keep it stored.
+    /// The number of references that keep the event stored.
     pub owners: u32,
 }
 
@@ -72,7 +72,8 @@ pub enum BodyKind {
 
 /// A queue message or dead letter.
 ///
-/// It is converted on access, because apply creates it: one unreadable message must not stop the group.
+/// Fields are converted on access rather than while the entry is applied, so that one unreadable message cannot stop
+/// the group.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StoredMessage(pub(crate) MessageRow);
 

@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_is_written_and_the_rest_are_told_of_it() {
+    fn repeated_token_returns_the_first_event() {
         use bascule_model::uid::Sequence;
         let mut rows = InMemory::default();
         let told = |sequence| Reply::Appended(vec![Sequence(sequence)]);
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_of_no_more_use_goes_with_the_next() {
+    fn obsolete_token_is_deleted_by_its_replacement() {
         let mut rows = InMemory::default();
         put(&mut rows, 1_000, 1, 1, true);
         for mac in 2..50 {
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn old_tokens_go_faster_than_new_ones_come() {
+    fn expired_tokens_are_deleted_faster_than_new_ones_arrive() {
         let mut rows = InMemory::default();
         for mac in 0..100 {
             put(&mut rows, 1_000, mac, mac, true);

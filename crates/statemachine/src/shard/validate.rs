@@ -25,8 +25,8 @@ pub(super) fn kind(command: &Command) -> Option<&Kind> {
     })
 }
 
-/// Returns why a command is invalid, if it is. This is a reply rather than an error, which would permanently stop every
-/// replica.
+/// Returns the reason why a command is invalid, if any. The reason is sent as a reply, because an error would
+/// permanently stop every replica.
 pub(super) fn refusal(kind: &Kind) -> Option<ShardRejection> {
     let uid = |uid: u64| (uid == 0).then_some(ShardRejection::NoUid);
     let most = |count: usize, limit: usize| (count > limit).then_some(ShardRejection::TooMany);

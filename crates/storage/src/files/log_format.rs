@@ -1,4 +1,5 @@
-//! Reads RocksDB's log format, in which both its write-ahead logs and its manifests are written, up to the first damage.
+//! Reads files in RocksDB's log format, stopping at the first damage. Both write-ahead logs and manifests use this
+//! format.
 //!
 //! A file is a sequence of 32 KiB blocks. A record is split into fragments at block boundaries, and each fragment
 //! starts with a checksum, length and type. RocksDB silently skips a block that starts with zeros and so loses records;
@@ -196,7 +197,7 @@ impl RecordWriter {
             };
             let sum = crc32c::crc32c_append(crc32c::crc32c(&[kind]), part).rotate_right(15).wrapping_add(MASK);
             self.bytes.extend_from_slice(&sum.to_le_bytes());
-            // A part is shorter than a block, whose length fits 16 bits.
+            // A fragment is shorter than a block, so its length fits in 16 bits.
             self.bytes.extend_from_slice(&(part.len() as u16).to_le_bytes());
             self.bytes.push(kind);
             self.bytes.extend_from_slice(part);
@@ -261,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn zeroed_pages_and_flipped_bits_are_damage_where_the_record_begins() {
+    fn zeroed_pages_and_bit_flips_are_reported_at_the_record_start() {
         let (bytes, ends) = written(&LENGTHS);
         for page in 0..bytes.len() / 4_096 {
             let mut other = bytes.clone();
@@ -286,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn whether_something_whole_lies_behind_the_damage_is_told() {
+    fn intact_records_after_damage_are_detected() {
         let (bytes, ends) = written(&[100, 100, 40_000, 100]);
         let mut frames = RecordReader::new(&bytes[..]);
         assert_eq!(frames.record().unwrap(), NextRecord::Record { end: ends[1], start: vec![1; 100] });

@@ -1,7 +1,7 @@
 //! Reads a RocksDB manifest to check its integrity and find which log files are still needed.
 //!
-//! RocksDB syncs each manifest record before writing the next. Damage that is followed by more records therefore hit
-//! synced data and cannot be repaired, while a damaged last record may be a torn write.
+//! RocksDB syncs each manifest record before writing the next. A damaged last record may therefore be just a torn
+//! write. Damage to any earlier record affects synced data and cannot be repaired.
 
 use std::fs::{self, File};
 use std::io;

@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn file_and_byte_are_found_in_the_databases_words() {
+    fn file_and_offset_are_parsed_from_rocksdb_errors() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("000012.sst");
         fs::write(&path, [0; 432]).unwrap();

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_between_files_is_seen_where_every_file_is_whole() {
+    fn gap_between_intact_files_is_detected() {
         let mut next = 5;
         let (first, second) = (file(&mut next, &[1, 3, 2]).bytes, file(&mut next, &[4, 1]).bytes);
         let whole = read(&[&first, &second]);
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_hides_what_is_behind_it_unless_that_follows_without_a_gap() {
+    fn records_after_damage_count_only_if_there_is_no_gap() {
         let mut next = 1;
         let (first, second) = (file(&mut next, &[1, 1, 1]).bytes, file(&mut next, &[1]).bytes);
         let third = first.len() / 3;
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_whole_behind_the_damage_says_what_was_synced() {
+    fn intact_records_after_damage_reveal_the_synced_position() {
         let mut writer = RecordWriter::default();
         let mut ends = vec![0];
         // Synced after every second record.

@@ -14,7 +14,7 @@ use crate::files::wal;
 use crate::limits::{LOG_MEMTABLE_BYTES, LOG_MEMTABLES_COUNT, LOG_WAL_BYTES};
 use crate::raftlog::{Disk, DiskError, DiskOp};
 
-/// A RocksDB with one column family and a write-ahead log that only [`Disk::sync`] syncs.
+/// A RocksDB database with one column family. Its write-ahead log is synced only by [`Disk::sync`].
 pub struct RocksDisk {
     db: DB,
     damage: DamageTracker,

@@ -43,7 +43,7 @@ fn open_with(disk: Arc<dyn Disk>, marker: Box<dyn SlotFile>, accept_loss: bool) 
 }
 
 #[test]
-fn in_step_what_is_submitted_is_synced_before_the_call_returns() {
+fn inline_mode_syncs_before_returning() {
     let (disk, marker) = (SimulatedDisk::default(), SimulatedMarker::default());
     let open = |sync| {
         let (cipher, clock) = (Arc::new(FakeCipher), Arc::new(TickingClock::default()));
@@ -100,7 +100,7 @@ fn indexes(logs: &Logs, limit_bytes: usize) -> Vec<u64> {
 }
 
 #[test]
-fn what_is_appended_is_read_truncated_and_purged() {
+fn log_supports_append_read_truncate_and_purge() {
     let folder = tempfile::tempdir().unwrap();
     let on_rocks: Arc<dyn Disk> = Arc::new(crate::raftlog::rocks::RocksDisk::open(folder.path()).unwrap());
     for disk in [Arc::new(SimulatedDisk::default()) as Arc<dyn Disk>, on_rocks] {
@@ -203,7 +203,7 @@ impl Clock for RealClock {
 }
 
 #[test]
-fn what_was_acknowledged_a_second_ago_is_missed_after_a_power_cut() {
+fn loss_of_writes_acknowledged_a_second_ago_is_detected() {
     let (disk, marker) = (SimulatedDisk::default(), SimulatedMarker::default());
     let (cipher, clock) = (Arc::new(FakeCipher), Arc::new(RealClock(Instant::now())));
     let (at, file) = (Arc::new(disk.clone()), Box::new(marker.clone()));
@@ -218,7 +218,7 @@ fn what_was_acknowledged_a_second_ago_is_missed_after_a_power_cut() {
         meter: None,
     };
     let logs = Logs::open(options, &Threads).unwrap();
-    // Append both shortly and long after the previous marker sync.
+    // Vary the delay between the previous marker sync and the append.
     for (index, pause) in [(0, 0), (1, 10), (2, 300), (3, 700)] {
         std::thread::sleep(Duration::from_millis(pause));
         append(&logs, [index]).recv().unwrap().1.unwrap();

@@ -230,7 +230,7 @@ fn damage_file(path: &Path, from: u64, rng: &mut TestRng) -> &'static str {
 }
 
 #[test]
-fn fifty_power_cuts_with_damage_in_what_was_not_synced_lose_nothing_acknowledged() {
+fn fifty_power_cuts_with_unsynced_damage_lose_no_acknowledged_writes() {
     let mut rng = TestRng(11);
     let mut folder = tempfile::tempdir().unwrap();
     let mut acknowledged = 0;
@@ -273,7 +273,7 @@ fn settled(entries: u64) -> TempDir {
 }
 
 #[test]
-fn damage_to_what_was_synced_is_named_with_its_file_and_byte_and_nothing_is_changed() {
+fn synced_damage_is_reported_with_file_and_offset_and_left_unchanged() {
     let whole = settled(300);
     let mut rng = TestRng(5);
     for round in 0..12 {
@@ -305,7 +305,7 @@ fn damage_to_what_was_synced_is_named_with_its_file_and_byte_and_nothing_is_chan
 }
 
 #[test]
-fn damage_of_the_last_second_is_told_by_what_was_written_after_it() {
+fn recent_damage_is_detected_from_later_records() {
     let folder = settled(50);
     let node = start(folder.path()).unwrap();
     let marker = fs::read(folder.path().join("synced")).unwrap();
@@ -355,7 +355,7 @@ fn split(folder: &Path, at: usize) -> [PathBuf; 2] {
 }
 
 #[test]
-fn an_older_log_file_cut_short_leaves_no_hole() {
+fn truncated_older_log_file_leaves_no_gap() {
     let whole = settled(60);
     let copied = || {
         let folder = tempfile::tempdir().unwrap();
@@ -384,7 +384,7 @@ fn an_older_log_file_cut_short_leaves_no_hole() {
 }
 
 #[test]
-fn parts_of_another_cluster_or_node_are_named() {
+fn data_from_another_cluster_or_node_is_reported() {
     let ours = settled(10);
     for owner in [StorageOwner { cluster: ClusterId([8; 16]), ..OWNER }, StorageOwner { node: NodeId(2), ..OWNER }] {
         let other = tempfile::tempdir().unwrap();
@@ -413,7 +413,7 @@ fn parts_of_another_cluster_or_node_are_named() {
 }
 
 #[test]
-fn an_older_log_beside_newer_tables_is_named() {
+fn older_log_with_newer_tables_is_reported() {
     let folder = settled(10);
     let older = tempfile::tempdir().unwrap();
     copy(folder.path(), older.path());
@@ -437,7 +437,7 @@ fn an_older_log_beside_newer_tables_is_named() {
 }
 
 #[test]
-fn tables_ahead_of_their_log_are_a_loss_unless_others_may_have_synced_first() {
+fn tables_ahead_of_the_log_are_a_loss_unless_peers_may_have_synced() {
     let folder = settled(10);
     let node = start(folder.path()).unwrap();
     node.apply(12);
@@ -452,7 +452,7 @@ fn tables_ahead_of_their_log_are_a_loss_unless_others_may_have_synced_first() {
 }
 
 #[test]
-fn tables_behind_what_the_log_still_has_are_named() {
+fn tables_behind_the_purged_log_are_reported() {
     let folder = settled(10);
     let older = tempfile::tempdir().unwrap();
     copy(&folder.path().join("tables"), older.path());
@@ -478,7 +478,7 @@ fn file(folder: &Path, part: &str) -> PathBuf {
 type Harm<'a> = &'a dyn Fn(&Path);
 
 #[test]
-fn damage_in_sorted_files_and_manifests_is_named() {
+fn sst_and_manifest_damage_is_reported() {
     let whole = settled(10);
     let node = start(whole.path()).unwrap();
     node.apply(8);
@@ -516,7 +516,7 @@ fn damage_in_sorted_files_and_manifests_is_named() {
 }
 
 #[test]
-fn a_torn_end_of_a_manifest_that_was_never_synced_is_cut_off() {
+fn unsynced_torn_manifest_tail_is_truncated() {
     let whole = settled(40);
     for folder in ["log", "tables"] {
         for length in [1, 6, 7, 60] {

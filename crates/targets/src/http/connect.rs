@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_name_cannot_take_all_look_ups() {
+    fn one_name_cannot_use_all_dns_lookup_slots() {
         let lookups = Arc::<Lookups>::default();
         let mut in_flight: Vec<LookupGuard> = (0..10).filter_map(|_| lookups.begin("slow").ok()).collect();
         assert_eq!(in_flight.len(), LOOKUPS_OF_NAME_LIMIT_COUNT);

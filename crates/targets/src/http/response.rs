@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn statuses_are_taken_tried_again_or_final() {
+    fn http_statuses_map_to_success_retry_or_failure() {
         let now = Millis(784_111_777_000);
         for (status, retry_after, expected) in [
             (200, None, "taken"),

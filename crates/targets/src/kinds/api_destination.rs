@@ -1,6 +1,6 @@
 //! Delivers to API destinations with one HTTPS request per event, authenticated by their connection.
 //!
-//! In: a delivery, the API destination and its connection as the view has them.
+//! In: a delivery, and the API destination and its connection from the view.
 //! Out: the delivery outcome.
 //! Never: a secret in a message, or reuse of a token that the endpoint rejected.
 

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bus_takes_whole_events_in_a_role() {
+    fn bus_target_requires_a_role_and_the_whole_event() {
         for (role, input, field) in [
             (true, Input::Event, None),
             (false, Input::Event, Some("RoleArn")),
@@ -190,7 +190,7 @@ mod tests {
 
     /// `eb-rule-dlq`: an event for a bus that was deleted becomes a dead letter at once; every other failure is tried again.
     #[test]
-    fn what_a_hop_ends_with() {
+    fn hop_results_map_to_delivery_outcomes() {
         for (hop, expected) in [
             (Ok(()), "Accepted"),
             (Err(EntryError::NoBus("b".to_owned())), "Refused { code: NoResource"),

@@ -62,7 +62,7 @@ async fn receipts(operator: &Client) -> Outcome<[String; 2]> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn receipts_on_a_stream_take_a_right_of_their_own() -> Outcome {
+async fn stream_settlements_need_their_own_permission() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();

@@ -138,7 +138,8 @@ async fn tags(api: &DescriptorClient, resource: &Value) -> Outcome<Value> {
     Ok(answer.get("tags").cloned().unwrap_or_else(|| json!({})))
 }
 
-/// Describes each item of a list by name. Keeps the field `part` of each response, or all of it if `part` is empty.
+/// Calls `describe` for each item that `list` returns. Returns each response's `part` field, or the whole response if
+/// `part` is empty.
 async fn each(
     api: &DescriptorClient,
     list: &str,

@@ -152,7 +152,7 @@ fn authorised(name: &str, record: &Record, secrets: &Secrets, wrong: &mut Vec<St
     }
 }
 
-/// Whether a request has the authorisation of its path's connection.
+/// Whether a request carries the credentials of the connection that belongs to its URL path.
 fn is_authorised(record: &Record, secrets: &Secrets) -> bool {
     let header = |name: &str| record.headers.get(name).map(String::as_str).unwrap_or_default();
     match record.path.as_str() {

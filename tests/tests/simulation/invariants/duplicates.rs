@@ -1,4 +1,5 @@
-//! I4: only leader changes cause duplicate deliveries, and each causes at most the limit of unconfirmed deliveries.
+//! I4: only a leader change can cause duplicate deliveries. The duplicates per change never exceed the limit on
+//! unconfirmed deliveries.
 
 use std::collections::BTreeMap;
 

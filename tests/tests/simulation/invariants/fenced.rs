@@ -1,4 +1,4 @@
-//! Fencing: once a later term of a group has delivered anything, no earlier one does.
+//! Fencing: after a group's new leader makes a delivery, leaders of earlier terms make no more.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ mod tests {
     use bascule_model::uid::{GroupId, NodeId};
 
     #[test]
-    fn a_leader_that_was_replaced_is_seen() {
+    fn delivery_by_a_replaced_leader_is_detected() {
         let check = |rows: &[(u32, u64)], expected: usize| {
             let came = |(group, term): &(u32, u64)| {
                 let group = GroupId(*group);

@@ -1,4 +1,4 @@
-//! I6: changes and reads of the control group are linearizable, name by name.
+//! I6: for each resource name, the control group's changes and reads are linearizable.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! I3: sequence numbers are unique in a group, and a put that is acknowledged before another starts has the lower one.
+//! I3: sequence numbers are unique within a group. If one put is acknowledged before another starts, the first has the
+//! lower number.
 //!
 //! The invariant is stated for ordered lanes, which are not implemented yet. They will rely on this property.
 

@@ -141,7 +141,7 @@ async fn put(world: &World, entries: usize) -> Result<Vec<String>, Error> {
 type Row = (&'static [ServerBehavior], Option<&'static [&'static str]>, &'static [(usize, usize)]);
 
 #[tokio::test]
-async fn what_was_not_written_goes_to_the_next_node_and_nothing_else_does() {
+async fn only_unwritten_entries_fail_over_to_the_next_node() {
     use ServerBehavior::{Accepts, Closed, Partly, Refuses, Silent, Stalls};
     let taken_by_1: &[&str] = &["0@1", "1@1", "2@1"];
     // `None` as the expected result means that the whole call fails.
@@ -176,7 +176,7 @@ async fn what_was_not_written_goes_to_the_next_node_and_nothing_else_does() {
 }
 
 #[tokio::test]
-async fn a_node_that_failed_is_left_alone_while_there_are_others() {
+async fn failed_node_is_avoided_while_others_are_available() {
     let world = world(&[ServerBehavior::Stalls, ServerBehavior::Accepts, ServerBehavior::Accepts]).await;
     assert!(put(&world, 1).await.is_err());
     for _ in 0..6 {
@@ -187,7 +187,7 @@ async fn a_node_that_failed_is_left_alone_while_there_are_others() {
 }
 
 #[tokio::test]
-async fn a_node_that_stopped_answering_gathers_no_callers() {
+async fn unresponsive_node_does_not_accumulate_calls() {
     let world = world(&[ServerBehavior::Stalls, ServerBehavior::Accepts, ServerBehavior::Accepts]).await;
     let stuck = tokio::spawn({
         let endpoints = world.endpoints.clone();
@@ -203,7 +203,7 @@ async fn a_node_that_stopped_answering_gathers_no_callers() {
 }
 
 #[tokio::test]
-async fn a_node_that_refuses_at_once_draws_no_callers() {
+async fn fast_failing_node_does_not_attract_calls() {
     let world =
         world(&[ServerBehavior::Refuses(Reason::Internal), ServerBehavior::Accepts, ServerBehavior::Accepts]).await;
     assert!(put(&world, 1).await.is_err());
@@ -213,7 +213,7 @@ async fn a_node_that_refuses_at_once_draws_no_callers() {
 }
 
 #[tokio::test]
-async fn what_may_happen_twice_is_asked_elsewhere_after_silence() {
+async fn idempotent_call_fails_over_after_a_timeout() {
     let world =
         world(&[ServerBehavior::Stalls, ServerBehavior::Refuses(Reason::OutcomeUnknown), ServerBehavior::Accepts])
             .await;

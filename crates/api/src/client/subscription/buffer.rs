@@ -24,7 +24,7 @@ pub(super) struct SubscriptionBuffer {
 #[derive(Debug)]
 struct UnconfirmedRequest {
     action: Action,
-    /// Whose it is.
+    /// Who made the request.
     by: Requester,
 }
 
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn streams_that_come_and_go_leave_no_more_than_there_is_room_for() {
+    fn buffer_stays_bounded_across_reconnects() {
         let mut held = SubscriptionBuffer::new(3);
         held.sent(ack("a"), Requester::Caller);
         let mut refused_count = 0;
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_to_what_nobody_asked_are_not_told() {
+    fn unrequested_results_are_not_reported() {
         let mut held = SubscriptionBuffer::new(3);
         held.sent(ack("a"), Requester::Caller);
         held.sent(ack("b"), Requester::Internal);

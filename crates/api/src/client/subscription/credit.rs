@@ -41,8 +41,8 @@ impl Credit {
         self.left = self.left.saturating_sub(1);
     }
 
-    /// Returns a new stream's initial credit, given the number of buffered messages. It must be at least 1, so one
-    /// excess message may arrive, which is not buffered.
+    /// Returns a new stream's initial credit, given the number of buffered messages. The credit is always at least 1,
+    /// so one message too many may arrive. That message is not buffered.
     pub(super) fn start_stream(&mut self, held: u32) -> u32 {
         self.lent = self.window().saturating_sub(held).max(1);
         self.lent
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credit_is_given_in_halves_and_never_too_much() {
+    fn credit_is_granted_at_half_window_and_within_the_limit() {
         for (limit, most) in [1, 2, 3, 10, 1_000].into_iter().flat_map(|limit| [(limit, u64::MAX), (limit, 1_777)]) {
             let mut credit = Credit::new(limit);
             credit.at_most(most);
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_stream_begins_with_what_is_left() {
+    fn new_stream_starts_with_the_remaining_credit() {
         for (limit, left, held, expected) in [
             (10, u64::MAX, 0, 10),
             (10, u64::MAX, 4, 6),

@@ -129,13 +129,13 @@ async fn call_everything(session: &Session) {
     assert!(session.queues().subscribe(requests).await.is_err());
 }
 
-/// The expected record when every path is called with `token`; empty means no session.
+/// Builds the expected record for calls to every path with `token`. An empty token means no session.
 fn by(token: &str, has_deadline: bool, paths: impl IntoIterator<Item = String>) -> Callers {
     paths.into_iter().map(|path| (path, BTreeSet::from([(token.to_owned(), has_deadline)]))).collect()
 }
 
 #[tokio::test]
-async fn every_call_of_the_contract_carries_the_session() {
+async fn every_api_call_carries_the_session_token() {
     let (recorder, endpoint, _servers) = recorder().await;
     let user = Session::over(endpoint.connect().await.unwrap(), Arc::new(Zeroes));
     let role = user.clone().with_session_token("of-the-role").unwrap();
@@ -177,7 +177,7 @@ impl Clock for FrozenClock {
 }
 
 #[tokio::test]
-async fn several_nodes_are_called_as_the_session_too() {
+async fn endpoint_pool_sends_the_session_token() {
     let (recorder, endpoint, _servers) = recorder().await;
     let user = Endpoints::over(vec![endpoint], Arc::new(FrozenClock), Arc::new(Zeroes));
     let role = user.clone().with_session_token("of-the-role").unwrap();
@@ -212,7 +212,7 @@ fn a_deadline_is_put_on_calls_that_have_none() {
 }
 
 #[tokio::test]
-async fn a_sessions_token_is_shown_nowhere() {
+async fn session_token_is_redacted() {
     let session = Session::over(Endpoint::from_static("https://localhost").connect_lazy(), Arc::new(Zeroes));
     assert!(matches!(session.clone().with_session_token("a\nb"), Err(Error::Token)));
     let session = session.with_session_token("hunter2").unwrap();

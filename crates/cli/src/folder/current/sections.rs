@@ -152,8 +152,8 @@ impl SectionReader<'_> {
         Ok(())
     }
 
-    /// Merges the omissions from index `from` onwards, which share the prefix `begin`. Denials differ only in the
-    /// resource name, so only the first reason is kept.
+    /// Merges the omissions from index `from` onwards into one. They all start with `begin`. Only the first reason is
+    /// kept, because the denials differ only in the resource name.
     fn merge_omissions(&mut self, from: usize, begin: &str) {
         let mut gathered: Vec<Omission> = Vec::new();
         let is_refused = |it: &Omission| it.why != KEYS_LEFT_OUT;

@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn new_policies_come_first_where_there_is_room() {
+    fn new_policies_are_attached_first_if_the_limit_allows() {
         let rows = [
             ("a", "a", ""),
             ("a b", "b c", "+c -a"),

@@ -11,7 +11,7 @@ use crate::inputs::Problem;
 use crate::inputs::yaml::{Node, Value};
 use crate::output::truncate_cell;
 
-/// Endings of keys, and the units that they imply.
+/// Key suffixes and the units that they imply.
 const UNITS: [(&str, &str); 4] =
     [("Seconds", " of seconds"), ("Timeout", " of seconds"), ("Period", " of seconds"), ("Bytes", " of bytes")];
 
@@ -43,7 +43,7 @@ impl Node {
         }
     }
 
-    /// Adds this node's line and key, unless a node further down has done so.
+    /// Adds this node's line and key to an error, unless a child node has already added its own.
     pub(super) fn locate(&self, problem: Problem) -> Problem {
         match (problem.line, self.key.as_str()) {
             (0, "") => Problem { line: self.line, ..problem },

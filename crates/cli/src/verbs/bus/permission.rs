@@ -11,7 +11,7 @@ use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message};
 /// The subcommands for single statements of a bus's policy.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Allow one account, or all accounts, to publish events; replaces any statement with the same id
+    /// Add a statement that lets one or all accounts publish events; replaces any statement with the same id
     Add(Add),
     /// Remove one statement
     Remove(Remove),

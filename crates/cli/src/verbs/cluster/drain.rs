@@ -21,7 +21,7 @@ use crate::verbs::{CliOutcome, WriteArgs, change_message};
 pub struct Drain {
     /// ID of the node
     node: u64,
-    /// How long to wait until the node can be stopped; exits with 1 if it still cannot. 0 does not wait
+    /// How long to wait for the node to become safe to stop, or 0 to skip waiting; exits with 1 on timeout
     #[arg(long, value_name = "SECONDS", default_value_t = DRAIN_WAIT_SECONDS, value_parser = clap::value_parser!(u64).range(..=86_400))]
     wait: u64,
     #[command(flatten)]
@@ -31,7 +31,7 @@ pub struct Drain {
 /// How the wait ended.
 enum DrainResult {
     CanStop,
-    /// The caller may drain the node, but may not ask whether it can be stopped.
+    /// The caller has permission to drain the node, but not to check whether it can be stopped.
     CheckDenied,
     TimedOut(Vec<String>),
 }

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_daemon_is_looked_for_beside_the_command_and_on_the_path() {
+    fn daemon_is_found_next_to_the_cli_or_on_the_path() {
         let check = |own: Option<&str>, path: Option<&str>, there: &[&str], expected: Option<&str>| {
             let is_file = |candidate: &Path| there.iter().any(|there| Path::new(there) == candidate);
             let found = find(own.map(Path::new), path.map(OsStr::new), is_file);
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn the_command_is_told_without_the_token() {
+    fn displayed_command_redacts_the_token() {
         let init = Init { config: "/etc/bascule/a b.toml".into(), set: vec!["node.zone=a".to_owned()] };
         let join = [OsString::from("--token"), OsString::from("bascule1.secret")];
         assert_eq!(

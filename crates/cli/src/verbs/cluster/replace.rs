@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_goes_only_when_another_is_there_and_is_gone_only_without_replicas() {
+    fn replacement_waits_for_a_new_node_and_for_replicas_to_move() {
         use NodeState::{Active, Draining, Gone, Joining, Leaving};
         let shard = || vec!["shard-1".to_owned()];
         let needed = |count| ReplaceStage::Needed { zone: "z2".to_owned(), count };

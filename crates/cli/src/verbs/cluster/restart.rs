@@ -35,15 +35,16 @@ use order::RestartTarget;
          until the node can be stopped safely. Afterwards, it waits until the node has caught up."
 )]
 pub struct Restart {
-    /// Command that restarts one node and then exits. Runs with `sh -c`, with `{node}` replaced by the node id, and
-    /// with `BASCULE_NODE`, `BASCULE_NODE_ZONE`, `BASCULE_NODE_ADDRESS` and `BASCULE_NODE_API_ADDRESS` set
+    /// Shell command that restarts one node and exits. It runs with `sh -c`, and `{node}` is replaced by the node id.
+    /// It can read the variables `BASCULE_NODE`, `BASCULE_NODE_ZONE`, `BASCULE_NODE_ADDRESS` and
+    /// `BASCULE_NODE_API_ADDRESS`
     #[arg(long, value_name = "COMMAND", conflicts_with = "by_hand")]
     command: Option<String>,
-    /// Report when each node is ready, and wait for you to restart it
+    /// Restart the nodes yourself: the command tells you when to restart each node, then waits for it
     #[arg(long)]
     by_hand: bool,
-    /// Restart only these nodes, in this order, and resume each even if it was already drained [default: all nodes, the
-    /// control group's leader last; already drained nodes stay drained]
+    /// Restart only these nodes, in this order. Listed nodes are always resumed afterwards; without this option, nodes
+    /// that were already drained stay drained [default: all nodes, ending with the control group's leader]
     #[arg(long, value_name = "IDS", value_delimiter = ',')]
     nodes: Vec<u64>,
     /// Time limit for each step on each node

@@ -14,14 +14,14 @@ use crate::verbs::{CliOutcome, WriteArgs};
 /// The subcommands for the upgrade.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Show the feature level and anything that blocks raising it
+    /// Show the cluster's feature level and anything that blocks the upgrade
     Status,
-    /// Enable the new build's features now instead of one day after the last node was upgraded; you cannot roll back
-    /// afterwards
+    /// Enable the new build's features now. You cannot roll back afterwards. By default, they are enabled one day after
+    /// the last node is upgraded
     Finish(WriteArgs),
-    /// Stop the feature level from rising automatically, to allow a rollback for longer than one day
+    /// Stop the upgrade from finishing automatically after one day, so that you can still roll back
     Hold,
-    /// Let the feature level rise automatically again
+    /// Undo `hold`, so that the upgrade finishes automatically
     Resume,
 }
 

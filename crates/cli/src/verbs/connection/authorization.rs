@@ -14,7 +14,7 @@ use crate::error::Error;
 use crate::inputs::Inputs;
 use crate::verbs::pairs::parse_parameter;
 
-/// The arguments that each select one authorization method.
+/// Passing one of these arguments selects the authorization method: API key, Basic, OAuth or signing.
 pub const METHOD_ARGS: [&str; 4] = ["api_key_name", "basic_user", "oauth_client_id", "signing_secret_file"];
 
 /// Method of the token request.
@@ -54,7 +54,7 @@ pub struct Authorization {
     /// HTTPS address of the token endpoint
     #[arg(long, value_name = "URL", requires = "oauth_client_id")]
     oauth_endpoint: Option<String>,
-    /// Method of the token request: POST, GET or PUT
+    /// HTTP method of the OAuth token request: POST, GET or PUT
     #[arg(
         long,
         value_name = "METHOD",

@@ -36,7 +36,7 @@ async fn line(home: &Path, line: &str) -> (String, u8) {
 }
 
 #[tokio::test]
-async fn contexts_are_kept_used_and_struck_out() {
+async fn contexts_can_be_added_used_and_removed() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
     let at = home.display().to_string();

@@ -11,7 +11,7 @@ use crate::verbs::{CliContext, CliOutcome};
 /// The event to show.
 #[derive(Debug, Args)]
 pub struct GetEventArgs {
-    /// Id of the event, as `bascule event put` printed it
+    /// Event id, as printed by `bascule event put`
     #[arg(value_name = "ID")]
     id: String,
     /// Name or ARN of the bus

@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_hidden_stays_so() {
+    fn hidden_progress_bar_is_not_updated() {
         let report = PublishReport { accepted_count: 3, ..PublishReport::default() };
         let hidden = PublishProgress::hidden();
         hidden.show(5, &report);

@@ -61,7 +61,8 @@ impl BatchReader {
         }
     }
 
-    /// The next put, or `None` at the end. The entries before an unreadable one are returned before the error.
+    /// Returns the next batch, or `None` at the end. If an entry is unreadable, the preceding entries are returned
+    /// first, then the error.
     fn next(&mut self) -> Result<Option<Vec<NumberedEntry>>, Error> {
         while self.ready.is_empty() && !self.ended {
             match entries::next(&mut self.events) {

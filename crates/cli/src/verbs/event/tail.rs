@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_shown_is_said() {
+    fn tail_prints_the_count_of_skipped_events() {
         let skipped = TailSkipped { rate_limited_count: 40, overrun_count: 0, undecided_count: 1 };
         let text = "not shown: 40 over the rate limit (raise --max-rate or narrow --pattern), 1 for which the pattern \
              could not be evaluated";

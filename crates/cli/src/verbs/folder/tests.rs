@@ -5,7 +5,7 @@ use std::fs;
 use crate::verbs::tests::run_line;
 
 #[tokio::test]
-async fn an_export_has_nothing_to_do_and_less_of_it_leaves_the_rest_alone() {
+async fn applying_a_full_or_partial_export_changes_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path().display();
     let (out, code, _) = run_line(&format!("export {at}"), "").await;
@@ -27,7 +27,7 @@ async fn an_export_has_nothing_to_do_and_less_of_it_leaves_the_rest_alone() {
 }
 
 #[tokio::test]
-async fn a_step_that_fails_ends_it_and_what_was_done_is_told() {
+async fn failed_step_stops_apply_and_reports_completed_steps() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path().display();
     let text = "Queues:\n- Name: a\nEventBus:\n  Name: b\n  Rules:\n  - Name: r\n    EventPattern: {source: [a]}\n";
@@ -44,7 +44,7 @@ async fn a_step_that_fails_ends_it_and_what_was_done_is_told() {
 }
 
 #[tokio::test]
-async fn secrets_that_are_missing_are_named_before_anything_is_done() {
+async fn missing_secrets_are_reported_before_any_change() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path().display();
     let basic = "{BasicAuthParameters: {Username: me, Password: {Env: NOWHERE}}}";

@@ -28,7 +28,7 @@ pub enum Verb {
 /// The unit to create.
 #[derive(Debug, Args)]
 pub struct Create {
-    /// Name, 1 to 128 characters, unique below its parent
+    /// Name, 1 to 128 characters; must be unique among units with the same parent
     name: String,
     /// Id of the root or of a unit
     #[arg(long, value_name = "ID")]

@@ -5,7 +5,7 @@ use std::io::Write;
 use crate::verbs::tests::run_line;
 
 #[tokio::test]
-async fn a_verdict_is_a_word_a_reason_and_an_exit_code() {
+async fn pattern_test_gives_result_reason_and_exit_code() {
     let rows = [
         ("pattern test --pattern {\"a\":[1]} --event {\"a\":1}", 0, "match\n"),
         ("pattern test --pattern {\"a\":[1]} --event {\"a\":1} -o json", 0, "{\n  \"Result\": true\n}\n"),
@@ -73,7 +73,7 @@ async fn an_event_is_tested_against_the_rules_of_a_bus() {
 }
 
 #[tokio::test]
-async fn findings_are_rows_and_an_exit_code() {
+async fn lint_prints_findings_and_sets_the_exit_code() {
     let rows = [
         ("pattern lint --pattern {\"source\":[\"shop\"]}", 0, "no problems found\n"),
         ("pattern lint --pattern {\"source\":[\"shop\"]} -o json", 0, "{\n  \"Findings\": []\n}\n"),
@@ -103,7 +103,7 @@ async fn findings_are_rows_and_an_exit_code() {
 }
 
 #[tokio::test]
-async fn every_rule_of_a_bus_is_looked_at() {
+async fn lint_checks_every_rule_of_a_bus() {
     let (out, code, seen) = run_line("pattern lint --bus wrong --least error", "").await;
     assert_eq!(code, 1, "{out}");
     let rules: Vec<&str> = out.lines().map(|line| line.split(' ').next().unwrap()).collect();

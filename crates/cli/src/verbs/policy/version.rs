@@ -18,7 +18,7 @@ pub enum Verb {
     Create(Create),
     /// Delete a version other than the default
     Delete(Version),
-    /// Make a version the default, which applies wherever the policy is attached
+    /// Set a policy's default version. This version applies wherever the policy is attached
     SetDefault(Version),
 }
 

@@ -1,4 +1,4 @@
-//! Messages of a queue: receive, delete by receipt handle, change the visibility.
+//! Receives queue messages, deletes them by receipt handle, and changes their visibility.
 
 use std::path::PathBuf;
 

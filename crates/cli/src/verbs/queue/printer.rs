@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn views_are_set_apart_as_their_format_wants_it() {
+    async fn messages_are_separated_according_to_the_output_format() {
         for (format, expected) in [
             (OutputFormat::Table, "A:  1\n\nA:  2\n"),
             (OutputFormat::Wide, "A:  1\n\nA:  2\n"),
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn states_are_told_once_and_rule_no_terminal() {
+    async fn status_lines_are_deduplicated_and_escaped() {
         let (paper, told) = (OutputCapture::default(), OutputCapture::default());
         let (mut out, mut stderr) = (paper.outlet(), told.outlet());
         let mut written = on(&mut out, &mut stderr, OutputFormat::Jsonl);
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn last_words_do_not_wait_for_a_reader() {
+    async fn final_status_does_not_block_on_a_stalled_reader() {
         // A one-byte pipe that is never read.
         let (_reader, writer) = tokio::io::duplex(1);
         let (mut out, mut stderr): (AsyncOutput, AsyncOutput) = (OutputCapture::default().outlet(), Box::new(writer));

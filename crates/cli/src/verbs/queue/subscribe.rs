@@ -26,13 +26,13 @@ use crate::verbs::{CliContext, CliOutcome};
 pub struct Subscribe {
     /// Name or ARN
     name: String,
-    /// Delete each message once it is written and flushed; without this nothing is deleted, and each message is shown once
+    /// Delete each message after printing it. By default, each message is shown once and stays in the queue
     #[arg(long)]
     delete: bool,
     /// Exit after receiving this many messages [default: run until Ctrl-C or SIGTERM]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
-    /// How long messages are hidden, 1 to 43,200 seconds [default: the queue's own]
+    /// How long messages are hidden, 1 to 43,200 seconds [default: the queue's setting]
     #[arg(long, value_name = "SECONDS",
         value_parser = clap::value_parser!(u32).range(1..=i64::from(VISIBILITY_MAX_SECONDS)))]
     visibility_timeout: Option<u32>,

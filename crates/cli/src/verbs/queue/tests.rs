@@ -22,7 +22,7 @@ fn count(seen: &[String], part: &str) -> usize {
 }
 
 #[tokio::test]
-async fn what_is_written_is_deleted_only_if_that_is_asked_for() {
+async fn printed_messages_are_deleted_only_on_request() {
     let (out, exit, seen) = run_line("queue subscribe q --count 2 -o jsonl", "").await;
     assert_eq!((exit, out.lines().count()), (0, 2), "{out}");
     assert!(
@@ -42,27 +42,27 @@ async fn what_is_written_is_deleted_only_if_that_is_asked_for() {
 }
 
 #[tokio::test]
-async fn a_deletion_that_comes_too_late_shows_in_the_exit_code() {
+async fn late_deletion_affects_the_exit_code() {
     let (out, exit, _) = run_line("queue subscribe stale --count 1 --delete -o jsonl", "").await;
     assert_eq!((exit, out.lines().count()), (1, 1), "{out}");
 }
 
 #[tokio::test]
-async fn a_connection_that_breaks_is_opened_again() {
+async fn broken_connection_is_reopened() {
     let (out, exit, seen) = run_line("queue subscribe shaky --count 3 --delete -o jsonl", "").await;
     assert_eq!((exit, out.lines().count()), (0, 3), "{out}");
     assert_eq!(seen.iter().filter(|asked| asked.contains("Start")).count(), 2, "{seen:?}");
 }
 
 #[tokio::test]
-async fn a_queue_that_is_not_there_is_said() {
+async fn missing_queue_is_reported() {
     let (out, exit, _) = run_line("queue subscribe gone", "").await;
     assert_eq!(exit, 3, "{out}");
     assert!(out.contains("Subscribe was refused for the queue `gone` (RESOURCE_NOT_FOUND"), "{out}");
 }
 
 #[tokio::test]
-async fn looking_ends_when_a_message_comes_again_and_gives_it_back() {
+async fn viewing_stops_at_a_repeated_message_and_releases_it() {
     let (exit, [out, stderr], seen) = run_with_room("queue subscribe round", usize::MAX).await;
     assert_eq!((exit, out.lines().count()), (0, 3), "{out}{stderr}");
     assert_eq!(stderr, "stopping: message `m1` was received a second time\n");
@@ -73,7 +73,7 @@ async fn looking_ends_when_a_message_comes_again_and_gives_it_back() {
 }
 
 #[tokio::test]
-async fn looking_says_first_what_it_does_to_messages() {
+async fn viewing_first_warns_that_it_counts_as_receiving() {
     for (queue, expected) in [
         ("q", ""),
         ("redriven", "viewing a message counts as a receive: after 3 receives it is moved to `arn:dead`\n"),
@@ -88,7 +88,7 @@ async fn looking_says_first_what_it_does_to_messages() {
 }
 
 #[tokio::test]
-async fn a_full_disk_deletes_nothing_and_gives_everything_back() {
+async fn full_disk_deletes_nothing_and_releases_all_messages() {
     for words in ["--delete", "--count 3"] {
         let (exit, [out, stderr], seen) = run_with_room(&format!("queue subscribe q {words}"), 50).await;
         assert_eq!((exit, out.as_str()), (2, ""), "{stderr}");

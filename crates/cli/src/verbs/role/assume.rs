@@ -37,7 +37,7 @@ pub struct Assume {
     /// External id, if the role's trust policy requires one
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     external_id: String,
-    /// The person or service behind the session; inherited by sessions started from this one
+    /// Name of the person or service using the session; any session started from this one inherits it
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     source_identity: String,
     /// Session tag; may be repeated

@@ -21,11 +21,11 @@ pub struct TrustArgs {
     /// File with the trust policy, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     trust: Option<PathBuf>,
-    /// Let rules assume the role: generates a trust policy for `events.amazonaws.com`, with `aws:SourceAccount` and
-    /// `aws:SourceArn` conditions if you give their values
+    /// Generate a trust policy that lets rules (`events.amazonaws.com`) assume the role. Use `--rule` or
+    /// `--source-account` to restrict which rules
     ///
-    /// Your account is not filled in automatically. Without `--rule` or `--source-account`, the policy has no
-    /// `aws:SourceAccount` condition and does not exclude other accounts' rules.
+    /// These options add `aws:SourceArn` and `aws:SourceAccount` conditions. Your account is not filled in
+    /// automatically: if you pass neither option, the policy does not exclude rules of other accounts.
     #[arg(long)]
     for_rules: bool,
     /// ARN of the rule that may assume the role, with `*` and `?` as wildcards; also sets the source account
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_may_assume_it_under_the_conditions_that_are_known() {
+    fn rule_trust_policy_includes_the_known_source_conditions() {
         let rule = "arn:aws:events:eu-central-1:000000000001:rule/orders/paid";
         let account = r#"{"StringEquals":{"aws:SourceAccount":"000000000001"}}"#;
         let both = format!(

@@ -1,4 +1,5 @@
-//! Targets as a JSON file with EventBridge's names, as `target list -o json` prints them.
+//! Reads targets from a JSON file in the format that `target list -o json` prints, which uses EventBridge's field
+//! names.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -175,7 +176,7 @@ pub fn read(inputs: &mut Inputs, path: &Path) -> Result<Vec<Target>, Error> {
 }
 
 fn parse(text: &str) -> Result<Vec<Target>, Problem> {
-    // YAML would accept some broken JSON, with another meaning.
+    // The YAML parser would accept some invalid JSON and misread it.
     if text.trim_start().starts_with(['[', '{'])
         && let Some(error) = json::syntax_error(text)
     {
@@ -211,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn files_are_lists_or_objects_or_say_why_not() {
+    fn target_files_parse_as_list_or_object_or_report_the_problem() {
         let rows = [
             (r#"[{"Id": "a", "Arn": "x"}]"#, "a=x "),
             (r#"{"Targets": [{"Id": "a", "Arn": "x"}, {"Id": "b", "Arn": "y"}]}"#, "a=x b=y "),
@@ -237,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_printed_list_reads_back() {
+    fn printed_target_list_can_be_read_as_input() {
         let whole = Target {
             id: "a".into(),
             arn: "arn:q".into(),

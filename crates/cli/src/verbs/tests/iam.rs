@@ -20,7 +20,7 @@ async fn check_document(rows: &[(&str, &[&str], &str)]) {
 }
 
 #[tokio::test]
-async fn users_and_roles_are_asked_for_as_said() {
+async fn user_and_role_commands_send_the_expected_requests() {
     check(&[
         ("user create u --path /a/ --description d --identity dns:a --identity dns:b --boundary BasculeAuditor --tag k=v", &["CreateUser", "user_name: \"u\"", "path: \"/a/\"", "description: \"d\"", "permissions_boundary: \"arn:aws:iam::aws:policy/BasculeAuditor\"", "tags: {\"k\": \"v\"}", "identities: [\"dns:a\", \"dns:b\"]"], "user `u` created"),
         ("user create u --attach BasculePublisher --validate-only", &["CreateUser", "validate_only: true"], "user `u` would be created; the policy attachments were not validated, because the user does not \
@@ -54,7 +54,7 @@ async fn users_and_roles_are_asked_for_as_said() {
 }
 
 #[tokio::test]
-async fn access_keys_are_asked_for_as_said() {
+async fn access_key_commands_send_the_expected_requests() {
     check(&[
         (
             "key create --user ci",
@@ -93,7 +93,7 @@ async fn access_keys_are_asked_for_as_said() {
 }
 
 #[tokio::test]
-async fn a_secret_is_shown_where_a_key_is_made_and_nowhere_else() {
+async fn key_secret_is_shown_only_on_creation() {
     const SECRET: &str = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJ/+12";
     for (line, times) in [
         ("key create --user ci", 1),
@@ -125,7 +125,7 @@ async fn a_secret_is_shown_where_a_key_is_made_and_nowhere_else() {
 }
 
 #[tokio::test]
-async fn policies_and_units_are_asked_for_as_said() {
+async fn policy_and_unit_commands_send_the_expected_requests() {
     check(&[
         ("policy list --scope own", &["scope: Own", "page_token: \"more\""], "NAME  SHIPPED  VERSION  ATTACHED  ARN"),
         (
@@ -190,7 +190,7 @@ async fn policies_and_units_are_asked_for_as_said() {
 }
 
 #[tokio::test]
-async fn accounts_and_resource_policies_are_asked_for_as_said() {
+async fn account_and_resource_policy_commands_send_the_expected_requests() {
     check(&[
         (
             "account create 000000000002 --name shop --parent ou-1 --role-name Admin",
@@ -242,7 +242,7 @@ async fn accounts_and_resource_policies_are_asked_for_as_said() {
 }
 
 #[tokio::test]
-async fn documents_go_as_they_are_written() {
+async fn documents_are_sent_unchanged() {
     check_document(&[
         (
             "user put-policy u --policy-name p --document -",
@@ -295,7 +295,7 @@ async fn both_types_of_control_policies_are_listed_unless_one_is_named() {
 }
 
 #[tokio::test]
-async fn what_is_created_but_not_attached_is_said() {
+async fn failed_attachment_after_creation_is_reported() {
     let line = "user create u --attach BasculePublisher --attach BasculeAdministrator --attach BasculeConsumer -o json";
     let (out, exit, seen) = run_line(line, "").await;
     assert_eq!((exit, seen.len()), (3, 3), "what comes after a refusal is not tried: {seen:?}");
@@ -340,7 +340,7 @@ async fn documents_have_a_limit_and_must_be_text() {
 }
 
 #[tokio::test]
-async fn a_document_is_checked_here_with_place_value_and_limit() {
+async fn local_policy_check_reports_location_value_and_limit() {
     let wide = format!(
         r#"{{"Version":"2012-10-17","Statement":[{{"Effect":"Allow","Action":"a:{}","Resource":"*"}}]}}"#,
         "x".repeat(1_500)
@@ -395,7 +395,7 @@ async fn a_document_is_checked_here_with_place_value_and_limit() {
 }
 
 #[tokio::test]
-async fn whoever_stores_a_policy_is_told_what_it_says_in_vain() {
+async fn policy_writes_return_warnings() {
     let arn = "arn:aws:iam::000000000001:policy/P";
     let control = "arn:aws:organizations::000000000001:policy/o-abcdefghij/service_control_policy/P";
     for line in [
@@ -437,7 +437,7 @@ async fn whoever_stores_a_policy_is_told_what_it_says_in_vain() {
 }
 
 #[tokio::test]
-async fn lint_tells_what_a_policy_says_in_vain() {
+async fn lint_reports_ineffective_policy_parts() {
     let statement = |rest: &str| {
         let allow = r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#;
         format!(r#"{{"Version":"2012-10-17","Statement":[{allow},{{"Effect":"Deny",{rest}}}]}}"#)

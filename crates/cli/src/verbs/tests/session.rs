@@ -34,7 +34,7 @@ fn token_file(text: &str) -> (TempDir, PathBuf) {
 }
 
 #[tokio::test]
-async fn sessions_and_decisions_are_asked_for_as_said() {
+async fn session_and_authz_commands_send_the_expected_requests() {
     let user = "policy_source_arn: \"arn:aws:iam::000000000001:user/shop\"";
     check(&[
         ("whoami", &["GetCallerIdentityRequest"], "Account:   000000000001"),
@@ -84,7 +84,7 @@ async fn sessions_and_decisions_are_asked_for_as_said() {
 }
 
 #[tokio::test]
-async fn the_token_goes_only_to_who_asked_for_it() {
+async fn token_is_printed_only_on_request() {
     let all = "--external-id it's --source-identity me --tag k=v --policy -";
     let (out, exit, _) = run_line(&format!("role assume {ROLE} --export {all}"), "{}").await;
     assert_eq!((out.as_str(), exit), ("export BASCULE_SESSION_TOKEN='hunter3.it'\\''s.me.2.k=v'\n", 0));
@@ -116,7 +116,7 @@ async fn the_token_goes_only_to_who_asked_for_it() {
 }
 
 #[tokio::test]
-async fn a_token_is_sent_with_every_call_and_blamed_where_the_caller_is_not_known() {
+async fn token_is_always_sent_and_is_mentioned_in_authentication_errors() {
     let (out, exit, _) = run_as("whoami", "good").await;
     assert!(exit == 0 && out.contains("assumed-role/ops/night"), "{out}");
     let (_folder, path) = token_file("good\n");
@@ -150,7 +150,7 @@ async fn a_token_is_sent_with_every_call_and_blamed_where_the_caller_is_not_know
 }
 
 #[tokio::test]
-async fn who_may_not_ask_is_told_who_calls_all_the_same() {
+async fn denied_whoami_still_shows_the_caller() {
     let me = "arn:aws:sts::000000000001:assumed-role/ops/night";
     let (out, exit, _) = run_as("whoami", "denied").await;
     assert_eq!(
@@ -245,7 +245,7 @@ async fn decisions_have_exit_codes() {
 }
 
 #[tokio::test]
-async fn a_decision_is_shown_with_all_that_was_looked_at() {
+async fn decision_lists_all_evaluated_statements() {
     let (out, ..) = run_line("authz explain user/u events:DeleteRule arn:r", "").await;
     let wanted = "DENIED: no identity policy allows it\nevents:DeleteRule on arn:r\n\nLAYER                   LEVEL  POLICY                                          SID  EFFECT  APPLIES  WHY NOT\nservice control policy  0      arn:aws:organizations::aws:policy/p-FullAWSAccess  #1   Allow   yes      -\nidentity policy         -      own                                             #1   Allow   no       `aws:RequestTag/team` has no value\n\nthese condition keys have no value in this simulation, but may have one in a real call; set them with `--key`:\n\x20 --key aws:RequestTag/team=VALUE  used by Allow `#1` of `own`\n";
     let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
@@ -270,7 +270,7 @@ async fn a_decision_is_shown_with_all_that_was_looked_at() {
 }
 
 #[tokio::test]
-async fn forbidden_targets_say_so_first() {
+async fn forbidden_targets_are_reported_first() {
     let why = "target `hook` is forbidden, so its events are waiting: no identity policy allows it";
     let rows = [
         ("shut", why),

@@ -108,7 +108,7 @@ fn verbs(command: &clap::Command, before: &str, all: &mut BTreeSet<String>) {
 }
 
 #[test]
-fn every_verb_is_shown() {
+fn every_command_has_a_snapshot() {
     let mut all = BTreeSet::new();
     verbs(&CliArgs::command(), "", &mut all);
     let begins = |verb: &str, line: &str| line == verb || line.starts_with(&format!("{verb} "));
@@ -162,7 +162,7 @@ async fn shown(line: &str, dir: &Path) -> String {
 }
 
 #[tokio::test]
-async fn what_is_shown_stays_as_it_is() {
+async fn output_matches_the_snapshots() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("a.yaml"), "EventBus: {Name: two}\nQueues: [{Name: new}]\n").unwrap();
     fs::write(folder.path().join("policy.json"), POLICY).unwrap();

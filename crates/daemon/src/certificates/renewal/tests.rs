@@ -113,7 +113,7 @@ impl Fixture {
 }
 
 #[test]
-fn a_certificate_is_due_in_the_last_third_of_its_life_and_before_it_has_begun() {
+fn renewal_is_due_in_the_last_third_of_validity_or_before_it_starts() {
     let facts = |from: i64, until: i64| CertInfo {
         subject: String::new(),
         serial: Vec::new(),
@@ -136,7 +136,7 @@ fn a_certificate_is_due_in_the_last_third_of_its_life_and_before_it_has_begun() 
 }
 
 #[test]
-fn nine_years_without_a_command_lock_nobody_out() {
+fn certificates_stay_valid_for_nine_unattended_years() {
     let fixture = Fixture::initialized();
     let which = CertSelector::Serial("4a01".to_owned());
     revoke::revoke(&fixture.settings, &which, &*fixture.clock, &System).unwrap();
@@ -170,7 +170,7 @@ fn a_node_that_was_off_for_years_starts() {
 }
 
 #[test]
-fn what_cannot_be_renewed_is_told_of_months_before_it_ends() {
+fn failed_renewal_is_reported_months_before_expiry() {
     let fixture = Fixture::initialized();
     fs::remove_file(fixture.at("authority.key")).unwrap();
     let troubles = |day| {
@@ -187,7 +187,7 @@ fn what_cannot_be_renewed_is_told_of_months_before_it_ends() {
 }
 
 #[test]
-fn what_is_revoked_taken_elsewhere_or_of_another_authority_is_not_renewed() {
+fn revoked_moved_or_foreign_certificates_are_not_renewed() {
     let fixture = Fixture::initialized();
     // The operator key has been moved away, and the node certificate is revoked.
     fs::remove_file(fixture.at(OPERATOR_KEY)).unwrap();
@@ -210,7 +210,7 @@ fn what_is_revoked_taken_elsewhere_or_of_another_authority_is_not_renewed() {
 }
 
 #[test]
-fn a_renewal_that_was_cut_short_is_done_again() {
+fn interrupted_renewal_is_repeated() {
     let fixture = Fixture::initialized();
     let identity = data_dir::identity(&fixture.settings.node.data).unwrap();
     let issuer = CertIssuer::open(&fixture.settings.tls.folder, &*fixture.clock, &System).unwrap();
@@ -226,7 +226,7 @@ fn a_renewal_that_was_cut_short_is_done_again() {
 }
 
 #[test]
-fn serial_numbers_that_two_write_at_once_are_both_on_the_list() {
+fn concurrent_revocations_are_both_recorded() {
     const EACH: u8 = 20;
     let fixture = Fixture::initialized();
     std::thread::scope(|scope| {

@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_yet_is_looked_at_from_above() {
+    fn missing_folder_is_inspected_through_its_nearest_ancestor() {
         let folder = tempfile::tempdir().unwrap();
         assert_eq!(nearest_existing(&folder.path().join("a/b")), folder.path());
         assert_eq!(nearest_existing(folder.path()), folder.path());

@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_holder_of_a_lock_is_found_in_the_kernels_list() {
+    fn lock_holder_is_found_in_proc_locks() {
         let locks = "1: FLOCK  ADVISORY  WRITE 11017 fe:00:10011233 0 EOF\n\
                      2: POSIX  ADVISORY  WRITE 12 fe:00:7 0 EOF\n\
                      3: FLOCK  ADVISORY  WRITE 0 fe:01:8 0 EOF\n\
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_that_is_held_here_is_seen() {
+    fn lock_held_by_this_process_is_detected() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("lock");
         assert_eq!(holder(&path), LockHolder::Unlocked);

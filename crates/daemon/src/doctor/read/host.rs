@@ -76,7 +76,7 @@ fn cgroup_limit(text: &str, one: &str, two: &str) -> Observation<ResourceLimit> 
             break;
         }
     }
-    // The cgroup v2 root has no limit file and is unlimited. An invisible cgroup, however, means that the limit is
+    // The cgroup v2 root has no limit file and is unlimited. But if this process cannot see the cgroup, the limit is
     // unknown.
     if found || base.join(name).is_file() || base.join("cgroup.controllers").is_file() {
         Ok(least)
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_kernels_files_are_read() {
+    fn proc_files_parse() {
         let limits = "Limit                     Soft Limit           Hard Limit           Units     \n\
                       Max core file size        0                    unlimited            bytes     \n\
                       Max open files            1024                 524288               files     \n";
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn the_group_of_memory_is_found_in_both_versions() {
+    fn memory_cgroup_is_found_in_v1_and_v2() {
         let two = "0::/system.slice/basculed.service\n";
         let one = "3:cpuset:/\n4:memory,hugetlb:/box/7\n0::/\n";
         for (text, expected) in [
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn the_mark_of_a_set_clock_is_seen() {
+    fn clock_sync_marker_is_detected() {
         let folder = tempfile::tempdir().unwrap();
         assert!(synchronised(&folder.path().join("none")).is_err());
         assert_eq!(synchronised(folder.path()), Ok(false));
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn this_machine_can_be_looked_at() {
+    fn local_host_can_be_inspected() {
         let host = read(None, &crate::system::System);
         assert!(host.open_files_limit.is_ok() && host.memory_bytes.is_ok_and(|bytes| bytes > 0));
         // Reading this process's limits through `/proc` gives the same values as `getrlimit`.

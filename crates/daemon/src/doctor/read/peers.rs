@@ -83,8 +83,8 @@ impl PeerDirectory for Seeds {
     }
 }
 
-/// Runs a peer handshake of the node with itself, which verifies chain, names, key usage, dates and revocation lists in
-/// both directions.
+/// Performs a peer handshake between the node and itself. This verifies the chain, names, key usage, dates and
+/// revocation lists in both directions.
 async fn self_handshake(tls: &PeerTls, node: NodeId) -> Result<(), String> {
     let (near, far) = pair().await.map_err(|error| format!("cannot open a loopback connection: {error}"))?;
     let limit = Duration::from_millis(HANDSHAKE_LIMIT_MS);

@@ -8,7 +8,7 @@ use super::{SECOND_MS, run, settle};
 use crate::limits::LANE_REFS_LIMIT_DELIVERIES;
 
 #[test]
-fn a_forbidden_lane_is_set_aside_at_once_and_goes_on_by_itself() {
+fn denied_lane_is_detached_immediately_and_resumes_automatically() {
     let mut world = World::new(21);
     run(&mut world, 20, 10, 10);
     world.forbid(12);
@@ -34,7 +34,7 @@ fn a_forbidden_lane_is_set_aside_at_once_and_goes_on_by_itself() {
 }
 
 #[test]
-fn an_attempt_that_finds_it_forbidden_stops_the_lane() {
+fn denied_attempt_stops_the_lane() {
     let mut world = World::new(22);
     world.mode(12, Mode::Forbidden);
     run(&mut world, 1, 10, 500);
@@ -47,7 +47,7 @@ fn an_attempt_that_finds_it_forbidden_stops_the_lane() {
 }
 
 #[test]
-fn what_is_forbidden_for_a_day_is_dead_for_want_of_permission() {
+fn lane_denied_for_a_day_dead_letters_with_a_permission_error() {
     let mut world = World::new(23);
     run(&mut world, 1, 10, 10);
     world.forbid(12);
@@ -69,7 +69,7 @@ fn what_is_forbidden_for_a_day_is_dead_for_want_of_permission() {
 }
 
 #[test]
-fn an_event_that_is_refused_waits_by_itself() {
+fn denied_event_waits_without_blocking_its_lane() {
     let mut world = World::new(24);
     world.mode(12, Mode::Picky);
     run(&mut world, 200, 100, 10);
@@ -88,7 +88,7 @@ fn an_event_that_is_refused_waits_by_itself() {
 }
 
 #[test]
-fn an_event_that_is_refused_for_a_day_is_dead_for_want_of_permission() {
+fn event_denied_for_a_day_is_dead_lettered_with_a_permission_error() {
     let mut world = World::new(25);
     world.mode(12, Mode::Picky);
     run(&mut world, 1, 10, 100);
@@ -101,7 +101,7 @@ fn an_event_that_is_refused_for_a_day_is_dead_for_want_of_permission() {
 }
 
 #[test]
-fn the_rows_say_why_as_it_is_now() {
+fn stored_detach_reason_stays_current() {
     let mut world = World::new(26);
     world.mode(12, Mode::Fails);
     run(&mut world, 120, 100, 10);
@@ -119,7 +119,7 @@ fn the_rows_say_why_as_it_is_now() {
 }
 
 #[test]
-fn what_is_owed_to_a_forbidden_target_that_is_removed_is_cancelled() {
+fn removing_a_denied_target_cancels_its_pending_deliveries() {
     let mut world = World::new(27);
     world.forbid(12);
     run(&mut world, 50, 100, 10);

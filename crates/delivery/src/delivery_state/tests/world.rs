@@ -398,8 +398,8 @@ impl World {
             let all = counts.delivered + dead + counts.cancelled;
             let pending = self.pending.iter().filter(|(of, _)| *of == target).count() as u64;
             let removed = self.rules.target(Uid(target)).is_none();
-            // Counts for a removed target are inexact: unread events are not attributed to it, and its detached lane
-            // may still get references that are then cancelled.
+            // Counts for a removed target are inexact. Unread events are not counted for it. Its detached lane may also
+            // get new references, which are then cancelled.
             if all != pending && !removed {
                 return Some(format!("target {target} was owed {pending}, and {all} ended: {counts:?}"));
             }

@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_seen_is_shown_beside_what_is_written_down() {
+    fn observed_status_is_combined_with_stored_state() {
         let replica =
             |node, caught_up| port::Replica { node: NodeId(node), votes: true, lag_entries: Some(2), caught_up };
         let replicas = vec![replica(1, true), replica(3, true), replica(4, false)];

@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_reads_back_as_what_the_cluster_keeps_of_it() {
+    fn encoded_token_matches_the_stored_token() {
         let cluster = Cluster {
             level_build: String::new(),
             id: ClusterId([7; 16]),

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_upgrade_is_finished_only_where_every_node_can_go_on() {
+    fn upgrade_finishes_only_if_every_node_supports_it() {
         let check = |older: &[u64], silent: &[u64], expected: Option<&str>| {
             let ids = |ids: &[u64]| ids.iter().copied().map(NodeId).collect();
             let upgrade = Upgrade { older: ids(older), silent: ids(silent), ..Upgrade::default() };

@@ -154,7 +154,7 @@ mod tests {
         "Principal":{"AWS":"111122223333"}}]}"#;
 
     #[test]
-    fn documents_are_of_their_kind_and_say_where_they_are_not() {
+    fn documents_are_validated_by_kind_with_error_locations() {
         let actions: Vec<String> = (0..600).map(|nth| format!("\"sqs:Act{nth:03}\"")).collect();
         let long = ALLOW.replace(r#""*","Resource""#, &format!("[{}],\"Resource\"", actions.join(",")));
         for (kind, text, outcome) in [
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn policies_that_are_held_are_of_their_kind_and_there_if_they_are_shipped() {
+    fn attached_policies_must_have_the_right_kind_and_built_ins_must_exist() {
         let own = "arn:aws:iam::111122223333:policy/a/b";
         let scp = "arn:aws:organizations::aws:policy/service_control_policy/p-FullAWSAccess";
         for (text, identity, of_nodes) in [
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn identities_stand_once_each() {
+    fn duplicate_identities_are_rejected() {
         let of = |texts: &[&str]| identities(&texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>());
         let kinds = of(&["spiffe://a/b", "dns:a.b", "uri:urn:x"]).unwrap();
         assert_eq!(kinds.iter().map(|one| one.value.as_str()).collect::<Vec<_>>(), ["spiffe://a/b", "a.b", "urn:x"]);
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_and_their_beginnings() {
+    fn paths_and_path_prefixes_are_validated() {
         assert_eq!(path(String::new()).unwrap(), "/");
         assert_eq!(path("/a/".to_owned()).unwrap(), "/a/");
         assert_eq!(path("a".to_owned()).unwrap_err().fields[0].subject, "Path");

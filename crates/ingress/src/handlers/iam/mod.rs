@@ -32,8 +32,8 @@ struct IamChange {
     /// The resource's name or id.
     name: String,
     kind: Kind,
-    /// Hash that identifies a retry when the command contains generated values. If all zeros, the command itself
-    /// identifies it.
+    /// A hash for recognizing retries when the command contains generated values. If it is all zeros, the command
+    /// itself is compared.
     content: [u8; 16],
     write_options: WriteOptions,
 }
@@ -63,8 +63,8 @@ impl ApiService {
         self.apply_iam_change_as(&permit, change).await
     }
 
-    /// Rejects a policy that older nodes cannot parse while the cluster may still have such nodes. They would treat it
-    /// as denying everything.
+    /// Rejects a policy that older nodes cannot parse, if the cluster may still have older nodes. They would treat the
+    /// policy as denying everything.
     fn check_policy_level(&self, kind: &Kind) -> Result<(), Refusal> {
         if names_level_1_builtin(kind) {
             Services::require_level(&self.services.view_store.current(), 1)?;

@@ -407,7 +407,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_have_one_text() {
+    fn policy_versions_have_one_spelling() {
         for (text, number) in [("v1", Some(1)), ("v10", Some(10)), ("v4294967295", Some(u32::MAX))] {
             assert_eq!(version(text).ok(), number, "{text}");
         }
@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn only_identity_policies_of_accounts_change() {
+    fn only_account_identity_policies_can_be_changed() {
         for (text, good) in [
             ("arn:aws:iam::111122223333:policy/a", true),
             ("arn:aws:iam::111122223333:policy/x/a", true),
@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_with_the_build_is_listed_first() {
+    fn built_in_policies_are_listed_first() {
         let own = PolicyArn::parse("", "arn:aws:iam::111122223333:policy/x/Aa").unwrap();
         let all = builtins_of(PolicyKind::Identity, "aws");
         assert!(all.is_sorted_by_key(|(_, arn)| sort_key(arn)) && !all.is_empty());

@@ -24,7 +24,7 @@ fn refused(place: &PolicyResource, text: &str) -> Option<String> {
 }
 
 #[test]
-fn a_policy_is_about_its_resource_and_what_may_be_done_with_it() {
+fn resource_policy_may_name_only_its_own_resource_and_actions() {
     let statement = |action: Value, resource: Value| json!({"Effect": "Allow", "Principal": "*", "Action": action, "Resource": resource});
     let (orders, default) =
         (PolicyResource::bus(&scope(), "orders").unwrap(), PolicyResource::bus(&scope(), "default").unwrap());
@@ -68,7 +68,7 @@ fn a_policy_is_about_its_resource_and_what_may_be_done_with_it() {
 }
 
 #[test]
-fn nothing_is_said_by_what_it_is_not_about() {
+fn not_action_and_not_resource_are_rejected() {
     let orders = PolicyResource::bus(&scope(), "orders").unwrap();
     for element in ["NotAction", "NotResource"] {
         let mut statement = json!({"Effect": "Deny", "Principal": "*", "Action": "events:PutEvents", "Resource": BUS});
@@ -96,7 +96,7 @@ fn condition(kind: &str, key: &str, value: &str) -> Option<PermissionCondition> 
 }
 
 #[test]
-fn the_shorthand_has_its_fields() {
+fn shorthand_fields_are_validated() {
     let text = str::to_owned;
     for (request, field) in [
         (short(|_| {}), None),
@@ -135,7 +135,7 @@ fn the_shorthand_has_its_fields() {
 }
 
 #[test]
-fn what_the_shorthand_makes_is_a_policy_and_replaces_its_like() {
+fn shorthand_builds_a_valid_policy_and_replaces_the_same_statement_id() {
     let make = |stored: &str, request: &PutPermissionRequest| {
         let shorthand = Shorthand::check(request).unwrap();
         let mut stored = EditablePolicy::read(stored).unwrap();

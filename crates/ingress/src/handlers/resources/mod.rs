@@ -531,7 +531,7 @@ mod tests {
     }
 
     #[test]
-    fn tags_and_policies_have_places_of_their_own_and_outlast_an_update() {
+    fn tags_and_policies_are_stored_separately_and_survive_updates() {
         let tags = BTreeMap::from([("tier".to_owned(), "1".to_owned())]);
         let request = CreateEventBusRequest { description: "d".to_owned(), tags, ..CreateEventBusRequest::default() };
         let resource = Fields::of(&request);
@@ -544,7 +544,7 @@ mod tests {
     }
 
     #[test]
-    fn references_are_arns_of_their_kind() {
+    fn references_must_be_arns_of_the_expected_kind() {
         let at = "arn:aws:events:us-east-1:000000000001";
         for (text, name) in [
             (format!("{at}:connection/c"), Some("c")),
@@ -562,7 +562,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_name_a_resource_in_the_words_of_its_kind() {
+    fn errors_use_the_name_of_the_resource_kind() {
         let refusal = missing::<ApiDestinations>("hook");
         assert_eq!(refusal.message, "api destination `hook` does not exist");
         let about = refusal.resource.unwrap();

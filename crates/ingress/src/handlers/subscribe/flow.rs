@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_asked_without_a_pause() {
+    fn subscription_never_polls_without_a_pause() {
         let failed = |state| Do::Looked(PollResult::Failed(state));
         let yet = || Do::Looked(PollResult::NothingYet);
         let messages = FlowAction::Report(State::WaitingForMessages);

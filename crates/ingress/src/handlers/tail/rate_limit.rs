@@ -38,7 +38,7 @@ impl TailLimiter {
     /// Whether a matching event is shown at `now`.
     pub(super) fn keep(&mut self, now: BootMillis) -> TailDecision {
         let rate = u64::from(self.rate);
-        // Events per second equal thousandths of an event per millisecond.
+        // N events per second is the same as N thousandths of an event per millisecond.
         let grown = now.since(self.at).min(BURST_MS) * rate;
         self.thousandths = (self.thousandths + grown).min(rate * BURST_MS);
         self.at = now;
@@ -92,13 +92,13 @@ impl TailLimiter {
 mod tests {
     use super::*;
 
-    /// How many of `count` events at one moment are shown.
+    /// Submits `count` events at the same instant and returns how many are shown.
     fn shown(pace: &mut TailLimiter, count: usize, now: u64) -> usize {
         (0..count).filter(|_| pace.keep(BootMillis(now)) == TailDecision::Shown).count()
     }
 
     #[test]
-    fn a_second_s_worth_comes_at_once_and_then_the_rate() {
+    fn tail_allows_a_one_second_burst_then_the_rate() {
         for rate in [1, 3, 100, 1_000] {
             let at_once = rate as usize;
             let mut pace = TailLimiter::new(rate, BootMillis(50));
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_shown_is_told_once_a_second() {
+    fn skipped_events_are_reported_once_per_second() {
         let mut pace = TailLimiter::new(1, BootMillis(0));
         assert_eq!(shown(&mut pace, 1, 0), 1);
         assert_eq!((pace.report_due_in_ms(BootMillis(0)), pace.skipped(BootMillis(0))), (None, None));

@@ -26,7 +26,7 @@ fn connections(limit: usize) -> Arc<ConnectionTracker> {
 }
 
 #[test]
-fn an_address_has_so_many_places_and_others_have_theirs() {
+fn connection_slots_are_limited_per_address() {
     let connections = connections(2);
     let places = Arc::new(Semaphore::new(100));
     let slot = |from: &str| {
@@ -49,7 +49,7 @@ fn an_address_has_so_many_places_and_others_have_theirs() {
 }
 
 #[test]
-fn handshakes_of_an_address_are_bounded_by_themselves() {
+fn handshakes_have_a_separate_limit_per_address() {
     let connections = connections(usize::MAX);
     let places = Arc::new(Semaphore::new(ADDRESS_LIMIT_HANDSHAKES + 1));
     let slot =
@@ -61,7 +61,7 @@ fn handshakes_of_an_address_are_bounded_by_themselves() {
 }
 
 #[test]
-fn a_connection_retires_before_its_certificate_ends_and_at_its_age() {
+fn connection_drains_before_certificate_expiry_or_at_maximum_age() {
     const HOUR: u64 = 3_600_000;
     for (left_ms, key, expected) in [
         (365 * 24 * HOUR, 0, HOUR),
@@ -78,7 +78,7 @@ fn a_connection_retires_before_its_certificate_ends_and_at_its_age() {
 }
 
 #[test]
-fn networks_are_addresses_of_four_and_halves_of_six() {
+fn addresses_are_grouped_by_ipv4_address_or_ipv6_prefix() {
     for (address, expected) in [
         ("10.1.2.3", "10.1.2.3"),
         ("::ffff:10.1.2.3", "10.1.2.3"),

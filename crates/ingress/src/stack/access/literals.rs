@@ -19,9 +19,9 @@ const KEYS: [(&str, &[&str]); 5] = [
     ("events:detail.eventTypeCode", &["detail", "eventTypeCode"]),
 ];
 
-/// Returns a pattern's condition keys. As in EventBridge, a field without literals yields no key. If a field has
-/// literals but also matches other values, its key is listed twice, which makes it impossible to evaluate: Allow
-/// statements then do not apply and Deny statements do.
+/// Returns a pattern's condition keys. As in EventBridge, a field without literals yields no key. If a field matches
+/// other values besides its literals, its key is listed twice. A duplicate key cannot be evaluated, so Deny statements
+/// apply and Allow statements do not.
 pub(super) fn keys(pattern: &str) -> Vec<(&'static str, ConditionKeyValue)> {
     if pattern.is_empty() || pattern.len() > PATTERN_LIMIT_BYTES {
         return Vec::new();
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn literals_beside_anything_else_cannot_be_evaluated() {
+    fn literals_mixed_with_other_matchers_cannot_be_evaluated() {
         let twice: &[(&str, &[&str])] = &[("events:source", &["a"]), ("events:source", &["a"])];
         check(r#"{"source":["a",{"prefix":"b"}]}"#, twice);
         check(r#"{"source":["a",{"exists":false}]}"#, twice);

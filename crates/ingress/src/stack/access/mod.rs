@@ -81,7 +81,7 @@ pub enum DenialScope {
     WholeRequest,
     /// Only the entry at the same position is denied.
     PerEntry,
-    /// None: every authenticated caller is allowed, regardless of policies.
+    /// No permission is needed: every authenticated caller is allowed, regardless of policies.
     Nothing,
 }
 

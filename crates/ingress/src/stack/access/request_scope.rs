@@ -47,7 +47,7 @@ pub enum ResourceLookup {
     Rule {
         /// The bus.
         bus: String,
-        /// The rule on it.
+        /// The rule's name.
         rule: String,
     },
     /// A queue of the owner.

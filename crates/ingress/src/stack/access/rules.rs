@@ -75,9 +75,9 @@ impl RequiresPermissions for PutTargetsRequest {
     }
 }
 
-/// Returns the permissions to invoke targets in the rule's own account. The events service needs no grant for those, so
-/// the caller must have one. Targets in other accounts must allow the service in their own policy; invalid targets fail
-/// validation.
+/// Returns the permissions that the caller needs for targets in the rule's own account. The events service can invoke
+/// those targets without a grant, so the caller must be allowed to invoke them too. Targets in other accounts must
+/// allow the service in their own policy. Invalid targets fail validation.
 fn invoke_accesses<'t>(
     targets: impl IntoIterator<Item = &'t str>,
     rule: &NamedResource,
@@ -104,7 +104,7 @@ pub fn pass_role_access(role: &str, rule: &Arn, request_scope: &RequestScope) ->
         .with_text("iam:AssociatedResourceArn", &rule.to_string())
 }
 
-/// `iam:PassRole` on each role, for the service and the rule that it is passed to.
+/// Returns the `iam:PassRole` permission for each role, naming the service and rule that will use the role.
 fn pass_role_accesses<'r>(
     roles: impl IntoIterator<Item = &'r str>,
     rule: &NamedResource,

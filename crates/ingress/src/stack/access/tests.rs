@@ -124,7 +124,7 @@ fn is_free(row: &Row) -> bool {
 }
 
 #[test]
-fn everybody_may_ask_who_they_are_and_nothing_else() {
+fn only_get_caller_identity_needs_no_permission() {
     let free: Vec<Operation> = rows().iter().filter(|row| is_free(row)).map(|row| row.operation).collect();
     assert_eq!(free, [Operation::GetCallerIdentity]);
 }
@@ -165,7 +165,7 @@ fn skip(name: &str, reason: &str) {
 }
 
 #[test]
-fn every_operation_asks_for_what_its_row_says() {
+fn every_operation_requires_the_expected_permissions() {
     for row in rows() {
         let asked: Vec<_> = row.accesses.iter().map(|one| (one.action, one.resource.arn.clone())).collect();
         assert_eq!(asked, row.expected, "{:?}", row.operation);
@@ -174,7 +174,7 @@ fn every_operation_asks_for_what_its_row_says() {
 }
 
 #[test]
-fn no_policy_about_what_is_asked_for_is_warned_about() {
+fn policies_for_required_permissions_cause_no_warnings() {
     for (action, arn) in rows().iter().flat_map(|row| &row.expected) {
         let text = json!({"Version": "2012-10-17", "Statement": [statement("", "Deny", action, arn)]}).to_string();
         assert_eq!(findings(&text, Some(&scope())), [], "{text}");
@@ -191,7 +191,7 @@ fn the_table_is_complete() {
 }
 
 #[test]
-fn one_statement_lets_it_pass_and_nothing_else_does() {
+fn only_the_matching_statement_allows_a_request() {
     for row in rows().into_iter().filter(|row| !is_free(row)) {
         let statements = numbered(allows(&row));
         let name = row.operation;
@@ -224,7 +224,7 @@ fn one_statement_lets_it_pass_and_nothing_else_does() {
 }
 
 #[test]
-fn nobody_else_has_the_policies_of_one() {
+fn policies_do_not_apply_to_similar_identities() {
     for row in rows() {
         let all = grants(&[statement("All", "Allow", "*", "*")]);
         assert_eq!(ask(&all, &row.accesses), Ok(()));

@@ -61,7 +61,7 @@ fn a_created_key_file_loads() {
 }
 
 #[test]
-fn a_file_that_others_may_reach_is_refused() {
+fn key_file_accessible_to_others_is_rejected() {
     let (_all, data, secrets) = folders();
     let path = secrets.join("root.key");
     LocalProvider::create(&path, &data, Secret::new([1; 32]), steps(1)).unwrap();
@@ -105,7 +105,7 @@ fn a_key_inside_the_data_folder_is_refused() {
 }
 
 #[test]
-fn only_whole_key_files_are_taken() {
+fn only_intact_key_files_are_accepted() {
     let (_all, data, secrets) = folders();
     let good = render(&Secret::new([0x5c; 32])).to_vec();
     let mut rows = vec![vec![], vec![0x5c; 32], [&good[..], b"\n"].concat(), [b" ", &good[..]].concat()];
@@ -129,7 +129,7 @@ fn only_whole_key_files_are_taken() {
 }
 
 #[test]
-fn a_wrapped_key_belongs_to_its_owner() {
+fn wrapped_key_is_bound_to_its_owner() {
     let local = LocalProvider::new(Secret::new([1; 32]), steps(1));
     let here = context();
     let wrapped = local.wrap(&here, &Secret::new([9; 32])).unwrap();
@@ -166,7 +166,7 @@ fn an_altered_wrapped_key_is_refused() {
 }
 
 #[test]
-fn the_cache_unwraps_what_control_state_holds() {
+fn cache_unwraps_keys_from_the_control_state() {
     let local = LocalProvider::new(Secret::new([1; 32]), steps(1));
     let wrapped = local.wrap(&context(), &Secret::new([9; 32])).unwrap();
     let keys = DataKeys::default();
@@ -180,7 +180,7 @@ fn the_cache_unwraps_what_control_state_holds() {
 
 proptest! {
     #[test]
-    fn any_bytes_are_refused_in_peace(bytes in proptest::collection::vec(any::<u8>(), 0..300), known in any::<bool>()) {
+    fn arbitrary_bytes_are_rejected_without_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300), known in any::<bool>()) {
         prop_assert!(parse(&bytes).is_none());
         let local = LocalProvider::new(Secret::new([1; 32]), steps(1));
         let mut bytes = bytes;

@@ -117,7 +117,7 @@ fn scratches() -> [Scratch; 2] {
 }
 
 #[test]
-fn a_value_at_every_place() {
+fn values_match_at_every_offset() {
     let pattern = Pattern::parse(r#"{"a":[{"exists":true}],"z":{"y":[{"wildcard":"*x*"}]}}"#).unwrap();
     let (matcher, mut found) = (Matcher::build([(1, Arc::new(pattern.clone()))]), Vec::new());
     let (mut scratches, mut refused) = (scratches(), 0);
@@ -146,7 +146,7 @@ fn a_value_at_every_place() {
 
 /// Neither text after the closing brace nor memory alignment affects the result.
 #[test]
-fn an_end_at_every_place() {
+fn event_can_end_at_every_offset() {
     let pattern = Pattern::parse(r#"{"a":["x"]}"#).unwrap();
     let (matcher, mut found) = (Matcher::build([(1, Arc::new(pattern))]), Vec::new());
     for scratch in &mut scratches() {
@@ -164,7 +164,7 @@ fn an_end_at_every_place() {
 
 /// Early exit gives the same result if no key is repeated.
 #[test]
-fn early_exit_says_the_same() {
+fn early_exit_gives_the_same_result() {
     let (mut scratches, mut found, mut early) = (scratches(), Vec::new(), Vec::new());
     let (mut same, mut matches) = (0, 0);
     for seed in 0..2_000 {

@@ -14,7 +14,7 @@ fn wanted(voters: &[u64], learners: &[u64]) -> Assignment {
 }
 
 #[test]
-fn the_next_step_follows_from_where_a_group_stands() {
+fn next_step_follows_from_the_current_membership() {
     let add = |node| Some(MembershipAction::AddLearner(NodeId(node)));
     let remove = |node| Some(MembershipAction::RemoveLearner(NodeId(node)));
     let lead = |node| Some(MembershipAction::TransferLeader(NodeId(node)));
@@ -65,7 +65,7 @@ fn the_next_step_follows_from_where_a_group_stands() {
 }
 
 #[test]
-fn a_change_in_the_middle_goes_on() {
+fn interrupted_membership_change_is_completed() {
     let configs = vec![set(&[1, 2, 3]), set(&[1, 2, 4])];
     let now = CurrentMembership { configs, learners: BTreeSet::new(), leader: Some(NodeId(1)) };
     for to in [wanted(&[1, 2, 4], &[]), wanted(&[5, 6, 7], &[])] {
@@ -77,7 +77,7 @@ fn a_change_in_the_middle_goes_on() {
 }
 
 #[test]
-fn a_plan_spells_its_steps_out() {
+fn plan_lists_its_steps() {
     let mut three = nodes("abc");
     let all = carried_out(&initial_assignments(1), &plan(&three, &shards(1), &initial_assignments(1), 3));
     three.push(node(4, "c", NodeState::Active));

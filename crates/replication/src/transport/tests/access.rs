@@ -35,7 +35,7 @@ fn wish(word: &[u8], zone: &str) -> JoinRequest {
 }
 
 #[tokio::test]
-async fn a_strangers_call_never_arrives() {
+async fn calls_from_non_members_never_reach_the_handler() {
     let (world, other) = (World::new(), World::new());
     let one = world.listens(1, RecordingPeer::default()).await;
     other.book.0.lock().insert(ONE, one.address.clone());
@@ -64,7 +64,7 @@ async fn a_strangers_call_never_arrives() {
 }
 
 #[tokio::test]
-async fn a_node_that_moved_is_found_where_it_says_that_it_is() {
+async fn moved_node_is_reached_at_its_advertised_address() {
     let world = World::new();
     let one = world.listens(1, RecordingPeer::default()).await;
     let other = World::new().listens(1, RecordingPeer::default()).await;
@@ -85,7 +85,7 @@ async fn a_node_that_moved_is_found_where_it_says_that_it_is() {
 }
 
 #[tokio::test]
-async fn neither_door_leads_to_the_other() {
+async fn peer_and_join_services_are_isolated() {
     let world = World::new();
     let one = world.listens(1, RecordingPeer::default()).await;
     let node = wire(dial(&one, &world.tls(2)).await.unwrap()).await;
@@ -105,7 +105,7 @@ async fn neither_door_leads_to_the_other() {
 }
 
 #[tokio::test]
-async fn who_joins_hears_whether_to_ask_elsewhere() {
+async fn join_errors_say_whether_to_try_another_member() {
     use joining::Error::{Refused, TryAnother};
     let world = World::new();
     let one = world.listens(1, RecordingPeer::default()).await;
@@ -125,7 +125,7 @@ async fn who_joins_hears_whether_to_ask_elsewhere() {
 }
 
 #[tokio::test]
-async fn each_has_so_many_places() {
+async fn each_caller_has_its_own_connection_limit() {
     let world = World::new();
     let one = world.listens(1, RecordingPeer::default()).await;
     let two = world.tls(2);
@@ -166,7 +166,7 @@ async fn open(connections: &PeerConnections) -> PeerStream<Result<AppendAnswer, 
 }
 
 #[tokio::test]
-async fn whoever_is_revoked_or_no_member_any_more_is_cut() {
+async fn revoked_or_removed_peers_are_disconnected() {
     let world = World::new();
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name);
@@ -200,7 +200,7 @@ async fn whoever_is_revoked_or_no_member_any_more_is_cut() {
 }
 
 #[tokio::test]
-async fn a_caller_lets_go_of_a_peer_that_is_none_any_more() {
+async fn client_disconnects_from_a_removed_peer() {
     let world = World::new();
     let one = world.listens(1, RecordingPeer::default()).await;
     let two = world.calls(world.tls(2));

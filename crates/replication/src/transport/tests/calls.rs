@@ -19,7 +19,7 @@ fn change(record_bytes: usize) -> ControlChange {
 }
 
 #[tokio::test]
-async fn calls_arrive_as_the_node_of_the_certificate() {
+async fn calls_are_attributed_to_the_node_in_the_certificate() {
     let world = World::new();
     let one = world.listens(1, RecordingPeer::default()).await;
     let two = world.calls(world.tls(2));
@@ -87,7 +87,7 @@ async fn appends_of_many_groups_keep_their_order_on_one_connection() {
 }
 
 #[tokio::test]
-async fn what_is_dropped_here_ends_there() {
+async fn dropped_call_is_cancelled_on_the_peer() {
     let world = World::new();
     let one = world.listens(1, RecordingPeer::default()).await;
     let two = world.calls(world.tls(2));
@@ -110,7 +110,7 @@ async fn what_is_dropped_here_ends_there() {
 }
 
 #[tokio::test]
-async fn what_never_left_is_told_from_what_may_have_been_done() {
+async fn unsent_calls_are_distinguished_from_unknown_outcomes() {
     let world = World::new();
     let two = world.calls(world.tls(2));
     let unreachable =
@@ -149,14 +149,14 @@ async fn what_never_left_is_told_from_what_may_have_been_done() {
 }
 
 #[tokio::test]
-async fn a_message_that_is_too_large_harms_nobody_else() {
+async fn oversized_message_does_not_affect_other_calls() {
     let world = World::new();
     let one = world.listens(1, RecordingPeer::default()).await;
     let two = world.calls(world.tls(2));
     let large = |bytes: usize| ProposeRequest { commands: vec![0; bytes].into(), ..ProposeRequest::default() };
     let refused = two.propose_control(ONE, change(MESSAGE_LIMIT_BYTES)).await;
     assert!(matches!(refused, Err(PeerError::Refused { .. })), "{refused:?}");
-    // The transport carries this one, and the decoder rejects it.
+    // The transport accepts this message, but the decoder rejects it.
     assert!(two.propose_control(ONE, change(8 * 1_048_576)).await.unwrap().unwrap_err().nothing_written());
     // If the request is sent anyway, the receiver rejects it without affecting other calls.
     let tcp = tokio::net::TcpStream::connect(&one.address).await.unwrap();
@@ -183,7 +183,7 @@ async fn a_message_that_is_too_large_harms_nobody_else() {
 }
 
 #[tokio::test]
-async fn who_does_not_read_holds_up_its_own_calls_alone() {
+async fn stalled_reader_blocks_only_its_own_calls() {
     let world = World::new();
     let one = world.listens(1, RecordingPeer { deaf: true, ..RecordingPeer::default() }).await;
     let two = world.calls(world.tls(2));
@@ -212,7 +212,7 @@ async fn who_does_not_read_holds_up_its_own_calls_alone() {
 
 /// The peer's window is full, the connection holds one blocked request, and the stream is waiting for the next.
 #[tokio::test]
-async fn requests_are_given_back_although_the_peer_reads_nothing() {
+async fn request_stream_is_dropped_even_if_the_peer_does_not_read() {
     let world = World::new();
     let one = world.listens(1, RecordingPeer { deaf: true, ..RecordingPeer::default() }).await;
     let two = world.calls(world.tls(2));
@@ -234,7 +234,7 @@ async fn requests_are_given_back_although_the_peer_reads_nothing() {
 }
 
 #[tokio::test]
-async fn a_peer_that_is_gone_without_a_word_is_found_dead() {
+async fn vanished_peer_is_detected() {
     let world = World::new();
     let one = world.listens(1, RecordingPeer::default()).await;
     // Insert a relay that can stop forwarding data.

@@ -15,7 +15,7 @@ fn broke() -> PeerError {
 }
 
 #[tokio::test]
-async fn a_snapshot_comes_whole_or_is_known_to_be_broken() {
+async fn snapshot_arrives_completely_or_fails() {
     let world = World::new();
     let one =
         world.listens(1, RecordingPeer { snapshots_go: watch::Sender::new(true), ..RecordingPeer::default() }).await;
@@ -42,7 +42,7 @@ async fn a_snapshot_comes_whole_or_is_known_to_be_broken() {
 }
 
 #[tokio::test]
-async fn snapshots_take_turns_and_hold_up_no_call() {
+async fn snapshots_are_limited_and_do_not_block_calls() {
     let world = World::new();
     let one = world.listens(1, RecordingPeer::default()).await;
     let begun = |count: usize| {

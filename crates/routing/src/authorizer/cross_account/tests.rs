@@ -87,7 +87,7 @@ fn admitting(principal: &str, condition: &str) -> String {
 }
 
 #[test]
-fn the_owner_of_a_bus_is_told_which_side_refuses() {
+fn bus_owner_sees_which_account_denies() {
     let ann = format!(r#"{{"AWS":"{ANN}"}}"#);
     let allow = r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#;
     let in_organization = |id: &str| format!(r#""StringEquals":{{"aws:PrincipalOrgID":"{id}"}}"#);
@@ -111,7 +111,7 @@ fn the_owner_of_a_bus_is_told_which_side_refuses() {
 }
 
 #[test]
-fn nothing_of_the_other_account_is_told_but_the_outcome() {
+fn only_the_outcome_is_revealed_for_the_other_account() {
     let allow = r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#;
     // A denied principal and a nonexistent one look the same.
     let open = view(&admitting(r#""*""#, ""), "");

@@ -204,7 +204,7 @@ fn document(statements: &str) -> String {
     }
 }
 
-/// A statement of a resource's policy about the service or the role, under a condition.
+/// Builds a conditional resource policy statement for the service or the role.
 fn of_resource(effect: &str, principal: &str, action: &str, condition: &str) -> String {
     let who = match principal {
         "*" => r#""*""#.to_owned(),
@@ -238,7 +238,7 @@ fn check(name: &str, expected: &str, change: impl FnOnce(&mut TargetAuthzFixture
 }
 
 #[test]
-fn a_role_is_asked_as_any_session() {
+fn target_role_is_authorized_like_any_session() {
     check("all is well", "every", |_| {});
     check("no role", "the role `arn:aws:iam::000000000011:role/team/carry` does not exist", |w| w.trust.clear());
     check("another path", "does not exist", |w| w.roles.0 = "arn:aws:iam::000000000011:role/carry");
@@ -281,7 +281,7 @@ fn every_layer_limits_a_role() {
 }
 
 #[test]
-fn that_another_account_is_closed_stands_in_the_log_alone() {
+fn closure_of_another_account_appears_only_in_the_log() {
     let mut world = TargetAuthzFixture::new();
     world.target = FAR_QUEUE;
     world.far_policy = of_resource("Allow", "*", "sqs:*", "");
@@ -295,7 +295,7 @@ fn that_another_account_is_closed_stands_in_the_log_alone() {
 }
 
 #[test]
-fn another_account_has_its_say() {
+fn other_account_must_allow_the_delivery() {
     let far = |w: &mut TargetAuthzFixture| w.target = FAR_QUEUE;
     check("nothing said", "no resource policy allows it", far);
     check("both sides", "every", |w| {
@@ -324,7 +324,7 @@ fn another_account_has_its_say() {
 }
 
 #[test]
-fn without_a_role_the_service_asks() {
+fn service_is_the_principal_if_there_is_no_role() {
     let alone = |w: &mut TargetAuthzFixture| w.roles.0 = "";
     check("own account, nothing said", "every", |w| {
         alone(w);
@@ -373,7 +373,7 @@ fn without_a_role_the_service_asks() {
 }
 
 #[test]
-fn each_kind_has_its_action_and_its_one_arn() {
+fn each_target_kind_has_an_action_and_a_canonical_arn() {
     for (target, action, resource) in [
         (OWN_QUEUE, "sqs:SendMessage", OWN_QUEUE),
         (OWN_BUS, "events:PutEvents", OWN_BUS),
@@ -404,7 +404,7 @@ fn each_kind_has_its_action_and_its_one_arn() {
 }
 
 #[test]
-fn what_depends_on_the_event_is_asked_for_each() {
+fn event_dependent_policies_are_evaluated_per_event() {
     let about = |source: &str, kind: &str| EventAttributes { source: source.to_owned(), detail_type: kind.to_owned() };
     let of = |change: &dyn Fn(&mut TargetAuthzFixture)| {
         let mut world = TargetAuthzFixture { target: OWN_BUS, ..TargetAuthzFixture::new() };
@@ -461,7 +461,7 @@ fn what_depends_on_the_event_is_asked_for_each() {
 
 /// For any condition on source and detail type, a decision for the whole lane agrees with the decision for each event.
 #[test]
-fn a_whole_lane_is_never_mistaken() {
+fn lane_decision_agrees_with_per_event_decisions() {
     let conditions = [
         "",
         r#"{"StringEquals":{"events:source":"shop"}}"#,
@@ -519,7 +519,7 @@ fn a_whole_lane_is_never_mistaken() {
 }
 
 #[test]
-fn dead_letters_are_the_services_own() {
+fn dead_letters_are_sent_as_the_service() {
     let queue = |arn: &str| Arn::parse("Arn", arn).unwrap();
     for (name, arn, change, expected) in [
         (
@@ -560,7 +560,7 @@ fn dead_letters_are_the_services_own() {
 }
 
 #[test]
-fn a_role_can_be_asked_about_before_it_is_given() {
+fn role_can_be_checked_before_it_is_assigned() {
     let (rule, role) = (Arn::parse("", RULE).unwrap(), |arn: &str| Arn::parse("", arn).unwrap());
     let view = TargetAuthzFixture::new().view();
     assert_eq!(assumable(&view, &rule, &role(ROLE), NOW), Ok(()));

@@ -16,10 +16,11 @@ use super::{
 /// The payload of a control group log entry.
 #[derive(Clone, PartialEq, Message)]
 pub struct Entry {
-    /// Group time in milliseconds since the Unix epoch, stamped by the leader; apply never lets it go back.
+    /// The leader's group time, in milliseconds since the Unix epoch. Applying an entry never moves group time
+    /// backwards.
     #[prost(uint64, tag = "1")]
     pub time_ms: u64,
-    /// Zero, or the term whose leader proposed this; apply drops the entry if its own term differs.
+    /// If nonzero, the entry takes effect only if it was written in this term.
     #[prost(uint64, tag = "2")]
     pub only_in_term: u64,
     /// The command.

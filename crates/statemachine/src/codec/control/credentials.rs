@@ -103,7 +103,7 @@ mod tests {
     use crate::codec;
 
     #[test]
-    fn what_is_shown_has_no_secret() {
+    fn redacted_credentials_contain_no_secret() {
         let secret = || "s3cret".to_owned();
         let parameter = |hidden| Parameter { place: 1, name: "n".to_owned(), value: secret(), hidden };
         let whole = Credentials {

@@ -36,7 +36,7 @@ pub struct NodeFacts {
     /// The build version, for display.
     #[prost(string, tag = "4")]
     pub build: String,
-    /// The format of logs, tables and commands that it reads and writes.
+    /// The format version that the node uses for logs, tables and commands.
     #[prost(uint32, tag = "5")]
     pub format: u32,
     /// The serial number of the node's peer certificate, big-endian. Empty if not yet known.

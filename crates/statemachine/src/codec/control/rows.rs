@@ -121,7 +121,7 @@ pub struct BusRow {
     /// The number of rules on the bus.
     #[prost(uint32, tag = "8")]
     pub rules: u32,
-    /// When it was created, group time.
+    /// The creation time, in group time.
     #[prost(uint64, tag = "9")]
     pub created_ms: u64,
     /// When its settings last changed, group time.
@@ -156,7 +156,7 @@ pub struct RuleRow {
     /// How many targets it has.
     #[prost(uint32, tag = "5")]
     pub targets: u32,
-    /// When it was created, group time.
+    /// The creation time, in group time.
     #[prost(uint64, tag = "6")]
     pub created_ms: u64,
     /// Control index of the last change to the rule, excluding its targets.
@@ -211,13 +211,13 @@ pub struct ConnectionRow {
     /// Whether it can be used.
     #[prost(bool, tag = "6")]
     pub authorized: bool,
-    /// When it was created, group time.
+    /// The creation time, in group time.
     #[prost(uint64, tag = "7")]
     pub created_ms: u64,
-    /// When it last changed, group time.
+    /// The group time of the last change.
     #[prost(uint64, tag = "8")]
     pub changed_ms: u64,
-    /// When it was last authorised, group time.
+    /// When the connection was last authorized, in group time.
     #[prost(uint64, tag = "9")]
     pub authorized_ms: u64,
     /// Control index of its last change.
@@ -240,10 +240,10 @@ pub struct DestinationRow {
     /// The connection's uid, which distinguishes it from a later one with the same name.
     #[prost(uint64, tag = "4")]
     pub connection_uid: u64,
-    /// When it was created, group time.
+    /// The creation time, in group time.
     #[prost(uint64, tag = "5")]
     pub created_ms: u64,
-    /// When it last changed, group time.
+    /// The group time of the last change.
     #[prost(uint64, tag = "6")]
     pub changed_ms: u64,
     /// Control index of its last change.
@@ -263,7 +263,7 @@ pub struct QueueRow {
     /// The queue's definition.
     #[prost(message, optional, tag = "3")]
     pub queue: Option<super::Queue>,
-    /// When it was created, group time.
+    /// The creation time, in group time.
     #[prost(uint64, tag = "4")]
     pub created_ms: u64,
     /// Control index of its creation, or of the last change of its policy.
@@ -329,7 +329,8 @@ pub struct DataKeyRow {
     pub created_ms: u64,
 }
 
-/// Row of `Requests`: a stored reply or, under the reserved account, an entry of the index that orders replies by age.
+/// Row of `Requests`. It normally holds a stored reply. Rows under the reserved account number instead index the
+/// replies by age.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct RequestRow {
     /// Number of the account.

@@ -105,7 +105,7 @@ pub struct Checkpointed {
     /// The new watermark.
     #[prost(uint64, tag = "1")]
     pub watermark: u64,
-    /// The number of deliveries that it finished.
+    /// The number of deliveries that the command finished.
     #[prost(uint32, tag = "2")]
     pub ended: u32,
 }

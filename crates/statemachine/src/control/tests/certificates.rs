@@ -31,7 +31,7 @@ fn texts(identity: &str, reason: &str) -> Kind {
 }
 
 #[test]
-fn certificates_are_revoked_for_good_and_all_of_a_command_or_none() {
+fn revocations_are_permanent_and_atomic() {
     let mut world = World::initialized();
     let long = "ä".repeat(REVOKED_TEXT_LIMIT_CHARS + 1);
     let must = "it must have 1 to 20 bytes, the first of which is not zero";
@@ -66,7 +66,7 @@ fn certificates_are_revoked_for_good_and_all_of_a_command_or_none() {
 }
 
 #[test]
-fn no_more_are_revoked_than_every_node_can_hold() {
+fn revocation_count_is_limited() {
     let mut world = World::initialized();
     let meta = MetaRow { revoked_count: REVOKED_LIMIT_COUNT - 1, ..world.state.cluster.clone().unwrap() };
     let mut overlay = Overlay::over(&world.rows);

@@ -125,7 +125,7 @@ fn kinds_of_a_later_build_stop_the_group() {
 }
 
 #[test]
-fn what_was_written_before_organizations_reads_the_same() {
+fn data_from_before_organizations_still_decodes() {
     // A bus row from before bus policies: the version, uid, account and name (fields 1 to 3), and changed_at (field
     // 11).
     let old = Bytes::from_static(&[1, 0x08, 5, 0x10, 7, 0x1a, 1, b'b', 0x58, 9]);

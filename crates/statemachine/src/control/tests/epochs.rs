@@ -24,7 +24,7 @@ fn moves(world: &mut World, kind: Kind) -> (bool, bool) {
 }
 
 #[test]
-fn epochs_move_with_what_decisions_read() {
+fn epochs_advance_when_authorization_data_changes() {
     let mut world = World::organized();
     assert_eq!(epochs(&world), (uid(2), uid(2)));
     let (none, account_alone, organization_alone) = ((false, false), (true, false), (false, true));

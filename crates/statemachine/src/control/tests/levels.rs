@@ -18,7 +18,7 @@ fn now(world: &World) -> (u32, String) {
 }
 
 #[test]
-fn a_level_only_rises_and_only_over_the_members_that_were_asked() {
+fn level_only_rises_and_requires_unchanged_membership() {
     let mut world = World::of_one();
     let asked = world.placement_at();
     let id = "09".repeat(16);
@@ -71,7 +71,7 @@ fn a_rule_keeps_the_account_that_created_it() {
 }
 
 #[test]
-fn a_cluster_begins_at_the_level_that_its_first_node_gives_it() {
+fn cluster_starts_at_the_level_of_its_first_node() {
     let mut world = World { now_ms: 1_000, ..World::default() };
     let Kind::Init(begins) = init() else { panic!() };
     assert_eq!(world.run(Kind::Init(wire::Init { level: 1, ..begins })), done(1));
@@ -79,7 +79,7 @@ fn a_cluster_begins_at_the_level_that_its_first_node_gives_it() {
 }
 
 #[test]
-fn a_build_stops_at_a_level_that_it_does_not_have() {
+fn build_stops_at_an_unsupported_level() {
     let world = World::of_one();
     let command = Command { kind: Some(raise(level::HIGHEST + 1, world.placement_at())), ..Command::default() };
     let entry = wire::Entry { time_ms: world.now_ms, command: Some(command), ..wire::Entry::default() };
@@ -88,7 +88,7 @@ fn a_build_stops_at_a_level_that_it_does_not_have() {
 }
 
 #[test]
-fn rows_of_a_newer_level_are_told_by_their_build_even_with_fields_that_are_not_known() {
+fn newer_level_error_names_the_build_despite_unknown_fields() {
     let mut world = World::of_one();
     assert_eq!(state::check_level_supported(&world.rows), Ok(()));
     let newer = MetaRow { level: 9, level_build: "1.7.3".to_owned(), ..world.state.cluster.clone().unwrap() };

@@ -206,7 +206,7 @@ fn a_token_admits_one_node() {
 }
 
 #[test]
-fn tokens_are_few_short_lived_and_the_clusters() {
+fn join_tokens_are_limited_short_lived_and_cluster_owned() {
     let mut world = World::of_one();
     let life = |life_ms: u64| token_with("t", |create| create.life_ms = life_ms);
     let expected_text = "life `59999` is refused: it must be 60000 to 86400000 ms";
@@ -264,7 +264,7 @@ fn a_cluster_has_a_limit_of_nodes() {
 }
 
 #[test]
-fn what_a_node_says_moves_no_plan() {
+fn node_announcements_do_not_invalidate_plans() {
     let mut world = World::of(2);
     let (at, changed) = (world.placement_at(), world.row(2).changed_at);
     let with = |change: &dyn Fn(&mut NodeFacts)| {
@@ -318,7 +318,7 @@ fn what_a_node_says_moves_no_plan() {
 }
 
 #[test]
-fn a_nodes_states_follow_each_other() {
+fn node_state_transitions_are_enforced() {
     use NodeState::{Active, Draining, Gone, Joining, Leaving};
     let stands = |node: u64, to: &str, from: &str| format!("node `{node}` can't become `{to}` since it is `{from}`.");
     let mut world = World::of(4);
@@ -369,7 +369,7 @@ fn a_nodes_states_follow_each_other() {
 }
 
 #[test]
-fn assignments_name_nodes_that_can_have_groups() {
+fn assignments_require_eligible_nodes() {
     let mut world = World::of(4);
     assert_eq!(world.run(token("j")), world.minted());
     assert_eq!(world.run(admit("j", "e", "n")), node(5));
@@ -408,7 +408,7 @@ fn assignments_name_nodes_that_can_have_groups() {
 }
 
 #[test]
-fn a_plan_of_other_nodes_is_refused() {
+fn outdated_plan_is_rejected() {
     let mut world = World::of(3);
     let plan = |world: &mut World, at: u64| match world
         .run_with(assign(&[(1, &[3, 2, 1], &[])]), |entry| entry.command.as_mut().unwrap().if_changed_at = at)
@@ -432,7 +432,7 @@ fn a_plan_of_other_nodes_is_refused() {
 }
 
 #[test]
-fn none_of_it_moves_an_epoch() {
+fn membership_commands_do_not_advance_epochs() {
     let mut world = World::of_one();
     assert_eq!(world.run(commands::organize()), done(0));
     let epochs = |world: &World| {

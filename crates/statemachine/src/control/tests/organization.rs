@@ -9,7 +9,7 @@ fn organization(world: &World) -> &OrganizationRow {
 }
 
 #[test]
-fn an_organization_begins_once() {
+fn organization_is_created_only_once() {
     let mut world = World::initialized();
     world.check_errors(MANAGEMENT, vec![(unit('a', ROOT, "a"), "not available: the cluster has no organization yet")]);
     let with = |change: fn(&mut wire::Organize)| {
@@ -51,7 +51,7 @@ fn an_organization_begins_once() {
 }
 
 #[test]
-fn an_organization_begins_with_its_administrator() {
+fn organization_is_created_with_an_administrator() {
     let of = |value: &str| wire::Identity { kind: wire::IdentityKind::Spiffe.into(), value: value.to_owned() };
     let with = |identity: &str| {
         let Kind::Organize(message) = organize() else { unreachable!() };
@@ -82,7 +82,7 @@ fn an_organization_begins_with_its_administrator() {
 }
 
 #[test]
-fn an_account_may_begin_with_its_first_role() {
+fn account_can_be_created_with_a_first_role() {
     let mut world = World::organized();
     let with = |number: u64, trust: &str| {
         let Kind::CreateAccount(create) = account(number, ROOT) else { unreachable!() };
@@ -166,7 +166,7 @@ fn units_are_a_tree() {
 }
 
 #[test]
-fn accounts_come_move_close_and_stay() {
+fn accounts_can_be_created_moved_and_closed() {
     let mut world = World::organized();
     let closed = "account `000000000001` is closed.";
     world.check_errors(
@@ -234,7 +234,7 @@ fn accounts_come_move_close_and_stay() {
 }
 
 #[test]
-fn an_account_may_begin_with_its_default_bus() {
+fn account_can_be_created_with_a_default_bus() {
     let mut world = World::organized();
     let with = |number: u64, key: u8| {
         let Kind::CreateAccount(create) = account(number, ROOT) else { unreachable!() };

@@ -79,7 +79,7 @@ fn roles() {
 }
 
 #[test]
-fn an_identity_is_one_users() {
+fn identity_belongs_to_one_user() {
     let mut world = World::organized();
     let spiffe = "spiffe://example.org/a";
     let of_another_kind = |kind: wire::IdentityKind, value: &str| {
@@ -195,7 +195,7 @@ fn users_have_access_keys() {
 }
 
 #[test]
-fn in_a_closed_account_access_keys_only_go() {
+fn closed_account_can_only_disable_or_delete_access_keys() {
     let mut world = World::organized();
     world.check_errors(MANAGEMENT, vec![(account(1, ROOT), "")]);
     world.check_errors(1, vec![(Kind::CreateUser(user("u", &[])), "")]);
@@ -417,7 +417,7 @@ fn resources_have_policies_of_their_own() {
 }
 
 #[test]
-fn a_policy_is_changed_where_it_stands_alone() {
+fn policy_changes_require_the_exact_path() {
     let mut world = World::organized();
     let Kind::CreatePolicy(create) = policy(OF_IDENTITIES, "p", "{}") else { unreachable!() };
     let create = Kind::CreatePolicy(wire::CreatePolicy { path: "/prod/".to_owned(), ..create });

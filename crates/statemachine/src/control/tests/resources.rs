@@ -27,7 +27,7 @@ fn stored<'world>(world: &'world World, name: &str) -> &'world ResourceRow {
 }
 
 #[test]
-fn resources_are_put_and_deleted_whatever_their_kind() {
+fn resources_of_any_kind_can_be_put_and_deleted() {
     let mut world = World::of_level(1);
     let create = |kind: &str, name: &str| Kind::PutResource(create(kind, name, &[]));
     let change = |name: &str| {
@@ -64,7 +64,7 @@ fn resources_are_put_and_deleted_whatever_their_kind() {
 }
 
 #[test]
-fn what_is_too_much_for_a_resource_is_refused() {
+fn resource_limits_are_enforced() {
     let mut world = World::of_level(1);
     let tag = wire::Pair { name: "k".to_owned(), value: "v".to_owned() };
     let good = create("a", "x", &[]);
@@ -82,7 +82,7 @@ fn what_is_too_much_for_a_resource_is_refused() {
 }
 
 #[test]
-fn what_a_resource_refers_to_stays_as_long_as_it_does() {
+fn referenced_resources_cannot_be_deleted() {
     let mut world = World::of_level(1);
     let refers = |name: &str, to: &[ResourceKey]| Kind::PutResource(create("a", name, to));
     world.check(vec![
@@ -142,7 +142,7 @@ fn api_destinations_become_resources_when_the_level_rises() {
 }
 
 #[test]
-fn before_the_level_rises_commands_about_api_destinations_are_those_of_older_builds() {
+fn api_destinations_use_the_old_commands_before_the_level_rises() {
     let mut world = World::of_one();
     world.check(vec![(connection("c"), done(2)), (connection("e"), done(3)), (destination("d", "c"), done(4))]);
     let row = |world: &World| destination::as_resource(&world.state.destinations[&Uid(uid(4))], "aws", "us-east-1");

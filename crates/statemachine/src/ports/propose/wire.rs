@@ -179,7 +179,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_full_disk_is_told_to_other_nodes_as_a_group_that_is_busy() {
+    fn full_disk_is_reported_to_peers_as_busy() {
         use crate::ports::disk_space::{DataDisk, DiskShortage};
         let shortage = DiskShortage { node: NodeId(1), space: DataDisk::default() };
         let read = ProposeError::read(GROUP, &ProposeError::NoSpace { group: GROUP, shortage }.write());
@@ -189,7 +189,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_unknown() {
+    fn undecodable_error_is_an_unknown_outcome() {
         use message::{ExceededBytes, ProposeErrorReason};
         let check = |bytes: Bytes, expected_text: &str| {
             let why = format!("cannot decode the leader's response: {expected_text}");
@@ -218,7 +218,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn changes_that_no_leader_may_propose_are_told() {
+    fn invalid_forwarded_changes_are_rejected() {
         let check = |change: ControlChange, expected_text: &str| {
             let kind = format!("{:?}", change.command.kind);
             assert_eq!(ControlChange::read(&change.write()).unwrap_err().to_string(), expected_text, "{kind}");

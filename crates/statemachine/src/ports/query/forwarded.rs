@@ -8,16 +8,16 @@ use crate::codec::query::DeadLetterMessage as LetterMessage;
 use crate::limits::{DEAD_LETTER_PAGE_LIMIT_BYTES, DEAD_LETTER_PAGE_LIMIT_ROWS};
 use crate::ports::query::{Depth, PurgeMark, StoredDeadLetter, TargetBacklog, TrackedEvent};
 
-/// A call of [`LeaderQueries`](super::Ask) that is forwarded as a query rather than as a command.
+/// A [`LeaderQueries`](super::LeaderQueries) call that is forwarded as a query rather than as a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ForwardedQuery {
-    /// [`LeaderQueries::groups_with_messages`](super::Ask::hinted), for the groups that the receiver leads.
+    /// Asks which of the groups led by the receiver have visible messages.
     Hinted {
         /// The queue.
         queue: Uid,
     },
-    /// [`LeaderQueries::visible`](super::Ask::visible), for the groups that the receiver leads. The response lists the groups
-    /// with visible messages, and is empty after a timeout.
+    /// Waits for a visible message in any group led by the receiver. The response lists the groups with visible
+    /// messages, and is empty after a timeout.
     Visible {
         /// The queue.
         queue: Uid,
@@ -31,7 +31,7 @@ pub enum ForwardedQuery {
         /// The queue.
         queue: Uid,
     },
-    /// [`LeaderQueries::letters`](super::Ask::letters). The response may be truncated.
+    /// Lists a bus's dead letters. The response may be truncated.
     Letters {
         /// The group.
         group: GroupId,
@@ -42,7 +42,7 @@ pub enum ForwardedQuery {
         /// Maximum rows to return, 1 to [`DEAD_LETTER_PAGE_LIMIT_ROWS`].
         limit_rows: usize,
     },
-    /// [`LeaderQueries::standing`](super::Ask::standing).
+    /// Asks for a target's delivery status.
     TargetStatus {
         /// The group.
         group: GroupId,
@@ -62,7 +62,7 @@ pub enum ForwardedQuery {
         /// The event.
         id: EventId,
     },
-    /// [`LeaderQueries::purge`](super::Ask::purge). This is a write, so its outcome is unknown if no response arrives.
+    /// Deletes one chunk of a queue's messages. This is a write, so its outcome is unknown if no response arrives.
     Purge {
         /// The group.
         group: GroupId,
@@ -102,7 +102,7 @@ pub enum QueryResponse {
         /// Whether the response was truncated. If so, query again after the last row.
         more: bool,
     },
-    /// The response to [`ForwardedQuery::Standing`].
+    /// The response to [`ForwardedQuery::TargetStatus`].
     TargetStatus(TargetBacklog),
     /// The response to [`ForwardedQuery::Event`].
     Event(Option<TrackedEvent>),
@@ -141,7 +141,7 @@ mod tests {
     use crate::shard::stored::StoredMessage;
 
     #[test]
-    fn letters_are_cut_by_rows_and_bytes() {
+    fn dead_letter_pages_are_limited_by_rows_and_bytes() {
         let check = |sizes: &[usize], expected: (usize, bool)| {
             let letter = |(place, size): (usize, &usize)| {
                 let message = MessageRow { frame: Bytes::from(vec![0; *size]), ..MessageRow::default() };

@@ -53,7 +53,7 @@ impl ForwardedQuery {
         codec::encode(&message::QueryMessage { query: Some(query) })
     }
 
-    /// Decodes a query that another node encoded with [`Question::write`].
+    /// Decodes a query that another node encoded with [`Self::write`].
     ///
     /// # Errors
     /// Fails if the message is not a valid query.

@@ -280,7 +280,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_is_no_reply_is_told() {
+    fn invalid_replies_are_rejected() {
         use message::Kind;
         let check = |kind: Option<Kind>, expected_text: &str| {
             let error = Reply::from_wire(message::Reply { kind: kind.clone() }).unwrap_err();

@@ -15,11 +15,12 @@ use crate::shard::read;
 use crate::shard::reply::Reply;
 use crate::table_ids::Table;
 
-/// (control index of the event, rules of its stamp, references that parking it for rule 20 leaves)
+/// Each case has the event's control index, the rules in its match stamp, and the references expected after parking it
+/// for rule 20.
 const PARKED: [(u64, &[u64], u32); 3] = [(5, &[20], 1), (4, &[20], 0), (5, &[10], 0)];
 
 #[test]
-fn only_what_is_owed_is_parked() {
+fn only_pending_deliveries_are_parked() {
     for (control_index, rules, refs) in PARKED {
         let mut rows = InMemory::default();
         run(&mut rows, 1, &entry(1, [append([event(1, control_index, rules, &[])])]));
@@ -36,7 +37,7 @@ fn only_what_is_owed_is_parked() {
 
 /// Stores one id twice on a bus and once on another. Finishing one copy must not affect the others.
 #[test]
-fn each_arrival_of_an_id_is_found_until_it_ends() {
+fn each_copy_of_an_event_id_is_found_until_it_finishes() {
     let mut rows = InMemory::default();
     let found = |rows: &InMemory, bus| read::sequences_of(rows, Uid(bus), EventId([7; 16]), 9).unwrap();
     let put = |bus| event(bus, 5, &[20], &[]);
@@ -65,7 +66,7 @@ fn each_arrival_of_an_id_is_found_until_it_ends() {
 
 /// An event stored before the index existed is delivered and deleted normally, but cannot be looked up by id.
 #[test]
-fn an_event_without_a_row_in_the_index_ends_as_any_other() {
+fn unindexed_event_finishes_normally() {
     let mut rows = InMemory::default();
     run(&mut rows, 1, &entry(1, [append([event(1, 5, &[20], &[])])]));
     let index = rows.scan(&Range::all(Table::EventIds, []), 9).unwrap();

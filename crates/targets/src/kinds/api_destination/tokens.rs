@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tokens_are_read_kept_and_forgotten() {
+    fn oauth_tokens_are_parsed_cached_and_evicted() {
         let token = |text: &str| read(text.as_bytes());
         let good = token(r#"{"access_token":"t","token_type":"Bearer","expires_in":3600}"#).unwrap();
         assert_eq!((good.text.as_str(), good.lives_ms), ("t", 3_600_000));
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn many_attempts_ask_once() {
+    async fn concurrent_attempts_share_one_token_request() {
         let (tokens, asked) = (TokenCache::default(), AtomicU32::new(0));
         let failed = || AttemptOutcome::Postponed { message: "no".to_owned() };
         for (round, answer) in [(1, Err(failed())), (2, Ok("t".to_owned()))] {
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_asked_for_as_the_rfc_says() {
+    fn token_request_follows_the_rfc() {
         let parameter = |place, name: &str, value: &str| Parameter {
             place,
             name: name.to_owned(),

@@ -130,7 +130,8 @@ mod tests {
     #[test]
     fn the_leader_of_the_control_group_comes_last() {
         use NodeState::{Active, Draining, Joining, Leaving};
-        // Takes (node, state, groups led), the control leader and `--nodes`; expects (node, resumes) in order.
+        // Each case has the nodes as (id, state, groups led), the control leader, and `--nodes`. The expected result is
+        // the restart order as (id, whether the node is resumed).
         let check = |nodes: &[(u64, NodeState, u32)], control, named: &[u64], expected: Option<&[(u64, bool)]>| {
             let nodes = nodes.iter().map(|(node, state, led)| sight(*node, *state, *led)).collect();
             let turns = order(&seen(nodes, vec![group(0, control, &[])]), named);
@@ -151,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_back_when_another_process_has_everything() {
+    fn node_is_recovered_once_restarted_and_caught_up() {
         let nodes = || vec![sight(1, NodeState::Active, 1), sight(2, NodeState::Active, 1)];
         let check = |groups: Vec<Group>, before: i64, expected: &str| {
             let why = is_back(&seen(nodes(), groups), 2, (before, 0)).err().unwrap_or_default();

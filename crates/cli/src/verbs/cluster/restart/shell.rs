@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_command_knows_its_node_and_its_end_is_judged() {
+    async fn restart_command_gets_node_details_and_its_exit_is_checked() {
         let limit = Duration::from_secs(20);
         let check = async |command: &str, expected: &str| {
             let said = run(command, &turn(), limit).await.err().unwrap_or_default();

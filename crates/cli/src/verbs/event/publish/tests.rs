@@ -107,7 +107,7 @@ fn file(runs: &[(&str, usize)]) -> String {
 }
 
 #[tokio::test]
-async fn files_are_published_and_told_by_line() {
+async fn file_results_are_reported_by_line() {
     let bad = "{\"Source\":\"ok\",\"DetailType\":\"bad\",\"Detail\":{}}\n";
     let rows = [
         (String::new(), "0 accepted, 0 failed\n", 0, 0),
@@ -158,7 +158,7 @@ async fn files_are_published_and_told_by_line() {
 }
 
 #[tokio::test]
-async fn lanes_publish_each_entry_once() {
+async fn concurrent_requests_publish_each_entry_once() {
     for in_flight_count in [1, 4, 64] {
         let plan = PublishOptions { in_flight_count, keep_ids: true, ..PLAN };
         let (told, exit, seen) = publish(&file(&[("slow", 95)]), plan).await;
@@ -177,7 +177,7 @@ async fn lanes_publish_each_entry_once() {
 }
 
 #[tokio::test]
-async fn validating_says_so_to_the_server() {
+async fn validate_only_is_sent_to_the_server() {
     let plan = PublishOptions { validate_only: true, ..PLAN };
     let (told, exit, seen) = publish(&file(&[("ok", 1)]), plan).await;
     assert!(seen.iter().all(|put| put.validate_only) && seen.len() == 1);
@@ -189,14 +189,14 @@ async fn validating_says_so_to_the_server() {
 }
 
 #[tokio::test]
-async fn the_view_asked_for_is_asked_for_in_every_put() {
+async fn every_put_carries_the_minimum_control_index() {
     let plan = PublishOptions { min_control_index: 42, ..PLAN };
     let (_, _, seen) = publish(&file(&[("ok", 11)]), plan).await;
     assert_eq!(seen.iter().map(|put| put.min_control_index).collect::<Vec<_>>(), [42, 42]);
 }
 
 #[tokio::test]
-async fn who_stops_learns_what_was_sent() {
+async fn interrupted_publish_reports_sent_entries() {
     let plan = PublishOptions { in_flight_count: 2, ..PLAN };
     let stop = tokio::time::sleep(Duration::from_millis(20));
     let (told, exit, seen) = publish_until(&file(&[("slow", 95)]), plan, stop).await;
@@ -206,7 +206,7 @@ async fn who_stops_learns_what_was_sent() {
 }
 
 #[tokio::test]
-async fn a_line_without_end_stops_the_feed() {
+async fn overlong_line_stops_publishing() {
     let file = format!("{}{}", file(&[("ok", 12)]), "x".repeat(3 * 1024 * 1024));
     let (told, exit, seen) = publish(&file, PLAN).await;
     assert!(told.starts_with("12 accepted, 0 failed\nnot sent: from line 13 on\n"), "{told}");

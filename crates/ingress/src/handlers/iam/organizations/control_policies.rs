@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_makes_room_and_never_what_is_in_force() {
+    fn oldest_non_default_version_is_evicted() {
         for (numbers, in_force, goes) in [
             (&[1][..], 1, None),
             (&[1, 2, 3, 4][..], 4, None),
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn only_control_policies_of_the_organisation_change() {
+    fn only_custom_control_policies_can_be_changed() {
         for (text, good) in [
             ("arn:aws:organizations::111122223333:policy/o-abcdefghij/service_control_policy/a", true),
             ("arn:aws:organizations::111122223333:policy/o-abcdefghij/resource_control_policy/a", true),

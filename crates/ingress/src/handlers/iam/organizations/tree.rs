@@ -314,7 +314,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_are_of_their_kind() {
+    fn organization_ids_are_validated_by_kind() {
         for (text, parent_good, unit_good, number_good) in [
             ("r-abcd", true, false, false),
             ("ou-abcd-12345678", true, true, false),

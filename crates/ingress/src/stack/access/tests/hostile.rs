@@ -103,7 +103,7 @@ fn no_name_widens_a_statement() {
 }
 
 #[test]
-fn what_is_no_name_is_on_what_only_a_star_allows() {
+fn malformed_name_is_allowed_only_by_a_wildcard_resource() {
     let wide = grants(&[json!({"Effect": "Allow", "Action": "*", "Resource": "arn:*:*:*:*:*"})]);
     let all = grants(&[statement("All", "Allow", "*", "*")]);
     for text in ["", "a b", "a:b", "arn:", "ö", "orders\n", "arn:aws:events:us-east-1:*:event-bus/orders"] {
@@ -115,7 +115,7 @@ fn what_is_no_name_is_on_what_only_a_star_allows() {
 }
 
 #[test]
-fn a_rules_name_does_not_reach_another_bus() {
+fn rule_name_cannot_reach_another_bus() {
     let own = grants(&[statement("Own", "Allow", "*", &full("events:rule/orders/ship"))]);
     for (bus, name) in [("", "orders/ship"), ("default", "orders/ship"), ("orders/ship", ""), ("", "../orders/ship")] {
         let rule = PutRuleRequest { name: name.to_owned(), event_bus_name: bus.to_owned(), ..Default::default() };
@@ -164,7 +164,7 @@ fn one_resource_has_one_arn() {
 }
 
 #[test]
-fn a_name_that_is_cut_is_nobody_elses() {
+fn truncated_name_cannot_match_a_real_name() {
     let longest = "x".repeat(256);
     let own = grants(&[statement("Own", "Allow", "*", &full(&format!("events:event-bus/{longest}")))]);
     for (name, allowed) in [(longest.clone(), true), (format!("{longest}x"), false), (longest.repeat(40), false)] {
@@ -175,7 +175,7 @@ fn a_name_that_is_cut_is_nobody_elses() {
 }
 
 #[test]
-fn a_batch_asks_for_no_more_than_it_may_have() {
+fn batch_authorization_is_bounded_by_the_batch_limit() {
     let put = |count| PutEventsRequest { entries: vec![entry("orders"); count], ..Default::default() };
     for (count, asked, denial_scope) in [
         (0, 1, DenialScope::WholeRequest),
@@ -195,7 +195,7 @@ fn a_batch_asks_for_no_more_than_it_may_have() {
 }
 
 #[test]
-fn entries_are_decided_each_by_itself() {
+fn entries_are_authorized_individually() {
     let own = grants(&[statement("Own", "Allow", "events:PutEvents", &full("events:event-bus/orders"))]);
     let entries = ["orders", "", "orders", "shop"].map(entry).to_vec();
     let accesses = PutEventsRequest { entries, ..Default::default() }.accesses(&asking());

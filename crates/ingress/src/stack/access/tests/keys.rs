@@ -48,7 +48,7 @@ fn entries_have_source_and_detail_type() {
 }
 
 #[test]
-fn an_address_is_there_if_it_is_known() {
+fn source_address_is_a_condition_key_if_known() {
     let put = PutEventsRequest::default().accesses(&asking());
     let own = grants(&[json!({"Effect": "Allow", "Action": "*", "Resource": "*",
         "Condition": {"IpAddress": {"aws:SourceIp": ["10.0.0.0/8", "2001:db8::/32"]}}})]);
@@ -59,7 +59,7 @@ fn an_address_is_there_if_it_is_known() {
 }
 
 #[test]
-fn patterns_have_their_literals() {
+fn put_rule_supplies_pattern_literals_as_keys() {
     let put = |pattern: &str| {
         let rule = PutRuleRequest { name: "r".to_owned(), event_pattern: pattern.to_owned(), ..Default::default() };
         rule.accesses(&asking())
@@ -107,7 +107,7 @@ fn recorded_decisions_on_put_rule() {
 }
 
 #[test]
-fn targets_have_their_arns_and_roles_what_they_are_for() {
+fn targets_and_passed_roles_supply_condition_keys() {
     let target = |arn: &str, role: &str| Target {
         arn: full(arn),
         role_arn: full(role),
@@ -148,7 +148,7 @@ fn targets_have_their_arns_and_roles_what_they_are_for() {
 }
 
 #[test]
-fn tags_of_the_request_are_keys() {
+fn request_tags_are_condition_keys() {
     let tags = || BTreeMap::from([("stage".to_owned(), "prod".to_owned()), ("team".to_owned(), "a".to_owned())]);
     let bus = CreateEventBusRequest { name: "b".to_owned(), tags: tags(), ..Default::default() }.accesses(&asking());
     let arn = full("events:event-bus/b");
@@ -185,7 +185,7 @@ fn state() -> State {
 }
 
 #[test]
-fn tags_and_creator_are_those_of_what_is_there() {
+fn tags_and_creator_come_from_the_existing_resource() {
     let tagged = json!({"StringEquals": {"aws:ResourceTag/stage": "prod"}});
     let created = json!({"StringEquals": {"events:creatorAccount": "111122223333"}});
     for (arn, is_tagged, is_created) in [
@@ -212,7 +212,7 @@ fn tags_and_creator_are_those_of_what_is_there() {
 
 /// `events:creatorAccount` is the account that created the rule, even on another account's bus.
 #[test]
-fn the_creator_of_a_rule_is_who_created_it() {
+fn creator_key_is_the_account_that_created_the_rule() {
     let created = |by: &str| {
         let condition = json!({"StringEquals": {"events:creatorAccount": by}});
         grants(&[json!({"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": condition})])
@@ -245,7 +245,7 @@ fn the_creator_of_a_rule_is_who_created_it() {
 }
 
 #[test]
-fn a_stream_asks_again_for_what_comes_later() {
+fn later_stream_requests_are_authorized_too() {
     let start = SubscribeStart { queue_name: "inbox".to_owned(), ..SubscribeStart::default() };
     let request = |action| SubscribeRequest { action: Some(action) };
     let opened = request(Action::Start(start.clone())).accesses(&asking());

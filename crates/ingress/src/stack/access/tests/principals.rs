@@ -26,7 +26,7 @@ fn check(accesses: &Accesses, condition: &Value, allowed: bool) {
 }
 
 #[test]
-fn names_and_paths_stay_where_they_stand() {
+fn crafted_names_and_paths_cannot_widen_access() {
     let wide = grants(&[json!({"Effect": "Allow", "Action": "*", "Resource": "arn:*:*:*:*:*"})]);
     let own = grants(&[
         statement("User", "Allow", "*", &full("iam:user/orders")),
@@ -52,7 +52,7 @@ fn names_and_paths_stay_where_they_stand() {
 }
 
 #[test]
-fn what_is_there_is_looked_for_by_name() {
+fn existing_principals_are_looked_up_by_name() {
     let user = DeleteUserRequest { user_name: text("orders"), ..Default::default() }.accesses(&asking());
     assert_eq!(user.first.resource.lookup, ResourceLookup::User { name: text("orders") });
     let role = GetRoleRequest { role_name: text("carry"), ..Default::default() }.accesses(&asking());
@@ -62,7 +62,7 @@ fn what_is_there_is_looked_for_by_name() {
 }
 
 #[test]
-fn an_access_key_without_a_user_is_the_callers() {
+fn access_key_user_defaults_to_the_caller() {
     let of = |user: &str, calling: &str| {
         let request = CreateAccessKeyRequest { user_name: text(user), ..Default::default() };
         request.accesses(&asking().of_user(calling)).first.resource
@@ -87,7 +87,7 @@ fn an_access_key_without_a_user_is_the_callers() {
 }
 
 #[test]
-fn policies_of_others_and_what_is_none_are_out_of_reach() {
+fn foreign_and_malformed_policy_arns_are_denied() {
     let all = grants(&[statement("All", "Allow", "*", "*")]);
     let wide = grants(&[json!({"Effect": "Allow", "Action": "*", "Resource": "arn:*:*:*:*:*"})]);
     for (arn, everybody, widely) in [
@@ -110,7 +110,7 @@ fn policies_of_others_and_what_is_none_are_out_of_reach() {
 }
 
 #[test]
-fn the_policy_that_is_attached_is_a_key() {
+fn attached_policy_is_a_condition_key() {
     let arn = full("iam:policy/team/Own");
     let user = AttachUserPolicyRequest { user_name: text("orders"), policy_arn: arn.clone(), ..Default::default() };
     let role = AttachRolePolicyRequest { role_name: text("carry"), policy_arn: arn.clone(), ..Default::default() };
@@ -123,7 +123,7 @@ fn the_policy_that_is_attached_is_a_key() {
 }
 
 #[test]
-fn a_boundary_is_a_key_and_its_change_a_right() {
+fn boundary_is_a_condition_key_and_needs_its_own_permission() {
     let arn = full("iam:policy/Bound");
     let with = json!({"ArnEquals": {"iam:PermissionsBoundary": arn}});
     let user = |boundary: &str| CreateUserRequest {

@@ -33,7 +33,7 @@ use super::asking;
 use crate::operation::Operation;
 use crate::stack::access::{Accesses, RequiresPermissions};
 
-/// The cluster of the tests, and a node of it.
+/// The test cluster and one of its nodes.
 const CLUSTER: &str = "bascule:cluster/07070707-0707-0707-0707-070707070707";
 const NODE: &str = "bascule:node/3";
 
@@ -50,7 +50,7 @@ fn row<Q: RequiresPermissions>(request: &Q, expected: &[(&'static str, &str)]) -
     Row { operation: Q::OPERATION, accesses: request.accesses(&asking()), expected }
 }
 
-/// `service:resource` as an ARN of the tests' account.
+/// Expands `service:resource` to an ARN in the test account.
 pub fn full(resource: &str) -> String {
     match resource.split_once(':') {
         Some(("arn", _)) => resource.to_owned(),

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_footing_holds_until_something_moves() {
+fn decision_stays_valid_until_its_inputs_change() {
     let view = TargetAuthzFixture::new().view();
     let of = |view: &View| (view.rule(Uid(6)).unwrap().clone(), view.lane(Uid(7)).unwrap().clone());
     let (rule, lane) = of(&view);

@@ -4,7 +4,7 @@ use super::*;
 
 /// `pol-only-one-rule`: a resource's owner can allow a single rule, whether or not its target uses a role.
 #[test]
-fn policies_see_the_rule_that_sends_also_with_a_role() {
+fn policies_see_the_source_rule_even_with_a_role() {
     let one = |key: &str, value: &str| format!(r#"{{"StringEquals":{{"{key}":"{value}"}}}}"#);
     for (condition, allowed) in [
         (one("aws:SourceArn", RULE), true),
@@ -31,7 +31,7 @@ fn policies_see_the_rule_that_sends_also_with_a_role() {
 }
 
 #[test]
-fn a_target_can_be_judged_before_it_is_put() {
+fn target_can_be_authorized_before_it_exists() {
     let view = TargetAuthzFixture::new().view();
     let (rule, arn) = (Arn::parse("", RULE).unwrap(), |arn: &str| Arn::parse("", arn).unwrap());
     for (role, target, expected) in [

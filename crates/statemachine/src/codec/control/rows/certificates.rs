@@ -10,7 +10,7 @@ pub struct RevokedCertificateRow {
     /// The certificate.
     #[prost(message, optional, tag = "1")]
     pub certificate: Option<RevokedCertificate>,
-    /// When it was revoked, group time.
+    /// When the certificate was revoked, in group time.
     #[prost(uint64, tag = "2")]
     pub revoked_ms: u64,
 }

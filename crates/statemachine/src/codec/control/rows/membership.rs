@@ -20,7 +20,7 @@ pub struct NodeRow {
     /// The details that the node last reported.
     #[prost(message, optional, tag = "4")]
     pub facts: Option<NodeFacts>,
-    /// When it was admitted, group time.
+    /// When the node was admitted, in group time.
     #[prost(uint64, tag = "5")]
     pub joined_ms: u64,
     /// When its state last changed, group time.
@@ -46,7 +46,7 @@ pub struct JoinTokenRow {
     /// The zone that the joining node must be in, or empty for any.
     #[prost(string, tag = "4")]
     pub zone: String,
-    /// When it was created, group time.
+    /// The creation time, in group time.
     #[prost(uint64, tag = "5")]
     pub created_ms: u64,
     /// The expiry time, in group time.

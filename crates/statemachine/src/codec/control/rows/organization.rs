@@ -64,7 +64,7 @@ pub struct UnitRow {
     /// The depth below the root, starting at 1.
     #[prost(uint32, tag = "5")]
     pub depth: u32,
-    /// ARNs of the control policies that are attached to it, ascending.
+    /// The sorted ARNs of the attached control policies.
     #[prost(string, repeated, tag = "6")]
     pub attached: Vec<String>,
     /// The number of units directly under this one.
@@ -73,7 +73,7 @@ pub struct UnitRow {
     /// The number of accounts directly under this unit.
     #[prost(uint32, tag = "8")]
     pub child_accounts: u32,
-    /// When it was created, group time.
+    /// The creation time, in group time.
     #[prost(uint64, tag = "9")]
     pub created_ms: u64,
     /// When the name or attached policies last changed, in group time.
@@ -107,7 +107,7 @@ pub struct AccountRow {
     /// Whether the account is closed. Its principals are then disabled, and nothing in it can be created or changed.
     #[prost(bool, tag = "4")]
     pub closed: bool,
-    /// ARNs of the control policies that are attached to it, ascending.
+    /// The sorted ARNs of the attached control policies.
     #[prost(string, repeated, tag = "5")]
     pub attached: Vec<String>,
     /// The number of roles.
@@ -119,7 +119,7 @@ pub struct AccountRow {
     /// The number of identity policies.
     #[prost(uint32, tag = "8")]
     pub policies: u32,
-    /// When it was created, group time.
+    /// The creation time, in group time.
     #[prost(uint64, tag = "9")]
     pub created_ms: u64,
     /// When the parent, state or attached policies last changed, in group time.

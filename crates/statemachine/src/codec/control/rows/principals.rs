@@ -65,10 +65,10 @@ pub struct RoleRow {
     /// The role's policies, boundary and tags.
     #[prost(message, optional, tag = "9")]
     pub grants: Option<Grants>,
-    /// When it was created, group time.
+    /// The creation time, in group time.
     #[prost(uint64, tag = "10")]
     pub created_ms: u64,
-    /// When it last changed, group time.
+    /// The group time of the last change.
     #[prost(uint64, tag = "11")]
     pub changed_ms: u64,
     /// Control index of its last change.
@@ -92,7 +92,7 @@ pub struct AccessKey {
     /// The encrypted secret, bound to the account, user and key id. The state machine never decrypts it.
     #[prost(bytes = "bytes", tag = "4")]
     pub sealed: Bytes,
-    /// When it was created, group time.
+    /// The creation time, in group time.
     #[prost(uint64, tag = "5")]
     pub created_ms: u64,
     /// Control index of its creation.
@@ -130,10 +130,10 @@ pub struct UserRow {
     /// The user's policies, boundary and tags.
     #[prost(message, optional, tag = "7")]
     pub grants: Option<Grants>,
-    /// When it was created, group time.
+    /// The creation time, in group time.
     #[prost(uint64, tag = "8")]
     pub created_ms: u64,
-    /// When it last changed, group time.
+    /// The group time of the last change.
     #[prost(uint64, tag = "9")]
     pub changed_ms: u64,
     /// Control index of its last change.
@@ -169,7 +169,7 @@ pub struct VersionRow {
     /// The document.
     #[prost(string, tag = "2")]
     pub document: String,
-    /// When it was created, group time.
+    /// The creation time, in group time.
     #[prost(uint64, tag = "3")]
     pub created_ms: u64,
 }
@@ -210,7 +210,7 @@ pub struct PolicyRow {
     /// The number of principals that use the policy as their permissions boundary.
     #[prost(uint32, tag = "11")]
     pub bounded: u32,
-    /// When it was created, group time.
+    /// The creation time, in group time.
     #[prost(uint64, tag = "12")]
     pub created_ms: u64,
     /// When its versions last changed, group time.

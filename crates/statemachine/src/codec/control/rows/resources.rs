@@ -32,10 +32,10 @@ pub struct ResourceRow {
     /// The resource policy document, or empty.
     #[prost(string, tag = "8")]
     pub policy: String,
-    /// When it was created, group time.
+    /// The creation time, in group time.
     #[prost(uint64, tag = "9")]
     pub created_ms: u64,
-    /// When it last changed, group time.
+    /// The group time of the last change.
     #[prost(uint64, tag = "10")]
     pub changed_ms: u64,
     /// Control index of its last change.

@@ -170,7 +170,7 @@ fn answers_read_back() {
 }
 
 #[test]
-fn failures_of_rows_come_back_as_the_nearest() {
+fn row_errors_decode_to_the_closest_local_error() {
     let group = GROUP;
     let source = shard::Error::Inconsistent { table: Table::Events, invariant: "SH-7" };
     for (error, expected_text) in [
@@ -199,7 +199,7 @@ fn failures_of_rows_come_back_as_the_nearest() {
 }
 
 #[test]
-fn what_is_no_question_is_told() {
+fn invalid_queries_are_rejected() {
     let check = |asked: Option<QueryKind>, expected_text: &str| {
         let bytes = codec::encode(&message::QueryMessage { query: asked.clone() });
         assert_eq!(ForwardedQuery::read(&bytes).unwrap_err().to_string(), expected_text, "{asked:?}");
@@ -273,7 +273,7 @@ fn check_answer(question: ForwardedQuery, answered: Option<QueryResponseKind>, e
 }
 
 #[test]
-fn answers_to_other_questions_are_told() {
+fn mismatched_responses_are_rejected() {
     let kinds = answers();
     let number = |answer: &QueryResponse| std::mem::discriminant(answer);
     for (question, own) in &kinds {
@@ -300,7 +300,7 @@ fn answers_to_other_questions_are_told() {
 }
 
 #[test]
-fn what_is_no_answer_is_told() {
+fn invalid_responses_are_rejected() {
     use message::QueryFailureReason;
     let hinted = ForwardedQuery::Hinted { queue: Uid(1) };
     let standing = ForwardedQuery::TargetStatus { group: GROUP, target: Uid(1), rule: Uid(1), minted: ControlIndex(1) };

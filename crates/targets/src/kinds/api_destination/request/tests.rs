@@ -58,7 +58,7 @@ async fn told(
 }
 
 #[tokio::test]
-async fn addresses_and_parameters_are_put_together() {
+async fn url_is_built_from_endpoint_and_parameters() {
     let key = || Auth::ApiKey { header: "x-key".to_owned(), value: secret("k") };
     let parameters = HttpParameters {
         path_values: vec!["a/b".to_owned(), "c d".to_owned()],
@@ -112,7 +112,7 @@ async fn path_values_do_not_leave_their_segment() {
 }
 
 #[tokio::test]
-async fn fields_are_added_to_objects_alone() {
+async fn body_parameters_are_added_only_to_objects() {
     let added = connection(Auth::Signing { secrets: vec![secret(SECRET)] }, &[(ParameterLocation::Body, "b", "v")]);
     let destination = destination("https://h", Method::Post);
     for (body, expected) in [
@@ -168,7 +168,7 @@ async fn each_kind_of_connection_authenticates() {
 }
 
 #[tokio::test]
-async fn what_no_request_can_have_is_refused_without_a_secret() {
+async fn invalid_requests_are_rejected_without_revealing_secrets() {
     let at = destination("https://h", Method::Post);
     let key = |header: &str, value: &str| Auth::ApiKey { header: header.to_owned(), value: secret(value) };
     for (auth, headers, expected) in [
