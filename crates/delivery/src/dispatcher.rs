@@ -115,6 +115,9 @@ impl Dispatcher {
         while self.is_still_leader() && !*self.stop.borrow() {
             match self.run_once().await {
                 Ok(DispatchExit::Stopped | DispatchExit::Deposed) => return,
+                Err(error) if *self.stop.borrow() => {
+                    return tracing::info!(group = %self.group, %error, "delivery was interrupted by the shutdown");
+                }
                 Err(error) => {
                     let error = &error as &(dyn std::error::Error + 'static);
                     tracing::error!(group = %self.group, term = self.term, error, pause_ms, "delivery failed for this group; reloading its state after a pause");

@@ -9,6 +9,7 @@ import select
 import shlex
 import ssl
 import subprocess
+import sys
 import urllib.parse
 from pathlib import Path
 from typing import NamedTuple
@@ -39,8 +40,14 @@ ISOLATION = {
 }
 
 
+def allow_only_loopback(event, arguments):
+    if event == "socket.getaddrinfo" and not str(arguments[0]).startswith(("127.", "localhost", "::1")):
+        raise RuntimeError(f"a client ignored its endpoint and tried to reach {arguments[0]}")
+
+
 def isolate():
-    """Removes AWS and proxy settings from this process."""
+    """Removes AWS and proxy settings from this process, and keeps its clients on loopback."""
+    sys.addaudithook(allow_only_loopback)
     for name in list(os.environ):
         if name.startswith("AWS_") or name.lower().endswith(("_proxy", "_ca_bundle")):
             del os.environ[name]

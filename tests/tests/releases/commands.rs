@@ -248,7 +248,7 @@ async fn released_cli_and_log_behave_the_same_on_the_current_build() -> Outcome 
     let name = "releases::commands::released_cli_and_log_behave_the_same_on_the_current_build";
     let Some(released) = ReleasedBinaries::find(name)? else { return Ok(()) };
     let today = Program::Daemon.find()?;
-    let (old, new) = tokio::join!(initialized_cluster(&released.basculed), initialized_cluster(&today));
+    let (old, new) = (initialized_cluster(&released.basculed).await, initialized_cluster(&today).await);
     let (mut old, new) = (old.context("the release's cluster")?, new.context("today's cluster")?);
     let (was, is) = thread::scope(|scope| {
         let was = scope.spawn(|| run_script(&released.bascule, old.node(1)?, "first"));

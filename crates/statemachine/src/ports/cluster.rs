@@ -197,7 +197,7 @@ impl fmt::Display for StopBlocker {
             Self::NoLeader(group) => write!(out, "{group} has no leader"),
             Self::Leads(group) => write!(out, "it leads {group}"),
             Self::NoQuorum { group, left, needed } => {
-                write!(out, "{group} needs {needed} caught-up voters for a majority, but only {left} would remain")
+                write!(out, "{group} would be left with `{left}` voters that are caught up, and needs {needed}")
             }
         }
     }

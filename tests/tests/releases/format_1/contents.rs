@@ -154,7 +154,7 @@ async fn each(
     Ok(found)
 }
 
-/// What `bascule export` writes, by file.
+/// The files that `bascule export` writes, without what was added after the release.
 fn export(opened: &FixtureDaemon) -> Outcome<Value> {
     let folder = opened.daemon.home().join("export");
     let said = command::run(&opened.daemon, &["export", &folder.display().to_string()])?;
@@ -166,11 +166,28 @@ fn export(opened: &FixtureDaemon) -> Outcome<Value> {
             if path.is_dir() {
                 folders.push(path);
             } else {
-                files.insert(path.strip_prefix(&folder)?.display().to_string(), fs::read_to_string(&path)?.into());
+                files.insert(
+                    path.strip_prefix(&folder)?.display().to_string(),
+                    as_released(&fs::read_to_string(&path)?).into(),
+                );
             }
         }
     }
+    for added in ["organization.yaml", "policies.yaml", "roles.yaml", "users.yaml"] {
+        ensure!(files.remove(added).is_some(), "the export lacks {added}");
+    }
     Ok(files.into())
+}
+
+/// Removes what the release did not export: policies of buses and queues, and the state of a deauthorized connection.
+/// Both are compared through the API.
+fn as_released(yaml: &str) -> String {
+    let mut in_policy = false;
+    let kept = yaml.split_inclusive('\n').filter(|line| {
+        in_policy = line.starts_with("  Policy:") || (in_policy && line.starts_with("    "));
+        !in_policy && line.trim() != "AuthParameters: {}"
+    });
+    kept.collect::<String>().replace("State: DEAUTHORIZED", "AuthParameters: {}")
 }
 
 /// Receives all messages in the operator's account, after releasing in-flight ones with their stored receipts.

@@ -85,7 +85,8 @@ const POLICY: &str =
     r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"events:PutEvents","Resource":"*"}]}"#;
 
 /// Commands tested elsewhere, because their output is a whole file or depends on the terminal or a temporary folder.
-const ELSEWHERE: [(&str, &str); 8] = [
+const ELSEWHERE: [(&str, &str); 9] = [
+    ("import aws", "needs input files; the import tests cover it"),
     ("event put", "verbs::event::publish::tests and output::tests"),
     ("cluster init", "verbs::cluster::offline::tests, and tests/deploy"),
     ("cluster join", "verbs::cluster::offline::tests, and tests/deploy"),
