@@ -81,7 +81,7 @@ async fn a_clean_stop_logs_no_warning_and_the_log_has_no_debug_output() -> Outco
         ensure!(!stop.is_empty() && !stop.contains(" WARN ") && !stop.contains(" ERROR "), "node {number}:\n{stop}");
         ensure!(!log.contains("NodeId(") && !log.contains(" field_"), "node {number}:\n{log}");
         // A node without a majority has reason to warn, so only one node is down at a time.
-        nodes.start(number)?;
+        nodes.node_mut(number)?.start_again()?;
         nodes.whole(bascule_tests::nodes::FORM_LIMIT).await?;
     }
     contains(&fs::read_to_string(nodes.node(1)?.log_path())?, "add node 2 as a learner")

@@ -124,7 +124,10 @@ fn text_at(value: &Value, pointer: &str) -> Option<String> {
 
 /// Removes values that differ between clusters: times, ids, secrets, addresses and build versions.
 fn without_volatile(name: &str, value: &Value) -> Value {
-    const PASSING: [&str; 13] = [
+    const PASSING: [&str; 15] = [
+        // Log positions depend on how far the second node got before it was removed.
+        "AppliedIndex",
+        "CommittedIndex",
         "Address",
         "ApiAddress",
         "Build",
