@@ -12,6 +12,7 @@ pub mod data_keys;
 pub mod encryptor;
 pub mod error;
 pub mod frame;
+pub mod key_store;
 pub mod limits;
 pub mod mac;
 pub mod node_keys;
