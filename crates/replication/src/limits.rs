@@ -21,6 +21,13 @@ pub const RECENT_LIMIT_BYTES: usize = 2 * 1_048_576;
 /// Maximum log entries in flight per group. An entry for commands that did not fit into the batch is not counted. The
 /// next batch accumulates meanwhile. Each entry has a fixed overhead, so fewer, larger entries are cheaper.
 pub const GROUP_OPEN_LIMIT_ENTRIES: usize = 1;
+/// An entry waits for more puts only if at least this many calls are open.
+pub const BATCH_WAIT_MIN_CALLS: usize = 4;
+/// An entry waits for more puts only if the open calls have at least this many events.
+pub const BATCH_WAIT_MIN_EVENTS: usize = 16;
+/// How long after the previous entry an entry waits for more puts. The timer rounds up to whole milliseconds, so the
+/// wait ends after one millisecond on average.
+pub const BATCH_WAIT_LIMIT_US: u64 = 500;
 /// Maximum control commands in flight.
 pub const CONTROL_OPEN_LIMIT_COMMANDS: usize = 256;
 /// How far a leader's timestamps may run ahead of its boot clock.

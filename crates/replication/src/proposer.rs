@@ -3,11 +3,13 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use prost::Message;
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, timeout_at};
 
 use bascule_model::ambient::PortFuture;
 use bascule_model::time::Millis;
@@ -17,14 +19,16 @@ use bascule_statemachine::codec::shard::{Command, Entry, Kind};
 use bascule_statemachine::ports::propose::ProposeError;
 use bascule_statemachine::shard::reply::Reply;
 
+use crate::batch_target::{self, Load};
 use crate::group::Group;
 use crate::limits::{
-    ENTRY_LIMIT_BYTES, ENTRY_LIMIT_COMMANDS, ENTRY_SOFT_BYTES, GROUP_OPEN_LIMIT_ENTRIES, GROUP_WAITING_LIMIT_BYTES,
+BATCH_WAIT_LIMIT_US,     ENTRY_LIMIT_BYTES, ENTRY_LIMIT_COMMANDS, ENTRY_SOFT_BYTES, GROUP_OPEN_LIMIT_ENTRIES, GROUP_WAITING_LIMIT_BYTES,
     GROUP_WAITING_LIMIT_CALLS, NODE_WAITING_LIMIT_BYTES,
 };
 use crate::machine::ApplyReply;
 use crate::machines::ShardMachine;
 use crate::raft::Proposal;
+use crate::runtime;
 use crate::time::GroupTime;
 
 type ReplySender = oneshot::Sender<Result<Vec<Reply>, ProposeError>>;
@@ -35,6 +39,24 @@ struct ProposalCall {
     bytes: usize,
     only_in_term: Option<u64>,
     replied: ReplySender,
+}
+
+/// Counts the puts among `calls`.
+fn put_load(calls: &[ProposalCall]) -> Load {
+    let mut load = Load::default();
+    for command in calls.iter().flat_map(|call| &call.commands) {
+        if let Some(Kind::Append(append)) = &command.kind {
+            load.calls += 1;
+            load.events += append.events.len();
+        }
+    }
+    load
+}
+
+/// An entry whose callers have been answered.
+struct AnsweredEntry {
+    load: Load,
+    at: Instant,
 }
 
 /// Counts the pending bytes of one group and of the whole node.
@@ -139,25 +161,29 @@ pub(crate) struct Proposer {
 impl Proposer {
     /// Runs until all handles are dropped.
     pub(crate) async fn run(mut self) {
-        let mut open: FuturesUnordered<PortFuture<'static, ()>> = FuturesUnordered::new();
+        let mut open: FuturesUnordered<PortFuture<'static, AnsweredEntry>> = FuturesUnordered::new();
+let mut previous = None;
+let no_wait = std::env::var_os("BASCULE_TMP_NO_GATHER").is_some(); // TMP
         loop {
             // If a call's size or term kept it out of the previous batch, propose it without waiting for that batch.
             if open.len() >= GROUP_OPEN_LIMIT_ENTRIES + usize::from(self.held.is_some()) {
-                open.next().await;
+previous = open.next().await;
                 continue;
             }
+let was_idle = self.held.is_none() && self.calls.is_empty();
             let first = match self.held.take() {
                 Some(call) => call,
                 None => tokio::select! {
                     biased;
-                    Some(()) = open.next() => continue,
+                    Some(_) = open.next() => continue,
                     call = self.calls.recv() => match call {
                         Some(call) => call,
                         None => break,
                     },
                 },
             };
-            let batch = self.gather(first);
+previous = previous.filter(|_| !no_wait); // TMP
+let batch = self.gather(first, previous.take(), was_idle).await;
             if let Some(answered) = self.submit(batch).await {
                 open.push(answered);
             }
@@ -165,14 +191,23 @@ impl Proposer {
         while open.next().await.is_some() {}
     }
 
-    /// Batches the calls that are already queued, without waiting for more.
-    fn gather(&mut self, first: ProposalCall) -> Vec<ProposalCall> {
+    /// Batches the calls that are queued. If many puts are open, it waits briefly for the callers of the previous entry.
+    async fn gather(&mut self, first: ProposalCall, previous: Option<AnsweredEntry>, was_idle: bool) -> Vec<ProposalCall> {
         let (only_in_term, mut bytes, mut commands) = (first.only_in_term, first.bytes, first.commands.len());
         let mut batch = vec![first];
+let (mut events, mut wanted) = (put_load(&batch).events, None);
         while bytes < ENTRY_SOFT_BYTES && commands < ENTRY_LIMIT_COMMANDS {
-            let Ok(call) = self.calls.try_recv() else {
-                break;
-            };
+let mut call = self.calls.try_recv().ok();
+if let (None, Some(previous)) = (&call, &previous) {
+// Calls that end an idle time are taken to come from the callers that were just answered.
+let queued = || if was_idle { Load::default() } else { put_load(&batch) };
+    let wanted = *wanted.get_or_insert_with(|| batch_target::events_wanted(previous.load, queued()));
+    let until = previous.at + Duration::from_micros(BATCH_WAIT_LIMIT_US);
+    if events < wanted {
+        call = timeout_at(until, self.calls.recv()).await.ok().flatten();
+    }
+}
+let Some(call) = call else { break };
             let fits = bytes + call.bytes <= ENTRY_SOFT_BYTES && commands + call.commands.len() <= ENTRY_LIMIT_COMMANDS;
             if call.only_in_term != only_in_term || !fits {
                 self.held = Some(call);
@@ -180,12 +215,14 @@ impl Proposer {
             }
             bytes += call.bytes;
             commands += call.commands.len();
+events += put_load(std::slice::from_ref(&call)).events;
             batch.push(call);
         }
         batch
     }
 
-    async fn submit(&mut self, batch: Vec<ProposalCall>) -> Option<PortFuture<'static, ()>> {
+    async fn submit(&mut self, batch: Vec<ProposalCall>) -> Option<PortFuture<'static, AnsweredEntry>> {
+let load = put_load(&batch);
         let only_in_term = batch.first().and_then(|call| call.only_in_term);
         let term = only_in_term.or_else(|| self.group.term()).unwrap_or_default();
         let time = self.time.now(term);
@@ -203,6 +240,7 @@ impl Proposer {
             Ok(answer) => Some(Box::pin(async move {
                 let answer = answer.await.map(|(_, answer)| answer);
                 send_replies(id, callers, answer, &waiting);
+AnsweredEntry { load, at: runtime::now() }
             })),
             Err(error) => {
                 send_replies(id, callers, Err(error), &waiting);
