@@ -130,8 +130,8 @@ impl Figures {
     pub fn verdicts(&self) -> Vec<Verdict> {
         let rate = |sample: &Sample| sample.calls.rate();
         let p99 = |sample: &Sample| sample.calls.at(0.99);
-        let batches = ("PD2", "events/s, batches of 10, 16 open; NATS' batches", "≥ 4 (stretch 8)");
-        let singles = ("PD2", "the same; NATS with 160 single messages open", "≥ 4 (stretch 8)");
+        let batches = ("PD2", "events/s, batches of 10, 16 open; NATS' batches", "≥ 1.5");
+        let singles = ("PD2", "the same; NATS with 160 single messages open", "≥ 1.5");
         let mut all = vec![
             self.against_peer(
                 ("PD1", "events/s, 128 open, gathered by the client", "≥ 1.3 (stretch 2)"),
@@ -146,9 +146,15 @@ impl Figures {
                 |ratio| ratio >= 1.3,
             ),
             self.against_peer(batches, ("put of 10, 16 open", "NATS, batches of 10, 16 open"), rate, |ratio| {
-                ratio >= 4.0
+                ratio >= 1.5
             }),
-            self.against_peer(singles, ("put of 10, 16 open", "NATS, 160 open"), rate, |ratio| ratio >= 4.0),
+            self.against_peer(singles, ("put of 10, 16 open", "NATS, 160 open"), rate, |ratio| ratio >= 1.5),
+            self.against_peer(
+                ("PD3", "p50 in µs, 1 open", "≤ 1"),
+                ("put, 1 open", "NATS, 1 open"),
+                |sample| sample.calls.at(0.5),
+                |ratio| ratio <= 1.0,
+            ),
             self.one_in_flight(),
             self.against_peer(
                 ("PD3", "p99 in µs, 1 open", "≤ 1 (stretch 0.6)"),

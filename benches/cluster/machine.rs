@@ -17,7 +17,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 /// The size of a raw append, equal to that of an event.
 const BLOCK_BYTES: usize = 1_024;
 
-/// Processor time, in seconds.
+/// Processor time in seconds, and disk writes.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Spent {
     /// CPU time of the measured servers.
@@ -28,13 +28,15 @@ pub struct Spent {
     pub beside: f64,
     /// CPU time of all other processes.
     pub strangers: f64,
+    /// Bytes that the measured servers wrote to disk.
+    pub written_bytes: f64,
 }
 
 /// A stopwatch for CPU time.
 pub struct Watch<'a> {
     servers: &'a [u32],
     beside: &'a [u32],
-    at: [f64; 4],
+    at: [f64; 5],
 }
 
 impl<'a> Watch<'a> {
@@ -52,15 +54,21 @@ impl<'a> Watch<'a> {
     /// As [`Watch::start`].
     pub fn stop(&self) -> Outcome<Spent> {
         let now = read(self.servers, self.beside)?;
-        let [servers, clients, beside, all] = [0, 1, 2, 3].map(|nth| now[nth] - self.at[nth]);
+        let [servers, clients, beside, all, written_bytes] = [0, 1, 2, 3, 4].map(|nth| now[nth] - self.at[nth]);
         let strangers = (all - servers - clients - beside).max(0.0);
-        Ok(Spent { servers, clients, beside, strangers })
+        Ok(Spent { servers, clients, beside, strangers, written_bytes })
     }
 }
 
-fn read(servers: &[u32], beside: &[u32]) -> Outcome<[f64; 4]> {
+fn read(servers: &[u32], beside: &[u32]) -> Outcome<[f64; 5]> {
     let sum = |pids: &[u32]| pids.iter().map(|pid| of(&pid.to_string())).sum::<Outcome<f64>>();
-    Ok([sum(servers)?, of("self")?, sum(beside)?, busy()?])
+    Ok([sum(servers)?, of("self")?, sum(beside)?, busy()?, servers.iter().map(|pid| written(*pid)).sum()])
+}
+
+/// Returns the bytes that a process has written to disk, or NaN if the kernel does not count them.
+fn written(pid: u32) -> f64 {
+    let text = fs::read_to_string(format!("/proc/{pid}/io")).unwrap_or_default();
+    text.lines().find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok()).unwrap_or(f64::NAN)
 }
 
 fn of(process: &str) -> Outcome<f64> {

@@ -77,7 +77,8 @@ impl Ours {
         }
         let (mut publishers, mut couriers) = (Vec::new(), JoinSet::new());
         for context in nodes.contexts()? {
-            let (publisher, courier) = Publisher::new(Endpoints::new(&[context], Arc::new(SystemAmbient), Arc::new(SystemAmbient))?);
+            let (publisher, courier) =
+                Publisher::new(Endpoints::new(&[context], Arc::new(SystemAmbient), Arc::new(SystemAmbient))?);
             publishers.push(publisher);
             couriers.spawn(courier.run());
         }

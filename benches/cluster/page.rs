@@ -70,11 +70,11 @@ fn rows(out: &mut String, figures: &Figures) -> std::fmt::Result {
     writeln!(
         out,
         "| row | events/s | p50, µs | p99, µs | servers' µs/event | clients' µs/event | idle side, % of a core | others, % of the machine | \
-         not delivered at the end | until it was, ms |\n|---|---|---|---|---|---|---|---|---|---|"
+         not delivered at the end | until it was, ms | disk bytes/event |\n|---|---|---|---|---|---|---|---|---|---|---|"
     )?;
     let bare = |share| whole(Spread::of(figures.bare(share)));
     let syncs = whole(Spread::of(figures.rounds.iter().map(|round| round.bare.rate())));
-    writeln!(out, "| append and fdatasync | {syncs} | {} | {} | | | | | | |", bare(0.5), bare(0.99))?;
+    writeln!(out, "| append and fdatasync | {syncs} | {} | {} | | | | | | | |", bare(0.5), bare(0.99))?;
     for row in &ROWS {
         let over = |figure: &dyn Fn(&Sample) -> f64| figures.over(row.name, figure);
         let Some(rate) = over(&|sample| sample.calls.rate()) else { continue };
@@ -82,7 +82,7 @@ fn rows(out: &mut String, figures: &Figures) -> std::fmt::Result {
         let share = |seconds: f64, sample: &Sample| seconds * 100.0 / sample.calls.took.as_secs_f64();
         writeln!(
             out,
-            "| {} | {} | {} | {} | {} | {} | {} | {} | {} | {} |",
+            "| {} | {} | {} | {} | {} | {} | {} | {} | {} | {} | {} |",
             row.name,
             whole(Some(rate)),
             whole(over(&|sample| sample.calls.at(0.5))),
@@ -93,6 +93,7 @@ fn rows(out: &mut String, figures: &Figures) -> std::fmt::Result {
             whole(over(&|sample| share(sample.spent.strangers, sample) / machine::processors() as f64)),
             whole(over(&|sample| sample.behind as f64)),
             whole(over(&|sample| sample.drained.as_secs_f64() * 1e3)),
+            whole(over(&|sample| sample.spent.written_bytes / sample.calls.events as f64)),
         )?;
     }
     writeln!(out)
