@@ -37,6 +37,7 @@ use crate::limits::{
 use crate::v1::api_destinations_client::ApiDestinationsClient;
 use crate::v1::connections_client::ConnectionsClient;
 use crate::v1::event_buses_client::EventBusesClient;
+use crate::v1::event_streams_client::EventStreamsClient;
 use crate::v1::events_client::EventsClient;
 use crate::v1::queues_client::QueuesClient;
 use crate::v1::rules_client::RulesClient;
@@ -45,6 +46,7 @@ use crate::v1::targets_client::TargetsClient;
 
 pub mod endpoints;
 pub mod publisher;
+mod put_stream;
 pub mod retry;
 pub mod subscription;
 pub mod tail;
@@ -154,6 +156,8 @@ macro_rules! stubs {
 stubs! {
     /// Returns the stub for publishing events. Its calls have a deadline; use [`Session::call`] to add retries.
     events EventsClient;
+    /// Streamed puts. Set a longer deadline on the request, or use a [`publisher::Publisher`].
+    event_streams EventStreamsClient;
     /// Buses.
     event_buses EventBusesClient;
     /// Rules.

@@ -35,7 +35,9 @@ pub const ENDPOINT_REST_FIRST_MS: u64 = 250;
 pub const ENDPOINT_REST_MAX_MS: u64 = 4_000;
 
 /// Maximum concurrent calls of one publisher. Further entries are queued and batched.
-pub const PUBLISHER_OPEN_MAX_CALLS: usize = 8;
+pub const PUBLISHER_OPEN_MAX_CALLS: usize = 16;
+/// How long a publisher uses PutEvents after its stream to a node has ended or was refused.
+pub const PUT_STREAM_REOPEN_MS: u64 = 5_000;
 /// Capacity of a publisher's queue. Callers wait when it is full.
 pub const PUBLISHER_WAITING_MAX_ENTRIES: usize = 1_024;
 

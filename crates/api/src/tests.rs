@@ -9,6 +9,7 @@ use crate::FILE_DESCRIPTOR_SET;
 
 /// Every API operation: service, name, and whether it writes.
 const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
+    ("bascule.v1.EventStreams", &[("StreamEvents", false)]),
     ("bascule.v1.Events", &[("PutEvents", true), ("TailEvents", false), ("GetEvent", false)]),
     (
         "bascule.v1.EventBuses",
@@ -201,7 +202,7 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
 ];
 
 /// All bidirectional streaming operations.
-const STREAMS: &[&str] = &["Subscribe"];
+const STREAMS: &[&str] = &["Subscribe", "StreamEvents"];
 
 /// All server-streaming operations.
 const FOLLOWED: &[&str] = &["TailEvents"];
@@ -308,6 +309,8 @@ fn every_write_verb_is_declared_as_a_write() {
         "ReceiveMessage",
         "ResumeUpgrade",
         "Simulate",
+        // The put inside each message has the fields of a write.
+        "StreamEvents",
         "Subscribe",
         "TailEvents",
         "TestEventPattern",

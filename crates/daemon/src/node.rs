@@ -453,6 +453,7 @@ fn serve_api(
         handles: Arc::clone(&bootstrap.handles),
         sessions: Arc::clone(&bootstrap.sessions),
         clock: Arc::clone(&env.clock),
+        spawn: runtimes.tasks(),
         nodes: Arc::clone(&services.groups) as _,
         authority: services.authority,
         expiring_certs: Arc::clone(bootstrap.renewal.expiring()),

@@ -84,6 +84,14 @@ pub const FULL_RETRY_MS: u64 = 5_000;
 pub const CONNECTION_LIMIT_SUBSCRIPTIONS: usize = 64;
 /// Maximum streaming calls per node.
 pub const NODE_LIMIT_SUBSCRIPTIONS: usize = 1_024;
+/// Maximum put streams per node. They do not count as subscriptions.
+pub const NODE_LIMIT_PUT_STREAMS: usize = 1_024;
+/// Maximum running puts and unread responses of one put stream.
+pub const PUT_STREAM_LIMIT_CALLS: usize = 32;
+/// A put stream ends after this time without a put.
+pub const PUT_STREAM_IDLE_MS: u64 = 30_000;
+/// Interval at which a put stream's caller is authorized again, even without a put.
+pub const PUT_STREAM_CHECK_INTERVAL_MS: u64 = 1_000;
 /// Retry delay suggested before reopening a stream, which gives a restarting node time to come back.
 pub const STREAM_RETRY_MS: u64 = 1_000;
 /// Interval between checks for streams whose client has stopped reading.

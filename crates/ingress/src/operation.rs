@@ -39,6 +39,7 @@ macro_rules! operations {
 
 operations! {
     PutEvents "events:PutEvents" changes;
+    StreamEvents "events:PutEvents" changes;
     TailEvents "bascule:TailEvents" reads;
     GetEvent "bascule:GetEvent" reads;
     CreateEventBus "events:CreateEventBus" changes;

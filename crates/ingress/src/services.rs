@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bascule_keyring::mac::HandleKeys;
 use bascule_keyring::session::SessionKeys;
-use bascule_model::ambient::Clock;
+use bascule_model::ambient::{Clock, Spawn};
 use bascule_model::fault::Fault;
 use bascule_model::uid::ControlIndex;
 use bascule_routing::payload_crypto::PayloadCrypto;
@@ -46,6 +46,8 @@ pub struct Services {
     pub sessions: Arc<SessionKeys>,
     /// The clock.
     pub clock: Arc<dyn Clock>,
+    /// Starts tasks.
+    pub spawn: Arc<dyn Spawn>,
     /// Reports the status of nodes and groups.
     pub nodes: Arc<dyn Nodes>,
     /// SHA-256 of the CA certificate that verifies peers, if this node has one.

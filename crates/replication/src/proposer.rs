@@ -22,8 +22,8 @@ use bascule_statemachine::shard::reply::Reply;
 use crate::batch_target::{self, Load};
 use crate::group::Group;
 use crate::limits::{
-BATCH_WAIT_LIMIT_US,     ENTRY_LIMIT_BYTES, ENTRY_LIMIT_COMMANDS, ENTRY_SOFT_BYTES, GROUP_OPEN_LIMIT_ENTRIES, GROUP_WAITING_LIMIT_BYTES,
-    GROUP_WAITING_LIMIT_CALLS, NODE_WAITING_LIMIT_BYTES,
+    BATCH_WAIT_LIMIT_US, ENTRY_LIMIT_BYTES, ENTRY_LIMIT_COMMANDS, ENTRY_SOFT_BYTES, GROUP_OPEN_LIMIT_ENTRIES,
+    GROUP_WAITING_LIMIT_BYTES, GROUP_WAITING_LIMIT_CALLS, NODE_WAITING_LIMIT_BYTES,
 };
 use crate::machine::ApplyReply;
 use crate::machines::ShardMachine;
@@ -162,15 +162,15 @@ impl Proposer {
     /// Runs until all handles are dropped.
     pub(crate) async fn run(mut self) {
         let mut open: FuturesUnordered<PortFuture<'static, AnsweredEntry>> = FuturesUnordered::new();
-let mut previous = None;
-let no_wait = std::env::var_os("BASCULE_TMP_NO_GATHER").is_some(); // TMP
+        let mut previous = None;
+        let no_wait = std::env::var_os("BASCULE_TMP_NO_GATHER").is_some(); // TMP
         loop {
             // If a call's size or term kept it out of the previous batch, propose it without waiting for that batch.
             if open.len() >= GROUP_OPEN_LIMIT_ENTRIES + usize::from(self.held.is_some()) {
-previous = open.next().await;
+                previous = open.next().await;
                 continue;
             }
-let was_idle = self.held.is_none() && self.calls.is_empty();
+            let was_idle = self.held.is_none() && self.calls.is_empty();
             let first = match self.held.take() {
                 Some(call) => call,
                 None => tokio::select! {
@@ -182,8 +182,8 @@ let was_idle = self.held.is_none() && self.calls.is_empty();
                     },
                 },
             };
-previous = previous.filter(|_| !no_wait); // TMP
-let batch = self.gather(first, previous.take(), was_idle).await;
+            previous = previous.filter(|_| !no_wait); // TMP
+            let batch = self.gather(first, previous.take(), was_idle).await;
             if let Some(answered) = self.submit(batch).await {
                 open.push(answered);
             }
@@ -192,22 +192,27 @@ let batch = self.gather(first, previous.take(), was_idle).await;
     }
 
     /// Batches the calls that are queued. If many puts are open, it waits briefly for the callers of the previous entry.
-    async fn gather(&mut self, first: ProposalCall, previous: Option<AnsweredEntry>, was_idle: bool) -> Vec<ProposalCall> {
+    async fn gather(
+        &mut self,
+        first: ProposalCall,
+        previous: Option<AnsweredEntry>,
+        was_idle: bool,
+    ) -> Vec<ProposalCall> {
         let (only_in_term, mut bytes, mut commands) = (first.only_in_term, first.bytes, first.commands.len());
         let mut batch = vec![first];
-let (mut events, mut wanted) = (put_load(&batch).events, None);
+        let (mut events, mut wanted) = (put_load(&batch).events, None);
         while bytes < ENTRY_SOFT_BYTES && commands < ENTRY_LIMIT_COMMANDS {
-let mut call = self.calls.try_recv().ok();
-if let (None, Some(previous)) = (&call, &previous) {
-// Calls that end an idle time are taken to come from the callers that were just answered.
-let queued = || if was_idle { Load::default() } else { put_load(&batch) };
-    let wanted = *wanted.get_or_insert_with(|| batch_target::events_wanted(previous.load, queued()));
-    let until = previous.at + Duration::from_micros(BATCH_WAIT_LIMIT_US);
-    if events < wanted {
-        call = timeout_at(until, self.calls.recv()).await.ok().flatten();
-    }
-}
-let Some(call) = call else { break };
+            let mut call = self.calls.try_recv().ok();
+            if let (None, Some(previous)) = (&call, &previous) {
+                // Calls that end an idle time are taken to come from the callers that were just answered.
+                let queued = || if was_idle { Load::default() } else { put_load(&batch) };
+                let wanted = *wanted.get_or_insert_with(|| batch_target::events_wanted(previous.load, queued()));
+                let until = previous.at + Duration::from_micros(BATCH_WAIT_LIMIT_US);
+                if events < wanted {
+                    call = timeout_at(until, self.calls.recv()).await.ok().flatten();
+                }
+            }
+            let Some(call) = call else { break };
             let fits = bytes + call.bytes <= ENTRY_SOFT_BYTES && commands + call.commands.len() <= ENTRY_LIMIT_COMMANDS;
             if call.only_in_term != only_in_term || !fits {
                 self.held = Some(call);
@@ -215,14 +220,14 @@ let Some(call) = call else { break };
             }
             bytes += call.bytes;
             commands += call.commands.len();
-events += put_load(std::slice::from_ref(&call)).events;
+            events += put_load(std::slice::from_ref(&call)).events;
             batch.push(call);
         }
         batch
     }
 
     async fn submit(&mut self, batch: Vec<ProposalCall>) -> Option<PortFuture<'static, AnsweredEntry>> {
-let load = put_load(&batch);
+        let load = put_load(&batch);
         let only_in_term = batch.first().and_then(|call| call.only_in_term);
         let term = only_in_term.or_else(|| self.group.term()).unwrap_or_default();
         let time = self.time.now(term);
@@ -240,7 +245,7 @@ let load = put_load(&batch);
             Ok(answer) => Some(Box::pin(async move {
                 let answer = answer.await.map(|(_, answer)| answer);
                 send_replies(id, callers, answer, &waiting);
-AnsweredEntry { load, at: runtime::now() }
+                AnsweredEntry { load, at: runtime::now() }
             })),
             Err(error) => {
                 send_replies(id, callers, Err(error), &waiting);

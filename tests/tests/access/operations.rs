@@ -10,7 +10,8 @@ use prost_types::FileDescriptorSet;
 const PACKAGES: [&str; 3] = ["bascule.v1", "bascule.admin.v1", "bascule.iam.v1"];
 
 /// Every operation, `package.Service` and its methods.
-const OPERATIONS: [(&str, &[&str]); 21] = [
+const OPERATIONS: &[(&str, &[&str])] = &[
+    ("bascule.v1.EventStreams", &["StreamEvents"]),
     ("bascule.v1.Events", &["PutEvents", "TailEvents", "GetEvent"]),
     (
         "bascule.v1.EventBuses",

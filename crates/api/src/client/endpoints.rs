@@ -17,6 +17,7 @@ use tokio::time::timeout;
 use tonic::transport::Endpoint;
 use tonic::{Code, Request, Response, Status};
 
+use crate::client::put_stream::PutStream;
 use crate::client::retry::{self, Repeat, Schedule};
 use crate::client::wire::SessionToken;
 use crate::client::{Context, Deadlines, Session, failure, random_u64};
@@ -177,15 +178,33 @@ impl Endpoints {
     /// # Errors
     /// Fails like [`Endpoints::call`] if the error applies to all entries.
     pub async fn put_events(&self, request: &PutEventsRequest) -> Result<PutEventsResponse, Error> {
+        self.put_events_on(&[], request).await
+    }
+
+    /// Creates a put stream for each node, and the futures that run them.
+    pub(super) fn put_streams(&self) -> (Vec<PutStream>, Vec<impl Future<Output = ()> + Send + use<>>) {
+        self.places.iter().map(|_| PutStream::new(self.deadlines.attempt_ms())).unzip()
+    }
+
+    /// Like [`Endpoints::put_events`], using the stream of each node that has one.
+    pub(super) async fn put_events_on(
+        &self,
+        streams: &[PutStream],
+        request: &PutEventsRequest,
+    ) -> Result<PutEventsResponse, Error> {
         let mut told = PutResults::new(request.entries.len());
         let deadline_ms = self.deadlines.call_ms;
-        let put = timeout(Duration::from_millis(deadline_ms), self.put_all(request, &mut told));
+        let put = timeout(Duration::from_millis(deadline_ms), self.put_all(streams, request, &mut told));
         let outcome = put.await.unwrap_or(Err(Error::Deadline { deadline_ms }));
         told.end(outcome)
     }
 
-    async fn put_all(&self, request: &PutEventsRequest, told: &mut PutResults) -> Result<(), Error> {
-        let send = |session: Session, request| async move { session.events().put_events(request).await };
+    async fn put_all(
+        &self,
+        streams: &[PutStream],
+        request: &PutEventsRequest,
+        told: &mut PutResults,
+    ) -> Result<(), Error> {
         let mut round = FailoverRound::new(self.places.len());
         loop {
             let Some(at) = self.pick(&mut round) else {
@@ -194,6 +213,12 @@ impl Endpoints {
                 }
                 // With no call-level error, each remaining entry carries its own error.
                 return round.last.map_or(Ok(()), Err);
+            };
+            let send = |session: Session, request| async move {
+                match streams.get(at) {
+                    Some(stream) => stream.put(session, request).await,
+                    None => session.events().put_events(request).await,
+                }
             };
             match self.attempt(at, told.remaining_request(request), &send).await {
                 Ok(answer) => {

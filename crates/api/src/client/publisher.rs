@@ -1,7 +1,7 @@
 //! Batches events from concurrent tasks into shared calls, without adding delay.
 //!
 //! In: single entries, each from a task that waits for its own result.
-//! Out: [`Endpoints::put_events`] calls, filled up to the request limits.
+//! Out: puts filled up to the request limits, on one stream per node, retried like [`Endpoints::put_events`].
 //! Never: delays an entry to fill a batch, or queues more than [`PUBLISHER_WAITING_MAX_ENTRIES`] entries.
 
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 use bascule_model::limits::{PUT_EVENTS_LIMIT_BYTES, PUT_EVENTS_LIMIT_ENTRIES};
 
 use crate::client::endpoints::Endpoints;
+use crate::client::put_stream::PutStream;
 use crate::error::Error;
 use crate::limits::{PUBLISHER_OPEN_MAX_CALLS, PUBLISHER_WAITING_MAX_ENTRIES};
 use crate::reasons::Again;
@@ -76,6 +77,16 @@ impl Publisher {
 impl Courier {
     /// Sends batches until all publishers are dropped and all calls have finished.
     pub async fn run(mut self) {
+        let (mut streams, workers) = self.endpoints.put_streams();
+        let _kept = std::env::var_os("BASCULE_TMP_NO_STREAM").map(|_| std::mem::take(&mut streams)); // TMP
+        tokio::select! {
+            biased;
+            () = self.send_batches(&streams) => {}
+            _ = futures_util::future::join_all(workers) => {}
+        }
+    }
+
+    async fn send_batches(&mut self, streams: &[PutStream]) {
         let mut open = FuturesUnordered::new();
         loop {
             let has_room = open.len() < PUBLISHER_OPEN_MAX_CALLS;
@@ -83,7 +94,7 @@ impl Courier {
                 biased;
                 Some(()) = open.next() => {}
                 first = self.next(), if has_room => match first {
-                    Some(first) => open.push(deliver(self.endpoints.clone(), self.fill_batch(first))),
+                    Some(first) => open.push(deliver(self.endpoints.clone(), streams, self.fill_batch(first))),
                     None => break,
                 },
             }
@@ -122,10 +133,10 @@ fn size_bytes(entry: &PutEventsRequestEntry) -> usize {
     entry.encoded_len() + 14
 }
 
-async fn deliver(endpoints: Endpoints, batch: Vec<QueuedPublish>) {
+async fn deliver(endpoints: Endpoints, streams: &[PutStream], batch: Vec<QueuedPublish>) {
     let (entries, waiting): (Vec<_>, Vec<_>) = batch.into_iter().map(|waiting| (waiting.entry, waiting.told)).unzip();
     let mut request = PutEventsRequest { entries, ..PutEventsRequest::default() };
-    match endpoints.put_events(&request).await {
+    match endpoints.put_events_on(streams, &request).await {
         // `put_events` always returns one result per entry.
         Ok(answer) => waiting.into_iter().zip(answer.entries).for_each(|(told, entry)| send_reply(told, Ok(entry))),
         // One bad entry may have failed the whole batch, so resend each entry separately.

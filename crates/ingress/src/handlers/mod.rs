@@ -10,6 +10,7 @@ mod connections;
 mod dead_letters;
 mod deliveries;
 mod event_buses;
+mod event_streams;
 mod events;
 mod get_event;
 mod iam;

@@ -41,7 +41,7 @@ fn stream_response<A: 'static>(answers: Result<ResponseStream<A>, Refusal>) -> R
 
 macro_rules! services {
     ($($package:ident::$module:ident::$service:ident $server:ident {
-        $($method:ident $request:ident $answer:ident;)+
+        $($method:ident $request:ident $answer:ident;)*
         $(+ { $($more:tt)+ })?
     })+) => {
         $(#[tonic::async_trait]
@@ -51,7 +51,7 @@ macro_rules! services {
                 request: Request<$package::$request>,
             ) -> Result<Response<$package::$answer>, Status> {
                 unary_response(dispatch(self, request::one(request)).await)
-            })+
+            })*
             $($($more)+)?
         })+
 
@@ -81,6 +81,18 @@ services! {
                 request: Request<v1::TailEventsRequest>,
             ) -> Result<Response<Self::TailEventsStream>, Status> {
                 stream_response(dispatch(self, request::one(request)).await)
+            }
+        }
+    }
+    v1::event_streams_server::EventStreams EventStreamsServer {
+        + {
+            type StreamEventsStream = GrpcStream<v1::StreamEventsResponse>;
+
+            async fn stream_events(
+                &self,
+                request: Request<Streaming<v1::StreamEventsRequest>>,
+            ) -> Result<Response<Self::StreamEventsStream>, Status> {
+                stream_response(dispatch(self, request::many(request)).await)
             }
         }
     }

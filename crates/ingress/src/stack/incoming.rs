@@ -59,6 +59,11 @@ pub struct Incoming<Q> {
 }
 
 impl<Q> Incoming<Q> {
+    /// Returns another request with the same caller, deadline and session token.
+    pub(super) fn with<R>(&self, request: R) -> Incoming<R> {
+        Incoming { caller: self.caller.clone(), deadline: self.deadline.clone(), token: self.token.clone(), request }
+    }
+
     /// Separates the request message from its metadata.
     pub(super) fn split(self) -> (Incoming<()>, Q) {
         let Self { caller, deadline, token, request } = self;

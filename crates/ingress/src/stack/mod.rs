@@ -14,6 +14,7 @@ mod authenticated;
 mod authorization;
 mod authorized;
 mod call;
+mod call_streams;
 mod incoming;
 mod majority;
 mod rate_limits;
@@ -41,7 +42,7 @@ use bascule_pki::server::ServerTls;
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::ports::cluster::Cluster;
 
-use crate::limits::{BUSY_RETRY_MS, NODE_LIMIT_RECEIVES, SIMULATIONS_LIMIT_COUNT};
+use crate::limits::{BUSY_RETRY_MS, NODE_LIMIT_PUT_STREAMS, NODE_LIMIT_RECEIVES, SIMULATIONS_LIMIT_COUNT};
 use crate::operation::Operation;
 use crate::stack::authorization::RequestAuthorizer;
 use crate::stack::majority::MajorityCheck;
@@ -86,6 +87,7 @@ pub struct Stack {
     buses: KeyedRateLimiter<String>,
     open: Semaphore,
     receives: Semaphore,
+    put_streams: Semaphore,
     slots: Arc<StreamSlots>,
     stalls: Arc<StallDetector>,
     draining: watch::Sender<bool>,
@@ -119,7 +121,7 @@ impl Stack {
             .build();
         // A metric is exported only once it has a value.
         calls.add(0, &[KeyValue::new("operation", Operation::PutEvents.name()), KeyValue::new("outcome", "OK")]);
-        for operation in [Operation::Subscribe, Operation::TailEvents] {
+        for operation in [Operation::Subscribe, Operation::TailEvents, Operation::StreamEvents] {
             streams.add(0, &[KeyValue::new("operation", operation.name())]);
         }
         let open = Semaphore::new(settings.calls_limit);
@@ -134,6 +136,7 @@ impl Stack {
             tls,
             sessions,
             clock,
+            put_streams: Semaphore::new(NODE_LIMIT_PUT_STREAMS),
             receives: Semaphore::new(NODE_LIMIT_RECEIVES),
             simulations: Semaphore::new(SIMULATIONS_LIMIT_COUNT),
             callers: KeyedRateLimiter::new(settings.principal_calls_per_second),

@@ -59,7 +59,7 @@ impl StreamPermit {
     }
 }
 
-fn deadline_exceeded() -> Refusal {
+pub(super) fn deadline_exceeded() -> Refusal {
     Refusal::new(Reason::DeadlineExceeded, "the stream's deadline passed")
 }
 
@@ -71,10 +71,10 @@ pub struct OpeningStream<Q> {
 }
 
 /// An authenticated stream.
-struct AuthenticatedStream {
-    authenticated: Authenticated,
+pub(super) struct AuthenticatedStream {
+    pub(super) authenticated: Authenticated,
     /// The caller's deadline, or a time decades away if there is none.
-    end: Pin<Box<Sleep>>,
+    pub(super) end: Pin<Box<Sleep>>,
     connection: usize,
 }
 
@@ -148,7 +148,7 @@ impl<Q: StreamPermissions> OpenStream<Q> {
 }
 
 /// Returns the error that ends a stream when its connection drains, asking the client to reconnect.
-fn connection_draining() -> Refusal {
+pub(super) fn connection_draining() -> Refusal {
     let retry = Duration::from_millis(BUSY_RETRY_MS);
     Refusal::new(Reason::Draining, "the server is closing this connection: reconnect and open the stream again")
         .with_retry_after(retry)
@@ -207,7 +207,7 @@ impl Stack {
         })
     }
 
-    fn monitor_stream<A, S>(
+    pub(super) fn monitor_stream<A, S>(
         self: &Arc<Self>,
         operation: Operation,
         incoming: Incoming<()>,
@@ -255,7 +255,7 @@ impl Stack {
     }
 
     /// Runs the stages that do not need the request message.
-    fn admit(&self, operation: Operation, incoming: Incoming<()>) -> Result<AuthenticatedStream, Refusal> {
+    pub(super) fn admit(&self, operation: Operation, incoming: Incoming<()>) -> Result<AuthenticatedStream, Refusal> {
         let call = Call::open(operation, incoming)?;
         if *self.draining.borrow() {
             return Err(shutting_down());

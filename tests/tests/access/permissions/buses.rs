@@ -4,7 +4,7 @@ use anyhow::ensure;
 use bascule_api::v1::{
     CreateEventBusRequest, DeleteEventBusRequest, DescribeEventBusRequest, GetEventRequest, GetEventResponse,
     ListEventBusesRequest, PutEventsRequest, PutEventsRequestEntry, PutEventsResponse, PutPermissionRequest,
-    RemovePermissionRequest, TailEventsRequest, UpdateEventBusRequest,
+    RemovePermissionRequest, StreamEventsRequest, TailEventsRequest, UpdateEventBusRequest,
 };
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, signing};
@@ -97,6 +97,15 @@ fn permissions() -> Vec<Row> {
 fn events(owed: &str) -> Vec<Row> {
     let entry = PutEventsRequestEntry { event_bus_name: text("orders"), ..entry("shop", "sold", "{}") };
     vec![
+        row(
+            "bascule.v1.EventStreams/StreamEvents",
+            &StreamEventsRequest {
+                sequence: 1,
+                timeout_ms: 10_000,
+                put: Some(PutEventsRequest { entries: vec![entry.clone()], ..PutEventsRequest::default() }),
+            },
+            &[("events:PutEvents", BUS)],
+        ),
         row(
             "bascule.v1.Events/PutEvents",
             &PutEventsRequest { entries: vec![entry], ..PutEventsRequest::default() },

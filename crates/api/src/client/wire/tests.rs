@@ -125,6 +125,7 @@ async fn call_everything(session: &Session) {
         sessions: assume_role get_caller_identity;
         authorization: simulate_principal_policy;
     }
+    assert!(session.event_streams().stream_events(tokio_stream::empty()).await.is_err());
     let requests = tokio_stream::iter([SubscribeRequest::default()]);
     assert!(session.queues().subscribe(requests).await.is_err());
 }
@@ -195,9 +196,17 @@ async fn endpoint_pool_sends_the_session_token() {
         let (publisher, courier) = Publisher::new(endpoints.clone());
         let courier = tokio::spawn(courier.run());
         assert!(publisher.publish(PutEventsRequestEntry::default()).await.is_err());
+        let stream = "/bascule.v1.EventStreams/StreamEvents".to_owned();
+        let opened = async {
+            while !recorder.0.lock().unwrap().contains_key(&stream) {
+                tokio::task::yield_now().await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(30), opened).await.unwrap();
         drop(publisher);
         courier.await.unwrap();
-        assert_eq!(recorder.heard(), by(token, true, [path]));
+        let expected: Callers = by(token, true, [path]).into_iter().chain(by(token, false, [stream])).collect();
+        assert_eq!(recorder.heard(), expected);
     }
 }
 

@@ -2,8 +2,8 @@
 
 use bascule_api::v1::{
     CreateEventBusRequest, DeleteEventBusRequest, DescribeEventBusRequest, GetEventRequest, ListEventBusesRequest,
-    PutEventsRequest, PutEventsRequestEntry, PutPermissionRequest, RemovePermissionRequest, TailEventsRequest,
-    UpdateEventBusRequest,
+    PutEventsRequest, PutEventsRequestEntry, PutPermissionRequest, RemovePermissionRequest, StreamEventsRequest,
+    TailEventsRequest, UpdateEventBusRequest,
 };
 use bascule_model::limits::PUT_EVENTS_LIMIT_ENTRIES;
 use bascule_model::name::BusName;
@@ -33,18 +33,35 @@ impl RequiresPermissions for PutEventsRequest {
     }
 
     fn accesses(&self, request_scope: &RequestScope) -> Accesses {
-        let Some((first, more)) = self.entries.split_first() else {
-            return Accesses::one(Access::of(Self::OPERATION, self.resource(request_scope)));
-        };
-        // A larger request is rejected entirely, so further entries need no authorization.
-        let asked = more.iter().take(PUT_EVENTS_LIMIT_ENTRIES - 1);
-        let accesses = Accesses::one(put(first, request_scope)).and(asked.map(|entry| put(entry, request_scope)));
-        if self.authorize_all || self.entries.len() > PUT_EVENTS_LIMIT_ENTRIES {
+        let accesses = put_all(self, request_scope);
+        if self.authorize_all || self.entries.is_empty() || self.entries.len() > PUT_EVENTS_LIMIT_ENTRIES {
             accesses
         } else {
             accesses.per_entry()
         }
     }
+}
+
+/// Applies to the message that opens the stream. Every message is also authorized as a PutEvents call.
+impl RequiresPermissions for StreamEventsRequest {
+    const OPERATION: Operation = Operation::StreamEvents;
+
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        self.put.as_ref().unwrap_or(&PutEventsRequest::default()).resource(request_scope)
+    }
+
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        put_all(self.put.as_ref().unwrap_or(&PutEventsRequest::default()), request_scope)
+    }
+}
+
+fn put_all(request: &PutEventsRequest, request_scope: &RequestScope) -> Accesses {
+    let Some((first, more)) = request.entries.split_first() else {
+        return Accesses::one(Access::of(Operation::PutEvents, request.resource(request_scope)));
+    };
+    // A larger request is rejected entirely, so further entries need no authorization.
+    let asked = more.iter().take(PUT_EVENTS_LIMIT_ENTRIES - 1);
+    Accesses::one(put(first, request_scope)).and(asked.map(|entry| put(entry, request_scope)))
 }
 
 fn put(entry: &PutEventsRequestEntry, request_scope: &RequestScope) -> Access {

@@ -101,6 +101,7 @@ fn events_and_buses() -> Vec<Row> {
             },
             &[("events:PutEvents", bus), ("events:PutEvents", "events:event-bus/default"), ("events:PutEvents", bus)],
         ),
+        row(&bascule_api::v1::StreamEventsRequest::default(), &[("events:PutEvents", "events:event-bus/default")]),
         row(
             &TailEventsRequest { event_bus_name: event_bus_name(), ..TailEventsRequest::default() },
             &[("bascule:TailEvents", bus)],

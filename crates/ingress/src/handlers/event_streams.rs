@@ -1,0 +1,35 @@
+//! Handles StreamEvents by running each message as a PutEvents call.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bascule_api::status::Refusal;
+use bascule_api::v1::stream_events_response::Result as PutResult;
+use bascule_api::v1::{PutEventsRequest, PutFailure, StreamEventsRequest, StreamEventsResponse};
+
+use crate::handlers::{ApiService, RequestHandler};
+use crate::stack::{Incoming, RequestStream, ResponseStream};
+
+impl RequestHandler<RequestStream<StreamEventsRequest>> for ApiService {
+    type Answer = ResponseStream<StreamEventsResponse>;
+
+    async fn handle(&self, request: Incoming<RequestStream<StreamEventsRequest>>) -> Result<Self::Answer, Refusal> {
+        let service = Arc::new(self.clone());
+        self.stack.call_stream(request, &*self.services.spawn, move |message| put(Arc::clone(&service), message))
+    }
+}
+
+async fn put(service: Arc<ApiService>, message: Incoming<StreamEventsRequest>) -> StreamEventsResponse {
+    let Incoming { caller, token, request: StreamEventsRequest { sequence, put, timeout_ms }, .. } = message;
+    let deadline = Ok((timeout_ms > 0).then(|| Duration::from_millis(timeout_ms.into())));
+    let call: Incoming<PutEventsRequest> = Incoming { caller, deadline, token, request: put.unwrap_or_default() };
+    let result = match service.handle(call).await {
+        Ok(response) => PutResult::Put(response),
+        Err(refusal) => {
+            let status = refusal.to_status();
+            let (message, details) = (status.message().to_owned(), status.details().to_vec());
+            PutResult::Failure(PutFailure { code: status.code().into(), message, details })
+        }
+    };
+    StreamEventsResponse { sequence, result: Some(result) }
+}
