@@ -22,6 +22,7 @@ use bascule_statemachine::ports::query::{
     TrackedEvent,
 };
 use bascule_statemachine::ports::tables::{Read, Tables};
+use bascule_statemachine::shard::archive_read::{ArchivePage, ArchiveQuery};
 use bascule_statemachine::shard::reply::{LeasedMessage, Reply, SettleResult};
 use bascule_statemachine::shard::stored::StoredEvent;
 use bascule_statemachine::shard::{self, read};
@@ -228,6 +229,10 @@ impl LeaderQueries for LocalQueries {
             let (rows, now) = self.rows_and_time(group)?;
             queue_depth(&*rows, queue, now).map_err(corrupt_row(group))
         })
+    }
+
+    fn archive(&self, group: GroupId, query: ArchiveQuery) -> PortFuture<'_, Result<ArchivePage, LeaderQueryError>> {
+        Box::pin(async move { query.answer(&*self.rows(group)?).map_err(corrupt_row(group)) })
     }
 
     fn dead_letters(

@@ -5,6 +5,7 @@
 //! Never: attempts a delivery after its term has ended, mixes scheduling decisions with I/O, or decrypts a payload
 //! except for its target.
 
+mod archive_retention;
 mod attempt;
 mod backlog;
 mod context;

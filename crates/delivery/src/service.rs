@@ -23,6 +23,7 @@ use bascule_targets::kind;
 use bascule_targets::kinds::Invokers;
 use bascule_targets::log::Sink;
 
+use crate::archive_retention::ArchiveRetention;
 use crate::backlog::BacklogGauges;
 use crate::context::DeliveryContext;
 use crate::dispatcher::Dispatcher;
@@ -75,6 +76,7 @@ pub struct Service {
     context: Arc<DeliveryContext>,
     leadership: Arc<Leadership>,
     backlog: BacklogGauges,
+    archives: ArchiveRetention,
 }
 
 struct RunningDispatcher {
@@ -86,6 +88,7 @@ impl Service {
     /// Creates the service without starting it.
     #[must_use]
     pub fn new(settings: DeliverySettings, ports: DeliveryPorts) -> Self {
+        let archives = ArchiveRetention::new(Arc::clone(&ports.ask), &ports.meter);
         let http = Http::new(ports.outbound, settings.egress, Arc::clone(&ports.spawn));
         let callers = Invokers::new(&Arc::new(kind::TargetPorts {
             tables: Arc::clone(&ports.tables),
@@ -115,7 +118,7 @@ impl Service {
             payloads: Semaphore::new(PAYLOADS_LIMIT_BYTES),
             forbidden: Mutex::default(),
         });
-        Self { context, leadership: ports.leadership, backlog: BacklogGauges::new(&ports.meter) }
+        Self { context, leadership: ports.leadership, backlog: BacklogGauges::new(&ports.meter), archives }
     }
 
     /// Delivers until `stop` is set, then waits for all dispatchers to write their outcomes.
@@ -126,6 +129,8 @@ impl Service {
         let (context, keeping, leadership) = (Arc::clone(&self.context), stop.clone(), Arc::clone(&self.leadership));
         let retention = async move { retention::run(&context, &leadership, keeping).await };
         self.context.spawn.spawn(TaskKind::Leading, Box::pin(retention));
+        let expiry = self.archives.clone().run(Arc::clone(&self.context), stop.clone());
+        self.context.spawn.spawn(TaskKind::Leading, Box::pin(expiry));
         let (context, ticking) = (Arc::clone(&self.context), stop.clone());
         let clock = async move { scheduler::run(&context, ticking).await };
         self.context.spawn.spawn(TaskKind::Leading, Box::pin(clock));

@@ -18,6 +18,7 @@ use bascule_statemachine::ports::query::forwarded::{ForwardedQuery, QueryRespons
 use bascule_statemachine::ports::query::{
     Depth, LeaderQueries, LeaderQueryError, PurgeMark, StoredDeadLetter, TargetBacklog, TrackedEvent,
 };
+use bascule_statemachine::shard::archive_read::{ArchivePage, ArchiveQuery};
 use bascule_statemachine::shard::reply::{LeasedMessage, SettleResult};
 
 use crate::groups::Groups;
@@ -35,6 +36,9 @@ pub(crate) async fn answer(
             Ok(QueryResponse::Groups(query_handler.groups_with_messages(queue).await))
         }
         ForwardedQuery::Depth { group, queue } => query_handler.depth(group, queue).await.map(QueryResponse::Depth),
+        ForwardedQuery::Archive { group, query } => {
+            query_handler.archive(group, query).await.map(QueryResponse::Archive)
+        }
         ForwardedQuery::Letters { group, bus, after, limit_rows } => {
             query_handler.dead_letters(group, bus, after, limit_rows).await.map(QueryResponse::letters)
         }
@@ -170,6 +174,14 @@ impl LeaderRouter {
         }
     }
 
+    async fn archive_once(&self, group: GroupId, query: ArchiveQuery) -> Result<ArchivePage, LeaderQueryError> {
+        let Some(leader) = self.remote_leader(group) else { return self.query_handler.archive(group, query).await };
+        match self.send(leader, group, ForwardedQuery::Archive { group, query }).await? {
+            QueryResponse::Archive(page) => Ok(page),
+            _ => unexpected_reply(group),
+        }
+    }
+
     async fn dead_letters_once(
         &self,
         group: GroupId,
@@ -292,6 +304,10 @@ impl LeaderQueries for LeaderRouter {
 
     fn depth(&self, group: GroupId, queue: Uid) -> PortFuture<'_, Result<Depth, LeaderQueryError>> {
         Box::pin(self.retry_until_leader(move || Box::pin(self.depth_once(group, queue))))
+    }
+
+    fn archive(&self, group: GroupId, query: ArchiveQuery) -> PortFuture<'_, Result<ArchivePage, LeaderQueryError>> {
+        Box::pin(self.retry_until_leader(move || Box::pin(self.archive_once(group, query))))
     }
 
     fn dead_letters(

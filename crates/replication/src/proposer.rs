@@ -260,7 +260,9 @@ impl Proposer {
 fn is_clear(command: &Command) -> bool {
     match &command.kind {
         Some(Kind::Append(_) | Kind::Checkpoint(_) | Kind::Attach(_) | Kind::Receive(_) | Kind::Settle(_)) => true,
-        Some(Kind::Tombstone(_) | Kind::Enqueue(_) | Kind::Expire(_) | Kind::Measure(_)) => true,
+        Some(Kind::Tombstone(_) | Kind::Enqueue(_) | Kind::Expire(_) | Kind::ExpireArchive(_) | Kind::Measure(_)) => {
+            true
+        }
         Some(Kind::SendMessages(_) | Kind::Redeliver(_)) => true,
         Some(Kind::Detach(detach)) => detach.pending.iter().all(|owed| owed.fault.is_empty()),
         Some(Kind::DeadLetter(_)) | None => false,

@@ -56,6 +56,12 @@ impl<'e> Envelope<'e> {
         ]
     }
 
+    /// The event's time, in RFC 3339 form.
+    #[must_use]
+    pub fn time(&self) -> &str {
+        &self.time
+    }
+
     /// The detail's key and text.
     #[must_use]
     pub const fn detail(&self) -> (&'static str, &'e str) {

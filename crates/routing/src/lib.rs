@@ -7,6 +7,7 @@
 //! acknowledging a write before it is durable.
 
 pub mod access_keys;
+pub mod archiving;
 pub mod authorizer;
 mod authz_cache;
 pub mod builtin_policies;

@@ -26,6 +26,7 @@ use bascule_statemachine::codec::shard::{Append, Command, Event, Kind, Stamp, To
 use bascule_statemachine::ports::propose::{Propose, ProposeError};
 use bascule_statemachine::shard::reply::Reply;
 
+use crate::archiving::MatchedArchives;
 use crate::authz_cache::AuthzCache;
 use crate::envelope::Envelope;
 use crate::error::{EntryError, Error, PayloadCryptoError};
@@ -42,7 +43,7 @@ use crate::{envelope, group_selector, stamp};
 /// Whether events are written, or only checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PutMode {
-    /// Stores the events that match a rule.
+    /// Stores the events that match a rule or an archive.
     Write,
     /// Validates the events without storing them.
     ValidateOnly,
@@ -223,14 +224,15 @@ impl EventPublisher {
         let id = self.new_event_id()?;
         let envelope = Envelope::of(entry, id, &scope, self.clock.wall())?;
         let stamp = stamp::stamp(view, bus, MatchInput::Entry(&envelope), &self.scratches, self.target_check(view))?;
-        // Skip serialization if no rule matched and no tail is watching.
+        let archives = MatchedArchives::find(view, bus.uid, MatchInput::Entry(&envelope), &self.scratches)?;
+        // Skip serialization if nothing matched and no tail is watching.
         let watched = self.tails.is_watched(bus.uid);
-        if mode == PutMode::ValidateOnly || (stamp.is_none() && !watched) {
+        if mode == PutMode::ValidateOnly || (stamp.is_none() && archives.is_empty() && !watched) {
             return Ok(PreparedEntry { id, event: None, seen: None });
         }
         let body = Bytes::from(envelope.write());
         let seen = Some(tail_copy(bus, id, &body));
-        let Some(stamp) = stamp else {
+        let Some(stamp) = archives.add_to(stamp, view, &body) else {
             return Ok(PreparedEntry { id, event: None, seen });
         };
         let payload =
@@ -272,7 +274,9 @@ impl EventPublisher {
         let text = std::str::from_utf8(&hop.payload.body).map_err(|error| EntryError::Internal(error.to_string()))?;
         let seen = tail_copy(bus, hop.event, &hop.payload.body);
         let arriving = MatchInput::Written(text);
-        if let Some(stamp) = stamp::stamp(view, bus, arriving, &self.scratches, self.target_check(view))? {
+        let stamp = stamp::stamp(view, bus, arriving, &self.scratches, self.target_check(view))?;
+        let archives = MatchedArchives::find(view, bus.uid, arriving, &self.scratches)?;
+        if let Some(stamp) = archives.add_to(stamp, view, &hop.payload.body) {
             let stamp = Stamp { hops: hop.hops, ..stamp };
             let event = self.encrypt(view, bus, stamp, (hop.event, hop.arrival), &hop.payload).await?;
             self.append(vec![event], EventOrigin::Delivery).await?;
@@ -307,13 +311,13 @@ impl EventPublisher {
         }
     }
 
-    /// Publishes a scheduled event to its rule only. Repeats within [`SCHEDULE_TOKEN_KEPT_MS`] of group time are
-    /// deduplicated. On success it is durable, unless the rule has no targets.
+    /// Publishes a scheduled event to its rule and the bus's archives only. Repeats within [`SCHEDULE_TOKEN_KEPT_MS`] of
+    /// group time are deduplicated. On success it is durable, unless no target or archive receives it.
     ///
     /// # Errors
     /// Fails if the event cannot be encrypted or stored.
     pub async fn scheduled(&self, view: &View, bus: &Bus, rule: &Rule, due: Millis) -> Result<(), EntryError> {
-        let (Some(stamp), Some(cluster)) = (stamp::of_rule(view, rule, self.target_check(view)), &view.cluster) else {
+        let Some(cluster) = &view.cluster else {
             return Ok(());
         };
         let account = bus.account;
@@ -328,7 +332,11 @@ impl EventPublisher {
             time: Some(due),
             ..Entry::default()
         };
-        let payload = Payload { body: Bytes::from(envelope::render(&entry, id, &scope, due)?), ..Payload::default() };
+        let text = envelope::render(&entry, id, &scope, due)?;
+        let stamp = stamp::of_rule(view, rule, self.target_check(view));
+        let archives = MatchedArchives::find(view, bus.uid, MatchInput::Written(&text), &self.scratches)?;
+        let Some(stamp) = archives.add_to(stamp, view, text.as_bytes()) else { return Ok(()) };
+        let payload = Payload { body: Bytes::from(text), ..Payload::default() };
         let seen = tail_copy(bus, id, &payload.body);
         let event = self.encrypt(view, bus, stamp, (id, id.arrival()), &payload).await?;
         // The name is not secret and determines the content, so it serves as both MAC and content hash.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bascule_model::target::Input;
-use bascule_pattern::matcher::Unmatched;
+use bascule_pattern::matcher::{Matcher, Scratch, Unmatched};
 use bascule_statemachine::codec::shard::{DirectTarget, Stamp};
 use bascule_statemachine::limits::STAMP_UIDS_LIMIT_COUNT;
 
@@ -21,6 +21,20 @@ pub enum MatchInput<'e> {
     Entry(&'e Envelope<'e>),
 }
 
+impl MatchInput<'_> {
+    /// Sets `found` to the numbers of the patterns that match the event.
+    pub(crate) fn find(self, matcher: &Matcher, scratch: &mut Scratch, found: &mut Vec<u32>) -> Result<(), EntryError> {
+        match self {
+            Self::Written(text) => matcher.find(text, scratch, found),
+            Self::Entry(envelope) => matcher.find_in(&envelope.fields(), envelope.detail(), scratch, found),
+        }
+        .map_err(|unmatched| match unmatched {
+            Unmatched::TooManyCombinations(_) => EntryError::TooManyCombinations,
+            Unmatched::Event(error) => EntryError::Internal(error.to_string()),
+        })
+    }
+}
+
 /// Returns the event's match stamp, or `None` if nothing matches. `may` tells whether a queue target may be invoked.
 ///
 /// # Errors
@@ -36,15 +50,7 @@ pub(crate) fn stamp(
         return Ok(None);
     }
     scratches.with(|scratch, found| {
-        let matcher = bus.wanted.matcher();
-        match event {
-            MatchInput::Written(text) => matcher.find(text, scratch, found),
-            MatchInput::Entry(envelope) => matcher.find_in(&envelope.fields(), envelope.detail(), scratch, found),
-        }
-        .map_err(|unmatched| match unmatched {
-            Unmatched::TooManyCombinations(_) => EntryError::TooManyCombinations,
-            Unmatched::Event(error) => EntryError::Internal(error.to_string()),
-        })?;
+        event.find(bus.wanted.matcher(), scratch, found)?;
         let mut stamp = Stamp { control_index: view.index.0, ..Stamp::default() };
         for rule in found.iter().filter_map(|number| bus.rules.get(bus.wanted.name(*number)?)) {
             add(&mut stamp, view, rule, &may);

@@ -29,11 +29,13 @@ use crate::persistent::Map;
 use crate::revocations::Revocations;
 use crate::transform::Transform;
 
+mod archives;
 mod buses;
 mod entries;
 mod lookup;
 mod resources;
 
+pub use archives::Archive;
 pub use buses::{Bus, Lane, Rule, target_of};
 pub use entries::{Connection, Queue, Tombstone};
 pub use resources::Resource;

@@ -50,6 +50,18 @@ pub const TOKENS_LIMIT_ROWS: u64 = 1_000_000;
 pub const TOKEN_SWEEP_LIMIT_ROWS: usize = 4;
 /// Maximum rules or direct targets in a match stamp.
 pub const STAMP_UIDS_LIMIT_COUNT: usize = 65_536;
+/// Maximum archives in a match stamp.
+pub const STAMP_ARCHIVES_LIMIT_COUNT: usize = 100;
+/// Maximum rows of an archive deleted per expire command.
+pub const ARCHIVE_EXPIRE_LIMIT_ROWS: usize = 4_096;
+/// Maximum summaries of an archive's minutes read at once.
+pub const ARCHIVE_MINUTES_CHUNK_ROWS: usize = 256;
+/// Maximum bytes of archived events loaded at once, unless one event is larger.
+pub const ARCHIVE_CHUNK_BYTES: usize = 256 * 1024;
+/// Maximum archived events examined per query.
+pub const ARCHIVE_SCAN_LIMIT_ROWS: usize = 4_096;
+/// Maximum bytes of archived events examined per query. The last event may exceed it.
+pub const ARCHIVE_SCAN_LIMIT_BYTES: usize = 4 * 1024 * 1024;
 /// Maximum shard commands per forwarded proposal. Equal to the limit per entry.
 pub const COMMANDS_LIMIT_COUNT: usize = 1_024;
 /// Maximum size of a forwarded shard or control proposal. Equal to the limit per entry.
@@ -81,6 +93,7 @@ const _: () = assert!(TOMBSTONE_LIMIT_ROWS.is_multiple_of(2));
 // one is as large as a log entry.
 const _: () = assert!(RECEIVE_LIMIT_BYTES * 2 <= RESPONSE_LIMIT_BYTES);
 const _: () = assert!(DEAD_LETTER_PAGE_LIMIT_BYTES + COMMANDS_LIMIT_BYTES <= RESPONSE_LIMIT_BYTES);
+const _: () = assert!(ARCHIVE_SCAN_LIMIT_BYTES + COMMANDS_LIMIT_BYTES <= RESPONSE_LIMIT_BYTES);
 const _: () = assert!(SETTLE_LIMIT_ROWS >= RECEIVE_LIMIT_ROWS);
 
 /// Messages that one command sends to a queue.

@@ -83,11 +83,17 @@ pub enum Table {
     TokenAges = 75,
     /// Shard: (bus uid, both halves of the event id, sequence) → empty. Indexes events by id.
     EventIds = 76,
+    /// Shard: (archive uid, minute of ingestion, index within the minute) → archived event.
+    ArchiveEvents = 77,
+    /// Shard: (archive uid, minute of ingestion) → count, bytes and range of event times.
+    ArchiveMinutes = 78,
+    /// Shard: (archive uid) → count and bytes, and the progress of deletion.
+    ArchiveTotals = 79,
 }
 
 impl Table {
     /// All tables, sorted by number.
-    pub const ALL: [Self; 37] = [
+    pub const ALL: [Self; 40] = [
         Self::Meta,
         Self::Buses,
         Self::Rules,
@@ -125,6 +131,9 @@ impl Table {
         Self::Tokens,
         Self::TokenAges,
         Self::EventIds,
+        Self::ArchiveEvents,
+        Self::ArchiveMinutes,
+        Self::ArchiveTotals,
     ];
 
     /// Returns the table with this number, if this build knows it.
@@ -151,6 +160,9 @@ impl Table {
                 | Self::Tokens
                 | Self::TokenAges
                 | Self::EventIds
+                | Self::ArchiveEvents
+                | Self::ArchiveMinutes
+                | Self::ArchiveTotals
         )
     }
 }

@@ -16,7 +16,13 @@ fn reads<M: Message + Default + PartialEq + std::fmt::Debug>(input: &Bytes) {
 
 fn event() -> shard::Event {
     let direct = shard::DirectTarget { target: 12, queue: 5, rule: 4 };
-    let stamp = shard::Stamp { control_index: 77, rules: vec![3, 4, 1 << 40], direct: vec![direct], hops: 1 };
+    let stamp = shard::Stamp {
+        control_index: 77,
+        rules: vec![3, 4, 1 << 40],
+        direct: vec![direct],
+        hops: 1,
+        ..shard::Stamp::default()
+    };
     let bytes = Bytes::from_static(&[7; 16]);
     shard::Event {
         event_id: bytes.clone(),

@@ -121,7 +121,7 @@ mod tests {
             event_id: Bytes::copy_from_slice(&ID.0),
             arrival_id: Bytes::copy_from_slice(&ID.0),
             bus: 1,
-            stamp: Some(Stamp { control_index: 5, rules: vec![10], direct, hops: 0 }),
+            stamp: Some(Stamp { control_index: 5, rules: vec![10], direct, ..Stamp::default() }),
             frame: Bytes::new(),
         }
     }

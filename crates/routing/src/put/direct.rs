@@ -76,7 +76,7 @@ impl EventPublisher {
         let forwarded = DeliveryId::of(id.arrival(), letter.target) != delivery;
         let arrival = if forwarded { ArrivalId(delivery.0) } else { id.arrival() };
         let stamp =
-            Stamp { control_index: view.index.0, rules: vec![rule.uid.0], direct: Vec::new(), hops: forwarded.into() };
+            Stamp { control_index: view.index.0, rules: vec![rule.uid.0], hops: forwarded.into(), ..Stamp::default() };
         let event = Some(self.encrypt(view, bus, stamp, (id, arrival), payload).await?);
         let mut skip: Vec<u64> =
             rule.targets.values().map(|other| other.uid.0).filter(|uid| *uid != lane.uid.0).collect();

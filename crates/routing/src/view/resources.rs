@@ -13,6 +13,7 @@ use bascule_statemachine::codec::control::rows::ResourceRow;
 
 use crate::persistent::Map;
 use crate::stored_fields::{resource_policy, tags};
+use crate::view::archives::Archives;
 
 /// A generic resource. Its settings are opaque here and decoded by the code for its kind.
 #[derive(Debug, Clone)]
@@ -81,6 +82,7 @@ impl Resource {
 pub(super) struct Resources {
     rows: Map<Uid, Arc<Resource>>,
     names: Map<(AccountId, String, String), Uid>,
+    pub(super) archives: Archives,
 }
 
 impl Resources {
@@ -90,12 +92,14 @@ impl Resources {
             tracing::error!(%uid, "a resource is left out of the view: its account is not a number of twelve digits");
             return;
         };
+        self.archives.put(&resource);
         self.names.insert((resource.account, resource.kind.clone(), resource.name.clone()), uid);
         self.rows.insert(uid, Arc::new(resource));
     }
 
     pub(super) fn delete(&mut self, uid: Uid) {
         if let Some(resource) = self.rows.remove(&uid) {
+            self.archives.delete(uid);
             self.names.remove(&(resource.account, resource.kind.clone(), resource.name.clone()));
         }
     }

@@ -5,6 +5,7 @@
 //! Out: bytes that are identical on every replica, and decoded messages.
 //! Never: openraft's types, or reused field numbers.
 
+pub mod archive_query;
 pub mod control;
 #[cfg(test)]
 mod foreign_input_tests;

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use prost::{Message, Oneof};
 
 use crate::codec::Blank;
+use crate::codec::archive_query::{ArchivePageMessage, ArchiveQueryMessage};
 use crate::codec::propose::ProposeError;
 use crate::codec::shard::{CountRow, DeadLetterRow, DetachReason, EventRow, RefRow};
 
@@ -12,7 +13,7 @@ use crate::codec::shard::{CountRow, DeadLetterRow, DetachReason, EventRow, RefRo
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct QueryMessage {
     /// The query type. Missing if a newer build sent an unknown type, which is rejected.
-    #[prost(oneof = "QueryKind", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "QueryKind", tags = "1, 2, 3, 4, 5, 6, 7, 20")]
     pub query: Option<QueryKind>,
 }
 
@@ -40,6 +41,9 @@ pub enum QueryKind {
     /// Deletes messages of a queue in a group.
     #[prost(message, tag = "7")]
     Purge(PurgeQuery),
+    /// Reads or counts an archive's events in a group. Since feature level 1.
+    #[prost(message, tag = "20")]
+    Archive(ArchiveQueryMessage),
 }
 
 /// Asks which groups led by the receiver have visible messages.
@@ -152,7 +156,7 @@ pub struct PurgeMark {
 #[derive(Clone, PartialEq, Message)]
 pub struct QueryResponseMessage {
     /// The response type. Missing if a newer build sent an unknown type, which counts as a failure.
-    #[prost(oneof = "QueryResponseKind", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "QueryResponseKind", tags = "1, 2, 3, 4, 5, 6, 7, 20")]
     pub response: Option<QueryResponseKind>,
 }
 
@@ -180,6 +184,9 @@ pub enum QueryResponseKind {
     /// The response to `Purge`.
     #[prost(message, tag = "7")]
     Purged(PurgeResultMessage),
+    /// The response to `Archive`.
+    #[prost(message, tag = "20")]
+    Archive(ArchivePageMessage),
 }
 
 /// Why a query failed.

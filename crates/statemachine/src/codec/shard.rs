@@ -4,6 +4,7 @@
 //! Out: messages.
 //! Never: maps, floats, or reused field numbers.
 
+mod archive;
 mod removal;
 pub mod reply;
 mod send;
@@ -17,6 +18,7 @@ use bascule_model::id;
 
 use crate::codec;
 
+pub use archive::{ArchiveEventRow, ArchiveMinuteRow, ArchiveStamp, ArchiveTotalsRow, ExpireArchive};
 pub use removal::{Expire, Item, Tombstone, TombstoneRow};
 pub use send::{NewMessage, Redeliver, SendMessages};
 pub use size::{Measure, SizeRow};
@@ -61,7 +63,7 @@ pub struct Commands {
 #[derive(Clone, PartialEq, Message)]
 pub struct Command {
     /// The command. Missing if a newer build wrote an unknown kind, which is an error.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23")]
     pub kind: Option<Kind>,
 }
 
@@ -107,6 +109,9 @@ pub enum Kind {
     /// Makes a dead letter pending again. Since feature level 1.
     #[prost(message, tag = "22")]
     Redeliver(Redeliver),
+    /// Deletes expired events of an archive. Since feature level 1.
+    #[prost(message, tag = "23")]
+    ExpireArchive(ExpireArchive),
 }
 
 /// The match stamp: the rules and queues that an event matched when it was accepted.
@@ -124,6 +129,9 @@ pub struct Stamp {
     /// The number of bus-to-bus hops so far.
     #[prost(uint32, tag = "4")]
     pub hops: u32,
+    /// The archives that keep the event. Since feature level 1.
+    #[prost(message, optional, tag = "20")]
+    pub archives: Option<ArchiveStamp>,
 }
 
 /// A queue target whose message is created when the event is applied.

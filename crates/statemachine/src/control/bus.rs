@@ -7,6 +7,7 @@ use crate::codec::control as wire;
 use crate::codec::control::rows::{BusRow, DeletedKind};
 use crate::control::command_context::{CommandAbort, CommandContext, check_quota, named_key};
 use crate::control::reply::CommandSuccess;
+use crate::control::resource;
 use crate::table_ids::Table;
 
 pub(super) fn create(ctx: &mut CommandContext<'_, '_>, bus: &wire::Bus) -> Result<CommandSuccess, CommandAbort> {
@@ -78,6 +79,10 @@ pub(super) fn delete(ctx: &mut CommandContext<'_, '_>, name: &str) -> Result<Com
     ctx.check_unchanged(Kind::Bus, name, row.changed_at)?;
     if row.rules > 0 {
         let reason = "can't be deleted since it has rules.".to_owned();
+        return Err(Fault::InvalidState { kind: Kind::Bus, name: name.to_owned(), reason }.into());
+    }
+    if let Some(user) = resource::user_of(ctx, row.uid)? {
+        let reason = format!("can't be deleted since it is used by {} `{}`: delete that first", user.kind, user.name);
         return Err(Fault::InvalidState { kind: Kind::Bus, name: name.to_owned(), reason }.into());
     }
     ctx.delete(&row, Kind::Bus, row.uid);

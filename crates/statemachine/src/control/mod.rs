@@ -7,6 +7,7 @@
 
 mod access_key;
 mod account;
+pub mod archive;
 mod assignment;
 mod attachment;
 mod bus;

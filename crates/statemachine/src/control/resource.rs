@@ -4,8 +4,9 @@
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::limits::{RESOURCE_POLICY_LIMIT_CHARS, RESOURCE_SPEC_LIMIT_BYTES, TAGS_LIMIT_COUNT};
 
-use crate::codec::control::rows::{ConnectionRow, KindCount, Reference, ResourceRow};
+use crate::codec::control::rows::{BusRow, ConnectionRow, DeletedKind, KindCount, Reference, ResourceRow};
 use crate::codec::control::{PutResource, ResourceKey};
+use crate::control::archive::{self, BUS_KIND};
 use crate::control::command_context::{CommandAbort, CommandContext, check_quota};
 use crate::control::document;
 use crate::control::reply::CommandSuccess;
@@ -70,6 +71,9 @@ pub(super) fn delete(ctx: &mut CommandContext<'_, '_>, key: &ResourceKey) -> Res
     }
     ctx.delete(&row, Kind::Resource, row.uid);
     *count(ctx, kind) -= 1;
+    if kind == archive::KIND {
+        ctx.add_tombstone(DeletedKind::Archive, row.uid, name);
+    }
     Ok(CommandSuccess::for_uid(row.uid))
 }
 
@@ -88,6 +92,8 @@ fn resolve_reference(ctx: &CommandContext<'_, '_>, key: &ResourceKey) -> Result<
     let ResourceKey { kind, name } = key;
     let uid = if kind == CONNECTION {
         ctx.get_or_not_found::<ConnectionRow>(Table::Connections, Kind::Connection, name)?.uid
+    } else if kind == BUS_KIND {
+        ctx.get_or_not_found::<BusRow>(Table::Buses, Kind::Bus, name)?.uid
     } else {
         let row: Option<ResourceRow> = ctx.get(&resource_key(ctx.account, kind, name))?;
         row.ok_or_else(|| Fault::not_found(Kind::Resource, text(kind, name)))?.uid

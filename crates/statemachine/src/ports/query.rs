@@ -4,6 +4,7 @@
 //! Out: results as plain values, and the wire format of queries and responses.
 //! Never: builds a result from an incomplete message.
 
+mod archive_wire;
 pub mod forwarded;
 pub mod wire;
 
@@ -16,6 +17,7 @@ use crate::codec::shard::{CountRow, DeadLetterRow, DetachReason, Redrive, RefRow
 use crate::ports::propose::ProposeError;
 use crate::ports::tables::TableError;
 use crate::shard;
+use crate::shard::archive_read::{ArchivePage, ArchiveQuery};
 use crate::shard::reply::{LeasedMessage, SettleResult};
 use crate::shard::stored::{StoredEvent, StoredMessage};
 
@@ -188,6 +190,9 @@ pub trait LeaderQueries: Send + Sync {
 
     /// Returns all shard groups, sorted by id.
     fn groups(&self) -> Vec<GroupId>;
+
+    /// Reads or counts an archive's events in a group. Needs feature level 1.
+    fn archive(&self, group: GroupId, query: ArchiveQuery) -> PortFuture<'_, Result<ArchivePage, LeaderQueryError>>;
 
     /// Counts a queue's messages in a group.
     fn depth(&self, group: GroupId, queue: Uid) -> PortFuture<'_, Result<Depth, LeaderQueryError>>;

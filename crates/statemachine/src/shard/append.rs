@@ -6,7 +6,7 @@ use bascule_model::uid::{Sequence, Uid};
 use crate::codec::shard::{Append, DeadLetterRow, Event, EventRow, FinalStatus, Redeliver, RefRow, Stamp};
 use crate::shard::apply_context::{ShardApplyContext, is_direct};
 use crate::shard::reply::{Effect, Reply};
-use crate::shard::{Error, event_rows, rows, size};
+use crate::shard::{Error, archive, event_rows, rows, size};
 use crate::table_ids::Table;
 
 /// Appends the events in order.
@@ -25,7 +25,7 @@ pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, append: &Append) -> Re
 
 fn append_event(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, skip: &[u64]) -> Result<u64, Error> {
     let Some(stamp) = &event.stamp else { return Ok(0) };
-    if stamp.rules.is_empty() && stamp.direct.is_empty() {
+    if stamp.rules.is_empty() && stamp.direct.is_empty() && stamp.archives.is_none() {
         return Ok(0);
     }
     let sequence = ctx.meta.next_sequence;
@@ -36,6 +36,7 @@ fn append_event(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, skip: &[u64]
         event_rows::insert(ctx, sequence, &row);
     }
     direct(ctx, sequence, event, stamp)?;
+    archive::store(ctx, sequence, event, stamp)?;
     Ok(sequence)
 }
 

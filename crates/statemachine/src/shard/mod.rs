@@ -6,6 +6,8 @@
 
 mod append;
 mod apply_context;
+mod archive;
+pub mod archive_read;
 mod checkpoint;
 mod delivery_outcome;
 mod event_rows;
@@ -100,6 +102,7 @@ fn command(ctx: &mut ShardApplyContext<'_, '_>, kind: &Kind) -> Result<Reply, Er
         Kind::Settle(settle) => queue::settle(ctx, settle),
         Kind::Tombstone(tombstone) => tombstone::add_tombstone(ctx, *tombstone),
         Kind::Expire(expire) => expire::expire(ctx, expire),
+        Kind::ExpireArchive(expire) => archive::expire(ctx, *expire),
         Kind::Measure(measure) => size::measure(ctx, *measure),
         Kind::SendMessages(send) => send::send(ctx, send),
         Kind::Redeliver(redeliver) => append::redeliver(ctx, redeliver),

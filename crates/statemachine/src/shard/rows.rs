@@ -58,6 +58,18 @@ pub(super) fn outcome(sequence: u64, target: u64) -> Key {
     key(Table::Outcomes, [sequence, target])
 }
 
+pub(super) fn archive_event(archive: u64, minute: u64, index: u64) -> Key {
+    key(Table::ArchiveEvents, [archive, minute, index])
+}
+
+pub(super) fn archive_minute(archive: u64, minute: u64) -> Key {
+    key(Table::ArchiveMinutes, [archive, minute])
+}
+
+pub(super) fn archive_totals(archive: u64) -> Key {
+    key(Table::ArchiveTotals, [archive])
+}
+
 pub(super) fn token(bus: u64, mac: [u8; 16]) -> Key {
     Key::new(Table::Tokens, [Part::Number(bus), Part::Bytes(mac)])
 }

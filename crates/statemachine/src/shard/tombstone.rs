@@ -1,11 +1,11 @@
-//! Permanently marks a queue or bus as deleted, and removes its rows in bounded steps.
+//! Permanently marks a queue, bus or archive as deleted, and removes its rows in bounded steps.
 
 use crate::codec::shard::{Tombstone, TombstoneRow};
 use crate::key::Range;
 use crate::limits::{SCAN_CHUNK_ROWS, TOMBSTONE_LIMIT_ROWS};
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::Reply;
-use crate::shard::{Error, rows};
+use crate::shard::{Error, archive, rows};
 use crate::table_ids::Table;
 
 /// Writes the tombstone first, so that nothing new is stored under the uid (SH-5), then deletes existing rows.
@@ -16,10 +16,10 @@ pub(super) fn add_tombstone(ctx: &mut ShardApplyContext<'_, '_>, tombstone: Tomb
         ctx.cache_tombstone(tombstone.uid);
     }
     let mut left = TOMBSTONE_LIMIT_ROWS;
-    // The uid can be a queue's or a bus's, so try both tables.
+    // The uid can be a queue's, a bus's or an archive's, so try the tables of each.
     messages(ctx, tombstone.uid, &mut left)?;
     dead_letters(ctx, tombstone.uid, &mut left)?;
-    let mut more = false;
+    let mut more = archive::delete_before(ctx, tombstone.uid, u64::MAX, &mut left)?;
     for table in [Table::Visible, Table::DeadLetters] {
         more |= !ctx.scan(&Range::all(table, [tombstone.uid]), 1)?.is_empty();
     }

@@ -3,7 +3,7 @@
 use crate::codec::shard::{Append, Command, DetachReason, Entry, Event, FinalStatus, Kind, Redeliver, Settle, Stamp};
 use crate::limits::{
     CHECKPOINT_OUTCOMES_LIMIT_ROWS, DETACH_PENDING_LIMIT_ROWS, EXPIRE_LIMIT_ROWS, RECEIVE_LIMIT_ROWS, SEND_LIMIT_ROWS,
-    SETTLE_LIMIT_ROWS, STAMP_UIDS_LIMIT_COUNT, TOKEN_LIMIT_MS,
+    SETTLE_LIMIT_ROWS, STAMP_ARCHIVES_LIMIT_COUNT, STAMP_UIDS_LIMIT_COUNT, TOKEN_LIMIT_MS,
 };
 use crate::shard::Error;
 use crate::shard::reply::ShardRejection;
@@ -48,6 +48,7 @@ pub(super) fn refusal(kind: &Kind) -> Option<ShardRejection> {
         }
         Kind::Settle(settle) => of_settle(settle),
         Kind::Tombstone(tombstone) => uid(tombstone.uid),
+        Kind::ExpireArchive(expire) => uid(expire.archive),
         Kind::Measure(measure) => uid(measure.queue),
         Kind::SendMessages(send) => {
             let incomplete = send.messages.iter().any(|message| message.id.len() != 16);
@@ -98,7 +99,15 @@ fn of_stamp(stamp: &Stamp) -> Option<ShardRejection> {
         return Some(ShardRejection::NoUid);
     }
     let ascend = stamp.rules.is_sorted_by(|a, b| a < b) && stamp.direct.is_sorted_by(|a, b| a.target < b.target);
-    (!ascend).then_some(ShardRejection::Unsorted)
+    (!ascend).then_some(ShardRejection::Unsorted).or_else(|| of_archives(&stamp.archives.as_ref()?.uids))
+}
+
+fn of_archives(uids: &[u64]) -> Option<ShardRejection> {
+    match uids {
+        [] | [0, ..] => Some(ShardRejection::NoUid),
+        _ if uids.len() > STAMP_ARCHIVES_LIMIT_COUNT => Some(ShardRejection::TooMany),
+        _ => (!uids.is_sorted_by(|a, b| a < b)).then_some(ShardRejection::Unsorted),
+    }
 }
 
 fn of_settle(settle: &Settle) -> Option<ShardRejection> {

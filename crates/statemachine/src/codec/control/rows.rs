@@ -284,6 +284,8 @@ pub enum DeletedKind {
     Bus = 1,
     /// A queue.
     Queue = 2,
+    /// An archive. Since feature level 1.
+    Archive = 3,
 }
 
 /// Row of `Deleted`.

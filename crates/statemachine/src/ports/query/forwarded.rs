@@ -7,6 +7,7 @@ use crate::codec;
 use crate::codec::query::DeadLetterMessage as LetterMessage;
 use crate::limits::{DEAD_LETTER_PAGE_LIMIT_BYTES, DEAD_LETTER_PAGE_LIMIT_ROWS};
 use crate::ports::query::{Depth, PurgeMark, StoredDeadLetter, TargetBacklog, TrackedEvent};
+use crate::shard::archive_read::{ArchivePage, ArchiveQuery};
 
 /// A [`LeaderQueries`](super::LeaderQueries) call that is forwarded as a query rather than as a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,6 +31,13 @@ pub enum ForwardedQuery {
         group: GroupId,
         /// The queue.
         queue: Uid,
+    },
+    /// Reads or counts an archive's events.
+    Archive {
+        /// The group.
+        group: GroupId,
+        /// What is asked.
+        query: ArchiveQuery,
     },
     /// Lists a bus's dead letters. The response may be truncated.
     Letters {
@@ -80,6 +88,7 @@ impl ForwardedQuery {
         match self {
             Self::Hinted { .. } | Self::Visible { .. } => None,
             Self::Depth { group, .. }
+            | Self::Archive { group, .. }
             | Self::Letters { group, .. }
             | Self::TargetStatus { group, .. }
             | Self::Event { group, .. }
@@ -95,6 +104,8 @@ pub enum QueryResponse {
     Groups(Vec<GroupId>),
     /// The response to [`ForwardedQuery::Depth`].
     Depth(Depth),
+    /// The response to [`ForwardedQuery::Archive`].
+    Archive(ArchivePage),
     /// The response to [`ForwardedQuery::Letters`].
     Letters {
         /// The queried group's dead letters, in order.

@@ -17,6 +17,7 @@ use crate::ports::propose::ProposeError;
 use crate::ports::query::forwarded::{ForwardedQuery, QueryResponse};
 use crate::ports::query::{
     DeliveryProgress, Depth, LeaderQueryError, PurgeMark, QueueSize, StoredDeadLetter, TargetBacklog, TrackedEvent,
+    archive_wire,
 };
 use crate::ports::tables::TableError;
 use crate::shard::reply::wire::check_complete;
@@ -30,6 +31,7 @@ impl ForwardedQuery {
             Self::Hinted { queue } => QueryKind::Hinted(message::HintQuery { queue: queue.0 }),
             Self::Visible { queue, limit_ms } => QueryKind::Visible(message::VisibleQuery { queue: queue.0, limit_ms }),
             Self::Depth { group, queue } => QueryKind::Depth(message::DepthQuery { group: group.0, queue: queue.0 }),
+            Self::Archive { group, query } => QueryKind::Archive(archive_wire::query_to_wire(group, query)),
             Self::Letters { group, bus, after, limit_rows } => QueryKind::Letters(message::DeadLettersQuery {
                 group: group.0,
                 bus: bus.0,
@@ -70,6 +72,7 @@ impl ForwardedQuery {
             QueryKind::Depth(query) => {
                 Self::Depth { group: validate::shard_group(query.group)?, queue: queue(query.queue)? }
             }
+            QueryKind::Archive(query) => archive_wire::query_from_wire(query)?,
             QueryKind::Letters(query) => {
                 let limit_rows = validate::nonzero("the limit of a query", u64::from(query.limit_rows))?;
                 validate::check_limit("dead letters", limit_rows, DEAD_LETTER_PAGE_LIMIT_ROWS as u64)?;
@@ -130,6 +133,9 @@ impl ForwardedQuery {
                 let size = size.map(|message::QueueSize { messages, bytes }| QueueSize { messages, bytes });
                 QueryResponse::Depth(Depth { visible, in_flight, oldest_ms, more, size, delayed })
             }
+            (Self::Archive { query, .. }, QueryResponseKind::Archive(page)) => {
+                QueryResponse::Archive(archive_wire::page_from_wire(query, page)?)
+            }
             (Self::Letters { group, after, limit_rows, .. }, QueryResponseKind::Letters(letters)) => {
                 letters_from_wire(*group, *after, *limit_rows, letters)?
             }
@@ -165,6 +171,7 @@ pub fn write_response(answer: &Result<QueryResponse, LeaderQueryError>) -> Bytes
                 more: *more,
             })
         }
+        Ok(QueryResponse::Archive(page)) => QueryResponseKind::Archive(archive_wire::page_to_wire(page)),
         Ok(QueryResponse::Letters { letters, more }) => {
             let letter = |letter: &StoredDeadLetter| message::DeadLetterMessage {
                 sequence: letter.sequence.0,

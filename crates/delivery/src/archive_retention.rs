@@ -1,0 +1,96 @@
+//! Deletes expired events from archives in the groups that this node leads, and exports the archives' size.
+
+use std::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
+
+use opentelemetry::metrics::{Gauge, Meter};
+use tokio::sync::watch;
+
+use bascule_model::uid::{GroupId, Uid};
+use bascule_routing::view::View;
+use bascule_statemachine::codec::shard::{Command, ExpireArchive, Kind};
+use bascule_statemachine::ports::query::LeaderQueries;
+use bascule_statemachine::shard::archive_read::{self, ArchiveQuery};
+use bascule_statemachine::shard::reply::Reply;
+
+use crate::context::DeliveryContext;
+use crate::limits::RETENTION_INTERVAL_MS;
+
+type Failure = Box<dyn Error + Send + Sync>;
+
+/// The background task that enforces the retention periods of archives.
+#[derive(Clone)]
+pub(crate) struct ArchiveRetention {
+    queries: Arc<dyn LeaderQueries>,
+    events: Gauge<u64>,
+    bytes: Gauge<u64>,
+}
+
+impl ArchiveRetention {
+    pub(crate) fn new(queries: Arc<dyn LeaderQueries>, meter: &Meter) -> Self {
+        let gauge = |name: &'static str, what: &str| {
+            let description = format!("{what} in all archives, in the groups that this node leads.");
+            let gauge = meter.u64_gauge(name).with_description(description).build();
+            gauge.record(0, &[]);
+            gauge
+        };
+        let events = gauge("bascule_archive_events", "Events");
+        Self { queries, events, bytes: gauge("bascule_archive_bytes", "Size of the events") }
+    }
+
+    /// Runs until `stop` is set. A deletion can be interrupted at any point, and the next leader continues it.
+    pub(crate) async fn run(self, context: Arc<DeliveryContext>, mut stop: watch::Receiver<bool>) {
+        let rounds = async {
+            loop {
+                if !self.round(&context).await {
+                    tokio::time::sleep(Duration::from_millis(RETENTION_INTERVAL_MS)).await;
+                }
+            }
+        };
+        tokio::select! {
+            _ = rounds => {}
+            _ = stop.wait_for(|stop| *stop) => {}
+        }
+    }
+
+    /// Takes one step for each archive and group, so that a large deletion does not delay the others. Returns whether
+    /// anything was deleted.
+    async fn round(&self, context: &DeliveryContext) -> bool {
+        let archives: Vec<Uid> = context.viewer.current().every_archive().map(|archive| archive.uid).collect();
+        let (mut deleted, mut events, mut bytes) = (false, 0, 0);
+        for led in context.propose.led_groups() {
+            let group = led.group;
+            for &uid in &archives {
+                let step = self.expire(context, group, led.term, uid).await.and_then(|progress| {
+                    deleted |= progress;
+                    Ok(ArchiveQuery::Totals(uid).answer(&*context.tables.view(group)?)?)
+                });
+                match step {
+                    Ok(totals) => (events, bytes) = (events + totals.count, bytes + totals.bytes),
+                    Err(error) => {
+                        tracing::info!(%group, %uid, %error, "could not delete expired events of an archive; will retry");
+                    }
+                }
+            }
+            tokio::task::yield_now().await;
+        }
+        self.events.record(events, &[]);
+        self.bytes.record(bytes, &[]);
+        deleted
+    }
+
+    async fn expire(&self, context: &DeliveryContext, group: GroupId, term: u64, uid: Uid) -> Result<bool, Failure> {
+        let retention_ms = |view: &View| view.archive(uid).map_or(0, |archive| archive.retention_ms());
+        let (now, kept_ms) = (context.propose.time(group, term), retention_ms(&context.viewer.current()));
+        if !archive_read::has_expired_rows(&*context.tables.view(group)?, uid, now, kept_ms)? {
+            return Ok(false);
+        }
+        // The owner may have extended the period without this node knowing yet, and a deletion cannot be undone.
+        let index = self.queries.barrier().await?;
+        let view = context.viewer.reached(index).await.ok_or("this node's view is behind")?;
+        let kind = Some(Kind::ExpireArchive(ExpireArchive { archive: uid.0, kept_ms: retention_ms(&view) }));
+        let replies = context.propose.shard(group, Some(term), vec![Command { kind }]).await?;
+        Ok(matches!(replies.as_slice(), [Reply::Expired(1..)]))
+    }
+}

@@ -1,0 +1,111 @@
+//! The view's archives, with one matcher for the archives of each bus.
+
+use std::sync::Arc;
+
+use bascule_model::uid::Uid;
+use bascule_pattern::Pattern;
+use bascule_pattern::matcher::Matcher;
+use bascule_statemachine::control::archive::{self, ArchiveSpec};
+
+use crate::persistent::Map;
+use crate::view::{Resource, View};
+
+const DAY_MS: u64 = 86_400_000;
+
+/// An archive's compiled settings. Its name, tags and policy are in its [`Resource`].
+#[derive(Debug, Clone)]
+pub struct Archive {
+    /// Its uid.
+    pub uid: Uid,
+    /// The bus whose events it keeps.
+    pub bus: Uid,
+    /// The retention period. Zero means forever.
+    pub retention_days: u32,
+    /// Its event pattern. Without one, it keeps all events.
+    pub pattern: Option<Arc<Pattern>>,
+}
+
+impl Archive {
+    fn of(resource: &Resource) -> Option<Self> {
+        let ArchiveSpec { event_pattern, retention_days } = ArchiveSpec::read(&resource.spec)?;
+        let pattern = (!event_pattern.is_empty()).then(|| Pattern::parse_stored(&event_pattern)).transpose().ok()?;
+        let bus = resource.reference(archive::BUS_KIND)?;
+        Some(Self { uid: resource.uid, bus, retention_days, pattern: pattern.map(Arc::new) })
+    }
+
+    /// The retention period. Zero means forever.
+    #[must_use]
+    pub fn retention_ms(&self) -> u64 {
+        u64::from(self.retention_days) * DAY_MS
+    }
+}
+
+/// The archives of one bus.
+#[derive(Debug)]
+pub(crate) struct BusArchives {
+    /// The archives, in order of uid.
+    pub(crate) archives: Vec<Arc<Archive>>,
+    /// The patterns of the archives, numbered by their position in the list.
+    pub(crate) matcher: Matcher,
+}
+
+/// All archives, by uid and by bus.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Archives {
+    by_uid: Map<Uid, Arc<Archive>>,
+    by_bus: Map<Uid, Arc<BusArchives>>,
+}
+
+impl Archives {
+    /// Adds or replaces an archive. Ignores resources of other kinds.
+    pub(super) fn put(&mut self, resource: &Resource) {
+        if resource.kind != archive::KIND {
+            return;
+        }
+        let uid = resource.uid;
+        let Some(archive) = Archive::of(resource).map(Arc::new) else {
+            tracing::error!(%uid, "ignoring an archive that this build cannot read; upgrade this node");
+            self.delete(uid);
+            return;
+        };
+        self.by_uid.insert(uid, Arc::clone(&archive));
+        self.replace(archive.bus, uid, Some(archive));
+    }
+
+    pub(super) fn delete(&mut self, uid: Uid) {
+        if let Some(old) = self.by_uid.remove(&uid) {
+            self.replace(old.bus, uid, None);
+        }
+    }
+
+    /// Replaces one archive of a bus. A bus has few archives, so its matcher is built anew.
+    fn replace(&mut self, bus: Uid, uid: Uid, new: Option<Arc<Archive>>) {
+        let mut archives = self.by_bus.remove(&bus).map(|old| old.archives.clone()).unwrap_or_default();
+        archives.retain(|archive| archive.uid != uid);
+        archives.extend(new);
+        archives.sort_unstable_by_key(|archive| archive.uid);
+        if !archives.is_empty() {
+            let patterns = (0..).zip(&archives).filter_map(|(number, it)| Some((number, it.pattern.clone()?)));
+            let matcher = Matcher::build(patterns);
+            self.by_bus.insert(bus, Arc::new(BusArchives { archives, matcher }));
+        }
+    }
+}
+
+impl View {
+    /// The archive with this uid.
+    #[must_use]
+    pub fn archive(&self, uid: Uid) -> Option<&Arc<Archive>> {
+        self.resources.archives.by_uid.get(&uid)
+    }
+
+    /// All archives of all accounts.
+    pub fn every_archive(&self) -> impl Iterator<Item = &Arc<Archive>> {
+        self.resources.archives.by_uid.values()
+    }
+
+    /// The archives of a bus, if it has any.
+    pub(crate) fn archives_of(&self, bus: Uid) -> Option<&BusArchives> {
+        self.resources.archives.by_bus.get(&bus).map(Arc::as_ref)
+    }
+}

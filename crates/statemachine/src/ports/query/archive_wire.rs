@@ -1,0 +1,85 @@
+//! Encodes and decodes queries about archives and their responses.
+
+use bascule_model::time::Millis;
+use bascule_model::uid::GroupId;
+
+use crate::codec::archive_query::{
+    ArchivePageMessage, ArchiveQueryKind, ArchiveQueryMessage, ArchivedEventMessage, PositionMessage, ScanMessage,
+};
+use crate::codec::validate::{self, InvalidMessage};
+use crate::limits::ARCHIVE_SCAN_LIMIT_ROWS;
+use crate::ports::query::forwarded::ForwardedQuery;
+use crate::shard::archive_read::{ArchivePage, ArchiveQuery, ArchiveScan, ArchivedEvent, Position, Window};
+
+pub(super) fn query_to_wire(group: GroupId, query: ArchiveQuery) -> ArchiveQueryMessage {
+    let to_wire = |scan: ArchiveScan| ScanMessage {
+        archive: scan.archive.0,
+        from_ms: scan.window.from.0,
+        to_ms: scan.window.to.0,
+        from: Some(position_to_wire(scan.from)),
+        limit_rows: scan.limit_rows as u64,
+        limit_bytes: scan.limit_bytes as u64,
+    };
+    let kind = match query {
+        ArchiveQuery::Totals(archive) => ArchiveQueryKind::Totals(archive.0),
+        ArchiveQuery::Count(scan) => ArchiveQueryKind::Count(to_wire(scan)),
+        ArchiveQuery::Events(scan) => ArchiveQueryKind::Events(to_wire(scan)),
+    };
+    ArchiveQueryMessage { group: group.0, kind: Some(kind) }
+}
+
+pub(super) fn query_from_wire(message: ArchiveQueryMessage) -> Result<ForwardedQuery, InvalidMessage> {
+    let query = match validate::required("the type of an archive query", message.kind)? {
+        ArchiveQueryKind::Totals(archive) => ArchiveQuery::Totals(validate::uid("the archive of a query", archive)?),
+        ArchiveQueryKind::Count(scan) => ArchiveQuery::Count(scan_from_wire(scan)?),
+        ArchiveQueryKind::Events(scan) => ArchiveQuery::Events(scan_from_wire(scan)?),
+    };
+    Ok(ForwardedQuery::Archive { group: validate::shard_group(message.group)?, query })
+}
+
+/// The limits need no check, because every scan also stops at fixed limits.
+fn scan_from_wire(scan: ScanMessage) -> Result<ArchiveScan, InvalidMessage> {
+    Ok(ArchiveScan {
+        archive: validate::uid("the archive of a query", scan.archive)?,
+        window: Window { from: Millis(scan.from_ms), to: Millis(scan.to_ms) },
+        from: position_from_wire(validate::required("the position of a query", scan.from)?),
+        limit_rows: usize::try_from(scan.limit_rows).unwrap_or(usize::MAX),
+        limit_bytes: usize::try_from(scan.limit_bytes).unwrap_or(usize::MAX),
+    })
+}
+
+pub(super) fn page_to_wire(page: &ArchivePage) -> ArchivePageMessage {
+    let to_wire =
+        |event: &ArchivedEvent| ArchivedEventMessage { index: event.position.index, row: Some(event.to_row()) };
+    ArchivePageMessage {
+        events: page.events.iter().map(to_wire).collect(),
+        count: page.count,
+        bytes: page.bytes,
+        next: page.next.map(position_to_wire),
+        reached_ms: page.reached.0,
+    }
+}
+
+pub(super) fn page_from_wire(query: &ArchiveQuery, page: ArchivePageMessage) -> Result<ArchivePage, InvalidMessage> {
+    validate::check_limit("archived events", page.events.len() as u64, ARCHIVE_SCAN_LIMIT_ROWS as u64)?;
+    let next = page.next.map(position_from_wire);
+    // A position that does not advance would make a reader loop forever.
+    if let ArchiveQuery::Count(scan) | ArchiveQuery::Events(scan) = query
+        && next.is_some_and(|next| next <= scan.from)
+    {
+        return Err(InvalidMessage::Mismatch { why: "it does not continue after the requested position" });
+    }
+    let events = page.events.into_iter().map(|ArchivedEventMessage { index, row }| {
+        validate::required("a part of an archived event", row.and_then(|row| ArchivedEvent::from_row(index, row)))
+    });
+    let events = events.collect::<Result<_, _>>()?;
+    Ok(ArchivePage { events, count: page.count, bytes: page.bytes, next, reached: Millis(page.reached_ms) })
+}
+
+const fn position_to_wire(Position { minute, index }: Position) -> PositionMessage {
+    PositionMessage { minute, index }
+}
+
+const fn position_from_wire(PositionMessage { minute, index }: PositionMessage) -> Position {
+    Position { minute, index }
+}

@@ -1,0 +1,134 @@
+//! Stores events in archives, and deletes them in bounded steps when they expire or their archive is deleted.
+
+use bytes::Bytes;
+
+use crate::codec;
+use crate::codec::shard::{
+    ArchiveEventRow, ArchiveMinuteRow, ArchiveStamp, ArchiveTotalsRow, Event, ExpireArchive, Stamp, stamp_hash,
+};
+use crate::key::Range;
+use crate::limits::{ARCHIVE_EXPIRE_LIMIT_ROWS, ARCHIVE_MINUTES_CHUNK_ROWS};
+use crate::shard::apply_context::ShardApplyContext;
+use crate::shard::archive_read::{MINUTE_MS, first_kept_minute};
+use crate::shard::reply::Reply;
+use crate::shard::{Error, rows};
+use crate::table_ids::Table;
+
+// INVARIANT SH-14: a minute's summary describes exactly its event rows, which are numbered from zero without gaps. An
+// archive's totals are the sum of its summaries.
+
+/// Adds an event to each archive in its stamp.
+pub(super) fn store(
+    ctx: &mut ShardApplyContext<'_, '_>,
+    sequence: u64,
+    event: &Event,
+    stamp: &Stamp,
+) -> Result<(), Error> {
+    let Some(archives) = &stamp.archives else { return Ok(()) };
+    let minute = ctx.meta.time_ms / MINUTE_MS;
+    let stamp_hash = Bytes::copy_from_slice(&stamp_hash(stamp));
+    for archive in archives.uids.iter().copied() {
+        // INVARIANT SH-5: nothing is stored under a uid that has a tombstone.
+        if ctx.has_tombstone(archive)? {
+            continue;
+        }
+        let row = ArchiveEventRow {
+            event_id: event.event_id.clone(),
+            arrival_id: if event.arrival_id == event.event_id { Bytes::new() } else { event.arrival_id.clone() },
+            bus: event.bus,
+            sequence,
+            hops: stamp.hops,
+            time_ms: archives.time_ms,
+            accepted_ms: ctx.meta.time_ms,
+            bytes: archives.bytes,
+            stamp_hash: stamp_hash.clone(),
+            frame: event.frame.clone(),
+        };
+        let index = count_event(ctx, archive, minute, archives)?;
+        ctx.put(rows::archive_event(archive, minute, index), &row);
+    }
+    Ok(())
+}
+
+/// Adds an event to its minute's summary and to the totals. Returns its index within the minute.
+fn count_event(
+    ctx: &mut ShardApplyContext<'_, '_>,
+    archive: u64,
+    minute: u64,
+    stamp: &ArchiveStamp,
+) -> Result<u64, Error> {
+    let key = rows::archive_minute(archive, minute);
+    let empty = ArchiveMinuteRow { earliest_ms: u64::MAX, ..ArchiveMinuteRow::default() };
+    let old: ArchiveMinuteRow = ctx.fetch(&key)?.unwrap_or(empty);
+    let summary = ArchiveMinuteRow {
+        events: old.events + 1,
+        bytes: old.bytes + u64::from(stamp.bytes),
+        earliest_ms: old.earliest_ms.min(stamp.time_ms),
+        latest_ms: old.latest_ms.max(stamp.time_ms),
+        largest_bytes: old.largest_bytes.max(stamp.bytes),
+    };
+    ctx.put(key, &summary);
+    let key = rows::archive_totals(archive);
+    let mut totals: ArchiveTotalsRow = ctx.fetch(&key)?.unwrap_or_default();
+    totals.events += 1;
+    totals.bytes += u64::from(stamp.bytes);
+    ctx.put(key, &totals);
+    Ok(old.events)
+}
+
+/// Deletes minutes that have expired in group time. Replies with the number of deleted rows.
+pub(super) fn expire(ctx: &mut ShardApplyContext<'_, '_>, expire: ExpireArchive) -> Result<Reply, Error> {
+    let mut left = ARCHIVE_EXPIRE_LIMIT_ROWS;
+    delete_before(ctx, expire.archive, first_kept_minute(ctx.meta.time_ms, expire.kept_ms), &mut left)?;
+    Ok(Reply::Expired(u32::try_from(ARCHIVE_EXPIRE_LIMIT_ROWS - left).unwrap_or(u32::MAX)))
+}
+
+/// Deletes up to `left` rows of the minutes before `end`. Returns whether the archive still has rows.
+///
+/// A minute's summary goes first, so that all its events leave the counts and become unreadable at once. Their rows are
+/// deleted by key, without reading them.
+pub(super) fn delete_before(
+    ctx: &mut ShardApplyContext<'_, '_>,
+    archive: u64,
+    end: u64,
+    left: &mut usize,
+) -> Result<bool, Error> {
+    let totals_key = rows::archive_totals(archive);
+    let Some(mut totals) = ctx.fetch::<ArchiveTotalsRow>(&totals_key)? else { return Ok(false) };
+    let range = Range { from: Some(totals.expired_minute), ..Range::all(Table::ArchiveMinutes, [archive]) };
+    let minutes = ctx.scan(&range, ARCHIVE_MINUTES_CHUNK_ROWS)?;
+    delete_expired_rows(ctx, archive, &mut totals, left);
+    for (key, bytes) in minutes {
+        let minute = rows::number(&key, 1)?;
+        if *left == 0 || minute >= end {
+            break;
+        }
+        let summary: ArchiveMinuteRow = codec::decode(&bytes)?;
+        let rest = totals.events.checked_sub(summary.events).zip(totals.bytes.checked_sub(summary.bytes));
+        let (events, bytes) = rest.ok_or(Error::Inconsistent { table: Table::ArchiveTotals, invariant: "SH-14" })?;
+        totals = ArchiveTotalsRow { events, bytes, expired_minute: minute, expired_rows: summary.events };
+        ctx.delete(key);
+        *left -= 1;
+        delete_expired_rows(ctx, archive, &mut totals, left);
+    }
+    let has_rows = totals.events > 0 || totals.expired_rows > 0;
+    if has_rows {
+        ctx.put(totals_key, &totals);
+    } else {
+        ctx.delete(totals_key);
+    }
+    Ok(has_rows)
+}
+
+fn delete_expired_rows(
+    ctx: &mut ShardApplyContext<'_, '_>,
+    archive: u64,
+    totals: &mut ArchiveTotalsRow,
+    left: &mut usize,
+) {
+    while totals.expired_rows > 0 && *left > 0 {
+        totals.expired_rows -= 1;
+        *left -= 1;
+        ctx.delete(rows::archive_event(archive, totals.expired_minute, totals.expired_rows));
+    }
+}
