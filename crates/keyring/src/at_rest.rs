@@ -1,12 +1,15 @@
 //! Encrypts rows and log records with the cluster's at-rest key and binds them to their location.
 //!
 //! Layout of format 1, in bytes: format (1), salt (16), counter (4, big-endian), ciphertext, tag (16).
+//!
+//! A ciphertext does not name its key. Each salt is used with one key only, so the keys are tried once per salt.
 
 use std::sync::Arc;
 
 use bascule_model::ambient::{Entropy, NoEntropy};
 use bascule_model::id::ClusterId;
 use bascule_model::uid::GroupId;
+use parking_lot::RwLock;
 use zeroize::Zeroizing;
 
 use crate::cipher::{Subkey, TAG_BYTES};
@@ -15,7 +18,7 @@ use crate::encryptor::Sealing;
 use crate::error::{DecryptError, Error};
 use crate::limits::AT_REST_LIMIT_SUBKEYS;
 use crate::nonce::Nonces;
-use crate::secret::Secret;
+use crate::secret::{KeySet, Secret};
 use crate::subkeys::Subkeys;
 
 const FORMAT: u8 = 1;
@@ -45,13 +48,13 @@ pub enum RowLocation<'a> {
     Encoded(&'a [u8]),
 }
 
-/// Encrypts and decrypts with the at-rest key.
-#[derive(Debug)]
+/// Encrypts and decrypts with the at-rest keys. Clones share their keys.
+#[derive(Debug, Clone)]
 pub struct AtRestCipher {
     cluster: ClusterId,
-    secret: Secret,
-    nonces: Nonces<SALT_BYTES>,
-    subkeys: Subkeys<SALT_BYTES>,
+    secrets: Arc<RwLock<KeySet<Secret>>>,
+    nonces: Arc<Nonces<SALT_BYTES>>,
+    subkeys: Arc<Subkeys<SALT_BYTES>>,
     #[cfg(feature = "planted-faults")]
     sealing: Sealing,
 }
@@ -64,9 +67,9 @@ impl AtRestCipher {
     pub fn start(cluster: ClusterId, secret: Secret, entropy: Arc<dyn Entropy>) -> Result<Self, NoEntropy> {
         Ok(Self {
             cluster,
-            secret,
-            nonces: Nonces::start(entropy)?,
-            subkeys: Subkeys::new(AT_REST_LIMIT_SUBKEYS),
+            secrets: Arc::new(RwLock::new(KeySet::of(secret))),
+            nonces: Arc::new(Nonces::start(entropy)?),
+            subkeys: Arc::new(Subkeys::new(AT_REST_LIMIT_SUBKEYS)),
             #[cfg(feature = "planted-faults")]
             sealing: Sealing::On,
         })
@@ -86,6 +89,14 @@ impl AtRestCipher {
         Ok(Self { sealing, ..Self::start(cluster, secret, entropy)? })
     }
 
+    /// Replaces the keys and begins a new salt.
+    pub(crate) fn set_keys(&self, keys: KeySet<&Secret>) -> Result<(), NoEntropy> {
+        let mut secrets = self.secrets.write();
+        self.nonces.restart()?;
+        *secrets = keys.map(|secret| Secret::new(*secret.expose()));
+        Ok(())
+    }
+
     /// Encrypts `plain` so that it can be decrypted only with the same `location`.
     ///
     /// # Errors
@@ -95,12 +106,14 @@ impl AtRestCipher {
         if self.sealing == Sealing::Off {
             return Ok([&[PLAIN_FORMAT], plain].concat());
         }
+        // Lock before taking the salt, so that no salt is used with two keys.
+        let secrets = self.secrets.read();
         let (salt, counter) = self.nonces.take()?;
         let short = u32::try_from(counter).map_err(|_| Error::CipherRefused)?;
         let subkey = match self.subkeys.get(&salt) {
             Some(subkey) => subkey,
             None => {
-                let subkey = Arc::new(self.subkey(&salt)?);
+                let subkey = Arc::new(self.subkey(&secrets.active, &salt)?);
                 self.subkeys.remember(salt, &subkey);
                 subkey
             }
@@ -135,14 +148,18 @@ impl AtRestCipher {
         if let Some(subkey) = self.subkeys.get(salt) {
             return subkey.decrypt(counter, &associated, body);
         }
-        let subkey = Arc::new(self.subkey(salt).map_err(|_| DecryptError::Unauthentic)?);
-        let plain = subkey.decrypt(counter, &associated, body)?;
-        self.subkeys.remember(*salt, &subkey);
-        Ok(plain)
+        for secret in self.secrets.read().iter() {
+            let subkey = Arc::new(self.subkey(secret, salt).map_err(|_| DecryptError::Unauthentic)?);
+            if let Ok(plain) = subkey.decrypt(counter, &associated, body) {
+                self.subkeys.remember(*salt, &subkey);
+                return Ok(plain);
+            }
+        }
+        Err(DecryptError::Unauthentic)
     }
 
-    fn subkey(&self, salt: &[u8; SALT_BYTES]) -> Result<Subkey, Error> {
-        Subkey::derive(&self.secret, salt, LABEL, &self.cluster.0)
+    fn subkey(&self, secret: &Secret, salt: &[u8; SALT_BYTES]) -> Result<Subkey, Error> {
+        Subkey::derive(secret, salt, LABEL, &self.cluster.0)
     }
 
     /// Builds the associated data: label, format, cluster id, location kind and location. Only the last field has a

@@ -78,6 +78,18 @@ pub enum Error {
         /// The id of the loaded provider key, in hexadecimal.
         present: String,
     },
+    /// The root key file lacks a key that stored data still needs.
+    #[error("the root key file lacks the earlier root key `{id}`; restore the whole file, with all its lines")]
+    MissingRootKey {
+        /// The id of the missing key, in hexadecimal.
+        id: String,
+    },
+    /// The root key cannot be rotated again.
+    #[error("the cluster has had {limit_keys} root keys, which is the limit")]
+    TooManyRootKeys {
+        /// The limit.
+        limit_keys: usize,
+    },
     /// The wrapped key was altered or has another owner, purpose or id. This error is permanent.
     #[error("the wrapped key is broken or belongs to another owner")]
     WrongWrap,

@@ -14,8 +14,10 @@ pub const DATA_KEY_LIMIT_SUBKEYS: usize = 64;
 pub const AT_REST_LIMIT_SUBKEYS: usize = 1_024;
 /// Maximum size of a wrapped key from any provider.
 pub const WRAPPED_LIMIT_BYTES: usize = 8 * 1024;
-/// Maximum size of the `keys` file: a header and two wrapped keys.
-pub const NODE_KEYS_LIMIT_BYTES: usize = 64 + 2 * WRAPPED_LIMIT_BYTES;
+/// Maximum number of root keys that a cluster can have over its life.
+pub const ROOT_KEYS_LIMIT_KEYS: usize = 1_024;
+/// Maximum size of the `keys` file: a header, two wrapped keys, and one more for each root key.
+pub const NODE_KEYS_LIMIT_BYTES: usize = 64 + 2 * WRAPPED_LIMIT_BYTES + 256 * ROOT_KEYS_LIMIT_KEYS;
 /// Maximum size of a session token. Its text form is a third larger and must fit in 16 KiB of headers.
 pub const SESSION_TOKEN_LIMIT_BYTES: usize = 6 * 1024;
 

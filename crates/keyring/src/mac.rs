@@ -1,7 +1,9 @@
 //! MAC keys: the index key hides names, and the handle keys authenticate handles.
 
+use parking_lot::RwLock;
+
 use crate::cipher::{self, MacKey};
-use crate::secret::Secret;
+use crate::secret::{KeySet, Secret};
 
 /// Bytes of each MAC.
 pub const MAC_BYTES: usize = 16;
@@ -61,32 +63,32 @@ impl HandleKind {
     }
 }
 
-/// The current handle key and, for a while after a rotation, the previous one.
+/// The current handle key, and earlier ones until they are retired.
 #[derive(Debug)]
-pub struct HandleKeys {
-    current: MacKey,
-    previous: Option<MacKey>,
-}
+pub struct HandleKeys(RwLock<KeySet<MacKey>>);
 
 impl HandleKeys {
-    /// Signs with `current`, verifies with both. The caller drops `previous` 24 h after the rotation.
+    /// Signs with `current`, verifies with both.
     #[must_use]
     pub fn new(current: &Secret, previous: Option<&Secret>) -> Self {
-        Self { current: MacKey::new(current), previous: previous.map(MacKey::new) }
+        Self(RwLock::new(KeySet { active: current, others: previous.into_iter().collect() }.map(MacKey::new)))
+    }
+
+    pub(crate) fn set_keys(&self, keys: KeySet<&Secret>) {
+        *self.0.write() = keys.map(MacKey::new);
     }
 
     /// The MAC to append to a handle's clear part.
     #[must_use]
     pub fn sign(&self, kind: HandleKind, clear: &[u8]) -> [u8; MAC_BYTES] {
-        self.current.mac(kind.label(), &[clear])
+        self.0.read().active.mac(kind.label(), &[clear])
     }
 
-    /// Returns whether `mac` is valid for `clear` under either key. Runs in constant time for a given length.
+    /// Returns whether `mac` is valid for `clear` under any key. Runs in constant time for a given length.
     #[must_use]
     pub fn verify(&self, kind: HandleKind, clear: &[u8], mac: &[u8]) -> bool {
         let by = |key: &MacKey| cipher::equal(&key.mac(kind.label(), &[clear]), mac);
-        let previous = self.previous.as_ref().is_some_and(by);
-        by(&self.current) | previous
+        self.0.read().iter().fold(false, |valid, key| valid | by(key))
     }
 }
 

@@ -49,6 +49,14 @@ impl<const N: usize> Nonces<N> {
         Ok((state.salt, counter))
     }
 
+    /// Replaces the salt.
+    pub(crate) fn restart(&self) -> Result<(), NoEntropy> {
+        let mut salt = [0; N];
+        self.entropy.fill(&mut salt)?;
+        *self.state.lock() = NonceState { salt, next: 0 };
+        Ok(())
+    }
+
     pub(crate) fn entropy(&self) -> &dyn Entropy {
         &*self.entropy
     }

@@ -58,6 +58,27 @@ impl fmt::Debug for Secret {
     }
 }
 
+/// The key that encrypts or signs, and the other keys that are accepted.
+#[derive(Debug)]
+pub(crate) struct KeySet<K> {
+    pub(crate) active: K,
+    pub(crate) others: Vec<K>,
+}
+
+impl<K> KeySet<K> {
+    pub(crate) const fn of(active: K) -> Self {
+        Self { active, others: Vec::new() }
+    }
+
+    pub(crate) fn map<T>(self, convert: impl Fn(K) -> T) -> KeySet<T> {
+        KeySet { active: convert(self.active), others: self.others.into_iter().map(convert).collect() }
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &K> {
+        std::iter::once(&self.active).chain(&self.others)
+    }
+}
+
 /// The public id of a key: 12 random bytes and a 4-byte checksum.
 ///
 /// The checksum distinguishes a corrupt id, which is a permanent error, from a key that is not available yet.

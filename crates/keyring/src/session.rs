@@ -9,12 +9,13 @@ use std::sync::Arc;
 
 use bascule_model::ambient::Entropy;
 use bascule_model::id::ClusterId;
+use parking_lot::RwLock;
 use zeroize::Zeroizing;
 
 use crate::cipher::{self, COMMITMENT_BYTES, Subkey, TAG_BYTES};
 use crate::error::{DecryptError, Error};
 use crate::limits::SESSION_TOKEN_LIMIT_BYTES;
-use crate::secret::Secret;
+use crate::secret::{KeySet, Secret};
 
 const FORMAT: u8 = 1;
 const SALT_BYTES: usize = 32;
@@ -24,7 +25,7 @@ const LABEL: &str = "bascule session token";
 /// Encrypts and decrypts session tokens.
 pub struct SessionKeys {
     cluster: ClusterId,
-    secret: Secret,
+    secrets: RwLock<KeySet<Secret>>,
     entropy: Arc<dyn Entropy>,
 }
 
@@ -33,8 +34,11 @@ impl SessionKeys {
     /// purposes too.
     #[must_use]
     pub fn new(cluster: ClusterId, shared: &Secret, entropy: Arc<dyn Entropy>) -> Self {
-        let secret = Secret::new(cipher::hmac_sha256(shared.expose(), &[LABEL.as_bytes(), &cluster.0]));
-        Self { cluster, secret, entropy }
+        Self { cluster, secrets: RwLock::new(KeySet::of(derive(cluster, shared))), entropy }
+    }
+
+    pub(crate) fn set_keys(&self, keys: KeySet<&Secret>) {
+        *self.secrets.write() = keys.map(|shared| derive(self.cluster, shared));
     }
 
     /// Encrypts `claims` into a token bound to the certificate identity `bearer`.
@@ -47,7 +51,7 @@ impl SessionKeys {
         }
         let mut salt = [0; SALT_BYTES];
         self.entropy.fill(&mut salt)?;
-        let subkey = self.subkey(&salt)?;
+        let subkey = self.subkey(&self.secrets.read().active, &salt)?;
         let mut encrypted = Vec::with_capacity(HEAD_BYTES + claims.len() + TAG_BYTES);
         encrypted.push(FORMAT);
         encrypted.extend_from_slice(&salt);
@@ -73,16 +77,19 @@ impl SessionKeys {
         }
         let (salt, rest) = rest.split_first_chunk::<SALT_BYTES>().ok_or(DecryptError::Unauthentic)?;
         let (commitment, body) = rest.split_first_chunk::<COMMITMENT_BYTES>().ok_or(DecryptError::Unauthentic)?;
-        let subkey = self.subkey(salt).map_err(|_| DecryptError::Unauthentic)?;
-        if !subkey.commits_to(commitment) {
-            return Err(DecryptError::Unauthentic);
-        }
+        let secrets = self.secrets.read();
+        let mut subkeys = secrets.iter().filter_map(|secret| self.subkey(secret, salt).ok());
+        let subkey = subkeys.find(|subkey| subkey.commits_to(commitment)).ok_or(DecryptError::Unauthentic)?;
         subkey.decrypt(0, &associated(bearer), body)
     }
 
-    fn subkey(&self, salt: &[u8; SALT_BYTES]) -> Result<Subkey, Error> {
-        Subkey::derive(&self.secret, salt, LABEL, &self.cluster.0)
+    fn subkey(&self, secret: &Secret, salt: &[u8; SALT_BYTES]) -> Result<Subkey, Error> {
+        Subkey::derive(secret, salt, LABEL, &self.cluster.0)
     }
+}
+
+fn derive(cluster: ClusterId, shared: &Secret) -> Secret {
+    Secret::new(cipher::hmac_sha256(shared.expose(), &[LABEL.as_bytes(), &cluster.0]))
 }
 
 fn associated(bearer: &str) -> Vec<u8> {

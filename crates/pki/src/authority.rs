@@ -33,6 +33,12 @@ pub fn subject(cluster: ClusterId) -> String {
     format!("CN={}", name(cluster))
 }
 
+/// Whether `issuer` is the subject of the cluster's first CA or of a later one, whose name has a suffix.
+#[must_use]
+pub fn is_of_cluster(cluster: ClusterId, issuer: &str) -> bool {
+    issuer.strip_prefix(&subject(cluster)).is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
+}
+
 /// A validity period, inclusive at both ends, in seconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Validity {

@@ -118,7 +118,7 @@ pub fn issuance(pem: &str) -> Result<Issuance, Error> {
 ///
 /// # Errors
 /// Fails if there is no certificate.
-pub(crate) fn subject_der(pem: &str) -> Result<Vec<u8>, Error> {
+pub fn subject_der(pem: &str) -> Result<Vec<u8>, Error> {
     let bad = || Error::BadPem { what: "certificate" };
     let der = CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|_| bad())?;
     let (_, certificate) = X509Certificate::from_der(&der).map_err(|_| bad())?;

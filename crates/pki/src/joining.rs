@@ -21,7 +21,7 @@ use crate::inventory;
 use crate::material::provider;
 use crate::node;
 use crate::peer::sha256;
-use crate::peering::{JOIN, within, without_resumption};
+use crate::peering::{JOIN, join_name, within, without_resumption};
 use crate::spiffe::SpiffeId;
 use crate::stream::TlsStream;
 
@@ -43,7 +43,7 @@ impl JoinTls {
         // known in advance.
         let builder = tls13_only(clock)?.dangerous().with_custom_certificate_verifier(Arc::new(pinned));
         let config = Arc::new(without_resumption(builder.with_no_client_auth(), JOIN));
-        Ok(Self { config, name: format!("join.{cluster}.bascule.internal") })
+        Ok(Self { config, name: join_name(cluster, &authority_sha256) })
     }
 
     /// Performs the handshake within `limit`.

@@ -87,7 +87,7 @@ impl TlsPeer {
     }
 
     /// Returns the leaf's DER-encoded issuer name.
-    pub(crate) fn issuer(&self) -> &[u8] {
+    pub fn issuer(&self) -> &[u8] {
         &self.issuer
     }
 

@@ -3,10 +3,13 @@
 //! Joining nodes use the same port without a certificate. ALPN selects the peer or the join protocol, and a connection
 //! cannot switch between them.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use rustls::ClientConfig;
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::pki_types::ServerName;
@@ -21,9 +24,10 @@ use bascule_model::uid::NodeId;
 
 use crate::client::tls13_only;
 use crate::error::{Error, HandshakeRejection, handshake};
-use crate::material::{TlsMaterial, TlsSource};
+use crate::material::{TlsMaterial, TlsSource, now_unix_s};
 use crate::node;
-use crate::peer::TlsPeer;
+use crate::peer::{TlsPeer, sha256};
+use crate::revoked::hex;
 use crate::server::{Audience, ServerTls, key_pair_error, without_client_auth};
 use crate::stream::TlsStream;
 
@@ -36,6 +40,9 @@ pub(crate) const JOIN: &[u8] = b"bascule-join";
 pub struct PeerTls {
     cluster: ClusterId,
     listening: Arc<ServerTls>,
+    /// Configurations for joining nodes by server name, which identifies the CA in their token.
+    joining: ArcSwap<BTreeMap<String, Arc<rustls::ServerConfig>>>,
+    reconnects: AtomicU64,
 }
 
 /// The extra configurations of a peer listener: one for joining nodes and one for outgoing connections.
@@ -72,7 +79,33 @@ impl PeerTls {
     /// Fails like [`ServerTls::load`].
     pub fn load(cluster: ClusterId, source: TlsSource, clock: Arc<dyn Clock>) -> Result<Self, Error> {
         let listening = Arc::new(ServerTls::load_for(Audience::Peers, source, clock)?);
-        Ok(Self { cluster, listening })
+        Ok(Self { cluster, listening, joining: ArcSwap::default(), reconnects: AtomicU64::new(0) })
+    }
+
+    /// Sets a node certificate for each CA that a join token may name, so that tokens outlive a rotation of the CA.
+    /// They are shown only to joining nodes.
+    ///
+    /// # Errors
+    /// Fails like [`ServerTls::load`], and keeps the previous certificates.
+    pub fn set_join_certificates(&self, sources: &[TlsSource], clock: &Arc<dyn Clock>) -> Result<(), Error> {
+        let mut configs = BTreeMap::new();
+        for source in sources {
+            let material = source.load(now_unix_s(clock.as_ref()))?;
+            let authority = material.authorities.first().ok_or(Error::Empty { what: "CA bundle" })?;
+            configs.insert(join_name(self.cluster, &sha256(authority)?), PeerConfigs::of(&material, clock)?.join);
+        }
+        self.joining.store(Arc::new(configs));
+        Ok(())
+    }
+
+    /// Asks for all outgoing connections to be replaced, so that both sides present their current certificates.
+    pub fn request_reconnect(&self) {
+        self.reconnects.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns how often [`PeerTls::request_reconnect`] was called.
+    pub fn reconnects(&self) -> u64 {
+        self.reconnects.load(Ordering::Relaxed)
     }
 
     /// Returns the reloadable TLS state. A reload applies to both incoming and outgoing connections.
@@ -125,7 +158,9 @@ impl PeerTls {
             JOIN => {
                 let guard = joining().ok_or(NO)?;
                 let peering = loaded.peering.as_ref().ok_or(NO)?;
-                let stream = hello.into_stream(Arc::clone(&peering.join)).await.map_err(handshake)?;
+                let named = hello.client_hello().server_name().and_then(|name| self.joining.load().get(name).cloned());
+                let config = named.unwrap_or_else(|| Arc::clone(&peering.join));
+                let stream = hello.into_stream(config).await.map_err(handshake)?;
                 Ok(AcceptedConnection::Joining { stream: TlsStream(Box::new(stream.into())), guard })
             }
             _ => Err(NO),
@@ -196,6 +231,11 @@ impl PeerConfigs {
         let calling = builder.with_client_auth_cert(chain.clone(), key.clone_key()).map_err(key_pair_error)?;
         Ok(Self { join, calling: Arc::new(without_resumption(calling, PEER)) })
     }
+}
+
+/// Returns the server name that a joining node asks for.
+pub(crate) fn join_name(cluster: ClusterId, authority_sha256: &[u8; 32]) -> String {
+    format!("{}.join.{cluster}.bascule.internal", hex(&authority_sha256[..16]))
 }
 
 /// Restricts a client configuration to one ALPN protocol and disables resumption.

@@ -57,6 +57,13 @@ pub fn normalize(bytes: &[u8]) -> io::Result<String> {
     Ok(std::mem::take(&mut blocks))
 }
 
+/// Splits PEM text in canonical form into its blocks.
+#[must_use]
+pub fn blocks(text: &str) -> Vec<&str> {
+    let starts: Vec<usize> = text.match_indices(BEGIN).map(|(start, _)| start).chain([text.len()]).collect();
+    starts.windows(2).map(|pair| &text[pair[0]..pair[1]]).collect()
+}
+
 /// Copies one block. `text` must start at the block's label. Returns the text after the block.
 fn copy_block<'a>(text: &'a str, to: &mut String) -> Result<&'a str, &'static str> {
     const TRUNCATED: &str = "this PEM block has no matching END line; copy the whole block again";

@@ -19,33 +19,35 @@ use crate::error::Error;
 use crate::inventory;
 use crate::limits::{PARSED_SERIAL_MAX_CHARS, SERIAL_MAX_BYTES};
 
-/// The serial numbers that one CA has revoked.
+/// The serial numbers that a CA, or a CA and its successors, have revoked.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RevokedSerials {
-    /// The CA's DER-encoded name, as it appears in the issuer field.
-    issuer: Vec<u8>,
+    /// The CAs' DER-encoded names, as they appear in the issuer field.
+    issuers: Vec<Vec<u8>>,
     /// Serial numbers without leading zeros.
     serials: BTreeSet<Vec<u8>>,
 }
 
 impl RevokedSerials {
-    /// Creates the set for the CA with the given PEM certificate.
+    /// Creates the set for the CAs in a PEM bundle.
     ///
     /// # Errors
     /// Fails if the CA certificate cannot be parsed.
     pub fn by(authority_pem: &str, serials: impl IntoIterator<Item = Vec<u8>>) -> Result<Self, Error> {
-        let issuer = inventory::subject_der(authority_pem)?;
-        Ok(Self { issuer, serials: serials.into_iter().map(|serial| normalize_serial(&serial).to_vec()).collect() })
+        let mut issuers = vec![inventory::subject_der(authority_pem)?];
+        let later = crate::pem::blocks(authority_pem).into_iter().skip(1);
+        issuers.extend(later.filter_map(|block| inventory::subject_der(block).ok()));
+        Ok(Self { issuers, serials: serials.into_iter().map(|serial| normalize_serial(&serial).to_vec()).collect() })
     }
 
     /// Returns whether the set belongs to the CA with this DER-encoded name.
     pub(crate) fn is_by(&self, issuer: &[u8]) -> bool {
-        self.issuer == issuer
+        self.issuers.iter().any(|own| own == issuer)
     }
 
     /// Returns whether the set contains the certificate with this issuer and serial number.
     pub(crate) fn contains(&self, issuer: &[u8], serial: &[u8]) -> bool {
-        self.issuer == issuer && self.serials.contains(normalize_serial(serial))
+        self.is_by(issuer) && self.serials.contains(normalize_serial(serial))
     }
 }
 
@@ -61,7 +63,7 @@ pub(crate) fn parse_crls(pem: &str) -> Result<Vec<RevokedSerials>, Error> {
         let (_, list) = CertificateRevocationList::from_der(list.as_ref()).map_err(|_| Error::BadPem { what: WHAT })?;
         let serials =
             list.iter_revoked_certificates().map(|revoked| normalize_serial(revoked.raw_serial()).to_vec()).collect();
-        all.push(RevokedSerials { issuer: list.issuer().as_raw().to_vec(), serials });
+        all.push(RevokedSerials { issuers: vec![list.issuer().as_raw().to_vec()], serials });
     }
     if all.is_empty() { Err(Error::Empty { what: WHAT }) } else { Ok(all) }
 }

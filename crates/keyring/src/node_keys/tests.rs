@@ -1,5 +1,7 @@
 //! Tests creating, atomically replacing and verifying the `keys` file.
 
+use std::fs;
+use std::io::ErrorKind;
 use std::sync::Arc;
 
 use proptest::prelude::*;

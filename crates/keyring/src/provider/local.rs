@@ -22,7 +22,7 @@ use crate::secret::Secret;
 const HEAD: &[u8; 14] = b"bascule-key-1 ";
 const KEY_DIGITS: usize = 2 * Secret::LEN_BYTES;
 const ID_BYTES: usize = 16;
-const FILE_BYTES: usize = HEAD.len() + KEY_DIGITS + 1 + 2 * ID_BYTES + 1;
+pub(crate) const FILE_BYTES: usize = HEAD.len() + KEY_DIGITS + 1 + 2 * ID_BYTES + 1;
 /// The most permissive mode allowed for a key file.
 const MODE: u32 = 0o600;
 const PERMISSION_BITS: u32 = 0o7777;
@@ -32,10 +32,13 @@ const SALT_BYTES: usize = 32;
 const WRAPPED_BYTES: usize = 1 + ID_BYTES + SALT_BYTES + COMMITMENT_BYTES + Secret::LEN_BYTES + TAG_BYTES;
 const LABEL: &str = "bascule local wrap";
 
+/// The public id of a key in a key file.
+pub(crate) type RootKeyId = [u8; ID_BYTES];
+
 /// A provider key from a local file.
 pub struct LocalProvider {
     secret: Secret,
-    id: [u8; ID_BYTES],
+    pub(crate) id: RootKeyId,
     entropy: Arc<dyn Entropy>,
 }
 
@@ -52,18 +55,7 @@ impl LocalProvider {
     /// # Errors
     /// Fails with [`Error::KeyInsideData`], [`Error::KeyFileExposed`], [`Error::NotAKeyFile`] or [`Error::Io`].
     pub fn load(path: &Path, data_folder: &Path, entropy: Arc<dyn Entropy>) -> Result<Self, Error> {
-        let real = canonical(path)?;
-        refuse_inside(&real, data_folder)?;
-        // Check and read through one handle so that the file cannot be swapped in between.
-        let mut file = File::open(&real).map_err(io_at(path))?;
-        let facts = file.metadata().map_err(io_at(path))?;
-        if !facts.is_file() {
-            return Err(Error::NotAKeyFile { path: path.to_owned() });
-        }
-        let mode = facts.permissions().mode() & PERMISSION_BITS;
-        if mode & !MODE != 0 && !is_systemd_credential(mode, facts.uid(), facts.gid()) {
-            return Err(Error::KeyFileExposed { path: path.to_owned(), mode });
-        }
+        let mut file = open_key_file(path, data_folder)?;
         let mut text = Zeroizing::new([0; 2 * FILE_BYTES]);
         let length = read_up_to(&mut file, &mut text[..]).map_err(io_at(path))?;
         let secret = (length < text.len()).then(|| parse(&canonical_line(&text[..length]))).flatten();
@@ -149,6 +141,43 @@ impl fmt::Debug for LocalProvider {
     }
 }
 
+/// Opens a key file after checking its place and mode.
+pub(crate) fn open_key_file(path: &Path, data_folder: &Path) -> Result<File, Error> {
+    let real = canonical(path)?;
+    refuse_inside(&real, data_folder)?;
+    // Check and read through one handle so that the file cannot be swapped in between.
+    let file = File::open(&real).map_err(io_at(path))?;
+    let facts = file.metadata().map_err(io_at(path))?;
+    if !facts.is_file() {
+        return Err(Error::NotAKeyFile { path: path.to_owned() });
+    }
+    let mode = facts.permissions().mode() & PERMISSION_BITS;
+    if mode & !MODE != 0 && !is_systemd_credential(mode, facts.uid(), facts.gid()) {
+        return Err(Error::KeyFileExposed { path: path.to_owned(), mode });
+    }
+    Ok(file)
+}
+
+/// Returns the id of the key that wrapped `wrapped`.
+pub(crate) fn wrapping_id(wrapped: &WrappedKey) -> Option<RootKeyId> {
+    wrapped.as_bytes().get(1..)?.first_chunk().copied()
+}
+
+/// Replaces a file atomically with one of mode 0600.
+pub(crate) fn replace_file(path: &Path, bytes: &[u8]) -> Result<(), Error> {
+    let mut next = path.as_os_str().to_owned();
+    next.push(".next");
+    let next = PathBuf::from(next);
+    // Remove any temporary file left by a crash; it was never in use.
+    match fs::remove_file(&next) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io_at(&next)(error)),
+        _ => {}
+    }
+    write_new(&next, bytes).map_err(io_at(&next))?;
+    fs::rename(&next, path).map_err(io_at(path))?;
+    sync_folder(parent(path))
+}
+
 /// Returns a file's directory, or `.` for a bare file name.
 pub(crate) fn parent(path: &Path) -> &Path {
     match path.parent() {
@@ -191,7 +220,7 @@ pub(crate) fn read_up_to(file: &mut File, buffer: &mut [u8]) -> io::Result<usize
     Ok(length)
 }
 
-fn canonical(path: &Path) -> Result<PathBuf, Error> {
+pub(crate) fn canonical(path: &Path) -> Result<PathBuf, Error> {
     path.canonicalize().map_err(io_at(path))
 }
 
@@ -207,7 +236,7 @@ fn id_of(secret: &Secret) -> [u8; ID_BYTES] {
     cipher::MacKey::new(secret).mac("bascule provider key id", &[])
 }
 
-fn render(secret: &Secret) -> Zeroizing<Vec<u8>> {
+pub(crate) fn render(secret: &Secret) -> Zeroizing<Vec<u8>> {
     // Reserve the full size, because a reallocation would leave a copy of the key in memory.
     let mut text = Zeroizing::new(Vec::with_capacity(FILE_BYTES));
     let mut digits = Zeroizing::new([0; KEY_DIGITS]);
@@ -221,7 +250,7 @@ fn render(secret: &Secret) -> Zeroizing<Vec<u8>> {
     text
 }
 
-fn parse(text: &[u8]) -> Option<Secret> {
+pub(crate) fn parse(text: &[u8]) -> Option<Secret> {
     let rest = text.strip_prefix(HEAD)?.strip_suffix(b"\n")?;
     let (digits, rest) = rest.split_at_checked(KEY_DIGITS)?;
     let mut key = Zeroizing::new([0; Secret::LEN_BYTES]);
@@ -232,7 +261,7 @@ fn parse(text: &[u8]) -> Option<Secret> {
 }
 
 /// Removes the byte order mark and white space that an editor adds when a key is restored from a copy.
-fn canonical_line(text: &[u8]) -> Zeroizing<Vec<u8>> {
+pub(crate) fn canonical_line(text: &[u8]) -> Zeroizing<Vec<u8>> {
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
     Zeroizing::new([text.trim_ascii(), b"\n"].concat())
 }

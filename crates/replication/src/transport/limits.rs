@@ -55,6 +55,8 @@ pub const KEEPALIVE_INTERVAL_MS: u64 = 1_000;
 pub const KEEPALIVE_LIMIT_MS: u64 = 3_000;
 /// Interval for rechecking each connection's certificate and membership.
 pub const RECHECK_INTERVAL_MS: u64 = 1_000;
+/// Time that open calls get to finish on a connection that was replaced.
+pub const REPLACED_GRACE_MS: u64 = 3_000;
 /// Time that open calls get to finish when the node stops.
 pub const STOP_LIMIT_MS: u64 = 1_000;
 /// Pause after a failed accept, to avoid a busy loop when file descriptors run out.

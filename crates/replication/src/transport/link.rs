@@ -18,7 +18,7 @@ use crate::transport::abortable_stream::StreamAbortHandle;
 use crate::transport::connections::PeerDirectory;
 use crate::transport::limits::{
     BACKOFF_FIRST_MS, BACKOFF_LIMIT_MS, CONNECT_LIMIT_MS, FIRST_WAIT_LIMIT_MS, HANDSHAKE_LIMIT_MS, LINK_LIMIT_CALLS,
-    PEER_LIMIT_SNAPSHOTS, RECHECK_INTERVAL_MS, STEADY_MS,
+    PEER_LIMIT_SNAPSHOTS, RECHECK_INTERVAL_MS, REPLACED_GRACE_MS, STEADY_MS,
 };
 use crate::transport::outcome::chain;
 use crate::transport::wire::{ConnectionDriver, PeerChannel};
@@ -161,6 +161,7 @@ impl PeerLink {
     }
 
     async fn attempt(self: &Arc<Self>) -> Result<PeerChannel, String> {
+        let reconnects = self.context.tls.reconnects();
         let made = self.dial().await;
         let now = self.context.clock.boot();
         let mut state = self.state.lock();
@@ -169,7 +170,7 @@ impl PeerLink {
             Ok(DialedConnection { wire, drive, cut, server }) => {
                 state.wire = Some(wire.clone());
                 let link = Arc::clone(self);
-                let work = async move { link.drive_connection(drive, &cut, &server, now).await };
+                let work = async move { link.drive_connection(drive, &cut, &server, now, reconnects).await };
                 self.context.spawn.spawn(TaskKind::Call, Box::pin(work));
                 Ok(wire)
             }
@@ -226,16 +227,26 @@ impl PeerLink {
         Ok(DialedConnection { wire, drive, cut, server })
     }
 
-    /// Drives a connection until it closes, its certificate becomes invalid, or the peer is removed.
+    /// Drives a connection until it closes, its certificate becomes invalid, the peer is removed, or it is replaced.
     async fn drive_connection(
         &self,
         drive: ConnectionDriver,
         cut: &StreamAbortHandle,
         server: &TlsPeer,
         since: BootMillis,
+        reconnects: u64,
     ) {
+        let mut drive = std::pin::pin!(drive);
         let why = tokio::select! {
-            ended = drive => match ended {
+            () = self.wait_for_reconnect(reconnects) => {
+                // New calls wait for a new connection, while open ones finish on this one.
+                *self.state.lock() = LinkState::default();
+                let grace = Duration::from_millis(REPLACED_GRACE_MS);
+                let _ = tokio::join!(tokio::time::timeout(grace, drive), tokio::time::sleep(grace));
+                cut.abort();
+                return;
+            }
+            ended = drive.as_mut() => match ended {
                 Ok(()) => "the connection was closed".to_owned(),
                 Err(error) => format!("the connection failed: {}", chain(&error)),
             },
@@ -253,6 +264,12 @@ impl PeerLink {
         } else {
             tracing::info!(peer = self.peer.0, why, "lost connection to peer");
             (state.failures, state.not_before, state.why) = (0, BootMillis(0), why);
+        }
+    }
+
+    async fn wait_for_reconnect(&self, reconnects: u64) {
+        while self.context.tls.reconnects() == reconnects {
+            tokio::time::sleep(Duration::from_millis(RECHECK_INTERVAL_MS)).await;
         }
     }
 

@@ -1,0 +1,143 @@
+//! The root key file, which has one key per line, oldest first. A rotation appends a line, so the newest copy of the file
+//! opens everything that the cluster has ever written.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use bascule_model::ambient::Entropy;
+use parking_lot::RwLock;
+use zeroize::Zeroizing;
+
+use crate::error::Error;
+use crate::limits::ROOT_KEYS_LIMIT_KEYS;
+use crate::provider::local::{self, FILE_BYTES, LocalProvider, RootKeyId, io_at};
+use crate::provider::{KeyContext, KeyProvider, WrappedKey};
+use crate::secret::Secret;
+
+/// Leaves room for the white space that an editor may add.
+const FILE_LIMIT_BYTES: usize = 2 * FILE_BYTES * ROOT_KEYS_LIMIT_KEYS;
+
+/// A cluster's root keys. The active key wraps; any key unwraps. After loading, the last key is the active one.
+#[derive(Debug)]
+pub struct RootKeys(RwLock<RootKeyList>);
+
+#[derive(Debug, Clone)]
+struct RootKeyList {
+    all: Vec<Arc<LocalProvider>>,
+    active: Arc<LocalProvider>,
+}
+
+impl RootKeyList {
+    fn find(&self, id: RootKeyId) -> Option<&Arc<LocalProvider>> {
+        self.all.iter().find(|key| key.id == id)
+    }
+}
+
+impl RootKeys {
+    /// Creates a list of one key.
+    #[must_use]
+    pub fn new(secret: Secret, entropy: Arc<dyn Entropy>) -> Self {
+        let active = Arc::new(LocalProvider::new(secret, entropy));
+        Self(RwLock::new(RootKeyList { all: vec![Arc::clone(&active)], active }))
+    }
+
+    /// Reads the file at `path`, which may be a link.
+    ///
+    /// # Errors
+    /// Fails like [`LocalProvider::load`].
+    pub fn load(path: &Path, data_folder: &Path, entropy: Arc<dyn Entropy>) -> Result<Self, Error> {
+        let mut file = local::open_key_file(path, data_folder)?;
+        let mut text = Zeroizing::new(vec![0; FILE_LIMIT_BYTES + 1]);
+        let length = local::read_up_to(&mut file, &mut text).map_err(io_at(path))?;
+        Self::parse(&text[..length], entropy).ok_or_else(|| Error::NotAKeyFile { path: path.to_owned() })
+    }
+
+    /// Parses a file's content. Returns `None` if it is too large, has no key, or has a damaged line.
+    #[must_use]
+    pub fn parse(text: &[u8], entropy: Arc<dyn Entropy>) -> Option<Self> {
+        if text.len() > FILE_LIMIT_BYTES {
+            return None;
+        }
+        let lines = text.split(|byte| matches!(byte, b'\n' | b'\r')).map(local::canonical_line);
+        let mut all = Vec::new();
+        for line in lines.filter(|line| !line.trim_ascii().is_empty()) {
+            all.push(Arc::new(LocalProvider::new(local::parse(&line)?, Arc::clone(&entropy))));
+        }
+        let active = Arc::clone(all.last()?);
+        Some(Self(RwLock::new(RootKeyList { all, active })))
+    }
+
+    /// Returns the file's content. Never log it.
+    #[must_use]
+    pub fn text(&self) -> Zeroizing<Vec<u8>> {
+        let list = self.0.read();
+        let mut text = Zeroizing::new(Vec::with_capacity(list.all.len() * FILE_BYTES));
+        list.all.iter().for_each(|key| text.extend_from_slice(&local::render(key.secret())));
+        text
+    }
+
+    /// Returns the active key.
+    #[must_use]
+    pub fn active(&self) -> Arc<LocalProvider> {
+        Arc::clone(&self.0.read().active)
+    }
+
+    /// Returns the active key's public id, as hex. It is the last word of the key's line.
+    #[must_use]
+    pub fn id(&self) -> String {
+        self.active().id()
+    }
+
+    /// Writes the keys to a new file of mode 0600.
+    ///
+    /// # Errors
+    /// Fails if the file exists or cannot be written.
+    pub fn store(&self, path: &Path) -> Result<(), Error> {
+        local::write_new(path, &self.text()).map_err(io_at(path))?;
+        local::sync_folder(local::parent(path))
+    }
+
+    /// Adds `key` to the file that these keys were loaded from. Writes nothing if the file already has it.
+    ///
+    /// # Errors
+    /// Fails if the file is full or cannot be replaced. It is never left partly written.
+    pub fn append(self, key: Arc<LocalProvider>, path: &Path) -> Result<Self, Error> {
+        if self.0.read().find(key.id).is_some() {
+            return Ok(self);
+        }
+        if self.0.read().all.len() >= ROOT_KEYS_LIMIT_KEYS {
+            return Err(Error::TooManyRootKeys { limit_keys: ROOT_KEYS_LIMIT_KEYS });
+        }
+        self.0.write().all.push(key);
+        local::replace_file(&local::canonical(path)?, &self.text())?;
+        Ok(self)
+    }
+
+    pub(crate) fn get(&self, id: RootKeyId) -> Result<Arc<LocalProvider>, Error> {
+        self.0.read().find(id).cloned().ok_or_else(|| Error::MissingRootKey { id: hex::encode(id) })
+    }
+
+    /// Takes over the keys of `other`, which may be `self`.
+    pub(crate) fn set(&self, other: &Self, active: RootKeyId) -> Result<(), Error> {
+        let active = other.get(active)?;
+        let all = other.0.read().all.clone();
+        *self.0.write() = RootKeyList { all, active };
+        Ok(())
+    }
+}
+
+impl KeyProvider for RootKeys {
+    fn name(&self) -> &'static str {
+        "local"
+    }
+
+    fn wrap(&self, context: &KeyContext, secret: &Secret) -> Result<WrappedKey, Error> {
+        self.active().wrap(context, secret)
+    }
+
+    fn unwrap(&self, context: &KeyContext, wrapped: &WrappedKey) -> Result<Secret, Error> {
+        let list = self.0.read();
+        // If no key has the id, the active key reports which one is wanted.
+        local::wrapping_id(wrapped).and_then(|id| list.find(id)).unwrap_or(&list.active).unwrap(context, wrapped)
+    }
+}
