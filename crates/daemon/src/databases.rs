@@ -12,6 +12,7 @@ use bascule_replication::encode;
 use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::control::{self, state};
 use bascule_statemachine::ports::tables::Tables;
+use bascule_storage::buffered::BufferedTables;
 use bascule_storage::damage::DamageTracker;
 use bascule_storage::encryption::StorageCipher;
 use bascule_storage::error::Error as StorageError;
@@ -40,7 +41,9 @@ pub enum LossPolicy {
 pub struct Databases {
     /// The Raft logs.
     pub log: Arc<Logs>,
-    /// The state machine tables.
+    /// The rows of all groups.
+    pub rows: Arc<BufferedTables>,
+    /// The table database below `rows`. It lacks the recent changes of shard groups.
     pub tables: Arc<Database>,
     disk: Weak<dyn Disk>,
     damage: [DamageTracker; 2],
@@ -81,9 +84,9 @@ impl Databases {
         (folder, identity): (&DataDir, &NodeIdentity),
         cipher: &Arc<dyn StorageCipher>,
         clock: Arc<dyn Clock>,
-        (loss, sync, compression): (LossPolicy, SyncMode, Compression),
+        (loss, sync, compression, row_memory_bytes): (LossPolicy, SyncMode, Compression, usize),
         meter: Meter,
-        spawn: &dyn Spawn,
+        spawn: &Arc<dyn Spawn>,
     ) -> Result<Self, Error> {
         for path in [folder.log(), folder.tables()] {
             data_dir::create_dir(&path)?;
@@ -111,6 +114,10 @@ impl Databases {
         let damage = [disk.damage().clone(), tables.damage().clone()];
         let disk: Arc<dyn Disk> = disk;
         let held = Arc::downgrade(&disk);
+        let tables = Arc::new(tables);
+        let row_memory_bytes = std::env::var_os("BASCULE_TMP_NO_ROWS").map_or(row_memory_bytes, |_| 0); // TMP
+        let rows = Arc::new(BufferedTables::new(Arc::clone(&tables), row_memory_bytes, Arc::clone(spawn)));
+        rows.register_metrics(&meter);
         let options = LogOptions {
             disk,
             marker: Box::new(MarkerFile::at(&folder.marker())),
@@ -121,8 +128,8 @@ impl Databases {
             sync,
             meter: Some(meter),
         };
-        let log = Logs::open(options, spawn).map_err(refused)?;
-        Ok(Self { log: Arc::new(log), tables: Arc::new(tables), disk: held, damage })
+        let log = Logs::open(options, &**spawn).map_err(refused)?;
+        Ok(Self { log: Arc::new(log), rows, tables, disk: held, damage })
     }
 
     /// Returns the first corruption error that either database has reported since startup.
@@ -140,7 +147,11 @@ impl Databases {
 
     /// Waits for other users to release the databases, then syncs the log, writes the marker and closes both.
     pub fn close(self) {
-        let Self { log, tables, disk, .. } = self;
+        let Self { log, rows, tables, disk, .. } = self;
+        if let Err(error) = rows.write_all() {
+            tracing::warn!(%error, "cannot write the rows in memory; the next start will restore them from the log");
+        }
+        drop(rows);
         let holders = || (Arc::strong_count(&log), Arc::strong_count(&tables));
         // A thread that serves a reader exits shortly after the reader is dropped.
         for _ in 0..CLOSE_POLL_LIMIT_COUNT {

@@ -132,8 +132,8 @@ impl BaseServices {
         };
         let ports = groups::GroupsPorts {
             log: Arc::clone(&databases.log) as _,
-            tables: Arc::clone(&databases.tables) as _,
-            snapshots: Arc::clone(&databases.tables) as _,
+            tables: Arc::clone(&databases.rows) as _,
+            snapshots: Arc::clone(&databases.rows) as _,
             spawn: runtimes.groups(),
             clock: Arc::clone(&air.clock),
             views: Arc::clone(&view_store) as _,
@@ -149,7 +149,7 @@ impl BaseServices {
         let groups = started.map_err(panicked)??;
         let leader_queries: Arc<dyn LeaderQueries> = LocalQueries::new(leader_queries::QueryPorts {
             leadership: Arc::clone(&leads),
-            tables: Arc::clone(&databases.tables) as _,
+            tables: Arc::clone(&databases.rows) as _,
             propose: bootstrap.injected_fault.wrap_proposer(Arc::clone(&groups) as _),
             viewer: Arc::clone(&view_store),
             clock: Arc::clone(&air.clock),
@@ -404,7 +404,7 @@ fn start_delivery(
     let settings = service::DeliverySettings { unconfirmed_limit_deliveries, egress: bootstrap.egress.clone() };
     let ports = service::DeliveryPorts {
         leadership: Arc::clone(&services.leads),
-        tables: Arc::clone(&databases.tables) as _,
+        tables: Arc::clone(&databases.rows) as _,
         propose: Arc::clone(&services.groups) as _,
         ask: Arc::clone(&services.ask),
         viewer: Arc::clone(&services.view_store),

@@ -309,7 +309,8 @@ impl NodeRun<'_> {
         tasks.spawn(TaskKind::Listener, Box::pin(watcher.watch()));
         let identity = &bootstrap.identity;
         tracing::info!(cluster = %identity.cluster, groups = identity.groups, "loaded keys and certificates");
-        let how = (self.options.loss, self.options.injected_fault.sync(), settings.compression);
+        let how =
+            (self.options.loss, self.options.injected_fault.sync(), settings.compression, settings.row_memory_bytes);
         let clock = Arc::clone(&context.env.clock);
         let databases = kept.insert(Databases::open(
             (&self.options.folder, identity),
@@ -317,7 +318,7 @@ impl NodeRun<'_> {
             clock,
             how,
             meter.clone(),
-            &*tasks,
+            &tasks,
         )?);
         tracing::info!("the databases are open");
         let storage = (&bootstrap, &*databases);

@@ -164,8 +164,9 @@ impl<M: Machine> GroupMachine<M> {
         let batch = {
             let below = self.tables.view(self.group).map_err(io::Error::other)?;
             let mut rows = Overlay::over(&*below);
+            let mut changes = Batch::default();
             for (entry, responder) in stretch {
-                let mut changes = Batch::default();
+                rows.merge(std::mem::take(&mut changes));
                 let answer = match &entry.payload {
                     Payload::Blank => ApplyReply::Nothing,
                     Payload::Membership(membership) => {
@@ -184,10 +185,9 @@ impl<M: Machine> GroupMachine<M> {
                     }
                 };
                 self.counters.digests().applied(entry.log_id.index(), &changes);
-                rows.merge(changes);
                 answers.push((responder, answer));
             }
-            rows.into_batch()
+            rows.into_batch_with(changes)
         };
         self.commit(batch, applied)?;
         self.machine.written(position, effects);

@@ -33,12 +33,12 @@ pub struct DigestMismatch {
 
 /// A 64-bit hash based on FNV-1a: fast, and identical in every build. It detects mistakes, not attacks.
 fn add(mut hash: u64, bytes: &[u8]) -> u64 {
-    let mut eights = bytes.chunks_exact(8);
-    for eight in &mut eights {
-        let word = eight.iter().fold(0, |word, byte| word << 8 | u64::from(*byte));
+    let (eights, rest) = bytes.as_chunks::<8>();
+    for eight in eights {
+        let word = u64::from_be_bytes(*eight);
         hash = (hash ^ word).wrapping_mul(0x0000_0100_0000_01b3).rotate_left(23);
     }
-    for byte in eights.remainder() {
+    for byte in rest {
         hash = (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
     }
     hash ^ bytes.len() as u64

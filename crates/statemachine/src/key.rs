@@ -59,7 +59,8 @@ impl Key {
     /// also have a length prefix.
     #[must_use]
     pub fn canonical(&self) -> Vec<u8> {
-        let mut bytes = vec![self.table as u8];
+        let mut bytes = Vec::with_capacity(1 + 17 * self.parts.len());
+        bytes.push(self.table as u8);
         for part in &self.parts {
             match part {
                 Part::Number(number) => {
@@ -105,6 +106,13 @@ impl Range {
     #[must_use]
     pub fn all(table: Table, prefix: impl IntoIterator<Item = u64>) -> Self {
         Self { table, prefix: prefix.into_iter().collect(), from: None, to: None }
+    }
+
+    /// Returns the lowest key that can be in this range. In key order, the range's keys follow it without a gap.
+    #[must_use]
+    pub fn first(&self) -> Key {
+        let from = self.from.or(self.to.map(|_| 0));
+        Key::new(self.table, self.prefix.iter().copied().chain(from).map(Part::Number))
     }
 
     /// Whether `key` is in this range.

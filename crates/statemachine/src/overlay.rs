@@ -35,6 +35,16 @@ impl<'rows> Overlay<'rows> {
         self.changes.extend(batch.changes);
     }
 
+    /// Like [`Overlay::merge`] followed by [`Overlay::into_batch`], but free if there are no earlier changes.
+    #[must_use]
+    pub fn into_batch_with(mut self, last: Batch) -> Batch {
+        if self.changes.is_empty() {
+            return last;
+        }
+        self.merge(last);
+        self.into_batch()
+    }
+
     /// Every change, in the order of logical keys.
     #[must_use]
     pub fn into_batch(self) -> Batch {
@@ -51,10 +61,13 @@ impl Read for Overlay<'_> {
     }
 
     fn scan(&self, range: &Range, limit_rows: usize) -> Result<Vec<(Key, Bytes)>, TableError> {
-        let laid: BTreeMap<&Key, &Option<Bytes>> = self.changes.iter().filter(|(key, _)| range.contains(key)).collect();
+        let laid: Vec<_> = self.changes.range(range.first()..).take_while(|(key, _)| range.contains(key)).collect();
         // Each buffered change hides at most one underlying row, so reading this many rows is enough to reach the
         // limit.
         let below = self.below.scan(range, limit_rows.saturating_add(laid.len()))?;
+        if laid.is_empty() && below.is_sorted_by(|(one, _), (other, _)| one <= other) {
+            return Ok(below);
+        }
         let mut rows: BTreeMap<Key, Bytes> = below.into_iter().collect();
         for (key, change) in laid {
             match change {

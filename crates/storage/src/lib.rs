@@ -4,14 +4,17 @@
 //! Out: the stored data, verified on every read; callbacks when writes are durable.
 //! Never: interprets rows, uses its own clock or threads, stores a name in plain text, or skips a damaged record.
 
+pub mod buffered;
 pub mod damage;
 pub mod encryption;
 pub mod error;
+mod families;
 pub mod files;
 pub mod keys;
 pub mod limits;
 pub mod marker;
 pub mod raftlog;
+mod reader;
 pub mod record;
 pub mod recovery;
 pub mod row;

@@ -23,6 +23,22 @@ pub const LOG_WAL_BYTES: u64 = 512 * 1024 * 1024;
 pub const TABLE_MEMTABLE_BYTES: usize = 8 * 1024 * 1024;
 /// Total size of all memtables in the table database.
 pub const TABLE_MEMTABLES_BYTES: usize = 128 * 1024 * 1024;
+/// Size of the block cache that all column families of the table database share.
+pub const TABLE_CACHE_BYTES: usize = 64 * 1024 * 1024;
+/// Block size for archived events. They are read in order, and large blocks keep the index in memory small.
+pub const ARCHIVE_BLOCK_BYTES: usize = 64 * 1024;
+/// A file of archived events with this many neighbouring deletions is compacted.
+pub const ARCHIVE_DELETIONS_ROWS: usize = 4_096;
+/// A background write starts when one group's rows exceed the memory limit divided by this.
+pub const GROUP_MEMORY_PART: usize = 8;
+/// A background write starts when the rows of all groups exceed the memory limit divided by this.
+pub const NODE_MEMORY_PART: usize = 2;
+/// Maximum rows of a table whose stored keys are listed in memory.
+pub const STORED_KEYS_LIMIT_ROWS: usize = 1_024;
+/// Maximum bytes read to list a table's keys.
+pub const STORED_KEYS_LIMIT_BYTES: usize = 2 * 1024 * 1024;
+/// Maximum consecutive deleted rows skipped to list a table's keys.
+pub const STORED_KEYS_SKIP_LIMIT_ROWS: u64 = 16_384;
 
 const _: () = assert!(SYNC_ROUND_JOBS <= SYNC_QUEUE_JOBS);
 const _: () = assert!(TABLE_MEMTABLE_BYTES * 13 <= TABLE_MEMTABLES_BYTES);

@@ -4,25 +4,27 @@ use std::sync::{Arc, mpsc};
 
 use bascule_model::ambient::{Spawn, TaskKind};
 use bascule_model::uid::GroupId;
+use bascule_statemachine::key::Key;
 use bascule_statemachine::ports::snapshots::{Chunk, Cursor, PinnedSnapshot, SnapshotSink, Snapshots};
 use bascule_statemachine::ports::tables::{AppliedState, TableError, Tables};
 use bytes::Bytes;
-use rocksdb::{BoundColumnFamily, WriteBatch};
+use rocksdb::WriteBatch;
 
+use crate::encryption::StorageCipher;
+use crate::families::Family;
 use crate::limits::CHUNK_BYTES;
 use crate::raftlog::{DiskError, DiskOp, generation_key};
-use crate::tables::{Database, DbSnapshot, decode_applied, encode_applied, family_name, no_log};
+use crate::reader::{FIRST_ROW, GroupReader};
+use crate::tables::{Database, decode_applied, encode_applied, no_log};
 use crate::{keys, record, row};
 
 const CHUNK_HEAD_BYTES: usize = 6 + 9;
-/// The first key of table rows. The applied state sorts before it and is sent in the snapshot's metadata.
-const FIRST_ROW: &[u8] = &[1];
 
 impl Snapshots for Database {
     fn flush(&self, group: GroupId) -> Result<AppliedState, TableError> {
         // Read the applied state first, because entries applied during the flush may not be included in it.
         let applied = self.applied(group)?;
-        self.db.flush_cf(&self.current(group)?).map_err(self.failed(group))?;
+        self.flush_generation(group, self.generation(group)?)?;
         Ok(applied)
     }
 
@@ -142,53 +144,77 @@ impl Drop for PinHandle {
     }
 }
 
-struct SnapshotReader<'db> {
-    group: GroupId,
-    database: &'db Database,
-    family: Arc<BoundColumnFamily<'db>>,
-    view: DbSnapshot<'db>,
-}
+struct SnapshotReader<'db>(GroupReader<'db>);
 
 impl<'db> SnapshotReader<'db> {
     fn pin(database: &'db Database, group: GroupId) -> Result<(Self, AppliedState), TableError> {
-        let family = database.current(group)?;
-        let view = database.db.snapshot();
-        let value = view.get_cf(&family, keys::APPLIED).map_err(database.damage.read(group))?;
-        let applied = decode_applied(group, value.as_deref())?;
-        Ok((Self { group, database, family, view }, applied))
+        let reader = database.reader(group)?;
+        let value = reader.view.get_cf(&reader.main, keys::APPLIED).map_err(database.damage.read(group))?;
+        Ok((Self(reader), decode_applied(group, value.as_deref())?))
     }
 
     fn chunk(&self, cursor: &Cursor) -> ChunkResult {
-        let (number, last) = read_cursor(self.group, cursor)?;
-        let mut rows = self.view.raw_iterator_cf(&self.family);
-        if last.is_empty() {
-            rows.seek(FIRST_ROW);
-        } else {
-            rows.seek([last, &[0]].concat());
-        }
-        // An empty group still has one chunk.
-        if number > 0 && !rows.valid() {
-            rows.status().map_err(self.database.damage.read(self.group))?;
-            return Ok(None);
-        }
+        let group = self.0.group;
+        let (number, last) = read_cursor(group, cursor)?;
+        let first = if last.is_empty() { FIRST_ROW.to_vec() } else { [last, &[0]].concat() };
         let (mut body, mut sent, mut is_last) = (Vec::new(), Vec::new(), true);
-        while let Some((at, value)) = rows.item() {
+        self.0.visit(&first, &mut |at, value| {
             // Verify each row so that local corruption does not spread to the follower.
-            row::decode(&*self.database.cipher, self.group, at, value)?;
+            row::decode(self.0.cipher, group, at, value)?;
             let more = 8 + at.len() + value.len();
             if !body.is_empty() && CHUNK_HEAD_BYTES + body.len() + more > CHUNK_BYTES {
                 is_last = false;
-                break;
+                return Ok(false);
             }
             body.extend_from_slice(&record::field(at));
             body.extend_from_slice(&record::field(value));
             sent = at.to_vec();
-            rows.next();
+            Ok(true)
+        })?;
+        // An empty group still has one chunk.
+        if number > 0 && body.is_empty() {
+            return Ok(None);
         }
-        rows.status().map_err(self.database.damage.read(self.group))?;
-        let chunk = record::write(&binding(self.group), 0, &[&number.to_be_bytes(), &[u8::from(is_last)], &body]);
+        let chunk = record::write(&binding(group), 0, &[&number.to_be_bytes(), &[u8::from(is_last)], &body]);
         Ok(Some((Bytes::from(chunk), write_cursor(number + 1, &sent))))
     }
+}
+
+/// A chunk whose checksum was verified.
+struct ParsedChunk<'chunk> {
+    number: u64,
+    is_last: bool,
+    /// Physical keys with their records.
+    records: Vec<(&'chunk [u8], &'chunk [u8])>,
+}
+
+impl<'chunk> ParsedChunk<'chunk> {
+    fn parse(group: GroupId, chunk: &'chunk [u8]) -> Result<Self, TableError> {
+        let fault = |fault| row::in_table(group, 0, fault);
+        let (_, body) = record::read(&binding(group), chunk).map_err(fault)?;
+        let (number, body) = body.split_first_chunk::<8>().ok_or_else(|| damaged(group, "the chunk is cut short"))?;
+        let (last, mut body) = body.split_first().ok_or_else(|| damaged(group, "the chunk is cut short"))?;
+        let mut records = Vec::new();
+        while !body.is_empty() {
+            let (at, rest) = record::take_field(body).map_err(fault)?;
+            let (value, rest) = record::take_field(rest).map_err(fault)?;
+            records.push((at, value));
+            body = rest;
+        }
+        Ok(Self { number: u64::from_be_bytes(*number), is_last: *last == 1, records })
+    }
+
+    fn decode(&self, cipher: &dyn StorageCipher, group: GroupId) -> Result<Vec<(Key, Bytes)>, TableError> {
+        self.records.iter().map(|(at, value)| row::decode(cipher, group, at, value)).collect()
+    }
+}
+
+/// Decodes and decrypts the rows in one chunk of a group's snapshot.
+///
+/// # Errors
+/// Fails with [`TableError::Damaged`] or [`TableError::Newer`].
+pub fn chunk_rows(cipher: &dyn StorageCipher, group: GroupId, chunk: &[u8]) -> Result<Vec<(Key, Bytes)>, TableError> {
+    ParsedChunk::parse(group, chunk)?.decode(cipher, group)
 }
 
 struct SnapshotInstaller {
@@ -206,26 +232,22 @@ struct SnapshotInstaller {
 impl SnapshotSink for SnapshotInstaller {
     fn chunk(&mut self, chunk: Chunk) -> Result<(), TableError> {
         let group = self.group;
-        let fault = |fault| row::in_table(group, 0, fault);
-        let (_, body) = record::read(&binding(group), &chunk).map_err(fault)?;
-        let (number, body) = body.split_first_chunk::<8>().ok_or_else(|| damaged(group, "the chunk is cut short"))?;
-        let (last, mut body) = body.split_first().ok_or_else(|| damaged(group, "the chunk is cut short"))?;
+        let chunk = ParsedChunk::parse(group, &chunk)?;
         let (due, mut end) = read_cursor(group, &self.cursor)?;
-        if self.complete || u64::from_be_bytes(*number) != due {
+        if self.complete || chunk.number != due {
             return Err(damaged(group, "the snapshot chunk is out of order"));
         }
-        let family = self.database.handle(group, self.new)?;
+        let decoded = chunk.decode(&*self.database.cipher, group)?;
+        let needed = decoded.iter().map(|(key, _)| Family::of(key.table));
+        let families = self.database.writable(group, self.new, needed.clone())?;
         let mut batch = WriteBatch::default();
-        while !body.is_empty() {
-            let (at, rest) = record::take_field(body).map_err(fault)?;
-            let (value, rest) = record::take_field(rest).map_err(fault)?;
-            row::decode(&*self.database.cipher, group, at, value)?;
-            batch.put_cf(&family, at, value);
-            (end, body) = (at, rest);
+        for (family, (at, value)) in needed.zip(chunk.records) {
+            batch.put_cf(&families[family as usize], at, value);
+            end = at;
         }
         self.database.db.write_opt(batch, &no_log()).map_err(self.database.damage.written(group))?;
         self.cursor = write_cursor(due + 1, end);
-        self.complete = *last == 1;
+        self.complete = chunk.is_last;
         Ok(())
     }
 
@@ -246,7 +268,7 @@ impl SnapshotSink for SnapshotInstaller {
         let mut batch = WriteBatch::default();
         batch.put_cf(&family, keys::APPLIED, encode_applied(group, &applied));
         database.db.write_opt(batch, &no_log()).map_err(database.failed(group))?;
-        database.db.flush_cf(&family).map_err(database.failed(group))?;
+        database.flush_generation(group, self.new)?;
         let key = generation_key(group);
         let value = record::write(&key, 0, &[&self.new.to_be_bytes()]);
         let failed = |error: DiskError| TableError::Disk { group, verb: "written", why: error.to_string() };
@@ -254,7 +276,7 @@ impl SnapshotSink for SnapshotInstaller {
         database.switch.write(vec![DiskOp::Put(key, value)]).map_err(failed)?;
         database.switch.sync().map_err(failed)?;
         database.generations.write().insert(group, self.new);
-        if let Err(error) = database.db.drop_cf(&family_name(group, self.old)) {
+        if let Err(error) = database.drop_generation(group, self.old) {
             // The new generation is active; the next start drops the old one.
             tracing::warn!(%group, %error, "cannot drop the old tables after installing a snapshot; the next start will drop them");
         }
@@ -265,7 +287,7 @@ impl SnapshotSink for SnapshotInstaller {
 impl Drop for SnapshotInstaller {
     fn drop(&mut self) {
         if !self.keep
-            && let Err(error) = self.database.db.drop_cf(&family_name(self.group, self.new))
+            && let Err(error) = self.database.drop_generation(self.group, self.new)
         {
             tracing::warn!(group = %self.group, %error, "cannot drop a partially installed snapshot; the next start will drop it");
         }

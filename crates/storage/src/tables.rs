@@ -1,41 +1,30 @@
-//! The table database: one column family per group and generation, containing the rows and the applied state. It uses
-//! no write-ahead log.
+//! The table database: column families per group and generation, containing the rows and the applied state. It uses no
+//! write-ahead log.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use bascule_model::uid::GroupId;
-use bascule_statemachine::key::{Key, Range};
 use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, TableError, Tables};
 use bytes::Bytes;
 use parking_lot::RwLock;
 use rocksdb::properties::TOTAL_SST_FILES_SIZE;
 use rocksdb::{
-    BoundColumnFamily, ColumnFamilyDescriptor, DBCompressionType, DBRecoveryMode, DBWithThreadMode, MultiThreaded,
-    Options, ReadOptions, SnapshotWithThreadMode, WriteBatch, WriteOptions,
+    BoundColumnFamily, ColumnFamilyDescriptor, DBRecoveryMode, FlushOptions, Options, WriteBatch, WriteOptions,
 };
 
 use crate::damage::{DamageTracker, open_error};
 use crate::encryption::StorageCipher;
 use crate::error::Error;
-use crate::limits::{TABLE_MEMTABLE_BYTES, TABLE_MEMTABLES_BYTES};
+use crate::families::{Family, FamilySettings};
+use crate::limits::TABLE_MEMTABLES_BYTES;
 use crate::raftlog::{Disk, generation_key};
+use crate::reader::{FIRST_ROW, GroupReader, Rocks};
 use crate::stamp::{self, OwnerStamp};
 use crate::{keys, record, row};
 
-pub(crate) type Rocks = DBWithThreadMode<MultiThreaded>;
-pub(crate) type DbSnapshot<'db> = SnapshotWithThreadMode<'db, Rocks>;
-
-/// Whether SST files are compressed, with zstd in the last level and lz4 in the others.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Compression {
-    /// lz4 and zstd.
-    #[default]
-    On,
-    /// No compression.
-    Off,
-}
+pub use crate::families::Compression;
 
 /// The rows of every group on this node; implements the ports `Tables` and `Snapshots`.
 pub struct Database {
@@ -44,15 +33,12 @@ pub struct Database {
     pub(crate) switch: Arc<dyn Disk>,
     pub(crate) generations: RwLock<BTreeMap<GroupId, u64>>,
     pub(crate) damage: DamageTracker,
-    compression: Compression,
+    settings: FamilySettings,
     /// The first write that failed.
     failure: OnceLock<String>,
     /// Column families left by an interrupted snapshot installation.
     stale: Vec<String>,
 }
-
-/// A callback that receives a row's physical key and record, and returns whether to continue.
-type RowVisitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<bool, TableError> + 'a;
 
 /// Whether a database may be written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,6 +80,8 @@ impl Database {
         let mut options = Options::default();
         options.create_if_missing(true);
         options.set_db_write_buffer_size(TABLE_MEMTABLES_BYTES);
+        // Without a write-ahead log, only this keeps a group's column families at the same applied state in a crash.
+        options.set_atomic_flush(true);
         options.set_paranoid_checks(true);
         options.set_keep_log_file_num(4);
         // The write-ahead log is unused, so damage to it is harmless.
@@ -105,14 +93,18 @@ impl Database {
             vec!["default".to_owned()]
         };
         let (current, stale) = sort_generations(&*switch, &names)?;
-        let families = names.iter().map(|name| ColumnFamilyDescriptor::new(name, family(compression)));
+        let settings = FamilySettings::new(compression);
+        let families = names.iter().map(|name| {
+            let family = Family::parse(name).map_or(Family::Main, |(family, ..)| family);
+            ColumnFamilyDescriptor::new(name, settings.options(family))
+        });
         let db = match access {
             OpenMode::Write => Rocks::open_cf_descriptors(&options, folder, families),
             OpenMode::Read => Rocks::open_cf_descriptors_read_only(&options, folder, families, false),
         };
         let (db, generations) = (db.map_err(open_error("table database"))?, RwLock::new(current));
         let (damage, failure) = (DamageTracker::default(), OnceLock::new());
-        Ok(Self { db, cipher, switch, generations, damage, compression, failure, stale })
+        Ok(Self { db, cipher, switch, generations, damage, settings, failure, stale })
     }
 
     pub(crate) fn drop_stale(&mut self) -> Result<(), Error> {
@@ -151,7 +143,7 @@ impl Database {
     pub(crate) fn sample(&self, limit_rows: usize) -> Result<(), TableError> {
         for group in self.groups() {
             let mut left = limit_rows;
-            self.visit(group, &mut |at, value| {
+            self.reader(group)?.visit(FIRST_ROW, &mut |at, value| {
                 left = left.saturating_sub(1);
                 row::decode(&*self.cipher, group, at, value).map(|_| left > 0)
             })?;
@@ -163,7 +155,7 @@ impl Database {
     pub(crate) fn read_through(&self, should_continue: &dyn Fn() -> bool) -> Result<bool, TableError> {
         let mut is_whole = true;
         for group in self.groups() {
-            self.visit(group, &mut |at, value| {
+            self.reader(group)?.visit(FIRST_ROW, &mut |at, value| {
                 is_whole = should_continue();
                 row::decode(&*self.cipher, group, at, value).map(|_| is_whole)
             })?;
@@ -171,22 +163,59 @@ impl Database {
         Ok(is_whole)
     }
 
-    /// Calls `visit` for each raw row of a group until it returns `false`.
-    fn visit(&self, group: GroupId, visit: &mut RowVisitor<'_>) -> Result<(), TableError> {
-        let mut rows = self.db.raw_iterator_cf(&self.current(group)?);
-        // Skip the applied state, which sorts before the first row.
-        rows.seek([1]);
-        while let Some((at, value)) = rows.item() {
-            if !visit(at, value)? {
-                return Ok(());
-            }
-            rows.next();
-        }
-        rows.status().map_err(self.damage.read(group))
+    pub(crate) fn reader(&self, group: GroupId) -> Result<GroupReader<'_>, TableError> {
+        let created = self.generation(group)?;
+        // The lock keeps the generation from being dropped. The snapshot comes first, so that it has no rows in a
+        // family that is created later.
+        let generations = self.generations.read();
+        let generation = generations.get(&group).copied().unwrap_or(created);
+        let view = self.db.snapshot();
+        let main = self.handle(group, generation)?;
+        let archive = self.db.cf_handle(&Family::Archive.name(group, generation));
+        Ok(GroupReader { group, cipher: &*self.cipher, damage: &self.damage, main, archive, view })
     }
 
     pub(crate) fn create(&self, group: GroupId, generation: u64) -> Result<(), TableError> {
-        self.db.create_cf(family_name(group, generation), &family(self.compression)).map_err(self.damage.written(group))
+        let options = self.settings.options(Family::Main);
+        self.db.create_cf(Family::Main.name(group, generation), &options).map_err(self.damage.written(group))
+    }
+
+    /// Returns the families to write a generation's rows to, indexed by [`Family`]. The archive family is created if
+    /// it is among the `needed` ones; otherwise the main family takes its place.
+    pub(crate) fn writable(
+        &self,
+        group: GroupId,
+        generation: u64,
+        mut needed: impl Iterator<Item = Family>,
+    ) -> Result<[Arc<BoundColumnFamily<'_>>; 2], TableError> {
+        let main = self.handle(group, generation)?;
+        if !needed.any(|family| family == Family::Archive) {
+            return Ok([Arc::clone(&main), main]);
+        }
+        let name = Family::Archive.name(group, generation);
+        if self.db.cf_handle(&name).is_none() {
+            self.db.create_cf(&name, &self.settings.options(Family::Archive)).map_err(self.failed(group))?;
+        }
+        Ok([main, self.db.cf_handle(&name).ok_or_else(|| no_generation(group, generation))?])
+    }
+
+    /// Returns the families that a generation has.
+    fn families(&self, group: GroupId, generation: u64) -> Result<Vec<Arc<BoundColumnFamily<'_>>>, TableError> {
+        let archive = self.db.cf_handle(&Family::Archive.name(group, generation));
+        Ok(std::iter::once(self.handle(group, generation)?).chain(archive).collect())
+    }
+
+    /// Flushes a generation's families together. The group's first archived event must not be written meanwhile.
+    pub(crate) fn flush_generation(&self, group: GroupId, generation: u64) -> Result<(), TableError> {
+        let families = self.families(group, generation)?;
+        let families: Vec<_> = families.iter().collect();
+        self.db.flush_cfs_opt(&families, &FlushOptions::default()).map_err(self.failed(group))
+    }
+
+    pub(crate) fn drop_generation(&self, group: GroupId, generation: u64) -> Result<(), rocksdb::Error> {
+        // The main family goes last: while it exists, the generation cannot be created again.
+        let names = [Family::Archive, Family::Main].map(|family| family.name(group, generation));
+        names.iter().filter(|name| self.db.cf_handle(name).is_some()).try_for_each(|name| self.db.drop_cf(name))
     }
 
     /// Returns the error of the first failed write, which has stopped the affected group.
@@ -213,11 +242,12 @@ impl Database {
     pub fn reclaim(&self, spare_bytes: u64) -> Result<(), TableError> {
         let groups: Vec<GroupId> = self.generations.read().keys().copied().collect();
         for group in groups {
-            let family = self.current(group)?;
-            let sorted_bytes =
-                self.db.property_int_value_cf(&family, TOTAL_SST_FILES_SIZE).map_err(self.damage.read(group))?;
-            if (1..=spare_bytes).contains(&sorted_bytes.unwrap_or_default()) {
-                self.db.compact_range_cf::<&[u8], &[u8]>(&family, None, None);
+            for family in self.families(group, self.generation(group)?)? {
+                let sorted_bytes =
+                    self.db.property_int_value_cf(&family, TOTAL_SST_FILES_SIZE).map_err(self.damage.read(group))?;
+                if (1..=spare_bytes).contains(&sorted_bytes.unwrap_or_default()) {
+                    self.db.compact_range_cf::<&[u8], &[u8]>(&family, None, None);
+                }
             }
         }
         Ok(())
@@ -238,11 +268,7 @@ impl Database {
     }
 
     pub(crate) fn handle(&self, group: GroupId, generation: u64) -> Result<Arc<BoundColumnFamily<'_>>, TableError> {
-        self.db.cf_handle(&family_name(group, generation)).ok_or_else(|| TableError::Disk {
-            group,
-            verb: "read",
-            why: format!("generation `{generation}` does not exist"),
-        })
+        self.db.cf_handle(&Family::Main.name(group, generation)).ok_or_else(|| no_generation(group, generation))
     }
 
     pub(crate) fn current(&self, group: GroupId) -> Result<Arc<BoundColumnFamily<'_>>, TableError> {
@@ -252,14 +278,12 @@ impl Database {
 
 /// Returns each group's active generation and the names of all stale column families.
 fn sort_generations(switch: &dyn Disk, names: &[String]) -> Result<(BTreeMap<GroupId, u64>, Vec<String>), Error> {
-    let mut found: BTreeMap<GroupId, Vec<u64>> = BTreeMap::new();
+    let mut found: BTreeMap<GroupId, Vec<(Family, u64)>> = BTreeMap::new();
     for name in names.iter().filter(|name| *name != "default") {
-        let parsed = name.strip_prefix('g').and_then(|name| name.split_once('.'));
-        let parsed = parsed.and_then(|(group, generation)| Some((group.parse().ok()?, generation.parse().ok()?)));
-        let Some((group, generation)) = parsed else {
+        let Some((family, group, generation)) = Family::parse(name) else {
             return Err(Error::Open { what: "table database", why: format!("unexpected column family `{name}`") });
         };
-        found.entry(GroupId(group)).or_default().push(generation);
+        found.entry(group).or_default().push((family, generation));
     }
     let mut current = BTreeMap::new();
     let mut stale = Vec::new();
@@ -273,12 +297,12 @@ fn sort_generations(switch: &dyn Disk, names: &[String]) -> Result<(BTreeMap<Gro
                 why: format!("the generation record of {group} is damaged"),
             })?,
         };
-        if !generations.contains(&generation) {
+        if !generations.contains(&(Family::Main, generation)) {
             return Err(Error::GenerationMissing { group, generation });
         }
         current.insert(group, generation);
-        let others = generations.into_iter().filter(|other| *other != generation);
-        stale.extend(others.map(|other| family_name(group, other)));
+        let others = generations.into_iter().filter(|(_, other)| *other != generation);
+        stale.extend(others.map(|(family, other)| family.name(group, other)));
     }
     Ok((current, stale))
 }
@@ -288,22 +312,8 @@ fn parse_generation(key: &[u8], value: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(body.try_into().ok()?))
 }
 
-pub(crate) fn family_name(group: GroupId, generation: u64) -> String {
-    format!("g{}.{generation}", group.0)
-}
-
-fn family(compression: Compression) -> Options {
-    let mut options = Options::default();
-    options.set_write_buffer_size(TABLE_MEMTABLE_BYTES);
-    options.set_max_write_buffer_number(2);
-    match compression {
-        Compression::On => {
-            options.set_compression_type(DBCompressionType::Lz4);
-            options.set_bottommost_compression_type(DBCompressionType::Zstd);
-        }
-        Compression::Off => options.set_compression_type(DBCompressionType::None),
-    }
-    options
+fn no_generation(group: GroupId, generation: u64) -> TableError {
+    TableError::Disk { group, verb: "read", why: format!("generation `{generation}` does not exist") }
 }
 
 pub(crate) fn no_log() -> WriteOptions {
@@ -328,14 +338,7 @@ pub(crate) fn decode_applied(group: GroupId, value: Option<&[u8]>) -> Result<App
 
 impl Tables for Database {
     fn view(&self, group: GroupId) -> Result<Box<dyn Read + '_>, TableError> {
-        let family = self.current(group)?;
-        Ok(Box::new(GroupReader {
-            group,
-            cipher: &*self.cipher,
-            damage: &self.damage,
-            family,
-            view: self.db.snapshot(),
-        }))
+        Ok(Box::new(self.reader(group)?))
     }
 
     fn applied(&self, group: GroupId) -> Result<AppliedState, TableError> {
@@ -344,68 +347,23 @@ impl Tables for Database {
     }
 
     fn commit(&self, group: GroupId, batch: Batch, applied: AppliedState) -> Result<(), TableError> {
-        let family = self.current(group)?;
+        let needed = batch.changes.iter().map(|(key, _)| Family::of(key.table));
+        let families = self.writable(group, self.generation(group)?, needed)?;
         let mut changes = WriteBatch::default();
         for (key, change) in &batch.changes {
             let at = keys::physical(key, &*self.cipher);
+            let family = &families[Family::of(key.table) as usize];
             match change {
-                None => changes.delete_cf(&family, at),
+                None => changes.delete_cf(family, at),
                 Some(value) => {
                     let record = row::encode(&*self.cipher, group, key, &at, value);
                     let record =
                         record.map_err(|error| TableError::Disk { group, verb: "written", why: error.to_string() })?;
-                    changes.put_cf(&family, at, record);
+                    changes.put_cf(family, at, record);
                 }
             }
         }
-        changes.put_cf(&family, keys::APPLIED, encode_applied(group, &applied));
+        changes.put_cf(&families[Family::Main as usize], keys::APPLIED, encode_applied(group, &applied));
         self.db.write_opt(changes, &no_log()).map_err(self.failed(group))
-    }
-}
-
-/// A read snapshot of a group. It keeps the column family alive even if a new generation replaces it.
-struct GroupReader<'db> {
-    group: GroupId,
-    cipher: &'db dyn StorageCipher,
-    damage: &'db DamageTracker,
-    family: Arc<BoundColumnFamily<'db>>,
-    view: DbSnapshot<'db>,
-}
-
-impl Read for GroupReader<'_> {
-    fn get(&self, key: &Key) -> Result<Option<Bytes>, TableError> {
-        let at = keys::physical(key, self.cipher);
-        let Some(value) = self.view.get_cf(&self.family, &at).map_err(self.damage.read(self.group))? else {
-            return Ok(None);
-        };
-        let (held, value) = row::decode(self.cipher, self.group, &at, &value).inspect_err(self.damage.row())?;
-        if held != *key {
-            let why = "the row is stored under the wrong key".into();
-            return Err(TableError::Damaged { group: self.group, table: key.table as u8, why });
-        }
-        Ok(Some(value))
-    }
-
-    fn scan(&self, range: &Range, limit_rows: usize) -> Result<Vec<(Key, Bytes)>, TableError> {
-        let (first, end) = keys::bounds(range);
-        let mut found = Vec::new();
-        if first >= end {
-            return Ok(found);
-        }
-        let mut options = ReadOptions::default();
-        options.set_iterate_upper_bound(end);
-        let mut rows = self.view.raw_iterator_cf_opt(&self.family, options);
-        rows.seek(first);
-        while found.len() < limit_rows
-            && let Some((at, value)) = rows.item()
-        {
-            let (key, value) = row::decode(self.cipher, self.group, at, value).inspect_err(self.damage.row())?;
-            if range.contains(&key) {
-                found.push((key, value));
-            }
-            rows.next();
-        }
-        rows.status().map_err(self.damage.read(self.group))?;
-        Ok(found)
     }
 }

@@ -17,7 +17,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("peers", "Addresses used between the nodes of the cluster."),
     ("tls", "Certificates and client authentication."),
     ("keys", "The root key for encryption at rest."),
-    ("storage", "Compression and disk space thresholds."),
+    ("storage", "Compression, memory and disk space thresholds."),
     ("limits", "Connection limits, rate limits and the shutdown timeout."),
     ("delivery", "Delivery of events to targets."),
     ("log", "Log level and format."),
@@ -109,6 +109,10 @@ pub const KEYS: &[ConfigKey] = &[
     ConfigKey::new("storage.compress_tables", Flag, Value("true")).about(
         "Compresses rows on disk with lz4, and with zstd in the last level. Encrypted values barely shrink, \
          but the data around them does.",
+    ),
+    ConfigKey::new("storage.row_memory_mib", Count(1, 4_096), Value("256")).unit("MiB").about(
+        "The memory for recent events and messages that are in the Raft log but not yet in the table database. A \
+         backlog beyond it moves to disk. Durability does not depend on it.",
     ),
     ConfigKey::new("storage.warn_free", Text, Value("15%,20GiB")).about(
         "The node warns in its log, its metrics and `bascule cluster status` when free space on the data disk \

@@ -39,6 +39,8 @@ pub struct Settings {
     pub root_key: PathBuf,
     /// `[storage] compress_tables`: whether the encrypted rows are compressed on disk.
     pub compression: Compression,
+    /// `[storage] row_memory_mib`, in bytes.
+    pub row_memory_bytes: usize,
     /// `[storage]`: the free space thresholds for warning, rejecting new events and pausing writes.
     pub space: space::SpaceThresholds,
     /// `[limits]`.
@@ -178,6 +180,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
         Some((ConfigValue::Flag(false), _)) => Compression::Off,
         _ => Compression::On,
     };
+    let row_memory_bytes = reading.size("storage.row_memory_mib").saturating_mul(1024 * 1024);
     let space = reading.space();
     let limits = LimitsConfig {
         connections: reading.size("limits.connections"),
@@ -208,6 +211,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
             tls,
             root_key,
             compression,
+            row_memory_bytes,
             space,
             limits,
             delivery,

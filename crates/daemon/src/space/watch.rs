@@ -12,12 +12,16 @@ use bascule_model::ambient::{Clock, Spawn, TaskKind};
 use bascule_model::size;
 use bascule_replication::groups::Groups;
 use bascule_statemachine::ports::disk_space::{DataDisk, DiskPressure};
+use bascule_storage::buffered::BufferedTables;
 use bascule_storage::raftlog::Logs;
 use bascule_storage::tables::Database;
 
 use crate::databases::Databases;
 use crate::limits::{RECLAIM_INTERVAL_MS, RECLAIM_SPARE_PART, SPACE_POLL_MS};
 use crate::space::SpaceThresholds;
+
+/// How often changed groups are flushed, so that deleted rows free their space even if little else is written.
+const FLUSH_INTERVAL_MS: u64 = 60_000;
 
 /// The latest measurement.
 #[derive(Default)]
@@ -44,10 +48,11 @@ pub struct SpaceMonitor {
     groups: Weak<Groups>,
     log: Weak<Logs>,
     tables: Weak<Database>,
+    buffered: Weak<BufferedTables>,
     clock: Arc<dyn Clock>,
     spawn: Arc<dyn Spawn>,
     latest: Arc<LatestSpace>,
-    /// Whether a reclaim is in progress.
+    /// Whether a flush or reclaim is in progress.
     reclaims: Arc<AtomicBool>,
 }
 
@@ -64,7 +69,8 @@ impl SpaceMonitor {
     ) -> Self {
         let (log, tables) = (Arc::downgrade(&databases.log), Arc::downgrade(&databases.tables));
         let (groups, latest, reclaims) = (Arc::downgrade(groups), Arc::default(), Arc::default());
-        let watch = Self { data, limits, groups, log, tables, clock, spawn, latest, reclaims };
+        let buffered = Arc::downgrade(&databases.rows);
+        let watch = Self { data, limits, groups, log, tables, buffered, clock, spawn, latest, reclaims };
         register_metrics(meter, &watch.latest);
         watch.record(watch.limits.measure(&watch.data, DiskPressure::Ample));
         watch
@@ -72,7 +78,7 @@ impl SpaceMonitor {
 
     /// Polls until the groups are dropped.
     pub async fn run(self) {
-        let mut reclaimed = None;
+        let (mut reclaimed, mut flushed) = (None, self.clock.boot());
         loop {
             tokio::time::sleep(Duration::from_millis(SPACE_POLL_MS)).await;
             if self.groups.strong_count() == 0 {
@@ -91,6 +97,9 @@ impl SpaceMonitor {
             {
                 reclaimed = Some(now);
                 self.reclaim();
+            } else if self.latest.stage() < DiskPressure::Refusing && now.since(flushed) >= FLUSH_INTERVAL_MS {
+                flushed = now;
+                self.flush();
             }
         }
     }
@@ -142,25 +151,45 @@ impl SpaceMonitor {
         }
     }
 
-    /// Compacts away deleted data, as far as the disk has space for the compaction itself.
-    fn reclaim(&self) {
-        // The previous reclaim may still be running.
+    /// Runs `work` on a blocking thread, unless earlier work is still running.
+    fn in_background(&self, work: impl FnOnce() + Send + 'static) {
         if self.reclaims.swap(true, Ordering::AcqRel) {
             return;
         }
         let reclaims = Arc::clone(&self.reclaims);
+        let work = move || {
+            work();
+            reclaims.store(false, Ordering::Release);
+        };
+        self.spawn.block(TaskKind::Maintenance, Box::new(work));
+    }
+
+    fn flush(&self) {
+        let buffered = Weak::clone(&self.buffered);
+        self.in_background(move || {
+            if let Some(Err(error)) = buffered.upgrade().map(|buffered| buffered.flush_changed()) {
+                tracing::warn!(%error, "cannot flush the tables");
+            }
+        });
+    }
+
+    /// Compacts away deleted data, as far as the disk has space for the compaction itself.
+    fn reclaim(&self) {
+        let buffered = Weak::clone(&self.buffered);
         let (log, tables) = (Weak::clone(&self.log), Weak::clone(&self.tables));
         let spare_bytes = self.latest.get().map_or(0, |space| space.free_bytes / RECLAIM_SPARE_PART);
         let work = move || {
             if let Some(Err(error)) = log.upgrade().map(|log| log.reclaim(spare_bytes)) {
                 tracing::warn!(%error, "cannot reclaim disk space in the log database");
             }
+            if let Some(Err(error)) = buffered.upgrade().map(|buffered| buffered.write_all()) {
+                tracing::warn!(%error, "cannot write recent deletions to the table database");
+            }
             if let Some(Err(error)) = tables.upgrade().map(|tables| tables.reclaim(spare_bytes)) {
                 tracing::warn!(%error, "cannot reclaim disk space in the table database");
             }
-            reclaims.store(false, Ordering::Release);
         };
-        self.spawn.block(TaskKind::Maintenance, Box::new(work));
+        self.in_background(work);
     }
 }
 

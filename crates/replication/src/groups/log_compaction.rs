@@ -68,6 +68,8 @@ struct CompactionState {
     retention: LogRetention,
     /// Bytes written when the last flush was requested. `None` until the log is first inspected.
     asked_at: Option<u64>,
+    /// How much earlier the first flush is due. It differs by group, so that evenly loaded groups flush in turn.
+    early_bytes: u64,
     /// Each replica's index when it last made progress, and the number of checks since.
     stalls: BTreeMap<NodeId, (u64, u32)>,
     /// The last index and total bytes written at each flush, oldest first.
@@ -81,9 +83,10 @@ impl CompactionState {
     fn is_due(&mut self, now: LogProgress, written_bytes: u64) -> bool {
         let due = match self.asked_at {
             None => now.last.saturating_sub(now.purged) > KEPT_AT_START_LIMIT_ENTRIES,
-            Some(at) => written_bytes.saturating_sub(at) > self.retention.unflushed_bytes,
+            Some(at) => written_bytes.saturating_sub(at) + self.early_bytes > self.retention.unflushed_bytes,
         };
         if due {
+            self.early_bytes = 0;
             self.asked_at = Some(written_bytes);
         } else if now.last > 0 {
             self.asked_at.get_or_insert(0);
@@ -149,6 +152,9 @@ impl CompactionState {
 pub(super) async fn run(groups: Arc<Groups>, retention: LogRetention, mut stopped: watch::Receiver<bool>) {
     let mut ticks = tokio::time::interval(Duration::from_millis(COMPACTION_INTERVAL_MS));
     let mut compactions: BTreeMap<GroupId, CompactionState> = BTreeMap::new();
+    for (nth, id) in (0..).zip(groups.shards.keys()) {
+        compactions.entry(*id).or_default().early_bytes = retention.unflushed_bytes / groups.shards.len() as u64 * nth;
+    }
     loop {
         tokio::select! {
             biased;
@@ -210,6 +216,14 @@ mod tests {
         for (written_mib, expected) in [(0, false), (64, false), (65, true), (66, false), (129, false), (130, true)] {
             assert_eq!(compaction.is_due(now, written_mib * MIB), expected, "{written_mib} MiB");
         }
+    }
+
+    #[test]
+    fn only_the_first_flush_is_early() {
+        let mut compaction = CompactionState { early_bytes: 48 * MIB, ..CompactionState::default() };
+        let now = LogProgress { last: 1_000, ..LogProgress::default() };
+        let due: Vec<u64> = (0..150).filter(|mib| compaction.is_due(now, mib * MIB)).collect();
+        assert_eq!(due, [17, 82, 147]);
     }
 
     #[test]

@@ -1,9 +1,12 @@
 //! The port to a group's rows: point reads, bounded scans and atomic batch writes.
 
+use std::collections::BTreeSet;
+
 use bascule_model::uid::GroupId;
 use bytes::Bytes;
 
 use crate::key::{Key, Range};
+use crate::table_ids::Table;
 
 /// An error in reading or writing rows. Callers must never treat it as a missing row.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -54,6 +57,28 @@ pub trait Read: Send + Sync {
     /// # Errors
     /// [`TableError`] as for [`Read::get`].
     fn scan(&self, range: &Range, limit_rows: usize) -> Result<Vec<(Key, Bytes)>, TableError>;
+
+    /// Like [`Read::scan`], but leaves out the keys in `except`, which must be sorted and contain no names.
+    ///
+    /// # Errors
+    /// [`TableError`] as for [`Read::get`].
+    fn scan_except(
+        &self,
+        range: &Range,
+        limit_rows: usize,
+        except: &mut dyn Iterator<Item = &Key>,
+    ) -> Result<Vec<(Key, Bytes)>, TableError> {
+        let except: BTreeSet<&Key> = except.collect();
+        let found = self.scan(range, limit_rows.saturating_add(except.len()))?;
+        Ok(found.into_iter().filter(|(key, _)| !except.contains(key)).take(limit_rows).collect())
+    }
+
+    /// Returns all keys of `table` in the order of a scan. Returns `None` if there are more than `limit_rows`, or if
+    /// listing them is slow or fails.
+    fn keys_if_few(&self, table: Table, limit_rows: usize) -> Option<Vec<Key>> {
+        let found = self.scan(&Range::all(table, []), limit_rows.saturating_add(1)).ok()?;
+        (found.len() <= limit_rows).then(|| found.into_iter().map(|(key, _)| key).collect())
+    }
 }
 
 /// Row changes that are applied atomically, sorted by logical key.

@@ -19,6 +19,7 @@ pub mod read;
 pub mod reply;
 mod rows;
 mod send;
+pub mod sequence_bound;
 mod size;
 pub mod stored;
 #[cfg(test)]

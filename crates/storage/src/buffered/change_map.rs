@@ -1,0 +1,135 @@
+//! A sorted map of row changes that is cheap to copy.
+//!
+//! Changes are kept in small chunks that copies share. A chunk is changed in place unless a copy still uses it.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use bascule_statemachine::key::{Key, Part};
+use bascule_statemachine::table_ids::Table;
+use bytes::Bytes;
+
+/// A chunk with this many changes is split.
+const CHUNK_ROWS: usize = 32;
+/// An estimate of a value's reference count and allocator overhead.
+const VALUE_OVERHEAD_BYTES: usize = 64;
+
+/// The table and first two numbers of a key. They decide most comparisons without following a pointer.
+type Prefix = (Table, u64, u64);
+
+fn prefix(key: &Key) -> Prefix {
+    let (first, second) = match key.parts[..] {
+        [] => (0, 0),
+        [Part::Number(first)] => (first, 0),
+        [Part::Number(first), Part::Number(second), ..] => (first, second),
+        [Part::Number(first), ..] => (first, u64::MAX),
+        _ => (u64::MAX, u64::MAX),
+    };
+    (key.table, first, second)
+}
+
+/// Estimates the memory of one change, in a chunk that is half full.
+pub(super) fn size(key: &Key, row: Option<&Bytes>) -> usize {
+    2 * size_of::<Change>() + size_of_val(&key.parts[..]) + row.map_or(0, |row| row.len() + VALUE_OVERHEAD_BYTES)
+}
+
+#[derive(Clone)]
+struct Change {
+    prefix: Prefix,
+    key: Key,
+    /// `None` for a deletion.
+    row: Option<Bytes>,
+}
+
+/// Consecutive changes; never empty.
+#[derive(Clone)]
+struct Chunk {
+    /// The prefix of the first change.
+    prefix: Prefix,
+    changes: Arc<Vec<Change>>,
+}
+
+/// The new value or the deletion of each changed row.
+#[derive(Clone, Default)]
+pub(super) struct ChangeMap {
+    chunks: Vec<Chunk>,
+    bytes: usize,
+}
+
+impl ChangeMap {
+    /// Returns the sum of [`size`] over all changes.
+    pub(super) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns the chunk for `key`, and where the key is or belongs in it.
+    fn find(&self, key: &Key) -> (usize, Result<usize, usize>) {
+        let wanted = prefix(key);
+        let after = self.chunks.partition_point(|chunk| {
+            chunk.prefix.cmp(&wanted).then_with(|| chunk.changes[0].key.cmp(key)) != Ordering::Greater
+        });
+        let Some(nth) = after.checked_sub(1) else { return (0, Err(0)) };
+        let order = |change: &Change| change.prefix.cmp(&wanted).then_with(|| change.key.cmp(key));
+        (nth, self.chunks[nth].changes.binary_search_by(order))
+    }
+
+    /// Returns `None` for an unchanged row, and `Some(None)` for a deleted one.
+    pub(super) fn get(&self, key: &Key) -> Option<Option<&Bytes>> {
+        let (nth, position) = self.find(key);
+        position.ok().map(|position| self.chunks[nth].changes[position].row.as_ref())
+    }
+
+    pub(super) fn insert(&mut self, key: Key, row: Option<Bytes>) {
+        let (nth, position) = self.find(&key);
+        self.bytes += size(&key, row.as_ref());
+        let change = Change { prefix: prefix(&key), key, row };
+        let Some(chunk) = self.chunks.get_mut(nth) else {
+            return self.chunks.push(Chunk { prefix: change.prefix, changes: Arc::new(vec![change]) });
+        };
+        let changes = Arc::make_mut(&mut chunk.changes);
+        match position {
+            Ok(position) => {
+                let old = std::mem::replace(&mut changes[position], change);
+                self.bytes -= size(&old.key, old.row.as_ref());
+            }
+            Err(position) => changes.insert(position, change),
+        }
+        chunk.prefix = changes[0].prefix;
+        if changes.len() == CHUNK_ROWS {
+            let mut upper = Vec::with_capacity(CHUNK_ROWS);
+            upper.extend(changes.drain(CHUNK_ROWS / 2..));
+            self.chunks.insert(nth + 1, Chunk { prefix: upper[0].prefix, changes: Arc::new(upper) });
+        }
+    }
+
+    /// Forgets the change of `key`, if there is one.
+    pub(super) fn remove(&mut self, key: &Key) {
+        let (nth, Ok(position)) = self.find(key) else { return };
+        let chunk = &mut self.chunks[nth];
+        let changes = Arc::make_mut(&mut chunk.changes);
+        self.bytes -= size(key, changes.remove(position).row.as_ref());
+        let Some(first) = changes.first() else {
+            self.chunks.remove(nth);
+            return;
+        };
+        chunk.prefix = first.prefix;
+        if changes.len() < changes.capacity() / 4 {
+            changes.shrink_to_fit();
+        }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&Key, Option<&Bytes>)> {
+        self.iter_at(0, 0)
+    }
+
+    /// Iterates in order over the changes at and after `first`.
+    pub(super) fn iter_from(&self, first: &Key) -> impl Iterator<Item = (&Key, Option<&Bytes>)> {
+        let (nth, Ok(position) | Err(position)) = self.find(first);
+        self.iter_at(nth, position)
+    }
+
+    fn iter_at(&self, nth: usize, position: usize) -> impl Iterator<Item = (&Key, Option<&Bytes>)> {
+        let changes = self.chunks[nth..].iter().flat_map(|chunk| chunk.changes.iter());
+        changes.skip(position).map(|change| (&change.key, change.row.as_ref()))
+    }
+}

@@ -1,0 +1,1 @@
+//! Tests the rows in memory against a model.
