@@ -26,7 +26,12 @@ const REDACTED: [&str; 10] = [
 ];
 
 /// Peer messages that contain tokens or keys.
-const REDACTED_PEER: [&str; 2] = [".bascule.peer.v1.JoinRequest", ".bascule.peer.v1.JoinAnswer"];
+const REDACTED_PEER: [&str; 4] = [
+    ".bascule.peer.v1.JoinRequest",
+    ".bascule.peer.v1.JoinAnswer",
+    ".bascule.peer.v1.KeyFileRequest",
+    ".bascule.peer.v1.KeyFileAnswer",
+];
 
 fn main() -> Result<(), Box<dyn Error>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../proto");

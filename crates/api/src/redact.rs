@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::admin::v1::{CreateJoinTokenResponse, DeadLetter};
 use crate::iam::v1::{AssumeRoleRequest, AssumeRoleResponse};
-use crate::peer::v1::{JoinAnswer, JoinRequest};
+use crate::peer::v1::{JoinAnswer, JoinRequest, KeyFileAnswer, KeyFileRequest};
 use crate::v1::{
     MessageAttribute, PutEventsRequestEntry, QueueMessage, Secret, SendMessageEntry, TestEventPatternRequest,
 };
@@ -42,6 +42,18 @@ impl fmt::Debug for JoinAnswer {
     // Omit the keys, which give full control of the cluster.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("JoinAnswer").field("node", &self.node).field("members", &self.members).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for KeyFileRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KeyFileRequest").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for KeyFileAnswer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KeyFileAnswer").field("present", &self.present).finish_non_exhaustive()
     }
 }
 

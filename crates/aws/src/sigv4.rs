@@ -3,7 +3,7 @@
 use http::header::AUTHORIZATION;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 
-use bascule_keyring::signature::{constant_time_eq, hmac_sha256, sha256_hex};
+use bascule_keyring::signature::{constant_time_eq, sha256_hex, sigv4};
 use bascule_model::time::Millis;
 
 use crate::errors::AwsError;
@@ -83,10 +83,7 @@ impl<'a> Signature<'a> {
 
     /// Whether this secret access key produces the signature.
     pub(crate) fn verify(&self, secret: &str) -> bool {
-        let mut steps = self.scope.split('/').map(str::as_bytes);
-        let date_key = hmac_sha256(format!("AWS4{secret}").as_bytes(), steps.next().unwrap_or_default());
-        let signing_key = steps.fold(date_key, |key, step| hmac_sha256(&key, step));
-        constant_time_eq(&hmac_sha256(&signing_key, self.string_to_sign.as_bytes()), &self.value)
+        constant_time_eq(&sigv4(secret, self.scope, &self.string_to_sign), &self.value)
     }
 }
 

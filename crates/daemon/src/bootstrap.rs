@@ -25,6 +25,7 @@ use crate::config::settings::TlsConfig;
 use crate::data_dir::{DataDir, NodeIdentity};
 use crate::error::{Error, file};
 use crate::fault_injection::InjectedFault;
+use crate::key_providers::KeyProviders;
 use crate::log_target::{FileSink, StderrSink};
 use crate::renewal::RenewalService;
 use crate::system::Env;
@@ -37,6 +38,8 @@ pub struct Bootstrap {
     pub cipher: Arc<dyn StorageCipher>,
     /// Encrypts event payloads.
     pub payload_crypto: Arc<PayloadCrypto>,
+    /// Customer-managed keys and key files.
+    pub key_providers: KeyProviders,
     /// Authenticates receipt handles and page tokens.
     pub handles: Arc<HandleKeys>,
     /// Encrypts session tokens.
@@ -79,6 +82,7 @@ pub fn load(
     let index = IndexKey::new(&keys.index);
     let (at_rest, encryptor) = ciphers(&identity, keys, env, injected_fault)?;
     let cipher: Arc<dyn StorageCipher> = Arc::new(KeyringCipher::new(at_rest, index));
+    let key_providers = KeyProviders::load(settings, &identity, env, &spawn)?;
     let payload_crypto =
         PayloadCrypto::new(encryptor, Arc::new(root), Arc::clone(&env.clock), Arc::clone(&env.entropy), spawn);
     // Renew before loading, because the certificates may have expired while the node was down.
@@ -102,6 +106,7 @@ pub fn load(
         identity,
         cipher,
         payload_crypto,
+        key_providers,
         handles,
         sessions,
         tls,

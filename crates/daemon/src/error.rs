@@ -167,6 +167,14 @@ pub enum Error {
     /// `delivery.allow_private` contains an invalid range.
     #[error("`delivery.allow_private` is invalid")]
     Egress(#[from] bascule_targets::egress::Error),
+    /// The file `keys.providers` is invalid.
+    #[error("`keys.providers` (`{}`) is invalid: {why}", path.display())]
+    KeyProviders {
+        /// The file.
+        path: PathBuf,
+        /// The problem.
+        why: String,
+    },
     /// The databases could not be opened.
     #[error("cannot open the databases")]
     Storage(#[from] bascule_storage::error::Error),
@@ -330,6 +338,7 @@ impl Error {
             | Self::Pki(_)
             | Self::Listener { .. }
             | Self::Egress(_)
+            | Self::KeyProviders { .. }
             | Self::Damaged(_)
             | Self::DamageDetected { .. }
             | Self::Loss(_)

@@ -52,6 +52,7 @@ mod fault_injection;
 mod health;
 mod init;
 mod join;
+mod key_providers;
 mod limits;
 mod log_target;
 mod node;
@@ -108,7 +109,7 @@ fn dispatch(arguments: Arguments) -> Result<(), Error> {
             dev::dev(DevOptions { folder: data, grpc, admin, aws, emulator, set }, variables()?, read_injected_fault()?)
         }
         Some(Verb::Check(configured)) => {
-            config::read(&sources(configured)?)?;
+            key_providers::configured(&config::read(&sources(configured)?)?)?;
             write_stdout("the configuration is valid\n")
         }
         Some(Verb::Doctor(args)) => run_doctor(args),

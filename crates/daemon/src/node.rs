@@ -156,6 +156,7 @@ impl BaseServices {
         });
         groups.set_query_handler(&leader_queries);
         let ask: Arc<dyn LeaderQueries> = LeaderRouter::new(leader_queries, Arc::clone(&groups));
+        bootstrap.key_providers.connect(&mut peer_setup, &view_store, &ask);
         serve_peers(&mut peer_setup, settings, bootstrap, (&groups, &view_store), air, runtimes);
         let put = put_service(&view_store, bootstrap, &groups, air, meter);
         Ok(Self {
@@ -199,6 +200,7 @@ impl RunningNode {
     ) -> Result<Self, Error> {
         let services = BaseServices::start(settings, folder, (bootstrap, databases), env, meter, runtimes).await?;
         telemetry::groups::watch(meter, &services.groups);
+        bootstrap.key_providers.start(meter, &*runtimes.tasks());
         let enforcer = enforce_revocations(settings, bootstrap, &services, env, runtimes);
         watch_disk_space(settings, databases, &services, env, meter, runtimes);
         let open_api = async || {

@@ -12,7 +12,7 @@ use bascule_pki::peering::PeerTls;
 use bascule_pki::{TlsSource, inventory};
 use bascule_replication::groups::Groups;
 use bascule_replication::no_peers::NoPeers;
-use bascule_replication::peers::Peers;
+use bascule_replication::peers::{KeyFileHandler, Peers};
 use bascule_replication::transport::admission::Admission;
 use bascule_replication::transport::connections::{self, PeerConnections, PeerDirectory};
 use bascule_replication::transport::service::{Options, Service};
@@ -31,6 +31,10 @@ pub struct PeerSetup {
     pub peer_address: Option<(SocketAddr, String)>,
     /// Sends requests to peers.
     pub peers: Arc<dyn Peers>,
+    /// The connections behind `peers`.
+    pub connections: Option<Arc<PeerConnections>>,
+    /// Answers requests about key files.
+    pub key_files: Option<Arc<dyn KeyFileHandler>>,
     /// The certificates for peer connections.
     pub tls: Option<Arc<PeerTls>>,
     /// The SHA-256 fingerprint of the cluster CA certificate, which join tokens include.
@@ -108,6 +112,8 @@ impl PeerSetup {
             return Ok(Self {
                 peer_address: None,
                 peers: Arc::new(NoPeers),
+                connections: None,
+                key_files: None,
                 tls: None,
                 authority: None,
                 socket: None,
@@ -135,6 +141,8 @@ impl PeerSetup {
         });
         Ok(Self {
             peer_address: Some((bound, advertised)),
+            connections: Some(Arc::clone(&peers)),
+            key_files: None,
             peers,
             tls: Some(tls),
             authority,
@@ -160,6 +168,7 @@ impl PeerSetup {
             socket,
             tls,
             peers: Arc::clone(groups) as _,
+            key_files: self.key_files.take(),
             admission,
             is_member: Arc::new(move |node| directory.is_member(node)),
             spawn: runtimes.groups(),

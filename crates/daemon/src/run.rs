@@ -421,7 +421,12 @@ fn changed_sections(now: &Settings, next: &Settings) -> Vec<&'static str> {
         ("listen", now.listen != next.listen),
         ("peers", now.peers != next.peers),
         ("tls", now.tls.operators != next.tls.operators),
-        ("keys", now.root_key != next.root_key),
+        (
+            "keys",
+            now.root_key != next.root_key
+                || now.key_folder != next.key_folder
+                || now.key_providers != next.key_providers,
+        ),
         ("storage", now.compression != next.compression || now.space != next.space),
         ("limits", now.limits != next.limits),
         ("delivery", now.delivery != next.delivery),

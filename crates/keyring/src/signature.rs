@@ -17,6 +17,15 @@ pub fn hmac_sha256(key: &[u8], message: &[u8]) -> [u8; 32] {
     cipher::hmac_sha256(key, &[message])
 }
 
+/// Computes an AWS Signature Version 4. `scope` is `DATE/REGION/SERVICE/aws4_request`.
+#[must_use]
+pub fn sigv4(secret: &str, scope: &str, string_to_sign: &str) -> [u8; 32] {
+    let mut steps = scope.split('/').map(str::as_bytes);
+    let date_key = hmac_sha256(format!("AWS4{secret}").as_bytes(), steps.next().unwrap_or_default());
+    let signing_key = steps.fold(date_key, |key, step| hmac_sha256(&key, step));
+    hmac_sha256(&signing_key, string_to_sign.as_bytes())
+}
+
 /// Compares in a time that does not depend on the contents.
 #[must_use]
 pub fn constant_time_eq(left: &[u8], right: &[u8]) -> bool {

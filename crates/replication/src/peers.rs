@@ -8,8 +8,9 @@ use std::pin::Pin;
 use futures_util::Stream;
 
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer,
-    ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, KeyFileAnswer,
+    KeyFileRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest,
+    VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::PortFuture;
 use bascule_model::uid::{GroupId, NodeId};
@@ -82,6 +83,12 @@ impl PeerError {
     pub const fn had_no_effect(&self) -> bool {
         !matches!(self, Self::Broken { .. })
     }
+}
+
+/// Answers other nodes' requests about key files, which no Raft group stores.
+pub trait KeyFileHandler: Send + Sync + 'static {
+    /// `caller` is authenticated, but may have been removed from the cluster.
+    fn serve(&self, caller: NodeId, request: KeyFileRequest) -> PortFuture<'_, Result<KeyFileAnswer, String>>;
 }
 
 /// RPCs between nodes. `peer` is the recipient of an outgoing call, or the sender of an incoming one.

@@ -34,6 +34,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "model",
         ],
     ),
+    ("providers", &["targets", "api", "keyring", "pki", "model"]),
     ("aws", &["ingress", "targets", "routing", "api", "keyring", "pki", "model"]),
     ("delivery", &["targets", "routing", "api", "statemachine", "keyring", "pki", "audit", "model"]),
     ("cli", &["api", "audit", "pattern", "policy", "pki", "model"]),

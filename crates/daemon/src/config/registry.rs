@@ -16,7 +16,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("listen", "Listen addresses."),
     ("peers", "Addresses used between the nodes of the cluster."),
     ("tls", "Certificates and client authentication."),
-    ("keys", "The root key for encryption at rest."),
+    ("keys", "The root key and the providers of customer-managed keys."),
     ("storage", "Compression, memory and disk space thresholds."),
     ("limits", "Connection limits, rate limits and the shutdown timeout."),
     ("delivery", "Delivery of events to targets."),
@@ -105,6 +105,14 @@ pub const KEYS: &[ConfigKey] = &[
     ConfigKey::new("keys.root", Path, Value("/etc/bascule/keys/root.key")).about(
         "The root key file. It must have mode 0600 and be outside the data folder. The data cannot be \
          decrypted without it, so back it up separately from the data.",
+    ),
+    ConfigKey::new("keys.folder", Path, Unset).about(
+        "The folder for keys of the `local` provider and other keys that nodes copy to each other. It must be \
+         writable and outside the data folder. Defaults to `managed` next to `keys.root`.",
+    ),
+    ConfigKey::new("keys.providers", Path, Unset).about(
+        "A TOML file that defines external key providers: AWS KMS, Vault Transit and PKCS#11. All nodes need the \
+         same providers.",
     ),
     ConfigKey::new("storage.compress_tables", Flag, Value("true")).about(
         "Compresses rows on disk with lz4, and with zstd in the last level. Encrypted values barely shrink, \

@@ -37,6 +37,10 @@ pub struct Settings {
     pub tls: TlsConfig,
     /// `[keys] root`: the root key file, outside the data folder.
     pub root_key: PathBuf,
+    /// `[keys] folder`: the key files that all members share.
+    pub key_folder: PathBuf,
+    /// `[keys] providers`: the file that defines external key providers.
+    pub key_providers: Option<PathBuf>,
     /// `[storage] compress_tables`: whether the encrypted rows are compressed on disk.
     pub compression: Compression,
     /// `[storage] row_memory_mib`, in bytes.
@@ -176,6 +180,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
     let peers = reading.peers(listen.peer);
     let tls = reading.tls();
     let root_key = reading.path("keys.root");
+    let (key_folder, key_providers) = (reading.maybe_path("keys.folder"), reading.maybe_path("keys.providers"));
     let compression = match reading.values.take("storage.compress_tables") {
         Some((ConfigValue::Flag(false), _)) => Compression::Off,
         _ => Compression::On,
@@ -197,6 +202,9 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
     let start_limit = Duration::from_millis(reading.count("raft.start_limit_ms"));
     if let Some(node) = &node {
         reading.require_outside("keys.root", &root_key, &node.data);
+        if let Some(folder) = &key_folder {
+            reading.require_outside("keys.folder", folder, &node.data);
+        }
         reading.require_outside("tls.folder", &tls.folder, &node.data);
         if let Some(folder) = &delivery.log_folder {
             reading.require_outside("delivery.log_folder", folder, &node.data);
@@ -209,6 +217,8 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
             listen,
             peers,
             tls,
+            key_folder: key_folder.unwrap_or_else(|| root_key.with_file_name("managed")),
+            key_providers,
             root_key,
             compression,
             row_memory_bytes,

@@ -44,6 +44,7 @@ impl Error {
                  other and have not expired. `basculed doctor` finds the problem, and `basculed renew` \
                  reissues the node's certificates"
             }
+            Self::KeyProviders { .. } => "Correct the file; docs/key-providers.md describes it",
             Self::Egress(_) => "Correct the ranges",
             Self::File { source, .. } => file_advice(source),
             Self::Socket { source, .. } => socket_advice(source),

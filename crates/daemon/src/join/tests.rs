@@ -203,6 +203,7 @@ impl TestMember {
             socket,
             tls,
             peers: Arc::new(RejectingPeer),
+            key_files: None,
             admission: Arc::new(FakeAdmission { settings, identity: identity.clone(), change: Box::new(change) }),
             is_member: Arc::new(|_| true),
             spawn: tasks,

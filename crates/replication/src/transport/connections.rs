@@ -13,8 +13,9 @@ use tokio::sync::{Semaphore, oneshot};
 use tonic::{Response, Status};
 
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer,
-    ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, KeyFileAnswer,
+    KeyFileRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest,
+    VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::{Clock, Entropy, PortFuture, Spawn};
 use bascule_model::uid::NodeId;
@@ -74,6 +75,14 @@ impl PeerConnections {
         let context = Arc::new(LinkContext { tls, directory, spawn, clock, entropy });
         let snapshots = Arc::new(Semaphore::new(NODE_LIMIT_SNAPSHOTS));
         Arc::new(Self { context, links: Mutex::default(), snapshots })
+    }
+
+    /// Sends a request about key files.
+    ///
+    /// # Errors
+    /// Fails if the peer cannot be reached or does not carry out the request.
+    pub async fn key_file(&self, peer: NodeId, request: KeyFileRequest) -> Result<KeyFileAnswer, PeerError> {
+        self.unary_call(peer, request, |wire, request| async move { wire.backbone().key_file(request).await }).await
     }
 
     fn link(&self, peer: NodeId, purpose: LinkPurpose) -> Result<Arc<PeerLink>, PeerError> {

@@ -18,13 +18,13 @@ use bascule_api::peer::v1::join_server::{self, Join, JoinServer};
 use bascule_api::peer::v1::raft_server::{self, Raft, RaftServer};
 use bascule_api::peer::v1::{
     AppendAnswer, AppendRequest, AskAnswer, AskRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest,
-    JoinAnswer, JoinRequest, ProposeAnswer, ProposeRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer,
-    SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+    JoinAnswer, JoinRequest, KeyFileAnswer, KeyFileRequest, ProposeAnswer, ProposeRequest, ReadIndexAnswer,
+    ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::uid::NodeId;
 
 use crate::peer_codec;
-use crate::peers::{PeerError, PeerStream, Peers};
+use crate::peers::{KeyFileHandler, PeerError, PeerStream, Peers};
 use crate::transport::admission::{Admission, JoinRefusal};
 use crate::transport::limits::{JOIN_MESSAGE_LIMIT_BYTES, MESSAGE_LIMIT_BYTES, NODE_LIMIT_SNAPSHOTS};
 use crate::transport::outcome;
@@ -51,6 +51,7 @@ pub(super) enum PeerRoutes {
 pub(super) struct MemberHandler {
     caller: NodeId,
     peers: Arc<dyn Peers>,
+    key_files: Option<Arc<dyn KeyFileHandler>>,
     arriving: Arc<IncomingSnapshots>,
 }
 
@@ -62,8 +63,13 @@ pub(super) struct JoinRpcHandler(Arc<dyn Admission>);
 pub(super) struct IncomingSnapshots(Mutex<BTreeSet<NodeId>>);
 
 impl PeerRoutes {
-    pub(super) fn of_node(caller: NodeId, peers: Arc<dyn Peers>, arriving: Arc<IncomingSnapshots>) -> Self {
-        let node = Arc::new(MemberHandler { caller, peers, arriving });
+    pub(super) fn of_node(
+        caller: NodeId,
+        peers: Arc<dyn Peers>,
+        key_files: Option<Arc<dyn KeyFileHandler>>,
+        arriving: Arc<IncomingSnapshots>,
+    ) -> Self {
+        let node = Arc::new(MemberHandler { caller, peers, key_files, arriving });
         let raft = RaftServer::from_arc(Arc::clone(&node));
         let backbone = BackboneServer::from_arc(node);
         Self::Node {
@@ -151,6 +157,11 @@ impl Backbone for MemberHandler {
 
     async fn ask(&self, request: Request<AskRequest>) -> PeerRpcResult<AskAnswer> {
         to_response(peer_codec::serve_question(&*self.peers, self.caller, request.into_inner()).await)
+    }
+
+    async fn key_file(&self, request: Request<KeyFileRequest>) -> PeerRpcResult<KeyFileAnswer> {
+        let handler = self.key_files.as_ref().ok_or_else(|| Status::unimplemented("this node has no key files"))?;
+        handler.serve(self.caller, request.into_inner()).await.map(Response::new).map_err(Status::unavailable)
     }
 
     async fn hand_over(&self, request: Request<HandOverRequest>) -> PeerRpcResult<HandOverAnswer> {

@@ -17,7 +17,7 @@ use bascule_pki::peer::TlsPeer;
 use bascule_pki::peering::{AcceptedConnection, PeerTls};
 use bascule_pki::stream::TlsStream;
 
-use crate::peers::Peers;
+use crate::peers::{KeyFileHandler, Peers};
 use crate::transport::admission::Admission;
 use crate::transport::connection_slots::{JoinSlot, PeerSlot, PeerSlots};
 use crate::transport::executor::PeerExecutor;
@@ -41,6 +41,8 @@ pub struct Options {
     pub tls: Arc<PeerTls>,
     /// Handles calls from members.
     pub peers: Arc<dyn Peers>,
+    /// Handles requests about key files.
+    pub key_files: Option<Arc<dyn KeyFileHandler>>,
     /// Handles join requests.
     pub admission: Arc<dyn Admission>,
     /// Checks membership. A non-member gets a "removed" error, and its connections are closed.
@@ -61,6 +63,7 @@ pub struct Service {
 struct PeerAcceptor {
     tls: Arc<PeerTls>,
     peers: Arc<dyn Peers>,
+    key_files: Option<Arc<dyn KeyFileHandler>>,
     admission: Arc<dyn Admission>,
     is_member: MembershipCheck,
     spawn: Arc<dyn Spawn>,
@@ -75,11 +78,21 @@ impl Service {
     /// Creates a listener without starting it.
     #[must_use]
     pub fn new(options: Options) -> Self {
-        let Options { socket, tls, peers, admission, is_member, spawn, clock } = options;
+        let Options { socket, tls, peers, key_files, admission, is_member, spawn, clock } = options;
         let (slots, arriving) = (Arc::default(), Arc::default());
         Self {
             socket,
-            acceptor: Arc::new(PeerAcceptor { tls, peers, admission, is_member, spawn, clock, slots, arriving }),
+            acceptor: Arc::new(PeerAcceptor {
+                tls,
+                peers,
+                key_files,
+                admission,
+                is_member,
+                spawn,
+                clock,
+                slots,
+                arriving,
+            }),
         }
     }
 
@@ -150,7 +163,8 @@ impl PeerAcceptor {
     }
 
     async fn serve_node(&self, node: NodeId, stream: TlsStream, peer: &TlsPeer, stop: Stop) {
-        let routes = PeerRoutes::of_node(node, Arc::clone(&self.peers), Arc::clone(&self.arriving));
+        let routes =
+            PeerRoutes::of_node(node, Arc::clone(&self.peers), self.key_files.clone(), Arc::clone(&self.arriving));
         let mut builder = self.builder();
         builder
             .max_concurrent_streams(CONNECTION_LIMIT_STREAMS)

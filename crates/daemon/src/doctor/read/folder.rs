@@ -119,6 +119,8 @@ pub fn keys(settings: &Settings) -> Vec<KeyFile> {
     if !settings.tls.external {
         paths.extend(certificates::spare_keys(&settings.tls.folder).into_iter().map(|path| (path, false)));
     }
+    let providers = crate::key_providers::configured(settings).unwrap_or_default();
+    paths.extend(providers.iter().map(|provider| (provider.credentials_file().to_owned(), true)));
     paths.into_iter().map(|(path, needed)| key(path, needed)).collect()
 }
 

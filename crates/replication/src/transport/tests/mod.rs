@@ -320,6 +320,7 @@ impl World {
             socket,
             tls: Arc::clone(&tls),
             peers: Arc::new(Inner(Arc::clone(&memory))),
+            key_files: None,
             admission: Arc::new(TestAdmission),
             is_member: Arc::new(move |node| !outside.lock().contains(&node)),
             spawn: Arc::new(Tasks),

@@ -1,0 +1,35 @@
+//! The trait that each kind of provider implements. The registry adds account checks, timeouts and metrics.
+
+use std::fmt::Display;
+
+use bascule_keyring::key_store::{Destruction, StoreError, StoreFuture};
+use bascule_keyring::provider::{KeyContext, WrappedKey};
+use bascule_keyring::secret::Secret;
+
+/// A service or device that holds keys. `key` is a value that `create` returned.
+pub(crate) trait Backend: Send + Sync {
+    /// Creates a key labelled `name`, and returns the provider's identifier for it.
+    fn create<'a>(&'a self, name: &'a str) -> StoreFuture<'a, String>;
+    fn wrap<'a>(&'a self, key: &'a str, context: &'a KeyContext, secret: &'a Secret) -> StoreFuture<'a, WrappedKey>;
+    fn unwrap<'a>(&'a self, key: &'a str, context: &'a KeyContext, wrapped: &'a WrappedKey) -> StoreFuture<'a, Secret>;
+    /// Succeeds if the key is already gone.
+    fn destroy<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Destruction>;
+}
+
+pub(crate) fn unavailable(why: impl Display) -> StoreError {
+    StoreError::Unavailable(why.to_string())
+}
+
+pub(crate) fn refused(why: impl Display) -> StoreError {
+    StoreError::Refused(why.to_string())
+}
+
+pub(crate) fn malformed_response() -> StoreError {
+    unavailable("its response is incomplete or malformed")
+}
+
+/// Logs a cause that may name paths or addresses, which only operators may see.
+pub(crate) fn logged(what: &str, cause: impl Display) -> StoreError {
+    tracing::warn!(what, %cause, "a key provider failed");
+    unavailable(format!("{what}; the node's log has the cause"))
+}

@@ -1,0 +1,245 @@
+//! Parses the provider file: one TOML table per external provider.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use toml::{Table, Value};
+
+use bascule_keyring::key_store::LOCAL_PROVIDER;
+
+use crate::credentials::read_text;
+use crate::folder::is_valid_name;
+use crate::limits::{NAME_LIMIT_BYTES, PROVIDERS_LIMIT_COUNT};
+
+/// The settings of one external provider.
+#[derive(Debug, Clone)]
+pub struct ProviderConfig {
+    pub(crate) name: String,
+    /// `None` allows every account.
+    pub(crate) accounts: Option<BTreeSet<u64>>,
+    pub(crate) kind: KindConfig,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum KindConfig {
+    Kms(KmsConfig),
+    Vault(VaultConfig),
+    Pkcs11(Pkcs11Config),
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Endpoint {
+    /// `host` or `host:port`.
+    pub(crate) authority: String,
+    pub(crate) ca_file: Option<PathBuf>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct KmsConfig {
+    pub(crate) endpoint: Endpoint,
+    pub(crate) region: String,
+    pub(crate) credentials_file: PathBuf,
+    pub(crate) profile: String,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct VaultConfig {
+    pub(crate) endpoint: Endpoint,
+    pub(crate) mount: String,
+    pub(crate) namespace: Option<String>,
+    pub(crate) token_file: PathBuf,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Pkcs11Config {
+    pub(crate) module: PathBuf,
+    pub(crate) token_label: String,
+    pub(crate) pin_file: PathBuf,
+}
+
+impl ProviderConfig {
+    /// The file with the provider's credentials, token or PIN.
+    #[must_use]
+    pub fn credentials_file(&self) -> &Path {
+        match &self.kind {
+            KindConfig::Kms(config) => &config.credentials_file,
+            KindConfig::Vault(config) => &config.token_file,
+            KindConfig::Pkcs11(config) => &config.pin_file,
+        }
+    }
+}
+
+/// Reads the provider file. Relative paths in it start at its folder.
+///
+/// # Errors
+/// Fails with a description of the first problem.
+pub fn load(path: &Path) -> Result<Vec<ProviderConfig>, String> {
+    let unreadable = |error| format!("cannot read the file: {error}");
+    let path = std::path::absolute(path).map_err(unreadable)?;
+    parse(&read_text(&path).map_err(unreadable)?, path.parent().unwrap_or(&path))
+}
+
+fn parse(text: &str, folder: &Path) -> Result<Vec<ProviderConfig>, String> {
+    // The library's full message quotes the line, which may hold a secret that was put there by mistake.
+    let tables: Table = toml::from_str(text).map_err(|error| {
+        let before = text.bytes().take(error.span().map_or(0, |span| span.start));
+        format!("line {}: {}", before.filter(|byte| *byte == b'\n').count() + 1, error.message())
+    })?;
+    if tables.len() > PROVIDERS_LIMIT_COUNT {
+        return Err(format!("there are {} providers; the limit is {PROVIDERS_LIMIT_COUNT}", tables.len()));
+    }
+    let each = |(name, value): (String, Value)| {
+        provider(&name, value, folder).map_err(|why| format!("provider `{name}`: {why}"))
+    };
+    tables.into_iter().map(each).collect()
+}
+
+fn provider(name: &str, value: Value, folder: &Path) -> Result<ProviderConfig, String> {
+    let Value::Table(table) = value else {
+        return Err("expected a table; start each provider with a line such as `[my-vault]`".to_owned());
+    };
+    if !is_valid_name(name) || name == LOCAL_PROVIDER {
+        return Err(format!(
+            "a name has 1 to {NAME_LIMIT_BYTES} lowercase letters, digits and hyphens, and is not `{LOCAL_PROVIDER}`"
+        ));
+    }
+    let mut fields = Fields { table, folder };
+    let kind = match required("type", fields.text("type")?)?.as_str() {
+        "aws-kms" => KindConfig::Kms(KmsConfig {
+            endpoint: fields.endpoint()?,
+            region: required("region", fields.identifier("region")?)?,
+            credentials_file: required("credentials_file", fields.path("credentials_file")?)?,
+            profile: fields.text("profile")?.unwrap_or_else(|| "default".to_owned()),
+        }),
+        "vault" => KindConfig::Vault(VaultConfig {
+            endpoint: fields.endpoint()?,
+            mount: fields.identifier("mount")?.unwrap_or_else(|| "transit".to_owned()),
+            namespace: fields.identifier("namespace")?,
+            token_file: required("token_file", fields.path("token_file")?)?,
+        }),
+        "pkcs11" => KindConfig::Pkcs11(Pkcs11Config {
+            module: required("module", fields.path("module")?)?,
+            token_label: required("token_label", fields.text("token_label")?)?,
+            pin_file: required("pin_file", fields.path("pin_file")?)?,
+        }),
+        other => return Err(format!("`type` is `{other}`, but must be `aws-kms`, `vault` or `pkcs11`")),
+    };
+    let accounts = fields.accounts()?;
+    match fields.table.keys().next() {
+        Some(unknown) => Err(format!("`{unknown}` is not a setting of this type of provider")),
+        None => Ok(ProviderConfig { name: name.to_owned(), accounts, kind }),
+    }
+}
+
+fn required<T>(name: &str, value: Option<T>) -> Result<T, String> {
+    value.ok_or_else(|| format!("`{name}` is required"))
+}
+
+/// The settings of a provider that have not been read yet.
+struct Fields<'a> {
+    table: Table,
+    folder: &'a Path,
+}
+
+impl Fields<'_> {
+    fn text(&mut self, name: &str) -> Result<Option<String>, String> {
+        match self.table.remove(name) {
+            None => Ok(None),
+            Some(Value::String(text)) if !text.is_empty() => Ok(Some(text)),
+            Some(_) => Err(format!("`{name}` must be a string that is not empty")),
+        }
+    }
+
+    /// Reads text that goes into a URL or header.
+    fn identifier(&mut self, name: &str) -> Result<Option<String>, String> {
+        let Some(text) = self.text(name)? else { return Ok(None) };
+        let trimmed = text.trim_matches('/');
+        if trimmed.is_empty() || !text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_./".contains(&byte)) {
+            return Err(format!("`{name}` is `{text}`, but must be a name made of `A-Z a-z 0-9 - _ . /`"));
+        }
+        Ok(Some(trimmed.to_owned()))
+    }
+
+    fn path(&mut self, name: &str) -> Result<Option<PathBuf>, String> {
+        match self.text(name)? {
+            Some(text) if text.starts_with(['~', '$']) => {
+                Err(format!("`{name}` is `{text}`, but `~` and variables are not expanded; write the full path"))
+            }
+            text => Ok(text.map(|text| self.folder.join(text))),
+        }
+    }
+
+    fn endpoint(&mut self) -> Result<Endpoint, String> {
+        let url = required("endpoint", self.text("endpoint")?)?;
+        let is_valid = |text: &&str| {
+            let parsed = text.parse::<http::uri::Authority>();
+            !text.contains('@')
+                && parsed.is_ok_and(|parsed| {
+                    !parsed.host().is_empty() && (parsed.host() == *text || parsed.port().is_some())
+                })
+        };
+        let authority = url.trim_end_matches('/').strip_prefix("https://").filter(is_valid);
+        let authority = authority.ok_or("`endpoint` must be `https://HOST` or `https://HOST:PORT`")?.to_owned();
+        Ok(Endpoint { authority, ca_file: self.path("ca_file")? })
+    }
+
+    fn accounts(&mut self) -> Result<Option<BTreeSet<u64>>, String> {
+        let invalid = || r#"`accounts` must list 12-digit account ids in quotes, or be `["*"]` for all"#.to_owned();
+        let Some(Value::Array(items)) = self.table.remove("accounts") else { return Err(invalid()) };
+        if matches!(&items[..], [Value::String(only)] if only == "*") {
+            return Ok(None);
+        }
+        let id = |item: &Value| item.as_str().filter(|id| id.len() == 12 && !id.starts_with('+'))?.parse::<u64>().ok();
+        items.iter().map(id).collect::<Option<_>>().map(Some).ok_or_else(invalid)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const VAULT: &str = "[v]\ntype = 'vault'\nendpoint = 'https://localhost:8200/'\ntoken_file = 'token'\naccounts = ['000000000007']\n";
+
+    #[test]
+    fn a_file_from_windows_is_read_with_defaults_and_relative_paths() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!("\u{feff}{}", VAULT.replace('\n', "\r\n"))).unwrap();
+        let provider = load(file.path()).unwrap().remove(0);
+        assert_eq!(provider.credentials_file(), file.path().with_file_name("token"));
+        assert_eq!(provider.accounts, Some(BTreeSet::from([7])));
+        let KindConfig::Vault(vault) = provider.kind else { panic!("not Vault") };
+        assert_eq!((vault.endpoint.authority.as_str(), vault.mount.as_str()), ("localhost:8200", "transit"));
+    }
+
+    #[test]
+    fn mistakes_are_named_without_quoting_secrets() {
+        for (from, to, expected) in [
+            ("[v]", "[local]", "is not `local`"),
+            ("[v]", "", "expected a table"),
+            ("[v]", "[v]\ntoken = 'hunter2'", "`token` is not a setting"),
+            ("[v]", "[v]\ntoken = hunter2", "line 2"),
+            ("[v]", "[v]\nmount = 'a?b'", "`mount` is `a?b`"),
+            ("'vault'", "'tpm'", "`type` is `tpm`"),
+            ("'vault'", "'aws-kms'", "`region` is required"),
+            ("https", "http", "`endpoint` must be"),
+            ("8200", "82000", "`endpoint` must be"),
+            ("8200", "8200/v1", "`endpoint` must be"),
+            ("localhost", "me:hunter2@localhost", "`endpoint` must be"),
+            ("'token'", "'~/token'", "not expanded"),
+            ("'000000000007'", "7", "`accounts` must"),
+            ("accounts", "#", "`accounts` must"),
+        ] {
+            let error = parse(&VAULT.replace(from, to), Path::new("/")).unwrap_err();
+            assert!(error.contains(expected) && !error.contains("hunter2"), "{to}: {error}");
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn an_edited_file_never_opens_a_provider_to_all_accounts(at in 0..VAULT.len(), inserted in "[^*]{0,4}") {
+            let text = [&VAULT[..at], inserted.as_str(), &VAULT[at + 1..]].concat();
+            let providers = parse(&text, Path::new("/")).unwrap_or_default();
+            proptest::prop_assert!(providers.iter().all(|provider| provider.accounts.is_some()));
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! The clock, randomness and threads that providers use.
+
+use std::sync::Arc;
+
+use tokio::sync::oneshot;
+
+use bascule_keyring::key_store::StoreError;
+use bascule_model::ambient::{Clock, Entropy, Spawn, TaskKind};
+
+/// What providers need from the process.
+#[derive(Clone)]
+pub struct ProviderEnv {
+    /// The clock.
+    pub clock: Arc<dyn Clock>,
+    /// Randomness for keys and nonces.
+    pub entropy: Arc<dyn Entropy>,
+    /// Spawns tasks.
+    pub spawn: Arc<dyn Spawn>,
+}
+
+/// Runs `work` on a thread that may block.
+pub(crate) async fn blocking<T: Send + 'static>(
+    spawn: &dyn Spawn,
+    work: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
+) -> Result<T, StoreError> {
+    let (done, result) = oneshot::channel();
+    spawn.block(TaskKind::Call, Box::new(move || drop(done.send(work()))));
+    result.await.map_err(|_| StoreError::Unavailable("the call was interrupted".to_owned()))?
+}

@@ -1,0 +1,99 @@
+//! Exchanges JSON with a provider over HTTPS.
+
+use std::sync::Arc;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use bytes::Bytes;
+use http_body_util::Full;
+use serde_json::Value;
+use zeroize::{Zeroize, Zeroizing};
+
+use bascule_keyring::key_store::StoreError;
+use bascule_keyring::secret::Secret;
+use bascule_pki::client::{Roots, outbound};
+use bascule_targets::egress::Egress;
+use bascule_targets::http::{Http, HttpFailure};
+
+use crate::backend::{logged, malformed_response, unavailable};
+use crate::config::Endpoint;
+use crate::env::ProviderEnv;
+use crate::limits::DOCUMENT_LIMIT_BYTES;
+
+/// A JSON document whose strings are zeroed on drop, since it may hold a data key.
+pub(crate) struct Document(pub(crate) Value);
+
+impl Document {
+    /// Returns the string at a JSON pointer.
+    pub(crate) fn text(&self, pointer: &str) -> Result<&str, StoreError> {
+        self.0.pointer(pointer).and_then(Value::as_str).ok_or_else(malformed_response)
+    }
+
+    /// Decodes the Base64 string at a JSON pointer.
+    pub(crate) fn bytes(&self, pointer: &str) -> Result<Vec<u8>, StoreError> {
+        BASE64_STANDARD.decode(self.text(pointer)?).map_err(|_| malformed_response())
+    }
+
+    pub(crate) fn secret(&self, pointer: &str) -> Result<Secret, StoreError> {
+        Secret::from_slice(&Zeroizing::new(self.bytes(pointer)?)).ok_or_else(malformed_response)
+    }
+
+    /// Encodes the document as a request body. `null` gives an empty body.
+    pub(crate) fn into_body(self) -> Bytes {
+        if self.0.is_null() { Bytes::new() } else { Bytes::from_owner(Zeroizing::new(self.0.to_string().into_bytes())) }
+    }
+}
+
+impl Drop for Document {
+    fn drop(&mut self) {
+        fn wipe(value: &mut Value) {
+            match value {
+                Value::String(text) => text.zeroize(),
+                Value::Object(members) => members.values_mut().for_each(wipe),
+                _ => {}
+            }
+        }
+        wipe(&mut self.0);
+    }
+}
+
+/// The client for one provider. It follows no redirects and uses no proxy.
+pub(crate) struct JsonClient(Http);
+
+impl JsonClient {
+    pub(crate) fn new(endpoint: &Endpoint, env: &ProviderEnv) -> Result<Self, String> {
+        let read = |path: &std::path::PathBuf| {
+            bascule_pki::pem::read(path).map_err(|error| format!("cannot read `ca_file` `{}`: {error}", path.display()))
+        };
+        let bundle = endpoint.ca_file.as_ref().map(read).transpose()?;
+        let roots = bundle.as_deref().map_or(Roots::System, Roots::Only);
+        let tls = outbound(roots, &env.clock)
+            .map_err(|error| format!("no usable CA certificate; check `ca_file`: {error}"))?;
+        // Unlike a target's address, this one comes from the operator, so it may be private.
+        let egress = Egress::new(vec!["0.0.0.0/0".to_owned(), "::/0".to_owned()]).map_err(|error| error.to_string())?;
+        Ok(Self(Http::new(tls, egress, Arc::clone(&env.spawn))))
+    }
+
+    /// Returns the status and the body, which is `null` unless it is JSON. A status that may pass by itself is an error.
+    pub(crate) async fn send(
+        &self,
+        request: http::request::Builder,
+        body: Bytes,
+    ) -> Result<(u16, Document), StoreError> {
+        let request =
+            request.body(Full::new(body)).map_err(|_| unavailable("its credentials contain invalid characters"))?;
+        let host = request.uri().host().unwrap_or_default().to_owned();
+        let response = self.0.call(request, DOCUMENT_LIMIT_BYTES).await.map_err(|failure| match failure {
+            HttpFailure::Timeout => unavailable("it did not respond in time"),
+            HttpFailure::Connection(why) | HttpFailure::Forbidden(why) => {
+                logged("it cannot be reached", format!("{host}: {why}"))
+            }
+            HttpFailure::PrivateAddress(address) => logged("it cannot be reached", address),
+        })?;
+        match response.status {
+            status @ (200..=299 | 400..=405) => {
+                Ok((status, Document(serde_json::from_slice(&response.body).unwrap_or_default())))
+            }
+            status => Err(unavailable(format!("it responded with HTTP status {status}"))),
+        }
+    }
+}

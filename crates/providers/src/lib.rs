@@ -1,0 +1,20 @@
+//! Providers of customer-managed keys: local files, AWS KMS, Vault Transit and PKCS#11.
+//!
+//! In: the operator's provider file; data keys to wrap or unwrap; key files from other members.
+//! Out: the `KeyStores` and `KeyFiles` ports of `bascule_keyring::key_store`.
+//! Never: uses a key of another account, looks for credentials outside the configured files, caches a key, or accepts
+//! a key file again after it was destroyed.
+
+mod aws_kms;
+mod backend;
+pub mod config;
+mod credentials;
+pub mod env;
+pub mod folder;
+mod https;
+mod limits;
+mod local;
+mod pkcs11;
+pub mod registry;
+pub mod transfer;
+mod vault;

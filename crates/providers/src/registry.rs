@@ -1,0 +1,184 @@
+//! Finds providers by name, restricts each account to its own keys, and adds timeouts and metrics to every call.
+//!
+//! A key's reference is `ACCOUNT/IDENTIFIER`, where the identifier is the provider's.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use opentelemetry::KeyValue;
+use opentelemetry::metrics::{Counter, Histogram, Meter};
+use tokio::sync::Semaphore;
+
+use bascule_keyring::key_store::{Destruction, KeyFiles, KeyStore, KeyStores, LOCAL_PROVIDER, StoreError, StoreFuture};
+use bascule_keyring::provider::{KeyContext, WrappedKey};
+use bascule_keyring::secret::{KeyId, Secret};
+use bascule_model::ambient::Clock;
+use bascule_model::id::ClusterId;
+
+use crate::aws_kms::AwsKms;
+use crate::backend::{Backend, malformed_response, refused, unavailable};
+use crate::config::{KindConfig, ProviderConfig};
+use crate::env::ProviderEnv;
+use crate::limits::{CALL_LIMIT_MS, IDENTIFIER_LIMIT_BYTES, NAME_LIMIT_BYTES, PROVIDER_LIMIT_CALLS};
+use crate::local::Local;
+use crate::pkcs11::Hsm;
+use crate::vault::Vault;
+
+/// The providers of a node.
+pub struct Registry(BTreeMap<String, Arc<Provider>>);
+
+struct Provider {
+    name: String,
+    accounts: Option<BTreeSet<u64>>,
+    backend: Arc<dyn Backend>,
+    slots: Semaphore,
+    cluster: ClusterId,
+    clock: Arc<dyn Clock>,
+    metrics: OnceLock<(Counter<u64>, Histogram<f64>)>,
+}
+
+impl Registry {
+    /// Sets up the local provider and the external ones, without contacting any.
+    ///
+    /// # Errors
+    /// Fails if a provider's CA file or module is missing or invalid.
+    pub fn new(
+        cluster: ClusterId,
+        external: Vec<ProviderConfig>,
+        files: Arc<dyn KeyFiles>,
+        env: &ProviderEnv,
+    ) -> Result<Self, String> {
+        let mut providers = BTreeMap::new();
+        let mut add = |name: String, accounts, backend: Arc<dyn Backend>| {
+            let (slots, clock) = (Semaphore::new(PROVIDER_LIMIT_CALLS), Arc::clone(&env.clock));
+            providers.insert(
+                name.clone(),
+                Arc::new(Provider { name, accounts, backend, slots, cluster, clock, metrics: OnceLock::new() }),
+            );
+        };
+        add(LOCAL_PROVIDER.to_owned(), None, Arc::new(Local { files, entropy: Arc::clone(&env.entropy) }));
+        for ProviderConfig { name, accounts, kind } in external {
+            let backend = match kind {
+                KindConfig::Kms(config) => AwsKms::open(config, env),
+                KindConfig::Vault(config) => Vault::open(config, env),
+                KindConfig::Pkcs11(config) => Hsm::open(config, env),
+            };
+            let backend = backend.map_err(|why| format!("provider `{name}`: {why}"))?;
+            add(name, accounts, backend);
+        }
+        Ok(Self(providers))
+    }
+
+    /// Starts recording metrics.
+    pub fn record_metrics(&self, meter: &Meter) {
+        let calls = meter.u64_counter("bascule.key_provider.calls").with_description("Calls to key providers.").build();
+        let durations = meter
+            .f64_histogram("bascule.key_provider.call.duration")
+            .with_description("Duration of a call to a key provider.")
+            .with_unit("s")
+            .build();
+        for provider in self.0.values() {
+            provider.metrics.get_or_init(|| (calls.clone(), durations.clone()));
+        }
+    }
+}
+
+impl KeyStores for Registry {
+    fn get(&self, name: &str, account: u64) -> Result<Arc<dyn KeyStore>, StoreError> {
+        let is_allowed =
+            |provider: &&Arc<Provider>| provider.accounts.as_ref().is_none_or(|accounts| accounts.contains(&account));
+        if let Some(provider) = self.0.get(name).filter(is_allowed) {
+            return Ok(Arc::new(AccountStore { provider: Arc::clone(provider), account: format!("{account:012}") }));
+        }
+        let allowed: Vec<&str> = self.0.values().filter(is_allowed).map(|provider| provider.name.as_str()).collect();
+        Err(StoreError::NotConfigured(format!(
+            "this node has no key provider `{name:.NAME_LIMIT_BYTES$}` for account {account:012}; it has: {}. An operator can add one in `keys.providers`",
+            allowed.join(", ")
+        )))
+    }
+}
+
+impl Provider {
+    async fn call<T>(&self, operation: &'static str, work: StoreFuture<'_, T>) -> Result<T, StoreError> {
+        let (name, began) = (&self.name, self.clock.boot());
+        let limited = async {
+            let _slot = self.slots.acquire().await;
+            work.await
+        };
+        let result = tokio::time::timeout(Duration::from_millis(CALL_LIMIT_MS), limited).await;
+        let (outcome, result) = match result.unwrap_or_else(|_| Err(unavailable("it did not respond in time"))) {
+            Ok(value) => ("ok", Ok(value)),
+            Err(StoreError::Refused(why)) => ("refused", Err(refused(format!("key provider `{name}` refused: {why}")))),
+            Err(why) => ("unavailable", Err(unavailable(format!("key provider `{name}` is unavailable: {why}")))),
+        };
+        if let Some((calls, durations)) = self.metrics.get() {
+            let labels = [
+                KeyValue::new("provider", name.clone()),
+                KeyValue::new("operation", operation),
+                KeyValue::new("outcome", outcome),
+            ];
+            calls.add(1, &labels);
+            durations.record(Duration::from_millis(self.clock.boot().since(began)).as_secs_f64(), &labels[..1]);
+        }
+        result
+    }
+}
+
+struct AccountStore {
+    provider: Arc<Provider>,
+    account: String,
+}
+
+impl AccountStore {
+    fn identifier<'a>(&self, reference: &'a str) -> Result<&'a str, StoreError> {
+        match reference.split_once('/') {
+            Some((account, identifier)) if account == self.account => Ok(identifier),
+            _ => Err(refused("the key belongs to another account")),
+        }
+    }
+}
+
+impl KeyStore for AccountStore {
+    fn create(&self, id: KeyId) -> StoreFuture<'_, String> {
+        Box::pin(async move {
+            let name = format!("bascule-{}-{}-{id}", hex::encode(self.provider.cluster.0), self.account);
+            let identifier = self.provider.call("create", self.provider.backend.create(&name)).await?;
+            if identifier.len() > IDENTIFIER_LIMIT_BYTES {
+                return Err(malformed_response());
+            }
+            Ok(format!("{}/{identifier}", self.account))
+        })
+    }
+
+    fn wrap<'a>(
+        &'a self,
+        reference: &'a str,
+        context: &'a KeyContext,
+        secret: &'a Secret,
+    ) -> StoreFuture<'a, WrappedKey> {
+        Box::pin(async move {
+            let key = self.identifier(reference)?;
+            self.provider.call("wrap", self.provider.backend.wrap(key, context, secret)).await
+        })
+    }
+
+    fn unwrap<'a>(
+        &'a self,
+        reference: &'a str,
+        context: &'a KeyContext,
+        wrapped: &'a WrappedKey,
+    ) -> StoreFuture<'a, Secret> {
+        Box::pin(async move {
+            let key = self.identifier(reference)?;
+            self.provider.call("unwrap", self.provider.backend.unwrap(key, context, wrapped)).await
+        })
+    }
+
+    fn destroy<'a>(&'a self, reference: &'a str) -> StoreFuture<'a, Destruction> {
+        Box::pin(async move {
+            let key = self.identifier(reference)?;
+            self.provider.call("destroy", self.provider.backend.destroy(key)).await
+        })
+    }
+}
