@@ -88,7 +88,8 @@ fn text(page: &Page<'_>) -> String {
         CampaignName::PowerCut => {
             "The daemon's folder lies on an ext4 of its own, which is shut down without a flush (`EXT4_IOC_SHUTDOWN`) under 8\n\
              producers: synced bytes stay, all others are gone. After three of four cuts the ends of log files and manifests that\n\
-             were written and never synced come back with zeroed pages, torn, or short. Then a start on what is left."
+             were written and never synced come back with zeroed pages, torn, or short; a log without such an end gets a torn\n\
+             record. Then a start on what is left."
         }
     };
     let control = if *planted {

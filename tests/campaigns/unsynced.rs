@@ -6,29 +6,33 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Write;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use bascule_tests::Outcome;
 use bascule_tests::chance::TestRng;
+use bascule_tests::wait::WAIT_TIMEOUT;
 
 const PAGE_BYTES: usize = 4_096;
 
-/// The content of the databases' append-only files before a power cut.
+/// The content of the databases' logs and manifests before a power cut.
 pub struct UnsyncedFiles(BTreeMap<PathBuf, Vec<u8>>);
 
 impl UnsyncedFiles {
-    /// Reads the files, including unsynced data. The daemon must not write meanwhile.
+    /// Reads the files, including unsynced data. The daemon `pid` must have been sent SIGSTOP.
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn read(data: &Path) -> Outcome<Self> {
+    pub fn read(pid: u32, data: &Path) -> Outcome<Self> {
+        wait_until_stopped(pid)?;
         let mut files = BTreeMap::new();
         for folder in ["log", "tables"].map(|name| data.join(name)) {
             for entry in fs::read_dir(&folder).with_context(|| folder.display().to_string())? {
                 let path = entry?.path();
                 let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-                if name.ends_with(".log") || name.starts_with("MANIFEST-") {
+                if name.ends_with(".segment") || name.ends_with(".log") || name.starts_with("MANIFEST-") {
                     files.insert(path.clone(), fs::read(&path)?);
                 }
             }
@@ -42,19 +46,61 @@ impl UnsyncedFiles {
     /// Fails on an I/O error.
     pub fn restore_corrupted(self, rng: &mut TestRng) -> Outcome<u64> {
         let mut count = 0;
-        for (path, written) in self.0 {
+        let newest = self.0.keys().rfind(|path| path.extension().is_some_and(|end| end == "segment")).cloned();
+        for (path, mut written) in self.0 {
             // A file whose directory entry was not synced is gone entirely.
             let Ok(left) = fs::read(&path) else { continue };
             let synced = left.iter().zip(&written).take_while(|(left, written)| left == written).count();
             if synced < written.len() {
+                // A segment is longer than its records, so aim at the part that was changed.
+                let changed = (synced..written.len()).rfind(|at| written[*at] != left.get(*at).copied().unwrap_or(0));
+                let rest = written.split_off(changed.unwrap_or(synced) + 1);
+                let length = written.len();
+                let mut bytes = damaged(written, synced, rng);
+                if bytes.len() == length {
+                    bytes.extend(rest);
+                }
                 let mut file = File::create(&path)?;
-                file.write_all(&damaged(written, synced, rng))?;
+                file.write_all(&bytes)?;
                 file.sync_all()?;
+                count += 1;
+            } else if Some(&path) == newest.as_ref() {
+                add_torn_record(&path, &left, rng)?;
                 count += 1;
             }
         }
         Ok(count)
     }
+}
+
+/// Waits until all threads of a process have stopped. Until then, one could still write and acknowledge something.
+fn wait_until_stopped(pid: u32) -> Outcome {
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    let runs =
+        |thread: fs::DirEntry| fs::read_to_string(thread.path().join("stat")).is_ok_and(|stat| !stat.contains(") T "));
+    while fs::read_dir(format!("/proc/{pid}/task"))?.flatten().any(runs) {
+        ensure!(Instant::now() < deadline, "the daemon did not stop");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    Ok(())
+}
+
+/// Adds a partly written record after the last one. A stopping process finishes its sync, so it rarely leaves one.
+fn add_torn_record(path: &Path, segment: &[u8], rng: &mut TestRng) -> Outcome {
+    const HEADER_BYTES: usize = 28;
+    let number: u64 = path.file_stem().unwrap_or_default().to_string_lossy().parse()?;
+    let position = |offset: usize| [&number.to_be_bytes()[..], &(offset as u32).to_be_bytes()].concat();
+    let mut end = 0;
+    while let Some(header) = segment.get(end..end + HEADER_BYTES).filter(|header| header[4..16] == position(end)) {
+        end += HEADER_BYTES + u32::from_be_bytes(header[24..].try_into()?) as usize;
+    }
+    let length = rng.below(20_000) as u32;
+    let mut record = vec![0x77; HEADER_BYTES + length as usize];
+    record[4..16].copy_from_slice(&position(end));
+    record[24..HEADER_BYTES].copy_from_slice(&length.to_be_bytes());
+    let file = File::options().write(true).open(path)?;
+    file.write_all_at(&damaged(record, 0, rng), end as u64)?;
+    Ok(file.sync_all()?)
 }
 
 /// Randomly corrupts the bytes after offset `synced`.

@@ -1,4 +1,4 @@
-//! Tests replication on real storage: openraft's storage suite on encrypted RocksDB, and recovery of a group from disk.
+//! Tests replication on real storage: openraft's storage suite on encrypted files, and recovery of a group from disk.
 
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
@@ -32,7 +32,8 @@ use bascule_statemachine::table_ids::Table;
 use bascule_storage::marker::MarkerFile;
 
 use bascule_storage::encryption::{KeyringCipher, StorageCipher};
-use bascule_storage::raftlog::rocks::RocksDisk;
+use bascule_storage::limits::SEGMENT_BYTES;
+use bascule_storage::raftlog::segments::{SegmentDisk, SystemFolder};
 use bascule_storage::raftlog::{Disk, LogOptions, Logs, SyncMode};
 use bascule_storage::tables::{Compression, Database};
 
@@ -132,16 +133,9 @@ fn open(folder: &Path, run: u64) -> Disks {
     for name in ["log", "tables"] {
         std::fs::create_dir_all(folder.join(name)).unwrap();
     }
-    // The database lock is released shortly after the last reference is dropped.
-    let mut tries = 0;
-    let disk: Arc<dyn Disk> = loop {
-        tries += 1;
-        match RocksDisk::open(&folder.join("log")) {
-            Ok(rocks) => break Arc::new(rocks),
-            Err(error) => assert!(tries < 500, "{error:?}"),
-        }
-        std::thread::sleep(Duration::from_millis(10));
-    };
+    let (disk, _) = SegmentDisk::open(SystemFolder::at(&folder.join("log")), SEGMENT_BYTES).unwrap();
+    disk.start_writing().unwrap();
+    let disk: Arc<dyn Disk> = Arc::new(disk);
     let released = Arc::downgrade(&disk);
     let tables =
         Database::open(&folder.join("tables"), Arc::clone(&disk), Arc::clone(&seal), Compression::Off).unwrap();
@@ -175,7 +169,7 @@ impl StoreBuilder<Types, LogStore, GroupMachine<Recorder>, TempDir> for Builder 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn openraft_storage_suite_passes_on_rocksdb() {
+async fn openraft_storage_suite_passes_on_real_files() {
     Suite::test_all(Builder).await.unwrap();
 }
 

@@ -103,6 +103,7 @@ impl JoinHandler {
             root_key: handed.root_key,
             wrapped_keys: handed.wrapped_keys,
             members: self.members(),
+            level: self.level(),
         })
     }
 
@@ -143,7 +144,7 @@ impl JoinHandler {
                 request.format
             )));
         }
-        let level = self.view_store.current().cluster.as_ref().map_or(0, |cluster| cluster.level);
+        let level = self.level();
         if request.highest_level < level {
             return Err(invalid(format!(
                 "this cluster is at feature level {level}, but the new node supports only levels up to {}: \
@@ -156,6 +157,10 @@ impl JoinHandler {
             return Err(invalid(format!("`peers.address` `{}`: {why}", request.address)));
         }
         request.token_secret.as_ref().try_into().map_err(|_| JoinRefusal::Denied)
+    }
+
+    fn level(&self) -> u32 {
+        self.view_store.current().cluster.as_ref().map_or(0, |cluster| cluster.level)
     }
 
     fn members(&self) -> Vec<Member> {

@@ -18,7 +18,7 @@ use bascule_storage::encryption::StorageCipher;
 use bascule_storage::error::Error as StorageError;
 use bascule_storage::marker::MarkerFile;
 use bascule_storage::raftlog::{Disk, LogOptions, Logs, SyncMode};
-use bascule_storage::recovery::{self, OpenDatabases, RecoveryOptions, StoragePaths};
+use bascule_storage::recovery::{OpenDatabases, RecoveryOptions, StoragePaths};
 use bascule_storage::stamp::StorageOwner;
 use bascule_storage::tables::{Compression, Database};
 use bytes::Bytes;
@@ -27,6 +27,7 @@ use opentelemetry::metrics::Meter;
 use crate::data_dir::{self, DataDir, NodeIdentity};
 use crate::error::Error;
 use crate::limits::{CLOSE_POLL_LIMIT_COUNT, CLOSE_POLL_MS, DAMAGE_POLL_MS};
+use crate::log_format;
 
 /// What to do if the log lacks writes that the sync marker records as durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,11 +109,10 @@ impl Databases {
             error => Error::Storage(error),
         };
         let terms = open_options(identity, cipher, (accept_loss, compression), &is_multi_node);
-        let OpenDatabases { log: disk, tables, stamp } =
-            recovery::open(&storage_paths(folder.path()), &terms).map_err(refused)?;
+        let OpenDatabases { log: disk, log_damage, tables, stamp } =
+            log_format::open(&storage_paths(folder.path()), &terms, identity.begun).map_err(refused)?;
         check_feature_level(&tables, folder)?;
-        let damage = [disk.damage().clone(), tables.damage().clone()];
-        let disk: Arc<dyn Disk> = disk;
+        let damage = [log_damage, tables.damage().clone()];
         let held = Arc::downgrade(&disk);
         let tables = Arc::new(tables);
         let row_memory_bytes = std::env::var_os("BASCULE_TMP_NO_ROWS").map_or(row_memory_bytes, |_| 0); // TMP

@@ -34,6 +34,7 @@ use crate::data_dir::{self, DataDir, InitState, NodeIdentity};
 use crate::error::{Error, file};
 use crate::init;
 use crate::limits::{GROUPS_LIMIT_COUNT, TOKEN_LIMIT_BYTES};
+use crate::log_format;
 use crate::peer_addresses::{self, PeerAddresses};
 use crate::system::{self, LeaderTaskLifetime, System, TaskMonitor, TaskSpawner};
 
@@ -153,6 +154,7 @@ struct NodeCredentials {
     root_key: Secret,
     wrapped_keys: Vec<u8>,
     members: PeerAddresses,
+    level: u32,
 }
 
 impl NodeCredentials {
@@ -197,6 +199,7 @@ impl NodeCredentials {
             authority,
             revocations: answer.revocations,
             wrapped_keys: answer.wrapped_keys.to_vec(),
+            level: answer.level,
             members: answer.members.into_iter().map(|member| (NodeId(member.node), member.address)).collect(),
         })
     }
@@ -226,6 +229,7 @@ impl NodeCredentials {
             issuer.server(&settings.tls.names, WriteMode::Create)?;
         }
         peer_addresses::write(folder.path(), &self.members).map_err(file("written", folder.path()))?;
+        log_format::select(&folder.log(), self.level)?;
         folder.set_identity(&self.identity)
     }
 }

@@ -54,6 +54,7 @@ mod init;
 mod join;
 mod key_providers;
 mod limits;
+mod log_format;
 mod log_target;
 mod node;
 mod node_settings;

@@ -133,13 +133,8 @@ pub enum Error {
         log: Option<u64>,
     },
     /// Records after the damage show that the damaged data had been synced.
-    #[error("the log database is damaged at sequence number {first}, but everything up to {synced} was synced")]
-    SyncedDamaged {
-        /// The first unreadable sequence number.
-        first: u64,
-        /// The last synced sequence number.
-        synced: u64,
-    },
+    #[error("the log database has lost records that were synced")]
+    SyncedDamaged,
     /// The log's vote or last synced record differs from the marker's.
     #[error("the {what} of {group} is not the one that was synced")]
     MarkerMismatch {
@@ -171,7 +166,7 @@ impl Error {
             | Self::MarkerMissing
             | Self::LogBehindMarker { .. }
             | Self::MarkerMismatch { .. }
-            | Self::SyncedDamaged { .. }
+            | Self::SyncedDamaged
             | Self::StaleCopy { .. }
             | Self::TablesAhead { .. } => true,
             _ => false,

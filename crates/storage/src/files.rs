@@ -33,7 +33,7 @@ impl FileOffset {
     }
 }
 
-fn failed(path: &Path) -> impl Fn(io::Error) -> Error {
+pub(crate) fn failed(path: &Path) -> impl Fn(io::Error) -> Error {
     let path = path.to_owned();
     move |error| Error::Open { what: "database", why: format!("`{}`: {error}", path.display()) }
 }
@@ -100,13 +100,11 @@ impl DatabaseFiles {
         self.manifest.last_sequence.max(next.saturating_sub(1))
     }
 
-    /// Checks whether later records show that the damaged data had been synced. If so, returns the first lost and the
-    /// last synced sequence number.
+    /// Returns whether later records show that the damaged data had been synced.
     #[must_use]
-    pub fn synced_after_damage(&self) -> Option<(u64, u64)> {
-        let wal = self.wal.as_ref().filter(|wal| wal.damage.is_some())?;
-        let next = wal.next.unwrap_or(self.manifest.last_sequence + 1);
-        (wal.synced >= next).then_some((next, wal.synced))
+    pub fn is_damage_synced(&self) -> bool {
+        let wal = self.wal.as_ref().filter(|wal| wal.damage.is_some());
+        wal.is_some_and(|wal| wal.synced >= wal.next.unwrap_or(self.manifest.last_sequence + 1))
     }
 
     /// Returns the files to truncate, with their new lengths, and the files to delete.

@@ -1,4 +1,4 @@
-//! On-disk storage: one RocksDB for the Raft logs of all groups, another for their tables, and the `synced` marker.
+//! On-disk storage: one log for all Raft groups, a RocksDB for their tables, and the `synced` marker.
 //!
 //! In: records, votes, batches of rows and chunks of snapshots, through the ports of `statemachine`.
 //! Out: the stored data, verified on every read; callbacks when writes are durable.
@@ -21,5 +21,7 @@ pub mod row;
 pub mod snapshots;
 pub mod stamp;
 pub mod tables;
+#[cfg(test)]
+mod test_rng;
 #[cfg(test)]
 mod tests;

@@ -13,6 +13,24 @@ pub const SYNC_WAIT_MS: u64 = 1_000;
 pub const MARKER_SLOT_BYTES: usize = 64 * 1024;
 /// Maximum size of a snapshot chunk, including its header. A larger row gets a chunk of its own.
 pub const CHUNK_BYTES: usize = 1024 * 1024;
+/// Size at which the log continues in a new segment. A larger record gets a segment of its own.
+pub const SEGMENT_BYTES: usize = 16 * 1024 * 1024;
+/// Maximum size of one write to the segment log, which keeps offsets within 32 bits.
+pub const SEGMENT_RECORD_BYTES: usize = 1024 * 1024 * 1024;
+/// Buffered bytes above which a writer writes the buffer itself, which bounds memory on a slow disk.
+pub const SEGMENT_BUFFER_BYTES: usize = 8 * 1024 * 1024;
+/// Maximum number of zeros written at once ahead of the records in a new segment file.
+pub const SEGMENT_GROWTH_BYTES: usize = 1024 * 1024;
+/// How much of an old segment is copied between two syncs.
+pub const SEGMENT_COPY_BYTES: usize = 512 * 1024;
+/// The oldest segment is removed once its remaining entries take at most one in this many of its bytes.
+pub const SEGMENT_SPARSE_PART: usize = 32;
+/// By how many segments the log may exceed twice the size of its entries.
+pub const SEGMENT_SLACK_COUNT: usize = 4;
+/// Maximum number of removed segments kept for reuse. Under even load, all groups purge at about the same time.
+pub const SEGMENT_SPARE_FILES: usize = 48;
+/// Maximum number of segment files kept open.
+pub const SEGMENT_OPEN_FILES: usize = 64;
 /// Memtable size of the log database. It is large so that entries are usually purged before they are flushed.
 pub const LOG_MEMTABLE_BYTES: usize = 64 * 1024 * 1024;
 /// Maximum number of memtables in the log database.

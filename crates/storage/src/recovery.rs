@@ -1,8 +1,8 @@
 //! Crash recovery: opens the databases, detects damaged or mismatched parts, and truncates unacknowledged writes.
 //!
-//! A power failure can leave unsynced writes torn, zeroed or missing, which may prevent RocksDB from opening. Recovery
-//! removes the damage and everything after it. It first tries this on a copy, whose log must still cover the `synced`
-//! marker and the tables; otherwise nothing is changed.
+//! A power failure can leave unsynced writes torn, zeroed or missing. Recovery removes the damage and everything after
+//! it. It first checks, for RocksDB on a copy, that the remaining log still covers the `synced` marker and the tables;
+//! otherwise nothing is changed.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -19,6 +19,7 @@ use crate::encryption::StorageCipher;
 use crate::error::Error;
 use crate::files::{self, DatabaseFiles, FileOffset};
 use crate::marker::{self, MarkerFile};
+use crate::raftlog::inspection::{InspectedLog, OpenLog};
 use crate::raftlog::rocks::RocksDisk;
 use crate::raftlog::state::{can_decrypt, check_applied, check_contiguous, find_loss, is_empty};
 use crate::raftlog::{Disk, DiskOp};
@@ -60,40 +61,42 @@ pub struct RecoveryOptions<'a> {
 /// The open databases.
 pub struct OpenDatabases {
     /// The log database.
-    pub log: Arc<RocksDisk>,
+    pub log: Arc<dyn Disk>,
+    /// Records the log's first corruption error.
+    pub log_damage: DamageTracker,
     /// The table database.
     pub tables: Database,
     /// The stamp to write to the marker.
     pub stamp: OwnerStamp,
 }
 
-/// Opens or creates both databases, recovering them if needed.
+/// Opens or creates both databases, recovering them if needed. A new log uses RocksDB, unless
+/// [`crate::raftlog::format::create_segment_log`] was called before.
 ///
 /// # Errors
 /// Fails if the data cannot be recovered safely, in which case nothing is truncated or dropped.
 pub fn open(paths: &StoragePaths, options: &RecoveryOptions<'_>) -> Result<OpenDatabases, Error> {
-    let log = files::inspect_log(&paths.log)?;
+    let log = InspectedLog::read(&paths.log)?;
     let tables = files::inspect_tables(&paths.tables)?;
-    let damaged: Vec<&DatabaseFiles> =
-        [&log, &tables].into_iter().flatten().filter(|found| found.damage().is_some()).collect();
-    // INVARIANT ST-1: a truncation is tried on a copy before it is applied.
-    if !damaged.is_empty() || log.as_ref().is_some_and(|log| may_be_incomplete(paths, log)) {
-        try_truncation(paths, options, log.as_ref(), tables.as_ref())?;
-        for found in damaged {
-            if let Some((FileOffset { file, position }, why)) = found.damage() {
-                tracing::warn!(
-                    file = %file.display(), position, why,
-                    "truncating the damaged end of a file; this is expected after a power failure"
-                );
-            }
-            found.truncate()?;
+    let cuts = cuts(&log, tables.as_ref());
+    // INVARIANT ST-1: a truncation is tried before it is applied.
+    if !cuts.is_empty() || log.may_be_incomplete(marker::read(&MarkerFile::at(&paths.marker)).ok().flatten()) {
+        try_truncation(paths, options, &log, tables.as_ref())?;
+        for (FileOffset { file, position }, why) in cuts {
+            tracing::warn!(
+                file = %file.display(), position, why,
+                "truncating the damaged end of a file; this is expected after a power failure"
+            );
         }
+        log.rocksdb_files().into_iter().chain(&tables).try_for_each(DatabaseFiles::truncate)?;
     }
-    let disk = Arc::new(RocksDisk::open(&paths.log)?);
-    let (switch, cipher) = (Arc::clone(&disk) as Arc<dyn Disk>, Arc::clone(&options.cipher));
+    let opened = log.open(|| RocksDisk::open(&paths.log))?;
+    let (switch, cipher) = (Arc::clone(&opened.disk), Arc::clone(&options.cipher));
     let database = Database::open_as_is(&paths.tables, switch, cipher, options.compression, OpenMode::Write);
-    let mut database = database.map_err(|error| with_damage(error, &[("log database", disk.damage())]))?;
-    let stamps = verify(paths, options, &disk, &database, log.as_ref())?;
+    let mut database = database.map_err(|error| with_damage(error, &[("log database", &opened.damage)]))?;
+    let stamps = verify(paths, options, &opened, &database, &log)?;
+    log.start_writing(&paths.log)?;
+    let OpenLog { disk, damage: log_damage } = opened;
     database.drop_stale()?;
     // INVARIANT ST-2: stamp the log first. The marker is stamped later, when the logs are opened.
     let stamp = stamps.next(options.owner);
@@ -101,15 +104,12 @@ pub fn open(paths: &StoragePaths, options: &RecoveryOptions<'_>) -> Result<OpenD
     let written = disk.write(vec![DiskOp::Put(stamp::KEY.to_vec(), stamp.to_row())]);
     written.and_then(|()| disk.sync()).map_err(|error| failed(error.to_string()))?;
     database.set_stamp(stamp)?;
-    Ok(OpenDatabases { log: disk, tables: database, stamp })
+    Ok(OpenDatabases { log: disk, log_damage, tables: database, stamp })
 }
 
-/// Returns whether an undamaged log may still be missing writes, so that it must be verified before it is opened for
-/// writing.
-fn may_be_incomplete(paths: &StoragePaths, log: &DatabaseFiles) -> bool {
-    let marker = marker::read(&MarkerFile::at(&paths.marker)).ok().flatten();
-    let synced = marker.filter(|marker| marker.stamp.is_some()).map(|marker| marker.synced);
-    log.has_sequence_gap() || synced.is_none_or(|synced| log.last_sequence() < synced)
+/// Returns the damage that a start would truncate.
+fn cuts(log: &InspectedLog, tables: Option<&DatabaseFiles>) -> Vec<(FileOffset, &'static str)> {
+    log.damage().into_iter().chain(tables.and_then(DatabaseFiles::damage)).collect()
 }
 
 /// The result of examining a stopped node's databases.
@@ -130,8 +130,8 @@ pub fn examine(
     options: &RecoveryOptions<'_>,
     should_continue: &dyn Fn() -> bool,
 ) -> Result<InspectionReport, Error> {
-    let (log, tables) = (files::inspect_log(&paths.log)?, files::inspect_tables(&paths.tables)?);
-    let tried = try_truncation(paths, options, log.as_ref(), tables.as_ref())?;
+    let (log, tables) = (InspectedLog::read(&paths.log)?, files::inspect_tables(&paths.tables)?);
+    let tried = try_truncation(paths, options, &log, tables.as_ref())?;
     let is_read_through = match tried {
         None => true,
         Some(TrialDatabases { disk, tables, .. }) => {
@@ -145,13 +145,12 @@ pub fn examine(
             is_whole && tables.read_through(should_continue).map_err(|error| corrupt(&error))?
         }
     };
-    let cuts = [log, tables].into_iter().flatten().filter_map(|found| found.damage()).collect();
-    Ok(InspectionReport { cuts, is_read_through })
+    Ok(InspectionReport { cuts: cuts(&log, tables.as_ref()), is_read_through })
 }
 
 /// The databases after a trial truncation, opened read-only.
 struct TrialDatabases {
-    disk: Arc<RocksDisk>,
+    disk: Arc<dyn Disk>,
     tables: Database,
     /// Declared last so that the directory is removed after the databases are closed.
     _trial: TrialDir,
@@ -162,10 +161,10 @@ struct TrialDatabases {
 fn try_truncation(
     paths: &StoragePaths,
     options: &RecoveryOptions<'_>,
-    log: Option<&DatabaseFiles>,
+    log: &InspectedLog,
     tables: Option<&DatabaseFiles>,
 ) -> Result<Option<TrialDatabases>, Error> {
-    if log.is_none() && tables.is_none() {
+    if matches!(log, InspectedLog::Missing) && tables.is_none() {
         return Ok(None);
     }
     let trial = TrialDir::at(&paths.trial)?;
@@ -178,18 +177,20 @@ fn try_truncation(
             found.copy_truncated(&copy).map(|()| copy)
         }
     };
-    let (log_at, tables_at) = (copied(log, &paths.log, "log")?, copied(tables, &paths.tables, "tables")?);
-    let disk = Arc::new(RocksDisk::open_read_only(&log_at).map_err(|error| with_position(error, log))?);
+    let (log_at, tables_at) =
+        (copied(log.rocksdb_files(), &paths.log, "log")?, copied(tables, &paths.tables, "tables")?);
+    let opened = log.open(|| RocksDisk::open_read_only(&log_at)).map_err(|error| with_position(error, log))?;
     if tables.is_none() {
         // The first start was interrupted before it created the tables, so nothing was acknowledged.
-        return if is_empty(&*disk)? { Ok(None) } else { Err(Error::MarkerMissing) };
+        return if is_empty(&*opened.disk)? { Ok(None) } else { Err(Error::MarkerMissing) };
     }
-    let (switch, cipher) = (Arc::clone(&disk) as Arc<dyn Disk>, Arc::clone(&options.cipher));
+    let (switch, cipher) = (Arc::clone(&opened.disk), Arc::clone(&options.cipher));
     let database = Database::open_as_is(&tables_at, switch, cipher, options.compression, OpenMode::Read);
-    let tables =
-        database.map_err(|error| with_position(with_damage(error, &[("log database", disk.damage())]), tables))?;
-    verify(paths, options, &disk, &tables, log)?;
-    Ok(Some(TrialDatabases { disk, tables, _trial: trial }))
+    let tables = database.map_err(|error| {
+        locate(with_damage(error, &[("log database", &opened.damage)]), tables.and_then(DatabaseFiles::damage), None)
+    })?;
+    verify(paths, options, &opened, &tables, log)?;
+    Ok(Some(TrialDatabases { disk: opened.disk, tables, _trial: trial }))
 }
 
 /// The trial directory, which is removed on drop.
@@ -222,16 +223,19 @@ impl Drop for TrialDir {
 }
 
 /// Adds the position of the log's damage or end to an error, where relevant.
-fn with_position(error: Error, log: Option<&DatabaseFiles>) -> Error {
+fn with_position(error: Error, log: &InspectedLog) -> Error {
+    locate(error, log.damage(), log.end())
+}
+
+fn locate(error: Error, damage: Option<(FileOffset, &'static str)>, end: Option<&FileOffset>) -> Error {
     let is_short = matches!(
         error,
-        Error::LogBehindMarker { .. }
-            | Error::MarkerMismatch { .. }
-            | Error::SyncedDamaged { .. }
-            | Error::TablesAhead { .. }
+        Error::LogBehindMarker { .. } | Error::MarkerMismatch { .. } | Error::SyncedDamaged | Error::TablesAhead { .. }
     );
-    let damage = log.and_then(DatabaseFiles::damage).filter(|_| is_short || error.is_permanent());
-    let end = log.and_then(DatabaseFiles::end).filter(|_| is_short).map(|location| (location.clone(), "the log ends"));
+    // A log that lost its end may have lost the stamp of the last start too.
+    let is_short = is_short || matches!(error, Error::StaleCopy { what: "log database", .. });
+    let damage = damage.filter(|_| is_short || error.is_permanent());
+    let end = end.filter(|_| is_short).map(|location| (location.clone(), "the log ends"));
     match damage.or(end) {
         // RocksDB's message would refer to the temporary copy, so name the original file instead.
         Some((location, why)) if matches!(error, Error::Corrupt { .. }) => {
@@ -246,13 +250,13 @@ fn with_position(error: Error, log: Option<&DatabaseFiles>) -> Error {
 fn verify(
     paths: &StoragePaths,
     options: &RecoveryOptions<'_>,
-    disk: &RocksDisk,
+    opened: &OpenLog,
     database: &Database,
-    log: Option<&DatabaseFiles>,
+    log: &InspectedLog,
 ) -> Result<OwnerStamps, Error> {
-    let judged = check_consistency(paths, options, disk, database, log);
+    let judged = check_consistency(paths, options, &*opened.disk, database, log);
     judged
-        .map_err(|error| with_damage(error, &[("log database", disk.damage()), ("table database", database.damage())]))
+        .map_err(|error| with_damage(error, &[("log database", &opened.damage), ("table database", database.damage())]))
 }
 
 /// Replaces a transient-looking error with the recorded corruption, if any.
@@ -271,7 +275,7 @@ fn check_consistency(
     options: &RecoveryOptions<'_>,
     disk: &dyn Disk,
     database: &Database,
-    log: Option<&DatabaseFiles>,
+    log: &InspectedLog,
 ) -> Result<OwnerStamps, Error> {
     let is_multi_node = (options.is_multi_node)(database);
     if is_multi_node && options.accept_loss {
@@ -316,13 +320,12 @@ fn check_consistency(
             Err(error) if error.is_loss() => losses.push(error),
             judged => judged?,
         }
-        if log.is_some_and(|log| log.has_sequence_gap() || log.damage().is_some()) {
+        if log.may_have_gaps() {
             check_contiguous(disk, group).map_err(|error| with_position(error, log))?;
         }
     }
     // The marker can lag by half a second, so also check the sync notes in records after the damage.
-    let proven = log.and_then(DatabaseFiles::synced_after_damage);
-    losses.extend(proven.map(|(first, synced)| Error::SyncedDamaged { first, synced }));
+    losses.extend(log.proven_loss());
     match losses.into_iter().next() {
         Some(loss) if options.accept_loss => {
             tracing::warn!(%loss, "starting despite data loss because of --accept-loss")

@@ -1,11 +1,13 @@
 //! Tests corrupt data. Unless the corruption is harmless, both the node and `doctor` must report it and name the file.
 
 use std::fs::{self, OpenOptions};
-use std::io::Write;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use bascule_storage::limits::SEGMENT_BYTES;
+use bascule_storage::raftlog::segments::{SegmentDisk, SystemFolder};
 use bascule_tests::Outcome;
 use bascule_tests::binaries::Program;
 use bascule_tests::client::{Client, entry};
@@ -31,6 +33,11 @@ fn longest(folder: &Path, part: &str) -> Outcome<PathBuf> {
     let files = fs::read_dir(folder)?.flatten().filter(|entry| entry.file_name().to_string_lossy().contains(part));
     let longest = files.max_by_key(|entry| entry.metadata().map(|facts| facts.len()).unwrap_or_default());
     Ok(longest.with_context(|| format!("no `{part}` in `{}`", folder.display()))?.path())
+}
+
+/// Returns the size of a file's contents without the zeros at the end.
+fn used(bytes: &[u8]) -> usize {
+    bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
 }
 
 /// Returns the status and details of the stored-data check of `doctor`.
@@ -92,7 +99,7 @@ impl DataCorruption<'_> {
             }
         };
         let mut bytes = fs::read(&path)?;
-        let middle = bytes.len() / 2;
+        let middle = used(&bytes) / 2;
         if matches!(self, Self::Short(..)) {
             bytes.truncate(middle);
         } else {
@@ -116,9 +123,9 @@ async fn damaged_or_foreign_data_exits_with_78_and_is_reported_by_node_and_docto
     let stranger = filled().await?;
     let other = stranger.data();
     let harms = [
-        DataCorruption::Zeros("log", ".log"),
-        DataCorruption::Short("log", ".log"),
-        DataCorruption::Zeros("log", "MANIFEST"),
+        DataCorruption::Zeros("log", ".segment"),
+        DataCorruption::Short("log", ".segment"),
+        DataCorruption::Zeros("log", "CURRENT"),
         DataCorruption::Zeros("tables", "MANIFEST"),
         DataCorruption::Short("tables", ".sst"),
         DataCorruption::Replaced(&other, "synced", "the synced marker `"),
@@ -168,9 +175,10 @@ async fn reading_a_damaged_row_exits_with_78() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn unsynced_torn_tail_is_truncated_and_reported() -> Outcome {
     let mut daemon = filled().await?;
-    for rubbish in [vec![0; 5_000], vec![0x5a; 3], vec![0x5a; 9_000]] {
-        let path = longest(&daemon.data().join("log"), ".log")?;
-        OpenOptions::new().append(true).open(&path)?.write_all(&rubbish)?;
+    for rubbish in [[vec![0; 20], vec![0x5a; 5_000]].concat(), vec![0x5a; 3], vec![0x5a; 9_000]] {
+        let (_, end) = SegmentDisk::open(SystemFolder::at(&daemon.data().join("log")), SEGMENT_BYTES)?;
+        ensure!(end.damage.is_none(), "a clean stop left damage: {end:?}");
+        OpenOptions::new().write(true).open(&end.place.file)?.write_all_at(&rubbish, end.place.position)?;
         let (status, seen) = doctor(&daemon)?;
         ensure!(status == "ok" && seen.contains("unsynced data"), "{status}: {seen}");
         daemon.start_again()?;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bascule_api::v1::PutEventsRequestEntry;
+use bascule_storage::raftlog::format::{self, LogFormat};
 use bascule_tests::binaries::Program;
 use bascule_tests::client::{Client, entry, target};
 use bascule_tests::load::Load;
@@ -78,6 +79,10 @@ fn run(nodes: &Nodes, number: u64, program: &Path, words: &[&str]) -> Outcome<(O
     Ok((said.code, serde_json::from_str(text).with_context(|| text.clone())?))
 }
 
+fn log_format(nodes: &Nodes, number: u64) -> Outcome<Option<LogFormat>> {
+    Ok(format::of(&nodes.node(number)?.data().join("log"))?)
+}
+
 /// Rolls back after the upgrade is finished. The released build must refuse to serve and leave the data usable by the
 /// current build.
 async fn too_late(nodes: &mut Nodes, number: u64, released: &Path, today: &Path) -> Outcome {
@@ -132,6 +137,9 @@ async fn three_nodes_upgrade_under_load_with_one_rollback() -> Outcome {
     let (code, said) = limit_queue(&nodes, first, &queue)?;
     ensure!(code == Some(0), "a new command is refused after the upgrade: {said}");
     everybody_works(&nodes, "finished").await?;
+    ensure!(log_format(&nodes, first)? == Some(LogFormat::RocksDb), "the log was converted at level 0");
+    too_late(&mut nodes, first, &released.basculed, &today).await?;
+    ensure!(log_format(&nodes, first)? == Some(LogFormat::Segments), "the log was not converted at level 1");
     too_late(&mut nodes, first, &released.basculed, &today).await?;
     for number in nodes.numbers() {
         ensure!(nodes.node_mut(number)?.is_running()?, "node {number} has stopped");

@@ -1,78 +1,51 @@
-//! A simulated disk for the log database and marker file; a crash keeps all synced writes and some unsynced ones.
+//! A simulated disk for the segment log and marker file; a crash keeps all synced writes and some unsynced ones.
+//!
+//! Storage's calls return at once, but the disk carries them out later, in order. A crash happens somewhere between the
+//! last completed call and the last call.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::io;
-use std::ops::Bound;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use parking_lot::Mutex;
 
 use bascule_storage::encryption::{CipherError, StorageCipher};
 use bascule_storage::marker::SlotFile;
-use bascule_storage::raftlog::simulated::length;
-use bascule_storage::raftlog::{Disk, DiskError, DiskOp, power_loss};
+use bascule_storage::raftlog::segments::{SegmentDisk, SimulatedFolder};
 
 use super::rng::SimRng;
 
-type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
+/// Small, so that every run fills, removes and reuses segments.
+const SEGMENT_BYTES: usize = 16_384;
 
-enum Write {
-    Log(Vec<DiskOp>),
-    Marker(usize, Vec<u8>),
-    /// A request to sync all earlier writes.
-    Sync(u64),
+/// A write to the marker that may not have reached the disk.
+struct MarkerWrite {
+    /// The number of changes to the log before it.
+    after: usize,
+    offset: usize,
+    bytes: Vec<u8>,
 }
 
 #[derive(Default)]
 struct State {
-    rows: Rows,
+    log: SimulatedFolder,
+    /// The number of changes to the log that the disk has carried out.
+    completed: usize,
     marker: Option<Vec<u8>>,
-    /// The rows that are durable.
-    safe_rows: Rows,
     safe_marker: Option<Vec<u8>>,
-    tail: VecDeque<Write>,
-    syncs: u64,
+    tail: VecDeque<MarkerWrite>,
     dead: bool,
 }
 
 impl State {
-    fn settle(&mut self) {
-        let Some(write) = self.tail.pop_front() else { return };
-        match write {
-            Write::Log(changes) => apply(&mut self.safe_rows, &changes),
-            Write::Marker(offset, bytes) => patch(&mut self.safe_marker, offset, &bytes),
-            Write::Sync(_) => {}
+    /// Carries out the first `count` changes to the log, and the marker writes between them.
+    fn complete(&mut self, count: usize) {
+        self.completed = self.completed.max(count);
+        self.log.complete(count);
+        while let Some(write) = self.tail.pop_front_if(|write| write.after < count) {
+            patch(&mut self.safe_marker, write.offset, &write.bytes);
         }
     }
-}
-
-fn apply(rows: &mut Rows, batch: &[DiskOp]) {
-    for change in batch {
-        match change {
-            DiskOp::Put(key, value) => drop(rows.insert(key.clone(), value.clone())),
-            DiskOp::Delete(key) => drop(rows.remove(key)),
-            DiskOp::DeleteRange(from, to) => {
-                let range = (Bound::Included(from.clone()), Bound::Excluded(to.clone()));
-                let gone: Vec<_> =
-                    if from < to { rows.range(range).map(|(key, _)| key.clone()).collect() } else { Vec::new() };
-                for key in gone {
-                    rows.remove(&key);
-                }
-            }
-        }
-    }
-}
-
-/// Returns how many unsynced writes survive: those before the first log write that recovery cannot read.
-fn kept(tail: &VecDeque<Write>, rng: &SimRng) -> u64 {
-    let logs = tail.iter().enumerate().filter_map(|(at, write)| match write {
-        Write::Log(changes) => Some((at, length(changes))),
-        Write::Marker(..) | Write::Sync(_) => None,
-    });
-    let (places, lengths): (Vec<usize>, Vec<usize>) = logs.unzip();
-    let left = power_loss::survivors(&lengths, &mut |limit| rng.within(0, limit), &mut |_| ()).unwrap();
-    places.get(left).copied().unwrap_or(tail.len()) as u64
 }
 
 fn patch(file: &mut Option<Vec<u8>>, offset: usize, bytes: &[u8]) {
@@ -86,17 +59,26 @@ fn patch(file: &mut Option<Vec<u8>>, offset: usize, bytes: &[u8]) {
 pub(crate) struct NodeDisk(Arc<Mutex<State>>);
 
 impl NodeDisk {
+    /// Recovers the log, and waits until the disk has done so.
+    pub(crate) fn open_log(&self) -> Result<SegmentDisk, String> {
+        let folder = self.0.lock().log.clone();
+        let (log, end) = SegmentDisk::open(folder, SEGMENT_BYTES).map_err(|error| error.to_string())?;
+        if end.was_synced {
+            return Err(format!("a torn write was taken for damage: {end:?}"));
+        }
+        log.start_writing().map_err(|error| error.to_string())?;
+        self.synced(self.last_requested_sync());
+        Ok(log)
+    }
+
     /// Returns the number of the latest requested sync.
     pub(crate) fn last_requested_sync(&self) -> u64 {
-        self.0.lock().syncs
+        self.0.lock().log.changes() as u64
     }
 
     /// Completes the sync `number`.
     pub(crate) fn synced(&self, number: u64) {
-        let mut state = self.0.lock();
-        while state.tail.iter().any(|write| matches!(write, Write::Sync(other) if *other <= number)) {
-            state.settle();
-        }
+        self.0.lock().complete(number as usize);
     }
 
     /// Returns the disk after a crash: synced data, plus the unsynced writes that survive zeroed pages, torn records
@@ -104,88 +86,26 @@ impl NodeDisk {
     pub(crate) fn crash(&self, rng: &SimRng) -> Self {
         let mut state = self.0.lock();
         state.dead = true;
-        let mut rows = state.safe_rows.clone();
-        let mut marker = state.safe_marker.clone();
-        let kept = kept(&state.tail, rng);
+        let completed = state.completed as u64;
+        let reached = rng.within(completed, state.log.changes() as u64 + 1);
         // The marker is not synced with the log, so it may lag.
-        let marked = if rng.per_mille(500) { kept } else { rng.within(0, kept + 1) };
-        for (at, write) in state.tail.iter().enumerate().take(usize::try_from(kept).unwrap()) {
-            match write {
-                Write::Log(changes) => apply(&mut rows, changes),
-                Write::Marker(offset, bytes) if (at as u64) < marked => patch(&mut marker, *offset, bytes),
-                Write::Marker(offset, bytes) if (at as u64) == marked => {
-                    let half = usize::try_from(rng.within(0, bytes.len() as u64)).unwrap();
-                    let mut torn = bytes.clone();
-                    torn[half..].fill(0);
-                    // The rest of a torn write is either zeros or the old content.
-                    patch(&mut marker, *offset, if rng.per_mille(500) { &torn } else { &torn[..half] });
-                }
-                Write::Marker(..) | Write::Sync(_) => {}
-            }
+        state.complete(rng.within(completed, reached + 1) as usize);
+        let mut marker = state.safe_marker.clone();
+        if let Some(write) = state.tail.front().filter(|write| write.after as u64 <= reached) {
+            let half = rng.within(0, write.bytes.len() as u64) as usize;
+            let mut torn = write.bytes.clone();
+            torn[half..].fill(0);
+            // The rest of a torn write is either zeros or the old content.
+            patch(&mut marker, write.offset, if rng.per_mille(500) { &torn } else { &torn[..half] });
         }
-        let left = State {
-            rows: rows.clone(),
-            marker: marker.clone(),
-            safe_rows: rows,
-            safe_marker: marker,
-            syncs: state.syncs,
-            ..State::default()
-        };
-        Self(Arc::new(Mutex::new(left)))
+        state.log.complete(reached as usize);
+        let log = state.log.cut_power(&mut |limit| rng.within(0, limit));
+        Self(Arc::new(Mutex::new(State { log, marker: marker.clone(), safe_marker: marker, ..State::default() })))
     }
 
     /// The marker file of this disk.
     pub(crate) fn marker(&self) -> Box<dyn SlotFile> {
         Box::new(MarkerOf(self.clone()))
-    }
-}
-
-impl Disk for NodeDisk {
-    fn write(&self, changes: Vec<DiskOp>) -> Result<(), DiskError> {
-        let mut state = self.0.lock();
-        if state.dead {
-            return Err(DiskError("the node is down".to_owned()));
-        }
-        apply(&mut state.rows, &changes);
-        state.tail.push_back(Write::Log(changes));
-        Ok(())
-    }
-
-    fn sync(&self) -> Result<(), DiskError> {
-        let mut state = self.0.lock();
-        if state.dead {
-            return Err(DiskError("the node is down".to_owned()));
-        }
-        state.syncs += 1;
-        let number = state.syncs;
-        state.tail.push_back(Write::Sync(number));
-        Ok(())
-    }
-
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
-        Ok(self.0.lock().rows.get(key).cloned().map(Bytes::from))
-    }
-
-    fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &[u8]) -> bool) -> Result<(), DiskError> {
-        if from < to {
-            let state = self.0.lock();
-            let rows = state.rows.range::<[u8], _>((Bound::Included(from), Bound::Excluded(to)));
-            for (key, value) in rows {
-                if !visit(key, value) {
-                    break;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<(Bytes, Bytes)>, DiskError> {
-        if from >= to {
-            return Ok(None);
-        }
-        let state = self.0.lock();
-        let last = state.rows.range::<[u8], _>((Bound::Included(from), Bound::Excluded(to))).next_back();
-        Ok(last.map(|(key, value)| (Bytes::from(key.clone()), Bytes::from(value.clone()))))
     }
 }
 
@@ -212,7 +132,8 @@ impl SlotFile for MarkerOf {
             return Err(io::Error::other("the node is down"));
         }
         patch(&mut state.marker, offset, bytes);
-        state.tail.push_back(Write::Marker(offset, bytes.to_vec()));
+        let after = state.log.changes();
+        state.tail.push_back(MarkerWrite { after, offset, bytes: bytes.to_vec() });
         Ok(())
     }
 
@@ -222,9 +143,10 @@ impl SlotFile for MarkerOf {
         if state.dead {
             return Err(io::Error::other("the node is down"));
         }
-        while !state.tail.is_empty() {
-            state.settle();
-        }
+        let changes = state.log.changes();
+        state.complete(changes);
+        state.tail.clear();
+        state.safe_marker = state.marker.clone();
         Ok(())
     }
 }

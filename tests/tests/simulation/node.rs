@@ -176,7 +176,7 @@ impl Node {
         let rows = self.left.crash(Arc::clone(&up));
         let tasks = Arc::new(Tasks::default());
         let options = LogOptions {
-            disk: Arc::new(self.disk.clone()),
+            disk: Arc::new(self.disk.open_log()?),
             marker: self.disk.marker(),
             cipher: Arc::new(SimPlaintext),
             clock: Arc::new(SyncThreadClock),

@@ -153,6 +153,7 @@ impl FakeAdmission {
             root_key: root.secret().expose().to_vec().into(),
             wrapped_keys: fs::read(data.join(FILE_NAME)).unwrap().into(),
             members: Vec::new(),
+            level: 0,
         };
         (self.change)(&mut answer);
         answer

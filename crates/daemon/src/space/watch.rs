@@ -114,6 +114,9 @@ impl SpaceMonitor {
         if let Some(groups) = self.groups.upgrade() {
             groups.set_space(space);
         }
+        if let Some(log) = self.log.upgrade() {
+            log.set_space_low(space.stage >= DiskPressure::Low);
+        }
         if space.stage != before {
             self.log_change(space, before);
         }

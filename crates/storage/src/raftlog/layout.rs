@@ -25,6 +25,12 @@ pub fn entries_end(group: GroupId) -> Vec<u8> {
     [&u64::from(group.0).to_be_bytes()[..], &[ENTRY + 1]].concat()
 }
 
+/// Returns the least key that sorts after `key`.
+#[must_use]
+pub fn successor(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
+}
+
 /// Parses a key into group, kind and index. Returns `None` if it is malformed.
 #[must_use]
 pub fn parse(key: &[u8]) -> Option<(GroupId, u8, u64)> {

@@ -131,6 +131,11 @@ impl Logs {
         self.disk.reclaim(spare_bytes)
     }
 
+    /// Sets whether disk space is low, in which case no files are kept for reuse.
+    pub fn set_space_low(&self, is_low: bool) {
+        self.disk.set_space_low(is_low);
+    }
+
     fn healthy(&self) -> Result<(), LogError> {
         if self.poison.get().is_some() { Err(poisoned(&self.poison)) } else { Ok(()) }
     }

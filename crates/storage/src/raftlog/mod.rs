@@ -4,10 +4,13 @@
 //! Out: stored records and votes, and a callback when each write is durable.
 //! Never: parses a log id, vote or entry, or retries a failed sync.
 
+pub mod format;
+pub(crate) mod inspection;
 mod layout;
 mod logs;
 pub mod power_loss;
 pub mod rocks;
+pub mod segments;
 pub mod simulated;
 pub(crate) mod state;
 mod sync;
@@ -48,11 +51,30 @@ pub trait Disk: Send + std::marker::Sync {
         0
     }
 
+    /// Hands buffered writes to the operating system, so that they survive a crash of the process.
+    ///
+    /// # Errors
+    /// Fails on a disk error. Do not retry after a failure.
+    fn flush(&self) -> Result<(), DiskError> {
+        Ok(())
+    }
+
     /// Returns when everything written before the call is on disk.
     ///
     /// # Errors
     /// Fails on a disk error. Do not retry after a failure.
     fn sync(&self) -> Result<(), DiskError>;
+
+    /// Does one short step towards removing old files, and returns whether there was anything to do.
+    ///
+    /// # Errors
+    /// Fails on a disk error.
+    fn maintain(&self) -> Result<bool, DiskError> {
+        Ok(false)
+    }
+
+    /// Sets whether [`Disk::maintain`] should free all the space that it can.
+    fn set_space_low(&self, _is_low: bool) {}
 
     /// Frees the disk space of deleted values, using at most `spare_bytes` of temporary space. This may take minutes.
     ///
@@ -69,7 +91,8 @@ pub trait Disk: Send + std::marker::Sync {
     /// Fails on a disk error.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DiskError>;
 
-    /// Calls `visit` for each pair with `from <= key < to`, in order, until it returns `false`.
+    /// Calls `visit` for each pair with `from <= key < to`, in order, until it returns `false`. It must not use this
+    /// disk.
     ///
     /// # Errors
     /// Fails on a disk error.

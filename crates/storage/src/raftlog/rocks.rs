@@ -1,4 +1,4 @@
-//! The log database on RocksDB.
+//! The log database on RocksDB, which clusters use at feature level 0.
 
 use std::path::Path;
 use std::sync::OnceLock;

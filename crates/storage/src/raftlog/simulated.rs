@@ -1,4 +1,4 @@
-//! An in-memory disk for tests and the simulation that tracks which writes would survive a power failure.
+//! An in-memory disk for tests that tracks which writes would survive a power failure.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -69,8 +69,7 @@ impl SimulatedDisk {
 }
 
 /// Returns the approximate size of a batch in a write-ahead log.
-#[must_use]
-pub fn length(batch: &[DiskOp]) -> usize {
+fn length(batch: &[DiskOp]) -> usize {
     let lengths = batch.iter().map(|change| match change {
         DiskOp::Put(key, value) => key.len() + value.len(),
         DiskOp::Delete(key) => key.len(),
@@ -79,7 +78,7 @@ pub fn length(batch: &[DiskOp]) -> usize {
     lengths.sum()
 }
 
-fn apply(rows: &mut KeyValues, batch: &[DiskOp]) {
+pub(super) fn apply(rows: &mut KeyValues, batch: &[DiskOp]) {
     for change in batch {
         match change {
             DiskOp::Put(key, value) => drop(rows.insert(key.clone(), value.clone())),

@@ -91,17 +91,17 @@ pub(super) struct SyncWorker {
 impl SyncWorker {
     /// Returns when the queue is closed and empty, or at the first failure.
     pub(super) fn run(self) {
+        let mut is_maintaining = false;
         let result = loop {
             let due = self.marker.lock().due_in(self.clock.boot()).unwrap_or(SYNC_WAIT_MS);
-            let outcome = match self.queue.recv_timeout(Duration::from_millis(due)) {
+            let outcome = match self.queue.recv_timeout(Duration::from_millis(if is_maintaining { 0 } else { due })) {
                 Ok(job) => self.sync_batch(job),
-                Err(RecvTimeoutError::Timeout) => {
-                    self.marker.lock().sync_if_due(self.clock.boot()).map_err(|e| e.to_string())
-                }
+                Err(RecvTimeoutError::Timeout) => self.idle(),
                 Err(RecvTimeoutError::Disconnected) => break self.stop(),
             };
-            if outcome.is_err() {
-                break outcome;
+            match outcome.and_then(|()| self.maintain()) {
+                Ok(has_worked) => is_maintaining = has_worked,
+                Err(why) => break Err(why),
             }
         };
         self.poison_on_error(result);
@@ -114,7 +114,17 @@ impl SyncWorker {
 
     /// Syncs one job inline.
     fn sync_inline(&self, job: SyncJob) {
-        self.poison_on_error(self.sync_batch(job));
+        self.poison_on_error(self.sync_batch(job).and_then(|()| self.maintain().map(drop)));
+    }
+
+    /// Writes what no caller waits for: purges, committed ids and the marker.
+    fn idle(&self) -> Result<(), String> {
+        self.disk.flush().map_err(|error| error.to_string())?;
+        self.marker.lock().sync_if_due(self.clock.boot()).map_err(|error| error.to_string())
+    }
+
+    fn maintain(&self) -> Result<bool, String> {
+        self.disk.maintain().map_err(|error| error.to_string())
     }
 
     fn poison_on_error(&self, result: Result<(), String>) {
@@ -126,7 +136,8 @@ impl SyncWorker {
     }
 
     fn stop(&self) -> Result<(), String> {
-        self.marker.lock().stop(self.clock.boot()).map_err(|error| error.to_string())
+        self.marker.lock().stop(self.clock.boot()).map_err(|error| error.to_string())?;
+        self.sync_disk()
     }
 
     fn sync_batch(&self, first: SyncJob) -> Result<(), String> {
@@ -159,7 +170,7 @@ impl SyncWorker {
         match self.sync {
             SyncMode::Real | SyncMode::Inline => self.disk.sync().map_err(|error| error.to_string()),
             #[cfg(feature = "planted-faults")]
-            SyncMode::Skipped => Ok(()),
+            SyncMode::Skipped => self.disk.flush().map_err(|error| error.to_string()),
         }
     }
 }

@@ -23,7 +23,10 @@ use super::*;
 use crate::encryption::toy::FakeCipher;
 use crate::files::log_format::{NextRecord, RecordReader, RecordWriter};
 use crate::raftlog::{DiskError, LogOptions, Logs, SyncMode};
+use crate::test_rng::TestRng;
 use crate::tests::Threads;
+
+mod segments;
 
 const ONE: GroupId = GroupId(1);
 const OWNER: StorageOwner = StorageOwner { cluster: ClusterId([7; 16]), node: NodeId(1) };
@@ -43,20 +46,20 @@ impl Clock for ManualClock {
 
 /// A log database whose syncs can be blocked and then failed, leaving writes unsynced.
 struct BlockingDisk {
-    rocks: Arc<RocksDisk>,
+    inner: Arc<dyn Disk>,
     is_held: Arc<AtomicBool>,
 }
 
 impl Disk for BlockingDisk {
     fn write(&self, changes: Vec<DiskOp>) -> Result<(), DiskError> {
-        self.rocks.write(changes)
+        self.inner.write(changes)
     }
     fn written(&self) -> u64 {
-        self.rocks.written()
+        self.inner.written()
     }
     fn sync(&self) -> Result<(), DiskError> {
         if !self.is_held.load(Ordering::Acquire) {
-            return self.rocks.sync();
+            return self.inner.sync();
         }
         while self.is_held.load(Ordering::Acquire) {
             std::thread::sleep(Duration::from_millis(1));
@@ -64,13 +67,13 @@ impl Disk for BlockingDisk {
         Err(DiskError("the power is gone".to_owned()))
     }
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
-        self.rocks.get(key)
+        self.inner.get(key)
     }
     fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &[u8]) -> bool) -> Result<(), DiskError> {
-        self.rocks.scan(from, to, visit)
+        self.inner.scan(from, to, visit)
     }
     fn last(&self, from: &[u8], to: &[u8]) -> Result<Option<(Bytes, Bytes)>, DiskError> {
-        self.rocks.last(from, to)
+        self.inner.last(from, to)
     }
 }
 
@@ -103,9 +106,9 @@ fn start_as(folder: &Path, owner: StorageOwner, accept_loss: bool, is_multi_node
         index_of,
         is_multi_node: &|_| is_multi_node,
     };
-    let OpenDatabases { log, tables, stamp } = open(&paths, &options)?;
+    let OpenDatabases { log, tables, stamp, .. } = open(&paths, &options)?;
     let is_held = Arc::new(AtomicBool::new(false));
-    let disk = Arc::new(BlockingDisk { rocks: log, is_held: Arc::clone(&is_held) });
+    let disk = Arc::new(BlockingDisk { inner: log, is_held: Arc::clone(&is_held) });
     let marker = Box::new(MarkerFile::at(&paths.marker));
     let (cipher, clock, stamp) = (Arc::new(FakeCipher), Arc::new(ManualClock::default()), Some(stamp));
     let logs = Logs::open(
@@ -186,16 +189,6 @@ fn log_files(folder: &Path) -> BTreeMap<PathBuf, u64> {
 
 fn last_log(folder: &Path) -> PathBuf {
     log_files(folder).into_iter().rfind(|(_, length)| *length > 0).unwrap().0
-}
-
-/// A deterministic random number generator.
-struct TestRng(u64);
-
-impl TestRng {
-    fn below(&mut self, limit: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % limit.max(1)
-    }
 }
 
 /// Damages a file after offset `from`, as a power failure damages unsynced data.
@@ -326,7 +319,7 @@ fn recent_damage_is_detected_from_later_records() {
         fs::write(copied.path().join("log").join(path.file_name().unwrap()), bytes).unwrap();
         match start(copied.path()) {
             Err(Error::MissingAfter { missing, .. }) => {
-                assert!(is_told && matches!(*missing, Error::SyncedDamaged { .. }), "{part} %: {missing}");
+                assert!(is_told && matches!(*missing, Error::SyncedDamaged), "{part} %: {missing}");
             }
             Err(other) => panic!("{part} %: {other}"),
             // No later record proves that the last one was synced.
@@ -431,7 +424,7 @@ fn older_log_with_newer_tables_is_reported() {
             fs::copy(older.path().join(part), mixed.path().join(part)).unwrap();
         }
         let error = start_as(mixed.path(), OWNER, false, is_of_several).err().unwrap();
-        assert!(matches!(error, Error::StaleCopy { what: "log database", .. }), "{error}");
+        assert!(error.to_string().starts_with("the log database is older"), "{error}");
         assert!(error.is_loss());
     }
 }

@@ -1,0 +1,25 @@
+//! The segment log: a [`Disk`](crate::raftlog::Disk) that appends the writes of all groups to numbered files.
+//!
+//! A write becomes one record in a buffer, and a sync writes and syncs the buffer. A segment is synced before the next
+//! one is created, so a power failure can tear only the last. Segments are removed oldest first, so a deletion always
+//! outlives what it deleted.
+//!
+//! In: batches of writes, and a folder of segment files.
+//! Out: the stored values; the position where the log ends or is damaged.
+//! Never: decides whether a damaged end may be removed, or changes a file before it is told to start writing.
+
+mod codec;
+mod contents;
+mod disk;
+mod folder;
+mod index;
+mod replay;
+mod simulated;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+pub use disk::SegmentDisk;
+pub use folder::{FileName, Folder, SystemFolder};
+pub use replay::LogEnd;
+pub use simulated::SimulatedFolder;
