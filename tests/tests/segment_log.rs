@@ -24,7 +24,7 @@ async fn every_node_of_a_new_cluster_starts_on_segments() -> Outcome {
 async fn events_survive_kills_while_old_segments_are_removed() -> Outcome {
     let rounds = if std::env::var_os("BASCULE_LONG").is_some() { 5 } else { 1 };
     // A node that is low on space purges its log early.
-    let mut daemon = Daemon::start(&Options::default().set("node.groups=2").set("storage.warn_free=100%"))?;
+    let mut daemon = Daemon::start(&Options::default().set("node.groups=2").set("storage.warn_free=1000000GiB"))?;
     let log = SystemFolder::at(&daemon.data().join("log"));
     Client::operator(&daemon).await?.queued("kept", r#"{"source":["test.segments"]}"#).await?;
     let detail = format!(r#"{{"padding":"{}"}}"#, "x".repeat(100_000));

@@ -111,7 +111,8 @@ async fn power_cut(
     if is_planted == InjectedLoss::Nothing && rng.below(2) == 0 {
         for victim in victims {
             cluster.nodes.node(*victim)?.pause()?;
-            written.push(UnsyncedFiles::read(&cluster.nodes.node(*victim)?.data())?);
+            let node = cluster.nodes.node(*victim)?;
+            written.push(UnsyncedFiles::read(node.pid()?, &node.data())?);
         }
     }
     for victim in victims {
