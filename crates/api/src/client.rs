@@ -35,6 +35,7 @@ use crate::limits::{
     KEEPALIVE_TIMEOUT_MS, MESSAGE_MAX_BYTES,
 };
 use crate::v1::api_destinations_client::ApiDestinationsClient;
+use crate::v1::archives_client::ArchivesClient;
 use crate::v1::connections_client::ConnectionsClient;
 use crate::v1::event_buses_client::EventBusesClient;
 use crate::v1::event_streams_client::EventStreamsClient;
@@ -164,6 +165,8 @@ stubs! {
     rules RulesClient;
     /// Targets.
     targets TargetsClient;
+    /// Archives.
+    archives ArchivesClient;
     /// API destinations.
     api_destinations ApiDestinationsClient;
     /// Connections.

@@ -45,6 +45,17 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
         ],
     ),
     (
+        "bascule.v1.Archives",
+        &[
+            ("CreateArchive", true),
+            ("DescribeArchive", false),
+            ("UpdateArchive", true),
+            ("DeleteArchive", true),
+            ("ListArchives", false),
+            ("ReadArchive", false),
+        ],
+    ),
+    (
         "bascule.v1.ApiDestinations",
         &[
             ("CreateApiDestination", true),
@@ -292,7 +303,7 @@ fn policy_writes_return_warnings() {
             stored.insert(stem.to_owned());
         }
     }
-    assert_eq!(stored.len(), 11, "{stored:?}");
+    assert_eq!(stored.len(), 13, "{stored:?}");
 }
 
 #[test]
@@ -306,6 +317,7 @@ fn every_write_verb_is_declared_as_a_write() {
         "Get",
         "HoldUpgrade",
         "List",
+        "ReadArchive",
         "ReceiveMessage",
         "ResumeUpgrade",
         "Simulate",

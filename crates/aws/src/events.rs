@@ -4,6 +4,7 @@
 //! Out: a JSON response with the members of the service model, or an error.
 //! Never: decides permissions, or stores a member that would have no effect.
 
+mod archives;
 mod connections;
 mod errors;
 mod operations;

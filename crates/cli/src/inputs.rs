@@ -20,6 +20,7 @@ pub mod events;
 pub mod json;
 pub mod pattern;
 mod problem;
+pub mod time;
 pub mod yaml;
 
 pub use problem::Problem;

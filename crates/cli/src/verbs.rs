@@ -19,6 +19,7 @@ use crate::output::{CommandOutput, OutputFormat, policy_warning, warning};
 use crate::verbs::streaming::AsyncOutput;
 
 pub mod account;
+pub mod archive;
 pub mod authz;
 pub mod bus;
 pub mod certificate;
@@ -52,9 +53,9 @@ pub mod user;
 pub mod version;
 pub mod whoami;
 
-/// The resource types defined with `commands!`. `apply` creates them in this order, so list each type after its
+/// The generic resource types. `apply` creates them in this order, so list each type after its
 /// dependencies.
-pub static RESOURCE_TYPES: &[&crate::folder::generic::ResourceType] = &[&destination::TYPE];
+pub static RESOURCE_TYPES: &[&crate::folder::generic::ResourceType] = &[&destination::TYPE, &archive::file::TYPE];
 
 /// The connection settings, inputs and outputs available to a command.
 pub struct CliContext {
@@ -169,13 +170,16 @@ pub enum Noun {
     /// Manage the targets of rules.
     #[command(subcommand)]
     Target(target::Verb),
+    /// Manage and read archives, which keep the events of a bus.
+    #[command(subcommand)]
+    Archive(archive::Verb),
     /// Manage API destinations, the HTTPS endpoints used as targets.
     #[command(subcommand)]
     Destination(destination::Verb),
     /// Manage connections, which hold the credentials for API destinations.
     #[command(subcommand)]
     Connection(connection::Verb),
-    /// Manage tags on buses, rules, queues, managed policies and API destinations.
+    /// Manage tags on buses, rules, archives, queues, managed policies and API destinations.
     #[command(subcommand)]
     Tag(tag::Verb),
     /// Show and change per-account quotas.
@@ -300,6 +304,7 @@ async fn dispatch(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error>
         Noun::Authz(verb) => Box::pin(authz::run(verb, ctx)).await,
         Noun::Bus(verb) => Box::pin(bus::run(verb, ctx)).await,
         Noun::Rule(verb) => Box::pin(rule::run(verb, ctx)).await,
+        Noun::Archive(verb) => Box::pin(archive::run(verb, ctx)).await,
         Noun::Target(verb) => Box::pin(target::run(verb, ctx)).await,
         Noun::OidcProvider(verb) => Box::pin(oidc_provider::run(verb, ctx)).await,
         Noun::Destination(verb) => Box::pin(destination::run(verb, ctx)).await,

@@ -76,6 +76,25 @@ pub const RECEIPT_LIMIT_CHARS: usize = 1_024;
 pub const RECEIVE_LIMIT_BYTES: usize = 3 * 1_024 * 1_024;
 /// Maximum total size of the events in one page of dead letters.
 pub const DEAD_LETTERS_LIMIT_BYTES: usize = 3 * 1_024 * 1_024;
+
+/// Maximum archives per account.
+pub const ARCHIVES_LIMIT_COUNT: u32 = 100;
+/// Maximum length of an archive's name, as in EventBridge.
+pub const ARCHIVE_NAME_LIMIT_CHARS: usize = 48;
+/// Maximum retention period of an archive: the largest integer that AWS SDKs can read.
+pub const ARCHIVE_RETENTION_LIMIT_DAYS: u32 = i32::MAX.unsigned_abs();
+/// Maximum archived events per page.
+pub const ARCHIVE_PAGE_LIMIT_EVENTS: usize = 5_000;
+/// Maximum bytes of archived events per page. The last event may exceed it.
+pub const ARCHIVE_PAGE_LIMIT_BYTES: usize = 1_900_000;
+/// Maximum length of a token for archived events, which holds a position for each of up to 256 groups.
+pub const ARCHIVE_TOKEN_LIMIT_CHARS: usize = 16_384;
+/// Maximum archived events requested from a leader at once.
+pub const ARCHIVE_FETCH_ROWS: usize = 128;
+/// Maximum bytes of archived events requested from a leader at once. The last event may exceed it.
+pub const ARCHIVE_FETCH_BYTES: usize = 128 * 1024;
+/// Maximum queries to leaders per page of archived events, in addition to one for each group.
+pub const ARCHIVE_FETCHES_LIMIT_COUNT: usize = 32;
 /// Retry delay suggested to clients when the node is overloaded.
 pub const BUSY_RETRY_MS: u64 = 250;
 /// Retry delay suggested to clients when a disk is nearly full, which takes longer to fix.

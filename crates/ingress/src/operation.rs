@@ -60,6 +60,12 @@ operations! {
     RemoveTargets "events:RemoveTargets" changes;
     ListTargetsByRule "events:ListTargetsByRule" reads;
     ListRuleNamesByTarget "events:ListRuleNamesByTarget" reads;
+    CreateArchive "events:CreateArchive" changes;
+    DescribeArchive "events:DescribeArchive" reads;
+    UpdateArchive "events:UpdateArchive" changes;
+    DeleteArchive "events:DeleteArchive" changes;
+    ListArchives "events:ListArchives" reads;
+    ReadArchive "bascule:ReadArchive" reads;
     CreateApiDestination "events:CreateApiDestination" changes;
     DescribeApiDestination "events:DescribeApiDestination" reads;
     UpdateApiDestination "events:UpdateApiDestination" changes;

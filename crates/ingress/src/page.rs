@@ -26,18 +26,25 @@ pub(crate) struct Page {
 impl Page {
     /// Validates the page size and token length. The token's signature is verified later, when the keys are available.
     pub(crate) fn check(permit: &Authorized, size: u32, token: String, filters: &[&str]) -> Result<Self, Refusal> {
+        Self::check_within(permit, size, token, filters, (PAGE_LIMIT_ITEMS, PAGE_TOKEN_LIMIT_CHARS))
+    }
+
+    /// Like [`Page::check`], with other limits for the page size and token length.
+    pub(crate) fn check_within(
+        permit: &Authorized,
+        size: u32,
+        token: String,
+        filters: &[&str],
+        (limit_items, limit_chars): (usize, usize),
+    ) -> Result<Self, Refusal> {
         let size = match usize::try_from(size) {
-            Ok(0) => PAGE_LIMIT_ITEMS,
-            Ok(size) if size <= PAGE_LIMIT_ITEMS => size,
+            Ok(0) => limit_items,
+            Ok(size) if size <= limit_items => size,
             _ => {
-                return Err(errors::field(
-                    "page_size",
-                    format!("it must be 0 to {PAGE_LIMIT_ITEMS}"),
-                    &size.to_string(),
-                ));
+                return Err(errors::field("page_size", format!("it must be 0 to {limit_items}"), &size.to_string()));
             }
         };
-        if token.len() > PAGE_TOKEN_LIMIT_CHARS {
+        if token.len() > limit_chars {
             return Err(refused());
         }
         let filters = filters.iter().map(|filter| (*filter).to_owned()).collect();
@@ -102,7 +109,8 @@ impl Page {
     }
 }
 
-fn refused() -> Refusal {
+/// The error for a token of another listing.
+pub(crate) fn refused() -> Refusal {
     let message = "the page token does not belong to this listing; start again without a token";
     Refusal::new(Reason::PageTokenInvalid, message).with_field("page_token", message)
 }

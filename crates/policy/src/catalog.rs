@@ -20,6 +20,7 @@ const BUS: &ResourceType =
     &ResourceType { head: REGIONAL_EVENTS, forms: &["event-bus/NAME", "event-bus/aws.partner/PATH"] };
 const RULE: &ResourceType =
     &ResourceType { head: REGIONAL_EVENTS, forms: &["rule/NAME", "rule/NAME/NAME", "rule/aws.partner/PATH"] };
+const ARCHIVE: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["archive/NAME"] };
 const DESTINATION: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["api-destination/NAME"] };
 const CONNECTION: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["connection/NAME"] };
 const QUEUE: &ResourceType = &ResourceType { head: "sqs:REGION:ACCOUNT", forms: &["QUEUE"] };
@@ -40,6 +41,7 @@ const TARGET: &ResourceType = &ResourceType { head: "bascule:REGION:ACCOUNT", fo
 pub const RESOURCES: &[&ResourceType] = &[
     BUS,
     RULE,
+    ARCHIVE,
     DESTINATION,
     CONNECTION,
     QUEUE,
@@ -107,7 +109,11 @@ pub const ACTIONS: &[ActionGroup] = &[
             "ListRuleNamesByTarget",
         ],
     ),
-    group("events", &[BUS, RULE, DESTINATION], &["TagResource", "UntagResource", "ListTagsForResource"]),
+    group("events", &[BUS, RULE, ARCHIVE, DESTINATION], &["TagResource", "UntagResource", "ListTagsForResource"]),
+    group("events", &[ARCHIVE, BUS], &["CreateArchive"]),
+    group("events", &[ARCHIVE], &["DescribeArchive", "UpdateArchive", "DeleteArchive"]),
+    group("events", &[], &["ListArchives"]),
+    group("bascule", &[ARCHIVE], &["ReadArchive", "PutArchivePolicy"]),
     group("events", &[DESTINATION, CONNECTION], &["CreateApiDestination", "UpdateApiDestination"]),
     group("events", &[DESTINATION], &["DescribeApiDestination", "DeleteApiDestination", "InvokeApiDestination"]),
     group(

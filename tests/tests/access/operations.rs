@@ -31,6 +31,10 @@ const OPERATIONS: &[(&str, &[&str])] = &[
     ),
     ("bascule.v1.Targets", &["PutTargets", "RemoveTargets", "ListTargetsByRule", "ListRuleNamesByTarget"]),
     (
+        "bascule.v1.Archives",
+        &["CreateArchive", "DescribeArchive", "UpdateArchive", "DeleteArchive", "ListArchives", "ReadArchive"],
+    ),
+    (
         "bascule.v1.ApiDestinations",
         &[
             "CreateApiDestination",

@@ -10,6 +10,7 @@
 
 mod access_keys;
 mod accounts;
+mod archives;
 mod aws_parity;
 mod buses;
 mod destinations;
@@ -342,6 +343,13 @@ async fn bus_and_rule_permissions() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn archive_operations_need_their_permissions() -> Outcome {
+    let daemon = Daemon::start(&Options::default())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    Probe::of(&principals).await?.walk(&archives::rows()).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn destination_and_connection_permissions() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
@@ -386,6 +394,7 @@ async fn node_and_join_token_permissions() -> Outcome {
 fn table() -> Vec<Row> {
     let families = [
         buses_and_rules(""),
+        archives::rows(),
         destinations::rows(""),
         queues_and_quotas(""),
         principals_and_policies(""),

@@ -56,6 +56,9 @@ pub(crate) async fn handle(
     }
     // Targets can refer to resources of other accounts, so all buses go first.
     for caller in &administrators {
+        for archive in view.resources("archive", caller.scope().account()).collect::<Vec<_>>() {
+            call!(caller, v1::DeleteArchiveRequest { name: archive.name.clone() });
+        }
         for bus in view.buses(caller.scope().account()).collect::<Vec<_>>() {
             reset_bus(caller, bus).await?;
         }

@@ -41,6 +41,8 @@ fn message(refusal: &Refusal, input: &Value) -> Option<String> {
         Reason::RuleHasTargets => "Rule can't be deleted since it has targets.".to_owned(),
         Reason::ResourceAlreadyExists if is(Kind::Bus) => format!("Event bus {name} already exists."),
         Reason::ResourceNotFound if is(Kind::Bus) => format!("Event bus {name} does not exist."),
+        Reason::ResourceAlreadyExists if resource.kind == "archive" => format!("Archive {name} already exists."),
+        Reason::ResourceNotFound if resource.kind == "archive" => format!("Archive {name} does not exist."),
         Reason::ResourceNotFound if is(Kind::Rule) => {
             format!("Rule {name} does not exist on EventBus {}.", bus_name(input).unwrap_or("default"))
         }

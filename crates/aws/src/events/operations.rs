@@ -20,7 +20,7 @@ use crate::service::Context;
 type Running<'a> = Pin<Box<dyn Future<Output = Result<Value, AwsError>> + Send + 'a>>;
 
 pub(super) struct Operation {
-    name: &'static str,
+    pub(super) name: &'static str,
     pub(super) input: &'static [Member],
     pub(super) output: Output,
     pub(super) run: for<'a> fn(&'a Context, Value) -> Running<'a>,
@@ -36,7 +36,7 @@ pub(super) struct Output {
 }
 
 impl Output {
-    const fn members(members: Names) -> Self {
+    pub(super) const fn members(members: Names) -> Self {
         Self { members, list: None }
     }
 
@@ -44,7 +44,7 @@ impl Output {
         Self { members, list: Some((name, item_members)) }
     }
 
-    const fn page(name: &'static str, item_members: Names) -> Self {
+    pub(super) const fn page(name: &'static str, item_members: Names) -> Self {
         Self::list(&["NextToken"], name, item_members)
     }
 
@@ -73,7 +73,7 @@ pub(super) fn find(name: &str) -> Result<&'static Operation, AwsError> {
         let message = format!("{name} is disabled, because Bascule has no partner event sources.");
         return Err(AwsError::new(400, "OperationDisabledException", message));
     }
-    OPERATIONS.iter().find(|operation| operation.name == name).ok_or_else(|| {
+    OPERATIONS.iter().chain(super::archives::OPERATIONS).find(|operation| operation.name == name).ok_or_else(|| {
         let message = match name {
             "" => "The header X-Amz-Target must name an operation, such as AWSEvents.PutEvents.".to_owned(),
             _ => format!("Bascule has no operation {}. See docs/compatibility.md.", excerpt(name)),
@@ -116,17 +116,17 @@ pub(super) const ARN: Shape = Text(1, 1600);
 const BUS_NAME: Shape = Text(1, 256);
 const CONDITION: Shape = Object(&[required("Type", Opaque), required("Key", Opaque), required("Value", Opaque)]);
 const HTTP_METHOD: Shape = Enum(&["POST", "GET", "HEAD", "OPTIONS", "PUT", "PATCH", "DELETE"]);
-const PATTERN: Shape = Text(0, 4096);
+pub(super) const PATTERN: Shape = Text(0, 4096);
 const RULE_STATE: Shape = Enum(&["ENABLED", "DISABLED", "ENABLED_WITH_ALL_CLOUDTRAIL_MANAGEMENT_EVENTS"]);
 const TAG_KEY: Shape = Text(1, 128);
 const TAGS: Shape = List(0, usize::MAX, &Object(&[required("Key", TAG_KEY), required("Value", Text(0, 256))]));
 
 pub(super) const BUS: Member = optional("EventBusName", ARN);
 pub(super) const DEAD_LETTER: Member = optional("DeadLetterConfig", Object(&[optional("Arn", ARN)]));
-const DESCRIPTION: Member = optional("Description", Text(0, 512));
+pub(super) const DESCRIPTION: Member = optional("Description", Text(0, 512));
 const FORCE: Member = optional("Force", Boolean);
 const KMS_KEY: Member = optional("KmsKeyIdentifier", Off(""));
-const LIMIT: Member = optional("Limit", Integer(1, 100));
+pub(super) const LIMIT: Member = optional("Limit", Integer(1, 100));
 const LOG_CONFIG: Member =
     optional("LogConfig", Object(&[optional("Level", Off("OFF")), optional("IncludeDetail", Off("NONE"))]));
 const NAME: Member = required("Name", Name(64));
@@ -134,9 +134,9 @@ const PREFIX: Member = optional("NamePrefix", Name(64));
 const RATE: Member = optional("InvocationRateLimitPerSecond", Integer(1, i32::MAX as i64));
 const RESOURCE: Member = required("ResourceARN", ARN);
 const RULE: Member = required("Rule", Name(64));
-const TOKEN: Member = optional("NextToken", Text(1, 2048));
+pub(super) const TOKEN: Member = optional("NextToken", Text(1, 2048));
 
-const NOTHING: Output = Output::members(&[]);
+pub(super) const NOTHING: Output = Output::members(&[]);
 const CHANGED_CONNECTION: Output =
     Output::members(&["ConnectionArn", "ConnectionState", "CreationTime", "LastModifiedTime", "LastAuthorizedTime"]);
 const CHANGED_DESTINATION: Output =

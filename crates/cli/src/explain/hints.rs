@@ -49,7 +49,9 @@ pub(super) fn reason(reason: Reason) -> &'static str {
         }
         Reason::ResourceAlreadyExists => "choose another name, or update the existing resource",
         Reason::ResourceInUse => "first delete the resources that use it",
-        Reason::BusHasRules => "delete the rules of the bus first: `bascule rule list --bus NAME`",
+        Reason::BusHasRules => {
+            "delete its rules and archives first: `bascule rule list --bus NAME`, `bascule archive list --bus NAME`"
+        }
         Reason::RuleHasTargets => {
             "remove its targets first: `bascule target list --rule NAME`, then `bascule target remove`"
         }

@@ -84,7 +84,7 @@ async fn account(client: &ApiClient) -> Result<(Setup, Option<Scope>), Error> {
         setup.connections.insert(connection.name.clone(), self::connection(connection));
     }
     secret::assign_variable_names(&mut setup.connections);
-    for kind in RESOURCE_TYPES {
+    for kind in RESOURCE_TYPES.iter().filter(|kind| !kind.is_optional) {
         for definition in (kind.list)(client).await? {
             setup.generic.insert(definition);
         }

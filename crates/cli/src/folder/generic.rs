@@ -31,6 +31,8 @@ pub struct ResourceType {
     pub section: &'static str,
     /// The resource type in an ARN: the part before `/NAME`.
     pub arn_type: &'static str,
+    /// Whether a folder that defines none of them leaves them alone, so that they are neither listed nor pruned.
+    pub is_optional: bool,
     /// Its fields in file order, by protobuf name.
     pub fields: &'static [(&'static str, Presence)],
     /// Returns a field's key in a file.
@@ -50,6 +52,8 @@ type Write = for<'a> fn(&'a ApiClient, StepAction, &'a Definition, &'a WriteArgs
 pub enum Presence {
     /// The field must be set.
     Required,
+    /// The field must be set, and cannot be changed.
+    Immutable,
     /// The field has a default, which is never exported.
     Optional,
 }
@@ -65,6 +69,11 @@ impl ResourceType {
         self.fields.iter().filter_map(|(field, presence)| Some(((self.key)(field)?, *presence)))
     }
 
+    /// Whether an update can change the field with this key.
+    pub fn can_change(&self, key: &str) -> bool {
+        !self.keys().any(|(other, presence)| other == key && presence == Presence::Immutable)
+    }
+
     /// Reads this type's section of a document.
     ///
     /// # Errors
@@ -75,7 +84,7 @@ impl ResourceType {
         let keys: Vec<_> = self.keys().map(|(key, _)| key).collect();
         let read = |item: &Node| {
             item.check_keys(&keys)?;
-            match self.keys().find(|(key, presence)| *presence == Presence::Required && item.get(key).is_none()) {
+            match self.keys().find(|(key, presence)| *presence != Presence::Optional && item.get(key).is_none()) {
                 Some((key, _)) => Err(Problem::missing_key(item.line, key)),
                 None => (self.parse)(item),
             }
@@ -90,7 +99,9 @@ impl ResourceType {
         let fields = self.keys().filter_map(|(key, presence)| {
             let value = match presence {
                 // The encoder omits empty strings, but a file without a required key cannot be read back.
-                Presence::Required => full.get(key).cloned().unwrap_or_else(|| Value::Text(String::new())),
+                Presence::Required | Presence::Immutable => {
+                    full.get(key).cloned().unwrap_or_else(|| Value::Text(String::new()))
+                }
                 Presence::Optional => sparse.get(key)?.clone(),
             };
             Some((key, value))

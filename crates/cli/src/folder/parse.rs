@@ -74,7 +74,7 @@ fn document(node: &Node, folder: &Path) -> Result<ResourceFile, Problem> {
 }
 
 /// Checks a pattern's form. The cluster checks its complexity, because a stored pattern may exceed the current limits.
-fn check_pattern(node: &Node) -> Result<(), Problem> {
+pub(crate) fn check_pattern(node: &Node) -> Result<(), Problem> {
     let PatternText(text) = node.read()?;
     match (Pattern::parse(&text), pattern::error_position(&text)) {
         (Err(invalid), Some(position)) if !text.is_empty() => {

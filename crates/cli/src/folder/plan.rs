@@ -274,7 +274,9 @@ fn resources(steps: &mut Vec<ApplyStep>, wanted: &Setup, live: &Setup, options: 
         push_step(steps, changes, StepResource::Connection(connection.clone()));
     }
     for it in RESOURCE_TYPES.iter().flat_map(|kind| wanted.generic.of(kind)) {
-        push_step(steps, changed_fields(live.generic.find(it), it), StepResource::Generic(it.clone()));
+        let changes = changed_fields(live.generic.find(it), it);
+        check_mutable(it.kind.noun, &it.name, &changes, |key| it.kind.can_change(key))?;
+        push_step(steps, changes, StepResource::Generic(it.clone()));
     }
     for bus in wanted.buses.values() {
         let before = live.buses.get(&bus.name);

@@ -82,6 +82,7 @@ macro_rules! commands {
             title: $title,
             section: $section,
             arn_type: $arn_type,
+            is_optional: false,
             fields: &[
                 ("name", Presence::Required),
                 ("description", Presence::Optional),

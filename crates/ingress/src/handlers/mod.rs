@@ -22,6 +22,7 @@ mod queue_tags;
 mod queues;
 mod quotas;
 mod reachability;
+mod read_archive;
 mod receipts;
 mod redrive;
 mod request_fields;

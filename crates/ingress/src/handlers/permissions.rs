@@ -48,6 +48,9 @@ const BUS_ACTIONS: [&str; 15] = [
     "ListTagsForResource",
 ];
 
+/// The actions allowed in an archive policy. Updates are not among them, so a policy cannot lock out the owner.
+const ARCHIVE_ACTIONS: [&str; 3] = ["bascule:ReadArchive", "events:DescribeArchive", "events:StartReplay"];
+
 /// The only action that the shorthand form supports.
 const PUT_EVENTS: &str = "events:PutEvents";
 
@@ -95,6 +98,7 @@ pub(super) struct QueuePolicyInput {
 enum PolicyResource {
     Bus { arn: String, rules: String },
     Queue { arn: String },
+    Archive { arn: String },
 }
 
 impl PolicyResource {
@@ -119,6 +123,10 @@ impl PolicyResource {
                     "it must be an action that bus policies support, without wildcards, such as `events:PutEvents`";
                 if known && service.eq_ignore_ascii_case("events") { Ok(()) } else { Err(refused) }
             }
+            Self::Archive { .. } if ARCHIVE_ACTIONS.iter().any(|known| known.eq_ignore_ascii_case(action)) => Ok(()),
+            Self::Archive { .. } => {
+                Err("it must be `bascule:ReadArchive`, `events:DescribeArchive` or `events:StartReplay`")
+            }
             Self::Queue { .. } => {
                 if service.eq_ignore_ascii_case("sqs") && !name.is_empty() {
                     Ok(())
@@ -137,6 +145,8 @@ impl PolicyResource {
                 Some(rule) if !rule.is_empty() && !rule.contains('/') => Ok(()),
                 _ => Err("it must be the ARN of this bus or one of its rules"),
             },
+            Self::Archive { arn } if covers(resource, arn) => Ok(()),
+            Self::Archive { .. } => Err("it must be the ARN of this archive"),
             Self::Queue { arn } if covers(resource, arn) => Ok(()),
             Self::Queue { .. } => Err("it must be the ARN of this queue"),
         }
@@ -304,6 +314,12 @@ fn organization(condition: &PermissionCondition) -> Result<OrganizationId, Refus
 
 fn read(text: &str) -> Result<(), Refusal> {
     Policy::parse(Document::Resource, "Policy", text).map(drop).map_err(|why| errors::policy("Policy", &why))
+}
+
+/// Validates the policy of the archive with this ARN.
+pub(super) fn check_archive_policy(arn: String, text: &str) -> Result<(), Refusal> {
+    read(text)?;
+    PolicyResource::Archive { arn }.check(text)
 }
 
 pub(super) fn check_put(_: &Authorized, request: PutPermissionRequest) -> Result<PutPermissionInput, Refusal> {

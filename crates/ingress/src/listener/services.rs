@@ -120,6 +120,14 @@ services! {
         list_targets_by_rule ListTargetsByRuleRequest ListTargetsByRuleResponse;
         list_rule_names_by_target ListRuleNamesByTargetRequest ListRuleNamesByTargetResponse;
     }
+    v1::archives_server::Archives ArchivesServer {
+        create_archive CreateArchiveRequest CreateArchiveResponse;
+        describe_archive DescribeArchiveRequest DescribeArchiveResponse;
+        update_archive UpdateArchiveRequest UpdateArchiveResponse;
+        delete_archive DeleteArchiveRequest DeleteArchiveResponse;
+        list_archives ListArchivesRequest ListArchivesResponse;
+        read_archive ReadArchiveRequest ReadArchiveResponse;
+    }
     v1::api_destinations_server::ApiDestinations ApiDestinationsServer {
         create_api_destination CreateApiDestinationRequest CreateApiDestinationResponse;
         describe_api_destination DescribeApiDestinationRequest DescribeApiDestinationResponse;

@@ -48,9 +48,9 @@ fn unknown_actions_are_reported() {
         // A real AWS action that Bascule lacks gets no spelling suggestion.
         ("iam:ListRolePolicies", Unknown, "Bascule has no action"),
         ("iam:GetUserPolicy", Unknown, "Bascule has no action `iam:GetUserPolicy`, so it denies nothing here"),
-        ("events:CreateArchive", Unknown, "Bascule has no action"),
+        ("events:CreateEndpoint", Unknown, "Bascule has no action"),
         ("events:Pit*", Unknown, "no action matches `events:Pit*`"),
-        ("events:*Archive", Unknown, "no action matches"),
+        ("events:*Endpoint", Unknown, "no action matches"),
         ("s3:GetObject", Elsewhere, "Bascule has no service `s3`"),
         ("s3:*", Elsewhere, "has no effect here"),
         ("sns:Publish", Elsewhere, "no service `sns`"),

@@ -99,6 +99,12 @@ impl View {
         self.resources.archives.by_uid.get(&uid)
     }
 
+    /// Whether the archive receives events.
+    #[must_use]
+    pub fn is_archive_enabled(&self, uid: Uid) -> bool {
+        self.archive(uid).is_some()
+    }
+
     /// All archives of all accounts.
     pub fn every_archive(&self) -> impl Iterator<Item = &Arc<Archive>> {
         self.resources.archives.by_uid.values()

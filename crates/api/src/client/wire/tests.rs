@@ -96,6 +96,7 @@ async fn call_everything(session: &Session) {
             remove_permission;
         rules: put_rule describe_rule list_rules enable_rule disable_rule delete_rule test_event_pattern;
         targets: put_targets remove_targets list_targets_by_rule list_rule_names_by_target;
+        archives: create_archive describe_archive update_archive delete_archive list_archives read_archive;
         api_destinations: create_api_destination describe_api_destination update_api_destination delete_api_destination
             list_api_destinations;
         connections: create_connection describe_connection update_connection delete_connection list_connections

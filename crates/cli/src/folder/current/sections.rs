@@ -1,4 +1,4 @@
-//! Reads the optional sections of a setup: quotas, the organization, policies, roles and users.
+//! Reads the optional sections of a setup: archives, quotas, the organization, policies, roles and users.
 
 use bascule_api::admin::v1::DescribeQuotasRequest;
 use bascule_api::iam::v1::GetCallerIdentityRequest;
@@ -12,6 +12,7 @@ use crate::folder::caller::{self, ApplyIdentity};
 use crate::folder::current::{CurrentSetup, iam, organization};
 use crate::folder::ids;
 use crate::folder::values::PatternText;
+use crate::verbs::RESOURCE_TYPES;
 
 /// Why access keys are never exported.
 const KEYS_LEFT_OUT: &str = "their secrets cannot be read; create new keys with `bascule key create`";
@@ -36,6 +37,7 @@ pub struct Omission {
 /// Fails if a call fails, or with [`Error::SectionDenied`] if the caller may not read a section that the folder defines.
 pub(super) async fn read(live: CurrentSetup, folder: Option<&Setup>) -> Result<CurrentSetup, Error> {
     let mut reader = SectionReader { live, folder };
+    reader.generic_resources().await?;
     if reader.needs(Setup::has_optional_sections) {
         reader.ids().await?;
         reader.organization().await?;
@@ -43,6 +45,13 @@ pub(super) async fn read(live: CurrentSetup, folder: Option<&Setup>) -> Result<C
         reader.policies_of_resources().await?;
     }
     Ok(reader.live)
+}
+
+/// Whether the cluster runs an older build, which has no resources of the type that was listed.
+fn is_unknown_operation(error: &Error) -> bool {
+    let Error::Call(call) = error else { return false };
+    error.reason() == Some(Reason::OperationUnknown)
+        || matches!(call.source, bascule_api::error::Error::Foreign { code: tonic::Code::Unimplemented, .. })
 }
 
 struct SectionReader<'a> {
@@ -73,6 +82,22 @@ impl SectionReader<'_> {
             }
             _ => Err(error),
         }
+    }
+
+    async fn generic_resources(&mut self) -> Result<(), Error> {
+        for kind in RESOURCE_TYPES.iter().filter(|kind| kind.is_optional) {
+            if !self.needs(|folder| folder.generic.of(kind).next().is_some()) {
+                continue;
+            }
+            let read = match (kind.list)(&self.live.cluster.client).await {
+                Err(error) if self.folder.is_none() && is_unknown_operation(&error) => continue,
+                read => read,
+            };
+            for definition in self.omit_if_denied(kind.plural, read)?.unwrap_or_default() {
+                self.live.setup.generic.insert(definition);
+            }
+        }
+        Ok(())
     }
 
     /// Reads the caller's identity and the cluster id.

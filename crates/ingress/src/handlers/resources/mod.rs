@@ -5,6 +5,7 @@
 //! Never: per-kind field mapping. Requests, stored resources and responses use the same field names.
 
 mod api_destination;
+pub(crate) mod archive;
 mod oidc_provider;
 
 use bascule_api::fields::{self, Fields};
@@ -38,7 +39,7 @@ pub(crate) use api_destination::ApiDestinations;
 const WRITE_OPTION_FIELDS: [&str; 2] = ["request_id", "validate_only"];
 
 /// All generic resource kinds.
-const KINDS: &[&str] = &[ApiDestinations::KIND];
+const KINDS: &[&str] = &[ApiDestinations::KIND, archive::Archives::KIND];
 
 /// The types and behaviour specific to one resource kind.
 pub(crate) trait ResourceDefinition: 'static {
@@ -122,11 +123,12 @@ fn name<K: ResourceDefinition>(fields: &Fields) -> Result<String, Refusal> {
 /// Parses an ARN into a resource key, ignoring the UUID that AWS appends to the name.
 fn key_of(field: &str, text: &str) -> Result<(Arn, ResourceKey), Refusal> {
     let member = member(field);
-    let arn = Arn::parse(&member, text).map_err(errors::fault)?;
-    let key = arn.resource().split_once('/').filter(|_| arn.service() == "events").map(|(kind, rest)| ResourceKey {
-        kind: kind.to_owned(),
-        name: rest.split_once('/').map_or(rest, |(name, _)| name).to_owned(),
-    });
+    let arn = Arn::parse(&member, text).map_err(errors::fault)?.canonical();
+    let key = arn
+        .resource()
+        .split_once('/')
+        .filter(|_| arn.service() == "events")
+        .map(|(kind, rest)| ResourceKey { kind: kind.to_owned(), name: rest.to_owned() });
     // The field name implies the kind, as in `connection_arn`.
     let expected = field.trim_end_matches("_arn").replace('_', "-");
     let key = key.filter(|key| key.kind == expected && !key.name.is_empty());
@@ -287,8 +289,10 @@ fn stored<K: ResourceDefinition>(resource: &Resource) -> Result<Fields, Refusal>
 
 /// Returns the key for the ARN `arn:P:events:R:A:KIND/NAME`, if `KIND` is a generic resource kind.
 pub(super) fn tagged(arn: &Arn) -> Option<ResourceKey> {
+    // Only the canonical ARN was authorized.
+    let arn = arn.canonical();
     let (kind, name) = arn.resource().split_once('/').filter(|_| arn.service() == "events")?;
-    let name = name.split_once('/').map_or(name, |(name, _)| name).to_owned();
+    let name = name.to_owned();
     KINDS.contains(&kind).then(|| ResourceKey { kind: kind.to_owned(), name })
 }
 

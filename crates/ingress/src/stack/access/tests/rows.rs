@@ -1,5 +1,6 @@
 //! A sample request and its expected permissions for each operation.
 
+mod archives;
 mod aws_parity;
 mod organizations;
 mod principals;
@@ -81,6 +82,7 @@ pub fn rows() -> Vec<Row> {
     rows.extend(tags_and_operators());
     rows.extend(principals::rows());
     rows.extend(organizations::rows());
+    rows.extend(archives::rows());
     rows.extend(sessions::rows());
     rows.extend(aws_parity::rows());
     rows

@@ -1,0 +1,102 @@
+//! `bascule archive read`: prints archived events page by page, or counts them.
+
+use bascule_api::time::timestamp;
+use bascule_api::v1::{ArchivedEvent, ReadArchiveRequest, ReadArchiveResponse, TailedEvent};
+use bascule_model::time::Millis;
+use clap::Args;
+
+use super::document;
+use crate::client::read_call;
+use crate::error::Error;
+use crate::explain::Exit;
+use crate::inputs::{pattern, time};
+use crate::limits::PAGE_MAX_COUNT;
+use crate::output::event::write_tailed_event;
+use crate::output::record::Record;
+use crate::output::{CommandOutput, OutputFormat};
+use crate::verbs::streaming::{PipeState, write_flushed};
+use crate::verbs::{CliContext, CliOutcome};
+
+/// Which events to read.
+#[derive(Debug, Args)]
+pub struct ReadEvents {
+    /// Name or ARN
+    name: String,
+    /// Only events whose time is this or later: an RFC 3339 time, or a date in UTC
+    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    from: Option<Millis>,
+    /// Only events whose time is before this
+    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    to: Option<Millis>,
+    /// Only events that match this pattern: JSON, `@FILE`, or `-` for stdin
+    #[arg(long, value_name = "JSON")]
+    pattern: Option<String>,
+    /// Maximum number of events to print [default: all]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
+    limit: Option<u32>,
+    /// Print the number and size of the events instead of the events
+    #[arg(long, conflicts_with = "limit")]
+    count: bool,
+}
+
+pub(super) async fn run(args: ReadEvents, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let event_pattern = document(ctx, "--pattern", args.pattern.as_deref())?.unwrap_or_default();
+    let locate = |error| pattern::locate(error, args.pattern.as_deref().unwrap_or_default(), &event_pattern);
+    let client = ctx.connector.connect().await?;
+    let mut request = ReadArchiveRequest {
+        name: args.name.clone(),
+        event_start_time: args.from.map(timestamp),
+        event_end_time: args.to.map(timestamp),
+        event_pattern: event_pattern.clone(),
+        count_only: args.count,
+        // The pattern is applied to each page, so small pages would slow down a search.
+        page_size: args.limit.filter(|limit| *limit <= PAGE_MAX_COUNT && event_pattern.is_empty()).unwrap_or_default(),
+        page_token: String::new(),
+    };
+    let mut left = args.limit.map_or(usize::MAX, |limit| limit as usize);
+    let mut total = ReadArchiveResponse::default();
+    loop {
+        let mut page = read_call!(client, archives.read_archive, request.clone()).await.map_err(locate)?;
+        total.event_count += page.event_count;
+        total.size_bytes += page.size_bytes;
+        total.undecryptable_count += page.undecryptable_count;
+        total.undecided_count += page.undecided_count;
+        page.events.truncate(left);
+        left -= page.events.len();
+        if print(page.events, ctx).await? == PipeState::Closed || left == 0 || page.next_page_token.is_empty() {
+            break;
+        }
+        request.page_token = page.next_page_token;
+    }
+    let output = if args.count {
+        CommandOutput::one(Record::new().number("EventCount", total.event_count).number("SizeBytes", total.size_bytes))
+    } else {
+        CommandOutput::already_streamed()
+    };
+    Ok(CliOutcome { exit: report_omitted(&total, ctx).await?, ..CliOutcome::done(output) })
+}
+
+async fn print(events: Vec<ArchivedEvent>, ctx: &mut CliContext) -> Result<PipeState, Error> {
+    let format = if ctx.format == OutputFormat::Table { OutputFormat::Jsonl } else { ctx.format };
+    let mut lines = Vec::new();
+    for ArchivedEvent { event_id, event, .. } in events {
+        write_tailed_event(&TailedEvent { event_id, event }, format, &mut lines)?;
+    }
+    write_flushed(&mut ctx.out, &lines).await
+}
+
+/// Reports events that the result lacks, so that a script cannot mistake it for complete.
+async fn report_omitted(total: &ReadArchiveResponse, ctx: &mut CliContext) -> Result<Exit, Error> {
+    let mut exit = Exit::Done;
+    for (count, why) in [
+        (total.undecryptable_count, "their key was destroyed or their data is damaged"),
+        (total.undecided_count, "the pattern is too complex for them (simplify it)"),
+    ] {
+        if count > 0 {
+            write_flushed(&mut ctx.stderr, format!("error: events left out because {why}: {count}\n").as_bytes())
+                .await?;
+            exit = Exit::Negative;
+        }
+    }
+    Ok(exit)
+}

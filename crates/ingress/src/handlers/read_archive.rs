@@ -1,0 +1,143 @@
+//! Handles ReadArchive, which returns or counts archived events page by page.
+//!
+//! In: an archive, a window of event times and a pattern; encrypted events from the leaders of all groups.
+//! Out: decrypted events in order of ingestion, and a token that any node can continue from.
+//! Never: unbounded work in one call, or leaving out a group or an event without reporting it.
+
+mod merge;
+
+use bascule_api::status::Refusal;
+use bascule_api::time::{millis, timestamp};
+use bascule_api::v1::{self, ReadArchiveRequest, ReadArchiveResponse};
+use bascule_model::uid::Uid;
+use bascule_pattern::{Event, Pattern};
+use bascule_routing::archiving;
+use bascule_statemachine::shard::archive_read::{ArchiveQuery, ArchiveScan, ArchivedEvent, Window};
+
+use crate::errors;
+use crate::handlers::read_archive::merge::{Merge, Step};
+use crate::handlers::resources::archive;
+use crate::handlers::{ApiService, RequestHandler};
+use crate::limits::{
+    ARCHIVE_FETCH_BYTES, ARCHIVE_FETCH_ROWS, ARCHIVE_FETCHES_LIMIT_COUNT, ARCHIVE_PAGE_LIMIT_BYTES,
+    ARCHIVE_PAGE_LIMIT_EVENTS, ARCHIVE_TOKEN_LIMIT_CHARS,
+};
+use crate::page::{self, Page};
+use crate::stack::{Authorized, Incoming, Validated};
+
+struct ReadInput {
+    name: String,
+    window: Window,
+    pattern: Option<Pattern>,
+    count_only: bool,
+    page: Page,
+}
+
+fn check(permit: &Authorized, request: ReadArchiveRequest) -> Result<ReadInput, Refusal> {
+    let invalid = |field| errors::field(field, "it must be a valid time in 1970 or later", "");
+    let from = request.event_start_time.as_ref().map_or(Some(Window::ALL.from), millis);
+    let to = request.event_end_time.as_ref().map_or(Some(Window::ALL.to), millis);
+    let (from, to) = (from.ok_or_else(|| invalid("EventStartTime"))?, to.ok_or_else(|| invalid("EventEndTime"))?);
+    if to <= from {
+        let reason = format!("it must be after the start time, {}", from.rfc3339_seconds());
+        return Err(errors::field("EventEndTime", reason, &to.rfc3339_seconds()));
+    }
+    let pattern = archive::optional_pattern(&request.event_pattern)?;
+    let filter = format!("{} {} {} {}", from.0, to.0, request.count_only, request.event_pattern);
+    let limits = (ARCHIVE_PAGE_LIMIT_EVENTS, ARCHIVE_TOKEN_LIMIT_CHARS);
+    let page = Page::check_within(permit, request.page_size, request.page_token, &[&filter], limits)?;
+    Ok(ReadInput { name: request.name, window: Window { from, to }, pattern, count_only: request.count_only, page })
+}
+
+impl ApiService {
+    async fn handle_read_archive(&self, validated: Validated<ReadInput>) -> Result<ReadArchiveResponse, Refusal> {
+        let (permit, input) = validated.into_parts();
+        let view = self.services.view(false).await?;
+        let uid = archive::find(&view, permit.account(), &input.name)?.uid;
+        let mut merge = match input.page.after(&self.services.handles)?.as_str() {
+            "" => Merge::new(uid, &self.services.ask.groups()),
+            cursor => Merge::resume(uid, cursor).ok_or_else(page::refused)?,
+        };
+        let mut response = ReadArchiveResponse::default();
+        let events = self.fetch_archived(uid, &input, &mut merge, &mut response).await?;
+        // Meanwhile a data key may have been added, or the archive may have been deleted and be missing events.
+        let view = self.services.view(false).await?;
+        archive::find(&view, permit.account(), &input.name)?;
+        for event in events {
+            match self.services.crypto.decrypt(&view, archiving::binding(&event), &event.frame).await {
+                Ok(payload) => add_if_matching(&mut response, &input, &event, &String::from_utf8_lossy(&payload.body)),
+                Err(error) if error.is_final() => response.undecryptable_count += 1,
+                Err(error) => return Err(errors::crypto_error(&error)),
+            }
+            tokio::task::coop::consume_budget().await;
+        }
+        if let Some(cursor) = merge.cursor() {
+            response.next_page_token = input.page.token(&self.services.handles, &cursor);
+        }
+        Ok(response)
+    }
+
+    /// Returns the next events in the window. If the leaders can count them, adds their counts to `response` instead.
+    async fn fetch_archived(
+        &self,
+        archive: Uid,
+        input: &ReadInput,
+        merge: &mut Merge,
+        response: &mut ReadArchiveResponse,
+    ) -> Result<Vec<ArchivedEvent>, Refusal> {
+        let leaders_count = input.count_only && input.pattern.is_none();
+        let (limit_rows, limit_bytes) = (ARCHIVE_FETCH_ROWS.min(input.page.size()), ARCHIVE_FETCH_BYTES);
+        // No event can be returned before every group has been asked once.
+        let mut fetches_left = self.services.ask.groups().len() + ARCHIVE_FETCHES_LIMIT_COUNT;
+        let (mut events, mut bytes) = (Vec::new(), 0);
+        while events.len() < input.page.size() && bytes < ARCHIVE_PAGE_LIMIT_BYTES {
+            match merge.step() {
+                Some(Step::Event(event)) => {
+                    bytes += event.frame.len();
+                    events.push(event);
+                }
+                Some(Step::Fetch(group, from)) if fetches_left > 0 => {
+                    fetches_left -= 1;
+                    let scan = ArchiveScan { archive, window: input.window, from, limit_rows, limit_bytes };
+                    let query = if leaders_count { ArchiveQuery::Count(scan) } else { ArchiveQuery::Events(scan) };
+                    let page = self.services.ask.archive(group, query).await;
+                    let page = page.map_err(|error| errors::query_error(&error))?;
+                    if leaders_count {
+                        response.event_count += page.count;
+                        response.size_bytes += page.bytes;
+                    }
+                    merge.fetched(group, page);
+                    // A local leader answers without yielding.
+                    tokio::task::yield_now().await;
+                }
+                Some(Step::Fetch(..)) | None => break,
+            }
+        }
+        Ok(events)
+    }
+}
+
+fn add_if_matching(response: &mut ReadArchiveResponse, input: &ReadInput, event: &ArchivedEvent, text: &str) {
+    let matches = |pattern: &Pattern| pattern.matches(&Event::parse(text).ok()?).ok();
+    match input.pattern.as_ref().map_or(Some(true), matches) {
+        Some(true) => {
+            response.event_count += 1;
+            response.size_bytes += u64::from(event.bytes);
+            response.events.extend((!input.count_only).then(|| v1::ArchivedEvent {
+                event_id: event.id.to_string(),
+                event: text.to_owned(),
+                archived_time: Some(timestamp(event.accepted)),
+            }));
+        }
+        Some(false) => {}
+        None => response.undecided_count += 1,
+    }
+}
+
+impl RequestHandler<ReadArchiveRequest> for ApiService {
+    type Answer = ReadArchiveResponse;
+
+    async fn handle(&self, request: Incoming<ReadArchiveRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check, |validated| self.handle_read_archive(validated)).await
+    }
+}

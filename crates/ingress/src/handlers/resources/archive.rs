@@ -1,0 +1,289 @@
+//! Archives: generic resources with a resource policy, and with counts that come from the shard groups.
+
+use std::sync::Arc;
+
+use futures_util::future::try_join_all;
+
+use bascule_api::status::Refusal;
+use bascule_api::v1::{
+    Archive, ArchiveState, CreateArchiveRequest, CreateArchiveResponse, DeleteArchiveRequest, DeleteArchiveResponse,
+    DescribeArchiveRequest, DescribeArchiveResponse, ListArchivesRequest, ListArchivesResponse, PolicyWarning,
+    UpdateArchiveRequest, UpdateArchiveResponse,
+};
+use bascule_model::arn::Arn;
+use bascule_model::fault::{Fault, Kind as Noun};
+use bascule_model::limits::{PATTERN_LIMIT_CHARS, Quotas};
+use bascule_model::name::{AccountId, BusName, DestinationName};
+use bascule_pattern::Pattern;
+use bascule_routing::view::{Resource, View};
+use bascule_statemachine::control::archive::{BUS_KIND, KIND};
+use bascule_statemachine::limits::STAMP_ARCHIVES_LIMIT_COUNT;
+use bascule_statemachine::shard::archive_read::ArchiveQuery;
+
+use super::{ResourceChange, ResourceDefinition, arn, check_create, check_delete, check_update, missing, to_api};
+use crate::handlers::request_fields::{self, NameOrArn};
+use crate::handlers::{ApiService, RequestHandler, permissions};
+use crate::limits::{ARCHIVE_NAME_LIMIT_CHARS, ARCHIVE_RETENTION_LIMIT_DAYS, ARCHIVES_LIMIT_COUNT};
+use crate::page::Page;
+use crate::services::Services;
+use crate::stack::{Authorized, Incoming, Validated};
+use crate::{errors, warnings};
+
+// An event can match every archive of its account.
+const _: () = assert!(ARCHIVES_LIMIT_COUNT as usize <= STAMP_ARCHIVES_LIMIT_COUNT);
+
+/// The resource kind for archives.
+pub(crate) struct Archives;
+
+impl ResourceDefinition for Archives {
+    type Create = CreateArchiveRequest;
+    type Shown = Archive;
+
+    const KIND: &'static str = KIND;
+    const NOUN: &'static str = "archive";
+    const REFERENCES: &'static [&'static str] = &["event_bus_arn"];
+
+    fn check_name(name: &str) -> Result<(), Refusal> {
+        if name.len() <= ARCHIVE_NAME_LIMIT_CHARS && DestinationName::parse(name).is_ok() {
+            return Ok(());
+        }
+        let reason = format!("it must have 1 to {ARCHIVE_NAME_LIMIT_CHARS} characters from `.-_A-Za-z0-9`");
+        Err(errors::field("ArchiveName", reason, name))
+    }
+
+    fn check(archive: &mut CreateArchiveRequest) -> Result<(), Refusal> {
+        if archive.retention_days > ARCHIVE_RETENTION_LIMIT_DAYS {
+            let reason = format!("it must be 0 to {ARCHIVE_RETENTION_LIMIT_DAYS}");
+            return Err(errors::field("RetentionDays", reason, &archive.retention_days.to_string()));
+        }
+        optional_pattern(&archive.event_pattern).map(drop)
+    }
+
+    fn limit(_: &Quotas) -> u32 {
+        ARCHIVES_LIMIT_COUNT
+    }
+
+    fn complete(shown: &mut Archive, resource: &Resource, view: &View) {
+        shown.set_state(state(view, resource));
+        if shown.state() == ArchiveState::Disabled {
+            "its encryption key was destroyed; set another key to archive new events"
+                .clone_into(&mut shown.state_reason);
+        }
+    }
+}
+
+fn state(view: &View, archive: &Resource) -> ArchiveState {
+    if view.is_archive_enabled(archive.uid) { ArchiveState::Enabled } else { ArchiveState::Disabled }
+}
+
+/// Parses an event pattern. Empty text means none.
+pub(in crate::handlers) fn optional_pattern(text: &str) -> Result<Option<Pattern>, Refusal> {
+    Fault::check_max_chars("EventPattern", text, PATTERN_LIMIT_CHARS).map_err(errors::fault)?;
+    (!text.is_empty()).then(|| Pattern::parse(text)).transpose().map_err(|why| errors::pattern(&why))
+}
+
+/// Looks up an archive of `account` by its name or its exact ARN.
+pub(in crate::handlers) fn find<'view>(
+    view: &'view View,
+    account: AccountId,
+    text: &str,
+) -> Result<&'view Arc<Resource>, Refusal> {
+    let prefix = arn::<Archives>(&Services::cluster(view)?.scope.of_account(account), "");
+    let name = text.strip_prefix(&prefix).unwrap_or(text);
+    if name.starts_with("arn:") {
+        return Err(errors::field("ArchiveName", format!("an ARN must have the form `{prefix}NAME`"), text));
+    }
+    Archives::check_name(name)?;
+    view.resource(KIND, account, name).ok_or_else(|| missing::<Archives>(name))
+}
+
+struct ListArchivesInput {
+    page: Page,
+    bus: Option<NameOrArn>,
+    request: ListArchivesRequest,
+}
+
+fn check_list(permit: &Authorized, request: ListArchivesRequest) -> Result<ListArchivesInput, Refusal> {
+    Fault::check_max_chars("NamePrefix", &request.name_prefix, ARCHIVE_NAME_LIMIT_CHARS).map_err(errors::fault)?;
+    let state = ArchiveState::try_from(request.state)
+        .map_err(|_| errors::field("State", "it must be ENABLED or DISABLED", &request.state.to_string()))?;
+    let text = request.event_bus_arn.as_str();
+    let bus = (!text.is_empty()).then(|| request_fields::bus("EventSourceArn", text)).transpose()?;
+    let filters = [request.name_prefix.as_str(), text, state.as_str_name()];
+    Ok(ListArchivesInput {
+        page: Page::check(permit, request.page_size, request.page_token.clone(), &filters)?,
+        bus,
+        request,
+    })
+}
+
+impl ApiService {
+    /// Validates a new archive, and replaces the name of its bus with the ARN.
+    fn check_new_archive(&self, permit: &Authorized, request: CreateArchiveRequest) -> Result<ResourceChange, Refusal> {
+        let view = self.services.view_store.current();
+        let scope = Services::cluster(&view)?.scope.of_account(permit.account());
+        let bus = request_fields::bus("EventSourceArn", &request.event_bus_arn)?;
+        let bus = BusName::parse(bus.local_name(&scope, permit.account(), Noun::Bus)?).map_err(errors::fault)?;
+        let request = CreateArchiveRequest { event_bus_arn: Arn::bus(&scope, &bus).to_string(), ..request };
+        check_create::<Archives>(permit, request)
+    }
+
+    /// Validates the policy that a change sets, if any, and returns the warnings about it.
+    fn check_archive_policy(
+        &self,
+        permit: &Authorized,
+        change: &ResourceChange,
+    ) -> Result<Vec<PolicyWarning>, Refusal> {
+        let policy = change.fields.text("policy");
+        if policy.is_empty() {
+            return Ok(Vec::new());
+        }
+        let view = self.services.view_store.current();
+        let scope = Services::cluster(&view)?.scope.of_account(permit.account());
+        permissions::check_archive_policy(arn::<Archives>(&scope, &change.name), &policy)?;
+        Ok(warnings::of(&policy, &view))
+    }
+
+    async fn create_archive_resource(
+        &self,
+        validated: Validated<ResourceChange>,
+    ) -> Result<CreateArchiveResponse, Refusal> {
+        let warnings = self.check_archive_policy(validated.permit(), validated.input())?;
+        let response: CreateArchiveResponse = self.create_resource::<Archives, _>(validated).await?;
+        Ok(CreateArchiveResponse { warnings, ..response })
+    }
+
+    async fn update_archive_resource(
+        &self,
+        validated: Validated<ResourceChange>,
+    ) -> Result<UpdateArchiveResponse, Refusal> {
+        let warnings = self.check_archive_policy(validated.permit(), validated.input())?;
+        let response: UpdateArchiveResponse = self.update_resource::<Archives, _>(validated).await?;
+        Ok(UpdateArchiveResponse { warnings, ..response })
+    }
+
+    /// Counts come from the leaders of all groups, so a stale read, which must work without them, has none.
+    async fn archive_to_api(&self, view: &View, resource: &Resource, allow_stale: bool) -> Result<Archive, Refusal> {
+        let mut archive: Archive = to_api::<Archives>(view, resource)?.message();
+        if !allow_stale {
+            let (leaders, query) = (&self.services.ask, ArchiveQuery::Totals(resource.uid));
+            let queries: Vec<_> = leaders.groups().into_iter().map(|group| leaders.archive(group, query)).collect();
+            let totals = try_join_all(queries).await.map_err(|error| errors::query_error(&error))?;
+            archive.event_count = Some(totals.iter().map(|totals| totals.count).sum());
+            archive.size_bytes = Some(totals.iter().map(|totals| totals.bytes).sum());
+        }
+        Ok(archive)
+    }
+
+    async fn handle_describe_archive(
+        &self,
+        validated: Validated<DescribeArchiveRequest>,
+    ) -> Result<DescribeArchiveResponse, Refusal> {
+        let (permit, DescribeArchiveRequest { name, allow_stale }) = validated.into_parts();
+        let view = self.services.view(allow_stale).await?;
+        let resource = find(&view, permit.account(), &name)?;
+        Ok(DescribeArchiveResponse { archive: Some(self.archive_to_api(&view, resource, allow_stale).await?) })
+    }
+
+    async fn handle_list_archives(
+        &self,
+        validated: Validated<ListArchivesInput>,
+    ) -> Result<ListArchivesResponse, Refusal> {
+        let (permit, input) = validated.into_parts();
+        let view = self.services.view(input.request.allow_stale).await?;
+        let (resources, next_page_token) = self.page_of_archives(&view, permit.account(), &input)?;
+        let mut archives = Vec::with_capacity(resources.len());
+        for resource in resources {
+            let mut archive = self.archive_to_api(&view, &resource, input.request.allow_stale).await?;
+            // These need the right to describe the archive.
+            (archive.description, archive.event_pattern, archive.policy) = Default::default();
+            archives.push(archive);
+        }
+        Ok(ListArchivesResponse { archives, next_page_token })
+    }
+
+    fn page_of_archives(
+        &self,
+        view: &View,
+        account: AccountId,
+        ListArchivesInput { page, bus, request }: &ListArchivesInput,
+    ) -> Result<(Vec<Arc<Resource>>, String), Refusal> {
+        let bus = match bus {
+            Some(bus) => {
+                let name = bus.local_name(&Services::cluster(view)?.scope, account, Noun::Bus)?;
+                Some(view.bus(account, name).ok_or_else(|| errors::fault(Fault::not_found(Noun::Bus, name)))?.uid)
+            }
+            None => None,
+        };
+        let wanted = view.resources(KIND, account).filter(|archive| {
+            archive.name.starts_with(&request.name_prefix)
+                && (bus.is_none() || archive.reference(BUS_KIND) == bus)
+                && [ArchiveState::Unspecified, state(view, archive)].contains(&request.state())
+        });
+        page.take(&self.services.handles, wanted.map(|archive| (archive.name.as_str(), Arc::clone(archive))))
+    }
+}
+
+impl RequestHandler<CreateArchiveRequest> for ApiService {
+    type Answer = CreateArchiveResponse;
+
+    async fn handle(&self, request: Incoming<CreateArchiveRequest>) -> Result<Self::Answer, Refusal> {
+        let check = |permit: &Authorized, request| self.check_new_archive(permit, request);
+        self.stack.run(request, check, |validated| self.create_archive_resource(validated)).await
+    }
+}
+
+impl RequestHandler<UpdateArchiveRequest> for ApiService {
+    type Answer = UpdateArchiveResponse;
+
+    async fn handle(&self, request: Incoming<UpdateArchiveRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_update::<Archives, _>, |validated| self.update_archive_resource(validated)).await
+    }
+}
+
+impl RequestHandler<DeleteArchiveRequest> for ApiService {
+    type Answer = DeleteArchiveResponse;
+
+    async fn handle(&self, request: Incoming<DeleteArchiveRequest>) -> Result<Self::Answer, Refusal> {
+        let work = |validated| self.delete_resource::<Archives, _>(validated);
+        self.stack.run(request, check_delete::<Archives, _>, work).await
+    }
+}
+
+impl RequestHandler<DescribeArchiveRequest> for ApiService {
+    type Answer = DescribeArchiveResponse;
+
+    async fn handle(&self, request: Incoming<DescribeArchiveRequest>) -> Result<Self::Answer, Refusal> {
+        // `find` validates the name.
+        let check = |_: &Authorized, request| Ok(request);
+        self.stack.run(request, check, |validated| self.handle_describe_archive(validated)).await
+    }
+}
+
+impl RequestHandler<ListArchivesRequest> for ApiService {
+    type Answer = ListArchivesResponse;
+
+    async fn handle(&self, request: Incoming<ListArchivesRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_list, |validated| self.handle_list_archives(validated)).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bascule_api::fields;
+    use bascule_statemachine::control::archive::ArchiveSpec;
+
+    use super::*;
+
+    #[test]
+    fn the_view_reads_pattern_and_retention_from_the_stored_request() {
+        let spec = ArchiveSpec { event_pattern: "pattern".to_owned(), retention_days: 7 };
+        let request = CreateArchiveRequest {
+            name: "name".to_owned(),
+            event_pattern: spec.event_pattern.clone(),
+            retention_days: spec.retention_days,
+            ..CreateArchiveRequest::default()
+        };
+        assert_eq!(ArchiveSpec::read(&fields::encode(&request)), Some(spec));
+    }
+}
