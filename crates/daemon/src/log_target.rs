@@ -2,6 +2,7 @@
 //!
 //! Log group names are untrusted, so all path characters are escaped before a name becomes a file name.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs::{File, OpenOptions};
@@ -117,14 +118,17 @@ fn render(line: &Line<'_>, ts: &str, message: Option<&str>) -> String {
     // Keep the output one object on one line: quote non-JSON input, and replace line breaks in JSON, where they are
     // only whitespace.
     let event = match serde_json::from_str::<&RawValue>(line.event) {
-        Ok(raw) => raw.get().replace(['\n', '\r'], " "),
-        Err(_) => text(line.event).to_string(),
+        Ok(raw) if raw.get().contains('\n') || raw.get().contains('\r') => raw.get().replace(['\n', '\r'], " ").into(),
+        Ok(raw) => Cow::Borrowed(raw.get()),
+        Err(_) => text(line.event).to_string().into(),
     };
-    let (group, id) = (text(line.group), text(&line.delivery_id.to_string()));
+    let (group, id) = (text(line.group).to_string(), line.delivery_id.to_string());
     let head = message.map_or_else(String::new, |message| {
         format!("\"level\":\"INFO\",\"target\":\"basculed::log_target\",\"msg\":{},", text(message))
     });
-    format!("{{\"ts\":{},{head}\"group\":{group},\"delivery_id\":{id},\"event\":{event}}}\n", text(ts))
+    // The time and the id need no escaping.
+    ["{\"ts\":\"", ts, "\",", &head, "\"group\":", &group, ",\"delivery_id\":\"", &id, "\",\"event\":", &event, "}\n"]
+        .concat()
 }
 
 /// Returns a log group's file name. Unsafe bytes are percent-encoded, and long names are truncated and get a hash

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use tokio::sync::SemaphorePermit;
 
 use bascule_model::id::DeliveryId;
 use bascule_model::target::HttpParameters;
@@ -26,15 +27,16 @@ use crate::context::DeliveryContext;
 use crate::delivery_state::AttemptStart;
 use crate::limits::{PAYLOADS_LIMIT_BYTES, VIEW_LIMIT_MS};
 
-/// Makes one attempt, records its metrics and returns the outcome.
+/// Makes one attempt, records its metrics and returns the outcome. The event is read from the rows unless it is `known`.
 pub(crate) async fn attempt(
     context: &DeliveryContext,
     (group, term): (GroupId, u64),
     start: AttemptStart,
+    known: Option<StoredEvent>,
     over: &AtomicBool,
 ) -> AttemptOutcome {
     let began = context.clock.boot();
-    let (kind, attempted) = deliver(context, (group, term), start, over).await;
+    let (kind, attempted) = deliver(context, (group, term), start, known, over).await;
     context.meters.attempted(kind, &attempted, context.clock.boot().since(began));
     attempted
 }
@@ -44,16 +46,12 @@ async fn deliver(
     context: &DeliveryContext,
     (group, term): (GroupId, u64),
     start: AttemptStart,
+    known: Option<StoredEvent>,
     over: &AtomicBool,
 ) -> (&'static str, AttemptOutcome) {
-    let Ok(loading) = context.loading.acquire().await else {
-        return ("none", AttemptOutcome::internal("the node is shutting down"));
-    };
-    let event = match load(context, group, start) {
-        Ok(Some(event)) => event,
-        // The row is gone, so the delivery has already been completed elsewhere.
-        Ok(None) => return ("none", AttemptOutcome::Settled),
-        Err(error) => return ("none", AttemptOutcome::internal(&error)),
+    let (event, loading) = match load(context, group, start, known).await {
+        Ok(loaded) => loaded,
+        Err(outcome) => return ("none", outcome),
     };
     let Some(view) = context.viewer.reached_within(event.stamped_at(), VIEW_LIMIT_MS).await else {
         return ("none", AttemptOutcome::internal("this node's view has not caught up with the event's match stamp"));
@@ -63,7 +61,9 @@ async fn deliver(
     };
     let kind = kinds::of(&lane.target.arn).map_or("other", TargetKind::label);
     // Do not decrypt the payload for a target that may not receive it.
-    let permission = authorization::permission(&view, &lane, context.clock.wall());
+    let wall = context.clock.wall();
+    let permission =
+        context.allowed.permission(lane.uid, (view.index, wall), || authorization::permission(&view, &lane, wall));
     if let DeliveryPermission::Never(refused) = permission {
         let message = refused.public_reason;
         return (kind, AttemptOutcome::Forbidden { scope: DeliveryScope::Lane, index: view.index, message });
@@ -83,6 +83,8 @@ async fn deliver(
         }
         Err(error) => return (kind, AttemptOutcome::internal(&error)),
     };
+    // The frame may keep a whole log entry in memory.
+    drop(event.frame);
     let view = match reauthorize(context, view, &lane, &permission, &payload) {
         Ok(view) => view,
         Err(refused) => return (kind, refused),
@@ -173,11 +175,19 @@ fn transformed(view: &View, lane: &Lane, event: &str, accepted_ms: u64) -> Resul
     lane.transform.apply(event, about)
 }
 
-fn load(
+/// Returns the event with a permit, which limits the events in memory that do not count as payloads yet.
+async fn load(
     context: &DeliveryContext,
     group: GroupId,
     start: AttemptStart,
-) -> Result<Option<StoredEvent>, bascule_statemachine::shard::Error> {
-    let rows = context.tables.view(group)?;
-    read::event(&*rows, start.sequence)
+    known: Option<StoredEvent>,
+) -> Result<(StoredEvent, SemaphorePermit<'_>), AttemptOutcome> {
+    if let Some(loaded) = known.and_then(|event| Some((event, context.loading.try_acquire().ok()?))) {
+        return Ok(loaded);
+    }
+    let permit = context.loading.acquire().await.map_err(|_| AttemptOutcome::internal("the node is shutting down"))?;
+    let rows = context.tables.view(group).map_err(AttemptOutcome::internal)?;
+    let event = read::event(&*rows, start.sequence).map_err(AttemptOutcome::internal)?;
+    // If the row is gone, the delivery has already been completed elsewhere.
+    Ok((event.ok_or(AttemptOutcome::Settled)?, permit))
 }

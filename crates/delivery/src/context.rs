@@ -18,6 +18,7 @@ use bascule_statemachine::ports::propose::Propose;
 use bascule_statemachine::ports::tables::Tables;
 use bascule_targets::kinds::{self, Invokers};
 
+use crate::allowed_targets::AllowedTargets;
 use crate::last_attempts::AttemptTracker;
 use crate::metrics::DeliveryMetrics;
 
@@ -34,6 +35,7 @@ pub(crate) struct DeliveryContext {
     pub(crate) callers: Invokers,
     /// Rate limits of targets, shared by all lanes and groups on this node.
     pub(crate) rates: Mutex<Buckets<Uid>>,
+    pub(crate) allowed: AllowedTargets,
     pub(crate) meters: DeliveryMetrics,
     pub(crate) attempts: Arc<AttemptTracker>,
     pub(crate) unconfirmed_limit: usize,

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::future::pending;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -17,7 +18,9 @@ use bascule_model::uid::{ControlIndex, GroupId, Uid};
 use bascule_routing::authorizer::target_authz::DeliveryPermission;
 use bascule_statemachine::control;
 use bascule_statemachine::ports::propose::ProposeError;
+use bascule_statemachine::shard::read::PendingEvent;
 use bascule_statemachine::shard::reply::{Reply, StoredIn};
+use bascule_statemachine::shard::stored::StoredEvent;
 use bascule_targets::outcome::{AttemptOutcome, DeliveryScope};
 
 use crate::attempt::attempt;
@@ -26,8 +29,8 @@ use crate::dead_letter::build_dead_letter;
 use crate::delivery_state::{AttemptStart, DeadDelivery, GroupDeliveryState};
 use crate::leadership::{ApplySignal, GroupLeadership};
 use crate::limits::{
-    BUSY_PAUSE_MS, CHECKPOINT_INTERVAL_MS, IDLE_LIMIT_MS, RESTART_PAUSE_MAX_MS, RESTART_PAUSE_MS, STOP_LIMIT_MS,
-    VIEW_LIMIT_MS,
+    BUSY_PAUSE_MS, CHECKPOINT_INTERVAL_MS, IDLE_LIMIT_MS, INLINE_LIMIT_BYTES, RESTART_PAUSE_MAX_MS, RESTART_PAUSE_MS,
+    STEP_LIMIT_READS, STOP_LIMIT_MS, VIEW_LIMIT_MS,
 };
 use crate::loader::{self, LoadProgress, Lookup};
 use crate::lookup::TargetLookup;
@@ -145,6 +148,8 @@ impl Dispatcher {
         let view = self.context.viewer.reached_within(index, VIEW_LIMIT_MS).await.ok_or(DispatchError::View(index))?;
         let lookup = TargetLookup(view);
         let now = self.now();
+        // The rows have everything that was reported so far, and an earlier run may have delivered some of it.
+        drop(self.signal.take());
         let rows = self.context.tables.view(self.group)?;
         let delivery_state = loader::begin(&*rows, &lookup, self.context.unconfirmed_limit, now)?;
         Ok(DispatchState {
@@ -165,6 +170,7 @@ impl Dispatcher {
         let mut state = self.begin().await?;
         let mut changes = self.context.viewer.changes();
         let (mut leadership, mut stop) = (self.leadership.clone(), self.stop.clone());
+        let mut timer = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
         loop {
             if !self.is_still_leader() {
                 return Ok(DispatchExit::Deposed);
@@ -182,6 +188,11 @@ impl Dispatcher {
                 }
             };
             let wait_ms = if more { 0 } else { self.wait_ms(&state) };
+            // Keep an earlier timer: one needless step costs less than registering a timer in every step.
+            let wanted = tokio::time::sleep(Duration::from_millis(wait_ms));
+            if timer.is_elapsed() || wanted.deadline() + Duration::from_millis(1) < timer.deadline() {
+                timer.set(wanted);
+            }
             tokio::select! {
                 Some((start, attempted)) = state.attempts.next() => self.report_all(&mut state, (start, attempted)),
                 answer = answered(&mut state.answer) => self.handle_replies(&mut state, answer)?,
@@ -189,16 +200,18 @@ impl Dispatcher {
                 _ = changes.changed() => {}
                 _ = leadership.changed() => {}
                 _ = stop.changed() => {}
-                () = tokio::time::sleep(Duration::from_millis(wait_ms)) => {}
+                () = &mut timer => {}
             }
         }
     }
 
     /// Does the work that needs no waiting. Returns true if more remains.
     fn step(&self, state: &mut DispatchState) -> Result<bool, DispatchError> {
+        // Read the time afterwards, so that the new events are already due.
+        let applied = self.signal.take();
         let now = self.now();
         self.refresh_view(state);
-        let applied = self.signal.take();
+        let recent = loader::recent(applied.events, &state.lookup, &mut state.delivery_state)?;
         state.unread |= state.delivery_state.wants_events().is_some_and(|from| applied.last >= from);
         for uid in applied.references {
             let target = state.lookup.target(uid);
@@ -210,15 +223,9 @@ impl Dispatcher {
         for dead in state.delivery_state.expired(now) {
             self.dead_letter(state, &dead);
         }
-        let boot = self.context.clock.boot();
         state.held_back = !self.may_attempt();
-        while !state.held_back
-            && let Some(start) = {
-                let DispatchState { delivery_state, lookup, .. } = &mut *state;
-                delivery_state.next(now, |target| self.context.take_rate(&lookup.0, target, boot))
-            }
-        {
-            self.start(state, start);
+        if !state.held_back {
+            self.start_due(state, &recent, now);
         }
         let full = state.delivery_state.waiting_outcomes() >= self.context.unconfirmed_limit / 2;
         if state.answer.is_none() && (now >= state.next_commands || full) {
@@ -229,7 +236,9 @@ impl Dispatcher {
                 state.answer = Some(Box::pin(async move { context.propose.shard(group, Some(term), commands).await }));
             }
         }
-        Ok(more)
+        // Attempts that finished in this step may have made room for more events.
+        let unread = state.delivery_state.wants_events().is_some_and(|from| state.unread || applied.last >= from);
+        Ok(more || (unread && state.waits.is_none()))
     }
 
     /// Whether attempts may start. False if another node could be the leader, or if the view could still contain a
@@ -306,7 +315,11 @@ impl Dispatcher {
         }
         let rows = self.context.tables.view(self.group)?;
         let mut more = false;
-        if events {
+        for _ in 0..STEP_LIMIT_READS {
+            more = false;
+            if !state.unread || state.waits.is_some() {
+                break;
+            }
             match loader::events(&*rows, &state.lookup, &mut state.delivery_state)? {
                 LoadProgress::End => state.unread = false,
                 LoadProgress::More => more = state.delivery_state.wants_events().is_some(),
@@ -326,27 +339,35 @@ impl Dispatcher {
         Ok(more)
     }
 
-    fn start(&self, state: &DispatchState, start: AttemptStart) {
-        let (done, ended) = oneshot::channel();
-        let (context, lead) = (Arc::clone(&self.context), (self.group, self.term));
-        let over = Arc::clone(&state.over.0);
-        let work = async move {
-            let attempted = attempt(&context, lead, start, &over).await;
-            // The dispatcher may have discarded its state in the meantime.
-            let _ = done.send(attempted);
-        };
-        self.context.spawn.spawn(TaskKind::Attempt, Box::pin(work));
-        state.attempts.push(Box::pin(async move {
-            (
-                start,
-                ended
-                    .await
-                    .unwrap_or_else(|_| AttemptOutcome::internal("the attempt's task exited without an outcome")),
-            )
-        }));
+    /// Starts all due attempts. Those for `recent` events do not read their rows.
+    fn start_due(&self, state: &mut DispatchState, recent: &[PendingEvent], now: Millis) {
+        let (boot, mut inline_bytes) = (self.context.clock.boot(), 0);
+        while let Some(start) =
+            state.delivery_state.next(now, |target| self.context.take_rate(&state.lookup.0, target, boot))
+        {
+            let found = recent.binary_search_by_key(&start.sequence, |event| event.sequence).ok();
+            let known = found.map(|position| &recent[position].stored);
+            inline_bytes += known.map_or(0, |event| event.frame.len());
+            self.start(state, start, known.filter(|_| inline_bytes <= INLINE_LIMIT_BYTES).cloned());
+        }
     }
 
-    /// Processes all finished attempts together, because each step scans every lane.
+    /// Starts an attempt. If its event is `known`, it begins here, and gets a task only if it has to wait.
+    fn start(&self, state: &mut DispatchState, start: AttemptStart, known: Option<StoredEvent>) {
+        let (context, lead) = (Arc::clone(&self.context), (self.group, self.term));
+        let (over, inline) = (Arc::clone(&state.over.0), known.is_some());
+        let lost = || AttemptOutcome::internal("the attempt's task exited without an outcome");
+        let mut work = Box::pin(async move { attempt(&context, lead, start, known, &over).await });
+        if inline && let Some(ended) = AssertUnwindSafe(&mut work).catch_unwind().now_or_never() {
+            return self.report(state, start, ended.unwrap_or_else(|_| lost()));
+        }
+        let (done, ended) = oneshot::channel();
+        // The dispatcher may have discarded its state by the time the attempt ends.
+        self.context.spawn.spawn(TaskKind::Attempt, Box::pin(async move { drop(done.send(work.await)) }));
+        state.attempts.push(Box::pin(async move { (start, ended.await.unwrap_or_else(|_| lost())) }));
+    }
+
+    /// Processes all finished attempts before the next step.
     fn report_all(&self, state: &mut DispatchState, first: (AttemptStart, AttemptOutcome)) {
         let mut next = Some(first);
         while let Some((start, attempted)) = next {
@@ -357,8 +378,10 @@ impl Dispatcher {
 
     fn report(&self, state: &mut DispatchState, start: AttemptStart, attempted: AttemptOutcome) {
         let mut random = [0; 8];
-        // If randomness is unavailable, retry without jitter.
-        let _ = self.context.entropy.fill(&mut random);
+        if !matches!(attempted, AttemptOutcome::Accepted | AttemptOutcome::Settled) {
+            // If randomness is unavailable, retry without jitter.
+            let _ = self.context.entropy.fill(&mut random);
+        }
         let (target, now) = (start.target, self.now());
         // A denial from an outdated view must not block the lane. Recheck only this delivery.
         let stale = matches!(attempted, AttemptOutcome::Forbidden { index, .. } if state.permissions.is_stale(index));

@@ -7,18 +7,23 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use bascule_model::uid::{GroupId, Sequence, Uid};
-use bascule_statemachine::ports::shard_observer::ShardObserver;
+use bascule_statemachine::ports::shard_observer::{AppliedEntries, ShardObserver};
 use bascule_statemachine::shard::reply::Effect;
 
 use crate::last_attempts::AttemptTracker;
+use crate::recent_events::RecentEvents;
 
-/// Changes that a dispatcher has not processed yet. Bounded by the number of targets.
+use std::sync::LazyLock; // TMP
+static TMP_OFF: LazyLock<bool> = LazyLock::new(|| std::env::var("BASCULE_TMP_NO_MEMORY_DELIVERY").is_ok()); // TMP
+
+/// Changes that a dispatcher has not processed yet.
 #[derive(Debug, Default)]
 pub(crate) struct AppliedChanges {
     /// The last sequence that was appended.
     pub(crate) last: Sequence,
     /// Targets that have new references.
     pub(crate) references: BTreeSet<Uid>,
+    pub(crate) events: RecentEvents,
 }
 
 /// Notifies a group's dispatcher of applied changes.
@@ -32,7 +37,8 @@ impl ApplySignal {
     /// Takes the changes since the last call. The last sequence number is not reset.
     pub(crate) fn take(&self) -> AppliedChanges {
         let mut changes = self.changes.lock();
-        AppliedChanges { last: changes.last, references: std::mem::take(&mut changes.references) }
+        let emptied = AppliedChanges { last: changes.last, ..AppliedChanges::default() };
+        std::mem::replace(&mut changes, emptied)
     }
 
     /// Waits for the next change.
@@ -117,20 +123,20 @@ impl ShardObserver for Leadership {
         });
     }
 
-    fn applied(&self, group: GroupId, _: u64, effects: Vec<Effect>) {
+    fn applied(&self, group: GroupId, _: u64, entries: AppliedEntries) {
         let signal = self.leadership.borrow().get(&group).map(|lead| Arc::clone(&lead.signal));
         // Only the leader acts on effects. A new leader reads the rows when it starts.
         let Some(signal) = signal else { return };
         let mut heard = false;
-        for effect in effects {
-            match effect {
+        let mut changes = signal.changes.lock();
+        for effect in &entries.effects {
+            match *effect {
                 Effect::Appended { last, .. } => {
-                    let mut changes = signal.changes.lock();
                     changes.last = changes.last.max(last);
                     heard = true;
                 }
                 Effect::RefsAdded { target } => {
-                    signal.changes.lock().references.insert(target);
+                    changes.references.insert(target);
                     heard = true;
                 }
                 Effect::MessagesVisible { queue, .. } => {
@@ -138,10 +144,13 @@ impl ShardObserver for Leadership {
                         waiting.notify_waiters();
                     }
                 }
-                Effect::LaneChanged { .. } | Effect::Ended { .. } => {}
+                Effect::LaneChanged { .. } => {}
             }
         }
         if heard {
+            let entries = if *TMP_OFF { AppliedEntries::default() } else { entries }; // TMP
+            changes.events.applied(entries);
+            drop(changes);
             signal.wake.notify_one();
         }
     }
@@ -151,12 +160,16 @@ impl ShardObserver for Leadership {
 mod tests {
     use super::*;
 
+    fn entries(effects: Vec<Effect>) -> AppliedEntries {
+        AppliedEntries { effects, ..AppliedEntries::default() }
+    }
+
     #[tokio::test]
     async fn leader_is_notified_of_applied_effects() {
         let leadership = Leadership::new();
         let group = GroupId(1);
         let appended = |last| Effect::Appended { first: Sequence(1), last: Sequence(last) };
-        leadership.applied(group, 1, vec![appended(3)]);
+        leadership.applied(group, 1, entries(vec![appended(3)]));
         leadership.leading(group, 7);
         let lead = leadership.watch().borrow().get(&group).cloned().unwrap();
         assert_eq!(
@@ -164,7 +177,7 @@ mod tests {
             (7, Sequence(0)),
             "what came before the lead is read from rows"
         );
-        leadership.applied(group, 2, vec![appended(9), Effect::RefsAdded { target: Uid(5) }]);
+        leadership.applied(group, 2, entries(vec![appended(9), Effect::RefsAdded { target: Uid(5) }]));
         lead.signal.changed().await;
         let changes = lead.signal.take();
         assert_eq!((changes.last, changes.references.len()), (Sequence(9), 1));
@@ -182,7 +195,7 @@ mod tests {
             let notify = first.notify.notified();
             tokio::pin!(notify);
             notify.as_mut().enable();
-            leadership.applied(GroupId(1), 1, vec![Effect::MessagesVisible { queue: Uid(3), at_ms: 5 }]);
+            leadership.applied(GroupId(1), 1, entries(vec![Effect::MessagesVisible { queue: Uid(3), at_ms: 5 }]));
             notify.await;
         }
         drop(second);

@@ -5,6 +5,7 @@
 //! Never: attempts a delivery after its term has ended, mixes scheduling decisions with I/O, or decrypts a payload
 //! except for its target.
 
+mod allowed_targets;
 mod archive_retention;
 mod attempt;
 mod backlog;
@@ -21,6 +22,7 @@ mod lookup;
 mod metrics;
 pub mod pacing;
 mod permissions;
+pub mod recent_events;
 mod retention;
 mod scheduler;
 pub mod service;

@@ -31,6 +31,12 @@ pub const REFS_AHEAD_MS: u64 = 1_000;
 pub const REFS_AGE_CHECK_MS: u64 = 10_000;
 /// Events per read. Small, because each row includes the payload.
 pub const EVENTS_CHUNK_ROWS: usize = 16;
+/// Maximum reads of events in one step of a dispatcher.
+pub const STEP_LIMIT_READS: usize = 8;
+/// Maximum size of the log entries whose events wait in memory for a group's dispatcher.
+pub const RECENT_EVENTS_LIMIT_BYTES: usize = 8 * 1_048_576;
+/// Maximum payload bytes whose attempts a dispatcher begins on its own task in one step, during which other lanes wait.
+pub const INLINE_LIMIT_BYTES: usize = 256 * 1_024;
 /// How often outcomes are written, if there are any.
 pub const CHECKPOINT_INTERVAL_MS: u64 = 250;
 /// How long a dispatcher sleeps when nothing is due.

@@ -1,4 +1,4 @@
-//! Loads pending events and references from a group's rows into its delivery state.
+//! Loads pending events and references from a group's rows, or straight from apply, into its delivery state.
 
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, Sequence, Uid};
@@ -10,6 +10,7 @@ use bascule_targets::code::DeadLetterCode;
 use crate::delivery_state::{GroupDeliveryState, LaneTarget, ReferenceRead};
 use crate::limits::{EVENTS_CHUNK_ROWS, REFS_CHUNK_ROWS};
 use crate::pacing::{LaneFull, PendingDelivery, RETRY_AFTER_LONGEST_MS};
+use crate::recent_events::RecentEvents;
 
 /// Looks up rules and targets in a view.
 pub trait Lookup {
@@ -99,7 +100,9 @@ pub fn events(
         if stamped > lookup.index() {
             return Ok(LoadProgress::NeedsView(stamped));
         }
-        load_event(rows, lookup, delivery_state, &event)?;
+        let is_referenced =
+            |target| Ok(event.stored.owners > 0 && read::reference(rows, target, event.sequence)?.is_some());
+        load_event(lookup, delivery_state, &event, is_referenced)?;
     }
     if full {
         return Ok(LoadProgress::More);
@@ -109,11 +112,40 @@ pub fn events(
     Ok(LoadProgress::End)
 }
 
+/// Loads the `recent` events that directly follow those already loaded, and returns them in order. The others are left
+/// to [`events`].
+///
+/// # Errors
+/// Fails if the delivery state is inconsistent.
+pub fn recent(
+    recent: RecentEvents,
+    lookup: &dyn Lookup,
+    delivery_state: &mut GroupDeliveryState,
+) -> Result<Vec<read::PendingEvent>, Error> {
+    let mut loaded = Vec::new();
+    for entry in recent.entries {
+        if delivery_state.wants_recent_events().is_none_or(|from| from.0 < entry.sequences.start) {
+            break;
+        }
+        let last = Sequence(entry.sequences.end.saturating_sub(1));
+        for event in entry.into_pending() {
+            let event = event.filter(|event| event.stored.stamped_at() <= lookup.index());
+            let Some((event, from)) = event.zip(delivery_state.wants_events()) else { return Ok(loaded) };
+            if event.sequence >= from {
+                load_event(lookup, delivery_state, &event, |_| Ok(false))?;
+                loaded.push(event);
+            }
+        }
+        delivery_state.followed(last);
+    }
+    Ok(loaded)
+}
+
 fn load_event(
-    rows: &dyn Read,
     lookup: &dyn Lookup,
     delivery_state: &mut GroupDeliveryState,
     event: &read::PendingEvent,
+    is_referenced: impl Fn(Uid) -> Result<bool, Error>,
 ) -> Result<(), Error> {
     let index = event.stored.stamped_at();
     let is_done = |uid: Uid| event.done.binary_search(&uid).is_ok();
@@ -130,8 +162,7 @@ fn load_event(
             if target.minted > index || is_done(target.uid) {
                 continue;
             }
-            let referenced = event.stored.owners > 0 && read::reference(rows, target.uid, event.sequence)?.is_some();
-            if !referenced {
+            if !is_referenced(target.uid)? {
                 pending.push(target);
             }
         }

@@ -23,6 +23,7 @@ use bascule_targets::kind;
 use bascule_targets::kinds::Invokers;
 use bascule_targets::log::Sink;
 
+use crate::allowed_targets::AllowedTargets;
 use crate::archive_retention::ArchiveRetention;
 use crate::backlog::BacklogGauges;
 use crate::context::DeliveryContext;
@@ -111,6 +112,7 @@ impl Service {
             spawn: ports.spawn,
             callers,
             rates: Mutex::new(Buckets::new(RATES_LIMIT_TARGETS)),
+            allowed: AllowedTargets::default(),
             meters: DeliveryMetrics::new(&ports.meter),
             attempts: Arc::clone(&ports.leadership.attempts),
             unconfirmed_limit: settings.unconfirmed_limit_deliveries,

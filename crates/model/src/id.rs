@@ -88,13 +88,15 @@ pub fn hash(label: &str, fields: &[&[u8]]) -> [u8; 16] {
 }
 
 fn write_dashed(bytes: &[u8; 16], out: &mut fmt::Formatter<'_>) -> fmt::Result {
+    let (mut text, mut at) = ([b'-'; 36], 0);
     for (place, byte) in bytes.iter().enumerate() {
-        if matches!(place, 4 | 6 | 8 | 10) {
-            out.write_str("-")?;
+        at += usize::from(matches!(place, 4 | 6 | 8 | 10));
+        for digit in [byte >> 4, byte & 15] {
+            text[at] = b"0123456789abcdef"[usize::from(digit)];
+            at += 1;
         }
-        write!(out, "{byte:02x}")?;
     }
-    Ok(())
+    out.write_str(str::from_utf8(&text).map_err(|_| fmt::Error)?)
 }
 
 fn parse_dashed(text: &str) -> Option<[u8; 16]> {

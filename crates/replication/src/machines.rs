@@ -8,7 +8,7 @@ use bytes::Bytes;
 use bascule_model::uid::{ControlIndex, GroupId};
 use bascule_statemachine::codec;
 use bascule_statemachine::overlay::Overlay;
-use bascule_statemachine::ports::shard_observer::ShardObserver;
+use bascule_statemachine::ports::shard_observer::{AppliedEntries, ShardObserver};
 use bascule_statemachine::ports::tables::Read;
 use bascule_statemachine::ports::views::Views;
 use bascule_statemachine::{control, shard};
@@ -86,7 +86,7 @@ impl ShardMachine {
 }
 
 impl Machine for ShardMachine {
-    type Effects = Vec<shard::reply::Effect>;
+    type Effects = AppliedEntries;
 
     fn apply(
         &self,
@@ -99,7 +99,8 @@ impl Machine for ShardMachine {
         // A failure can leave a partial change in `rows`, which is this entry's own layer.
         let applied =
             shard::apply(rows, position.term, &entry).map_err(|source| ApplyError::Shard { group, index, source })?;
-        Ok((ApplyReply::Shard(applied.replies), applied.effects))
+        let entries = AppliedEntries { effects: applied.effects, events: vec![applied.events], bytes: command.len() };
+        Ok((ApplyReply::Shard(applied.replies), entries))
     }
 
     // Nothing to do: only leaders act on effects, and a leader never receives a snapshot.
@@ -108,6 +109,12 @@ impl Machine for ShardMachine {
     }
 
     fn written(&self, position: EntryPosition, effects: Vec<Self::Effects>) {
-        self.observer.applied(self.group, position.index, effects.concat());
+        let all = effects.into_iter().reduce(|mut all, next| {
+            all.effects.extend(next.effects);
+            all.events.extend(next.events);
+            all.bytes += next.bytes;
+            all
+        });
+        self.observer.applied(self.group, position.index, all.unwrap_or_default());
     }
 }

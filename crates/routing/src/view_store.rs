@@ -69,6 +69,9 @@ impl ViewStore {
 
     /// As [`ViewStore::reached`], within `limit_ms` milliseconds.
     pub async fn reached_within(&self, index: ControlIndex, limit_ms: u64) -> Option<Arc<View>> {
+        if *self.reached.borrow() >= index {
+            return Some(self.current());
+        }
         let mut reached = self.reached.subscribe();
         let waiting = reached.wait_for(|at| *at >= index);
         match tokio::time::timeout(Duration::from_millis(limit_ms), waiting).await {

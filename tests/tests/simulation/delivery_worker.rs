@@ -13,12 +13,14 @@ use bascule_delivery::delivery_state::{AttemptStart, GroupDeliveryState, LaneTar
 use bascule_delivery::limits::LANE_HELD_LIMIT_DELIVERIES;
 use bascule_delivery::loader::{self, LoadProgress, Lookup};
 use bascule_delivery::pacing::LaneLimits;
+use bascule_delivery::recent_events::RecentEvents;
 use bascule_model::ambient::{Clock, PortFuture};
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, GroupId, NodeId, Uid};
 use bascule_replication::groups::Groups;
 use bascule_statemachine::codec::shard::DeadLetter;
 use bascule_statemachine::ports::propose::{Propose, ProposeError};
+use bascule_statemachine::ports::shard_observer::AppliedEntries;
 use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::shard::read;
 use bascule_statemachine::shard::reply::{Effect, Reply};
@@ -90,6 +92,7 @@ impl Receiver {
 pub(crate) struct SimLeadership {
     terms: Mutex<BTreeMap<GroupId, u64>>,
     news: Mutex<BTreeMap<GroupId, BTreeSet<Uid>>>,
+    recent: Mutex<BTreeMap<GroupId, RecentEvents>>,
     heard: Notify,
 }
 
@@ -104,14 +107,15 @@ impl SimLeadership {
         self.heard.notify_waiters();
     }
 
-    pub(crate) fn hears(&self, group: GroupId, effects: &[Effect]) {
+    pub(crate) fn hears(&self, group: GroupId, entries: AppliedEntries) {
         let mut news = self.news.lock();
-        for effect in effects {
+        for effect in &entries.effects {
             if let Effect::RefsAdded { target } = effect {
                 news.entry(group).or_default().insert(*target);
             }
         }
         drop(news);
+        self.recent.lock().entry(group).or_default().applied(entries);
         self.heard.notify_waiters();
     }
 
@@ -152,6 +156,7 @@ struct SimDeliveryWorker {
 pub(crate) async fn run(begin: SimWorkerContext, group: GroupId, term: u64) {
     while begin.now.still(group, term) {
         let now = begin.groups.time(group, term);
+        begin.now.recent.lock().remove(&group);
         let book =
             begin.rows.view(group).ok().and_then(|rows| loader::begin(&*rows, &Rules, UNCONFIRMED_LIMIT, now).ok());
         let Some(book) = book else { return };
@@ -192,6 +197,8 @@ impl SimDeliveryWorker {
         for uid in news {
             self.book.references_added(uid, Rules.target(uid));
         }
+        let recent = self.begin.now.recent.lock().remove(&self.group).unwrap_or_default();
+        loader::recent(recent, &Rules, &mut self.book).ok()?;
         self.read(now)?;
         while self.begin.groups.holds_lease(self.group, self.term)
             && let Some(start) = self.book.next(now, |_| Ok(()))

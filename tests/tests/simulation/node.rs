@@ -20,11 +20,10 @@ use bascule_replication::raft::Peer;
 use bascule_replication::upgrade::NoopHoldFile;
 use bascule_statemachine::control::state;
 use bascule_statemachine::ports::log::Log;
-use bascule_statemachine::ports::shard_observer::ShardObserver;
+use bascule_statemachine::ports::shard_observer::{AppliedEntries, ShardObserver};
 use bascule_statemachine::ports::snapshots::Snapshots;
 use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::ports::views::Views;
-use bascule_statemachine::shard::reply::Effect;
 use bascule_storage::raftlog::{LogOptions, Logs, SyncMode};
 
 use super::clock::{NodeClock, SyncThreadClock, Time};
@@ -133,8 +132,8 @@ impl ShardObserver for WorkerStarter {
         self.now.ends(group);
     }
 
-    fn applied(&self, group: GroupId, _: u64, effects: Vec<Effect>) {
-        self.now.hears(group, &effects);
+    fn applied(&self, group: GroupId, _: u64, entries: AppliedEntries) {
+        self.now.hears(group, entries);
     }
 }
 
@@ -201,7 +200,7 @@ impl Node {
         let ports = GroupsPorts {
             log: Arc::new(log) as Arc<dyn Log>,
             tables: Arc::new(rows.clone()) as Arc<dyn Tables>,
-            snapshots: Arc::new(rows.clone()) as Arc<dyn Snapshots>,
+            snapshots: Arc::clone(&rows.buffered) as Arc<dyn Snapshots>,
             spawn: Arc::clone(&tasks) as Arc<dyn Spawn>,
             clock: Arc::new(self.clock.clone()) as Arc<dyn Clock>,
             views: Arc::new(NoView),

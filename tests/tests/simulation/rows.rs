@@ -1,4 +1,4 @@
-//! A node's in-memory tables, which a crash resets to the last flush.
+//! A node's tables: the production layer of rows in memory, over a simulated database that a crash resets to the last flush.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,18 +8,23 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
-use bascule_model::ambient::Spawn;
+use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_model::uid::GroupId;
 use bascule_statemachine::key::{Key, Range};
 use bascule_statemachine::overlay::InMemory;
 use bascule_statemachine::ports::snapshots::{Chunk, Cursor, PinnedSnapshot, SnapshotSink, Snapshots};
 use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, TableError, Tables};
 use bascule_statemachine::table_ids::Table;
+use bascule_storage::buffered::BufferedTables;
 
 use super::injected_faults::InjectedBug;
 
 /// The number of chunks per snapshot. There are several, so that a connection can break during a transfer.
 const CHUNKS: u8 = 4;
+/// So little memory that rows are often written between flushes.
+const ROW_MEMORY_BYTES: usize = 64 * 1024;
+/// Tables with more rows than this count as too large to list.
+const LISTED_LIMIT_ROWS: usize = 4;
 
 #[derive(Clone, Default)]
 struct Rows {
@@ -36,50 +41,93 @@ struct Group {
 /// The content of snapshots in transit, shared by all nodes.
 pub(crate) type Copies = Arc<Mutex<Vec<Arc<InMemory>>>>;
 
+/// Runs background writes at once, to keep runs deterministic.
+struct Inline;
+
+impl Spawn for Inline {
+    fn spawn(&self, _: TaskKind, _: PortFuture<'static, ()>) {}
+
+    fn block(&self, _: TaskKind, work: Box<dyn FnOnce() + Send>) {
+        work();
+    }
+}
+
 /// A node's rows, from one start until the next crash. Clones share them.
 #[derive(Clone)]
 pub(crate) struct NodeRows {
-    groups: Arc<Mutex<BTreeMap<GroupId, Group>>>,
-    copies: Copies,
-    up: Arc<AtomicBool>,
+    pub(crate) buffered: Arc<BufferedTables>,
+    database: Arc<SimDatabase>,
     bug: InjectedBug,
 }
 
 impl NodeRows {
     pub(crate) fn new(copies: Copies, up: Arc<AtomicBool>, bug: InjectedBug) -> Self {
-        Self { groups: Arc::default(), copies, up, bug }
+        let database = Arc::new(SimDatabase { groups: Mutex::default(), copies, up });
+        let buffered = Arc::new(BufferedTables::new(Arc::clone(&database), ROW_MEMORY_BYTES, Arc::new(Inline)));
+        Self { buffered, database, bug }
     }
 
     /// Returns the rows that survive a crash.
     pub(crate) fn crash(&self, up: Arc<AtomicBool>) -> Self {
-        let mut left = BTreeMap::new();
-        for (id, group) in &*self.groups.lock() {
-            let mut kept = group.flushed.clone();
+        let left = Self::new(Arc::clone(&self.database.copies), up, self.bug);
+        let flushed: Vec<_> = self.database.groups.lock().iter().map(|(id, it)| (*id, it.flushed.clone())).collect();
+        for (id, mut kept) in flushed {
             if self.bug == InjectedBug::DoubleApply {
                 // Injected fault: keep the newer rows with the older applied position.
-                kept.rows = Arc::clone(&group.now.rows);
+                kept.rows = self.rows(id);
             }
-            left.insert(*id, Group { now: kept.clone(), flushed: kept });
+            left.database.groups.lock().insert(id, Group { now: kept.clone(), flushed: kept });
         }
-        Self { groups: Arc::new(Mutex::new(left)), copies: Arc::clone(&self.copies), up, bug: self.bug }
+        left
     }
 
     /// Returns a hash of a group's rows, and their applied position.
     pub(crate) fn hash(&self, group: GroupId) -> (String, AppliedState) {
-        let now = self.groups.lock().get(&group).map(|group| group.now.clone()).unwrap_or_default();
         let mut hash = Sha256::new();
-        for (key, row) in now.rows.rows() {
+        for (key, row) in self.rows(group).rows() {
             hash.update(format!("{key:?}"));
             hash.update(row);
         }
-        (hex::encode(hash.finalize()), now.applied)
+        (hex::encode(hash.finalize()), self.buffered.applied(group).unwrap())
     }
 
     /// The rows of a group as they are now, whether the node is up or not.
     pub(crate) fn rows(&self, group: GroupId) -> Arc<InMemory> {
-        self.groups.lock().get(&group).map(|group| Arc::clone(&group.now.rows)).unwrap_or_default()
+        let (view, mut rows) = (self.buffered.view(group).unwrap(), InMemory::default());
+        let all = Table::ALL.into_iter().flat_map(|table| view.scan(&Range::all(table, []), usize::MAX).unwrap());
+        rows.write(Batch { changes: all.map(|(key, row)| (key, Some(row))).collect() });
+        Arc::new(rows)
+    }
+}
+
+impl Tables for NodeRows {
+    fn view(&self, group: GroupId) -> Result<Box<dyn Read + '_>, TableError> {
+        self.database.healthy(group)?;
+        self.buffered.view(group)
     }
 
+    fn applied(&self, group: GroupId) -> Result<AppliedState, TableError> {
+        self.database.healthy(group)?;
+        self.buffered.applied(group)
+    }
+
+    fn commit(&self, group: GroupId, mut batch: Batch, applied: AppliedState) -> Result<(), TableError> {
+        self.database.healthy(group)?;
+        if self.bug == InjectedBug::DroppedException {
+            batch.changes.retain(|(key, _)| key.table != Table::Exceptions);
+        }
+        self.buffered.commit(group, batch, applied)
+    }
+}
+
+/// Takes the place of the table database.
+struct SimDatabase {
+    groups: Mutex<BTreeMap<GroupId, Group>>,
+    copies: Copies,
+    up: Arc<AtomicBool>,
+}
+
+impl SimDatabase {
     fn healthy(&self, group: GroupId) -> Result<(), TableError> {
         if self.up.load(Ordering::Acquire) {
             return Ok(());
@@ -98,24 +146,23 @@ impl Read for View {
     fn scan(&self, range: &Range, limit_rows: usize) -> Result<Vec<(Key, Bytes)>, TableError> {
         self.0.scan(range, limit_rows)
     }
+
+    fn keys_if_few(&self, table: Table, _: usize) -> Option<Vec<Key>> {
+        self.0.keys_if_few(table, LISTED_LIMIT_ROWS)
+    }
 }
 
-impl Tables for NodeRows {
+impl Tables for SimDatabase {
     fn view(&self, group: GroupId) -> Result<Box<dyn Read + '_>, TableError> {
-        self.healthy(group)?;
-        Ok(Box::new(View(self.rows(group))))
+        Ok(Box::new(View(Arc::clone(&self.groups.lock().entry(group).or_default().now.rows))))
     }
 
     fn applied(&self, group: GroupId) -> Result<AppliedState, TableError> {
-        self.healthy(group)?;
-        Ok(self.groups.lock().get(&group).map(|group| group.now.applied.clone()).unwrap_or_default())
+        Ok(self.groups.lock().entry(group).or_default().now.applied.clone())
     }
 
-    fn commit(&self, group: GroupId, mut batch: Batch, applied: AppliedState) -> Result<(), TableError> {
+    fn commit(&self, group: GroupId, batch: Batch, applied: AppliedState) -> Result<(), TableError> {
         self.healthy(group)?;
-        if self.bug == InjectedBug::DroppedException {
-            batch.changes.retain(|(key, _)| key.table != Table::Exceptions);
-        }
         let mut groups = self.groups.lock();
         let now = &mut groups.entry(group).or_default().now;
         Arc::make_mut(&mut now.rows).write(batch);
@@ -142,7 +189,7 @@ impl PinnedSnapshot for Copy {
 }
 
 struct Installing {
-    rows: NodeRows,
+    rows: Arc<SimDatabase>,
     group: GroupId,
     number: usize,
     received: u8,
@@ -183,7 +230,7 @@ impl SnapshotSink for Installing {
     }
 }
 
-impl Snapshots for NodeRows {
+impl Snapshots for SimDatabase {
     fn flush(&self, group: GroupId) -> Result<AppliedState, TableError> {
         self.healthy(group)?;
         let mut groups = self.groups.lock();
@@ -204,6 +251,6 @@ impl Snapshots for NodeRows {
 
     fn install(self: Arc<Self>, group: GroupId) -> Result<Box<dyn SnapshotSink>, TableError> {
         self.healthy(group)?;
-        Ok(Box::new(Installing { rows: (*self).clone(), group, number: 0, received: 0 }))
+        Ok(Box::new(Installing { rows: self, group, number: 0, received: 0 }))
     }
 }

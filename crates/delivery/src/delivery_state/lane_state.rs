@@ -164,6 +164,14 @@ impl LaneState {
         nothing && !unread && self.attach_state == AttachState::Attached && (self.gone || self.lane.is_at_rest(now))
     }
 
+    /// Returns when the lane next has something to start, read, cancel or expire, unless it is changed before.
+    pub(super) fn work_at(&self, now: Millis) -> Option<Millis> {
+        if self.gone || (self.reading.is_some() && self.has_capacity()) {
+            return Some(now);
+        }
+        [self.starts_at(now), self.lane.expires_at(), self.rescan_at(), self.age_at()].into_iter().flatten().min()
+    }
+
     /// Returns when to reread skipped references, or `None` if there are none or the lane is full.
     pub(super) fn rescan_at(&self) -> Option<Millis> {
         self.rest_due.filter(|_| self.has_capacity()).map(|due| due.max(self.rest_from))

@@ -9,6 +9,7 @@ mod commands;
 mod in_flight;
 mod items;
 mod lane_state;
+mod lanes;
 mod permissions;
 mod replies;
 
@@ -22,6 +23,7 @@ use bascule_targets::outcome::{AttemptOutcome, DeliveryScope};
 
 use crate::delivery_state::in_flight::InFlightCommand;
 use crate::delivery_state::lane_state::{AttachState, DeliverySource, LaneState};
+use crate::delivery_state::lanes::Lanes;
 use crate::limits::{
     LANE_BEHIND_LIMIT_MS, LANE_SHARE_ATTEMPTS, PERMISSION_CHECK_MS, WINDOW_LIMIT_DELIVERIES, WINDOW_LIMIT_EVENTS,
 };
@@ -41,11 +43,13 @@ struct WindowEvent {
 #[derive(Debug)]
 pub struct GroupDeliveryState {
     unconfirmed_limit: usize,
-    lane_states: BTreeMap<Uid, LaneState>,
+    lane_states: Lanes,
     window: BTreeMap<Sequence, WindowEvent>,
     /// Number of unfinished deliveries in the window.
     outstanding: usize,
     followed: Sequence,
+    /// The newest event for which a reference was loaded.
+    last_referenced: Sequence,
     /// The committed watermark.
     watermark: Sequence,
     ended: Vec<Outcome>,
@@ -65,7 +69,8 @@ impl GroupDeliveryState {
         Self {
             unconfirmed_limit,
             began: now,
-            lane_states: BTreeMap::new(),
+            lane_states: Lanes::default(),
+            last_referenced: Sequence(0),
             window: BTreeMap::new(),
             outstanding: 0,
             followed: Sequence(watermark.0.saturating_sub(1)),
@@ -86,6 +91,13 @@ impl GroupDeliveryState {
         capacity.then_some(Sequence(self.followed.0 + 1))
     }
 
+    /// Like [`GroupDeliveryState::wants_events`], for events that come straight from apply.
+    #[must_use]
+    pub fn wants_recent_events(&self) -> Option<Sequence> {
+        // INVARIANT DL-4: a reference can be read just before apply reports it. Its event must then be read too.
+        self.wants_events().filter(|from| *from > self.last_referenced)
+    }
+
     /// Adds an event and its pending targets. Finished and referenced deliveries must not be included.
     ///
     /// # Errors
@@ -94,7 +106,7 @@ impl GroupDeliveryState {
     pub fn event(&mut self, sequence: Sequence, accepted: Millis, targets: &[LaneTarget]) -> Result<(), LaneFull> {
         let mut outstanding = BTreeSet::new();
         for target in targets {
-            let lane_state = self.lane_states.entry(target.uid).or_insert_with(|| LaneState::new(*target));
+            let lane_state = self.lane_states.get_or_create(*target);
             lane_state.retarget(*target);
             // INVARIANT DL-1: a lane has capacity for a full window plus the maximum number of loaded references.
             lane_state.lane.accept(PendingDelivery {
@@ -145,19 +157,18 @@ impl GroupDeliveryState {
 
     /// Returns the targets that have a lane.
     pub fn targets(&self) -> impl Iterator<Item = Uid> + '_ {
-        self.lane_states.keys().copied()
+        self.lane_states.values().map(|lane_state| lane_state.target.uid)
     }
 
     /// Updates a target's limits. `None` means that it was deleted, which cancels its pending deliveries.
     pub fn update_target(&mut self, uid: Uid, target: Option<LaneTarget>) {
-        if self.lane_states.contains_key(&uid) {
+        if self.lane_states.get(&uid).is_some() {
             self.lane_state(uid, target);
         }
     }
 
     fn lane_state(&mut self, uid: Uid, target: Option<LaneTarget>) -> &mut LaneState {
-        let lane_state =
-            self.lane_states.entry(uid).or_insert_with(|| LaneState::new(target.unwrap_or(LaneTarget::gone(uid))));
+        let lane_state = self.lane_states.get_or_create(target.unwrap_or(LaneTarget::gone(uid)));
         match target {
             Some(target) => lane_state.retarget(target),
             None => lane_state.abandon(),
@@ -167,21 +178,25 @@ impl GroupDeliveryState {
 
     /// Returns the references to read now. Pass each result to [`GroupDeliveryState::references`].
     pub fn wants_references(&mut self, now: Millis) -> Vec<ReferenceRead> {
-        let wants = self.lane_states.values_mut().filter_map(|lane_state| {
-            lane_state.wants(now).map(|from| ReferenceRead { target: lane_state.target.uid, from })
+        let mut wanted = Vec::new();
+        self.lane_states.for_each_due(now, |lane_state| {
+            wanted.extend(lane_state.wants(now).map(|from| ReferenceRead { target: lane_state.target.uid, from }));
         });
-        wants.collect()
+        wanted
     }
 
     /// Returns the targets whose oldest references need an age check, with each target's maximum event age.
     #[must_use]
-    pub fn wants_aged(&self, now: Millis) -> Vec<(Uid, u64)> {
-        let wants = self.lane_states.values().filter(|lane_state| lane_state.age_at().is_some_and(|at| at <= now));
+    pub fn wants_aged(&mut self, now: Millis) -> Vec<(Uid, u64)> {
+        self.lane_states.activate_due(now);
+        let wants =
+            self.lane_states.active_from(Uid(0)).filter(|lane_state| lane_state.age_at().is_some_and(|at| at <= now));
         wants.map(|lane_state| (lane_state.target.uid, lane_state.target.limits.age_ms)).collect()
     }
 
     /// Loads expired references, oldest first. `more` is true if others may follow.
     pub fn aged(&mut self, target: Uid, rows: &[PendingDelivery], more: bool, now: Millis) {
+        self.note_references(rows);
         if let Some(lane_state) = self.lane_states.get_mut(&target) {
             lane_state.load_aged(rows, more, now);
         }
@@ -195,9 +210,14 @@ impl GroupDeliveryState {
 
     /// Loads references in order. `next` is where reading continues, or `None` at the end.
     pub fn references(&mut self, target: Uid, rows: &[PendingDelivery], next: Option<Sequence>, now: Millis) {
+        self.note_references(rows);
         if let Some(lane_state) = self.lane_states.get_mut(&target) {
             lane_state.load(rows, next, now);
         }
+    }
+
+    fn note_references(&mut self, sorted: &[PendingDelivery]) {
+        self.last_referenced = self.last_referenced.max(sorted.last().map_or(Sequence(0), |last| last.sequence));
     }
 
     /// Returns how many deliveries a crash could repeat: those in flight, or finished but not committed.
@@ -216,7 +236,16 @@ impl GroupDeliveryState {
     ///
     /// `gate` enforces rate limits shared between lanes. It takes a token, or returns the milliseconds until one is
     /// available.
-    pub fn next(&mut self, now: Millis, mut gate: impl FnMut(Uid) -> Result<(), u64>) -> Option<AttemptStart> {
+    pub fn next(&mut self, now: Millis, gate: impl FnMut(Uid) -> Result<(), u64>) -> Option<AttemptStart> {
+        self.lane_states.activate_due(now);
+        let start = self.next_of_active(now, gate);
+        if start.is_none() {
+            self.lane_states.deactivate_waiting(now);
+        }
+        start
+    }
+
+    fn next_of_active(&mut self, now: Millis, mut gate: impl FnMut(Uid) -> Result<(), u64>) -> Option<AttemptStart> {
         loop {
             // INVARIANT DL-2: no attempt starts while the limit of unconfirmed deliveries is reached.
             if self.capacity() == 0 {
@@ -231,9 +260,7 @@ impl GroupDeliveryState {
                 starts && (has_headroom || lane_state.lane.open() < LANE_SHARE_ATTEMPTS)
             };
             // Round robin, so that a long lane does not starve the others.
-            let mut turns = self.lane_states.range(self.turn..).chain(self.lane_states.range(..self.turn));
-            let (uid, _) = turns.find(|(_, lane_state)| may(lane_state))?;
-            let uid = *uid;
+            let uid = self.lane_states.active_from(self.turn).find(|lane_state| may(lane_state))?.target.uid;
             self.turn = Uid(uid.0 + 1);
             let lane_state = self.lane_states.get_mut(&uid)?;
             if let Err(wait_ms) = gate(uid) {
@@ -250,7 +277,7 @@ impl GroupDeliveryState {
     pub fn cancel_gone(&mut self) {
         let gone: Vec<Uid> = self
             .lane_states
-            .values()
+            .active_from(Uid(0))
             .filter(|lane_state| lane_state.gone)
             .map(|lane_state| lane_state.target.uid)
             .collect();
@@ -272,8 +299,9 @@ impl GroupDeliveryState {
     pub fn expired(&mut self, now: Millis) -> Vec<DeadDelivery> {
         let mut capacity = self.capacity();
         let mut dead = Vec::new();
-        for lane_state in self.lane_states.values_mut().filter(|lane_state| !lane_state.gone) {
+        self.lane_states.for_each_due(now, |lane_state| {
             while capacity > 0
+                && !lane_state.gone
                 && let Some(pending) = lane_state.lane.expire(now)
             {
                 capacity -= 1;
@@ -282,7 +310,7 @@ impl GroupDeliveryState {
                 let (target, exhausted) = (lane_state.target.uid, Some(ExhaustedLimit::Age));
                 dead.push(DeadDelivery { target, sequence, code, message, attempts, exhausted, undecryptable: false });
             }
-        }
+        });
         dead
     }
 
@@ -291,11 +319,14 @@ impl GroupDeliveryState {
     #[must_use]
     pub fn wake_at(&self, now: Millis) -> Option<Millis> {
         let blocked = self.capacity() == 0;
-        let lanes = self.lane_states.values().filter(|_| !blocked);
+        let lanes = self.lane_states.active_from(Uid(0)).filter(|_| !blocked);
         let lanes = lanes.flat_map(|lane_state| [lane_state.starts_at(now), lane_state.lane.expires_at()]).flatten();
-        let rest =
-            self.lane_states.values().flat_map(|lane_state| [lane_state.rescan_at(), lane_state.age_at()]).flatten();
-        lanes.chain(rest).min()
+        let rest = self
+            .lane_states
+            .active_from(Uid(0))
+            .flat_map(|lane_state| [lane_state.rescan_at(), lane_state.age_at()])
+            .flatten();
+        lanes.chain(rest).chain(self.lane_states.next_timer()).min()
     }
 
     /// Whether a proposal is needed now or soon: to record outcomes, park deliveries, advance the watermark or detach a

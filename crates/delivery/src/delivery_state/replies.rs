@@ -23,9 +23,7 @@ impl GroupDeliveryState {
                 (InFlightCommand::Checkpoint { outcomes }, Some(Reply::Checkpointed { watermark, .. })) => {
                     self.watermark = self.watermark.max(*watermark);
                     for outcome in outcomes {
-                        if let Some(lane_state) = self.lane_states.get_mut(&Uid(outcome.target)) {
-                            lane_state.settling.remove(&Sequence(outcome.sequence));
-                        }
+                        self.lane_states.settled(Uid(outcome.target), Sequence(outcome.sequence));
                     }
                 }
                 (InFlightCommand::Park { target, rows }, Some(Reply::Detached { taken, .. })) => {
@@ -46,7 +44,7 @@ impl GroupDeliveryState {
                 (_, other) => return Err(UnexpectedReply(other.cloned())),
             }
         }
-        self.lane_states.retain(|_, lane_state| !lane_state.is_idle(now));
+        self.lane_states.drop_idle(now);
         Ok(())
     }
 

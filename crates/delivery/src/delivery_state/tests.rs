@@ -246,3 +246,27 @@ proptest! {
         prop_assert!(problem.is_none(), "seed {seed}: {problem:?}");
     }
 }
+
+#[test]
+fn events_come_from_memory_up_to_its_limit_and_finished_lanes_become_inactive() {
+    let mut world = World::new(1);
+    world.frame = vec![0; crate::limits::RECENT_EVENTS_LIMIT_BYTES / 8].into();
+    for (appended, from_memory) in [(5, 5), (12, 13), (3, 16)] {
+        (0..appended).for_each(|_| world.append(&[10, 20]));
+        world.step();
+        assert_eq!(world.from_memory, from_memory);
+        assert!(world.delivery_state.window.is_empty());
+        assert_eq!(world.delivery_state.lane_states.active_from(Uid(0)).count(), 0);
+    }
+    assert_eq!(world.delivery_state.wants_events(), Some(Sequence(21)));
+}
+
+#[test]
+fn event_is_not_taken_from_memory_once_its_reference_was_read() {
+    let mut state = GroupDeliveryState::new(256, Sequence(5), Millis(0));
+    for (sequence, expected) in [(Sequence(4), Some(Sequence(5))), (Sequence(5), None)] {
+        let pending = PendingDelivery { sequence, accepted: Millis(0), attempts: 0, due: Millis(0), refused: false };
+        state.references(Uid(11), &[pending], None, Millis(0));
+        assert_eq!(state.wants_recent_events(), expected);
+    }
+}

@@ -2,7 +2,19 @@
 
 use bascule_model::uid::GroupId;
 
+use crate::shard::new_events::NewEvents;
 use crate::shard::reply::Effect;
+
+/// What consecutive entries did.
+#[derive(Debug, Default)]
+pub struct AppliedEntries {
+    /// The effects of all entries.
+    pub effects: Vec<Effect>,
+    /// The events that each entry stored.
+    pub events: Vec<NewEvents>,
+    /// The encoded size of the entries.
+    pub bytes: usize,
+}
 
 /// Receives a shard group's leadership changes and effects. Called from apply, so methods must not block.
 pub trait ShardObserver: Send + Sync {
@@ -12,6 +24,6 @@ pub trait ShardObserver: Send + Sync {
     /// This node lost leadership, or the group stopped.
     fn stopped(&self, group: GroupId);
 
-    /// Entries up to `index` were applied with these effects, and are readable.
-    fn applied(&self, group: GroupId, index: u64, effects: Vec<Effect>);
+    /// Entries up to `index` were applied, and are readable.
+    fn applied(&self, group: GroupId, index: u64, entries: AppliedEntries);
 }

@@ -33,7 +33,7 @@ fn append_event(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, skip: &[u64]
     if !stamp.rules.is_empty() {
         let owners = reference(ctx, sequence, stamp, skip)?;
         let row = EventRow { event: Some(event.clone()), accepted_ms: ctx.meta.time_ms, owners };
-        event_rows::insert(ctx, sequence, &row);
+        event_rows::insert(ctx, sequence, row);
     }
     direct(ctx, sequence, event, stamp)?;
     archive::store(ctx, sequence, event, stamp)?;

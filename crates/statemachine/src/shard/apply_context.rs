@@ -1,5 +1,6 @@
 //! The context of one shard entry being applied, and the only code that marks a delivery as finished.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops;
 
@@ -18,6 +19,7 @@ use crate::key::{Key, Range};
 use crate::limits::{OUTCOME_KEPT_MS, OUTCOME_SWEEP_LIMIT_ROWS, OUTCOMES_LIMIT_ROWS};
 use crate::overlay::Overlay;
 use crate::ports::tables::Read;
+use crate::shard::new_events::NewEvents;
 use crate::shard::reply::Effect;
 use crate::shard::{Error, event_rows, read, rows};
 use crate::table_ids::Table;
@@ -58,6 +60,7 @@ pub(super) struct ShardApplyContext<'entry, 'rows> {
     uncounted: BTreeSet<u64>,
     lanes: Option<BTreeMap<u64, Vec<DetachedTarget>>>,
     effects: BTreeSet<Effect>,
+    pub(super) new_events: NewEvents,
     /// Whether to delete old outcome rows at the end of the entry.
     pub(super) sweeps: bool,
 }
@@ -69,6 +72,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
         meta.time_ms = meta.time_ms.max(time_ms);
         Ok(Self {
             overlay,
+            new_events: NewEvents { sequences: meta.next_sequence..meta.next_sequence, events: Vec::new() },
             meta,
             counts: BTreeMap::new(),
             done: BTreeMap::new(),
@@ -79,6 +83,15 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             effects: BTreeSet::new(),
             sweeps: false,
         })
+    }
+
+    /// Returns the events stored so far, or none if any of them already has finished targets.
+    pub(super) fn take_new_events(&mut self) -> NewEvents {
+        let first = self.new_events.sequences.start;
+        if self.meta.watermark > first || self.done.range(first..).any(|(_, done)| done.changed) {
+            return NewEvents::default();
+        }
+        NewEvents { sequences: first..self.meta.next_sequence, events: std::mem::take(&mut self.new_events.events) }
     }
 
     /// Writes the cached rows and returns the effects.
@@ -138,11 +151,10 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
     }
 
     pub(super) fn count(&mut self, uid: u64) -> Result<&mut CountRow, Error> {
-        if !self.counts.contains_key(&uid) {
-            let row = self.fetch(&rows::count(uid))?.unwrap_or_default();
-            self.counts.insert(uid, row);
-        }
-        Ok(self.counts.entry(uid).or_default())
+        Ok(match self.counts.entry(uid) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert(rows::fetch(self.overlay, &rows::count(uid))?.unwrap_or_default()),
+        })
     }
 
     /// Returns a queue's size if it is tracked. Creates no row for an untracked queue.
@@ -256,7 +268,6 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             self.meta.outcomes += 1;
             self.sweeps = true;
         }
-        self.effect(Effect::Ended { target: Uid(target) });
         Ok(())
     }
 
@@ -316,8 +327,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
         for (key, _) in self.scan(&below, limit_rows)? {
             self.delete(key);
         }
-        let watermark = self.meta.watermark;
-        self.done.retain(|sequence, _| *sequence >= watermark);
+        self.done = self.done.split_off(&self.meta.watermark);
         Ok(())
     }
 

@@ -12,11 +12,12 @@ use crate::shard::rows;
 // independently.
 
 /// Writes a new event's row and index entry. Later updates keep the bus and id, so they need no index change.
-pub(super) fn insert(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, row: &EventRow) {
-    ctx.put(rows::event(sequence), row);
-    if let Some(key) = index(sequence, row) {
+pub(super) fn insert(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, row: EventRow) {
+    ctx.put(rows::event(sequence), &row);
+    if let Some(key) = index(sequence, &row) {
         ctx.mark(key);
     }
+    ctx.new_events.events.push((sequence, row));
 }
 
 /// Deletes an event's row and index entry. Events written before the index existed have no entry, which is harmless.

@@ -14,6 +14,7 @@ mod event_rows;
 mod expire;
 pub mod forward;
 mod lanes;
+pub mod new_events;
 mod queue;
 pub mod read;
 pub mod reply;
@@ -33,6 +34,7 @@ use crate::codec::shard::{Entry, Kind};
 use crate::overlay::Overlay;
 use crate::ports::tables::TableError;
 use crate::shard::apply_context::ShardApplyContext;
+use crate::shard::new_events::NewEvents;
 use crate::shard::reply::{Effect, Reply};
 use crate::table_ids::Table;
 
@@ -65,6 +67,8 @@ pub struct ApplyOutput {
     pub replies: Vec<Reply>,
     /// The effects, sorted and without duplicates.
     pub effects: Vec<Effect>,
+    /// The events that the entry stored.
+    pub events: NewEvents,
 }
 
 /// Applies `entry`, committed in `term`, to `overlay`. The result is deterministic. Group time advances to the entry's
@@ -74,7 +78,7 @@ pub struct ApplyOutput {
 /// Fails if rows are corrupt or the entry is from a newer build. A client or former leader cannot cause an error.
 pub fn apply(overlay: &mut Overlay<'_>, term: u64, entry: &Entry) -> Result<ApplyOutput, Error> {
     if entry.only_in_term != 0 && entry.only_in_term != term {
-        return Ok(ApplyOutput { replies: vec![Reply::Deposed; entry.commands.len()], effects: Vec::new() });
+        return Ok(ApplyOutput { replies: vec![Reply::Deposed; entry.commands.len()], ..ApplyOutput::default() });
     }
     let kinds = validate::known(entry)?;
     let mut ctx = ShardApplyContext::open(overlay, entry.time_ms)?;
@@ -85,7 +89,7 @@ pub fn apply(overlay: &mut Overlay<'_>, term: u64, entry: &Entry) -> Result<Appl
             None => command(&mut ctx, kind)?,
         });
     }
-    Ok(ApplyOutput { replies, effects: ctx.close()? })
+    Ok(ApplyOutput { replies, events: ctx.take_new_events(), effects: ctx.close()? })
 }
 
 fn command(ctx: &mut ShardApplyContext<'_, '_>, kind: &Kind) -> Result<Reply, Error> {

@@ -149,9 +149,4 @@ pub enum Effect {
         /// The target.
         target: Uid,
     },
-    /// Deliveries of this target ended.
-    Ended {
-        /// The target.
-        target: Uid,
-    },
 }

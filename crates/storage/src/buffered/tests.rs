@@ -1,1 +1,145 @@
-//! Tests the rows in memory against a model.
+//! Tests the rows in memory over RocksDB: what reaches the disk, the memory limit, concurrency and failures.
+
+mod model;
+mod node;
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use bascule_statemachine::key::Range;
+use bascule_statemachine::table_ids::Table;
+use bytes::Bytes;
+
+use super::*;
+use crate::families::Family;
+use node::{GROUP, TestNode, applied, key, meta};
+
+const MIB: usize = 1024 * 1024;
+
+/// Stores or deletes the rows of some events, and sets the next sequence number to the end of the range.
+fn events(sequences: std::ops::Range<u64>, row: Option<&'static [u8]>) -> Batch {
+    let meta = meta(sequences.end);
+    let keys = sequences.flat_map(|n| [key(Table::Events, &[n]), key(Table::EventIds, &[1, n * 7_919 % 1_000, 0, n])]);
+    Batch { changes: keys.map(|key| (key, row.map(Bytes::from_static))).chain([meta]).collect() }
+}
+
+fn count_events(view: &dyn Read, from: u64) -> usize {
+    view.scan(&Range { from: Some(from), ..Range::all(Table::Events, []) }, usize::MAX).unwrap().len()
+}
+
+#[test]
+fn short_lived_rows_cause_no_disk_reads_or_writes_even_behind_a_backlog() {
+    for next in [1, 3, 500] {
+        let node = TestNode::new(64 * MIB);
+        node.tables.commit(GROUP, events(1..next, Some(b"old")), applied(1)).unwrap();
+        node.tables.flush(GROUP).unwrap();
+        let node = node.crash();
+        node.tables.view(GROUP).unwrap();
+        node.disk.reads.store(0, Relaxed);
+        for (row, expected) in [(Some(&b"new"[..]), 200), (None, 0)] {
+            node.tables.commit(GROUP, events(next..next + 200, row), applied(2)).unwrap();
+            let view = node.tables.view(GROUP).unwrap();
+            assert_eq!(count_events(&*view, next), expected);
+            assert_eq!(view.get(&key(Table::Events, &[next])).unwrap().as_deref(), row);
+            assert_eq!(view.get(&key(Table::Tombstones, &[1])).unwrap(), None);
+            assert_eq!(view.scan(&Range::all(Table::Outcomes, []), 9).unwrap(), []);
+        }
+        assert_eq!(node.disk.reads.load(Relaxed), 0);
+        node.tables.flush_changed().unwrap();
+        assert_eq!(node.tables.store.written_rows.load(Relaxed), 1, "only the meta row changed");
+        assert_eq!(node.crash().tables.applied(GROUP).unwrap(), applied(2));
+    }
+}
+
+#[test]
+fn backlog_stays_within_the_limit_and_stalls_only_without_background_writes() {
+    for background in [true, false] {
+        let node = TestNode::new(MIB);
+        for (nth, group) in (0..60).flat_map(|nth| (1..=6).map(move |group| (nth, GroupId(group)))) {
+            node.tables.commit(group, events(nth * 10..nth * 10 + 10, Some(&[7; 500])), applied(nth)).unwrap();
+            assert!(node.tables.used_bytes() <= MIB);
+            if background {
+                node.jobs.run();
+            }
+        }
+        assert_eq!(node.tables.store.stalls.load(Relaxed) == 0, background);
+        assert_eq!(count_events(&*node.tables.view(GROUP).unwrap(), 0), 600);
+        node.tables.write_all().unwrap();
+        assert_eq!(node.tables.used_bytes(), 0);
+    }
+}
+
+#[test]
+fn views_are_consistent_while_other_threads_commit_and_write() {
+    let node = TestNode::new(MIB / 8);
+    let tables = &node.tables;
+    tables.commit(GROUP, events(0..100, Some(b"row")), applied(0)).unwrap();
+    std::thread::scope(|scope| {
+        let done = Arc::new(());
+        let (writing, reading) = (Arc::downgrade(&done), Arc::downgrade(&done));
+        scope.spawn(move || {
+            while writing.strong_count() > 0 {
+                tables.write_all().unwrap();
+                std::thread::yield_now();
+            }
+        });
+        scope.spawn(move || {
+            while reading.strong_count() > 0 {
+                assert_eq!(count_events(&*tables.view(GROUP).unwrap(), 0), 100);
+            }
+        });
+        for nth in 0..5_000 {
+            let mut batch = events(nth..nth + 1, None);
+            batch.changes.extend(events(nth + 100..nth + 101, Some(b"row")).changes);
+            tables.commit(GROUP, batch, applied(nth)).unwrap();
+        }
+    });
+}
+
+#[test]
+fn failed_write_keeps_rows_readable_and_fails_later_commits_and_flushes() {
+    let node = TestNode::new(MIB);
+    node.tables.commit(GROUP, events(0..400, Some(b"row")), applied(1)).unwrap();
+    node.disk.is_full.store(true, Relaxed);
+    node.jobs.run();
+    node.disk.is_full.store(false, Relaxed);
+    let error = node.tables.commit(GROUP, events(400..401, Some(b"row")), applied(2)).unwrap_err();
+    assert_eq!(node.tables.flush(GROUP), Err(error));
+    assert_eq!(count_events(&*node.tables.view(GROUP).unwrap(), 0), 400);
+}
+
+#[test]
+fn archive_family_exists_only_with_archived_events_and_is_dropped_with_its_generation() {
+    let (source, node) = (TestNode::new(MIB), TestNode::new(MIB));
+    let has_family = |node: &TestNode, generation| {
+        node.disk.database.db.cf_handle(&Family::Archive.name(GROUP, generation)).is_some()
+    };
+    source.tables.commit(GROUP, events(0..9, Some(b"row")), applied(1)).unwrap();
+    node.install_from(&source);
+    assert!(!has_family(&source, 1) && !has_family(&node, 2));
+    let keys = (0..9).flat_map(|n| [key(Table::ArchiveEvents, &[1, 1, n]), key(Table::ArchiveMinutes, &[1, n])]);
+    let changes = keys.map(|key| (key, Some(Bytes::from(vec![1; MIB / 4])))).collect();
+    source.tables.commit(GROUP, Batch { changes }, applied(2)).unwrap();
+    node.install_from(&source);
+    node.install_from(&source);
+    assert!(has_family(&source, 1) && !has_family(&node, 3) && has_family(&node, 4));
+    let node = node.crash();
+    for table in [Table::Events, Table::ArchiveEvents, Table::ArchiveMinutes] {
+        assert_eq!(node.tables.view(GROUP).unwrap().scan(&Range::all(table, []), 99).unwrap().len(), 9);
+    }
+}
+
+#[test]
+fn deleted_archive_rows_free_their_space_without_further_writes() {
+    let node = TestNode::new(64 * MIB);
+    for row in [Some(Bytes::from(vec![1; 4_096])), None] {
+        let changes = (0..500).map(|n| (key(Table::ArchiveEvents, &[1, 1, n]), row.clone())).collect();
+        node.tables.commit(GROUP, Batch { changes }, applied(1)).unwrap();
+        node.tables.flush_changed().unwrap();
+        let bytes = || node.disk.database.db.live_files().unwrap().iter().map(|file| file.size).sum::<usize>();
+        let reached = (0..3_000).any(|_| {
+            std::thread::sleep(std::time::Duration::from_millis(10));
+            (bytes() > MIB) == row.is_some()
+        });
+        assert!(reached, "{} bytes are on disk", bytes());
+    }
+}

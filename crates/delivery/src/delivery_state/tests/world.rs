@@ -8,6 +8,7 @@ use bascule_model::uid::ControlIndex;
 use bascule_statemachine::codec::shard::{Append, Command, Entry, Event, Kind, Stamp};
 use bascule_statemachine::key::Range;
 use bascule_statemachine::overlay::{InMemory, Overlay};
+use bascule_statemachine::ports::shard_observer::AppliedEntries;
 use bascule_statemachine::ports::tables::Read;
 use bascule_statemachine::shard::reply::{Effect, Reply};
 use bascule_statemachine::shard::{self, read};
@@ -17,6 +18,7 @@ use super::super::*;
 use crate::limits::LANE_HELD_LIMIT_DELIVERIES;
 use crate::loader::{self, LoadProgress, Lookup};
 use crate::pacing::LaneLimits;
+use crate::recent_events::RecentEvents;
 
 pub(super) const TARGETS: [u64; 3] = [11, 12, 21];
 
@@ -82,6 +84,9 @@ pub(super) struct World {
     modes: BTreeMap<u64, Mode>,
     now: Millis,
     unread: bool,
+    recent: RecentEvents,
+    /// The number of events that were loaded without reading their rows.
+    pub(super) from_memory: usize,
     open: Vec<(AttemptStart, Mode)>,
     taken: BTreeMap<(Uid, Sequence), usize>,
     pending: BTreeSet<(u64, u64)>,
@@ -108,6 +113,8 @@ impl World {
             modes: TARGETS.into_iter().map(|target| (target, Mode::Accepts)).collect(),
             now: Millis(1_000),
             unread: true,
+            recent: RecentEvents::default(),
+            from_memory: 0,
             open: Vec::new(),
             taken: BTreeMap::new(),
             pending: BTreeSet::new(),
@@ -164,6 +171,8 @@ impl World {
         let applied = shard::apply(&mut overlay, 1, &entry).unwrap();
         let batch = overlay.into_batch();
         self.rows.write(batch);
+        let (effects, events) = (applied.effects.clone(), vec![applied.events]);
+        self.recent.applied(AppliedEntries { effects, events, bytes: self.frame.len() });
         for effect in applied.effects {
             match effect {
                 Effect::Appended { .. } => self.unread = true,
@@ -218,6 +227,7 @@ impl World {
                 *self.taken.entry((start.target, start.sequence)).or_default() += 1;
             }
         }
+        self.recent = RecentEvents::default();
         self.delivery_state = loader::begin(&self.rows, &self.rules, self.unconfirmed_limit, self.now).unwrap();
         self.unread = true;
     }
@@ -239,6 +249,8 @@ impl World {
                 self.open.push((start, mode));
             }
             assert!(self.delivery_state.unconfirmed() <= self.unconfirmed_limit, "DL-2");
+            let overlooked = self.delivery_state.lane_states.overlooked(self.now);
+            assert!(overlooked.is_none(), "DL-5: {overlooked:?}");
             let held = self.delivery_state.window.len()
                 + self.delivery_state.lane_states.values().map(|lane_state| lane_state.held.len()).sum::<usize>();
             self.most_held = self.most_held.max(held);
@@ -255,6 +267,10 @@ impl World {
     }
 
     fn read(&mut self) -> bool {
+        for event in loader::recent(std::mem::take(&mut self.recent), &self.rules, &mut self.delivery_state).unwrap() {
+            assert_eq!(read::pending_events(&self.rows, event.sequence, 1).unwrap(), [event], "DL-4");
+            self.from_memory += 1;
+        }
         for aged in self.delivery_state.wants_aged(self.now) {
             loader::aged(&self.rows, &mut self.delivery_state, aged, self.now).unwrap();
         }
