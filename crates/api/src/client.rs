@@ -37,6 +37,7 @@ use crate::limits::{
 use crate::v1::api_destinations_client::ApiDestinationsClient;
 use crate::v1::archives_client::ArchivesClient;
 use crate::v1::connections_client::ConnectionsClient;
+use crate::v1::encryption_keys_client::EncryptionKeysClient;
 use crate::v1::event_buses_client::EventBusesClient;
 use crate::v1::event_streams_client::EventStreamsClient;
 use crate::v1::events_client::EventsClient;
@@ -189,6 +190,8 @@ stubs! {
     users UsersClient;
     /// Access keys of users.
     access_keys AccessKeysClient;
+    /// Customer-managed encryption keys.
+    encryption_keys EncryptionKeysClient;
     /// OpenID Connect providers.
     oidc_providers OidcProvidersClient;
     /// Roles.

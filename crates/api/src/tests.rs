@@ -208,6 +208,22 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("ListOidcProviders", false),
         ],
     ),
+    (
+        "bascule.v1.EncryptionKeys",
+        &[
+            ("CreateEncryptionKey", true),
+            ("DescribeEncryptionKey", false),
+            ("UpdateEncryptionKey", true),
+            ("ListEncryptionKeys", false),
+            ("RotateEncryptionKey", true),
+            ("DisableEncryptionKey", true),
+            ("EnableEncryptionKey", true),
+            ("ScheduleKeyDeletion", true),
+            ("CancelKeyDeletion", true),
+            ("DestroyEncryptionKey", true),
+            ("RotateDataKeys", true),
+        ],
+    ),
     ("bascule.iam.v1.Sessions", &[("AssumeRole", false), ("GetCallerIdentity", false)]),
     ("bascule.iam.v1.Authorization", &[("SimulatePrincipalPolicy", false)]),
 ];
@@ -303,7 +319,7 @@ fn policy_writes_return_warnings() {
             stored.insert(stem.to_owned());
         }
     }
-    assert_eq!(stored.len(), 13, "{stored:?}");
+    assert_eq!(stored.len(), 15, "{stored:?}");
 }
 
 #[test]

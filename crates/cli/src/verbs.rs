@@ -29,6 +29,7 @@ pub mod context;
 pub mod dead_letter;
 pub mod delivery;
 pub mod destination;
+pub mod encryption_key;
 pub mod event;
 pub mod folder;
 pub mod import;
@@ -209,6 +210,9 @@ pub enum Noun {
     /// Manage roles, which users and rules assume temporarily.
     #[command(subcommand)]
     Role(role::Verb),
+    /// Manage customer-managed keys for buses, archives and queues.
+    #[command(subcommand)]
+    EncryptionKey(encryption_key::Verb),
     /// Manage the OpenID Connect issuers whose tokens can assume roles.
     #[command(subcommand)]
     OidcProvider(oidc_provider::Verb),
@@ -306,6 +310,7 @@ async fn dispatch(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error>
         Noun::Rule(verb) => Box::pin(rule::run(verb, ctx)).await,
         Noun::Archive(verb) => Box::pin(archive::run(verb, ctx)).await,
         Noun::Target(verb) => Box::pin(target::run(verb, ctx)).await,
+        Noun::EncryptionKey(verb) => Box::pin(encryption_key::run(verb, ctx)).await,
         Noun::OidcProvider(verb) => Box::pin(oidc_provider::run(verb, ctx)).await,
         Noun::Destination(verb) => Box::pin(destination::run(verb, ctx)).await,
         Noun::Connection(verb) => Box::pin(connection::run(verb, ctx)).await,

@@ -24,6 +24,7 @@ use bascule_replication::groups::{self, AdvertisedIdentity, Formation, Groups};
 use bascule_replication::leader_router::LeaderRouter;
 use bascule_replication::raft::Peer;
 use bascule_routing::freshness;
+use bascule_routing::keys::maintenance::KeyMaintenance;
 use bascule_routing::put::EventPublisher;
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::ports::query::LeaderQueries;
@@ -235,7 +236,7 @@ impl RunningNode {
         flag_first_peer(folder, &services.groups, runtimes);
         let recorder = peer_addresses::keep_current(folder.path().to_owned(), Arc::downgrade(&services.view_store));
         runtimes.tasks().spawn(TaskKind::Maintenance, Box::pin(recorder));
-        let freshness = start_freshness_checks(bootstrap, &services, env, runtimes);
+        let freshness = start_view_tasks(bootstrap, &services, env, meter, runtimes);
         let (grpc, aws, ingress) = match early_api {
             Some(api) => api,
             None => open_api().await?,
@@ -380,16 +381,27 @@ fn log_stop(what: &'static str, orderly: bool) -> bool {
     orderly
 }
 
-/// Starts the task that periodically confirms that the view is up to date.
-fn start_freshness_checks(
+/// Starts the tasks that confirm that the view is up to date, and that expire, rotate and destroy keys.
+fn start_view_tasks(
     bootstrap: &Bootstrap,
     services: &BaseServices,
     env: &Env,
+    meter: &Meter,
     runtimes: &Runtimes,
 ) -> ServiceHandle {
     let (view_store, payload_crypto) = (Arc::clone(&services.view_store), Arc::clone(&bootstrap.payload_crypto));
     let (ask, clock) = (Arc::clone(&services.ask), Arc::clone(&env.clock));
-    let run = |stop| freshness::run((view_store, payload_crypto), ask, clock, stop);
+    payload_crypto.connect(Arc::clone(&view_store), Arc::clone(&bootstrap.key_providers.stores));
+    let keys = KeyMaintenance {
+        views: Arc::clone(&view_store),
+        crypto: Arc::clone(&payload_crypto),
+        propose: Arc::clone(&services.groups) as _,
+        clock: Arc::clone(&clock),
+        meter: meter.clone(),
+    };
+    let run = |stop: watch::Receiver<bool>| async move {
+        tokio::join!(keys.run(stop.clone()), freshness::run((view_store, payload_crypto), ask, clock, stop));
+    };
     ServiceHandle::start(&*runtimes.permanent_tasks(), TaskKind::Leading, run)
 }
 

@@ -78,7 +78,9 @@ async fn deliver(
     let payload = match context.crypto.decrypt(&view, binding, &event.frame).await {
         Ok(payload) => payload,
         Err(error) if error.is_final() => return (kind, AttemptOutcome::Undecryptable),
-        Err(error @ (PayloadCryptoError::Key { .. } | PayloadCryptoError::NoKey)) => {
+        Err(
+            error @ (PayloadCryptoError::Key { .. } | PayloadCryptoError::CustomerKey(_) | PayloadCryptoError::NoKey),
+        ) => {
             return (kind, AttemptOutcome::NoKey { message: error.to_string() });
         }
         Err(error) => return (kind, AttemptOutcome::internal(&error)),

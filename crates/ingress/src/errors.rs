@@ -9,11 +9,14 @@ use bascule_model::fault::{Fault, Kind};
 use bascule_pattern::Invalid;
 use bascule_policy::error::InvalidPolicy;
 use bascule_policy::limits::REPEATED_VALUE_MAX_CHARS;
-use bascule_routing::error::{EntryError, Error as PutError, PayloadCryptoError};
+use bascule_routing::error::{EntryError, Error as PutError, KeyError, KeyProblem, PayloadCryptoError};
 use bascule_statemachine::ports::propose::ProposeError;
 use bascule_statemachine::ports::query::LeaderQueryError;
 
 use crate::limits::{BUSY_RETRY_MS, FULL_RETRY_MS};
+
+/// What errors call a customer-managed key.
+pub(crate) const ENCRYPTION_KEY: &str = "encryption key";
 
 /// Maps an error from model validation or the control state machine.
 pub(crate) fn fault(fault: Fault) -> Refusal {
@@ -173,15 +176,20 @@ pub(crate) fn query_error(error: &LeaderQueryError) -> Refusal {
 
 /// Maps an encryption or decryption failure.
 pub(crate) fn crypto_error(error: &PayloadCryptoError) -> Refusal {
-    match error {
-        PayloadCryptoError::Key { key, .. } => {
-            let message = format!("data key `{key}` is currently unavailable");
-            Refusal::new(Reason::KeyUnavailable, message).with_metadata("key", key.to_string())
-        }
-        PayloadCryptoError::Decrypt(_)
-        | PayloadCryptoError::NoKey
-        | PayloadCryptoError::Encrypt(_)
-        | PayloadCryptoError::Payload(_) => internal(&error.to_string()),
+    error.key_error().map_or_else(|| internal(&error.to_string()), |error| key_error(&error))
+}
+
+/// Maps a key that cannot be used.
+pub(crate) fn key_error(error: &KeyError) -> Refusal {
+    let refusal = Refusal::new(key_reason(error), error.to_string()).with_metadata("key", error.key.clone());
+    refusal.with_resource(ENCRYPTION_KEY, error.key.clone())
+}
+
+/// Clients should retry only if the problem can end without the key's owner.
+const fn key_reason(error: &KeyError) -> Reason {
+    match error.problem {
+        KeyProblem::Unavailable => Reason::KeyUnavailable,
+        KeyProblem::Disabled | KeyProblem::Destroyed => Reason::InvalidState,
     }
 }
 
@@ -206,7 +214,7 @@ pub(crate) const fn entry(error: &EntryError) -> Reason {
         },
         EntryError::NoBus(_) => Reason::ResourceNotFound,
         EntryError::TooManyCombinations | EntryError::TooManyMatches { .. } => Reason::EntryInvalid,
-        EntryError::Key(_) => Reason::KeyUnavailable,
+        EntryError::Key(error) => key_reason(error),
         EntryError::Busy => Reason::Overloaded,
         EntryError::StorageFull(_) => Reason::StorageFull,
         EntryError::NoLeader => Reason::NoLeader,
@@ -219,6 +227,7 @@ pub(crate) const fn entry(error: &EntryError) -> Reason {
 pub(crate) fn write_error(error: &EntryError) -> Refusal {
     match error {
         EntryError::Internal(why) => internal(why),
+        EntryError::Key(error) => key_error(error),
         _ => Refusal::new(entry(error), error.to_string()),
     }
 }

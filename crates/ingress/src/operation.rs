@@ -153,6 +153,17 @@ operations! {
     DeletePolicyVersion "iam:DeletePolicyVersion" changes;
     TagPolicy "iam:TagPolicy" changes;
     UntagPolicy "iam:UntagPolicy" changes;
+    CreateEncryptionKey "kms:CreateKey" changes;
+    DescribeEncryptionKey "kms:DescribeKey" reads;
+    UpdateEncryptionKey "kms:UpdateKeyDescription" changes;
+    ListEncryptionKeys "kms:ListKeys" reads;
+    RotateEncryptionKey "kms:RotateKeyOnDemand" changes;
+    DisableEncryptionKey "kms:DisableKey" changes;
+    EnableEncryptionKey "kms:EnableKey" changes;
+    ScheduleKeyDeletion "kms:ScheduleKeyDeletion" changes;
+    CancelKeyDeletion "kms:CancelKeyDeletion" changes;
+    DestroyEncryptionKey "bascule:DestroyKey" changes;
+    RotateDataKeys "bascule:RotateDataKeys" changes;
     CreateOidcProvider "iam:CreateOpenIDConnectProvider" changes;
     DescribeOidcProvider "iam:GetOpenIDConnectProvider" reads;
     UpdateOidcProvider "iam:UpdateOpenIDConnectProvider" changes;

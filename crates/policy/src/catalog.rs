@@ -24,6 +24,7 @@ const ARCHIVE: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["
 const DESTINATION: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["api-destination/NAME"] };
 const CONNECTION: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["connection/NAME"] };
 const QUEUE: &ResourceType = &ResourceType { head: "sqs:REGION:ACCOUNT", forms: &["QUEUE"] };
+const ENCRYPTION_KEY: &ResourceType = &ResourceType { head: "kms:REGION:ACCOUNT", forms: &["key/NAME"] };
 const LOG_GROUP: &ResourceType = &ResourceType { head: "logs:REGION:ACCOUNT", forms: &["log-group:TEXT"] };
 const USER: &ResourceType = &ResourceType { head: "iam::ACCOUNT", forms: &["user/PATH"] };
 const ROLE: &ResourceType = &ResourceType { head: "iam::ACCOUNT", forms: &["role/PATH"] };
@@ -45,6 +46,7 @@ pub const RESOURCES: &[&ResourceType] = &[
     DESTINATION,
     CONNECTION,
     QUEUE,
+    ENCRYPTION_KEY,
     LOG_GROUP,
     USER,
     ROLE,
@@ -142,6 +144,29 @@ pub const ACTIONS: &[ActionGroup] = &[
         ],
     ),
     group("sqs", &[], &["ListQueues"]),
+    group(
+        "kms",
+        &[ENCRYPTION_KEY],
+        &[
+            "CreateKey",
+            "DescribeKey",
+            "UpdateKeyDescription",
+            "RotateKeyOnDemand",
+            "DisableKey",
+            "EnableKey",
+            "ScheduleKeyDeletion",
+            "CancelKeyDeletion",
+            "PutKeyPolicy",
+            "GenerateDataKey",
+            "Decrypt",
+            "TagResource",
+            "UntagResource",
+            "ListResourceTags",
+        ],
+    ),
+    group("kms", &[], &["ListKeys"]),
+    group("bascule", &[ENCRYPTION_KEY], &["DestroyKey"]),
+    group("bascule", &[BUS, QUEUE, ARCHIVE, CLUSTER], &["RotateDataKeys"]),
     group("logs", &[LOG_GROUP], &["PutLogEvents"]),
     group("bascule", &[BUS], &["TailEvents", "GetEvent", "ListDeadLetters", "RedriveDeadLetters"]),
     group("bascule", &[RULE], &["DescribeDelivery"]),

@@ -1,13 +1,12 @@
 //! Generates, encrypts and looks up access keys.
 //!
-//! Secrets are encrypted with the data key of the account's default bus. Every account has that bus and cannot delete
-//! it, so the secrets share that key's rotation or loss.
+//! Secrets are encrypted with the cluster's own data key, so that no customer-managed key can lock anybody out.
 
 use std::fmt;
 use std::sync::Arc;
 
 use bascule_model::connection::Secret;
-use bascule_model::name::{AccessKeyId, AccountId, BusName};
+use bascule_model::name::{AccessKeyId, AccountId};
 use bytes::Bytes;
 
 use crate::error::PayloadCryptoError;
@@ -76,7 +75,7 @@ pub async fn generate(
 ) -> Result<GeneratedAccessKey, PayloadCryptoError> {
     let (text, secret) = random_key(crypto, AccessKeyId::PREFIX)?;
     let id = AccessKeyId::parse(&text).map_err(|error| PayloadCryptoError::Encrypt(error.to_string()))?;
-    let key = view.bus(user.account, BusName::DEFAULT).ok_or(PayloadCryptoError::NoKey)?.key;
+    let key = view.shared_key(user.account).ok_or(PayloadCryptoError::NoKey)?;
     let binding = FrameBinding::of_access_key(user.account, user.uid, id.as_str());
     let sealed = crypto.encrypt_bytes(view, key, binding, secret.reveal().as_bytes()).await?;
     Ok(GeneratedAccessKey { id, secret, sealed })

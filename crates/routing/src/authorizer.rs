@@ -7,6 +7,7 @@
 //! Ingress uses it for API callers, and delivery for the roles of targets.
 
 pub mod cross_account;
+mod key_use;
 mod resolved_resource;
 pub mod target_authz;
 pub mod web_identity;
@@ -24,7 +25,7 @@ use bascule_policy::decision::{Decision, Denial};
 use bascule_policy::explain::{Explanation, explain};
 use bascule_policy::request::{ContextPair, OrgMembership, Principal, PrincipalKind, Resource, Tag, Value, Values};
 use bascule_policy::{DocumentKind, Layers, Policy, Request, decide};
-use bascule_statemachine::codec::control::{AccountEpoch, Epochs};
+use bascule_statemachine::codec::control::{AccountEpoch, Epochs, keys};
 
 use crate::authorizer::resolved_resource::ResolvedResource;
 use crate::builtin_policies;
@@ -369,6 +370,24 @@ pub fn authorize(view: &View, caller: &Caller, question: &AuthzRequest<'_>) -> R
     with_request(view, caller, question, |request, layers| match decide(request, layers) {
         Decision::Allowed(_) => Ok(()),
         Decision::Denied(denial) => Err(refused(&denial, !is_foreign(caller, question) || admits(request, layers))),
+    })?;
+    let Some(cluster) = &view.cluster else { return Ok(()) };
+    key_use::keys_to_decrypt(view, question).into_iter().try_for_each(|key| {
+        let (arn, on) = (key.arn(&cluster.scope), ResourceRef::Resource { kind: keys::KIND, name: &key.name });
+        let decrypt = AuthzRequest { action: key_use::DECRYPT, arn: &arn, owner: key.account, on, ..*question };
+        authorize(view, caller, &decrypt).map_err(|denial| {
+            let explain = |why: String| format!("it also needs {} on `{arn}`: {why}", key_use::DECRYPT);
+            AuthzDenial { public_reason: explain(denial.public_reason), why: explain(denial.why) }
+        })
+    })
+}
+
+/// Whether the request would be allowed if its resource had this policy.
+#[must_use]
+pub fn would_allow(view: &View, caller: &Caller, question: &AuthzRequest<'_>, policy: Policy) -> bool {
+    let resource = [Arc::new(policy)];
+    with_request(view, caller, question, |request, layers| {
+        decide(request, &Layers { resource: &resource, ..*layers }).is_allowed()
     })
 }
 

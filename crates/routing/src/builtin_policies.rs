@@ -57,7 +57,7 @@ static ALL: &[BuiltinPolicy] = &[
         kind: PolicyKind::Identity,
         name: "BasculeAuditor",
         description: "Sees how everything is set up and who may do what, and no event.",
-        document: r#"{"Version":"2012-10-17","Statement":[{"Sid":"Look","Effect":"Allow","Action":["events:Describe*","events:List*","events:TestEventPattern","sqs:ListQueues","sqs:GetQueueAttributes","sqs:GetQueueUrl","sqs:ListQueueTags","bascule:Describe*","bascule:ListNodes","bascule:ListJoinTokens","bascule:ListRevokedCertificates","bascule:CanStopNode","iam:Get*","iam:List*","iam:SimulatePrincipalPolicy","organizations:Describe*","organizations:List*"],"Resource":"*"},
+        document: r#"{"Version":"2012-10-17","Statement":[{"Sid":"Look","Effect":"Allow","Action":["events:Describe*","events:List*","events:TestEventPattern","sqs:ListQueues","sqs:GetQueueAttributes","sqs:GetQueueUrl","sqs:ListQueueTags","bascule:Describe*","bascule:ListNodes","bascule:ListJoinTokens","bascule:ListRevokedCertificates","bascule:CanStopNode","kms:DescribeKey","kms:List*","iam:Get*","iam:List*","iam:SimulatePrincipalPolicy","organizations:Describe*","organizations:List*"],"Resource":"*"},
             {"Sid":"DeadLettersWithoutEvents","Effect":"Allow","Action":"bascule:ListDeadLetters","Resource":"*","Condition":{"Bool":{"bascule:OmitEvent":"true"}}}]}"#,
     },
     BuiltinPolicy {

@@ -1,6 +1,7 @@
 //! Errors from publishing events and from encrypting or decrypting payloads.
 
 use bascule_keyring::error::DecryptError;
+use bascule_keyring::key_store::StoreError;
 use bascule_keyring::secret::KeyId;
 use bascule_model::event::EntryRefusal;
 use bascule_model::fault::Fault;
@@ -47,9 +48,9 @@ pub enum EntryError {
         /// The maximum number of matches.
         limit: usize,
     },
-    /// The bus's key cannot be used now. Nothing was written.
-    #[error("data key `{0}` is currently unavailable")]
-    Key(KeyId),
+    /// A key that the entry needs cannot be used. Nothing was written.
+    #[error(transparent)]
+    Key(KeyError),
     /// The write queue is full. Nothing was written.
     #[error("not stored: too many events are waiting to be written; try again")]
     Busy,
@@ -76,7 +77,10 @@ pub enum PayloadCryptoError {
     /// The frame could not be decrypted or authenticated.
     #[error(transparent)]
     Decrypt(#[from] DecryptError),
-    /// The data key is currently unavailable.
+    /// The customer-managed key cannot be used.
+    #[error(transparent)]
+    CustomerKey(#[from] KeyError),
+    /// The root key cannot wrap or unwrap the data key now.
     #[error("data key `{key}` is currently unavailable: {why}")]
     Key {
         /// The key's id.
@@ -96,9 +100,64 @@ pub enum PayloadCryptoError {
 }
 
 impl PayloadCryptoError {
-    /// Whether the failure is permanent, because the frame failed authentication.
+    /// Whether the failure is permanent, because the frame failed authentication or its key was destroyed.
     #[must_use]
     pub const fn is_final(&self) -> bool {
-        matches!(self, Self::Decrypt(DecryptError::Unauthentic))
+        matches!(
+            self,
+            Self::Decrypt(DecryptError::Unauthentic)
+                | Self::CustomerKey(KeyError { problem: KeyProblem::Destroyed, .. })
+        )
+    }
+
+    /// Returns the error as callers may see it, if a key is its cause.
+    #[must_use]
+    pub fn key_error(&self) -> Option<KeyError> {
+        match self {
+            Self::CustomerKey(error) => Some(error.clone()),
+            Self::Key { key, .. } => {
+                let message = format!("data key `{key}` is currently unavailable");
+                Some(KeyError { key: key.to_string(), problem: KeyProblem::Unavailable, message })
+            }
+            Self::Decrypt(_) | Self::NoKey | Self::Encrypt(_) | Self::Payload(_) => None,
+        }
+    }
+}
+
+impl From<PayloadCryptoError> for EntryError {
+    fn from(error: PayloadCryptoError) -> Self {
+        error.key_error().map_or_else(|| Self::Internal(error.to_string()), Self::Key)
+    }
+}
+
+/// A key cannot be used.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct KeyError {
+    /// The name of the customer-managed key, or else the id of the data key.
+    pub key: String,
+    /// The kind of problem.
+    pub problem: KeyProblem,
+    /// The explanation for the caller.
+    pub message: String,
+}
+
+/// Why a key cannot be used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyProblem {
+    /// Its provider is down or refuses.
+    Unavailable,
+    /// Its owner has disabled it, or scheduled its deletion.
+    Disabled,
+    /// It can never be used again.
+    Destroyed,
+}
+
+impl KeyError {
+    /// The provider of this customer-managed key has failed.
+    #[must_use]
+    pub fn unavailable(key: &str, why: &StoreError) -> Self {
+        let message = format!("encryption key `{key}` is unavailable: {why}");
+        Self { key: key.to_owned(), problem: KeyProblem::Unavailable, message }
     }
 }

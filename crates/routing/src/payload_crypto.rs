@@ -1,6 +1,8 @@
-//! Encrypts and decrypts payloads and access key secrets with the buses' data keys, which are unwrapped on first use.
+//! Encrypts and decrypts payloads and access key secrets with data keys, which are unwrapped on first use.
 
-use std::sync::Arc;
+use std::cell::OnceCell;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
@@ -10,6 +12,7 @@ use bascule_keyring::data_keys::{DataKey, DataKeys};
 use bascule_keyring::encryptor::FrameEncryptor;
 use bascule_keyring::error::DecryptError;
 use bascule_keyring::frame;
+use bascule_keyring::key_store::KeyStores;
 use bascule_keyring::provider::{KeyContext, KeyProvider, KeyPurpose, WrappedKey};
 use bascule_keyring::secret::KeyId;
 use bascule_model::ambient::{Clock, Entropy, Spawn, TaskKind};
@@ -21,8 +24,15 @@ use bascule_statemachine::codec::shard::{Stamp, stamp_hash};
 use bascule_statemachine::codec::{self, control as wire};
 use bascule_statemachine::shard::stored::{BodyKind, StoredEvent, StoredMessage};
 
+use crate::customer_keys::CustomerKeys;
 use crate::error::PayloadCryptoError;
+use crate::key_cache::KeyCache;
+use crate::limits::VIEW_WAIT_LIMIT_MS;
 use crate::view::View;
+use crate::view_store::ViewStore;
+
+// The state machine removes slots from frames, but cannot depend on the crate that defines them.
+const _: () = assert!(codec::frame::FORMAT == frame::FORMAT && codec::frame::SLOT_BYTES == frame::SLOT_BYTES);
 
 /// The associated data that binds an encrypted frame to its record, in addition to the cluster id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,7 +87,10 @@ impl FrameBinding {
 /// A node's cipher, key provider and cache of data keys.
 pub struct PayloadCrypto {
     sealer: FrameEncryptor,
+    /// Only the data keys that the root key wraps. They need no check before use.
     keys: DataKeys,
+    customer_keys: CustomerKeys,
+    views: OnceLock<Arc<ViewStore>>,
     provider: Arc<dyn KeyProvider>,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
@@ -94,7 +107,22 @@ impl PayloadCrypto {
         entropy: Arc<dyn Entropy>,
         spawn: Arc<dyn Spawn>,
     ) -> Arc<Self> {
-        Arc::new(Self { sealer, keys: DataKeys::default(), provider, clock, entropy, spawn })
+        let cache = KeyCache::new(Arc::clone(&clock), Arc::clone(&spawn));
+        let customer_keys = CustomerKeys { stores: OnceLock::new(), cache, entropy: Arc::clone(&entropy) };
+        let (keys, views) = (DataKeys::default(), OnceLock::new());
+        Arc::new(Self { sealer, keys, customer_keys, views, provider, clock, entropy, spawn })
+    }
+
+    /// Supplies what exists only once the node runs. Until then, customer-managed keys are unavailable.
+    pub fn connect(&self, views: Arc<ViewStore>, stores: Arc<dyn KeyStores>) {
+        self.views.get_or_init(|| views);
+        self.customer_keys.stores.get_or_init(|| stores);
+    }
+
+    /// Returns the access to customer-managed keys.
+    #[must_use]
+    pub const fn customer_keys(&self) -> &CustomerKeys {
+        &self.customer_keys
     }
 
     /// Generates and wraps a data key, for a new bus or a key rotation.
@@ -116,6 +144,7 @@ impl PayloadCrypto {
     /// Clears the key cache. Keys are unwrapped again on their next use.
     pub fn clear_keys(&self) {
         self.keys.clear();
+        self.customer_keys.cache.clear();
     }
 
     /// Fills `bytes` with cryptographically secure randomness.
@@ -134,9 +163,32 @@ impl PayloadCrypto {
         if let Some(key) = self.keys.get(id) {
             return Ok(key);
         }
+        Box::pin(self.unwrap_key(view, id)).await
+    }
+
+    /// Returns the latest view, because the caller's may predate the disabling of a key. Waits briefly for the data
+    /// key, which another node may have started to use first.
+    async fn view_with(&self, id: KeyId) -> Option<Arc<View>> {
+        let views = self.views.get()?;
+        let is_known = || views.current().keys.data_key(id).is_some();
+        if !is_known() {
+            let mut changes = views.changes();
+            let arrived = async { changes.wait_for(|_| is_known()).await.is_ok() };
+            tokio::time::timeout(Duration::from_millis(VIEW_WAIT_LIMIT_MS), arrived).await.ok()?;
+        }
+        Some(views.current())
+    }
+
+    async fn unwrap_key(self: &Arc<Self>, view: &View, id: KeyId) -> Result<Arc<DataKey>, PayloadCryptoError> {
+        let latest = self.view_with(id).await;
+        let view = latest.as_deref().unwrap_or(view);
         let cluster = view.cluster.as_ref().ok_or(PayloadCryptoError::NoKey)?.id;
-        let wrapped = view.data_key(id).ok_or(PayloadCryptoError::NoKey)?;
-        let wrapped = WrappedKey::new(wrapped.to_vec()).ok_or(PayloadCryptoError::NoKey)?;
+        let unknown = || PayloadCryptoError::Key { key: id, why: "this node does not know it yet".to_owned() };
+        let stored = view.keys.data_key(id).ok_or_else(unknown)?;
+        if stored.wrapped_by.is_some() {
+            return self.customer_keys.data_key(view, id).await;
+        }
+        let wrapped = WrappedKey::new(stored.wrapped.to_vec()).ok_or(PayloadCryptoError::NoKey)?;
         let context = key_context(cluster, id);
         let crypto = Arc::clone(self);
         let opened =
@@ -156,6 +208,29 @@ impl PayloadCrypto {
         payload: &Payload,
     ) -> Result<Bytes, PayloadCryptoError> {
         self.encrypt_bytes(view, key, binding, &codec::encode(payload)).await
+    }
+
+    /// Encrypts a payload once, with a slot for `key` and then one for each of `more`.
+    ///
+    /// # Errors
+    /// Fails like [`PayloadCrypto::encrypt`], if any of the keys is unavailable.
+    pub async fn encrypt_for(
+        self: &Arc<Self>,
+        view: &View,
+        (key, more): (KeyId, &[KeyId]),
+        binding: FrameBinding,
+        payload: &Payload,
+    ) -> Result<Bytes, PayloadCryptoError> {
+        if more.is_empty() {
+            return self.encrypt(view, key, binding, payload).await;
+        }
+        let cluster = view.cluster.as_ref().ok_or(PayloadCryptoError::NoKey)?.id;
+        let mut keys = vec![self.key(view, key).await?];
+        for id in more {
+            keys.push(self.key(view, *id).await?);
+        }
+        let sealed = self.sealer.encrypt(&codec::encode(payload), &binding.context(cluster), &keys);
+        sealed.map_err(|error| PayloadCryptoError::Encrypt(error.to_string()))
     }
 
     /// Encrypts raw bytes with `key`, bound to their record.
@@ -178,7 +253,7 @@ impl PayloadCrypto {
     /// Decrypts a frame and decodes its payload.
     ///
     /// # Errors
-    /// Fails if the frame cannot be decrypted or decoded. Only [`DecryptError::Unauthentic`] is permanent.
+    /// Fails if the frame cannot be decrypted or decoded. See [`PayloadCryptoError::is_final`].
     pub async fn decrypt(
         self: &Arc<Self>,
         view: &View,
@@ -188,7 +263,7 @@ impl PayloadCrypto {
         Ok(codec::decode(&self.decrypt_bytes(view, binding, sealed).await?)?)
     }
 
-    /// Decrypts a frame of raw bytes.
+    /// Decrypts a frame of raw bytes with its first slot, so that an archive's key never stands in for the bus's.
     ///
     /// # Errors
     /// Fails like [`PayloadCrypto::decrypt`].
@@ -200,11 +275,18 @@ impl PayloadCrypto {
     ) -> Result<Bytes, PayloadCryptoError> {
         let cluster = view.cluster.as_ref().ok_or(PayloadCryptoError::NoKey)?.id;
         let context = binding.context(cluster);
-        let open = || frame::decrypt(sealed, &context, |id| self.keys.get(id));
-        let opened = match open() {
+        let cached = {
+            let first = OnceCell::new();
+            frame::decrypt(
+                sealed,
+                &context,
+                |id| if *first.get_or_init(|| id) == id { self.keys.get(id) } else { None },
+            )
+        };
+        let opened = match cached {
             Err(DecryptError::KeyUnavailable { key }) => {
-                self.key(view, key).await?;
-                open()?
+                let found = self.key(view, key).await?;
+                frame::decrypt(sealed, &context, |id| (id == key).then(|| Arc::clone(&found)))?
             }
             other => other?,
         };

@@ -29,7 +29,7 @@ use bascule_statemachine::shard::reply::Reply;
 use crate::archiving::MatchedArchives;
 use crate::authz_cache::AuthzCache;
 use crate::envelope::Envelope;
-use crate::error::{EntryError, Error, PayloadCryptoError};
+use crate::error::{EntryError, Error};
 use crate::event_tail::{AcceptedEvent, TailRegistry};
 use crate::limits::{PUT_LEADER_LIMIT_MS, PUT_OVERHEAD_LIMIT_BYTES, PUT_RETRY_MS, SCHEDULE_TOKEN_KEPT_MS};
 use crate::payload_crypto::{FrameBinding, PayloadCrypto};
@@ -252,13 +252,7 @@ impl EventPublisher {
         let uid = bus.uid;
         let place = FrameBinding::of_stamp(uid, id, &stamp);
         let sealed = self.crypto.encrypt(view, bus.key, place, payload).await;
-        let frame = sealed.map_err(|error| match error {
-            PayloadCryptoError::Key { key, .. } => EntryError::Key(key),
-            PayloadCryptoError::NoKey
-            | PayloadCryptoError::Decrypt(_)
-            | PayloadCryptoError::Encrypt(_)
-            | PayloadCryptoError::Payload(_) => EntryError::Internal(error.to_string()),
-        })?;
+        let frame = sealed?;
         let event_id = Bytes::copy_from_slice(&id.0);
         let arrival_id = Bytes::copy_from_slice(&arrival.0);
         Ok(Event { event_id, arrival_id, bus: uid.0, stamp: Some(stamp), frame })

@@ -93,6 +93,8 @@ fn direct(view: &View, lane: &Lane) -> Option<u64> {
     if lane.target.input != Input::Event {
         return None;
     }
-    // Only the delivery path applies a delay.
-    view.queue_of(&lane.target.arn).filter(|queue| !queue.has_limit() && queue.delay_s == 0).map(|queue| queue.uid.0)
+    // Only the delivery path applies a delay or the queue's own key.
+    view.queue_of(&lane.target.arn)
+        .filter(|queue| !queue.has_limit() && queue.delay_s == 0 && view.keys.own_key(queue.uid).is_none())
+        .map(|queue| queue.uid.0)
 }

@@ -10,9 +10,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use bytes::Bytes;
-
-use bascule_keyring::secret::KeyId;
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::name::AccountId;
 use bascule_model::target::Target;
@@ -32,12 +29,14 @@ use crate::transform::Transform;
 mod archives;
 mod buses;
 mod entries;
+mod keys;
 mod lookup;
 mod resources;
 
 pub use archives::Archive;
 pub use buses::{Bus, Lane, Rule, target_of};
 pub use entries::{Connection, Queue, Tombstone};
+pub use keys::{EncryptionKey, KeyIndex, WrappedDataKey};
 pub use resources::Resource;
 use resources::Resources;
 
@@ -54,6 +53,8 @@ pub struct View {
     pub members: Members,
     /// Revoked certificates.
     pub revocations: Revocations,
+    /// Customer-managed keys and data keys.
+    pub keys: KeyIndex,
     buses: Map<Uid, Arc<Bus>>,
     bus_names: Map<(AccountId, String), Uid>,
     /// Rules changed since the matchers were last updated, by bus and name. Empty between updates.
@@ -70,7 +71,6 @@ pub struct View {
     resources: Resources,
     queues: Map<Uid, Arc<Queue>>,
     queue_names: Map<(AccountId, String), Uid>,
-    data_keys: Map<KeyId, Bytes>,
     deleted: Map<Uid, Arc<Tombstone>>,
 }
 
@@ -164,6 +164,9 @@ impl View {
     }
 
     fn upsert(&mut self, row: Row) {
+        if let Row::Resource(row) = &row {
+            self.keys.put_resource(row);
+        }
         match row {
             Row::Cluster(row) => self.cluster = Cluster::from_row(&row).map(Arc::new),
             Row::Bus(row) => self.put_bus(row),
@@ -183,11 +186,7 @@ impl View {
                     self.deleted.insert(tombstone.uid, Arc::new(tombstone));
                 }
             }
-            Row::DataKey(row) => {
-                if let Some(id) = KeyId::from_slice(&row.key_id) {
-                    self.data_keys.insert(id, row.wrapped);
-                }
-            }
+            Row::DataKey(row) => self.keys.put_data_key(row),
             Row::Organization(row) => self.iam.put_organization(row),
             Row::Unit(row) => self.iam.put_unit(row),
             Row::Account(row) => self.iam.put_account(row),

@@ -16,6 +16,7 @@ const CONVERTERS: &[&str] = &[
     "crates/routing/src/view.rs",
     "crates/routing/src/view/buses.rs",
     "crates/routing/src/view/entries.rs",
+    "crates/routing/src/view/keys.rs",
     "crates/routing/src/view/resources.rs",
 ];
 

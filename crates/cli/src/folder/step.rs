@@ -262,6 +262,7 @@ impl StepCall<'_> {
             receive_wait_seconds: changed("ReceiveMessageWaitTimeSeconds")
                 .then(|| it.receive_message_wait_time_seconds.unwrap_or_default()),
             max_message_bytes: changed("MaximumMessageSize").then(|| it.maximum_message_size.unwrap_or_default()),
+            kms_key_identifier: changed("KmsKeyIdentifier").then(|| it.kms_key_identifier.clone()),
             redrive_policy: changed("RedrivePolicy").then(|| redrive_policy(it).unwrap_or_default()),
             request_id: self.request_id,
             validate_only: self.validate_only,

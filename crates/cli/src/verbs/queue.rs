@@ -104,7 +104,7 @@ pub struct Create {
     /// A tag. Can be repeated.
     #[arg(long = "tag", value_name = "KEY=VALUE")]
     tags: Vec<String>,
-    /// Key that encrypts the queue's data key [default: the cluster's key]
+    /// Name or ARN of the queue's own encryption key [default: events keep the key of their bus]
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     kms_key_identifier: String,
     #[command(flatten)]
@@ -115,7 +115,7 @@ pub struct Create {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true)
     .args(["visibility_timeout", "message_retention", "max_messages", "max_bytes"])
-    .args(["delay", "receive_wait", "max_message_bytes", "redrive_arn", "no_redrive"]))]
+    .args(["delay", "receive_wait", "max_message_bytes", "redrive_arn", "no_redrive", "kms_key_identifier"]))]
 pub struct Update {
     /// Name or ARN
     name: String,
@@ -149,6 +149,9 @@ pub struct Update {
     /// Remove the redrive policy.
     #[arg(long, conflicts_with = "redrive_arn")]
     no_redrive: bool,
+    /// Name or ARN of the encryption key for new messages; empty for none
+    #[arg(long, value_name = "KEY")]
+    kms_key_identifier: Option<String>,
     #[command(flatten)]
     writing: WriteArgs,
 }
@@ -262,6 +265,7 @@ async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         delay_seconds: update.delay,
         receive_wait_seconds: update.receive_wait,
         max_message_bytes: update.max_message_bytes,
+        kms_key_identifier: update.kms_key_identifier,
         redrive_policy: (update.no_redrive || update.redrive_arn.is_some()).then(|| RedrivePolicy {
             dead_letter_target_arn: update.redrive_arn.unwrap_or_default(),
             max_receive_count: update.max_receive_count.unwrap_or_default(),

@@ -29,6 +29,8 @@ use crate::stack::{Authorized, Incoming, Validated};
 
 struct BusChange<T> {
     kind: T,
+    /// The customer-managed key, if the request names or removes one.
+    key: Option<String>,
     write_options: WriteOptions,
 }
 
@@ -62,7 +64,7 @@ fn check_create(_: &Authorized, request: CreateEventBusRequest) -> Result<BusCha
         return Err(errors::fault(Fault::already_exists(Noun::Bus, BusName::DEFAULT)));
     }
     Fault::check_max_chars("Description", &request.description, DESCRIPTION_LIMIT_CHARS).map_err(errors::fault)?;
-    request_fields::reject_kms_key(&request.kms_key_identifier)?;
+    let key = Some(request.kms_key_identifier).filter(|key| !key.is_empty());
     reject_log_config(request.log_config.as_ref())?;
     let dead_letter = request_fields::dead_letter(request.dead_letter_config.as_ref())?;
     let kind = control::Bus {
@@ -73,7 +75,11 @@ fn check_create(_: &Authorized, request: CreateEventBusRequest) -> Result<BusCha
         data_key: None,
         tags: tags::pairs(request.tags)?,
     };
-    Ok(BusChange { kind, write_options: request_fields::write_options(request.request_id, request.validate_only)? })
+    Ok(BusChange {
+        kind,
+        key,
+        write_options: request_fields::write_options(request.request_id, request.validate_only)?,
+    })
 }
 
 fn check_update(_: &Authorized, request: UpdateEventBusRequest) -> Result<BusChange<UpdateBus>, Refusal> {
@@ -82,7 +88,7 @@ fn check_update(_: &Authorized, request: UpdateEventBusRequest) -> Result<BusCha
     if let Some(description) = &request.description {
         Fault::check_max_chars("Description", description, DESCRIPTION_LIMIT_CHARS).map_err(errors::fault)?;
     }
-    request_fields::reject_kms_key(request.kms_key_identifier.as_deref().unwrap_or_default())?;
+    let key = request.kms_key_identifier;
     reject_log_config(request.log_config.as_ref())?;
     let dead_letter = match &request.dead_letter_config {
         None => None,
@@ -90,13 +96,21 @@ fn check_update(_: &Authorized, request: UpdateEventBusRequest) -> Result<BusCha
     };
     let name = name.as_str().to_owned();
     let kind = UpdateBus { name, description: request.description, key_identifier: None, dead_letter, data_key: None };
-    Ok(BusChange { kind, write_options: request_fields::write_options(request.request_id, request.validate_only)? })
+    Ok(BusChange {
+        kind,
+        key,
+        write_options: request_fields::write_options(request.request_id, request.validate_only)?,
+    })
 }
 
 fn check_delete(_: &Authorized, request: DeleteEventBusRequest) -> Result<BusChange<ByName>, Refusal> {
     let name = BusName::parse(&request.name).map_err(errors::fault)?;
     let kind = ByName { name: name.as_str().to_owned() };
-    Ok(BusChange { kind, write_options: request_fields::write_options(request.request_id, request.validate_only)? })
+    Ok(BusChange {
+        kind,
+        key: None,
+        write_options: request_fields::write_options(request.request_id, request.validate_only)?,
+    })
 }
 
 fn check_describe(_: &Authorized, request: DescribeEventBusRequest) -> Result<DescribeBusInput, Refusal> {
@@ -132,26 +146,31 @@ impl ApiService {
         &self,
         validated: Validated<BusChange<control::Bus>>,
     ) -> Result<CreateEventBusResponse, Refusal> {
-        let (permit, BusChange { mut kind, write_options }) = validated.into_parts();
+        let (permit, BusChange { mut kind, key, write_options }) = validated.into_parts();
         let view = self.services.view_store.current();
         reachability::check_dead_letters(&view, &kind.dead_letter)?;
         let cluster = Services::cluster(&view)?.id;
         // Hash the request before adding the data key, because a retry generates a different key.
-        let content = id::hash("content", &[&codec::encode(&kind)]);
+        let key = key.unwrap_or_default();
+        let content =
+            id::hash("content", &[&codec::encode(&control::Bus { key_identifier: key.clone(), ..kind.clone() })]);
         let (name, dead_letter) = (kind.name.clone(), kind.dead_letter.clone());
         kind.data_key =
             Some(self.services.crypto.generate_data_key(cluster).await.map_err(|error| errors::crypto_error(&error))?);
-        let changed = self.services.change(&permit, write_options, content, Kind::CreateBus(kind)).await?;
+        let kind = self.with_key(&permit, &key, None, Kind::CreateBus(kind)).await?;
+        let changed = self.services.change(&permit, write_options, content, kind).await?;
         let event_bus = changed.view.bus(permit.account(), &name).map(|bus| to_api(&changed.view, bus)).transpose()?;
         let warnings = self.dead_letter_warnings(&permit, &changed.view, &name, &dead_letter)?;
         Ok(CreateEventBusResponse { event_bus, warnings, control_index: changed.index.0 })
     }
 
     async fn update_bus(&self, validated: Validated<BusChange<UpdateBus>>) -> Result<UpdateEventBusResponse, Refusal> {
-        let (permit, BusChange { kind, write_options }) = validated.into_parts();
+        let (permit, BusChange { kind, key, write_options }) = validated.into_parts();
         let (name, dead_letter) = (kind.name.clone(), kind.dead_letter.clone().unwrap_or_default());
         reachability::check_dead_letters(&self.services.view_store.current(), &dead_letter)?;
-        let changed = self.services.change(&permit, write_options, [0; 16], Kind::UpdateBus(kind)).await?;
+        let owner = |view: &View| view.bus(permit.account(), &name).map(|bus| bus.uid);
+        let (content, kind) = self.update_with_key(&permit, key, owner, Kind::UpdateBus(kind)).await?;
+        let changed = self.services.change(&permit, write_options, content, kind).await?;
         let event_bus = changed.view.bus(permit.account(), &name).map(|bus| to_api(&changed.view, bus)).transpose()?;
         let warnings = self.dead_letter_warnings(&permit, &changed.view, &name, &dead_letter)?;
         Ok(UpdateEventBusResponse { event_bus, warnings, control_index: changed.index.0 })
@@ -171,7 +190,7 @@ impl ApiService {
     }
 
     async fn delete_bus(&self, validated: Validated<BusChange<ByName>>) -> Result<DeleteEventBusResponse, Refusal> {
-        let (permit, BusChange { kind, write_options }) = validated.into_parts();
+        let (permit, BusChange { kind, write_options, .. }) = validated.into_parts();
         let view = self.services.view_store.current();
         let name = BusName::parse(&kind.name).map_err(errors::fault)?;
         let warnings = match view.bus(permit.account(), name.as_str()) {

@@ -9,6 +9,7 @@ mod cluster;
 mod connections;
 mod dead_letters;
 mod deliveries;
+mod encryption_keys;
 mod event_buses;
 mod event_streams;
 mod events;

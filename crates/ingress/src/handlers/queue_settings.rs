@@ -20,6 +20,7 @@ use crate::stack::{Authorized, Validated};
 pub(super) struct UpdateQueueInput {
     pub(super) queue: request_fields::NameOrArn,
     pub(super) settings: UpdateQueue,
+    pub(super) key: Option<String>,
     pub(super) write_options: WriteOptions,
 }
 
@@ -36,6 +37,7 @@ pub(super) fn check(_: &Authorized, request: UpdateQueueRequest) -> Result<Updat
         request.receive_wait_seconds.is_some(),
         request.max_message_bytes.is_some(),
         request.redrive_policy.is_some(),
+        request.kms_key_identifier.is_some(),
     ];
     if !given.contains(&true) {
         let reason = "at least one setting, such as VisibilityTimeout, must be given";
@@ -65,6 +67,7 @@ pub(super) fn check(_: &Authorized, request: UpdateQueueRequest) -> Result<Updat
     Ok(UpdateQueueInput {
         queue,
         settings,
+        key: request.kms_key_identifier,
         write_options: request_fields::write_options(request.request_id, request.validate_only)?,
     })
 }
@@ -104,14 +107,16 @@ impl ApiService {
         &self,
         validated: Validated<UpdateQueueInput>,
     ) -> Result<UpdateQueueResponse, Refusal> {
-        let (permit, UpdateQueueInput { queue, settings, write_options }) = validated.into_parts();
+        let (permit, UpdateQueueInput { queue, settings, key, write_options }) = validated.into_parts();
         let view = self.services.view_store.current();
         let name = queue.local_name(&Services::cluster(&view)?.scope, permit.account(), Noun::Queue)?.to_owned();
         if let Some(arn) = settings.redrive_to.as_deref().filter(|arn| !arn.is_empty()) {
             check_dead_letter_queue(&view, &permit, arn)?;
         }
         let kind = Kind::UpdateQueue(UpdateQueue { name: name.clone(), ..settings });
-        let changed = self.services.change(&permit, write_options, [0; 16], kind).await?;
+        let owner = |view: &View| view.queue(permit.account(), &name).map(|queue| queue.uid);
+        let (content, kind) = self.update_with_key(&permit, key, owner, kind).await?;
+        let changed = self.services.change(&permit, write_options, content, kind).await?;
         let queue = changed.view.queue(permit.account(), &name);
         let queue = queue.map(|queue| queues::to_api(&changed.view, queue)).transpose()?;
         Ok(UpdateQueueResponse { queue, control_index: changed.index.0 })

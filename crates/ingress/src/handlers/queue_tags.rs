@@ -13,6 +13,7 @@ use crate::stack::{Authorized, Incoming, Validated};
 
 fn check_tag(_: &Authorized, request: TagQueueRequest) -> Result<UpdateQueueInput, Refusal> {
     Ok(UpdateQueueInput {
+        key: None,
         queue: request_fields::queue("QueueName", &request.queue_name)?,
         settings: UpdateQueue { set_tags: tags::pairs(request.tags)?, ..UpdateQueue::default() },
         write_options: request_fields::write_options(request.request_id, request.validate_only)?,
@@ -31,6 +32,7 @@ impl RequestHandler<TagQueueRequest> for ApiService {
 fn check_untag(_: &Authorized, request: UntagQueueRequest) -> Result<UpdateQueueInput, Refusal> {
     tags::check_keys(&request.tag_keys)?;
     Ok(UpdateQueueInput {
+        key: None,
         queue: request_fields::queue("QueueName", &request.queue_name)?,
         settings: UpdateQueue { remove_tags: request.tag_keys, ..UpdateQueue::default() },
         write_options: request_fields::write_options(request.request_id, request.validate_only)?,

@@ -30,9 +30,12 @@ use bascule_statemachine::shard::reply::LeasedMessage;
 use crate::errors;
 use crate::handlers::in_use::DeletedResource;
 use crate::handlers::{
-    ApiService, RequestHandler, permissions, queue_settings, receipts, request_fields, send_message, subscribe, tags,
+    ApiService, RequestHandler, encryption_keys, permissions, queue_settings, receipts, request_fields, send_message,
+    subscribe, tags,
 };
-use crate::limits::{RECEIVE_LIMIT_BYTES, RECEIVE_LIMIT_MESSAGES, RECEIVE_PAUSE_MS, RECEIVE_WAIT_LIMIT_SECONDS};
+use crate::limits::{
+    RECEIVE_LIMIT_BYTES, RECEIVE_LIMIT_MESSAGES, RECEIVE_PAUSE_MS, RECEIVE_WAIT_LIMIT_SECONDS, SUBSCRIBE_REDELIVERY_MS,
+};
 use crate::page::Page;
 use crate::services::{Services, WriteOptions};
 use crate::stack::{Authorized, Incoming, RequestStream, ResponseStream, Validated};
@@ -43,6 +46,7 @@ const TRACE_HEADER: &str = "AWSTraceHeader";
 
 struct CreateQueueInput {
     kind: control::Queue,
+    key: String,
     write_options: WriteOptions,
 }
 
@@ -66,7 +70,6 @@ fn check_create(_: &Authorized, request: CreateQueueRequest) -> Result<CreateQue
     queue.redrive = request.redrive_policy.map(redrive_of).transpose()?;
     (queue.max_messages, queue.max_bytes) = (request.max_messages, request.max_bytes);
     queue.check().map_err(errors::fault)?;
-    request_fields::reject_kms_key(&request.kms_key_identifier)?;
     let kind = control::Queue {
         name: queue.name.as_str().to_owned(),
         visibility_ms: u64::from(queue.visibility_s) * 1_000,
@@ -82,6 +85,7 @@ fn check_create(_: &Authorized, request: CreateQueueRequest) -> Result<CreateQue
     };
     Ok(CreateQueueInput {
         kind,
+        key: request.kms_key_identifier,
         write_options: request_fields::write_options(request.request_id, request.validate_only)?,
     })
 }
@@ -146,7 +150,7 @@ pub(super) fn to_api(view: &View, queue: &view::Queue) -> Result<Queue, Refusal>
         visibility_timeout_seconds: settings.visibility_s,
         message_retention_seconds: settings.retention_s,
         name: settings.name.to_string(),
-        kms_key_identifier: String::new(),
+        kms_key_identifier: view.keys.identifier_of(queue.uid).to_owned(),
         creation_time: Some(timestamp(queue.created)),
         policy: queue.document.clone(),
         max_messages: settings.max_messages,
@@ -166,6 +170,11 @@ pub(super) fn redrive(view: &View, queue: Uid) -> Option<shard::Redrive> {
     Some(shard::Redrive { queue: to.uid.0, after: settings.after, source })
 }
 
+/// Fails if the queue has its own key and that key is not enabled.
+pub(super) fn check_key(view: &View, queue: Uid) -> Result<(), Refusal> {
+    view.keys.key_of(queue).map_or(Ok(()), |key| key.check_enabled().map_err(|error| errors::key_error(&error)))
+}
+
 impl ApiService {
     /// Looks up the queue named in a request.
     pub(super) fn find_queue(
@@ -182,14 +191,23 @@ impl ApiService {
         &self,
         validated: Validated<CreateQueueInput>,
     ) -> Result<CreateQueueResponse, Refusal> {
-        let (permit, CreateQueueInput { kind, write_options }) = validated.into_parts();
-        let view = self.services.view_store.current();
+        let (permit, CreateQueueInput { kind, key, write_options }) = validated.into_parts();
+        let view = self.services.view(key.is_empty()).await?;
         // If the queue already exists, the state machine checks that the settings are identical.
         if !kind.redrive_to.is_empty() && view.queue(permit.account(), &kind.name).is_none() {
             queue_settings::check_dead_letter_queue(&view, &permit, &kind.redrive_to)?;
         }
         let name = kind.name.clone();
-        let changed = self.services.change(&permit, write_options, [0; 16], Kind::CreateQueue(kind)).await?;
+        let kind = Kind::CreateQueue(kind);
+        let content = if key.is_empty() { [0; 16] } else { encryption_keys::request_hash(&kind, &key) };
+        // Creating a queue again succeeds if it names the same key, in either spelling.
+        let present = view.queue(permit.account(), &name).and_then(|queue| view.keys.key_of(queue.uid));
+        let named = encryption_keys::find_key(&view, permit.account(), "KmsKeyIdentifier", &key).ok();
+        let kind = match present.zip(named) {
+            Some((present, named)) if present.uid == named.uid => kind,
+            _ => self.with_key(&permit, &key, None, kind).await?,
+        };
+        let changed = self.services.change(&permit, write_options, content, kind).await?;
         let queue = changed.view.queue(permit.account(), &name);
         let queue = queue.map(|queue| to_api(&changed.view, queue)).transpose()?;
         Ok(CreateQueueResponse { queue, control_index: changed.index.0 })
@@ -327,7 +345,8 @@ impl ApiService {
         limit: u32,
         visibility_ms: u64,
     ) -> Result<Vec<QueueMessage>, Refusal> {
-        let mut messages = Vec::new();
+        check_key(view, queue)?;
+        let (mut messages, mut failure) = (Vec::new(), None);
         let mut bytes = 0;
         let redrive = redrive(view, queue);
         for group in self.services.ask.groups_with_messages(queue).await {
@@ -343,22 +362,36 @@ impl ApiService {
                 Err(_) if !messages.is_empty() => break,
                 Err(error) => return Err(errors::query_error(&error)),
             };
-            for (at, message) in received.iter().enumerate() {
-                match self.decrypt_message(view, group, message).await {
-                    Ok(message) => {
-                        bytes += message
-                            .as_ref()
-                            .map_or(0, |message| send_message::size(&message.body, &message.message_attributes));
-                        messages.extend(message);
-                    }
-                    Err(refusal) => {
-                        self.return_to_queue(group, &received[at..], 0).await;
-                        return if messages.is_empty() { Err(refusal) } else { Ok(messages) };
-                    }
+            let (decrypted, refusal) = self.decrypt_messages(view, group, received).await;
+            bytes += decrypted.iter().map(|it| send_message::size(&it.body, &it.message_attributes)).sum::<usize>();
+            messages.extend(decrypted);
+            failure = failure.or(refusal);
+        }
+        failure.filter(|_| messages.is_empty()).map_or(Ok(messages), Err)
+    }
+
+    /// Decrypts received messages. Those whose key cannot be used now return to the queue after a pause, so that they
+    /// do not block messages under other keys. Also returns the reason for that.
+    pub(super) async fn decrypt_messages(
+        &self,
+        view: &View,
+        group: GroupId,
+        received: Vec<LeasedMessage>,
+    ) -> (Vec<QueueMessage>, Option<Refusal>) {
+        let (mut messages, mut waiting, mut failure) = (Vec::with_capacity(received.len()), Vec::new(), None);
+        for message in received {
+            match self.decrypt_message(view, group, &message).await {
+                Ok(decrypted) => messages.extend(decrypted),
+                Err(refusal) => {
+                    waiting.push(message);
+                    failure = Some(refusal);
                 }
             }
         }
-        Ok(messages)
+        if !waiting.is_empty() {
+            self.return_to_queue(group, &waiting, SUBSCRIBE_REDELIVERY_MS).await;
+        }
+        (messages, failure)
     }
 
     /// Puts messages back in the queue if they cannot be decrypted yet. They become visible after `visible_in_ms`. No
@@ -375,7 +408,7 @@ impl ApiService {
     }
 
     /// Decrypts a message for its consumer. Returns `None` if it is permanently unreadable; it then stays in the queue.
-    pub(super) async fn decrypt_message(
+    async fn decrypt_message(
         &self,
         view: &View,
         group: GroupId,
@@ -392,6 +425,8 @@ impl ApiService {
                 tracing::error!(%group, sequence = received.receipt.sequence, %error, "skipping a queue message written by a newer version; upgrade this node to read it");
                 return Ok(None);
             }
+            // Its owner has destroyed the key, so there is nothing to report.
+            Err(error @ PayloadCryptoError::CustomerKey(_)) if error.is_final() => return Ok(None),
             Err(error) if error.is_final() => {
                 tracing::error!(%group, sequence = received.receipt.sequence, %error, "skipping a queue message that cannot be decrypted");
                 return Ok(None);

@@ -94,7 +94,7 @@ pub(super) fn dead_letter(config: Option<&DeadLetterConfig>) -> Result<Option<Ar
     }
 }
 
-/// Rejects customer-managed keys, which are not supported. Ignoring one would let the caller believe that it is in use.
+/// Rejects a customer-managed key for a connection. Ignoring it would let the caller believe that it is in use.
 pub(super) fn reject_kms_key(text: &str) -> Result<(), Refusal> {
     Fault::check_max_chars("KmsKeyIdentifier", text, KEY_IDENTIFIER_LIMIT_CHARS).map_err(errors::fault)?;
     if text.is_empty() {
@@ -102,7 +102,7 @@ pub(super) fn reject_kms_key(text: &str) -> Result<(), Refusal> {
     }
     Err(errors::field(
         "KmsKeyIdentifier",
-        "customer-managed keys are not supported; leave it empty to use the cluster's own key",
+        "customer-managed keys are not supported for connections; leave it empty to use the cluster's own key",
         text,
     ))
 }

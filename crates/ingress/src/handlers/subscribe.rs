@@ -18,8 +18,8 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::subscribe_response::Event;
 use bascule_api::v1::{
-    QueueMessage, SettledReceipt, SubscribeMessages, SubscribeRequest, SubscribeResponse, SubscribeSettled,
-    SubscribeState, SubscriptionState as State,
+    SettledReceipt, SubscribeMessages, SubscribeRequest, SubscribeResponse, SubscribeSettled, SubscribeState,
+    SubscriptionState as State,
 };
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::uid::{ControlIndex, GroupId, Uid};
@@ -31,7 +31,7 @@ use crate::errors;
 use crate::handlers::subscribe::flow::{FlowAction, FlowControl, PollResult};
 use crate::handlers::subscribe::requests::{SubscribeAction, SubscribeInput};
 use crate::handlers::{ApiService, queues, settlements};
-use crate::limits::{STREAM_RETRY_MS, SUBSCRIBE_LIMIT_CREDITS, SUBSCRIBE_REDELIVERY_MS, SUBSCRIBE_START_LIMIT_MS};
+use crate::limits::{STREAM_RETRY_MS, SUBSCRIBE_LIMIT_CREDITS, SUBSCRIBE_START_LIMIT_MS};
 use crate::stack::{OpenStream, OpeningStream, shutting_down};
 
 /// Returns the response stream of one subscription.
@@ -223,6 +223,11 @@ impl Subscription {
 
     /// Polls the groups that may have messages until one returns some.
     async fn poll_queue(&mut self, view: &View, limit: u32) {
+        if let Err(refusal) = queues::check_key(view, self.queue) {
+            let polled = self.failed(refusal);
+            self.flow.record_poll(polled, self.service.services.clock.boot());
+            return;
+        }
         let redrive = queues::redrive(view, self.queue);
         let mut polled = PollResult::Nothing;
         for group in self.service.services.ask.groups_with_messages(self.queue).await {
@@ -255,21 +260,10 @@ impl Subscription {
         }
     }
 
-    /// Decrypts received messages for the next response. After a temporary failure the rest are returned to the queue.
-    /// Permanently unreadable messages are skipped.
+    /// Decrypts received messages for the next response. Permanently unreadable messages are skipped.
     async fn send_messages(&mut self, view: &View, group: GroupId, received: Vec<LeasedMessage>) {
-        let mut messages: Vec<QueueMessage> = Vec::with_capacity(received.len());
-        let mut polled = PollResult::NothingYet;
-        for (at, message) in received.iter().enumerate() {
-            match self.service.decrypt_message(view, group, message).await {
-                Ok(message) => messages.extend(message),
-                Err(refusal) => {
-                    self.service.return_to_queue(group, &received[at..], SUBSCRIBE_REDELIVERY_MS).await;
-                    polled = self.failed(refusal);
-                    break;
-                }
-            }
-        }
+        let (messages, failure) = self.service.decrypt_messages(view, group, received).await;
+        let polled = failure.map_or(PollResult::NothingYet, |refusal| self.failed(refusal));
         let now = self.service.services.clock.boot();
         if !messages.is_empty() {
             let count = u32::try_from(messages.len()).unwrap_or(u32::MAX);
@@ -286,7 +280,7 @@ impl Subscription {
 /// Maps a temporary error to a stream state. Returns `None` for a permanent error.
 const fn state_of(reason: Reason) -> Option<State> {
     match reason {
-        Reason::KeyUnavailable => Some(State::KeyUnavailable),
+        Reason::KeyUnavailable | Reason::InvalidState => Some(State::KeyUnavailable),
         Reason::Overloaded => Some(State::Overloaded),
         // If the outcome is unknown, any messages that were received reappear after their visibility timeout.
         Reason::NoLeader | Reason::OutcomeUnknown => Some(State::NoLeader),

@@ -15,7 +15,7 @@ use bascule_model::tag;
 use bascule_statemachine::codec::control::{self, Kind, Pair, ResourceKey};
 
 use crate::errors;
-use crate::handlers::{ApiService, RequestHandler, request_fields, resources};
+use crate::handlers::{ApiService, RequestHandler, encryption_keys, request_fields, resources};
 use crate::services::{Services, WriteOptions};
 use crate::stack::{Authorized, Incoming, Validated};
 
@@ -42,7 +42,7 @@ struct TagChange {
 impl TaggedResource {
     fn parse(text: &str) -> Result<Self, Refusal> {
         let arn = Arn::parse("ResourceArn", text).map_err(errors::fault)?;
-        if let Some(key) = resources::tagged(&arn) {
+        if let Some(key) = resources::tagged(&arn).or_else(|| encryption_keys::tagged(&arn)) {
             return Ok(Self { arn, which: TaggedKind::Other(key) });
         }
         let other = || errors::field("ResourceArn", "only buses, rules and API destinations can be tagged", text);

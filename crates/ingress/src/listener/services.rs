@@ -219,6 +219,19 @@ services! {
         tag_user TagUserRequest TagUserResponse;
         untag_user UntagUserRequest UntagUserResponse;
     }
+    v1::encryption_keys_server::EncryptionKeys EncryptionKeysServer {
+        create_encryption_key CreateEncryptionKeyRequest CreateEncryptionKeyResponse;
+        describe_encryption_key DescribeEncryptionKeyRequest DescribeEncryptionKeyResponse;
+        update_encryption_key UpdateEncryptionKeyRequest UpdateEncryptionKeyResponse;
+        list_encryption_keys ListEncryptionKeysRequest ListEncryptionKeysResponse;
+        rotate_encryption_key RotateEncryptionKeyRequest RotateEncryptionKeyResponse;
+        disable_encryption_key DisableEncryptionKeyRequest DisableEncryptionKeyResponse;
+        enable_encryption_key EnableEncryptionKeyRequest EnableEncryptionKeyResponse;
+        schedule_key_deletion ScheduleKeyDeletionRequest ScheduleKeyDeletionResponse;
+        cancel_key_deletion CancelKeyDeletionRequest CancelKeyDeletionResponse;
+        destroy_encryption_key DestroyEncryptionKeyRequest DestroyEncryptionKeyResponse;
+        rotate_data_keys RotateDataKeysRequest RotateDataKeysResponse;
+    }
     iam::oidc_providers_server::OidcProviders OidcProvidersServer {
         create_oidc_provider CreateOidcProviderRequest CreateOidcProviderResponse;
         describe_oidc_provider DescribeOidcProviderRequest DescribeOidcProviderResponse;

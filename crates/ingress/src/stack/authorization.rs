@@ -150,6 +150,15 @@ impl AuthzSnapshot {
     /// # Errors
     /// Fails with [`AuthzDenial`] if the caller is unknown or not allowed.
     pub(super) fn authorize(&self, access: &Access) -> Result<(), AuthzDenial> {
+        self.decide(access, authorizer::authorize)?
+    }
+
+    /// Passes one permission to a decision function. Fails if the caller is unknown.
+    pub(super) fn decide<T>(
+        &self,
+        access: &Access,
+        decide: impl FnOnce(&View, &Caller, &AuthzRequest<'_>) -> T,
+    ) -> Result<T, AuthzDenial> {
         let caller = self.caller.as_ref().map_err(|unknown| {
             let why = unknown.to_string();
             AuthzDenial { public_reason: why.clone(), why }
@@ -166,7 +175,7 @@ impl AuthzSnapshot {
             from: self.from,
             now: self.now,
         };
-        authorizer::authorize(&self.view, caller, &question)
+        Ok(decide(&self.view, caller, &question))
     }
 }
 

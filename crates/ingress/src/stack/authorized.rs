@@ -8,7 +8,8 @@ use bascule_model::arn::Arn;
 use bascule_model::name::AccountId;
 use bascule_model::uid::ControlIndex;
 use bascule_pki::server::ServerTls;
-use bascule_routing::authorizer::{Caller, UnknownPrincipal};
+use bascule_policy::Policy;
+use bascule_routing::authorizer::{self, Caller, UnknownPrincipal};
 use bascule_statemachine::codec::control::Epochs;
 
 use crate::operation::Operation;
@@ -79,6 +80,17 @@ impl Authorized {
     pub(crate) fn may_pass(&self, role: &str, rule: &Arn) -> Result<(), Refusal> {
         let snapshot = self.authority.snapshot(&self.authenticated)?;
         check_access(&self.authenticated, &pass_role_access(role, rule, &snapshot.request_scope()), &snapshot)
+    }
+
+    /// Whether the caller could perform `action` on the request's resource if that had this policy.
+    ///
+    /// # Errors
+    /// Fails if the view is stale.
+    pub(crate) fn would_allow(&self, action: &'static str, policy: Policy) -> Result<bool, Refusal> {
+        let access = Access { action, resource: self.opened_on().clone(), tags: Vec::new(), keys: Vec::new() };
+        let snapshot = self.authority.snapshot(&self.authenticated)?;
+        let allowed = snapshot.decide(&access, |view, caller, it| authorizer::would_allow(view, caller, it, policy));
+        Ok(allowed.unwrap_or(false))
     }
 
     /// Authenticates and authorizes a long-polling call again.

@@ -4,7 +4,6 @@ use bytes::Bytes;
 
 use bascule_keyring::context::RecordKind;
 use bascule_model::id::{ArrivalId, DeliveryId};
-use bascule_model::name::BusName;
 use bascule_model::uid::{GroupId, Sequence, Uid};
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::codec::shard::{Command, Kind, NewMessage, Redeliver, SendMessages, Stamp};
@@ -24,7 +23,7 @@ impl EventPublisher {
         &self.queue_spaces
     }
 
-    /// Gives a message an ID and encrypts it with the data key of its account's default bus, which is never deleted.
+    /// Gives a message an ID and encrypts it with the queue's own data key, or else with the cluster's.
     ///
     /// # Errors
     /// Fails if the key is unavailable.
@@ -35,14 +34,11 @@ impl EventPublisher {
         payload: &Payload,
         delay_s: u32,
     ) -> Result<NewMessage, EntryError> {
-        let bus =
-            view.bus(queue.account, BusName::DEFAULT).ok_or_else(|| EntryError::NoBus(BusName::DEFAULT.to_owned()))?;
+        let key = view.keys.own_key(queue.uid).or_else(|| view.shared_key(queue.account));
+        let key = key.ok_or(PayloadCryptoError::NoKey)?;
         let id = self.new_event_id()?;
         let binding = FrameBinding { bus: queue.uid, event: id, kind: RecordKind::Message, stamp_hash: [0; 16] };
-        let frame = self.crypto.encrypt(view, bus.key, binding, payload).await.map_err(|error| match error {
-            PayloadCryptoError::Key { key, .. } => EntryError::Key(key),
-            other => EntryError::Internal(other.to_string()),
-        })?;
+        let frame = self.crypto.encrypt(view, key, binding, payload).await?;
         Ok(NewMessage { id: Bytes::copy_from_slice(&id.0), frame, delay_s })
     }
 

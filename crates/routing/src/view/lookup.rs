@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bascule_keyring::secret::KeyId;
 use bascule_model::arn::Arn;
-use bascule_model::name::AccountId;
+use bascule_model::name::{AccountId, BusName};
 use bascule_model::uid::Uid;
 use bascule_statemachine::control::destination;
 
@@ -146,10 +146,12 @@ impl View {
         arn.account().filter(|_| here)
     }
 
-    /// A wrapped data key.
+    /// The data key for an account's data that belongs to no bus: the cluster's own, or until that exists, the default
+    /// bus's. It never depends on a customer-managed key.
     #[must_use]
-    pub fn data_key(&self, key: KeyId) -> Option<&[u8]> {
-        self.data_keys.get(&key).map(AsRef::as_ref)
+    pub fn shared_key(&self, account: AccountId) -> Option<KeyId> {
+        let of_bus = || self.bus(account, BusName::DEFAULT).map(|bus| bus.key);
+        self.keys.cluster_key().or_else(of_bus).filter(|id| self.keys.wrapping_key(*id).is_none())
     }
 
     /// Returns the deletions that some shard group has not confirmed yet.

@@ -8,6 +8,7 @@ mod certificates;
 mod command;
 pub mod credentials;
 mod destinations;
+pub mod keys;
 mod membership;
 mod organization;
 mod policies;

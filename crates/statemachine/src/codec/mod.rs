@@ -9,6 +9,7 @@ pub mod archive_query;
 pub mod control;
 #[cfg(test)]
 mod foreign_input_tests;
+pub mod frame;
 pub mod payload;
 pub mod propose;
 pub mod query;

@@ -202,6 +202,19 @@ impl<'desk, 'rows> CommandContext<'desk, 'rows> {
         bus_uid: u64,
         key_identifier: &str,
     ) -> Result<bytes::Bytes, CommandAbort> {
+        let row = self.new_data_key(data_key, bus_uid, key_identifier)?;
+        let key_id = row.key_id.clone();
+        self.put(row);
+        Ok(key_id)
+    }
+
+    /// Checks a new data key and builds its row.
+    pub(super) fn new_data_key(
+        &self,
+        data_key: Option<&DataKey>,
+        bus_uid: u64,
+        key_identifier: &str,
+    ) -> Result<DataKeyRow, CommandAbort> {
         let Some(data_key) = data_key.filter(|key| key.key_id.len() == 16 && !key.wrapped.is_empty()) else {
             return Err(Fault::invalid("data key", "it must have an id of 16 bytes and be wrapped", "").into());
         };
@@ -211,13 +224,13 @@ impl<'desk, 'rows> CommandContext<'desk, 'rows> {
             bus_uid,
             key_identifier: key_identifier.to_owned(),
             created_ms: self.now_ms,
+            ..DataKeyRow::default()
         };
         if self.get::<DataKeyRow>(&row.key())?.is_some() {
             let name = data_key.key_id.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
             return Err(Fault::already_exists(Kind::DataKey, name).into());
         }
-        self.put(row);
-        Ok(data_key.key_id.clone())
+        Ok(row)
     }
 
     /// Records a deletion that every shard group must confirm.

@@ -11,8 +11,8 @@ use bascule_model::uid::ControlIndex;
 
 use crate::codec;
 use crate::codec::control::rows::{
-    AccessKey, AccountRow, BusRow, OrganizationRow, PolicyRow, QueueRow, ResourceRow, RoleRow, RuleRow, UnitRow,
-    UserRow,
+    AccessKey, AccountRow, BusRow, DataKeyRow, OrganizationRow, PolicyRow, QueueRow, ResourceRow, RoleRow, RuleRow,
+    UnitRow, UserRow,
 };
 use crate::codec::control::{Command, PolicyKind};
 use crate::control::Error;
@@ -145,6 +145,11 @@ pub(super) fn resource(row: &ResourceRow) -> AuthFingerprint {
         return AuthFingerprint::new();
     }
     one(EpochOwner::Account(account), &ResourceRow { account, kind, name, tags, policy, ..ResourceRow::default() })
+}
+
+/// Fingerprints the choice of a customer-managed key, which readers need permission for. Empty for a rotation.
+pub(super) fn data_key(row: &DataKeyRow) -> AuthFingerprint {
+    if row.changes_key { one(EpochOwner::Account(row.account), &row.encryption_key) } else { AuthFingerprint::new() }
 }
 
 /// Fingerprints the organization's ids and the root's policies.

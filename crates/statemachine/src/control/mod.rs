@@ -16,8 +16,10 @@ mod cluster;
 mod command_context;
 mod connection;
 mod control_policy;
+mod data_key;
 pub mod destination;
 mod document;
+pub mod encryption_key;
 mod epoch;
 mod join;
 pub mod limits;
@@ -238,6 +240,9 @@ fn perform(ctx: &mut CommandContext<'_, '_>, kind: &Kind, initialised: bool) -> 
         Kind::AnnounceNode(announce) => membership::announce(ctx, announce),
         Kind::ChangeNode(change) => membership::change(ctx, change),
         Kind::Assign(assign) => assignment::assign(ctx, assign),
+        Kind::ChangeKey(change) => encryption_key::change(ctx, change),
+        Kind::SetDataKey(set) => data_key::set(ctx, set),
+        Kind::ReencryptSecret(secret) => data_key::reencrypt(ctx, secret),
         Kind::PutResource(put) => resource::put(ctx, put),
         Kind::DeleteResource(key) => resource::delete(ctx, key),
         Kind::RaiseLevel(raise) => cluster::raise_level(ctx, raise),

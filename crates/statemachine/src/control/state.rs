@@ -310,7 +310,7 @@ stored!(ResourceRow, Resource, self => resource_key(self.account, &self.kind, &s
 stored!(DeletedRow, Deleted, self => Key::new(Table::Deleted, [Part::Number(self.uid)]));
 stored!(DataKeyRow, DataKey, self => {
     Key::new(Table::DataKeys, [Part::Bytes(self.key_id.as_ref().try_into().unwrap_or_default())])
-});
+}, epoch::data_key);
 stored!(OrganizationRow, Organization, self => organization_key(), epoch::organization);
 stored!(UnitRow, Unit, self => unit_key(&self.id), epoch::unit);
 stored!(AccountRow, Account, self => account_key(self.number), epoch::account);

@@ -30,7 +30,10 @@ pub(crate) fn is_known(command: &Command) -> bool {
         Kind::PutResourcePolicy(put) => resource(put.resource.as_ref()),
         Kind::DeleteResourcePolicy(name) => resource(Some(name)),
         Kind::ChangeNode(change) => NodeState::try_from(change.state).is_ok(),
-        Kind::CreateAccessKey(_)
+        Kind::ChangeKey(command) => command.change.is_some(),
+        Kind::SetDataKey(command) => command.owner.is_some(),
+        Kind::ReencryptSecret(_)
+        | Kind::CreateAccessKey(_)
         | Kind::UpdateAccessKey(_)
         | Kind::DeleteAccessKey(_)
         | Kind::CreateJoinToken(_)

@@ -1,7 +1,7 @@
 //! Delivers to built-in queues by encrypting the message and storing it with a separate command.
 //!
 //! In: a delivery that could not be enqueued at publish time, because its input is transformed or the queue has a size
-//! limit.
+//! limit or its own key.
 //! Out: the message in the queue.
 //! Never: more messages than the queue's limit allows.
 
@@ -93,7 +93,8 @@ impl QueueInvoker {
         })?;
         let bus = invocation.view.bus_by_uid(invocation.binding.bus).ok_or(AttemptOutcome::Cancelled)?;
         let binding = FrameBinding { kind: RecordKind::Input, ..invocation.binding };
-        let frame = self.ports.crypto.encrypt(&invocation.view, bus.key, binding, &invocation.payload).await;
+        let key = invocation.view.keys.own_key(queue).unwrap_or(bus.key);
+        let frame = self.ports.crypto.encrypt(&invocation.view, key, binding, &invocation.payload).await;
         let frame = frame.map_err(|error| AttemptOutcome::NoKey { message: error.to_string() })?;
         // Held until the message is stored.
         let _reserved = match limited(&invocation.view, queue) {

@@ -132,6 +132,8 @@ impl ApiService {
         let (permit, CreateAccessKeyInput { user, content, write_options }) = validated.into_parts();
         let view = self.services.view(false).await?;
         let user = require_user(&view, permit.account(), &user)?;
+        self.ensure_cluster_key(&permit, &write_options).await?;
+        let view = self.services.view_store.current();
         let generated = access_keys::generate(&self.services.crypto, &view, &user)
             .await
             .map_err(|error| errors::crypto_error(&error))?;

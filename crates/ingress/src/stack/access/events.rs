@@ -9,6 +9,7 @@ use bascule_model::limits::PUT_EVENTS_LIMIT_ENTRIES;
 use bascule_model::name::BusName;
 
 use crate::operation::Operation;
+use crate::stack::access::encryption_keys::use_key;
 use crate::stack::access::{
     Access, Accesses, ConditionKeyValue, NamedResource, RequestScope, RequiresPermissions, requires_permission,
 };
@@ -84,7 +85,8 @@ impl RequiresPermissions for CreateEventBusRequest {
         let tagging = Access::tagging("events:TagResource", &bus, &self.tags);
         let letters =
             self.dead_letter_config.as_ref().and_then(|config| Access::send_to_queue(&config.arn, request_scope));
-        Accesses::one(Access::of(Self::OPERATION, bus).with_tags(&self.tags)).and(tagging).and(letters)
+        let key = use_key(Some(&self.kms_key_identifier), &bus, request_scope);
+        Accesses::one(Access::of(Self::OPERATION, bus).with_tags(&self.tags)).and(tagging).and(letters).and(key)
     }
 }
 
@@ -99,6 +101,8 @@ impl RequiresPermissions for UpdateEventBusRequest {
     fn accesses(&self, request_scope: &RequestScope) -> Accesses {
         let letters =
             self.dead_letter_config.as_ref().and_then(|config| Access::send_to_queue(&config.arn, request_scope));
-        Accesses::one(Access::of(Self::OPERATION, self.resource(request_scope))).and(letters)
+        let bus = self.resource(request_scope);
+        let key = use_key(self.kms_key_identifier.as_deref(), &bus, request_scope);
+        Accesses::one(Access::of(Self::OPERATION, bus)).and(letters).and(key)
     }
 }

@@ -10,6 +10,7 @@
 
 mod archives;
 mod connections;
+mod encryption_keys;
 mod events;
 mod iam;
 mod literals;

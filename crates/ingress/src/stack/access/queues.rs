@@ -9,6 +9,7 @@ use bascule_api::v1::{
 };
 
 use crate::operation::Operation;
+use crate::stack::access::encryption_keys::use_key;
 use crate::stack::access::{
     Access, Accesses, NamedResource, RequestScope, RequiresPermissions, iam, requires_permission,
 };
@@ -45,8 +46,10 @@ impl RequiresPermissions for CreateQueueRequest {
         let redrive = self.redrive_policy.as_ref().map_or("", |policy| &policy.dead_letter_target_arn);
         let queue = self.resource(request_scope);
         let tagging = Access::tagging("sqs:TagQueue", &queue, &self.tags);
+        let key = use_key(Some(&self.kms_key_identifier), &queue, request_scope);
         Accesses::one(Access::of(Self::OPERATION, queue).with_tags(&self.tags))
             .and(tagging)
+            .and(key)
             .and(Access::send_to_queue(redrive, request_scope))
     }
 }
@@ -80,7 +83,8 @@ impl RequiresPermissions for UpdateQueueRequest {
         let redrive = self.redrive_policy.as_ref().map_or("", |policy| &policy.dead_letter_target_arn);
         // Checked for callers from other accounts too: the dead-letter queue always belongs to the queue's owner.
         let send = (!redrive.is_empty()).then(|| Access::of(Operation::SendMessage, request_scope.queue(redrive)));
-        Accesses::one(access).and(send)
+        let key = use_key(self.kms_key_identifier.as_deref(), &access.resource, request_scope);
+        Accesses::one(access).and(send).and(key)
     }
 }
 

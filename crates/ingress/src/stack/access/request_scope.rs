@@ -262,6 +262,13 @@ impl RequestScope {
         self.iam(kind, "/", name, ResourceLookup::Resource { kind: kind.to_owned(), name: name.to_owned() })
     }
 
+    /// An encryption key by ARN, or by its name in `account`.
+    pub(super) fn encryption_key(&self, account: AccountId, text: &str) -> NamedResource {
+        let named = |name| arn(&self.scope.of_account(account), "kms", &format!("key/{name}"));
+        let text = arn_safe_name(text, Slashes::None).map_or_else(|| text.to_owned(), named);
+        self.by_arn_of_kind(&text, |arn| arn.service() == "kms" && arn.resource().starts_with("key/"))
+    }
+
     /// A connection by its name.
     pub(super) fn connection(&self, text: &str) -> NamedResource {
         self.plain("events", "connection/", text)
@@ -322,6 +329,9 @@ impl RequestScope {
         let here = arn.partition() == self.scope.partition() && arn.region() == self.scope.region();
         if here && arn.service() == "sqs" {
             return ResourceLookup::Queue(arn.resource().to_owned());
+        }
+        if let Some(name) = arn.resource().strip_prefix("key/").filter(|_| here && arn.service() == "kms") {
+            return ResourceLookup::Resource { kind: "key".to_owned(), name: name.to_owned() };
         }
         match arn.resource().split_once('/').filter(|_| here && arn.service() == "events") {
             Some(("event-bus", bus)) => ResourceLookup::Bus(bus.to_owned()),

@@ -6,6 +6,7 @@ use bascule_api::json::ContractMessage;
 
 use crate::handlers::resources::ResourceDefinition;
 use crate::operation::Operation;
+use crate::stack::access::encryption_keys::use_key;
 use crate::stack::access::{Access, Accesses, NamedResource, RequestScope};
 
 /// Returns the request's resource, or `*` for a listing.
@@ -25,7 +26,8 @@ pub(crate) fn accesses<K: ResourceDefinition, Q: ContractMessage>(
     let fields = Fields::of(request);
     let (on, tags) = (named::<K>(&fields, request_scope), fields.texts("tags").into_iter().collect());
     let tagging = Access::tagging("events:TagResource", &on, &tags);
-    let all = Accesses::one(Access::of(operation, on).with_tags(&tags)).and(tagging);
+    let key = use_key(Some(&fields.text("kms_key_identifier")), &on, request_scope);
+    let all = Accesses::one(Access::of(operation, on).with_tags(&tags)).and(tagging).and(key);
     if !fields.has("name") {
         return all;
     }

@@ -4,10 +4,19 @@ use bascule_api::v1::{ListTagsForResourceRequest, TagResourceRequest, UntagResou
 use bascule_model::limits::TAGS_LIMIT_COUNT;
 
 use crate::operation::Operation;
-use crate::stack::access::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions, requires_permission};
+use crate::stack::access::encryption_keys::tag_access;
+use crate::stack::access::{Accesses, NamedResource, RequestScope, RequiresPermissions};
 
-requires_permission! {
-    ListTagsForResourceRequest ListTagsForResource |request, asking| asking.by_arn(&request.resource_arn);
+impl RequiresPermissions for ListTagsForResourceRequest {
+    const OPERATION: Operation = Operation::ListTagsForResource;
+
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.by_arn(&self.resource_arn)
+    }
+
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        Accesses::one(tag_access(Self::OPERATION, self.resource(request_scope)))
+    }
 }
 
 impl RequiresPermissions for TagResourceRequest {
@@ -18,7 +27,7 @@ impl RequiresPermissions for TagResourceRequest {
     }
 
     fn accesses(&self, request_scope: &RequestScope) -> Accesses {
-        Accesses::one(Access::of(Self::OPERATION, self.resource(request_scope)).with_tags(&self.tags))
+        Accesses::one(tag_access(Self::OPERATION, self.resource(request_scope)).with_tags(&self.tags))
     }
 }
 
@@ -30,7 +39,7 @@ impl RequiresPermissions for UntagResourceRequest {
     }
 
     fn accesses(&self, request_scope: &RequestScope) -> Accesses {
-        let mut access = Access::of(Self::OPERATION, self.resource(request_scope));
+        let mut access = tag_access(Self::OPERATION, self.resource(request_scope));
         // Tags with empty values supply `aws:TagKeys`.
         let keys = self.tag_keys.iter().take(TAGS_LIMIT_COUNT + 1);
         access.tags = keys.map(|key| (key.clone(), String::new())).collect();

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use prost::{Message, Oneof};
 
+use super::keys::{ChangeKey, ReencryptSecret, SetDataKey};
 use super::{
     AccessKeyName, AccountNumber, AdmitFirst, AdmitNode, AnnounceNode, Assign, AttachControlPolicy, AttachPolicy, Bus,
     ByName, ChangeNode, ConfirmTombstone, Connection, CreateAccessKey, CreateAccount, CreateJoinToken, CreatePolicy,
@@ -54,7 +55,7 @@ pub struct Command {
     /// The command. Missing if a newer build wrote an unknown kind, which is an error.
     #[prost(
         oneof = "Kind",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 80, 81, 82, 83, 84, 85, 86, 87, 88, 95, 96, 97, 98"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 80, 81, 82, 83, 84, 85, 86, 87, 88, 95, 96, 97, 98, 110, 111, 112"
     )]
     pub kind: Option<Kind>,
 }
@@ -288,12 +289,21 @@ pub enum Kind {
     /// Changes the tags of a managed policy. Since feature level 1.
     #[prost(message, tag = "98")]
     TagPolicy(TagPolicy),
+    /// Changes a customer-managed key. Since feature level 1.
+    #[prost(message, tag = "110")]
+    ChangeKey(ChangeKey),
+    /// Gives an owner a new data key. Since feature level 1.
+    #[prost(message, tag = "111")]
+    SetDataKey(Box<SetDataKey>),
+    /// Moves an access key's secret to another data key. Since feature level 1.
+    #[prost(message, tag = "112")]
+    ReencryptSecret(ReencryptSecret),
 }
 
 impl Kind {
     /// Returns the command's number.
     #[must_use]
-    pub const fn number(&self) -> u64 {
+    pub fn number(&self) -> u64 {
         match self {
             Self::Init(_) => 16,
             Self::CreateBus(_) => 17,
@@ -363,6 +373,9 @@ impl Kind {
             Self::PutResource(_) => 96,
             Self::DeleteResource(_) => 97,
             Self::TagPolicy(_) => 98,
+            Self::ChangeKey(_) => 110,
+            Self::SetDataKey(set) => set.number(),
+            Self::ReencryptSecret(_) => 112,
         }
     }
 }

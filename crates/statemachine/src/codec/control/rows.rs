@@ -320,15 +320,33 @@ pub struct DataKeyRow {
     /// The key as encrypted by the key provider.
     #[prost(bytes = "bytes", tag = "2")]
     pub wrapped: Bytes,
-    /// Uid of its bus.
+    /// Uid of its owner: a bus, or since feature level 1 also a queue or archive, or zero for the cluster.
     #[prost(uint64, tag = "3")]
     pub bus_uid: u64,
-    /// The wrapping key: the bus's key identifier when this key was created.
+    /// The wrapping key: the owner's key identifier when this key was created.
     #[prost(string, tag = "4")]
     pub key_identifier: String,
     /// The creation time, in group time.
     #[prost(uint64, tag = "5")]
     pub created_ms: u64,
+    /// Control index of its creation. Only `SetDataKey` sets this field and the following ones.
+    #[prost(uint64, tag = "20")]
+    pub created_at: u64,
+    /// Number of the owner's account.
+    #[prost(uint64, tag = "21")]
+    pub account: u64,
+    /// Uid of the customer-managed key that wraps it, or zero for the root key.
+    #[prost(uint64, tag = "22")]
+    pub encryption_key: u64,
+    /// The version of that key.
+    #[prost(uint32, tag = "23")]
+    pub key_version: u32,
+    /// Whether the owner got another wrapping key with it.
+    #[prost(bool, tag = "24")]
+    pub changes_key: bool,
+    /// Whether all older data keys of the cluster are to be replaced.
+    #[prost(bool, tag = "25")]
+    pub rotates_all: bool,
 }
 
 /// Row of `Requests`. It normally holds a stored reply. Rows under the reserved account number instead index the

@@ -1,0 +1,269 @@
+//! `bascule encryption-key`: customer-managed keys for buses, archives and queues.
+
+use bascule_api::v1::{
+    CancelKeyDeletionRequest, CreateEncryptionKeyRequest, DescribeEncryptionKeyRequest, DestroyEncryptionKeyRequest,
+    DisableEncryptionKeyRequest, EnableEncryptionKeyRequest, EncryptionKey, ListEncryptionKeysRequest,
+    RotateDataKeysRequest, RotateEncryptionKeyRequest, ScheduleKeyDeletionRequest, UpdateEncryptionKeyRequest,
+};
+use clap::{ArgGroup, Args, Subcommand};
+
+use crate::client::{list_all, read_call, send_change};
+use crate::error::Error;
+use crate::output::CommandOutput;
+use crate::output::record::Record;
+use crate::verbs::pairs::parse_pairs;
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message};
+
+/// The subcommands for encryption keys.
+#[derive(Debug, Subcommand)]
+pub enum Verb {
+    /// Create a key; use it with `--kms-key-identifier` on a bus, archive or queue
+    Create(Create),
+    /// List the account's keys
+    List(List),
+    /// Show a key's state, its policy and the resources that use it
+    Describe(Describe),
+    /// Update a key's description, policy or cache time
+    #[command(group = ArgGroup::new("change").required(true).multiple(true)
+        .args(["description", "policy", "cache_seconds"]))]
+    Update(Settings),
+    /// Add a key version for new data; existing data stays readable
+    Rotate(Key),
+    /// Stop all use of a key: puts and reads fail, and deliveries wait
+    Disable(Key),
+    /// Enable a disabled key
+    Enable(Key),
+    /// Disable a key, and destroy it after a waiting period
+    ScheduleDeletion {
+        #[command(flatten)]
+        key: Key,
+        /// The waiting period, 7 to 30 days [default: 30]
+        #[arg(long)]
+        days: Option<u32>,
+    },
+    /// Cancel a scheduled deletion; the key stays disabled
+    CancelDeletion(Key),
+    /// Destroy a disabled key now, and with it all data that it protects
+    Destroy {
+        #[command(flatten)]
+        key: Key,
+        /// Confirm that the data will be lost for good, in backups too
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Replace the data key of a bus, archive or queue, or all data keys
+    RotateDataKeys(RotateDataKeys),
+}
+
+/// The key to change.
+#[derive(Debug, Args)]
+pub struct Key {
+    /// Name, 1 to 64 characters from `-_A-Za-z0-9`, or the ARN of an existing key
+    name: String,
+    #[command(flatten)]
+    writing: WriteArgs,
+}
+
+/// A key and its settings.
+#[derive(Debug, Args)]
+pub struct Settings {
+    /// Description, at most 512 characters
+    #[arg(long)]
+    description: Option<String>,
+    /// The key policy as JSON or `@FILE`; empty for none
+    #[arg(long, value_name = "JSON")]
+    policy: Option<String>,
+    /// How long nodes may use the key without asking its provider, 1 to 86,400 seconds; initially 300
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..))]
+    cache_seconds: Option<u32>,
+    #[command(flatten)]
+    key: Key,
+}
+
+/// The key to create.
+#[derive(Debug, Args)]
+pub struct Create {
+    /// The provider that holds the key, as the operator has named it
+    #[arg(long, value_name = "NAME", default_value = "local")]
+    provider: String,
+    /// A tag; can be repeated
+    #[arg(long = "tag", value_name = "KEY=VALUE")]
+    tags: Vec<String>,
+    #[command(flatten)]
+    settings: Settings,
+}
+
+/// Which keys to list.
+#[derive(Debug, Args)]
+pub struct List {
+    /// List only names that start with this prefix
+    #[arg(long, default_value = "", hide_default_value = true)]
+    prefix: String,
+    #[command(flatten)]
+    reading: ReadArgs,
+}
+
+/// The key to show.
+#[derive(Debug, Args)]
+pub struct Describe {
+    /// Name or ARN
+    name: String,
+    #[command(flatten)]
+    reading: ReadArgs,
+}
+
+/// Which data keys to replace.
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("which").required(true).args(["arn", "all"]))]
+pub struct RotateDataKeys {
+    /// ARN of a bus, or of an archive or queue that has its own key
+    arn: Option<String>,
+    /// All data keys of the cluster
+    #[arg(long)]
+    all: bool,
+    #[command(flatten)]
+    writing: WriteArgs,
+}
+
+impl Key {
+    fn outcome(&self, done: &str, key: Option<&EncryptionKey>, control_index: u64) -> CliOutcome {
+        let text = change_message(&self.writing, "encryption key", &self.name, done);
+        let record = key.filter(|_| !self.writing.validate_only).map_or_else(Record::new, Record::of);
+        CliOutcome::changed(text, record, control_index)
+    }
+}
+
+/// Sends a request that names a key, and reports that the key was `$done`.
+macro_rules! change_state {
+    ($ctx:ident, $key:ident, $call:ident, $request:ident, $done:literal $(, $field:ident: $value:expr)?) => {{
+        let client = $ctx.connector.connect().await?;
+        let response =
+            send_change!(client, $key.writing, encryption_keys.$call($request { name: $key.name.clone() $(, $field: $value)? }));
+        Ok($key.outcome($done, response.encryption_key.as_ref(), response.control_index))
+    }};
+}
+
+/// Runs the subcommand.
+///
+/// # Errors
+/// Fails if the input is invalid or an API call fails.
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    match verb {
+        Verb::Create(args) => create(args, ctx).await,
+        Verb::List(args) => list(args, ctx).await,
+        Verb::Describe(Describe { name, reading }) => {
+            let client = ctx.connector.connect().await?;
+            let request = DescribeEncryptionKeyRequest { name, allow_stale: reading.allow_stale };
+            let response = read_call!(client, encryption_keys.describe_encryption_key, request).await?;
+            Ok(CliOutcome::done(CommandOutput::one(Record::of(&response))))
+        }
+        Verb::Update(args) => update(args, ctx).await,
+        Verb::Rotate(key) => change_state!(ctx, key, rotate_encryption_key, RotateEncryptionKeyRequest, "rotated"),
+        Verb::Disable(key) => change_state!(ctx, key, disable_encryption_key, DisableEncryptionKeyRequest, "disabled"),
+        Verb::Enable(key) => change_state!(ctx, key, enable_encryption_key, EnableEncryptionKeyRequest, "enabled"),
+        Verb::ScheduleDeletion { key, days } => change_state!(
+            ctx, key, schedule_key_deletion, ScheduleKeyDeletionRequest, "disabled and scheduled for deletion",
+            pending_window_in_days: days
+        ),
+        Verb::CancelDeletion(key) => {
+            change_state!(ctx, key, cancel_key_deletion, CancelKeyDeletionRequest, "kept; it stays disabled")
+        }
+        Verb::Destroy { key, yes } if yes || key.writing.validate_only => change_state!(
+            ctx,
+            key,
+            destroy_encryption_key,
+            DestroyEncryptionKeyRequest,
+            "marked for destruction; `bascule encryption-key describe` shows when it is DESTROYED"
+        ),
+        Verb::Destroy { key: Key { name, .. }, .. } => {
+            let problem = format!(
+                "it is required, because all data under this key will be lost for good; \
+                 `bascule encryption-key describe {name}` shows what uses it"
+            );
+            Err(Error::Argument { flag: "--yes", problem })
+        }
+        Verb::RotateDataKeys(args) => rotate_data_keys(args, ctx).await,
+    }
+}
+
+fn read_policy(policy: Option<String>, ctx: &mut CliContext) -> Result<Option<String>, Error> {
+    let Some(given) = policy else { return Ok(None) };
+    let text = ctx.inputs.document("--policy", &given)?;
+    if text.trim().is_empty() && !given.is_empty() {
+        let problem = "the policy is empty; to remove a policy, pass `--policy ''`".to_owned();
+        return Err(Error::Argument { flag: "--policy", problem });
+    }
+    Ok(Some(text))
+}
+
+async fn create(args: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let Settings { key, description, policy, cache_seconds } = args.settings;
+    let (policy, tags) = (read_policy(policy, ctx)?.unwrap_or_default(), parse_pairs("--tag", &args.tags)?);
+    let client = ctx.connector.connect().await?;
+    let response = send_change!(
+        client,
+        key.writing,
+        encryption_keys.create_encryption_key(CreateEncryptionKeyRequest {
+            name: key.name.clone(),
+            description: description.unwrap_or_default(),
+            provider: args.provider,
+            policy,
+            cache_seconds: cache_seconds.unwrap_or_default(),
+            tags
+        })
+    );
+    let outcome = key.outcome("created", response.encryption_key.as_ref(), response.control_index);
+    Ok(outcome.with_policy_warnings(response.warnings))
+}
+
+async fn update(args: Settings, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let Settings { key, description, policy, cache_seconds } = args;
+    let (name, policy) = (key.name.clone(), read_policy(policy, ctx)?);
+    let client = ctx.connector.connect().await?;
+    let response = send_change!(
+        client,
+        key.writing,
+        encryption_keys.update_encryption_key(UpdateEncryptionKeyRequest { name, description, policy, cache_seconds })
+    );
+    let outcome = key.outcome("changed", response.encryption_key.as_ref(), response.control_index);
+    Ok(outcome.with_policy_warnings(response.warnings))
+}
+
+async fn list(args: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let all = list_all!(
+        client,
+        encryption_keys
+            .list_encryption_keys(ListEncryptionKeysRequest {
+                name_prefix: args.prefix.clone(),
+                allow_stale: args.reading.allow_stale
+            })
+            .encryption_keys
+    );
+    let columns = [("NAME", "Name"), ("STATE", "State"), ("PROVIDER", "Provider"), ("VERSION", "Version")];
+    let wide = [("DELETION", "DeletionTime"), ("ARN", "Arn")];
+    Ok(CliOutcome::done(CommandOutput::list(
+        "EncryptionKeys",
+        Record::all(&all),
+        &columns,
+        &wide,
+        "no encryption keys",
+    )))
+}
+
+async fn rotate_data_keys(args: RotateDataKeys, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let RotateDataKeys { arn, all, writing } = args;
+    let (client, resource_arn) = (ctx.connector.connect().await?, arn.clone().unwrap_or_default());
+    let response =
+        send_change!(client, writing, encryption_keys.rotate_data_keys(RotateDataKeysRequest { resource_arn, all }));
+    let text = match arn {
+        Some(arn) => change_message(&writing, "data key of", &arn, "replaced"),
+        None if writing.validate_only => "all data keys would be replaced".to_owned(),
+        None => format!("replacing all data keys in the background; {} to go", response.pending_count),
+    };
+    Ok(CliOutcome::changed(
+        text,
+        Record::new().number("PendingCount", u64::from(response.pending_count)),
+        response.control_index,
+    ))
+}

@@ -1,0 +1,139 @@
+//! Gives resources new data keys: when their customer-managed key changes, and on request.
+
+use bascule_api::status::Refusal;
+use bascule_api::v1::{RotateDataKeysRequest, RotateDataKeysResponse};
+use bascule_model::arn::Arn;
+use bascule_model::fault::{Fault, Kind as Noun};
+use bascule_model::id;
+use bascule_model::uid::Uid;
+use bascule_routing::keys::owners::Owner;
+use bascule_routing::keys::rotation;
+use bascule_routing::view::View;
+use bascule_statemachine::codec;
+use bascule_statemachine::codec::control::keys::KeyOwner;
+use bascule_statemachine::codec::control::{Command, Kind};
+
+use super::lookup::find_key;
+use crate::errors;
+use crate::handlers::{ApiService, RequestHandler, request_fields};
+use crate::services::{Services, WriteOptions};
+use crate::stack::{Authorized, Incoming, Validated};
+
+/// Hashes a request that names a key. The command cannot be used to recognize retries, since its data key is random.
+pub(in crate::handlers) fn request_hash(kind: &Kind, identifier: &str) -> [u8; 16] {
+    let command = codec::encode(&Command { kind: Some(kind.clone()), ..Command::default() });
+    id::hash("content", &[&command, identifier.as_bytes()])
+}
+
+impl ApiService {
+    /// Adds a new data key to a command for a bus, queue or generic resource, unless the resource already has this key.
+    ///
+    /// An empty `identifier` means no customer-managed key. `owner` is `None` for a new resource; otherwise it must
+    /// come from a confirmed view.
+    pub(in crate::handlers) async fn with_key(
+        &self,
+        permit: &Authorized,
+        identifier: &str,
+        owner: Option<Uid>,
+        kind: Kind,
+    ) -> Result<Kind, Refusal> {
+        let view = self.services.view_store.current();
+        if owner.map_or("", |owner| view.keys.identifier_of(owner)) == identifier {
+            return Ok(kind);
+        }
+        // The key may just have been created or enabled on another node.
+        let view = self.services.view(false).await?;
+        Services::require_level(&view, 1)?;
+        let key = match identifier {
+            "" => None,
+            _ => Some(find_key(&view, permit.account(), "KmsKeyIdentifier", identifier)?),
+        };
+        let owner = match kind {
+            Kind::CreateBus(command) => KeyOwner::CreateBus(command),
+            Kind::UpdateBus(command) => KeyOwner::UpdateBus(command),
+            Kind::CreateQueue(command) => KeyOwner::CreateQueue(command),
+            Kind::UpdateQueue(command) => KeyOwner::UpdateQueue(command),
+            Kind::PutResource(command) => KeyOwner::PutResource(command),
+            _ => return Err(errors::internal("this command cannot have a data key")),
+        };
+        let command = Box::pin(rotation::new_data_key(&self.services.crypto, &view, (key, identifier), owner)).await;
+        command.map(Kind::SetDataKey).map_err(|error| errors::crypto_error(&error))
+    }
+
+    /// Like [`ApiService::with_key`], for an update that may name a key. Also returns the hash for `Services::change`.
+    pub(in crate::handlers) async fn update_with_key(
+        &self,
+        permit: &Authorized,
+        identifier: Option<String>,
+        owner: impl FnOnce(&View) -> Option<Uid>,
+        kind: Kind,
+    ) -> Result<([u8; 16], Kind), Refusal> {
+        let Some(identifier) = identifier else { return Ok(([0; 16], kind)) };
+        let view = self.services.view(false).await?;
+        // Older nodes must get the same hash for a retry.
+        let content = if Services::cluster(&view)?.level == 0 { [0; 16] } else { request_hash(&kind, &identifier) };
+        Ok((content, self.with_key(permit, &identifier, owner(&view), kind).await?))
+    }
+
+    /// Creates the cluster's own data key if it is missing and the feature level allows it.
+    pub(in crate::handlers) async fn ensure_cluster_key(
+        &self,
+        permit: &Authorized,
+        write_options: &WriteOptions,
+    ) -> Result<(), Refusal> {
+        let view = self.services.view_store.current();
+        if write_options.validate_only || view.keys.cluster_key().is_some() || Services::cluster(&view)?.level == 0 {
+            return Ok(());
+        }
+        let command = Box::pin(rotation::new_cluster_key(&self.services.crypto, &view)).await;
+        let command = Kind::SetDataKey(command.map_err(|error| errors::crypto_error(&error))?);
+        self.services.change(permit, WriteOptions::default(), [0; 16], command).await.map(drop)
+    }
+
+    async fn handle_rotate_data_keys(
+        &self,
+        validated: Validated<(String, WriteOptions)>,
+    ) -> Result<RotateDataKeysResponse, Refusal> {
+        let (permit, (arn, write_options)) = validated.into_parts();
+        let (view, crypto) = (self.services.view(false).await?, &self.services.crypto);
+        Services::require_level(&view, 1)?;
+        let command = match arn.is_empty() {
+            true => rotation::rotate_all(crypto, &view).await,
+            false => rotation::rotate(crypto, &view, find_owner(&view, &permit, &arn)?).await,
+        };
+        let command = command.map_err(|error| errors::crypto_error(&error))?;
+        let content = id::hash("content", &[arn.as_bytes()]);
+        let changed = self.services.change(&permit, write_options, content, command).await?;
+        let pending = if arn.is_empty() { rotation::pending(&changed.view) } else { 0 };
+        let pending_count = u32::try_from(pending).unwrap_or(u32::MAX);
+        Ok(RotateDataKeysResponse { pending_count, control_index: changed.index.0 })
+    }
+}
+
+fn find_owner<'a>(view: &'a View, permit: &Authorized, arn: &str) -> Result<Owner<'a>, Refusal> {
+    let scope = &Services::cluster(view)?.scope;
+    let owner = Owner::all(view, permit.account()).find(|owner| owner.arn(scope) == arn);
+    let owner = owner.ok_or_else(|| errors::fault(Fault::not_found(Noun::Resource, arn)))?;
+    let reason = "an archive or queue has a data key only if it has a customer-managed key";
+    owner.data_key(view).map(|_| owner).ok_or_else(|| errors::field("ResourceArn", reason, arn))
+}
+
+/// Returns the resource's ARN, which is empty for all data keys.
+fn check_rotate(_: &Authorized, request: RotateDataKeysRequest) -> Result<(String, WriteOptions), Refusal> {
+    let arn = request.resource_arn;
+    if request.all != arn.is_empty() {
+        return Err(errors::field("ResourceArn", "give either an ARN or `All`", &arn));
+    }
+    if !request.all {
+        Arn::parse("ResourceArn", &arn).map_err(errors::fault)?;
+    }
+    Ok((arn, request_fields::write_options(request.request_id, request.validate_only)?))
+}
+
+impl RequestHandler<RotateDataKeysRequest> for ApiService {
+    type Answer = RotateDataKeysResponse;
+
+    async fn handle(&self, request: Incoming<RotateDataKeysRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_rotate, |validated| Box::pin(self.handle_rotate_data_keys(validated))).await
+    }
+}

@@ -1,0 +1,53 @@
+//! Describes and lists keys.
+
+use bascule_api::status::Refusal;
+use bascule_api::v1::{
+    DescribeEncryptionKeyRequest, DescribeEncryptionKeyResponse, ListEncryptionKeysRequest, ListEncryptionKeysResponse,
+};
+use bascule_model::fault::Fault;
+use bascule_model::limits::NAME_LIMIT_CHARS;
+use bascule_statemachine::codec::control::keys::KIND;
+
+use super::lookup::{details, find_key, summary};
+use crate::errors;
+use crate::handlers::{ApiService, RequestHandler};
+use crate::page::Page;
+use crate::stack::{Authorized, Incoming, Validated};
+
+impl RequestHandler<DescribeEncryptionKeyRequest> for ApiService {
+    type Answer = DescribeEncryptionKeyResponse;
+
+    async fn handle(&self, request: Incoming<DescribeEncryptionKeyRequest>) -> Result<Self::Answer, Refusal> {
+        let work = async |validated: Validated<DescribeEncryptionKeyRequest>| {
+            let (permit, request) = validated.into_parts();
+            let view = self.services.view(request.allow_stale).await?;
+            let key = find_key(&view, permit.account(), "Name", &request.name)?;
+            Ok(DescribeEncryptionKeyResponse { encryption_key: Some(details(&view, key)?) })
+        };
+        self.stack.run(request, |_, request| Ok(request), work).await
+    }
+}
+
+fn check_list(permit: &Authorized, request: ListEncryptionKeysRequest) -> Result<(Page, String, bool), Refusal> {
+    let prefix = request.name_prefix;
+    Fault::check_max_chars("NamePrefix", &prefix, NAME_LIMIT_CHARS).map_err(errors::fault)?;
+    let page = Page::check(permit, request.page_size, request.page_token, &[&prefix])?;
+    Ok((page, prefix, request.allow_stale))
+}
+
+impl RequestHandler<ListEncryptionKeysRequest> for ApiService {
+    type Answer = ListEncryptionKeysResponse;
+
+    async fn handle(&self, request: Incoming<ListEncryptionKeysRequest>) -> Result<Self::Answer, Refusal> {
+        let work = async |validated: Validated<(Page, String, bool)>| {
+            let (permit, (page, prefix, allow_stale)) = validated.into_parts();
+            let view = self.services.view(allow_stale).await?;
+            let all = view.resources(KIND, permit.account()).filter(|resource| resource.name.starts_with(&prefix));
+            let all = all.filter_map(|resource| Some((resource.name.as_str(), view.keys.get(resource.uid)?)));
+            let (keys, next_page_token) = page.take(&self.services.handles, all)?;
+            let encryption_keys = keys.into_iter().map(|key| summary(&view, key)).collect::<Result<_, _>>()?;
+            Ok(ListEncryptionKeysResponse { encryption_keys, next_page_token })
+        };
+        self.stack.run(request, check_list, work).await
+    }
+}

@@ -1,0 +1,92 @@
+//! Permissions required to manage encryption keys, and to choose one for a resource.
+
+use bascule_api::v1::{
+    CancelKeyDeletionRequest, CreateEncryptionKeyRequest, DescribeEncryptionKeyRequest, DestroyEncryptionKeyRequest,
+    DisableEncryptionKeyRequest, EnableEncryptionKeyRequest, ListEncryptionKeysRequest, RotateDataKeysRequest,
+    RotateEncryptionKeyRequest, ScheduleKeyDeletionRequest, UpdateEncryptionKeyRequest,
+};
+
+use crate::operation::Operation;
+use crate::stack::access::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions, requires_permission};
+
+requires_permission! {
+    DescribeEncryptionKeyRequest DescribeEncryptionKey |request, scope| key(&request.name, scope);
+    ListEncryptionKeysRequest ListEncryptionKeys |_request, scope| scope.everything();
+    RotateEncryptionKeyRequest RotateEncryptionKey |request, scope| key(&request.name, scope);
+    DisableEncryptionKeyRequest DisableEncryptionKey |request, scope| key(&request.name, scope);
+    EnableEncryptionKeyRequest EnableEncryptionKey |request, scope| key(&request.name, scope);
+    ScheduleKeyDeletionRequest ScheduleKeyDeletion |request, scope| key(&request.name, scope);
+    CancelKeyDeletionRequest CancelKeyDeletion |request, scope| key(&request.name, scope);
+    RotateDataKeysRequest RotateDataKeys |request, scope| match request.all {
+        true => scope.whole_cluster(),
+        false => scope.by_arn(&request.resource_arn),
+    };
+}
+
+fn key(text: &str, scope: &RequestScope) -> NamedResource {
+    scope.encryption_key(scope.account(), text)
+}
+
+/// Returns the permission needed to give `resource` this key. A name means a key in the resource's account.
+pub(super) fn use_key(identifier: Option<&str>, resource: &NamedResource, scope: &RequestScope) -> Option<Access> {
+    let identifier = identifier.filter(|identifier| !identifier.is_empty())?;
+    Some(Access::to("kms:GenerateDataKey", scope.encryption_key(resource.owner, identifier)))
+}
+
+/// Returns the permission for a tagging operation. Keys have their own actions.
+pub(super) fn tag_access(operation: Operation, resource: NamedResource) -> Access {
+    let action = match operation {
+        _ if resource.arn.split(':').nth(2) != Some("kms") => operation.action(),
+        Operation::TagResource => "kms:TagResource",
+        Operation::UntagResource => "kms:UntagResource",
+        _ => "kms:ListResourceTags",
+    };
+    Access::to(action, resource)
+}
+
+impl RequiresPermissions for CreateEncryptionKeyRequest {
+    const OPERATION: Operation = Operation::CreateEncryptionKey;
+
+    fn resource(&self, scope: &RequestScope) -> NamedResource {
+        if self.name.starts_with("arn:") { scope.everything() } else { key(&self.name, scope) }
+    }
+
+    fn accesses(&self, scope: &RequestScope) -> Accesses {
+        let key = self.resource(scope);
+        let tagging = Access::tagging("kms:TagResource", &key, &self.tags);
+        let policy = (!self.policy.is_empty()).then(|| Access::to("kms:PutKeyPolicy", key.clone()));
+        Accesses::one(Access::of(Self::OPERATION, key).with_tags(&self.tags)).and(tagging).and(policy)
+    }
+}
+
+impl RequiresPermissions for UpdateEncryptionKeyRequest {
+    const OPERATION: Operation = Operation::UpdateEncryptionKey;
+
+    fn resource(&self, scope: &RequestScope) -> NamedResource {
+        key(&self.name, scope)
+    }
+
+    /// The cache time is guarded like the policy, because it limits how soon a provider can withdraw the key.
+    fn accesses(&self, scope: &RequestScope) -> Accesses {
+        let description = Access::of(Self::OPERATION, self.resource(scope));
+        if self.policy.is_none() && self.cache_seconds.is_none() {
+            return Accesses::one(description);
+        }
+        let policy = Access::to("kms:PutKeyPolicy", self.resource(scope));
+        Accesses::one(policy).and(self.description.is_some().then_some(description))
+    }
+}
+
+impl RequiresPermissions for DestroyEncryptionKeyRequest {
+    const OPERATION: Operation = Operation::DestroyEncryptionKey;
+
+    fn resource(&self, scope: &RequestScope) -> NamedResource {
+        key(&self.name, scope)
+    }
+
+    /// A policy written for AWS that denies deletion also denies this operation, which AWS does not have.
+    fn accesses(&self, scope: &RequestScope) -> Accesses {
+        let deletion = Access::of(Operation::ScheduleKeyDeletion, self.resource(scope));
+        Accesses::one(Access::of(Self::OPERATION, self.resource(scope))).and([deletion])
+    }
+}

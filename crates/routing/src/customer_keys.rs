@@ -1,0 +1,112 @@
+//! Wraps and unwraps data keys with customer-managed keys, and creates and destroys those keys at their providers.
+
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+
+use bascule_keyring::data_keys::DataKey;
+use bascule_keyring::key_store::{Destruction, KeyStore, KeyStores, StoreError, StoreFuture};
+use bascule_keyring::provider::{KeyContext, KeyPurpose, WrappedKey};
+use bascule_keyring::secret::KeyId;
+use bascule_model::ambient::Entropy;
+use bascule_model::id::ClusterId;
+use bascule_model::name::AccountId;
+use bascule_statemachine::codec::control as wire;
+use bascule_statemachine::codec::control::keys::KeyState;
+
+use crate::error::{KeyError, PayloadCryptoError};
+use crate::key_cache::KeyCache;
+use crate::view::{EncryptionKey, View};
+
+/// A node's access to customer-managed keys.
+pub struct CustomerKeys {
+    pub(crate) stores: OnceLock<Arc<dyn KeyStores>>,
+    pub(crate) cache: KeyCache,
+    pub(crate) entropy: Arc<dyn Entropy>,
+}
+
+impl CustomerKeys {
+    /// Returns a provider, without contacting it.
+    ///
+    /// # Errors
+    /// Fails if the account has no provider of this name.
+    pub fn store(&self, provider: &str, account: AccountId) -> Result<Arc<dyn KeyStore>, StoreError> {
+        let stores = self.stores.get().ok_or_else(|| StoreError::Unavailable("the node is starting".to_owned()))?;
+        stores.get(provider, account.number())
+    }
+
+    /// Creates a key at a provider and returns its reference.
+    ///
+    /// # Errors
+    /// Fails if the provider does.
+    pub async fn create_version(&self, provider: &str, account: AccountId) -> Result<String, StoreError> {
+        let id = KeyId::generate(&*self.entropy).map_err(|error| StoreError::Unavailable(error.to_string()))?;
+        self.store(provider, account)?.create(id).await
+    }
+
+    /// Destroys a key at a provider.
+    ///
+    /// # Errors
+    /// Fails if the provider does. The call can be repeated.
+    pub async fn destroy_version(
+        &self,
+        provider: &str,
+        account: AccountId,
+        reference: &str,
+    ) -> Result<Destruction, StoreError> {
+        self.store(provider, account)?.destroy(reference).await
+    }
+
+    /// Generates a data key and wraps it with the key's current version.
+    ///
+    /// It is not cached, so nothing is encrypted with it before the provider has shown that it can unwrap it.
+    pub(crate) async fn generate_data_key(
+        &self,
+        cluster: ClusterId,
+        key: &EncryptionKey,
+    ) -> Result<wire::DataKey, PayloadCryptoError> {
+        key.check_enabled()?;
+        let unavailable = |error: StoreError| KeyError::unavailable(&key.name, &error);
+        let new = DataKey::generate(&*self.entropy).map_err(|error| PayloadCryptoError::Encrypt(error.to_string()))?;
+        let store = self.store(&key.spec.provider, key.account).map_err(unavailable)?;
+        let reference = key.spec.versions.last().ok_or(PayloadCryptoError::NoKey)?;
+        let context = context(cluster, key, new.id());
+        let wrapped = store.wrap(reference, &context, new.secret()).await.map_err(unavailable)?;
+        let key_id = Bytes::copy_from_slice(new.id().as_bytes());
+        Ok(wire::DataKey { key_id, wrapped: Bytes::copy_from_slice(wrapped.as_bytes()) })
+    }
+
+    /// Returns a data key that a customer-managed key wraps. The key's state is checked at every use.
+    pub(crate) async fn data_key(&self, view: &View, id: KeyId) -> Result<Arc<DataKey>, PayloadCryptoError> {
+        let cluster = view.cluster.as_ref().ok_or(PayloadCryptoError::NoKey)?.id;
+        let (stored, key) = view.keys.data_key(id).zip(view.keys.wrapping_key(id)).ok_or(PayloadCryptoError::NoKey)?;
+        key.check_enabled()?;
+        let fetch = || -> StoreFuture<'static, DataKey> {
+            let (store, context) = (self.store(&key.spec.provider, key.account), context(cluster, key, id));
+            let position = stored.wrapped_by.and_then(|(_, version)| (version as usize).checked_sub(1));
+            let reference = position.and_then(|position| key.spec.versions.get(position)).cloned();
+            let input = reference.zip(WrappedKey::new(stored.wrapped.to_vec()));
+            Box::pin(async move {
+                let malformed = || StoreError::Refused("the stored data key is malformed".to_owned());
+                let (store, (reference, wrapped)) = (store?, input.ok_or_else(malformed)?);
+                let secret = store.unwrap(&reference, &context, &wrapped).await?;
+                Ok(DataKey::new(id, secret))
+            })
+        };
+        let found = self.cache.get(id, cache_limit_ms(key), fetch).await;
+        found.map_err(|error| KeyError::unavailable(&key.name, &error).into())
+    }
+
+    /// Erases the cached data keys that may no longer be used. Returns how many their provider failed to unwrap.
+    pub(crate) fn expire(&self, view: &View) -> usize {
+        self.cache.expire(|id| view.keys.wrapping_key(id).map_or(0, |key| cache_limit_ms(key)))
+    }
+}
+
+fn cache_limit_ms(key: &EncryptionKey) -> u64 {
+    if key.spec.state() == KeyState::Enabled { u64::from(key.spec.cache_s) * 1_000 } else { 0 }
+}
+
+const fn context(cluster: ClusterId, key: &EncryptionKey, data_key: KeyId) -> KeyContext {
+    KeyContext { cluster, owner: key.uid, key: data_key, purpose: KeyPurpose::Data }
+}

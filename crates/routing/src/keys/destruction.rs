@@ -1,0 +1,46 @@
+//! Takes a customer-managed key from its deletion time to its confirmed destruction.
+
+use std::collections::BTreeSet;
+
+use bascule_keyring::key_store::{Destruction, StoreError};
+use bascule_model::time::Millis;
+use bascule_statemachine::codec::control::keys::{Destroy, DestructionProgress, KeyChange, KeyState};
+
+use crate::customer_keys::CustomerKeys;
+use crate::view::EncryptionKey;
+
+/// Maximum length of a stored provider error.
+const ERROR_LIMIT_CHARS: usize = 512;
+
+/// Does the next step, and returns the change that records it. Returns `None` if there is nothing new to record.
+pub(super) async fn advance(keys: &CustomerKeys, key: &EncryptionKey, now: Millis) -> Option<KeyChange> {
+    match key.spec.state() {
+        // Apply checks the time again, so that neither a cancellation nor one wrong clock is overlooked.
+        KeyState::PendingDeletion if key.spec.deletion_ms <= now.0 => {
+            Some(KeyChange::Destroy(Destroy { only_if_due: true }))
+        }
+        KeyState::Destroying => {
+            let progress = destroy_versions(keys, key).await;
+            (key.spec.progress.as_ref() != Some(&progress)).then_some(KeyChange::Progress(progress))
+        }
+        _ => None,
+    }
+}
+
+async fn destroy_versions(keys: &CustomerKeys, key: &EncryptionKey) -> DestructionProgress {
+    let (mut unconfirmed, mut error) = (BTreeSet::new(), String::new());
+    for reference in &key.spec.versions {
+        match keys.destroy_version(&key.spec.provider, key.account, reference).await {
+            Ok(Destruction::Done) => {}
+            Ok(Destruction::Unconfirmed(nodes)) => unconfirmed.extend(nodes.iter().map(|node| node.0)),
+            Err(why) => {
+                error = format!("the provider has not destroyed it: {why}").chars().take(ERROR_LIMIT_CHARS).collect();
+                // A refusal may concern only this version.
+                if !matches!(why, StoreError::Refused(_)) {
+                    break;
+                }
+            }
+        }
+    }
+    DestructionProgress { unconfirmed: unconfirmed.into_iter().collect(), error }
+}

@@ -1,0 +1,70 @@
+//! Lists the resources that can have a data key.
+
+use bascule_keyring::secret::KeyId;
+use bascule_model::arn::{Arn, Scope};
+use bascule_model::name::AccountId;
+use bascule_model::uid::Uid;
+
+use crate::view::{Bus, Queue, Resource, View};
+
+/// A resource that can have a data key.
+#[derive(Debug, Clone, Copy)]
+pub enum Owner<'a> {
+    /// A bus, which always has one.
+    Bus(&'a Bus),
+    /// A queue.
+    Queue(&'a Queue),
+    /// An archive.
+    Archive(&'a Resource),
+}
+
+impl<'a> Owner<'a> {
+    /// All buses, queues and archives of an account.
+    pub fn all(view: &'a View, account: AccountId) -> impl Iterator<Item = Self> {
+        let buses = view.buses(account).map(|bus| Self::Bus(bus));
+        let queues = view.queues(account).map(|queue| Self::Queue(queue));
+        buses.chain(queues).chain(view.resources("archive", account).map(|archive| Self::Archive(archive)))
+    }
+
+    /// Its uid.
+    #[must_use]
+    pub const fn uid(self) -> Uid {
+        match self {
+            Self::Bus(bus) => bus.uid,
+            Self::Queue(queue) => queue.uid,
+            Self::Archive(archive) => archive.uid,
+        }
+    }
+
+    /// Its account.
+    #[must_use]
+    pub const fn account(self) -> AccountId {
+        match self {
+            Self::Bus(bus) => bus.account,
+            Self::Queue(queue) => queue.account,
+            Self::Archive(archive) => archive.account,
+        }
+    }
+
+    /// Its ARN in the scope's partition and region.
+    #[must_use]
+    pub fn arn(self, scope: &Scope) -> String {
+        let scope = scope.of_account(self.account());
+        match self {
+            Self::Bus(bus) => Arn::bus(&scope, &bus.name).to_string(),
+            Self::Queue(queue) => Arn::queue(&scope, &queue.settings.name).to_string(),
+            Self::Archive(Resource { account, kind, name, .. }) => {
+                format!("arn:{}:events:{}:{account}:{kind}/{name}", scope.partition(), scope.region())
+            }
+        }
+    }
+
+    /// Its current data key, if it has one.
+    #[must_use]
+    pub fn data_key(self, view: &View) -> Option<KeyId> {
+        match self {
+            Self::Bus(bus) => Some(bus.key),
+            Self::Queue(_) | Self::Archive(_) => view.keys.own_key(self.uid()),
+        }
+    }
+}
