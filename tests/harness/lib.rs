@@ -10,6 +10,7 @@ use std::io::{self, Write};
 use std::path::Path;
 
 pub mod another_day;
+pub mod backlog;
 pub mod binaries;
 pub mod certificates;
 pub mod chance;

@@ -12,7 +12,7 @@ use bascule_targets::outcome::AttemptOutcome;
 
 use crate::delivery_state::{AttemptStart, GroupDeliveryState, LaneTarget};
 use crate::limits::LANE_REFS_LIMIT_DELIVERIES;
-use crate::pacing::LaneLimits;
+use crate::pacing::{LaneLimits, PendingDelivery};
 use world::{Mode, TARGETS, World};
 
 const SECOND_MS: u64 = 1_000;

@@ -1,0 +1,149 @@
+//! Builds a backlog for a failing target on one node, restarts the node, delivers the backlog, and measures each step.
+
+use std::fmt;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+use bascule_api::v1::Target;
+use tokio::task::JoinSet;
+
+use crate::Outcome;
+use crate::client::{Client, entry, target};
+use crate::daemon::{Daemon, Options};
+use crate::receiver::Receiver;
+
+const CALLERS: u64 = 20;
+const BATCH_EVENTS: u64 = 10;
+/// Makes an event with its envelope about 1 KiB long.
+const FILLER_BYTES: usize = 800;
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+/// How long delivery may make no progress. It exceeds the longest pause of a circuit breaker.
+const STALL_LIMIT: Duration = Duration::from_secs(120);
+const MIB: f64 = 1_048_576.0;
+
+/// The measurements of one run. Memory is sampled five times a second.
+#[derive(Debug, Default)]
+pub struct BacklogFigures {
+    /// The size of the backlog.
+    pub events: u64,
+    /// The time to put it.
+    pub put: Duration,
+    /// The time from a start after SIGKILL until the node reports the backlog.
+    pub after_kill: Duration,
+    /// The same for a stop with SIGTERM and a start, together.
+    pub restart: Duration,
+    /// The time to deliver the backlog.
+    pub delivery: Duration,
+    /// The most memory used for rows, in MiB.
+    pub rows_mib: f64,
+    /// The most resident memory of the process, in MiB.
+    pub resident_mib: f64,
+}
+
+impl fmt::Display for BacklogFigures {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { events, put, after_kill, restart, delivery, rows_mib, resident_mib } = self;
+        writeln!(out, "{events} events of 1 KiB: put in {put:.1?}, delivered in {delivery:.1?}")?;
+        writeln!(out, "most memory: {rows_mib:.1} MiB for rows, {resident_mib:.0} MiB resident")?;
+        write!(out, "start after SIGKILL: {after_kill:.1?}; stop and start: {restart:.1?}")
+    }
+}
+
+impl BacklogFigures {
+    async fn sample(&mut self, daemon: &Daemon) -> Outcome {
+        let used = *daemon.metrics()?.get("bascule_storage_row_memory_bytes").context("no metric of row memory")?;
+        self.rows_mib = self.rows_mib.max(used / MIB);
+        self.resident_mib = self.resident_mib.max(daemon.rss_bytes()? as f64 / MIB);
+        tokio::time::sleep(SAMPLE_INTERVAL).await;
+        Ok(())
+    }
+
+    async fn fill(&mut self, daemon: &Daemon, client: &Client) -> Outcome {
+        let (began, mut callers) = (Instant::now(), JoinSet::new());
+        let event = entry("backlog", "Waiting", &format!(r#"{{"filler":"{}"}}"#, "x".repeat(FILLER_BYTES)));
+        let (batch, calls) = (vec![event; BATCH_EVENTS as usize], self.events / CALLERS / BATCH_EVENTS);
+        for _ in 0..CALLERS {
+            let (client, batch) = (client.clone(), batch.clone());
+            callers.spawn(async move {
+                for _ in 0..calls {
+                    client.put(batch.clone()).await?;
+                }
+                Outcome::Ok(())
+            });
+        }
+        while !callers.is_empty() {
+            self.sample(daemon).await?;
+            while let Some(ended) = callers.try_join_next() {
+                ended??;
+            }
+        }
+        self.put = began.elapsed();
+        Ok(())
+    }
+
+    /// Points the target at a log group, and waits until every event is delivered.
+    async fn deliver(&mut self, daemon: &Daemon, client: &Client) -> Outcome {
+        let log = target("backlog", "arn:aws:logs:us-east-1:000000000000:log-group:backlog");
+        client.targets("", "backlog", vec![Target { input_path: Some("$.id".to_owned()), ..log }]).await?;
+        let (began, mut progress) = (Instant::now(), (0, Instant::now()));
+        loop {
+            for _ in 0..10 {
+                self.sample(daemon).await?;
+            }
+            let counts = client.counts("", "backlog", "backlog").await?;
+            if counts.pending == 0 {
+                ensure!(counts.delivered == self.events, "{} events were put: {counts:?}", self.events);
+                self.delivery = began.elapsed();
+                return Ok(());
+            }
+            if counts.delivered > progress.0 {
+                progress = (counts.delivered, Instant::now());
+            }
+            ensure!(progress.1.elapsed() < STALL_LIMIT, "delivery makes no progress: {counts:?}");
+        }
+    }
+}
+
+/// Connects, and asks every shard group for its part of the backlog.
+async fn reconnect(daemon: &Daemon) -> Outcome<Client> {
+    let client = Client::operator(daemon).await?;
+    ensure!(client.counts("", "backlog", "backlog").await?.pending > 0, "the backlog is gone");
+    Ok(client)
+}
+
+/// Runs a node with twelve shard groups in `folder`. The number of `events` is rounded up to a multiple of 200.
+///
+/// # Errors
+/// Fails if the rows use more than `row_memory_mib`, an event is not delivered, or a call fails.
+pub async fn run(folder: &Path, events: u64, row_memory_mib: u32) -> Outcome<BacklogFigures> {
+    let options = Options::default()
+        .home(&folder.join("home"))
+        .set("log.level=warn")
+        .set("node.groups=12")
+        .set("limits.principal_calls_per_second=1000000")
+        .set("limits.bus_events_per_second=10000000")
+        .set(&format!("storage.row_memory_mib={row_memory_mib}"))
+        .set(&format!("delivery.log_folder={}", folder.join("delivered").display()));
+    let mut daemon = Daemon::start(&options)?;
+    let receiver = Receiver::start(&daemon)?;
+    let client = Client::operator(&daemon).await?;
+    client.webhook("backlog", r#"{"source":["backlog"]}"#, &receiver.url("/status/503/backlog")).await?;
+    let events = events.next_multiple_of(CALLERS * BATCH_EVENTS);
+    let mut figures = BacklogFigures { events, ..BacklogFigures::default() };
+    figures.fill(&daemon, &client).await?;
+    daemon.kill9()?;
+    let began = Instant::now();
+    daemon.start_again()?;
+    reconnect(&daemon).await?;
+    figures.after_kill = began.elapsed();
+    figures.sample(&daemon).await?;
+    let began = Instant::now();
+    daemon.restart()?;
+    let client = reconnect(&daemon).await?;
+    figures.restart = began.elapsed();
+    figures.deliver(&daemon, &client).await.with_context(|| figures.to_string())?;
+    ensure!(figures.rows_mib <= f64::from(row_memory_mib), "the limit is {row_memory_mib} MiB: {figures}");
+    daemon.end()?;
+    Ok(figures)
+}
