@@ -19,6 +19,7 @@ use crate::admin::v1::cluster_client::ClusterClient;
 use crate::admin::v1::dead_letters_client::DeadLettersClient;
 use crate::admin::v1::deliveries_client::DeliveriesClient;
 use crate::admin::v1::quotas_client::QuotasClient;
+use crate::admin::v1::rotation_client::RotationClient;
 use crate::client::retry::{Repeat, Schedule};
 use crate::client::wire::{Connection, SessionToken};
 use crate::error::Error;
@@ -186,6 +187,8 @@ stubs! {
     cluster ClusterClient;
     /// Revoked certificates, for operators.
     certificates CertificatesClient;
+    /// Rotation of the cluster's keys, for operators.
+    rotation RotationClient;
     /// Users.
     users UsersClient;
     /// Access keys of users.

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 
 use bascule_api::peer::v1::{JoinAnswer, JoinRequest, Member};
 use bascule_keyring::node_keys;
-use bascule_keyring::provider::local::LocalProvider;
+use bascule_keyring::root_keys::RootKeys;
 use bascule_model::ambient::{Clock, Entropy, PortFuture, Spawn, TaskKind};
 use bascule_model::uid::NodeId;
 use bascule_pki::token;
@@ -26,9 +26,10 @@ use bascule_statemachine::control::reply::Outcome;
 use bascule_statemachine::control::secret_hash;
 use bascule_statemachine::ports::propose::{ControlChange, Propose};
 
-use crate::certificates::CertIssuer;
+use crate::certificates::{CertIssuer, PEER_AUTHORITY, read_optional};
 use crate::data_dir::NodeIdentity;
 use crate::error::Error;
+use crate::renewal::RenewalService;
 
 /// Handles join requests and returns credentials to admitted nodes.
 pub struct JoinHandler {
@@ -38,8 +39,8 @@ pub struct JoinHandler {
     pub data: PathBuf,
     /// The path of the root key file.
     pub root_key: PathBuf,
-    /// The directory that contains the cluster CA.
-    pub folder: PathBuf,
+    /// Locates and locks the certificate directory.
+    pub renewal: Arc<RenewalService>,
     /// Used to propose to the control group.
     pub groups: Arc<Groups>,
     /// Provides the current cluster membership.
@@ -58,7 +59,9 @@ struct JoinCredentials {
     authority: String,
     authority_key: String,
     revocations: String,
+    peer_authority: String,
     root_key: Bytes,
+    root_key_file: Bytes,
     wrapped_keys: Bytes,
 }
 
@@ -100,7 +103,9 @@ impl JoinHandler {
             authority: handed.authority,
             authority_key: handed.authority_key,
             revocations: handed.revocations,
+            peer_authority: handed.peer_authority,
             root_key: handed.root_key,
+            root_key_file: handed.root_key_file,
             wrapped_keys: handed.wrapped_keys,
             members: self.members(),
             level: self.level(),
@@ -171,12 +176,13 @@ impl JoinHandler {
 
     async fn credentials_for(&self, node: NodeId, request: String) -> Result<JoinCredentials, JoinRefusal> {
         let (done, handed) = oneshot::channel();
-        let (folder, root_key, data) = (self.folder.clone(), self.root_key.clone(), self.data.clone());
+        let (renewal, root_key, data) = (Arc::clone(&self.renewal), self.root_key.clone(), self.data.clone());
         let (clock, entropy, cluster) = (Arc::clone(&self.clock), Arc::clone(&self.entropy), self.identity.cluster);
         let work = move || -> Result<JoinCredentials, Error> {
-            let issuer = CertIssuer::open(&folder, &*clock, &*entropy)?;
+            let (_lock, tls) = renewal.lock_files();
+            let issuer = CertIssuer::open(&tls.folder, &*clock, &*entropy)?;
             let certificate = issuer.sign_node(cluster, node, &request)?;
-            let root = LocalProvider::load(&root_key, &data, Arc::clone(&entropy))?;
+            let root = RootKeys::load(&root_key, &data, Arc::clone(&entropy))?;
             let path = data.join(node_keys::FILE_NAME);
             let wrapped = std::fs::read(&path).map_err(crate::error::file("read", &path))?;
             let (authority, authority_key, revocations) = issuer.export_pem()?;
@@ -185,7 +191,9 @@ impl JoinHandler {
                 authority,
                 authority_key,
                 revocations,
-                root_key: Bytes::copy_from_slice(root.secret().expose()),
+                peer_authority: read_optional(&tls.folder.join(PEER_AUTHORITY))?,
+                root_key: Bytes::copy_from_slice(root.active().secret().expose()),
+                root_key_file: Bytes::copy_from_slice(&root.text()),
                 wrapped_keys: Bytes::from(wrapped),
             })
         };

@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bascule_delivery::leadership::Leadership;
-use bascule_pki::server::ServerTls;
+use bascule_ingress::key_status::KeyStatus;
+use bascule_pki::peering::PeerTls;
 use bascule_replication::groups::Groups;
 use bascule_routing::put::EventPublisher;
 use bascule_routing::view_store::ViewStore;
@@ -22,10 +23,10 @@ pub struct BaseServices {
     pub put: Arc<EventPublisher>,
     /// The bound and advertised peer addresses, or `None` without a peer listener.
     pub peer: Option<(SocketAddr, String)>,
-    /// The SHA-256 fingerprint of the cluster CA certificate.
-    pub authority: Option<[u8; 32]>,
+    /// Describes this node's root key and CAs.
+    pub key_status: Arc<KeyStatus>,
     /// The certificates for peer connections.
-    pub peer_tls: Option<Arc<ServerTls>>,
+    pub peer_tls: Option<Arc<PeerTls>>,
     /// Which groups this node leads.
     pub leads: Arc<Leadership>,
 }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use bascule_keyring::at_rest::AtRestCipher;
 use bascule_keyring::encryptor::FrameEncryptor;
+use bascule_keyring::live_keys::LiveKeys;
 use bascule_keyring::mac::{HandleKeys, IndexKey};
 use bascule_keyring::node_keys::NodeKeys;
-use bascule_keyring::provider::local::LocalProvider;
+use bascule_keyring::root_keys::RootKeys;
 use bascule_keyring::session::SessionKeys;
 use bascule_model::ambient::{Clock, Spawn};
 use bascule_model::arn::Scope;
@@ -40,10 +41,8 @@ pub struct Bootstrap {
     pub payload_crypto: Arc<PayloadCrypto>,
     /// Customer-managed keys and key files.
     pub key_providers: KeyProviders,
-    /// Authenticates receipt handles and page tokens.
-    pub handles: Arc<HandleKeys>,
-    /// Encrypts session tokens.
-    pub sessions: Arc<SessionKeys>,
+    /// The keys that a rotation of the root key replaces.
+    pub keys: LiveKeys,
     /// The listener's certificates.
     pub tls: Arc<ServerTls>,
     /// The TLS configuration for calls to targets.
@@ -73,18 +72,23 @@ pub fn load(
 ) -> Result<Bootstrap, Error> {
     let identity = folder.identity()?;
     check_identity(settings, &identity)?;
-    let root = LocalProvider::load(&settings.root_key, folder.path(), Arc::clone(&env.entropy))?;
+    let root = RootKeys::load(&settings.root_key, folder.path(), Arc::clone(&env.entropy))?;
     let keys = NodeKeys::load(folder.path(), identity.cluster, &root)?;
-    // The keys that sign receipt handles and page tokens are not in the control state yet. Derive them from the index
-    // key, using distinct labels.
     let handles = Arc::new(HandleKeys::new(&keys.index, None));
     let sessions = Arc::new(SessionKeys::new(identity.cluster, &keys.index, Arc::clone(&env.entropy)));
     let index = IndexKey::new(&keys.index);
-    let (at_rest, encryptor) = ciphers(&identity, keys, env, injected_fault)?;
+    let (at_rest, encryptor) = ciphers(&identity, &keys, env, injected_fault)?;
+    let live = LiveKeys { root: Arc::new(root), at_rest: at_rest.clone(), handles, sessions };
+    live.install(&live.root, &keys)?;
     let cipher: Arc<dyn StorageCipher> = Arc::new(KeyringCipher::new(at_rest, index));
     let key_providers = KeyProviders::load(settings, &identity, env, &spawn)?;
-    let payload_crypto =
-        PayloadCrypto::new(encryptor, Arc::new(root), Arc::clone(&env.clock), Arc::clone(&env.entropy), spawn);
+    let payload_crypto = PayloadCrypto::new(
+        encryptor,
+        Arc::clone(&live.root) as _,
+        Arc::clone(&env.clock),
+        Arc::clone(&env.entropy),
+        spawn,
+    );
     // Renew before loading, because the certificates may have expired while the node was down.
     let renewal = RenewalService::new(settings.tls.clone(), identity.clone(), env.clone());
     renewal.renew_due();
@@ -107,8 +111,7 @@ pub fn load(
         cipher,
         payload_crypto,
         key_providers,
-        handles,
-        sessions,
+        keys: live,
         tls,
         outbound,
         egress,
@@ -154,23 +157,24 @@ pub fn check_identity(settings: &Settings, identity: &NodeIdentity) -> Result<()
 #[cfg(not(feature = "planted"))]
 fn ciphers(
     identity: &NodeIdentity,
-    keys: NodeKeys,
+    keys: &NodeKeys,
     env: &Env,
     _: InjectedFault,
 ) -> Result<(AtRestCipher, FrameEncryptor), Error> {
-    let at_rest = AtRestCipher::start(identity.cluster, keys.at_rest, Arc::clone(&env.entropy))?;
+    let at_rest = keys.cipher(identity.cluster, Arc::clone(&env.entropy))?;
     Ok((at_rest, FrameEncryptor::start(Arc::clone(&env.entropy))?))
 }
 
 #[cfg(feature = "planted")]
 fn ciphers(
     identity: &NodeIdentity,
-    keys: NodeKeys,
+    keys: &NodeKeys,
     env: &Env,
     injected_fault: InjectedFault,
 ) -> Result<(AtRestCipher, FrameEncryptor), Error> {
     let sealing = injected_fault.sealing();
-    let at_rest = AtRestCipher::start_with(identity.cluster, keys.at_rest, Arc::clone(&env.entropy), sealing)?;
+    let first = bascule_keyring::secret::Secret::new(*keys.at_rest.expose());
+    let at_rest = AtRestCipher::start_with(identity.cluster, first, Arc::clone(&env.entropy), sealing)?;
     Ok((at_rest, FrameEncryptor::start_with(Arc::clone(&env.entropy), sealing)?))
 }
 

@@ -8,6 +8,7 @@ pub mod issue;
 pub mod propagation;
 pub mod renewal;
 pub mod revoke;
+pub mod rotation;
 
 use std::fs;
 use std::io::ErrorKind;
@@ -17,6 +18,7 @@ use bascule_model::ambient::{Clock, Entropy};
 use bascule_model::id::ClusterId;
 use bascule_model::uid::NodeId;
 use bascule_pki::authority::{Authority, IssuedCert, Leaf, Validity};
+use bascule_pki::authority_set::AuthoritySet;
 use bascule_pki::secret::{PrivateKey, write_private};
 use bascule_pki::spiffe::SpiffeId;
 use bascule_pki::{authority, inventory, node};
@@ -26,9 +28,11 @@ use crate::data_dir;
 use crate::error::{Error, file};
 use crate::limits::{AUTHORITY_VALID_SECONDS, BACKDATE_SECONDS, LEAF_VALID_SECONDS};
 
-/// File name of the CA certificate.
+/// File name of the certificates of the CAs that verify peers. It exists only after a rotation of the CA.
+pub const PEER_AUTHORITY: &str = "peer-authority.pem";
+/// File name of the certificates of all CAs that are not retired.
 pub const AUTHORITY: &str = "authority.pem";
-/// File name of the CA key.
+/// File name of their keys.
 pub const AUTHORITY_KEY: &str = "authority.key";
 /// File name of the operator certificate, which the CLI uses.
 pub const OPERATOR: &str = "operator.pem";
@@ -58,7 +62,9 @@ pub enum WriteMode {
 
 /// Issues certificates from the cluster CA into the certificate directory.
 pub struct CertIssuer<'a> {
+    /// The active CA.
     authority: Authority,
+    all: AuthoritySet,
     folder: PathBuf,
     clock: &'a dyn Clock,
     entropy: &'a dyn Entropy,
@@ -74,7 +80,7 @@ pub fn own_crl(folder: &Path) -> PathBuf {
 /// even if the API uses external certificates.
 #[must_use]
 pub fn files(tls: &TlsConfig) -> Vec<PathBuf> {
-    let ours = [AUTHORITY, AUTHORITY_KEY, NODE, NODE_KEY, REVOKED];
+    let ours = [AUTHORITY, AUTHORITY_KEY, PEER_AUTHORITY, NODE, NODE_KEY, REVOKED];
     let api = [SERVER, SERVER_KEY, OPERATOR, OPERATOR_KEY, CONTEXT];
     let names = ours.iter().chain(api.iter().filter(|_| !tls.external));
     names.map(|name| tls.folder.join(name)).collect()
@@ -124,7 +130,8 @@ impl<'a> CertIssuer<'a> {
             Authority::create(&authority::name(cluster), validity(clock, AUTHORITY_VALID_SECONDS), serial(entropy)?)?;
         write_private(&folder.join(AUTHORITY_KEY), authority.key())?;
         data_dir::write_new(&folder.join(AUTHORITY), 0o644, authority.certificate_pem().as_bytes())?;
-        Ok(Self { authority, folder: folder.to_owned(), clock, entropy })
+        let all = AuthoritySet::parse(authority.certificate_pem(), authority.key())?;
+        Ok(Self { authority, all, folder: folder.to_owned(), clock, entropy })
     }
 
     /// Loads the CA from `folder`.
@@ -135,8 +142,8 @@ impl<'a> CertIssuer<'a> {
         let path = folder.join(AUTHORITY);
         let certificate = bascule_pki::pem::read(&path).map_err(file("read", &path))?;
         let key = PrivateKey::read(&folder.join(AUTHORITY_KEY))?;
-        let authority = Authority::from_pem(&certificate, key, now_unix_s(clock))?;
-        Ok(Self { authority, folder: folder.to_owned(), clock, entropy })
+        let all = AuthoritySet::parse(&certificate, &key)?;
+        Ok(Self { authority: all.active(now_unix_s(clock))?, all, folder: folder.to_owned(), clock, entropy })
     }
 
     /// Issues the certificate that a node presents to its peers.
@@ -155,7 +162,7 @@ impl<'a> CertIssuer<'a> {
         Ok(self.authority.sign(
             request,
             &node::leaf(cluster, node, &[])?,
-            self.leaf_validity()?,
+            self.leaf_validity(&self.authority)?,
             serial(self.entropy)?,
         )?)
     }
@@ -165,14 +172,8 @@ impl<'a> CertIssuer<'a> {
     /// # Errors
     /// Fails if the revocation list cannot be read.
     pub fn export_pem(&self) -> Result<(String, String, String), Error> {
-        let list = own_crl(&self.folder);
-        let list = match bascule_pki::pem::read(&list) {
-            Ok(text) => text,
-            Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
-            Err(error) => return Err(file("read", &list)(error)),
-        };
-        let key = self.authority.key().expose_pem().to_owned();
-        Ok((self.authority.certificate_pem().to_owned(), key, list))
+        let keys = self.all.keys()?.expose_pem().to_owned();
+        Ok((self.all.bundle(), keys, read_optional(&own_crl(&self.folder))?))
     }
 
     /// Issues the server's certificate for `names`.
@@ -201,17 +202,19 @@ impl<'a> CertIssuer<'a> {
     }
 
     /// Returns the validity period for a new certificate, capped at the CA's expiry.
-    fn leaf_validity(&self) -> Result<Validity, Error> {
+    fn leaf_validity(&self, authority: &Authority) -> Result<Validity, Error> {
         let whole = validity(self.clock, LEAF_VALID_SECONDS);
-        let authority = inventory::parse_pem(self.authority.certificate_pem())?;
+        let authority = inventory::parse_pem(authority.certificate_pem())?;
         let until = authority.first().map_or(i64::MAX, |facts| facts.not_after_unix_s);
         Ok(Validity { not_after_unix_s: whole.not_after_unix_s.min(until), ..whole })
     }
 
     fn issue(&self, leaf: &Leaf, (certificate, key): (&str, &str), mode: WriteMode) -> Result<(), Error> {
-        let validity = self.leaf_validity()?;
-        let IssuedCert { certificate_pem, key: secret } =
-            self.authority.issue(leaf, validity, serial(self.entropy)?)?;
+        // Until a CA is retired, some clients may trust no later one.
+        let oldest = matches!(leaf, Leaf::Server(_)).then(|| self.all.valid(now_unix_s(self.clock)).pop()).flatten();
+        let authority = oldest.as_ref().unwrap_or(&self.authority);
+        let validity = self.leaf_validity(authority)?;
+        let IssuedCert { certificate_pem, key: secret } = authority.issue(leaf, validity, serial(self.entropy)?)?;
         let (certificate, key) = (self.folder.join(certificate), self.folder.join(key));
         match mode {
             WriteMode::Create => {
@@ -256,6 +259,17 @@ fn context_of(endpoint: &str, ca: &str, certificate: &str, key: &str) -> String 
 #[must_use]
 pub fn endpoint(name: &str, port: u16) -> String {
     if name.contains(':') { format!("https://[{name}]:{port}") } else { format!("https://{name}:{port}") }
+}
+
+/// Reads a PEM file, or returns an empty string if it does not exist.
+///
+/// # Errors
+/// Fails if the file exists but cannot be read.
+pub fn read_optional(path: &Path) -> Result<String, Error> {
+    match bascule_pki::pem::read(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(String::new()),
+        other => other.map_err(file("read", path)),
+    }
 }
 
 fn staging_path(path: &Path) -> PathBuf {

@@ -11,24 +11,24 @@ use std::sync::Arc;
 
 use bascule_api::peer::v1::{JoinAnswer, JoinRequest};
 use bascule_keyring::node_keys::{FILE_NAME, NodeKeys};
-use bascule_keyring::provider::local::LocalProvider;
+use bascule_keyring::root_keys::RootKeys;
 use bascule_keyring::secret::Secret;
 use bascule_model::ambient::{Clock, Entropy};
 use bascule_model::arn::Scope;
 use bascule_model::name::AccountId;
 use bascule_model::uid::NodeId;
-use bascule_pki::authority::Authority;
+use bascule_pki::authority_set::AuthoritySet;
 use bascule_pki::joining::JoinTls;
 use bascule_pki::peering::PeerTls;
 use bascule_pki::request::certificate_request;
 use bascule_pki::secret::{PrivateKey, write_private};
 use bascule_pki::token::Token;
-use bascule_pki::{TlsSource, inventory, node};
+use bascule_pki::{TlsSource, inventory, node, pem};
 use bascule_replication::limits::FORMAT;
 use bascule_replication::transport::joining::{self, Error as Refusal};
 use bascule_statemachine::level;
 
-use crate::certificates::{self, AUTHORITY, AUTHORITY_KEY, CertIssuer, NODE, NODE_KEY, WriteMode};
+use crate::certificates::{self, AUTHORITY, AUTHORITY_KEY, CertIssuer, NODE, NODE_KEY, PEER_AUTHORITY, WriteMode};
 use crate::config::Settings;
 use crate::data_dir::{self, DataDir, InitState, NodeIdentity};
 use crate::error::{Error, file};
@@ -149,9 +149,10 @@ struct NodeCredentials {
     identity: NodeIdentity,
     certificate: String,
     key: PrivateKey,
-    authority: Authority,
+    authority: AuthoritySet,
+    peer_authority: String,
     revocations: String,
-    root_key: Secret,
+    root: RootKeys,
     wrapped_keys: Vec<u8>,
     members: PeerAddresses,
     level: u32,
@@ -168,13 +169,15 @@ impl NodeCredentials {
     ) -> Result<Self, Error> {
         let refused = |why: &str| Error::NotAdmitted { why: format!("invalid join response: {why}") };
         let identity = identity(settings, number, token, &answer)?;
-        if inventory::fingerprint_sha256(&answer.authority)? != token.authority_sha256() {
+        let mut fingerprints = pem::blocks(&answer.authority).into_iter().flat_map(inventory::fingerprint_sha256);
+        if !fingerprints.any(|fingerprint| fingerprint == token.authority_sha256()) {
             return Err(refused("the CA does not match the token"));
         }
         let clock: Arc<dyn Clock> = Arc::new(System);
         let authority_key = PrivateKey::from_pem(answer.authority_key)?;
         let now_unix_s = i64::try_from(clock.wall().0 / 1_000).unwrap_or(i64::MAX);
-        let authority = Authority::from_pem(&answer.authority, authority_key, now_unix_s)?;
+        let authority = AuthoritySet::parse(&answer.authority, &authority_key)?;
+        authority.active(now_unix_s)?;
         let facts = inventory::parse_pem(&answer.certificate)?;
         let own = node::spiffe_id(token.cluster(), identity.node)?;
         if facts.len() != 1 || facts[0].uris != [own.as_str()] {
@@ -184,15 +187,19 @@ impl NodeCredentials {
         let source = TlsSource::Pem {
             chain: answer.certificate.clone(),
             key: key.clone(),
-            authorities: answer.authority,
+            authorities: authority.bundle(),
             crls: Some(answer.revocations.clone()).filter(|list| !list.is_empty()).into_iter().collect(),
         };
         PeerTls::load(token.cluster(), source, clock)?;
-        let secret =
-            || Secret::from_slice(&answer.root_key).ok_or_else(|| refused("the root key has the wrong length"));
-        check_root_key(&identity, secret()?, &answer.wrapped_keys, entropy)?;
+        let root = match answer.root_key_file.is_empty() {
+            true => Secret::from_slice(&answer.root_key).map(|secret| RootKeys::new(secret, Arc::clone(entropy))),
+            false => RootKeys::parse(&answer.root_key_file, Arc::clone(entropy)),
+        };
+        let root = root.ok_or_else(|| refused("the root key has the wrong length or format"))?;
+        check_root_key(&identity, &root, &answer.wrapped_keys, entropy)?;
         Ok(Self {
-            root_key: secret()?,
+            root,
+            peer_authority: answer.peer_authority,
             identity,
             certificate: answer.certificate,
             key,
@@ -210,14 +217,17 @@ impl NodeCredentials {
         if let Some(above) = settings.root_key.parent().filter(|above| !above.as_os_str().is_empty()) {
             data_dir::create_dir(above)?;
         }
-        let root_key = Secret::new(*self.root_key.expose());
-        let root = LocalProvider::create(&settings.root_key, folder.path(), root_key, Arc::clone(entropy))?;
+        self.root.store(&settings.root_key)?;
+        let root = RootKeys::load(&settings.root_key, folder.path(), Arc::clone(entropy))?;
         data_dir::write_new(&folder.path().join(FILE_NAME), 0o600, &self.wrapped_keys)?;
         NodeKeys::load(folder.path(), self.identity.cluster, &root)?;
         data_dir::create_dir(&settings.tls.folder)?;
         let at = |name: &str| settings.tls.folder.join(name);
-        write_private(&at(AUTHORITY_KEY), self.authority.key())?;
-        data_dir::write_new(&at(AUTHORITY), 0o644, self.authority.certificate_pem().as_bytes())?;
+        write_private(&at(AUTHORITY_KEY), &self.authority.keys()?)?;
+        data_dir::write_new(&at(AUTHORITY), 0o644, self.authority.bundle().as_bytes())?;
+        if !self.peer_authority.is_empty() {
+            data_dir::write_new(&at(PEER_AUTHORITY), 0o644, self.peer_authority.as_bytes())?;
+        }
         if !self.revocations.is_empty() {
             let list = certificates::own_crl(&settings.tls.folder);
             data_dir::write_new(&list, 0o644, self.revocations.as_bytes())?;
@@ -272,7 +282,7 @@ fn identity(
 /// nothing behind.
 fn check_root_key(
     identity: &NodeIdentity,
-    root_key: Secret,
+    root: &RootKeys,
     wrapped: &[u8],
     entropy: &Arc<dyn Entropy>,
 ) -> Result<(), Error> {
@@ -280,9 +290,8 @@ fn check_root_key(
     entropy.fill(&mut drawn)?;
     let place = std::env::temp_dir().join(format!("basculed-join-{:016x}", u64::from_be_bytes(drawn)));
     data_dir::create_dir(&place)?;
-    let root = LocalProvider::new(root_key, Arc::clone(entropy));
     let tried = data_dir::write_new(&place.join(FILE_NAME), 0o600, wrapped)
-        .and_then(|()| NodeKeys::load(&place, identity.cluster, &root).map(drop).map_err(Error::Keys));
+        .and_then(|()| NodeKeys::load(&place, identity.cluster, root).map(drop).map_err(Error::Keys));
     fs::remove_dir_all(&place).map_err(file("removed", &place))?;
     tried
 }

@@ -64,6 +64,7 @@ mod peer_setup;
 mod readiness;
 mod renewal;
 mod revocations;
+mod rotation;
 mod run;
 mod runtimes;
 mod signals;

@@ -13,6 +13,7 @@ use tokio::sync::{oneshot, watch};
 use bascule_delivery::leader_queries::{self, LocalQueries};
 use bascule_delivery::leadership::Leadership;
 use bascule_delivery::service::{self, Service};
+use bascule_ingress::key_status::KeyStatus;
 use bascule_ingress::listener::{ConnectionLimits, grpc};
 use bascule_ingress::services::Services;
 use bascule_ingress::stack::{self, Stack};
@@ -34,7 +35,6 @@ use crate::admission::JoinHandler;
 use crate::base_services::BaseServices;
 use crate::bootstrap::Bootstrap;
 use crate::cert_watcher::CertWatcher;
-use crate::certificates::AUTHORITY;
 use crate::cluster_init;
 use crate::config::Settings;
 use crate::data_dir::{self, DataDir, InitState};
@@ -44,6 +44,7 @@ use crate::limits::{EARLY_API_AFTER_MS, PEERS_POLL_MS};
 use crate::peer_addresses;
 use crate::peer_setup::PeerSetup;
 use crate::revocations::{RevocationEnforcer, RevocationStatus};
+use crate::rotation::{self, files::RotatedFiles};
 use crate::runtimes::Runtimes;
 use crate::space::watch::SpaceMonitor;
 use crate::system::Env;
@@ -166,8 +167,8 @@ impl BaseServices {
             ask,
             put: Arc::new(put),
             peer: peer_setup.peer_address,
-            authority: peer_setup.authority,
-            peer_tls: peer_setup.tls.as_ref().map(|tls| Arc::clone(tls.material())),
+            key_status: KeyStatus::new(Arc::clone(&air.clock)),
+            peer_tls: peer_setup.tls,
             leads,
         })
     }
@@ -202,6 +203,7 @@ impl RunningNode {
         let services = BaseServices::start(settings, folder, (bootstrap, databases), env, meter, runtimes).await?;
         telemetry::groups::watch(meter, &services.groups);
         bootstrap.key_providers.start(meter, &*runtimes.tasks());
+        let rotated = RotatedFiles::open(settings, bootstrap, &services, env)?;
         let enforcer = enforce_revocations(settings, bootstrap, &services, env, runtimes);
         watch_disk_space(settings, databases, &services, env, meter, runtimes);
         let open_api = async || {
@@ -233,6 +235,7 @@ impl RunningNode {
         // Certificates that were revoked while this node was down must be rejected before the view authorizes calls.
         enforcer.apply();
         services.view_store.freshness().confirmed(confirmed);
+        rotation::start(rotated, bootstrap, &services, meter, runtimes.tasks());
         flag_first_peer(folder, &services.groups, runtimes);
         let recorder = peer_addresses::keep_current(folder.path().to_owned(), Arc::downgrade(&services.view_store));
         runtimes.tasks().spawn(TaskKind::Maintenance, Box::pin(recorder));
@@ -331,9 +334,10 @@ fn enforce_revocations(
     let folder = settings.tls.folder.clone();
     let enforcer = Arc::new(RevocationEnforcer {
         view_store: Arc::clone(&services.view_store),
-        listeners: std::iter::once(callers).chain(services.peer_tls.clone()).collect(),
-        // The cluster CA may be absent if the API uses external certificates.
-        authority: bascule_pki::pem::read(folder.join(AUTHORITY)).unwrap_or_default(),
+        listeners: std::iter::once(callers)
+            .chain(services.peer_tls.iter().map(|tls| Arc::clone(tls.material())))
+            .collect(),
+        key_status: Arc::clone(&services.key_status),
         folder,
         propose: Arc::clone(&services.groups) as _,
         account: bootstrap.identity.scope.account().number(),
@@ -360,7 +364,7 @@ fn serve_peers(
         identity: bootstrap.identity.clone(),
         data: settings.node.data.clone(),
         root_key: settings.root_key.clone(),
-        folder: settings.tls.folder.clone(),
+        renewal: Arc::clone(&bootstrap.renewal),
         groups: Arc::clone(groups),
         view_store: Arc::clone(view_store),
         spawn: runtimes.groups(),
@@ -464,15 +468,15 @@ fn serve_api(
         crypto: Arc::clone(&bootstrap.payload_crypto),
         propose: Arc::clone(&services.groups) as _,
         ask: Arc::clone(&services.ask),
-        handles: Arc::clone(&bootstrap.handles),
-        sessions: Arc::clone(&bootstrap.sessions),
+        handles: Arc::clone(&bootstrap.keys.handles),
+        sessions: Arc::clone(&bootstrap.keys.sessions),
         clock: Arc::clone(&env.clock),
         spawn: runtimes.tasks(),
         nodes: Arc::clone(&services.groups) as _,
-        authority: services.authority,
+        key_status: Arc::clone(&services.key_status),
         expiring_certs: Arc::clone(bootstrap.renewal.expiring()),
     };
-    let (tls, sessions) = (Arc::clone(&bootstrap.tls), Arc::clone(&bootstrap.sessions));
+    let (tls, sessions) = (Arc::clone(&bootstrap.tls), Arc::clone(&bootstrap.keys.sessions));
     let stack = Arc::new(Stack::new(
         &admission,
         tls,

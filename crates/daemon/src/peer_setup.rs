@@ -8,8 +8,8 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 
 use bascule_model::uid::NodeId;
+use bascule_pki::TlsSource;
 use bascule_pki::peering::PeerTls;
-use bascule_pki::{TlsSource, inventory};
 use bascule_replication::groups::Groups;
 use bascule_replication::no_peers::NoPeers;
 use bascule_replication::peers::{KeyFileHandler, Peers};
@@ -18,10 +18,11 @@ use bascule_replication::transport::connections::{self, PeerConnections, PeerDir
 use bascule_replication::transport::service::{Options, Service};
 use bascule_routing::view_store::ViewStore;
 
-use crate::certificates::{self, AUTHORITY, NODE, NODE_KEY};
+use crate::certificates::{self, AUTHORITY, NODE, NODE_KEY, PEER_AUTHORITY};
 use crate::config::Settings;
+use crate::config::settings::TlsConfig;
 use crate::data_dir::NodeIdentity;
-use crate::error::{Error, file};
+use crate::error::Error;
 use crate::runtimes::Runtimes;
 use crate::system::Env;
 
@@ -37,8 +38,6 @@ pub struct PeerSetup {
     pub key_files: Option<Arc<dyn KeyFileHandler>>,
     /// The certificates for peer connections.
     pub tls: Option<Arc<PeerTls>>,
-    /// The SHA-256 fingerprint of the cluster CA certificate, which join tokens include.
-    pub authority: Option<[u8; 32]>,
     socket: Option<TcpListener>,
     directory: Arc<PeerAddressBook>,
 }
@@ -83,14 +82,14 @@ impl PeerDirectory for PeerAddressBook {
 }
 
 /// Returns the certificate files for peer connections, which always use the cluster CA.
-pub fn source(settings: &Settings) -> TlsSource {
-    let at = |name: &str| settings.tls.folder.join(name);
+pub fn source(tls: &TlsConfig) -> TlsSource {
+    let at = |name: &str| tls.folder.join(name);
     TlsSource::Files {
         chain: at(NODE),
         key: at(NODE_KEY),
-        authorities: at(AUTHORITY),
+        authorities: at(if at(PEER_AUTHORITY).symlink_metadata().is_ok() { PEER_AUTHORITY } else { AUTHORITY }),
         crls: Vec::new(),
-        own_crl: Some(certificates::own_crl(&settings.tls.folder)),
+        own_crl: Some(certificates::own_crl(&tls.folder)),
     }
 }
 
@@ -115,16 +114,12 @@ impl PeerSetup {
                 connections: None,
                 key_files: None,
                 tls: None,
-                authority: None,
                 socket: None,
                 directory: places,
             });
         };
         let clock = Arc::clone(&env.clock);
-        let tls = Arc::new(PeerTls::load(identity.cluster, source(settings), clock)?);
-        let path = settings.tls.folder.join(AUTHORITY);
-        let text = bascule_pki::pem::read(&path).map_err(file("read", &path))?;
-        let authority = Some(inventory::fingerprint_sha256(&text)?);
+        let tls = Arc::new(PeerTls::load(identity.cluster, source(&settings.tls), clock)?);
         let failed = |source| Error::Socket { key: "listen.peer", address, source };
         // Bind on the Raft runtime so that load on other services cannot delay heartbeats.
         let bound = runtimes.raft.spawn(async move { TcpListener::bind(address).await });
@@ -145,7 +140,6 @@ impl PeerSetup {
             key_files: None,
             peers,
             tls: Some(tls),
-            authority,
             socket: Some(socket),
             directory: places,
         })

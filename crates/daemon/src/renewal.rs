@@ -4,7 +4,7 @@
 //! Out: new files, which listeners reload automatically; failures in the log, the metrics and the cluster status.
 //! Never: requires a restart or blocks a client.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::oneshot;
@@ -22,6 +22,7 @@ use crate::system::Env;
 /// The certificate renewal service of one node.
 pub struct RenewalService {
     tls: Mutex<TlsConfig>,
+    files: Mutex<()>,
     identity: NodeIdentity,
     env: Env,
     endings: Arc<ExpiryTracker>,
@@ -34,7 +35,7 @@ impl RenewalService {
     #[must_use]
     pub fn new(tls: TlsConfig, identity: NodeIdentity, env: Env) -> Arc<Self> {
         let endings = ExpiryTracker::new(Arc::clone(&env.clock));
-        Arc::new(Self { tls: Mutex::new(tls), identity, env, endings, last: Mutex::default() })
+        Arc::new(Self { tls: Mutex::new(tls), files: Mutex::default(), identity, env, endings, last: Mutex::default() })
     }
 
     /// Returns the tracker of expiring certificates that are not renewed automatically.
@@ -48,9 +49,15 @@ impl RenewalService {
         *self.tls.lock().unwrap_or_else(PoisonError::into_inner) = tls;
     }
 
+    /// Keeps other threads from changing the node's certificates and keys, and returns the TLS settings. May block.
+    pub fn lock_files(&self) -> (MutexGuard<'_, ()>, TlsConfig) {
+        let lock = self.files.lock().unwrap_or_else(PoisonError::into_inner);
+        (lock, self.tls.lock().unwrap_or_else(PoisonError::into_inner).clone())
+    }
+
     /// Renews the certificates that are due. Performs blocking file I/O.
     pub fn renew_due(&self) {
-        let tls = self.tls.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let (_lock, tls) = self.lock_files();
         let revoked = revoke::read(&tls.folder).ok().flatten().map(|list| list.revoked).unwrap_or_default();
         let Env { clock, entropy } = &self.env;
         let (cluster, node) = (self.identity.cluster, self.identity.node);

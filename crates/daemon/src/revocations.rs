@@ -15,6 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
+use bascule_ingress::key_status::KeyStatus;
 use bascule_model::ambient::{Clock, Entropy, Spawn, TaskKind};
 use bascule_pki::RevokedSerials;
 use bascule_pki::limits::SERIAL_MAX_BYTES;
@@ -46,8 +47,8 @@ pub struct RevocationEnforcer {
     pub view_store: Arc<ViewStore>,
     /// The TLS configurations of the API and peer listeners.
     pub listeners: Vec<Arc<ServerTls>>,
-    /// The cluster CA certificate, as PEM.
-    pub authority: String,
+    /// Provides the cluster CAs.
+    pub key_status: Arc<KeyStatus>,
     /// The directory that contains the revocation list.
     pub folder: PathBuf,
     /// Proposes to the control group.
@@ -163,7 +164,9 @@ impl RevocationEnforcer {
 
     fn refuse(&self, revocations: &Revocations) {
         let serials = revocations.iter().map(|(serial, _)| serial.to_vec());
-        match RevokedSerials::by(&self.authority, serials) {
+        let keys = self.key_status.summary();
+        let bundle: String = keys.authorities.iter().map(|authority| authority.certificate.as_str()).collect();
+        match RevokedSerials::by(&bundle, serials) {
             Ok(revoked) => self.listeners.iter().for_each(|tls| tls.set_revoked(revoked.clone())),
             // A missing cluster CA is harmless while nothing is revoked.
             Err(_) if revocations.is_empty() => {}
@@ -183,9 +186,12 @@ impl RevocationEnforcer {
     async fn follow(&self) {
         let mut changes = self.view_store.changes();
         let mut applied = Revocations::default();
+        let mut keys = self.key_status.summary();
         loop {
             let now = self.view_store.current().revocations.clone();
-            if !now.is_same(&applied) {
+            let keys_now = self.key_status.summary();
+            if !now.is_same(&applied) || !Arc::ptr_eq(&keys_now, &keys) {
+                keys = keys_now;
                 self.refuse(&now);
                 if now.len() > applied.len() {
                     tracing::info!(revoked = now.len(), "applied new certificate revocations");

@@ -9,6 +9,7 @@
 pub mod cert_expiry;
 mod errors;
 mod handlers;
+pub mod key_status;
 pub mod limits;
 pub mod listener;
 pub mod operation;

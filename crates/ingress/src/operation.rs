@@ -116,6 +116,9 @@ operations! {
     ResumeUpgrade "bascule:ResumeUpgrade" changes;
     RevokeCertificate "bascule:RevokeCertificate" changes;
     ListRevokedCertificates "bascule:ListRevokedCertificates" reads;
+    StartRotation "bascule:StartRotation" changes;
+    DescribeRotation "bascule:DescribeRotation" reads;
+    RetireOldKeys "bascule:RetireOldKeys" changes;
     CreateUser "iam:CreateUser" changes;
     GetUser "iam:GetUser" reads;
     ListUsers "iam:ListUsers" reads;

@@ -23,6 +23,7 @@ use bascule_api::status::Refusal;
 use bascule_api::v1::PolicyWarning;
 
 use crate::cert_expiry::ExpiryTracker;
+use crate::key_status::KeyStatus;
 use crate::limits::CONFLICTS_LIMIT_COUNT;
 use crate::stack::Authorized;
 use crate::{errors, warnings};
@@ -50,8 +51,8 @@ pub struct Services {
     pub spawn: Arc<dyn Spawn>,
     /// Reports the status of nodes and groups.
     pub nodes: Arc<dyn Nodes>,
-    /// SHA-256 of the CA certificate that verifies peers, if this node has one.
-    pub authority: Option<[u8; 32]>,
+    /// Describes this node's root key and CAs.
+    pub key_status: Arc<KeyStatus>,
     /// Tracks certificates that expire soon.
     pub expiring_certs: Arc<ExpiryTracker>,
 }

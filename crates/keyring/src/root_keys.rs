@@ -103,6 +103,9 @@ impl RootKeys {
     /// Fails if the file is full or cannot be replaced. It is never left partly written.
     pub fn append(self, key: Arc<LocalProvider>, path: &Path) -> Result<Self, Error> {
         if self.0.read().find(key.id).is_some() {
+            // An operator's edit may not be on disk yet. Some read-only file systems refuse to sync.
+            let _ = std::fs::File::open(path).and_then(|file| file.sync_all());
+            let _ = local::sync_folder(local::parent(&local::canonical(path)?));
             return Ok(self);
         }
         if self.0.read().all.len() >= ROOT_KEYS_LIMIT_KEYS {

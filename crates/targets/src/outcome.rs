@@ -125,6 +125,7 @@ mod tests {
             placement: ControlIndex(0),
             level: 0,
             level_build: String::new(),
+            rotation: Default::default(),
         }));
         for (region, message) in [
             ("eu-west-1", "the target's ARN says eu-west-1, but this cluster is in us-east-1. Correct the ARN"),

@@ -21,7 +21,7 @@ use super::{operations, raw};
 
 const PUT: &str = "bascule.v1.Events/PutEvents";
 /// Operations whose requests have no string field that could be invalid.
-const TEXTLESS: [&str; 9] = [
+const TEXTLESS: &[&str] = &[
     "bascule.admin.v1.Certificates/ListRevokedCertificates",
     "bascule.admin.v1.Cluster/DescribeCluster",
     "bascule.admin.v1.Cluster/FinishUpgrade",
@@ -29,6 +29,7 @@ const TEXTLESS: [&str; 9] = [
     "bascule.admin.v1.Cluster/ListJoinTokens",
     "bascule.admin.v1.Cluster/ResumeUpgrade",
     "bascule.admin.v1.Quotas/DescribeQuotas",
+    "bascule.admin.v1.Rotation/DescribeRotation",
     "bascule.iam.v1.Organizations/DescribeOrganization",
     "bascule.iam.v1.Sessions/GetCallerIdentity",
 ];

@@ -81,6 +81,7 @@ const OPERATIONS: &[(&str, &[&str])] = &[
     ("bascule.admin.v1.Deliveries", &["DescribeDelivery"]),
     ("bascule.admin.v1.Quotas", &["DescribeQuotas", "UpdateQuotas"]),
     ("bascule.admin.v1.Certificates", &["RevokeCertificate", "ListRevokedCertificates"]),
+    ("bascule.admin.v1.Rotation", &["StartRotation", "DescribeRotation", "RetireOldKeys"]),
     (
         "bascule.admin.v1.Cluster",
         &[

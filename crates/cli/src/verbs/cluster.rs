@@ -1,4 +1,4 @@
-//! `bascule cluster`: init, join, status, members, token, drain, resume, restart, upgrade, remove, replace.
+//! `bascule cluster`: init, join, status, members, token, drain, resume, restart, upgrade, remove, replace, rotation.
 //!
 //! In: ids of nodes and tokens.
 //! Out: the cluster's status, and the replica moves that a change causes.
@@ -19,15 +19,18 @@ pub mod drain;
 pub mod offline;
 pub mod replace;
 pub mod restart;
+pub mod rotation;
 pub mod token;
 pub mod upgrade;
 
 /// Cleanup instructions shown after removing or replacing a node, which does not erase its own keys.
-const CLEANUP_NOTICE: [&str; 4] = [
+const CLEANUP_NOTICE: [&str; 6] = [
     "once the node is removed, the other nodes reject its certificate and close its connections within seconds",
-    "its machine still holds the cluster's root key and CA key, and removing a node does not rotate them:",
-    "  1. destroy the removed node's data folder, `keys.root` and `tls.folder`, but not those of its replacement",
-    "  2. if the keys may have been copied, see docs/troubleshooting.md#node-removed",
+    "the cluster then rotates its root key and CA, unless it is still at feature level 0:",
+    "  1. wait for that with `bascule cluster rotation status --wait 600`",
+    "  2. save `keys.root` again: older copies do not open new data or new backups",
+    "  3. destroy the removed node's data folder, keys and `tls.folder`, but not those of its replacement",
+    "  4. its files can pass as a client until you retire the old keys: see docs/troubleshooting.md#node-removed",
 ];
 
 /// Returns the cleanup instructions for a removed node.
@@ -63,6 +66,9 @@ pub enum Verb {
     Upgrade(upgrade::Verb),
     /// Replace a node with another and wait until its replicas have moved; without `--yes`, only show the plan
     Replace(replace::Replace),
+    /// Replace the root key, the cluster CA or the node certificates while the cluster runs
+    #[command(subcommand)]
+    Rotation(rotation::Verb),
 }
 
 /// Which nodes to list.
@@ -121,6 +127,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         }
         Verb::Restart(it) => Box::pin(restart::run(it, ctx)).await,
         Verb::Upgrade(verb) => upgrade::run(verb, &ctx.connector.connect().await?).await,
+        Verb::Rotation(verb) => Box::pin(rotation::run(verb, ctx)).await,
         Verb::Remove(it) => remove(it, &ctx.connector.connect().await?).await,
         Verb::Replace(it) => {
             let client = ctx.connector.connect().await?;

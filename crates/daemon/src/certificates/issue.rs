@@ -94,7 +94,7 @@ pub fn issue(
     data_dir::create_dir(&request.out)?;
     write_private(&at(KEY), &key)?;
     data_dir::write_new(&at(CERTIFICATE), 0o644, certificate_pem.as_bytes())?;
-    data_dir::write_new(&at(AUTHORITY), 0o644, issuer.authority.certificate_pem().as_bytes())?;
+    data_dir::write_new(&at(AUTHORITY), 0o644, issuer.all.bundle().as_bytes())?;
     let host = settings.tls.names.first().map_or("localhost", String::as_str);
     let endpoint = request.endpoint.clone().unwrap_or_else(|| endpoint(host, settings.listen.grpc.port()));
     let context = context_of(&endpoint, AUTHORITY, CERTIFICATE, KEY);

@@ -11,6 +11,7 @@ use bascule_model::ambient::{Clock, Entropy};
 use bascule_model::id::ClusterId;
 use bascule_model::time::Millis;
 use bascule_model::uid::NodeId;
+use bascule_pki::authority::is_of_cluster;
 use bascule_pki::inventory::{self, CertInfo, Issuance};
 use bascule_pki::secret::{self, PrivateKey};
 use bascule_pki::spiffe::SpiffeId;
@@ -103,11 +104,11 @@ impl CertRenewer<'_> {
     /// Checks each certificate and renews those that are due. `is_revoked` takes a serial number.
     pub fn renew_due(&self, is_revoked: impl Fn(&[u8]) -> bool) -> RenewalReport {
         let mut report = RenewalReport::default();
-        let Ok(Some((authority, facts))) = self.read(AUTHORITY) else { return report };
+        let Some(facts) = self.oldest_authority() else { return report };
         report.kept.push(CertStatus {
             purpose: CertPurpose::Authority,
             identity: facts.subject.clone(),
-            serial: authority.serial,
+            serial: facts.serial,
             until_unix_s: facts.not_after_unix_s,
             // The CA is never renewed automatically, because a new CA must be distributed to everything that trusts it.
             failure: None,
@@ -123,7 +124,7 @@ impl CertRenewer<'_> {
             };
             let due = is_due(&facts, now_unix_s(self.clock)) || self.is_half_renewed(certificate, key);
             // Certificates from another CA must be renewed by that CA.
-            if due && issuance.issuer == report.kept[0].identity {
+            if due && (issuance.issuer == report.kept[0].identity || is_of_cluster(self.cluster, &issuance.issuer)) {
                 match self.renew(purpose, &kept.identity, is_revoked(&kept.serial)) {
                     Ok(()) => {
                         report.renewed.push(purpose);
@@ -138,6 +139,12 @@ impl CertRenewer<'_> {
         }
         self.sign_list(&mut report);
         report
+    }
+
+    /// Returns the CA that expires first. Clients depend on it until it is retired.
+    fn oldest_authority(&self) -> Option<CertInfo> {
+        let all = inventory::parse_pem(&bascule_pki::pem::read(self.tls.folder.join(AUTHORITY)).ok()?).ok()?;
+        all.iter().rfind(|facts| is_of_cluster(self.cluster, &facts.subject)).or(all.first()).cloned()
     }
 
     /// Re-signs the revocation list before it expires. A current list is required when `tls.crls` is set.

@@ -10,6 +10,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use bascule_model::ambient::{Clock, Entropy};
+use bascule_pki::authority::Authority;
 use bascule_pki::inventory::{self, CrlInfo};
 use bascule_pki::revoked::{hex, normalize_serial, parse_serial};
 
@@ -75,8 +76,9 @@ fn read_certificate(path: &Path, own: &Path) -> Result<Vec<u8>, Error> {
     }
     let issuance = inventory::issuance(&text)?;
     let own = bascule_pki::pem::read(own).map_err(file("read", own))?;
-    let own = inventory::parse_pem(&own)?.into_iter().next().map(|facts| facts.subject).unwrap_or_default();
-    if issuance.issuer != own {
+    let own = inventory::parse_pem(&own)?;
+    if own.iter().all(|facts| facts.subject != issuance.issuer) {
+        let own = own.first().map_or("", |facts| facts.subject.as_str());
         let why = format!(
             "was issued by `{}`, not by the cluster CA (`{own}`): revoke it at its issuer, and add the \
              issuer's revocation list to `tls.crls`",
@@ -144,7 +146,9 @@ impl CertIssuer<'_> {
             return Ok(Some(CrlState { added, serials, due_unix_s }));
         }
         let span = validity(self.clock, LIST_VALID_SECONDS);
-        let pem = self.authority.revocation_list(&revoked, number.saturating_add(1), span)?;
+        // Each CA signs the same entries, because with `tls.crls` every CA needs a list.
+        let sign = |authority: &Authority| authority.revocation_list(&revoked, number.saturating_add(1), span);
+        let pem = self.all.valid(now_unix_s(self.clock)).iter().map(sign).collect::<Result<String, _>>()?;
         let path = own_crl(&self.folder);
         data_dir::replace(&path, &staging_path(&path), pem.as_bytes()).map_err(file("written", &path))?;
         Ok(Some(CrlState { added, serials, due_unix_s: due(span.not_after_unix_s) }))
@@ -164,12 +168,11 @@ const NO_LOCKS: [i32; 2] = [9, 37];
 /// Locks out other writers of the list until the returned file is dropped. Continues without a lock if the file system
 /// does not support locking.
 fn lock(folder: &Path) -> Result<File, Error> {
-    let path = folder.join(AUTHORITY);
-    let opened = File::open(&path).map_err(file("read", &path))?;
+    let opened = File::open(folder).map_err(file("read", folder))?;
     match opened.lock() {
         Err(error) if error.kind() == ErrorKind::Unsupported => Ok(opened),
         Err(error) if error.raw_os_error().is_some_and(|number| NO_LOCKS.contains(&number)) => Ok(opened),
-        Err(error) => Err(file("locked", &path)(error)),
+        Err(error) => Err(file("locked", folder)(error)),
         Ok(()) => Ok(opened),
     }
 }

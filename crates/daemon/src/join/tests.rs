@@ -11,8 +11,9 @@ use bascule_api::peer::v1::{
     AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer,
     ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
+use bascule_keyring::provider::local::LocalProvider;
 use bascule_model::ambient::PortFuture;
-use bascule_pki::authority::Validity;
+use bascule_pki::authority::{Authority, Validity};
 use bascule_replication::peers::{AskResult, ControlResult, PeerError, PeerStream, Peers, ShardProposal, ShardResult};
 use bascule_replication::transport::admission::{self, Admission};
 use bascule_replication::transport::service::{Options, Service};
@@ -153,6 +154,8 @@ impl FakeAdmission {
             root_key: root.secret().expose().to_vec().into(),
             wrapped_keys: fs::read(data.join(FILE_NAME)).unwrap().into(),
             members: Vec::new(),
+            root_key_file: Default::default(),
+            peer_authority: String::new(),
             level: 0,
         };
         (self.change)(&mut answer);

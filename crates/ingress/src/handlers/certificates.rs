@@ -101,7 +101,7 @@ impl ApiService {
             return Err(Refusal::new(Reason::FeatureNotReady, message));
         }
         let own = authority::subject(id);
-        if let Some(issuer) = issuer.filter(|issuer| *issuer != own) {
+        if let Some(issuer) = issuer.filter(|issuer| !authority::is_of_cluster(id, issuer)) {
             let reason = format!(
                 "it was not issued by the cluster CA (`{own}`): revoke it at the CA that issued it, and add \
                  that CA's revocation list to `tls.crls`"

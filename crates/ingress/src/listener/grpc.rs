@@ -23,6 +23,7 @@ use bascule_pki::server::ServerTls;
 
 use crate::cert_expiry::ExpiryTracker;
 use crate::handlers::ApiService;
+use crate::key_status::KeyStatus;
 use crate::limits::{
     ACCEPT_PAUSE_MS, ARRIVAL_LIMIT_MS, CONNECTION_LIMIT_RESETS_LOCAL, CONNECTION_LIMIT_RESETS_PENDING,
     CONNECTION_LIMIT_STREAMS, CONNECTION_WINDOW_BYTES, HANDSHAKE_LIMIT_MS, HEADERS_LIMIT_BYTES, KEEPALIVE_INTERVAL_MS,
@@ -117,6 +118,7 @@ pub async fn serve(options: ListenerOptions, mut stop: watch::Receiver<bool>) ->
         connections: Arc::clone(&connections),
         serve_connection: Arc::new(serve_connection),
         expiring_certs: Arc::clone(&services.expiring_certs),
+        key_status: Arc::clone(&services.key_status),
         spawn,
         stop: stop.clone(),
     };
@@ -161,6 +163,7 @@ struct ClientAcceptor {
     connections: Arc<ConnectionTracker>,
     serve_connection: Arc<ServeConnection>,
     expiring_certs: Arc<ExpiryTracker>,
+    key_status: Arc<KeyStatus>,
     spawn: Arc<dyn Spawn>,
     stop: watch::Receiver<bool>,
 }
@@ -190,6 +193,7 @@ impl ClientAcceptor {
         };
         let (tls, connections, serve_connection) =
             (Arc::clone(&self.tls), Arc::clone(&self.connections), Arc::clone(&self.serve_connection));
+        let key_status = Arc::clone(&self.key_status);
         let (expiring_certs, mut stop) = (Arc::clone(&self.expiring_certs), self.stop.clone());
         let handshake = async move {
             // Responses are small, so send them without delay.
@@ -201,6 +205,7 @@ impl ClientAcceptor {
             match shaken {
                 Ok((stream, peer)) => {
                     expiring_certs.observe_client(&peer);
+                    key_status.observe_client(&peer);
                     let (secured, gone) = ClientTlsConnection::new(stream, from, Arc::new(peer), slot, connections);
                     let drain = secured.drain_signal().clone();
                     serve_connection(secured, gone, &drain).await;

@@ -16,6 +16,7 @@ use bascule_pki::server::ServerTls;
 use bascule_pki::stream::TlsStream;
 
 use crate::cert_expiry::ExpiryTracker;
+use crate::key_status::KeyStatus;
 use crate::limits::{ACCEPT_PAUSE_MS, HANDSHAKE_LIMIT_MS};
 use crate::listener::connections::{ClientSlot, ConnectionTracker};
 use crate::listener::grpc::ListenerOptions;
@@ -33,6 +34,7 @@ pub async fn serve(options: ListenerOptions, handler: HttpHandler, mut stop: wat
         tls: Arc::clone(&tls),
         connections: Arc::clone(&connections),
         expiring_certs: services.expiring_certs,
+        key_status: services.key_status,
         handler,
         stop: stop.clone(),
         _alive: alive,
@@ -71,6 +73,7 @@ struct HttpsAcceptor {
     tls: Arc<ServerTls>,
     connections: Arc<ConnectionTracker>,
     expiring_certs: Arc<ExpiryTracker>,
+    key_status: Arc<KeyStatus>,
     handler: HttpHandler,
     stop: watch::Receiver<bool>,
     /// Dropped after the accept loop and the last connection.
@@ -94,6 +97,7 @@ impl HttpsAcceptor {
                 return;
             }
         };
+        let peer = peer.inspect(|peer| self.key_status.observe_client(peer));
         let live = slot.establish(peer.inspect(|peer| self.expiring_certs.observe_client(peer)).map(Arc::new));
         // Only HTTP/2 frames are tracked there.
         live.unfinished_ms.store(0, Ordering::Relaxed);

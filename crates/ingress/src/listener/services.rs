@@ -205,6 +205,11 @@ services! {
         revoke_certificate RevokeCertificateRequest RevokeCertificateResponse;
         list_revoked_certificates ListRevokedCertificatesRequest ListRevokedCertificatesResponse;
     }
+    admin::rotation_server::Rotation RotationServer {
+        start_rotation StartRotationRequest StartRotationResponse;
+        describe_rotation DescribeRotationRequest DescribeRotationResponse;
+        retire_old_keys RetireOldKeysRequest RetireOldKeysResponse;
+    }
     iam::users_server::Users UsersServer {
         create_user CreateUserRequest CreateUserResponse;
         get_user GetUserRequest GetUserResponse;

@@ -112,6 +112,11 @@ impl Authorized {
         Ok(self)
     }
 
+    /// Returns the DER-encoded name of the CA that issued the caller's certificate.
+    pub(crate) fn certificate_issuer(&self) -> Option<&[u8]> {
+        self.authenticated.call().client().peer.as_ref().map(|peer| peer.issuer())
+    }
+
     /// Whether this node accepts client certificates issued by the cluster CA.
     pub(crate) fn covers_own_authority(&self) -> bool {
         self.authority.tls().trusts_revoking_authority()

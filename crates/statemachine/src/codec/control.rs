@@ -14,6 +14,7 @@ mod organization;
 mod policies;
 mod principals;
 mod resources;
+pub mod rotation;
 pub mod rows;
 
 use std::fmt;

@@ -50,6 +50,7 @@ pub(super) fn init(
         level: init.level,
         level_build: String::new(),
         revoked_count: 0,
+        rotation: None,
     };
     let default =
         wire::Bus { name: BusName::DEFAULT.to_owned(), data_key: init.data_key.clone(), ..wire::Bus::default() };

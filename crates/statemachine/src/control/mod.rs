@@ -33,6 +33,7 @@ mod request;
 mod resource;
 mod resource_policy;
 mod role;
+mod rotation;
 mod rule;
 pub mod state;
 mod tag;
@@ -238,7 +239,8 @@ fn perform(ctx: &mut CommandContext<'_, '_>, kind: &Kind, initialised: bool) -> 
         Kind::AdmitNode(admit) => join::admit(ctx, admit),
         Kind::AdmitFirst(first) => membership::first(ctx, first),
         Kind::AnnounceNode(announce) => membership::announce(ctx, announce),
-        Kind::ChangeNode(change) => membership::change(ctx, change),
+        Kind::ChangeNode(change) => rotation::change_node(ctx, change),
+        Kind::Rotate(rotate) => rotation::apply(ctx, rotate),
         Kind::Assign(assign) => assignment::assign(ctx, assign),
         Kind::ChangeKey(change) => encryption_key::change(ctx, change),
         Kind::SetDataKey(set) => data_key::set(ctx, set),

@@ -8,6 +8,7 @@ use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, GroupId, NodeId};
 
 use crate::codec::CodecError;
+use crate::codec::control::rotation::RotationState;
 use crate::codec::control::rows::{MetaRow, NodeRow};
 use crate::codec::control::{NodeFacts, NodeState};
 use crate::control::{Error, state};
@@ -33,6 +34,8 @@ pub struct Cluster {
     pub level: u32,
     /// The build that last raised the feature level.
     pub level_build: String,
+    /// The running or last rotation of the cluster's keys.
+    pub rotation: RotationState,
 }
 
 impl Cluster {
@@ -49,6 +52,7 @@ impl Cluster {
             placement: ControlIndex(row.placement_at),
             level: row.level,
             level_build: row.level_build.clone(),
+            rotation: row.rotation.as_deref().cloned().unwrap_or_default(),
         })
     }
 }

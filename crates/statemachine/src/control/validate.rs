@@ -29,6 +29,7 @@ pub(crate) fn is_known(command: &Command) -> bool {
         Kind::DeletePolicyVersion(version) | Kind::SetDefaultPolicyVersion(version) => policy(version.policy.as_ref()),
         Kind::PutResourcePolicy(put) => resource(put.resource.as_ref()),
         Kind::DeleteResourcePolicy(name) => resource(Some(name)),
+        Kind::Rotate(rotate) => rotate.action.is_some(),
         Kind::ChangeNode(change) => NodeState::try_from(change.state).is_ok(),
         Kind::ChangeKey(command) => command.change.is_some(),
         Kind::SetDataKey(command) => command.owner.is_some(),

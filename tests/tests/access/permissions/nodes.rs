@@ -2,9 +2,10 @@
 //! error.
 
 use bascule_api::admin::v1::{
-    CanStopNodeRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest, DrainNodeRequest,
-    FinishUpgradeRequest, HoldUpgradeRequest, ListJoinTokensRequest, ListNodesRequest, ListRevokedCertificatesRequest,
-    RemoveNodeRequest, ResumeNodeRequest, ResumeUpgradeRequest, RevokeCertificateRequest,
+    CanStopNodeRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
+    DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest, HoldUpgradeRequest, ListJoinTokensRequest,
+    ListNodesRequest, ListRevokedCertificatesRequest, RemoveNodeRequest, ResumeNodeRequest, ResumeUpgradeRequest,
+    RetireOldKeysRequest, RevokeCertificateRequest, StartRotationRequest,
 };
 use bascule_tests::Outcome;
 use bascule_tests::client::Client;
@@ -84,7 +85,7 @@ pub fn rows(id: &str) -> Vec<Row> {
         row("bascule.admin.v1.Cluster/HoldUpgrade", &HoldUpgradeRequest {}, &[("bascule:HoldUpgrade", cluster)]),
         row("bascule.admin.v1.Cluster/ResumeUpgrade", &ResumeUpgradeRequest {}, &[("bascule:ResumeUpgrade", cluster)]),
     ];
-    nodes.into_iter().chain(certificates(cluster)).collect()
+    nodes.into_iter().chain(certificates(cluster)).chain(rotation(cluster)).collect()
 }
 
 /// Rows for certificates issued by the cluster's CA.
@@ -100,5 +101,17 @@ fn certificates(cluster: &str) -> [Row; 2] {
             &ListRevokedCertificatesRequest::default(),
             &[("bascule:ListRevokedCertificates", cluster)],
         ),
+    ]
+}
+
+/// Rows for the rotation of the cluster's keys. They are dry runs, because one change would block the next.
+fn rotation(cluster: &str) -> [Row; 3] {
+    let start = StartRotationRequest { root_key: true, validate_only: true, ..StartRotationRequest::default() };
+    let retire = RetireOldKeysRequest { validate_only: true, ..RetireOldKeysRequest::default() };
+    let describe = DescribeRotationRequest::default();
+    [
+        row("bascule.admin.v1.Rotation/StartRotation", &start, &[("bascule:StartRotation", cluster)]),
+        row("bascule.admin.v1.Rotation/DescribeRotation", &describe, &[("bascule:DescribeRotation", cluster)]),
+        row("bascule.admin.v1.Rotation/RetireOldKeys", &retire, &[("bascule:RetireOldKeys", cluster)]),
     ]
 }

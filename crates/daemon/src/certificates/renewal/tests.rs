@@ -87,7 +87,7 @@ impl Fixture {
         let clock: Arc<dyn Clock> = Arc::clone(&self.clock) as _;
         let cluster = data_dir::identity(&self.settings.node.data).unwrap().cluster;
         ServerTls::load(bootstrap::source(&self.settings.tls), Arc::clone(&clock)).expect(said);
-        PeerTls::load(cluster, peer_setup::source(&self.settings), Arc::clone(&clock)).expect(said);
+        PeerTls::load(cluster, peer_setup::source(&self.settings.tls), Arc::clone(&clock)).expect(said);
         let operator = TlsSource::Files {
             chain: self.at(OPERATOR),
             key: self.at(OPERATOR_KEY),

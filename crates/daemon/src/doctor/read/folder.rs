@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bascule_keyring::node_keys::{self, NodeKeys};
-use bascule_keyring::provider::local::LocalProvider;
+use bascule_keyring::root_keys::RootKeys;
 use rustix::fs::{major, minor};
 
 use crate::bootstrap;
@@ -152,8 +152,8 @@ pub fn root_key(settings: &Settings, state: &DataDirState, env: &Env) -> Observa
     }
     let opened = || {
         let cluster = data_dir::identity(data)?.cluster;
-        let root = LocalProvider::load(path, data, Arc::clone(&env.entropy))?;
-        NodeKeys::load(data, cluster, &root)?;
+        let root = RootKeys::load(path, data, Arc::clone(&env.entropy))?;
+        NodeKeys::load(data, cluster, &root)?.check_root_keys(&root)?;
         Ok::<(), Error>(())
     };
     Ok(opened().map_or_else(|error| RootKeyMatch::No(error_chain(error)), |()| RootKeyMatch::Yes))

@@ -37,7 +37,7 @@ pub fn read(settings: &Settings, env: &Env) -> PeerReadings {
         Err(why) => return PeerReadings { port, certificate: Err(why.clone()), seeds: Err(why) },
     };
     let clock = Arc::clone(&env.clock);
-    let tls = match PeerTls::load(identity.cluster, peer_setup::source(settings), clock) {
+    let tls = match PeerTls::load(identity.cluster, peer_setup::source(&settings.tls), clock) {
         Ok(tls) => Arc::new(tls),
         Err(error) => {
             let why = "cannot load the node certificate".to_owned();

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use bascule_keyring::at_rest::AtRestCipher;
 use bascule_keyring::mac::IndexKey;
 use bascule_keyring::node_keys::NodeKeys;
-use bascule_keyring::provider::local::LocalProvider;
+use bascule_keyring::root_keys::RootKeys;
 use bascule_storage::encryption::{KeyringCipher, StorageCipher};
 use bascule_storage::recovery::{self, InspectionReport};
 
@@ -60,11 +59,8 @@ pub fn read(
 
 fn load_cipher(settings: &Settings, identity: &NodeIdentity, env: &Env) -> Result<Arc<dyn StorageCipher>, Error> {
     let data = &settings.node.data;
-    let root = LocalProvider::load(&settings.root_key, data, Arc::clone(&env.entropy))?;
+    let root = RootKeys::load(&settings.root_key, data, Arc::clone(&env.entropy))?;
     let keys = NodeKeys::load(data, identity.cluster, &root)?;
     let index = IndexKey::new(&keys.index);
-    Ok(Arc::new(KeyringCipher::new(
-        AtRestCipher::start(identity.cluster, keys.at_rest, Arc::clone(&env.entropy))?,
-        index,
-    )))
+    Ok(Arc::new(KeyringCipher::new(keys.cipher(identity.cluster, Arc::clone(&env.entropy))?, index)))
 }

@@ -6,6 +6,7 @@
 //! does that).
 
 mod nodes;
+mod rotation;
 mod stop_summary;
 mod to_api;
 mod tokens;

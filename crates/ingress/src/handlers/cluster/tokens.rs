@@ -113,7 +113,7 @@ impl ApiService {
         let (permit, CreateTokenInput { zone, life_seconds, write_options }) = validated.into_parts();
         let view = self.services.view_store.current();
         let members = members(&view);
-        let Some(authority) = self.services.authority.filter(|_| !members.is_empty()) else {
+        let Some(authority) = self.services.key_status.summary().join_authority.filter(|_| !members.is_empty()) else {
             let name = Services::cluster(&view)?.id.to_string();
             let reason =
                 "cannot accept new nodes: no member has a peer address, or this node has no CA certificate for peers"
@@ -186,6 +186,7 @@ mod tests {
     fn encoded_token_matches_the_stored_token() {
         let cluster = Cluster {
             level_build: String::new(),
+            rotation: Default::default(),
             id: ClusterId([7; 16]),
             scope: Scope::new("aws", "us-east-1", AccountId::default()).unwrap(),
             groups: Vec::new(),

@@ -2,10 +2,10 @@
 
 use bascule_api::admin::v1::{
     CanStopNodeRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
-    DescribeDeliveryRequest, DescribeQuotasRequest, DrainNodeRequest, FinishUpgradeRequest, HoldUpgradeRequest,
-    ListDeadLettersRequest, ListJoinTokensRequest, ListNodesRequest, ListRevokedCertificatesRequest,
-    RedriveDeadLettersRequest, RemoveNodeRequest, ResumeNodeRequest, ResumeUpgradeRequest, RevokeCertificateRequest,
-    UpdateQuotasRequest,
+    DescribeDeliveryRequest, DescribeQuotasRequest, DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest,
+    HoldUpgradeRequest, ListDeadLettersRequest, ListJoinTokensRequest, ListNodesRequest,
+    ListRevokedCertificatesRequest, RedriveDeadLettersRequest, RemoveNodeRequest, ResumeNodeRequest,
+    ResumeUpgradeRequest, RetireOldKeysRequest, RevokeCertificateRequest, StartRotationRequest, UpdateQuotasRequest,
 };
 
 use crate::operation::Operation;
@@ -30,6 +30,9 @@ requires_permission! {
     FinishUpgradeRequest FinishUpgrade |_request, asking| asking.whole_cluster();
     HoldUpgradeRequest HoldUpgrade |_request, asking| asking.whole_cluster();
     ResumeUpgradeRequest ResumeUpgrade |_request, asking| asking.whole_cluster();
+    StartRotationRequest StartRotation |_request, asking| asking.whole_cluster();
+    DescribeRotationRequest DescribeRotation |_request, asking| asking.whole_cluster();
+    RetireOldKeysRequest RetireOldKeys |_request, asking| asking.whole_cluster();
     RevokeCertificateRequest RevokeCertificate |_request, asking| asking.whole_cluster();
     ListRevokedCertificatesRequest ListRevokedCertificates |_request, asking| asking.whole_cluster();
 }

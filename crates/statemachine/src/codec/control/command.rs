@@ -55,7 +55,7 @@ pub struct Command {
     /// The command. Missing if a newer build wrote an unknown kind, which is an error.
     #[prost(
         oneof = "Kind",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 80, 81, 82, 83, 84, 85, 86, 87, 88, 95, 96, 97, 98, 110, 111, 112"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 80, 81, 82, 83, 84, 85, 86, 87, 88, 95, 96, 97, 98, 110, 111, 112, 120"
     )]
     pub kind: Option<Kind>,
 }
@@ -277,6 +277,9 @@ pub enum Kind {
     /// Revokes certificates issued by the cluster's CA.
     #[prost(message, tag = "88")]
     RevokeCertificates(RevokeCertificates),
+    /// Starts or advances a rotation of the cluster's keys. Since feature level 1.
+    #[prost(message, tag = "120")]
+    Rotate(super::rotation::Rotate),
     /// Updates a queue. Since feature level 1.
     #[prost(message, tag = "95")]
     UpdateQueue(UpdateQueue),
@@ -369,6 +372,7 @@ impl Kind {
             Self::Assign(_) => 86,
             Self::RaiseLevel(_) => 87,
             Self::RevokeCertificates(_) => 88,
+            Self::Rotate(_) => 120,
             Self::UpdateQueue(_) => 95,
             Self::PutResource(_) => 96,
             Self::DeleteResource(_) => 97,

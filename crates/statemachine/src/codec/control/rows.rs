@@ -92,6 +92,9 @@ pub struct MetaRow {
     /// How many certificates are revoked.
     #[prost(uint32, tag = "20")]
     pub revoked_count: u32,
+    /// The running or last rotation of the cluster's keys. Since feature level 1.
+    #[prost(message, optional, boxed, tag = "30")]
+    pub rotation: Option<Box<super::rotation::RotationState>>,
 }
 
 /// Row of `Buses`.

@@ -55,6 +55,7 @@ fn unknown_fields_of_commands_are_refused() {
     .into_iter()
     .chain(membership::kinds())
     .chain([certificates::revoke(&[&[1]])])
+    .chain([Kind::Rotate(wire::rotation::Rotate { action: Some(wire::rotation::RotationAction::Retire(1)) })])
     {
         let epochs = wire::Epochs { accounts: vec![wire::AccountEpoch { account: 1, epoch: 2 }], organization: 3 };
         check(&Command { account: 1, kind: Some(kind), epochs: Some(epochs), ..Command::default() });

@@ -1,6 +1,7 @@
 //! Tests nodes, join tokens and assignments with scripts, and with random commands against a reference model.
 
 mod model;
+mod rotation;
 
 use super::commands::MANAGEMENT;
 use super::*;

@@ -10,9 +10,10 @@ use std::collections::BTreeMap;
 
 use bascule_api::admin::v1::{
     CanStopNodeRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
-    DescribeDeliveryRequest, DescribeQuotasRequest, DrainNodeRequest, FinishUpgradeRequest, HoldUpgradeRequest,
-    ListDeadLettersRequest, ListJoinTokensRequest, ListNodesRequest, ListRevokedCertificatesRequest, RemoveNodeRequest,
-    ResumeNodeRequest, ResumeUpgradeRequest, RevokeCertificateRequest, UpdateQuotasRequest,
+    DescribeDeliveryRequest, DescribeQuotasRequest, DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest,
+    HoldUpgradeRequest, ListDeadLettersRequest, ListJoinTokensRequest, ListNodesRequest,
+    ListRevokedCertificatesRequest, RemoveNodeRequest, ResumeNodeRequest, ResumeUpgradeRequest, RetireOldKeysRequest,
+    RevokeCertificateRequest, StartRotationRequest, UpdateQuotasRequest,
 };
 use bascule_api::v1::subscribe_request::Action;
 use bascule_api::v1::{
@@ -409,6 +410,9 @@ fn tags_and_operators() -> Vec<Row> {
         row(&CanStopNodeRequest { node_id: 3 }, &[("bascule:CanStopNode", NODE)]),
         row(&FinishUpgradeRequest::default(), &[("bascule:FinishUpgrade", CLUSTER)]),
         row(&HoldUpgradeRequest {}, &[("bascule:HoldUpgrade", CLUSTER)]),
+        row(&StartRotationRequest::default(), &[("bascule:StartRotation", CLUSTER)]),
+        row(&DescribeRotationRequest::default(), &[("bascule:DescribeRotation", CLUSTER)]),
+        row(&RetireOldKeysRequest::default(), &[("bascule:RetireOldKeys", CLUSTER)]),
         row(&ResumeUpgradeRequest {}, &[("bascule:ResumeUpgrade", CLUSTER)]),
         row(
             &RevokeCertificateRequest { serial_number: text("4a"), ..RevokeCertificateRequest::default() },

@@ -1,0 +1,52 @@
+//! Output for the rotation of the cluster's keys.
+
+use bascule_api::admin::v1::{AwaitedNode, DescribeRotationResponse, RotationStep};
+
+use crate::output::record::Record;
+use crate::output::{CommandOutput, OutputBlock, whole_rows};
+
+/// The progress, the keys in use, and what the operator should do next.
+pub fn status(status: &DescribeRotationResponse) -> CommandOutput {
+    let columns = [("CA", "Subject"), ("ACTIVE", "Active"), ("EXPIRES", "ExpirationTime")];
+    let mut parts = vec![OutputBlock::Block(progress(status)), whole_rows(&Record::all(&status.authorities), &columns)];
+    let mut lines =
+        vec![format!("root key {}: your saved copy of `keys.root` must contain this id", status.root_key_id)];
+    if status.accepts_old_keys && !status.in_progress {
+        lines.push("certificates and sessions that were issued under earlier keys are still accepted".to_owned());
+        lines.extend(status.old_clients.iter().map(|client| format!("  needs a new certificate: {client}")));
+        lines.push("to end that, run `bascule cluster rotation retire` (docs/rotation.md)".to_owned());
+    }
+    parts.push(OutputBlock::Block(lines));
+    CommandOutput::new(parts, Record::with_empty_lists(status))
+}
+
+/// The current step and the nodes that it waits for.
+pub fn progress(status: &DescribeRotationResponse) -> Vec<String> {
+    let Some(step) = status.remaining_steps().next() else {
+        return vec![match Record::of(status).get("FinishTime") {
+            Some(time) => format!("the last rotation finished at {time}"),
+            None => "no rotation has been started".to_owned(),
+        }];
+    };
+    let nodes: Vec<String> = status.awaited_nodes.iter().map(|node| format!("node {}", node.node_id)).collect();
+    let waiting = if nodes.is_empty() { String::new() } else { format!(": waiting for {}", nodes.join(", ")) };
+    let head = format!("{} (steps left: {}){waiting}", describe(step), status.remaining_steps.len());
+    let problems = status.awaited_nodes.iter().filter(|node| !node.problem.is_empty());
+    let problems = problems.map(|AwaitedNode { node_id, problem }| format!("  node {node_id}: {problem}"));
+    std::iter::once(head).chain(problems).collect()
+}
+
+const fn describe(step: RotationStep) -> &'static str {
+    match step {
+        RotationStep::Unspecified => "rotating",
+        RotationStep::DistributeAuthority => "distributing the new CA",
+        RotationStep::IssueCertificates => "issuing node certificates",
+        RotationStep::Reconnect => "reconnecting the nodes",
+        RotationStep::RestrictPeers => "ending trust in earlier CAs between nodes",
+        RotationStep::DistributeRootKey => "distributing the new root key",
+        RotationStep::ActivateRootKey => "activating the new root key",
+        RotationStep::ReplaceDataKeys => "replacing data keys",
+        RotationStep::EraseTransferFiles => "erasing temporary key files",
+        RotationStep::Retire => "retiring old keys",
+    }
+}

@@ -1,0 +1,132 @@
+//! `bascule cluster rotation`: rotates the cluster's own keys, shows the progress, and retires the old keys.
+
+use std::time::Duration;
+
+use bascule_api::admin::v1::{DescribeRotationRequest, RetireOldKeysRequest, StartRotationRequest};
+use clap::{Args, Subcommand, ValueEnum};
+
+use crate::client::{ApiClient, read_call, send_change};
+use crate::error::Error;
+use crate::explain::Exit;
+use crate::output::record::Record;
+use crate::output::{OutputBlock, rotation};
+use crate::verbs::streaming::write_flushed;
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs};
+
+const POLL_MS: u64 = 500;
+const WAIT_LIMIT_SECONDS: u64 = 86_400;
+const TIMEOUT_HINT: &str =
+    "timed out waiting; the rotation continues when the nodes above are running, repaired or removed";
+const RETIRE_HINT: &str = "the old keys can be retired. That ends older sessions, and locks out clients that lack a \
+                           certificate from the active CA or do not trust it. Add `--yes` to proceed; this cannot be undone";
+
+/// The subcommands for rotations.
+#[derive(Debug, Subcommand)]
+pub enum Verb {
+    /// Start a rotation and show its progress. Clients keep working
+    Start {
+        /// What to rotate
+        #[arg(required = true, value_name = "WHAT")]
+        what: Vec<Rotated>,
+        #[command(flatten)]
+        change: RotationArgs,
+    },
+    /// Show the progress, the nodes that are awaited, and the keys in use
+    Status {
+        /// How long to wait for the rotation to finish; exits with 1 on timeout
+        #[arg(long, value_name = "SECONDS", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=WAIT_LIMIT_SECONDS))]
+        wait: u64,
+        #[command(flatten)]
+        reading: ReadArgs,
+    },
+    /// Stop accepting certificates and sessions that were issued under earlier keys; without `--yes`, only check
+    Retire {
+        /// Retire the keys instead of only checking
+        #[arg(long)]
+        yes: bool,
+        /// Proceed although other clients still use an earlier CA, and lock them out
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        change: RotationArgs,
+    },
+}
+
+/// What can be rotated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Rotated {
+    /// The root key, the keys for rows and sessions, and all data keys
+    RootKey,
+    /// The cluster CA and the node certificates
+    Ca,
+    /// The certificates that nodes present to peers and clients
+    NodeCertificates,
+}
+
+/// The arguments of both changes.
+#[derive(Debug, Args)]
+pub struct RotationArgs {
+    /// How long to wait for all nodes, or 0 to skip waiting; exits with 1 on timeout
+    #[arg(long, value_name = "SECONDS", default_value_t = 600, value_parser = clap::value_parser!(u64).range(..=WAIT_LIMIT_SECONDS))]
+    wait: u64,
+    #[command(flatten)]
+    writing: WriteArgs,
+}
+
+/// Runs the subcommand.
+///
+/// # Errors
+/// Fails if an API call fails.
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = &ctx.connector.connect().await?;
+    let (change, control_index, checked) = match verb {
+        Verb::Status { wait, reading } => return follow(client, ctx, wait, reading.allow_stale).await,
+        Verb::Start { what, change } => {
+            let [root_key, authority, node_certificates] =
+                [Rotated::RootKey, Rotated::Ca, Rotated::NodeCertificates].map(|it| what.contains(&it));
+            let response = send_change!(
+                client,
+                change.writing,
+                rotation.start_rotation(StartRotationRequest { root_key, authority, node_certificates })
+            );
+            (change, response.control_index, "the rotation can be started")
+        }
+        Verb::Retire { yes, force, mut change } => {
+            change.writing.validate_only |= !yes;
+            let response =
+                send_change!(client, change.writing, rotation.retire_old_keys(RetireOldKeysRequest { force }));
+            (change, response.control_index, RETIRE_HINT)
+        }
+    };
+    if change.writing.validate_only || change.wait == 0 {
+        let text =
+            if change.writing.validate_only { checked } else { "started; see `bascule cluster rotation status`" };
+        return Ok(CliOutcome::changed(text.to_owned(), Record::new(), control_index));
+    }
+    let mut outcome = follow(client, ctx, change.wait, false).await?;
+    outcome.view.json = outcome.view.json.number("ControlIndex", control_index);
+    Ok(outcome)
+}
+
+/// Prints each change of the progress to stderr until the rotation ends or `wait` seconds have passed.
+async fn follow(client: &ApiClient, ctx: &mut CliContext, wait: u64, allow_stale: bool) -> Result<CliOutcome, Error> {
+    let (mut shown, mut left_ms) = (Vec::new(), wait * 1_000);
+    loop {
+        let status = read_call!(client, rotation.describe_rotation, DescribeRotationRequest { allow_stale }).await?;
+        if !status.in_progress || left_ms == 0 {
+            let mut outcome = CliOutcome::done(rotation::status(&status));
+            if status.in_progress && wait > 0 {
+                outcome.exit = Exit::Negative;
+                outcome.view.add(OutputBlock::Line(TIMEOUT_HINT.to_owned()));
+            }
+            return Ok(outcome);
+        }
+        let lines = rotation::progress(&status);
+        if lines != shown && ctx.format.is_human_readable() {
+            write_flushed(&mut ctx.stderr, format!("{}\n", lines.join("\n")).as_bytes()).await?;
+            shown = lines;
+        }
+        tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
+        left_ms = left_ms.saturating_sub(POLL_MS);
+    }
+}

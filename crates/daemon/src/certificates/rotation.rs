@@ -1,0 +1,149 @@
+//! Changes the certificate directory during a rotation. Each change can be repeated, and a node can start after any of
+//! its writes.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+
+use bascule_model::id::ClusterId;
+use bascule_model::uid::NodeId;
+use bascule_pki::authority::{self, Authority, IssuedCert};
+use bascule_pki::revoked::{hex, normalize_serial};
+use bascule_pki::secret::PrivateKey;
+use bascule_pki::spiffe::SpiffeId;
+use bascule_pki::{TlsSource, inventory, node, pem};
+
+use crate::certificates::{
+    AUTHORITY, AUTHORITY_KEY, CertIssuer, OPERATOR, OPERATOR_KEY, PEER_AUTHORITY, WriteMode, now_unix_s, read_optional,
+    revoke, serial, staging_path, validity,
+};
+use crate::config::settings::TlsConfig;
+use crate::data_dir;
+use crate::error::{Error, file};
+use crate::limits::{AUTHORITY_VALID_SECONDS, BACKDATE_SECONDS};
+
+impl CertIssuer<'_> {
+    /// Generates a CA without storing it, and returns its certificate followed by its key.
+    ///
+    /// # Errors
+    /// Fails with [`Error::Pki`] or [`Error::Entropy`].
+    pub fn generate_successor(&self, cluster: ClusterId) -> Result<String, Error> {
+        let serial = serial(self.entropy)?;
+        // TLS libraries find issuers and revocation lists by name, so each CA needs its own.
+        let name = format!("{} {}", authority::name(cluster), hex(&serial[12..]));
+        let mut span = validity(self.clock, AUTHORITY_VALID_SECONDS);
+        // A node whose clock is behind must be able to sign a backdated revocation list at once.
+        span.not_before_unix_s -= BACKDATE_SECONDS;
+        let authority = Authority::create(&name, span, serial)?;
+        Ok([authority.certificate_pem(), authority.key().expose_pem()].concat())
+    }
+
+    /// Stores and trusts the output of [`CertIssuer::generate_successor`], without issuing from it yet.
+    ///
+    /// # Errors
+    /// Fails with [`Error::File`] or [`Error::Pki`].
+    pub fn add_successor(mut self, successor: &[u8]) -> Result<(), Error> {
+        let blocks = pem::blocks(std::str::from_utf8(successor).unwrap_or_default());
+        let &[certificate, key] = blocks.as_slice() else {
+            return Err(bascule_pki::Error::BadPem { what: "CA certificate" }.into());
+        };
+        let key = PrivateKey::from_pem(key.to_owned())?;
+        self.all.add(&Authority::from_pem(certificate, key, now_unix_s(self.clock))?);
+        self.write_keys()?;
+        self.renew_list()?;
+        self.write(AUTHORITY, &self.all.bundle(), 0o644)?;
+        let peers = read_optional(&self.folder.join(PEER_AUTHORITY))?;
+        if peers.is_empty() || peers.contains(certificate) {
+            return Ok(());
+        }
+        self.write(PEER_AUTHORITY, &[certificate, peers.as_str()].concat(), 0o644)
+    }
+
+    /// Activates the newest CA and replaces the node's certificates. Every member must trust that CA first.
+    ///
+    /// # Errors
+    /// Fails with [`Error::File`], [`Error::Pki`] or [`Error::Entropy`].
+    pub fn reissue(mut self, tls: &TlsConfig, cluster: ClusterId, node: NodeId) -> Result<(), Error> {
+        self.all.activate_newest();
+        self.authority = self.all.active(now_unix_s(self.clock))?;
+        self.write_keys()?;
+        self.renew_list()?;
+        self.node(cluster, node, WriteMode::Replace)?;
+        if tls.external {
+            return Ok(());
+        }
+        self.server(&tls.names, WriteMode::Replace)?;
+        self.reissue_operator(cluster)
+    }
+
+    /// Replaces an operator certificate from an earlier CA, unless it is revoked or its key was moved away.
+    fn reissue_operator(&self, cluster: ClusterId) -> Result<(), Error> {
+        let text = read_optional(&self.folder.join(OPERATOR))?;
+        if text.is_empty() || !self.folder.join(OPERATOR_KEY).exists() {
+            return Ok(());
+        }
+        let issued = inventory::issuance(&text)?;
+        let active = inventory::issuance(self.authority.certificate_pem())?.issuer;
+        let revoked = revoke::read(&self.folder)?.map(|list| list.revoked).unwrap_or_default();
+        let is_revoked = revoked.iter().any(|serial| normalize_serial(serial) == issued.serial);
+        if is_revoked || issued.issuer == active || !authority::is_of_cluster(cluster, &issued.issuer) {
+            return Ok(());
+        }
+        self.operator(SpiffeId::parse(&issued.identity)?, WriteMode::Replace)
+    }
+
+    /// Trusts only the active CA for peers. Every member must have a certificate from it first.
+    ///
+    /// # Errors
+    /// Fails with [`Error::File`].
+    pub fn restrict_peers(&self) -> Result<(), Error> {
+        self.write(PEER_AUTHORITY, self.authority.certificate_pem(), 0o644)
+    }
+
+    /// Deletes the earlier CAs, and issues the server certificate from the active one.
+    ///
+    /// # Errors
+    /// Fails with [`Error::File`], [`Error::Pki`] or [`Error::Entropy`].
+    pub fn retire_earlier(mut self, tls: &TlsConfig) -> Result<(), Error> {
+        self.all.retire_earlier();
+        if !tls.external {
+            self.server(&tls.names, WriteMode::Replace)?;
+        }
+        // Certificates go first, because one without its key would be kept as an operator's addition.
+        self.write(AUTHORITY, &self.all.bundle(), 0o644)?;
+        self.write_keys()?;
+        self.renew_list().map(drop)
+    }
+
+    /// Issues a node certificate in memory from each CA, for joining nodes. With one CA, `node.pem` serves them.
+    ///
+    /// # Errors
+    /// Fails with [`Error::Pki`] or [`Error::Entropy`].
+    pub fn join_certificates(&self, cluster: ClusterId, node: NodeId) -> Result<Vec<TlsSource>, Error> {
+        let (all, leaf) = (self.all.valid(now_unix_s(self.clock)), node::leaf(cluster, node, &[])?);
+        let issue = |authority: &Authority| -> Result<TlsSource, Error> {
+            let IssuedCert { certificate_pem: chain, key } =
+                authority.issue(&leaf, self.leaf_validity(authority)?, serial(self.entropy)?)?;
+            Ok(TlsSource::Pem { chain, key, authorities: authority.certificate_pem().to_owned(), crls: Vec::new() })
+        };
+        if all.len() > 1 { all.iter().map(issue).collect() } else { Ok(Vec::new()) }
+    }
+
+    /// Returns the certificate of the active CA.
+    #[must_use]
+    pub fn active_certificate(&self) -> &str {
+        self.authority.certificate_pem()
+    }
+
+    fn write_keys(&self) -> Result<(), Error> {
+        self.write(AUTHORITY_KEY, self.all.keys()?.expose_pem(), 0o600)
+    }
+
+    fn write(&self, name: &str, text: &str, mode: u32) -> Result<(), Error> {
+        let path = self.folder.join(name);
+        let next = staging_path(&path);
+        data_dir::stage(&next, text.as_bytes())
+            .and_then(|()| fs::set_permissions(&next, Permissions::from_mode(mode)))
+            .and_then(|()| data_dir::commit_staged(&next, &path))
+            .map_err(file("written", &path))
+    }
+}

@@ -1,0 +1,196 @@
+//! Changes this node's key files and certificates, and puts their content to use. All calls block.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bascule_api::admin::v1::ClusterAuthority;
+use bascule_api::time::timestamp;
+use bascule_ingress::key_status::{KeyStatus, KeySummary};
+use bascule_keyring::key_store::SecretBytes;
+use bascule_keyring::live_keys::LiveKeys;
+use bascule_keyring::node_keys::NodeKeys;
+use bascule_keyring::root_keys::RootKeys;
+use bascule_keyring::secret::Secret;
+use bascule_model::id::ClusterId;
+use bascule_model::time::Millis;
+use bascule_model::uid::NodeId;
+use bascule_pki::peering::PeerTls;
+use bascule_pki::server::ServerTls;
+use bascule_pki::{inventory, pem};
+
+use crate::base_services::BaseServices;
+use crate::bootstrap::Bootstrap;
+use crate::certificates::{self, AUTHORITY, CertIssuer};
+use crate::config::Settings;
+use crate::config::settings::TlsConfig;
+use crate::error::Error;
+use crate::peer_setup;
+use crate::renewal::RenewalService;
+use crate::system::Env;
+
+/// The files that a rotation changes, and the services that use them.
+pub struct RotatedFiles {
+    pub(super) cluster: ClusterId,
+    pub(super) node: NodeId,
+    pub(super) peer_tls: Option<Arc<PeerTls>>,
+    pub(super) status: Arc<KeyStatus>,
+    pub(super) env: Env,
+    data: PathBuf,
+    root_key: PathBuf,
+    key_folder: PathBuf,
+    keys: LiveKeys,
+    api_tls: Arc<ServerTls>,
+    renewal: Arc<RenewalService>,
+}
+
+impl RotatedFiles {
+    /// Reads the files and publishes their summary.
+    ///
+    /// # Errors
+    /// Fails if a file is unreadable or invalid.
+    pub fn open(settings: &Settings, bootstrap: &Bootstrap, services: &BaseServices, env: &Env) -> Result<Self, Error> {
+        let files = Self {
+            cluster: bootstrap.identity.cluster,
+            node: bootstrap.identity.node,
+            peer_tls: services.peer_tls.clone(),
+            status: Arc::clone(&services.key_status),
+            env: env.clone(),
+            data: settings.node.data.clone(),
+            root_key: settings.root_key.clone(),
+            key_folder: settings.key_folder.clone(),
+            keys: bootstrap.keys.clone(),
+            api_tls: Arc::clone(&bootstrap.tls),
+            renewal: Arc::clone(&bootstrap.renewal),
+        };
+        files.publish()?;
+        Ok(files)
+    }
+
+    /// Generates a CA, as the content of a transfer file.
+    pub(super) fn generate_authority(&self) -> Result<SecretBytes, Error> {
+        let (_lock, tls) = self.renewal.lock_files();
+        Ok(self.issuer(&tls)?.generate_successor(self.cluster)?.into_bytes().into())
+    }
+
+    /// Generates a root key, as the content of a transfer file, and an at-rest key that it wraps.
+    pub(super) fn generate_root_key(&self) -> Result<(SecretBytes, Vec<u8>), Error> {
+        let root = RootKeys::new(Secret::generate(&*self.env.entropy)?, Arc::clone(&self.env.entropy));
+        Ok((root.text(), NodeKeys::new_generation(self.cluster, &root.active(), &*self.env.entropy)?))
+    }
+
+    /// Changes the certificate directory and reloads both listeners.
+    pub(super) fn change_certificates(
+        &self,
+        change: impl FnOnce(CertIssuer<'_>, &TlsConfig) -> Result<(), Error>,
+    ) -> Result<(), String> {
+        let work = || -> Result<(), Error> {
+            let (_lock, tls) = self.renewal.lock_files();
+            change(self.issuer(&tls)?, &tls)?;
+            if let Some(peers) = &self.peer_tls {
+                peers.material().replace(peer_setup::source(&tls))?;
+            }
+            Ok(self.api_tls.reload()?)
+        };
+        work().and_then(|()| self.publish()).map_err(|error| {
+            format!("{}; the daemon must be able to read authority.key and to write to `tls.folder`", error.chain())
+        })?;
+        // Refresh the expiry times in the metrics and the cluster status.
+        self.renewal.renew_due();
+        Ok(())
+    }
+
+    /// Adds a root key to `keys.root`, and then its at-rest key to the data folder. If `keys.root` cannot be written,
+    /// leaves the key in a file for the operator.
+    pub(super) fn add_root_key(&self, text: &[u8], wrapped: &[u8]) -> Result<(), String> {
+        let line = RootKeys::parse(text, Arc::clone(&self.env.entropy)).ok_or("the new root key is damaged")?;
+        let (new, copy) = (line.active(), self.key_folder.join(format!("new-root-key-{}", line.id())));
+        let root = self.load_root().map_err(|error| error.chain())?;
+        if let Err(error) = root.append(Arc::clone(&new), &self.root_key) {
+            if !copy.exists() {
+                line.store(&copy).map_err(|error| Error::Keys(error).chain())?;
+            }
+            return Err(format!(
+                "{}; make the folder of `keys.root` writable, or append `{}` to the root key file yourself",
+                Error::Keys(error).chain(),
+                copy.display()
+            ));
+        }
+        if copy.exists() {
+            std::fs::remove_file(&copy).map_err(|error| format!("cannot remove `{}`: {error}", copy.display()))?;
+        }
+        self.try_change_keys(|keys| Ok(keys.add_generation(self.cluster, &new, wrapped)?))
+            .map_err(|error| error.chain())
+    }
+
+    /// Changes the `keys` file in the data folder, and then the keys in use.
+    pub(super) fn change_keys(&self, change: fn(&mut NodeKeys)) -> Result<(), String> {
+        let changed = self.try_change_keys(|keys| {
+            change(keys);
+            Ok(())
+        });
+        changed.map_err(|error| error.chain())
+    }
+
+    fn try_change_keys(&self, change: impl FnOnce(&mut NodeKeys) -> Result<(), Error>) -> Result<(), Error> {
+        let lock = self.renewal.lock_files();
+        // Read the root keys from disk, so that the next start can read what is written here.
+        let root = self.load_root()?;
+        let mut keys = NodeKeys::load(&self.data, self.cluster, &root)?;
+        change(&mut keys)?;
+        keys.rewrap(&self.data, self.cluster, &*keys.check_root_keys(&root)?, &*self.env.entropy)?;
+        self.keys.install(&root, &keys)?;
+        drop(lock);
+        self.publish()
+    }
+
+    /// Updates the summary and the certificates for joining nodes.
+    pub(super) fn publish(&self) -> Result<(), Error> {
+        let (_lock, tls) = self.renewal.lock_files();
+        // A node can run without the CA's key, and with external certificates even without the CA.
+        let bundle = certificates::read_optional(&tls.folder.join(AUTHORITY))?;
+        let issuer = self.issuer(&tls).ok();
+        let blocks = pem::blocks(&bundle);
+        let active = issuer.as_ref().map(CertIssuer::active_certificate).or(blocks.first().copied());
+        let mut summary = KeySummary {
+            root_key_id: self.keys.root.id(),
+            accepts_old_sessions: NodeKeys::load(&self.data, self.cluster, &*self.keys.root)?.accepts_earlier(),
+            ..KeySummary::default()
+        };
+        for certificate in blocks {
+            self.describe_authority(&mut summary, certificate, Some(certificate) == active)?;
+        }
+        if let Some(peers) = &self.peer_tls {
+            let sources =
+                issuer.as_ref().map(|issuer| issuer.join_certificates(self.cluster, self.node)).transpose()?;
+            peers.set_join_certificates(&sources.unwrap_or_default(), &self.env.clock)?;
+            summary.join_authority = active.map(inventory::fingerprint_sha256).transpose()?;
+        }
+        self.status.set_summary(summary);
+        Ok(())
+    }
+
+    fn describe_authority(&self, summary: &mut KeySummary, certificate: &str, active: bool) -> Result<(), Error> {
+        let Some(facts) = inventory::parse_pem(certificate)?.pop() else { return Ok(()) };
+        if !active && !bascule_pki::authority::is_of_cluster(self.cluster, &facts.subject) {
+            return Ok(());
+        }
+        if summary.authorities.iter().any(|newer| newer.active) {
+            summary.old_issuers.push(inventory::subject_der(certificate)?);
+        }
+        summary.authorities.push(ClusterAuthority {
+            expiration_time: Some(timestamp(Millis(facts.not_after_unix_s.unsigned_abs().saturating_mul(1_000)))),
+            subject: facts.subject,
+            active,
+            certificate: certificate.to_owned(),
+        });
+        Ok(())
+    }
+
+    fn issuer(&self, tls: &TlsConfig) -> Result<CertIssuer<'_>, Error> {
+        CertIssuer::open(&tls.folder, &*self.env.clock, &*self.env.entropy)
+    }
+
+    fn load_root(&self) -> Result<RootKeys, Error> {
+        Ok(RootKeys::load(&self.root_key, &self.data, Arc::clone(&self.env.entropy))?)
+    }
+}

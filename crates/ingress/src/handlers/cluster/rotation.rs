@@ -1,0 +1,145 @@
+//! Starts rotations of the cluster's keys, reports their progress, and retires earlier keys.
+
+use std::collections::BTreeSet;
+
+use bascule_api::admin::v1::{
+    AwaitedNode, DescribeRotationRequest, DescribeRotationResponse, RetireOldKeysRequest, RetireOldKeysResponse,
+    StartRotationRequest, StartRotationResponse,
+};
+use bascule_api::status::Refusal;
+use bascule_api::time::timestamp;
+use bascule_model::fault::{Fault, Kind as Noun};
+use bascule_model::id;
+use bascule_model::time::Millis;
+use bascule_routing::view::View;
+use bascule_statemachine::codec::control::Kind;
+use bascule_statemachine::codec::control::rotation::{Rotate, RotationAction, RotationScope, RotationState};
+
+use crate::errors;
+use crate::handlers::{ApiService, RequestHandler, request_fields};
+use crate::services::{Services, WriteOptions};
+use crate::stack::{Authorized, Incoming, Validated};
+
+fn check_start(_: &Authorized, request: StartRotationRequest) -> Result<(RotationScope, WriteOptions), Refusal> {
+    let StartRotationRequest { root_key, authority, node_certificates, request_id, validate_only } = request;
+    if !(root_key || authority || node_certificates) {
+        return Err(errors::field("RootKey", "set at least one of RootKey, Authority and NodeCertificates", "false"));
+    }
+    let scope = RotationScope { root_key, authority, node_certificates };
+    Ok((scope, request_fields::write_options(request_id, validate_only)?))
+}
+
+fn check_retire(_: &Authorized, request: RetireOldKeysRequest) -> Result<(bool, WriteOptions), Refusal> {
+    Ok((request.force, request_fields::write_options(request.request_id, request.validate_only)?))
+}
+
+fn old_clients(state: &RotationState) -> Vec<String> {
+    let all: BTreeSet<&String> = state.reports.iter().flat_map(|report| &report.old_clients).collect();
+    all.into_iter().cloned().collect()
+}
+
+fn awaited_nodes(view: &View, state: &RotationState) -> Vec<AwaitedNode> {
+    let members = view.members.nodes().filter(|node| view.members.is_member(node.id)).map(|node| node.id.0);
+    // A single node without a peer listener is known only by its report.
+    let nodes: BTreeSet<u64> = members.chain(state.reports.iter().map(|report| report.node)).collect();
+    let awaited = |node_id| {
+        let problem = state.report_of(node_id).map(|report| report.problem.clone()).unwrap_or_default();
+        AwaitedNode { node_id, problem }
+    };
+    nodes.into_iter().filter(|node| state.awaits(*node)).map(awaited).collect()
+}
+
+impl ApiService {
+    async fn handle_start_rotation(
+        &self,
+        validated: Validated<(RotationScope, WriteOptions)>,
+    ) -> Result<StartRotationResponse, Refusal> {
+        let (permit, (scope, write_options)) = validated.into_parts();
+        let kind = Kind::Rotate(Rotate { action: Some(RotationAction::Start(scope)) });
+        let changed = self.services.change(&permit, write_options, [0; 16], kind).await?;
+        Ok(StartRotationResponse { control_index: changed.index.0 })
+    }
+
+    async fn handle_describe_rotation(&self, validated: Validated<bool>) -> Result<DescribeRotationResponse, Refusal> {
+        let (_, allow_stale) = validated.into_parts();
+        let view = self.services.view(allow_stale).await?;
+        let state = &Services::cluster(&view)?.rotation;
+        let keys = self.services.key_status.summary();
+        let time = |ms: u64| (ms > 0).then(|| timestamp(Millis(ms)));
+        Ok(DescribeRotationResponse {
+            in_progress: state.step().is_some(),
+            // The API numbers the steps as the control group does.
+            remaining_steps: state.steps.clone(),
+            awaited_nodes: awaited_nodes(&view, state),
+            removed_node_id: state.removed_node,
+            start_time: time(state.started_ms),
+            finish_time: time(state.finished_ms),
+            root_key_id: keys.root_key_id.clone(),
+            authorities: keys.authorities.clone(),
+            accepts_old_keys: keys.accepts_old_keys(),
+            old_clients: old_clients(state),
+        })
+    }
+
+    async fn handle_retire_old_keys(
+        &self,
+        validated: Validated<(bool, WriteOptions)>,
+    ) -> Result<RetireOldKeysResponse, Refusal> {
+        let (permit, (force, write_options)) = validated.into_parts();
+        let view = self.services.view(false).await?;
+        let cluster = Services::cluster(&view)?;
+        // During a rotation the control group refuses the command, or recognizes a retry.
+        let obstacle = self.retirement_obstacle(&permit, &cluster.rotation, force);
+        if let Some(reason) = obstacle.filter(|_| cluster.rotation.step().is_none()) {
+            let name = cluster.id.to_string();
+            return Err(errors::fault(Fault::InvalidState { kind: Noun::Cluster, name, reason }));
+        }
+        let kind = Kind::Rotate(Rotate { action: Some(RotationAction::Retire(cluster.rotation.step_at)) });
+        let content = id::hash("content", &[b"retire".as_slice()]);
+        let changed = self.services.change(&permit, write_options, content, kind).await?;
+        Ok(RetireOldKeysResponse { control_index: changed.index.0 })
+    }
+
+    fn retirement_obstacle(&self, permit: &Authorized, state: &RotationState, force: bool) -> Option<String> {
+        if permit.certificate_issuer().is_some_and(|issuer| self.services.key_status.summary().is_old(issuer)) {
+            let reason = "would lock you out, because your certificate is from an earlier CA: get a new one with \
+                          `basculed issue`, or copy the operator's files again.";
+            return Some(reason.to_owned());
+        }
+        let mut others = old_clients(state);
+        let own = permit.principal().identity();
+        others.retain(|client| own.is_none_or(|own| own.value() != client));
+        (!force && !others.is_empty()).then(|| {
+            format!(
+                "still has clients with certificates from an earlier CA: {}. Issue new ones, or set Force to lock \
+                 them out.",
+                others.join(", ")
+            )
+        })
+    }
+}
+
+impl RequestHandler<StartRotationRequest> for ApiService {
+    type Answer = StartRotationResponse;
+
+    async fn handle(&self, request: Incoming<StartRotationRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_start, |validated| self.handle_start_rotation(validated)).await
+    }
+}
+
+impl RequestHandler<DescribeRotationRequest> for ApiService {
+    type Answer = DescribeRotationResponse;
+
+    async fn handle(&self, request: Incoming<DescribeRotationRequest>) -> Result<Self::Answer, Refusal> {
+        let check = |_: &Authorized, request: DescribeRotationRequest| Ok(request.allow_stale);
+        self.stack.run(request, check, |validated| self.handle_describe_rotation(validated)).await
+    }
+}
+
+impl RequestHandler<RetireOldKeysRequest> for ApiService {
+    type Answer = RetireOldKeysResponse;
+
+    async fn handle(&self, request: Incoming<RetireOldKeysRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_retire, |validated| self.handle_retire_old_keys(validated)).await
+    }
+}

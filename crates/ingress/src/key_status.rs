@@ -1,0 +1,93 @@
+//! Public facts about this node's root key and CAs, and the clients that still use an earlier CA.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use bascule_api::admin::v1::ClusterAuthority;
+use bascule_model::ambient::Clock;
+use bascule_model::time::BootMillis;
+use bascule_pki::peer::TlsPeer;
+
+/// How long a client is remembered after it connected.
+const REMEMBERED_MS: u64 = 24 * 3_600_000;
+/// Maximum number of remembered clients.
+const CLIENTS_LIMIT_COUNT: usize = 10_000;
+/// Maximum number of clients that a node reports.
+const REPORTED_LIMIT_COUNT: usize = 10;
+/// Longer identities are cut.
+const IDENTITY_LIMIT_CHARS: usize = 256;
+
+/// What the node's key files and CA files contain, without the secrets.
+#[derive(Debug, Clone, Default)]
+pub struct KeySummary {
+    /// The id of the active root key.
+    pub root_key_id: String,
+    /// Whether sessions and handles from before a rotation are accepted.
+    pub accepts_old_sessions: bool,
+    /// The CAs, newest first.
+    pub authorities: Vec<ClusterAuthority>,
+    /// The DER-encoded names of the CAs that are older than the active one.
+    pub old_issuers: Vec<Vec<u8>>,
+    /// SHA-256 of the CA certificate that join tokens name, if this node has a peer listener.
+    pub join_authority: Option<[u8; 32]>,
+}
+
+impl KeySummary {
+    /// Whether there is anything to retire.
+    #[must_use]
+    pub const fn accepts_old_keys(&self) -> bool {
+        self.accepts_old_sessions || !self.old_issuers.is_empty()
+    }
+
+    pub(crate) fn is_old(&self, issuer: &[u8]) -> bool {
+        self.old_issuers.iter().any(|old| old == issuer)
+    }
+}
+
+/// The current summary, and the issuer of each client's latest certificate.
+pub struct KeyStatus {
+    clock: Arc<dyn Clock>,
+    summary: Mutex<Arc<KeySummary>>,
+    clients: Mutex<BTreeMap<String, (Vec<u8>, BootMillis)>>,
+}
+
+impl KeyStatus {
+    /// Creates a status with an empty summary.
+    #[must_use]
+    pub fn new(clock: Arc<dyn Clock>) -> Arc<Self> {
+        Arc::new(Self { clock, summary: Mutex::default(), clients: Mutex::default() })
+    }
+
+    /// Returns the current summary.
+    #[must_use]
+    pub fn summary(&self) -> Arc<KeySummary> {
+        Arc::clone(&self.summary.lock())
+    }
+
+    /// Replaces the summary.
+    pub fn set_summary(&self, summary: KeySummary) {
+        *self.summary.lock() = Arc::new(summary);
+    }
+
+    pub(crate) fn observe_client(&self, peer: &TlsPeer) {
+        let Ok(identity) = peer.identities() else { return };
+        let identity: String = identity.as_str().chars().take(IDENTITY_LIMIT_CHARS).collect();
+        let mut clients = self.clients.lock();
+        if clients.len() < CLIENTS_LIMIT_COUNT || clients.contains_key(&identity) {
+            clients.insert(identity, (peer.issuer().to_vec(), self.clock.boot()));
+        }
+    }
+
+    /// Returns the first few clients whose latest connection used an earlier CA, and forgets those that stayed away.
+    #[must_use]
+    pub fn old_clients(&self) -> Vec<String> {
+        let summary = self.summary();
+        let mut clients = self.clients.lock();
+        let now = self.clock.boot();
+        clients.retain(|_, (_, seen)| now.since(*seen) < REMEMBERED_MS);
+        let old = clients.iter().filter(|(_, (issuer, _))| summary.is_old(issuer));
+        old.map(|(identity, _)| identity.clone()).take(REPORTED_LIMIT_COUNT).collect()
+    }
+}
