@@ -18,8 +18,8 @@ SUPPORTED = sorted(set(MODEL.operation_names) - {*DISABLED, *UNKNOWN})
 CONNECTIVITY = ["KmsKeyIdentifier", "InvocationConnectivityParameters", "AuthParameters.ConnectivityParameters"]
 AWS_TARGETS = ["Kinesis", "RunCommand", "Ecs", "Batch", "Sqs", "RedshiftData", "SageMakerPipeline", "AppSync"]
 WITHOUT_EFFECT = {
-    "CreateEventBus": ["EventSourceName", "KmsKeyIdentifier", "LogConfig"],
-    "UpdateEventBus": ["KmsKeyIdentifier", "LogConfig"],
+    "CreateEventBus": ["EventSourceName", "LogConfig"],
+    "UpdateEventBus": ["LogConfig"],
     "CreateConnection": CONNECTIVITY,
     "UpdateConnection": CONNECTIVITY,
     "PutEvents": ["EndpointId"],

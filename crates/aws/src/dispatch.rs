@@ -33,18 +33,20 @@ const FAULT_NAMESPACE: &str = "http://webservices.amazon.com/AWSFault/2005-15-09
 enum AwsService {
     Events,
     Iam,
+    Kms,
     Sqs,
     Sts,
 }
 
 impl AwsService {
-    const ALL: [Self; 4] = [Self::Events, Self::Iam, Self::Sqs, Self::Sts];
+    const ALL: [Self; 5] = [Self::Events, Self::Iam, Self::Kms, Self::Sqs, Self::Sts];
 
     /// The name in a signature's scope.
     const fn name(self) -> &'static str {
         match self {
             Self::Events => "events",
             Self::Iam => "iam",
+            Self::Kms => "kms",
             Self::Sqs => "sqs",
             Self::Sts => "sts",
         }
@@ -52,7 +54,7 @@ impl AwsService {
 
     const fn namespace(self) -> &'static str {
         match self {
-            Self::Events => FAULT_NAMESPACE,
+            Self::Events | Self::Kms => FAULT_NAMESPACE,
             Self::Iam => "https://iam.amazonaws.com/doc/2010-05-08/",
             Self::Sqs => "http://queue.amazonaws.com/doc/2012-11-05/",
             Self::Sts => sts::NAMESPACE,
@@ -64,7 +66,7 @@ impl AwsService {
         if request.is_cloudevents() || request.target("AWSEvents").is_some() {
             return Some(Self::Events);
         }
-        request.target("AmazonSQS").map(|_| Self::Sqs)
+        request.target("AmazonSQS").map(|_| Self::Sqs).or_else(|| request.target(crate::kms::TARGET).map(|_| Self::Kms))
     }
 
     fn signed(request: &Request, name: &str) -> Result<Self, AwsError> {
@@ -76,7 +78,7 @@ impl AwsService {
         }
         Self::ALL.into_iter().find(|service| service.name() == name).ok_or_else(|| {
             let message = format!(
-                "The service '{}' is not supported. This endpoint serves events, iam, sqs and sts.",
+                "The service '{}' is not supported. This endpoint serves events, iam, kms, sqs and sts.",
                 excerpt(name)
             );
             AwsError::new(400, "UnknownOperationException", message).with_query_code("InvalidAction")
@@ -89,6 +91,7 @@ async fn route(service: AwsService, context: &Context, request: &Request) -> Res
         AwsService::Events if request.is_cloudevents() => Box::pin(crate::cloudevents::handle(context, request)).await,
         AwsService::Events => Box::pin(crate::events::handle(context, request)).await,
         AwsService::Iam => Box::pin(crate::iam::handle(context, request)).await,
+        AwsService::Kms => Box::pin(crate::kms::handle(context, request)).await,
         AwsService::Sqs => Box::pin(crate::sqs::handle(context, request)).await,
         AwsService::Sts => Box::pin(sts::handle(context, request)).await,
     }

@@ -62,7 +62,7 @@ impl AwsError {
         if is_sqs_json && let Ok(value) = HeaderValue::try_from(format!("{query_code};{fault}")) {
             response.headers_mut().insert("x-amzn-query-error", value);
         }
-        // EventBridge alone reports these with status 400.
+        // EventBridge and KMS report these with status 400.
         let forbidden = [
             "AccessDenied",
             "ExpiredToken",
@@ -70,7 +70,7 @@ impl AwsError {
             "MissingAuthenticationToken",
             "SignatureDoesNotMatch",
         ];
-        if request.target("AWSEvents").is_none() && forbidden.contains(&query_code) {
+        if request.target("AWSEvents").or(request.target("TrentService")).is_none() && forbidden.contains(&query_code) {
             status = 403;
         }
         *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);

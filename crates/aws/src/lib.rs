@@ -11,6 +11,7 @@ mod dispatch;
 mod errors;
 mod events;
 mod iam;
+mod kms;
 mod limits;
 mod memory;
 mod query;

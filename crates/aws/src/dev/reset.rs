@@ -67,6 +67,7 @@ pub(crate) async fn handle(
     for caller in &administrators {
         let kept_user = (management == Some(caller.scope().account())).then_some(dev.administrator);
         delete_destinations(caller, &view).await?;
+        destroy_keys(caller).await?;
         delete_iam(caller, &view, kept_user).await?;
     }
     tracing::info!("emulator reset");
@@ -97,6 +98,7 @@ async fn reset_bus(caller: &SignedCaller, bus: &Bus) -> Result<(), Refusal> {
         let arn = bascule_model::arn::Arn::bus(caller.scope(), &bus.name).to_string();
         call!(caller, v1::UntagResourceRequest { resource_arn: arn, tag_keys: bus.tags.keys().cloned().collect() });
     }
+    call!(caller, v1::UpdateEventBusRequest { kms_key_identifier: Some(String::new()) });
     let no_queue = Some(v1::DeadLetterConfig::default());
     call!(caller, v1::UpdateEventBusRequest { description: Some(String::new()), dead_letter_config: no_queue });
     Ok(())
@@ -117,6 +119,27 @@ async fn delete_destinations(caller: &SignedCaller, view: &View) -> Result<(), R
         call!(caller, v1::DeleteQueueRequest { queue_name: queue.settings.name.to_string() });
     }
     Ok(())
+}
+
+async fn destroy_keys(caller: &SignedCaller) -> Result<(), Refusal> {
+    let mut token = String::new();
+    loop {
+        let page = call!(caller, v1::ListEncryptionKeysRequest { page_token: token });
+        for key in page.encryption_keys {
+            if matches!(key.state(), v1::KeyState::Destroying | v1::KeyState::Destroyed) {
+                continue;
+            }
+            call!(caller, v1::UpdateEncryptionKeyRequest { name: key.name.clone(), policy: Some(String::new()) });
+            if key.state() == v1::KeyState::Enabled {
+                call!(caller, v1::DisableEncryptionKeyRequest { name: key.name.clone() });
+            }
+            call!(caller, v1::DestroyEncryptionKeyRequest { name: key.name });
+        }
+        token = page.next_page_token;
+        if token.is_empty() {
+            return Ok(());
+        }
+    }
 }
 
 /// Keeps the account's administrator: `kept_user` in the management account, the account role elsewhere.

@@ -123,7 +123,8 @@ const TAGS: Shape = List(0, usize::MAX, &Object(&[required("Key", TAG_KEY), requ
 
 pub(super) const BUS: Member = optional("EventBusName", ARN);
 pub(super) const DEAD_LETTER: Member = optional("DeadLetterConfig", Object(&[optional("Arn", ARN)]));
-pub(super) const DESCRIPTION: Member = optional("Description", Text(0, 512));
+pub(super) const BUS_KEY: Member = optional("KmsKeyIdentifier", Text(0, 2048));
+const DESCRIPTION: Member = optional("Description", Text(0, 512));
 const FORCE: Member = optional("Force", Boolean);
 const KMS_KEY: Member = optional("KmsKeyIdentifier", Off(""));
 pub(super) const LIMIT: Member = optional("Limit", Integer(1, 100));
@@ -159,8 +160,8 @@ static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "CreateEventBus",
-        input: &[required("Name", BUS_NAME), DESCRIPTION, KMS_KEY, DEAD_LETTER, LOG_CONFIG, optional("Tags", TAGS)],
-        output: Output::members(&["EventBusArn", "Description", "DeadLetterConfig"]),
+        input: &[required("Name", BUS_NAME), DESCRIPTION, BUS_KEY, DEAD_LETTER, LOG_CONFIG, optional("Tags", TAGS)],
+        output: Output::members(&["EventBusArn", "Description", "KmsKeyIdentifier", "DeadLetterConfig"]),
         run: |context, input| Box::pin(create_bus(context, input)),
     },
     Operation {
@@ -170,6 +171,7 @@ static OPERATIONS: &[Operation] = &[
             "Name",
             "Arn",
             "Description",
+            "KmsKeyIdentifier",
             "DeadLetterConfig",
             "Policy",
             "CreationTime",
@@ -179,8 +181,8 @@ static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "UpdateEventBus",
-        input: &[optional("Name", BUS_NAME), DESCRIPTION, KMS_KEY, DEAD_LETTER, LOG_CONFIG],
-        output: Output::members(&["Name", "Arn", "Description", "DeadLetterConfig"]),
+        input: &[optional("Name", BUS_NAME), DESCRIPTION, BUS_KEY, DEAD_LETTER, LOG_CONFIG],
+        output: Output::members(&["Name", "Arn", "Description", "KmsKeyIdentifier", "DeadLetterConfig"]),
         run: |context, input| Box::pin(forward::<v1::UpdateEventBusRequest>(context, input)),
     },
     Operation {

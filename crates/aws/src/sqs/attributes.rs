@@ -22,17 +22,14 @@ const MESSAGE_LIMIT_BYTES: u32 = 1_048_576;
 const REDRIVE_DEFAULT_RECEIVES: u32 = 10;
 
 const NO_FIFO: &str = "there are no FIFO queues";
-const CLUSTER_KEY: &str = "messages are always encrypted with the cluster's key";
 
 /// Attributes that cannot change: the name, the one accepted value, and the reason.
-const FIXED: [(&str, &str, &str); 8] = [
+const FIXED: [(&str, &str, &str); 6] = [
     ("FifoQueue", "false", NO_FIFO),
     ("ContentBasedDeduplication", "false", NO_FIFO),
     ("DeduplicationScope", "", NO_FIFO),
     ("FifoThroughputLimit", "", NO_FIFO),
-    ("SqsManagedSseEnabled", "true", CLUSTER_KEY),
-    ("KmsMasterKeyId", "", CLUSTER_KEY),
-    ("KmsDataKeyReusePeriodSeconds", "", CLUSTER_KEY),
+    ("KmsDataKeyReusePeriodSeconds", "", "the cache time belongs to the key; use `bascule encryption-key update`"),
     ("RedriveAllowPolicy", "", "using a dead-letter queue requires the sqs:SendMessage permission on it instead"),
 ];
 
@@ -67,6 +64,7 @@ impl Attributes {
             delay_seconds: map.number("DelaySeconds")?,
             receive_wait_seconds: map.number_in("ReceiveMessageWaitTimeSeconds", 0, RECEIVE_WAIT_LIMIT_SECONDS)?,
             max_message_bytes: map.number_in("MaximumMessageSize", MESSAGE_MIN_BYTES, MESSAGE_LIMIT_BYTES)?,
+            kms_key_identifier: parse_key(map)?,
             redrive_policy: map.text("RedrivePolicy")?.as_deref().map(parse_redrive).transpose()?,
             ..Default::default()
         };
@@ -87,6 +85,7 @@ impl Attributes {
             ("ReceiveMessageWaitTimeSeconds", differs(given.receive_wait_seconds, queue.receive_wait_seconds)),
             ("MaximumMessageSize", differs(given.max_message_bytes, max_message_bytes(queue))),
             ("RedrivePolicy", differs(given.redrive_policy.clone(), queue.redrive_policy.clone().unwrap_or_default())),
+            ("KmsMasterKeyId", differs(given.kms_key_identifier.as_ref(), &queue.kms_key_identifier)),
             ("Policy", differs(self.policy.as_deref().map(parsed), parsed(&queue.policy))),
         ];
         comparisons.into_iter().find_map(|(name, differs)| differs.then_some(name))
@@ -99,6 +98,20 @@ fn unknown(name: &str) -> Error {
 
 fn max_message_bytes(queue: &Queue) -> u32 {
     if queue.max_message_bytes == 0 { MESSAGE_LIMIT_BYTES } else { queue.max_message_bytes }
+}
+
+/// Returns the key to change to. An empty one is the cluster's key.
+fn parse_key(map: &mut Params) -> Result<Option<String>, Refusal> {
+    let key = map.text("KmsMasterKeyId")?;
+    let has_key = key.as_ref().is_some_and(|key| !key.is_empty());
+    match map.flag("SqsManagedSseEnabled")? {
+        Some(managed) if managed == has_key => Err(invalid(
+            "SqsManagedSseEnabled",
+            "must be false with KmsMasterKeyId and true without it, because messages are always encrypted",
+        )),
+        Some(true) => Ok(Some(String::new())),
+        _ => Ok(key),
+    }
 }
 
 fn parse_redrive(text: &str) -> Result<RedrivePolicy, Refusal> {
@@ -145,7 +158,8 @@ fn render(description: DescribeQueueResponse) -> BTreeMap<&'static str, String> 
         ("ReceiveMessageWaitTimeSeconds", queue.receive_wait_seconds.to_string()),
         ("MaximumMessageSize", max_message_bytes(&queue).to_string()),
         ("RedrivePolicy", redrive.map(|policy| policy.to_string()).unwrap_or_default()),
-        ("SqsManagedSseEnabled", true.to_string()),
+        ("SqsManagedSseEnabled", queue.kms_key_identifier.is_empty().to_string()),
+        ("KmsMasterKeyId", queue.kms_key_identifier),
         ("Policy", queue.policy),
         ("QueueArn", queue.arn),
     ])

@@ -7,11 +7,12 @@ use crate::errors::AwsError;
 use crate::query::MISSING;
 
 /// Errors that have another code in the query protocol. SDKs report that code for JSON requests too.
-const QUERY_CODES: [(&str, &str); 9] = [
+const QUERY_CODES: [(&str, &str); 10] = [
     ("BatchEntryIdsNotDistinct", "AWS.SimpleQueueService.BatchEntryIdsNotDistinct"),
     ("BatchRequestTooLong", "AWS.SimpleQueueService.BatchRequestTooLong"),
     ("EmptyBatchRequest", "AWS.SimpleQueueService.EmptyBatchRequest"),
     ("InvalidBatchEntryId", "AWS.SimpleQueueService.InvalidBatchEntryId"),
+    ("KmsDisabled", "KMS.DisabledException"),
     ("MessageNotInflight", "AWS.SimpleQueueService.MessageNotInflight"),
     ("QueueDoesNotExist", "AWS.SimpleQueueService.NonExistentQueue"),
     ("QueueNameExists", "QueueAlreadyExists"),
@@ -41,7 +42,12 @@ impl Error {
     /// The error of a call whose only unchecked inputs are queue attributes.
     pub(super) fn in_attributes(refusal: Refusal) -> Self {
         match refusal.reason {
-            Reason::ValidationFailed => Self::new("InvalidAttributeValue", refusal.message),
+            Reason::ValidationFailed => {
+                Self::new("InvalidAttributeValue", refusal.message.replace("KmsKeyIdentifier", "KmsMasterKeyId"))
+            }
+            Reason::ResourceNotFound if refusal.resource.as_ref().is_some_and(|key| key.kind == "encryption key") => {
+                Self::new("InvalidAttributeValue", format!("KmsMasterKeyId is invalid: {}", refusal.message))
+            }
             _ => refusal.into(),
         }
     }
@@ -63,6 +69,7 @@ impl From<Refusal> for Error {
             Reason::ResourceNotFound => return Self::no_queue(),
             Reason::AccessDenied => return Self(AwsError { status: 403, ..refusal.into() }),
             Reason::ValidationFailed if refusal.metadata.contains_key(MISSING) => "MissingParameter",
+            Reason::InvalidState => "KmsDisabled",
             Reason::ResourceAlreadyExists => "QueueNameExists",
             Reason::PolicyInvalid | Reason::PolicyTooLong => "InvalidAttributeValue",
             Reason::ReceiptHandleInvalid => "ReceiptHandleIsInvalid",

@@ -56,6 +56,7 @@ async fn create_new(
         receive_wait_seconds: settings.receive_wait_seconds.unwrap_or_default(),
         max_message_bytes: settings.max_message_bytes.unwrap_or_default(),
         redrive_policy: settings.redrive_policy.clone().filter(|policy| !policy.dead_letter_target_arn.is_empty()),
+        kms_key_identifier: settings.kms_key_identifier.clone().unwrap_or_default(),
         tags,
         ..Default::default()
     };

@@ -1,0 +1,114 @@
+//! The key management operations of AWS KMS, in its JSON 1.1 protocol. A key id is the name of an encryption key.
+//!
+//! In: an authenticated request with `X-Amz-Target: TrentService.*`.
+//! Out: a JSON response with the members of the service model, or an error.
+//! Never: decides permissions, or encrypts or decrypts for a caller.
+
+mod keys;
+mod tags;
+
+use serde_json::{Value, json};
+
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_api::v1;
+
+use crate::errors::AwsError;
+use crate::query::{Params, excerpt, invalid};
+use crate::service::{Context, Request, Response, respond};
+
+/// The prefix of `X-Amz-Target`.
+pub(crate) const TARGET: &str = "TrentService";
+
+type Output = Result<Value, Refusal>;
+
+struct Call<'a> {
+    context: &'a Context,
+    params: Params,
+}
+
+impl Call<'_> {
+    /// Takes `KeyId` as an ARN, and rejects any parameter that has not been taken.
+    fn finish_with_key(&mut self) -> Result<String, Refusal> {
+        let id = self.params.required("KeyId")?;
+        self.params.finish()?;
+        if id.contains("alias/") {
+            return Err(invalid("KeyId", "is an alias, but Bascule has no aliases. Use the key's id or ARN"));
+        }
+        let scope = &self.context.scope;
+        Ok(match id.starts_with("arn:") {
+            true => id,
+            false => format!("arn:{}:kms:{}:{}:key/{id}", scope.partition(), scope.region(), scope.account()),
+        })
+    }
+
+    /// Like [`Self::finish_with_key`], but returns the key. As in KMS, a destroyed key does not exist.
+    async fn describe(mut self) -> Result<v1::EncryptionKey, Refusal> {
+        let name = self.finish_with_key()?;
+        let response = self.context.call(v1::DescribeEncryptionKeyRequest { name, allow_stale: false }).await?;
+        let key = response.encryption_key.unwrap_or_default();
+        if key.state() == v1::KeyState::Destroyed {
+            return Err(Refusal::new(Reason::ResourceNotFound, format!("Key '{}' was destroyed.", key.arn)));
+        }
+        Ok(key)
+    }
+}
+
+pub(crate) async fn handle(context: &Context, request: &Request) -> Result<Response, AwsError> {
+    let call = Call { context, params: Params::from_json(&request.body)? };
+    let output = match request.target(TARGET).unwrap_or_default() {
+        "CreateKey" => keys::create(call).await,
+        "DescribeKey" => call.describe().await.map(keys::metadata),
+        "ListKeys" => keys::list(call).await,
+        "UpdateKeyDescription" => keys::update_description(call).await,
+        "EnableKey" => keys::enable(call).await,
+        "DisableKey" => keys::disable(call).await,
+        "RotateKeyOnDemand" => keys::rotate(call).await,
+        "GetKeyRotationStatus" => {
+            call.describe().await.map(|key| json!({ "KeyId": key.arn, "KeyRotationEnabled": false }))
+        }
+        "ScheduleKeyDeletion" => keys::schedule_deletion(call).await,
+        "CancelKeyDeletion" => keys::cancel_deletion(call).await,
+        "GetKeyPolicy" => keys::get_policy(call).await,
+        "PutKeyPolicy" => keys::put_policy(call).await,
+        "ListKeyPolicies" => keys::list_policies(call).await,
+        "TagResource" => tags::add(call).await,
+        "UntagResource" => tags::remove(call).await,
+        "ListResourceTags" => tags::list(call).await,
+        other => {
+            let message = format!(
+                "Bascule has no KMS operation '{}'. It only manages keys for buses, archives and queues. See docs/compatibility.md.",
+                excerpt(other)
+            );
+            return Err(AwsError::new(400, "UnknownOperationException", message));
+        }
+    };
+    Ok(respond("application/x-amz-json-1.1", output.map_err(translate)?.to_string()))
+}
+
+/// A page of a list. An empty marker means that it is the last.
+fn page(name: &str, items: Vec<Value>, marker: &str) -> Value {
+    let mut page = json!({ name: items, "Truncated": !marker.is_empty() });
+    if !marker.is_empty() {
+        page["NextMarker"] = marker.into();
+    }
+    page
+}
+
+fn translate(refusal: Refusal) -> AwsError {
+    let (status, code) = match refusal.reason {
+        Reason::ResourceNotFound => (400, "NotFoundException"),
+        Reason::InvalidState => (400, "KMSInvalidStateException"),
+        Reason::PageTokenInvalid => (400, "InvalidMarkerException"),
+        Reason::PolicyInvalid => (400, "MalformedPolicyDocumentException"),
+        Reason::PolicyTooLong => (400, "LimitExceededException"),
+        Reason::ConcurrentModification => (400, "ThrottlingException"),
+        Reason::FeatureNotReady => (400, "UnsupportedOperationException"),
+        Reason::KeyUnavailable => (500, "DependencyTimeoutException"),
+        reason => match reason.aws_error() {
+            "InternalException" => (500, "KMSInternalException"),
+            code => (400, code),
+        },
+    };
+    AwsError::new(status, code, refusal.message)
+}

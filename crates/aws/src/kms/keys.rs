@@ -1,0 +1,158 @@
+//! Creates, lists and changes KMS keys and their policies.
+
+use serde_json::{Value, json};
+
+use bascule_api::v1::{self, EncryptionKey, KeyState};
+use bascule_ingress::limits::PAGE_LIMIT_ITEMS;
+use bascule_keyring::key_store::LOCAL_PROVIDER;
+
+use super::{Call, Output, page};
+use crate::query::{invalid, missing};
+
+const LIST_LIMIT_ITEMS: u32 = 1_000;
+const PENDING_DEFAULT_DAYS: u32 = 30;
+const POLICY_NAME: &str = "default";
+const SYMMETRIC: &str = "SYMMETRIC_DEFAULT";
+/// Members that have the same value in every key.
+const FIXED: [(&str, &str); 4] = [
+    ("KeyUsage", "ENCRYPT_DECRYPT"),
+    ("KeySpec", SYMMETRIC),
+    ("CustomerMasterKeySpec", SYMMETRIC),
+    ("Origin", "AWS_KMS"),
+];
+/// There is no such check, so both values mean the same.
+const LOCKOUT_CHECK: &str = "BypassPolicyLockoutSafetyCheck";
+
+pub(super) async fn create(Call { context, mut params }: Call<'_>) -> Output {
+    for (name, value) in FIXED {
+        params.choice(name, &[value])?;
+    }
+    if params.flag("MultiRegion")? == Some(true) {
+        return Err(invalid("MultiRegion", "is not supported by Bascule. Remove it"));
+    }
+    params.flag(LOCKOUT_CHECK)?;
+    let request = v1::CreateEncryptionKeyRequest {
+        // Both are random UUIDs.
+        name: context.request_id.clone(),
+        description: params.text_or_empty("Description")?,
+        provider: params.text_or_empty("CustomKeyStoreId")?,
+        policy: params.text_or_empty("Policy")?,
+        tags: params.pairs("Tags", "TagKey", "TagValue")?,
+        ..Default::default()
+    };
+    params.finish()?;
+    Ok(metadata(context.call(request).await?.encryption_key.unwrap_or_default()))
+}
+
+fn account(key: &EncryptionKey) -> &str {
+    key.arn.split(':').nth(4).unwrap_or_default()
+}
+
+pub(super) fn metadata(key: EncryptionKey) -> Value {
+    let state = match key.state() {
+        KeyState::Enabled => "Enabled",
+        KeyState::Disabled => "Disabled",
+        KeyState::PendingDeletion | KeyState::Destroying | KeyState::Destroyed => "PendingDeletion",
+        KeyState::Unspecified => "Unavailable",
+    };
+    let mut metadata = json!({
+        "AWSAccountId": account(&key),
+        "KeyId": key.name,
+        "Arn": key.arn,
+        "CreationDate": key.creation_time.unwrap_or_default().seconds,
+        "Description": key.description,
+        "Enabled": key.state() == KeyState::Enabled,
+        "KeyState": state,
+        "KeyManager": "CUSTOMER",
+        "EncryptionAlgorithms": [SYMMETRIC],
+        "MultiRegion": false,
+    });
+    for (name, value) in FIXED {
+        metadata[name] = value.into();
+    }
+    if let Some(time) = key.deletion_time {
+        metadata["DeletionDate"] = time.seconds.into();
+    }
+    if key.provider != LOCAL_PROVIDER {
+        metadata["CustomKeyStoreId"] = key.provider.into();
+    }
+    json!({ "KeyMetadata": metadata })
+}
+
+pub(super) async fn list(Call { context, mut params }: Call<'_>) -> Output {
+    let page_size = params.number_in("Limit", 1, LIST_LIMIT_ITEMS)?.unwrap_or_default().min(PAGE_LIMIT_ITEMS as u32);
+    let page_token = params.text_or_empty("Marker")?;
+    params.finish()?;
+    let response = context.call(v1::ListEncryptionKeysRequest { page_size, page_token, ..Default::default() }).await?;
+    let existing = response.encryption_keys.iter().filter(|key| key.state() != KeyState::Destroyed);
+    let items = existing.map(|key| json!({ "KeyId": key.name, "KeyArn": key.arn })).collect();
+    Ok(page("Keys", items, &response.next_page_token))
+}
+
+pub(super) async fn update_description(mut call: Call<'_>) -> Output {
+    let description = Some(call.params.text("Description")?.ok_or_else(|| missing("Description"))?);
+    let name = call.finish_with_key()?;
+    call.context.call(v1::UpdateEncryptionKeyRequest { name, description, ..Default::default() }).await?;
+    Ok(json!({}))
+}
+
+pub(super) async fn enable(mut call: Call<'_>) -> Output {
+    let name = call.finish_with_key()?;
+    call.context.call(v1::EnableEncryptionKeyRequest { name, ..Default::default() }).await?;
+    Ok(json!({}))
+}
+
+pub(super) async fn disable(mut call: Call<'_>) -> Output {
+    let name = call.finish_with_key()?;
+    call.context.call(v1::DisableEncryptionKeyRequest { name, ..Default::default() }).await?;
+    Ok(json!({}))
+}
+
+pub(super) async fn rotate(mut call: Call<'_>) -> Output {
+    let name = call.finish_with_key()?;
+    let response = call.context.call(v1::RotateEncryptionKeyRequest { name, ..Default::default() }).await?;
+    Ok(json!({ "KeyId": response.encryption_key.unwrap_or_default().name }))
+}
+
+pub(super) async fn schedule_deletion(mut call: Call<'_>) -> Output {
+    let days = call.params.number("PendingWindowInDays")?.unwrap_or(PENDING_DEFAULT_DAYS);
+    let name = call.finish_with_key()?;
+    let request = v1::ScheduleKeyDeletionRequest { name, pending_window_in_days: Some(days), ..Default::default() };
+    let key = call.context.call(request).await?.encryption_key.unwrap_or_default();
+    let date = key.deletion_time.unwrap_or_default().seconds;
+    Ok(json!({ "KeyId": key.arn, "KeyState": "PendingDeletion", "DeletionDate": date, "PendingWindowInDays": days }))
+}
+
+pub(super) async fn cancel_deletion(mut call: Call<'_>) -> Output {
+    let name = call.finish_with_key()?;
+    let response = call.context.call(v1::CancelKeyDeletionRequest { name, ..Default::default() }).await?;
+    Ok(json!({ "KeyId": response.encryption_key.unwrap_or_default().arn }))
+}
+
+/// In KMS every key has a policy. For a key without one, this returns a policy with the same effect.
+pub(super) async fn get_policy(mut call: Call<'_>) -> Output {
+    call.params.choice("PolicyName", &[POLICY_NAME])?;
+    let context = call.context;
+    let mut key = call.describe().await?;
+    if key.policy.is_empty() {
+        let owner = format!("arn:{}:iam::{}:root", context.scope.partition(), account(&key));
+        let statement = json!({ "Effect": "Allow", "Principal": { "AWS": owner }, "Action": "kms:*", "Resource": "*" });
+        key.policy = json!({ "Version": "2012-10-17", "Statement": [statement] }).to_string();
+    }
+    Ok(json!({ "PolicyName": POLICY_NAME, "Policy": key.policy }))
+}
+
+pub(super) async fn put_policy(mut call: Call<'_>) -> Output {
+    call.params.choice("PolicyName", &[POLICY_NAME])?;
+    call.params.flag(LOCKOUT_CHECK)?;
+    let policy = Some(call.params.required("Policy")?);
+    let name = call.finish_with_key()?;
+    call.context.call(v1::UpdateEncryptionKeyRequest { name, policy, ..Default::default() }).await?;
+    Ok(json!({}))
+}
+
+pub(super) async fn list_policies(mut call: Call<'_>) -> Output {
+    call.params.number_in("Limit", 1, LIST_LIMIT_ITEMS)?;
+    call.describe().await?;
+    Ok(page("PolicyNames", vec![POLICY_NAME.into()], ""))
+}

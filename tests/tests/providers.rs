@@ -1,0 +1,13 @@
+//! Tests the key providers against Vault, moto's KMS and SoftHSM, and the transfer of local keys between nodes.
+//!
+//! In: the programs named in `peers`; a test is skipped if its program is missing.
+//! Out: test results, and the figures of the outage test.
+//! Never: contacts anything but its own processes on loopback.
+
+mod providers {
+    mod cluster;
+    mod contract;
+    mod outage;
+    mod peers;
+    mod setup;
+}
