@@ -12,6 +12,7 @@ use anyhow::{Context as _, ensure};
 
 use crate::Outcome;
 use crate::chance::now_s;
+use crate::daemon::Options;
 
 /// The variable that gives the library the clock offset in seconds.
 const OFFSET_ENV: &str = "BASCULE_TEST_CLOCK_OFFSET_S";
@@ -40,6 +41,16 @@ pub fn run(test: &str, began_s: i64, body: impl FnOnce() -> Outcome) -> Outcome 
     let errors = String::from_utf8_lossy(&done.stderr);
     ensure!(done.status.success() && ran, "`{test}` on another day: {}\n{output}\n{errors}", done.status);
     Ok(())
+}
+
+/// Returns options for a daemon whose wall clock is `offset_s` ahead. The library is built in `folder`.
+///
+/// # Errors
+/// Fails if the library cannot be built.
+pub fn shifted(options: Options, folder: &Path, offset_s: i64) -> Outcome<Options> {
+    let library = folder.join("wall_clock.so");
+    build(folder, &library)?;
+    Ok(options.environment("LD_PRELOAD", &library.to_string_lossy()).environment(OFFSET_ENV, &offset_s.to_string()))
 }
 
 fn build(folder: &Path, library: &Path) -> Outcome {

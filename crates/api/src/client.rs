@@ -43,6 +43,7 @@ use crate::v1::event_buses_client::EventBusesClient;
 use crate::v1::event_streams_client::EventStreamsClient;
 use crate::v1::events_client::EventsClient;
 use crate::v1::queues_client::QueuesClient;
+use crate::v1::replays_client::ReplaysClient;
 use crate::v1::rules_client::RulesClient;
 use crate::v1::tags_client::TagsClient;
 use crate::v1::targets_client::TargetsClient;
@@ -164,6 +165,7 @@ stubs! {
     /// Buses.
     event_buses EventBusesClient;
     /// Rules.
+    replays ReplaysClient;
     rules RulesClient;
     /// Targets.
     targets TargetsClient;

@@ -100,6 +100,18 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("Subscribe", false),
         ],
     ),
+    (
+        "bascule.v1.Replays",
+        &[
+            ("StartReplay", true),
+            ("DescribeReplay", false),
+            ("ListReplays", false),
+            ("PauseReplay", true),
+            ("ResumeReplay", true),
+            ("CancelReplay", true),
+            ("DeleteReplay", true),
+        ],
+    ),
     ("bascule.admin.v1.DeadLetters", &[("ListDeadLetters", false), ("RedriveDeadLetters", true)]),
     ("bascule.admin.v1.Deliveries", &[("DescribeDelivery", false)]),
     (

@@ -9,6 +9,7 @@ mod connections;
 mod errors;
 mod operations;
 mod put;
+mod replays;
 mod shape;
 mod targets;
 

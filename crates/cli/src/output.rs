@@ -34,6 +34,7 @@ pub mod policy_warning;
 pub mod principal;
 pub mod queue;
 pub mod record;
+pub mod replay;
 pub mod rotation;
 pub mod rule;
 pub mod session;

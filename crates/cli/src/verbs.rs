@@ -43,6 +43,7 @@ pub mod policy;
 pub mod principal;
 pub mod queue;
 pub mod quota;
+pub mod replay;
 mod resource;
 pub mod role;
 pub mod rule;
@@ -201,6 +202,9 @@ pub enum Noun {
     /// Publish, inspect and tail events.
     #[command(subcommand)]
     Event(event::Verb),
+    /// Send archived events or dead letters to targets again.
+    #[command(subcommand)]
+    Replay(replay::Verb),
     /// Manage users. A user represents a service that connects with a client certificate.
     #[command(subcommand)]
     User(user::Verb),
@@ -321,6 +325,7 @@ async fn dispatch(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error>
         Noun::Node(verb) => Box::pin(node::run(verb, ctx)).await,
         Noun::Queue(verb) => Box::pin(queue::run(verb, ctx)).await,
         Noun::Event(verb) => Box::pin(event::run(verb, ctx)).await,
+        Noun::Replay(verb) => Box::pin(replay::run(verb, ctx)).await,
         Noun::User(verb) => Box::pin(user::run(verb, ctx)).await,
         Noun::Key(verb) => Box::pin(key::run(verb, ctx)).await,
         Noun::Role(verb) => Box::pin(role::run(verb, ctx)).await,

@@ -23,6 +23,7 @@ mod metrics;
 pub mod pacing;
 mod permissions;
 pub mod recent_events;
+mod replay;
 mod retention;
 mod scheduler;
 pub mod service;

@@ -31,6 +31,7 @@ use crate::dispatcher::Dispatcher;
 use crate::leadership::{GroupLeadership, Leadership};
 use crate::limits::{LOADING_LIMIT_ATTEMPTS, PAYLOADS_LIMIT_BYTES, RATES_LIMIT_TARGETS};
 use crate::metrics::DeliveryMetrics;
+use crate::replay::ReplayService;
 use crate::{retention, scheduler, tombstone_sync};
 
 /// The operator's delivery settings.
@@ -77,6 +78,7 @@ pub struct Service {
     context: Arc<DeliveryContext>,
     leadership: Arc<Leadership>,
     backlog: BacklogGauges,
+    replays: ReplayService,
     archives: ArchiveRetention,
 }
 
@@ -120,7 +122,13 @@ impl Service {
             payloads: Semaphore::new(PAYLOADS_LIMIT_BYTES),
             forbidden: Mutex::default(),
         });
-        Self { context, leadership: ports.leadership, backlog: BacklogGauges::new(&ports.meter), archives }
+        Self {
+            replays: ReplayService::new(&context, &ports.meter),
+            context,
+            leadership: ports.leadership,
+            backlog: BacklogGauges::new(&ports.meter),
+            archives,
+        }
     }
 
     /// Delivers until `stop` is set, then waits for all dispatchers to write their outcomes.
@@ -138,6 +146,7 @@ impl Service {
         self.context.spawn.spawn(TaskKind::Leading, Box::pin(clock));
         let sampler = self.backlog.clone().run(Arc::clone(&self.context), Arc::clone(&self.leadership), stop.clone());
         self.context.spawn.spawn(TaskKind::Maintenance, Box::pin(sampler));
+        self.replays.start(stop.clone());
         let mut leadership = self.leadership.watch();
         let mut running: BTreeMap<GroupId, RunningDispatcher> = BTreeMap::new();
         loop {

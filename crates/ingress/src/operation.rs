@@ -97,6 +97,13 @@ operations! {
     TagResource "events:TagResource" changes;
     UntagResource "events:UntagResource" changes;
     ListTagsForResource "events:ListTagsForResource" reads;
+    StartReplay "events:StartReplay" changes;
+    DescribeReplay "events:DescribeReplay" reads;
+    ListReplays "events:ListReplays" reads;
+    PauseReplay "bascule:PauseReplay" changes;
+    ResumeReplay "bascule:ResumeReplay" changes;
+    CancelReplay "events:CancelReplay" changes;
+    DeleteReplay "bascule:DeleteReplay" changes;
     ListDeadLetters "bascule:ListDeadLetters" reads;
     RedriveDeadLetters "bascule:RedriveDeadLetters" changes;
     DescribeDelivery "bascule:DescribeDelivery" reads;

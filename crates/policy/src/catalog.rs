@@ -22,6 +22,7 @@ const RULE: &ResourceType =
     &ResourceType { head: REGIONAL_EVENTS, forms: &["rule/NAME", "rule/NAME/NAME", "rule/aws.partner/PATH"] };
 const ARCHIVE: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["archive/NAME"] };
 const DESTINATION: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["api-destination/NAME"] };
+const REPLAY: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["replay/NAME"] };
 const CONNECTION: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["connection/NAME"] };
 const QUEUE: &ResourceType = &ResourceType { head: "sqs:REGION:ACCOUNT", forms: &["QUEUE"] };
 const ENCRYPTION_KEY: &ResourceType = &ResourceType { head: "kms:REGION:ACCOUNT", forms: &["key/NAME"] };
@@ -43,6 +44,7 @@ pub const RESOURCES: &[&ResourceType] = &[
     BUS,
     RULE,
     ARCHIVE,
+    REPLAY,
     DESTINATION,
     CONNECTION,
     QUEUE,
@@ -114,7 +116,10 @@ pub const ACTIONS: &[ActionGroup] = &[
     group("events", &[BUS, RULE, ARCHIVE, DESTINATION], &["TagResource", "UntagResource", "ListTagsForResource"]),
     group("events", &[ARCHIVE, BUS], &["CreateArchive"]),
     group("events", &[ARCHIVE], &["DescribeArchive", "UpdateArchive", "DeleteArchive"]),
-    group("events", &[], &["ListArchives"]),
+    group("events", &[], &["ListArchives", "ListReplays"]),
+    group("events", &[REPLAY, ARCHIVE, BUS], &["StartReplay"]),
+    group("events", &[REPLAY], &["DescribeReplay", "CancelReplay"]),
+    group("bascule", &[REPLAY], &["PauseReplay", "ResumeReplay", "DeleteReplay"]),
     group("bascule", &[ARCHIVE], &["ReadArchive", "PutArchivePolicy"]),
     group("events", &[DESTINATION, CONNECTION], &["CreateApiDestination", "UpdateApiDestination"]),
     group("events", &[DESTINATION], &["DescribeApiDestination", "DeleteApiDestination", "InvokeApiDestination"]),

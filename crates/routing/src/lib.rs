@@ -28,6 +28,7 @@ pub mod payload_crypto;
 pub mod persistent;
 pub mod put;
 pub mod queue_space;
+pub mod replay;
 pub mod revocations;
 pub mod rule_matcher;
 pub mod stamp;

@@ -6,6 +6,7 @@
 //! Never: an unencrypted payload in a command.
 
 mod direct;
+mod replayed;
 
 use std::sync::Arc;
 use std::time::Duration;

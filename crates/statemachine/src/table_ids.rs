@@ -89,11 +89,13 @@ pub enum Table {
     ArchiveMinutes = 78,
     /// Shard: (archive uid) → count and bytes, and the progress of deletion.
     ArchiveTotals = 79,
+    /// Shard: (replay uid) → the replay's position, counts and share of its rate limit.
+    Replays = 90,
 }
 
 impl Table {
     /// All tables, sorted by number.
-    pub const ALL: [Self; 40] = [
+    pub const ALL: [Self; 41] = [
         Self::Meta,
         Self::Buses,
         Self::Rules,
@@ -134,6 +136,7 @@ impl Table {
         Self::ArchiveEvents,
         Self::ArchiveMinutes,
         Self::ArchiveTotals,
+        Self::Replays,
     ];
 
     /// Returns the table with this number, if this build knows it.

@@ -29,6 +29,18 @@ const OPERATIONS: &[(&str, &[&str])] = &[
         "bascule.v1.Rules",
         &["PutRule", "DescribeRule", "ListRules", "EnableRule", "DisableRule", "DeleteRule", "TestEventPattern"],
     ),
+    (
+        "bascule.v1.Replays",
+        &[
+            "StartReplay",
+            "DescribeReplay",
+            "ListReplays",
+            "PauseReplay",
+            "ResumeReplay",
+            "CancelReplay",
+            "DeleteReplay",
+        ],
+    ),
     ("bascule.v1.Targets", &["PutTargets", "RemoveTargets", "ListTargetsByRule", "ListRuleNamesByTarget"]),
     (
         "bascule.v1.Archives",

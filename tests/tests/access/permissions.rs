@@ -17,6 +17,7 @@ mod destinations;
 mod nodes;
 mod policies;
 mod queues;
+mod replays;
 mod roles;
 mod rules;
 mod sessions;
@@ -358,6 +359,12 @@ async fn destination_and_connection_permissions() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn replay_permissions() -> Outcome {
+    let daemon = Daemon::start(&Options::default())?;
+    Probe::of(&TestPrincipals::of(&daemon).await?).await?.walk(&replays::rows()).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn queue_and_quota_permissions() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
@@ -396,6 +403,7 @@ fn table() -> Vec<Row> {
         buses_and_rules(""),
         archives::rows(),
         destinations::rows(""),
+        replays::rows(),
         queues_and_quotas(""),
         principals_and_policies(""),
         organization_and_sessions(&units::Tree::default()),

@@ -6,6 +6,7 @@ use http::Method;
 use http::header::ORIGIN;
 
 use bascule_api::iam::v1 as iam;
+use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1;
 use bascule_ingress::signed::{SignedApi, SignedCaller};
@@ -56,6 +57,7 @@ pub(crate) async fn handle(
     }
     // Targets can refer to resources of other accounts, so all buses go first.
     for caller in &administrators {
+        delete_replays(caller, &view).await?;
         for archive in view.resources("archive", caller.scope().account()).collect::<Vec<_>>() {
             call!(caller, v1::DeleteArchiveRequest { name: archive.name.clone() });
         }
@@ -72,6 +74,19 @@ pub(crate) async fn handle(
     }
     tracing::info!("emulator reset");
     Ok(respond("application/json", "{}\n"))
+}
+
+async fn delete_replays(caller: &SignedCaller, view: &View) -> Result<(), Refusal> {
+    for replay in view.resources(bascule_routing::replay::KIND, caller.scope().account()).collect::<Vec<_>>() {
+        let cancel = v1::CancelReplayRequest { name: replay.name.clone(), ..Default::default() };
+        if let Err(refusal) = caller.call(cancel, DEADLINE).await
+            && refusal.reason != Reason::IllegalStatus
+        {
+            return Err(refusal);
+        }
+        call!(caller, v1::DeleteReplayRequest { name: replay.name.clone() });
+    }
+    Ok(())
 }
 
 async fn reset_bus(caller: &SignedCaller, bus: &Bus) -> Result<(), Refusal> {

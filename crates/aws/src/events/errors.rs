@@ -43,6 +43,8 @@ fn message(refusal: &Refusal, input: &Value) -> Option<String> {
         Reason::ResourceNotFound if is(Kind::Bus) => format!("Event bus {name} does not exist."),
         Reason::ResourceAlreadyExists if resource.kind == "archive" => format!("Archive {name} already exists."),
         Reason::ResourceNotFound if resource.kind == "archive" => format!("Archive {name} does not exist."),
+        Reason::ResourceAlreadyExists if resource.kind == "replay" => format!("Replay {name} already exists."),
+        Reason::ResourceNotFound if resource.kind == "replay" => format!("Replay {name} does not exist."),
         Reason::ResourceNotFound if is(Kind::Rule) => {
             format!("Rule {name} does not exist on EventBus {}.", bus_name(input).unwrap_or("default"))
         }
@@ -52,7 +54,7 @@ fn message(refusal: &Refusal, input: &Value) -> Option<String> {
 
 /// The bus that a request about a rule names, directly or in the rule's ARN.
 fn bus_name(input: &Value) -> Option<&str> {
-    match input["EventBusName"].as_str() {
+    match input["EventBusName"].as_str().or(input["Destination"]["Arn"].as_str()) {
         Some(bus) => bus.rsplit(":event-bus/").next(),
         None => Some(input["ResourceARN"].as_str()?.split_once(":rule/")?.1.rsplit_once('/')?.0),
     }

@@ -73,13 +73,18 @@ pub(super) fn find(name: &str) -> Result<&'static Operation, AwsError> {
         let message = format!("{name} is disabled, because Bascule has no partner event sources.");
         return Err(AwsError::new(400, "OperationDisabledException", message));
     }
-    OPERATIONS.iter().chain(super::archives::OPERATIONS).find(|operation| operation.name == name).ok_or_else(|| {
-        let message = match name {
-            "" => "The header X-Amz-Target must name an operation, such as AWSEvents.PutEvents.".to_owned(),
-            _ => format!("Bascule has no operation {}. See docs/compatibility.md.", excerpt(name)),
-        };
-        AwsError::new(400, "UnknownOperationException", message)
-    })
+    OPERATIONS
+        .iter()
+        .chain(super::archives::OPERATIONS)
+        .chain(super::replays::OPERATIONS)
+        .find(|operation| operation.name == name)
+        .ok_or_else(|| {
+            let message = match name {
+                "" => "The header X-Amz-Target must name an operation, such as AWSEvents.PutEvents.".to_owned(),
+                _ => format!("Bascule has no operation {}. See docs/compatibility.md.", excerpt(name)),
+            };
+            AwsError::new(400, "UnknownOperationException", message)
+        })
 }
 
 async fn create_bus(context: &Context, input: Value) -> Result<Value, AwsError> {
@@ -131,7 +136,7 @@ pub(super) const LIMIT: Member = optional("Limit", Integer(1, 100));
 const LOG_CONFIG: Member =
     optional("LogConfig", Object(&[optional("Level", Off("OFF")), optional("IncludeDetail", Off("NONE"))]));
 const NAME: Member = required("Name", Name(64));
-const PREFIX: Member = optional("NamePrefix", Name(64));
+pub(super) const PREFIX: Member = optional("NamePrefix", Name(64));
 const RATE: Member = optional("InvocationRateLimitPerSecond", Integer(1, i32::MAX as i64));
 const RESOURCE: Member = required("ResourceARN", ARN);
 const RULE: Member = required("Rule", Name(64));

@@ -26,6 +26,7 @@ mod reachability;
 mod read_archive;
 mod receipts;
 mod redrive;
+mod replays;
 mod request_fields;
 pub(crate) mod resources;
 mod rules;

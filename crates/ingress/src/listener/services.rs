@@ -105,6 +105,15 @@ services! {
         put_permission PutPermissionRequest PutPermissionResponse;
         remove_permission RemovePermissionRequest RemovePermissionResponse;
     }
+    v1::replays_server::Replays ReplaysServer {
+        start_replay StartReplayRequest StartReplayResponse;
+        describe_replay DescribeReplayRequest DescribeReplayResponse;
+        list_replays ListReplaysRequest ListReplaysResponse;
+        pause_replay PauseReplayRequest PauseReplayResponse;
+        resume_replay ResumeReplayRequest ResumeReplayResponse;
+        cancel_replay CancelReplayRequest CancelReplayResponse;
+        delete_replay DeleteReplayRequest DeleteReplayResponse;
+    }
     v1::rules_server::Rules RulesServer {
         put_rule PutRuleRequest PutRuleResponse;
         describe_rule DescribeRuleRequest DescribeRuleResponse;

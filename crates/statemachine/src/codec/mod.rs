@@ -13,6 +13,7 @@ pub mod frame;
 pub mod payload;
 pub mod propose;
 pub mod query;
+pub mod replay;
 pub mod shard;
 pub mod validate;
 

@@ -6,6 +6,7 @@
 
 mod archive;
 mod removal;
+pub mod replay;
 pub mod reply;
 mod send;
 mod size;
@@ -63,7 +64,7 @@ pub struct Commands {
 #[derive(Clone, PartialEq, Message)]
 pub struct Command {
     /// The command. Missing if a newer build wrote an unknown kind, which is an error.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 30, 31, 32")]
     pub kind: Option<Kind>,
 }
 
@@ -112,6 +113,15 @@ pub enum Kind {
     /// Deletes expired events of an archive. Since feature level 1.
     #[prost(message, tag = "23")]
     ExpireArchive(ExpireArchive),
+    /// Starts or stops a replay. Since feature level 1.
+    #[prost(message, tag = "30")]
+    ControlReplay(replay::ControlReplay),
+    /// Appends replayed events. Since feature level 1.
+    #[prost(message, tag = "31")]
+    AdvanceReplay(replay::AdvanceReplay),
+    /// Deletes the position of the replay with this uid. Since feature level 1.
+    #[prost(uint64, tag = "32")]
+    ForgetReplay(u64),
 }
 
 /// The match stamp: the rules and queues that an event matched when it was accepted.

@@ -4,6 +4,7 @@
 use bascule_model::uid::{Sequence, Uid};
 
 use crate::codec::shard::{Append, DeadLetterRow, Event, EventRow, FinalStatus, Redeliver, RefRow, Stamp};
+use crate::key::Key;
 use crate::shard::apply_context::{ShardApplyContext, is_direct};
 use crate::shard::reply::{Effect, Reply};
 use crate::shard::{Error, archive, event_rows, rows, size};
@@ -23,7 +24,7 @@ pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, append: &Append) -> Re
     Ok(Reply::Appended(sequences))
 }
 
-fn append_event(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, skip: &[u64]) -> Result<u64, Error> {
+pub(super) fn append_event(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, skip: &[u64]) -> Result<u64, Error> {
     let Some(stamp) = &event.stamp else { return Ok(0) };
     if stamp.rules.is_empty() && stamp.direct.is_empty() && stamp.archives.is_none() {
         return Ok(0);
@@ -85,15 +86,23 @@ fn direct(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, event: &Event, sta
 pub(super) fn redeliver(ctx: &mut ShardApplyContext<'_, '_>, redeliver: &Redeliver) -> Result<Reply, Error> {
     let Some(event) = &redeliver.event else { return Ok(Reply::Appended(Vec::new())) };
     let key = rows::dead_letter(event.bus, redeliver.sequence, redeliver.target);
-    if ctx.fetch::<DeadLetterRow>(&key)?.is_none() {
+    if !take_dead_letter(ctx, event.bus, key)? {
         return Ok(Reply::Appended(Vec::new()));
     }
-    ctx.delete(key);
-    // INVARIANT SH-6: the bus's count row holds the number of its dead letters.
-    let held = &mut ctx.count(event.bus)?.held;
-    *held = held.checked_sub(1).ok_or(Error::Inconsistent { table: Table::Counts, invariant: "SH-6" })?;
     let sequence = Sequence(append_event(ctx, event, &redeliver.skip)?);
     ctx.skip_targets(sequence.0, &redeliver.skip);
     ctx.effect(Effect::Appended { first: sequence, last: sequence });
     Ok(Reply::Appended(vec![sequence]))
+}
+
+/// Deletes a dead letter of `bus`, and returns whether it existed.
+pub(super) fn take_dead_letter(ctx: &mut ShardApplyContext<'_, '_>, bus: u64, key: Key) -> Result<bool, Error> {
+    if ctx.fetch::<DeadLetterRow>(&key)?.is_none() {
+        return Ok(false);
+    }
+    ctx.delete(key);
+    // INVARIANT SH-6: the bus's count row holds the number of its dead letters.
+    let held = &mut ctx.count(bus)?.held;
+    *held = held.checked_sub(1).ok_or(Error::Inconsistent { table: Table::Counts, invariant: "SH-6" })?;
+    Ok(true)
 }

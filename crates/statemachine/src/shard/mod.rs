@@ -17,6 +17,7 @@ mod lanes;
 pub mod new_events;
 mod queue;
 pub mod read;
+pub mod replay;
 pub mod reply;
 mod rows;
 mod send;
@@ -111,5 +112,8 @@ fn command(ctx: &mut ShardApplyContext<'_, '_>, kind: &Kind) -> Result<Reply, Er
         Kind::Measure(measure) => size::measure(ctx, *measure),
         Kind::SendMessages(send) => send::send(ctx, send),
         Kind::Redeliver(redeliver) => append::redeliver(ctx, redeliver),
+        Kind::ControlReplay(control) => replay::control(ctx, *control),
+        Kind::AdvanceReplay(step) => replay::advance(ctx, step),
+        Kind::ForgetReplay(uid) => Ok(replay::forget(ctx, *uid)),
     }
 }

@@ -8,6 +8,7 @@ pub mod wire;
 
 use bascule_model::uid::{Sequence, Uid};
 
+use crate::codec::shard::replay::ReplayProgress;
 use crate::codec::shard::{DetachReason, Receipt};
 use crate::shard::stored::StoredMessage;
 
@@ -63,6 +64,8 @@ pub enum Reply {
     },
     /// The number of expired rows that were deleted.
     Expired(u32),
+    /// The stored progress of a replay.
+    Replay(Box<ReplayProgress>),
     /// The reply to a measure command.
     Measured {
         /// Whether uncounted messages remain. If so, propose the command again.

@@ -1,11 +1,13 @@
 //! Validates an entry's commands before they change any rows.
 
+use crate::codec::shard::replay::ReplayedEvent;
 use crate::codec::shard::{Append, Command, DetachReason, Entry, Event, FinalStatus, Kind, Redeliver, Settle, Stamp};
 use crate::limits::{
     CHECKPOINT_OUTCOMES_LIMIT_ROWS, DETACH_PENDING_LIMIT_ROWS, EXPIRE_LIMIT_ROWS, RECEIVE_LIMIT_ROWS, SEND_LIMIT_ROWS,
     SETTLE_LIMIT_ROWS, STAMP_ARCHIVES_LIMIT_COUNT, STAMP_UIDS_LIMIT_COUNT, TOKEN_LIMIT_MS,
 };
 use crate::shard::Error;
+use crate::shard::replay::STEP_LIMIT_EVENTS;
 use crate::shard::reply::ShardRejection;
 
 /// Returns the commands, failing if any has a kind or value unknown to this build. Skipping it would make replicas
@@ -49,6 +51,11 @@ pub(super) fn refusal(kind: &Kind) -> Option<ShardRejection> {
         Kind::Settle(settle) => of_settle(settle),
         Kind::Tombstone(tombstone) => uid(tombstone.uid),
         Kind::ExpireArchive(expire) => uid(expire.archive),
+        Kind::ControlReplay(control) => uid(control.replay),
+        Kind::AdvanceReplay(step) => {
+            most(step.events.len(), STEP_LIMIT_EVENTS).or_else(|| step.events.iter().find_map(of_replayed))
+        }
+        Kind::ForgetReplay(replay) => uid(*replay),
         Kind::Measure(measure) => uid(measure.queue),
         Kind::SendMessages(send) => {
             let incomplete = send.messages.iter().any(|message| message.id.len() != 16);
@@ -115,6 +122,12 @@ fn of_settle(settle: &Settle) -> Option<ShardRejection> {
         return Some(ShardRejection::TooMany);
     }
     settle.settlements.iter().any(|settlement| settlement.receipt.is_none()).then_some(ShardRejection::Incomplete)
+}
+
+fn of_replayed(replayed: &ReplayedEvent) -> Option<ShardRejection> {
+    let Some(stamp) = &replayed.event.stamp else { return Some(ShardRejection::Incomplete) };
+    let unsorted = !replayed.skip.is_sorted_by(|a, b| a < b);
+    of_event(&replayed.event).or_else(|| of_stamp(stamp)).or(unsorted.then_some(ShardRejection::Unsorted))
 }
 
 fn of_redeliver(redeliver: &Redeliver) -> Option<ShardRejection> {

@@ -17,6 +17,7 @@ mod literals;
 mod operators;
 mod organizations;
 mod queues;
+mod replays;
 mod request_scope;
 pub(crate) mod resources;
 mod rules;

@@ -18,7 +18,7 @@ pub struct Replies {
 #[derive(Clone, PartialEq, Message)]
 pub struct Reply {
     /// The reply. Missing if a newer build sent an unknown kind, which is an error.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 20")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 20, 30")]
     pub kind: Option<Kind>,
 }
 
@@ -73,6 +73,9 @@ pub enum Kind {
     /// The reply to a measure: whether uncounted messages remain. Since feature level 1.
     #[prost(bool, tag = "20")]
     Measured(bool),
+    /// The progress of a replay. Since feature level 1.
+    #[prost(message, tag = "30")]
+    Replay(super::replay::ReplayProgress),
 }
 
 /// Why a command is invalid.

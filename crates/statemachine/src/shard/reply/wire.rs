@@ -51,6 +51,7 @@ impl Reply {
             }
             Self::Expired(count) => Kind::Expired(*count),
             Self::Measured { more } => Kind::Measured(*more),
+            Self::Replay(progress) => Kind::Replay((**progress).clone()),
         };
         message::Reply { kind: Some(kind) }
     }
@@ -88,6 +89,7 @@ impl Reply {
             Kind::TombstoneAdded(message::TombstoneResult { rows, more }) => Self::TombstoneAdded { rows, more },
             Kind::Expired(count) => Self::Expired(count),
             Kind::Measured(more) => Self::Measured { more },
+            Kind::Replay(progress) => Self::Replay(Box::new(progress)),
         })
     }
 }
@@ -248,6 +250,7 @@ pub(crate) mod tests {
             Reply::Expired(u32::MAX),
             Reply::Measured { more: false },
             Reply::Measured { more: true },
+            Reply::Replay(Box::default()),
         ];
         let refusals =
             [ShardRejection::Incomplete, ShardRejection::Unsorted, ShardRejection::TooMany, ShardRejection::NoUid];

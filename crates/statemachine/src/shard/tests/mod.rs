@@ -2,6 +2,7 @@
 
 mod history;
 mod naive;
+mod replay;
 mod table;
 
 use bytes::Bytes;

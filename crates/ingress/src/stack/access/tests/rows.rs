@@ -4,6 +4,7 @@ mod archives;
 mod aws_parity;
 mod organizations;
 mod principals;
+mod replays;
 mod sessions;
 
 use std::collections::BTreeMap;
@@ -86,6 +87,7 @@ pub fn rows() -> Vec<Row> {
     rows.extend(archives::rows());
     rows.extend(sessions::rows());
     rows.extend(aws_parity::rows());
+    rows.extend(replays::rows());
     rows
 }
 

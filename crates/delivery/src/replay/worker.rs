@@ -1,0 +1,221 @@
+//! Advances one replay in one shard group, whenever the rate limit and live traffic leave room.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use opentelemetry::KeyValue;
+use opentelemetry::metrics::{Counter, Meter};
+use tokio::sync::Semaphore;
+
+use bascule_model::uid::{GroupId, Sequence, Uid};
+use bascule_routing::replay::Replay;
+use bascule_routing::view::View;
+use bascule_statemachine::codec::shard::replay::{AdvanceReplay, GroupReplay, ReplayProgress};
+use bascule_statemachine::codec::shard::{Command, DetachReason, Kind};
+use bascule_statemachine::ports::tables::Read;
+use bascule_statemachine::shard::replay::STEP_LIMIT_EVENTS;
+use bascule_statemachine::shard::reply::Reply;
+use bascule_statemachine::shard::{self, read};
+
+use crate::context::DeliveryContext;
+use crate::replay::source;
+use crate::replay::step::{Step, StepBuilder, StepError};
+use crate::replay::throttle::Throttle;
+
+const IDLE_PAUSE: Duration = Duration::from_millis(50);
+const ERROR_PAUSE: Duration = Duration::from_secs(2);
+/// Limits the memory and processor time that all replays on a node take.
+const CONCURRENT_LIMIT_STEPS: usize = 4;
+/// A replay writes nothing while this much is waiting for the group's log.
+const BUSY_LOG_BYTES: usize = 1_048_576;
+/// After this long, a target counts as slow, or as down if all its attempts failed.
+const TARGET_WAIT_MS: u64 = 5_000;
+
+/// What the workers of a node share.
+pub(super) struct WorkerPool {
+    steps: Semaphore,
+    events: Counter<u64>,
+}
+
+impl WorkerPool {
+    pub(super) fn new(meter: &Meter) -> Self {
+        let events = meter.u64_counter("bascule.replay.events").with_description("Events of replays, by outcome.");
+        let pool = Self { steps: Semaphore::new(CONCURRENT_LIMIT_STEPS), events: events.with_unit("{event}").build() };
+        pool.count(0, 0);
+        pool
+    }
+
+    fn count(&self, replayed: u64, skipped: u64) {
+        self.events.add(replayed, &[KeyValue::new("outcome", "replayed")]);
+        self.events.add(skipped, &[KeyValue::new("outcome", "skipped")]);
+    }
+}
+
+/// One replay in one group, for one term.
+pub(super) struct Worker {
+    context: Arc<DeliveryContext>,
+    pool: Arc<WorkerPool>,
+    replay: Replay,
+    group: GroupId,
+    term: u64,
+    throttle: Throttle,
+    /// Follows the number of events that a step examines, so that a slow replay does not read rows many times.
+    page_rows: usize,
+}
+
+impl Worker {
+    pub(super) fn new(
+        context: Arc<DeliveryContext>,
+        pool: Arc<WorkerPool>,
+        replay: Replay,
+        group: GroupId,
+        term: u64,
+    ) -> Self {
+        let throttle = Throttle::new(context.clock.boot());
+        Self { context, pool, replay, group, term, throttle, page_rows: STEP_LIMIT_EVENTS }
+    }
+
+    /// Runs until the group has examined all its events. Each step starts from the stored position, so a write with an
+    /// unknown outcome needs no special handling.
+    pub(super) async fn run(mut self) {
+        let (uid, mut failing) = (self.replay.resource.uid, false);
+        loop {
+            let stored = self.rows().and_then(|rows| shard::replay::get(&*rows, uid));
+            let result = match stored {
+                Ok(Some(stored)) if stored.progress.is_done() => return,
+                Ok(Some(stored)) => self.advance_or_explain(&stored).await,
+                Ok(None) => Ok(IDLE_PAUSE),
+                Err(error) => Err(error.into()),
+            };
+            if let (Err(error), false) = (&result, failing) {
+                tracing::warn!(replay = uid.0, group = self.group.0, %error, "a replay cannot continue; will retry");
+            }
+            failing = result.is_err();
+            tokio::time::sleep(result.unwrap_or(ERROR_PAUSE)).await;
+        }
+    }
+
+    fn rows(&self) -> Result<Box<dyn Read + '_>, shard::Error> {
+        Ok(self.context.tables.view(self.group)?)
+    }
+
+    async fn advance_or_explain(&mut self, stored: &GroupReplay) -> Result<Duration, StepError> {
+        let result = Box::pin(self.advance(stored)).await;
+        let what = match &result {
+            Err(StepError::Decrypt(_)) => "the encryption key of the source",
+            Err(StepError::Encrypt(_)) => "the encryption key of the destination",
+            Err(StepError::Read(_)) => "stored events that cannot be read; see the nodes' logs",
+            Ok(_) | Err(StepError::Write(_)) => return result,
+        };
+        self.wait_for(&stored.progress, what).await?;
+        result
+    }
+
+    /// Takes a step if it may, and returns how long to pause.
+    async fn advance(&mut self, stored: &GroupReplay) -> Result<Duration, StepError> {
+        let (context, pool) = (Arc::clone(&self.context), Arc::clone(&self.pool));
+        let (before, share) = (&stored.progress, stored.control.millievents_per_second);
+        if share == 0 || !context.may_attempt(self.group, self.term) {
+            return Ok(IDLE_PAUSE);
+        }
+        if before.step == 0 {
+            let mut progress = before.clone();
+            (progress.end, progress.counts.total) = source::measure(&*self.rows()?, &self.replay.record).await?;
+            if progress.counts.total == 0 {
+                progress.next = progress.end;
+            }
+            self.commit(before, Step { events: Vec::new(), progress }).await?;
+            return Ok(Duration::ZERO);
+        }
+        if let Some(what) = self.obstacle(&context.viewer.current())? {
+            self.wait_for(before, &what).await?;
+            return Ok(IDLE_PAUSE);
+        }
+        let allowance = usize::try_from(self.throttle.allowance(share, context.clock.boot())).unwrap_or(usize::MAX);
+        if self.is_log_busy() || (allowance == 0 && !self.replay.record.dry_run) {
+            return Ok(IDLE_PAUSE);
+        }
+        let _permit = pool.steps.acquire().await;
+        let view = context.viewer.current();
+        let bus = view.bus_by_uid(Uid(self.replay.record.bus)).filter(|_| self.replay.failure(&view).is_none());
+        let Some(bus) = bus else { return Ok(IDLE_PAUSE) };
+        let page = source::page(&*self.rows()?, &self.replay.record, before, self.page_rows)?;
+        let builder = StepBuilder { context: &context, view: &view, bus, replay: &self.replay, group: self.group };
+        let step = builder.build(before, page, allowance).await?;
+        let examined = usize::try_from(step.progress.counts.examined - before.counts.examined).unwrap_or(usize::MAX);
+        self.page_rows = if examined == 0 { STEP_LIMIT_EVENTS } else { examined.min(STEP_LIMIT_EVENTS / 2) * 2 };
+        let used_up = allowance > 0 && step.events.len() == allowance;
+        self.commit(before, step).await?;
+        // Let credit build up, or each event would get a log entry of its own.
+        Ok(if used_up && self.throttle.full_batch().is_none() { IDLE_PAUSE } else { Duration::ZERO })
+    }
+
+    fn is_log_busy(&self) -> bool {
+        self.context
+            .propose
+            .led_groups()
+            .iter()
+            .any(|led| led.group == self.group && led.waiting_bytes > BUSY_LOG_BYTES)
+    }
+
+    /// Starts the next batch if the targets have caught up. Returns what holds the replay up for long, if anything.
+    fn obstacle(&mut self, view: &View) -> Result<Option<String>, shard::Error> {
+        if !self.replay.record.dry_run && self.context.propose.disk_shortage(self.group).is_some() {
+            return Ok(Some("free disk space".to_owned()));
+        }
+        let (Some(deliveries), now) = (self.throttle.full_batch(), self.context.clock.boot()) else { return Ok(None) };
+        for (target, sequence) in deliveries {
+            let Some((lane, rule)) = view.lane(*target).and_then(|lane| Some((lane, view.rule(lane.rule)?))) else {
+                continue;
+            };
+            if self.is_queued(*target, *sequence)? {
+                let is_slow = self.throttle.waited_ms(now) > TARGET_WAIT_MS;
+                return Ok(is_slow.then(|| format!("target `{}` of rule `{}` to catch up", lane.target.id, rule.name)));
+            }
+        }
+        self.throttle.next_batch(now);
+        Ok(None)
+    }
+
+    /// Whether a working target has yet to attempt this delivery. A target that is down must not hold up the others.
+    fn is_queued(&self, target: Uid, sequence: Sequence) -> Result<bool, shard::Error> {
+        let rows = self.rows()?;
+        let Some(event) = read::event(&*rows, sequence)? else { return Ok(false) };
+        let Some(parked) = read::pending_targets(&*rows, sequence, &event, &[target])?.remove(&target) else {
+            return Ok(false);
+        };
+        let last = self.context.attempts.get(target).unwrap_or_default();
+        let is_down = last.failed_ms > last.succeeded_ms + TARGET_WAIT_MS
+            || read::lane(&*rows, target)?.is_some_and(|lane| lane.why() == DetachReason::Forbidden);
+        Ok(!is_down && parked.is_none_or(|parked| parked.attempts == 0))
+    }
+
+    /// Records why the replay is not advancing. The first step is reserved for the total.
+    async fn wait_for(&mut self, before: &ReplayProgress, what: &str) -> Result<(), StepError> {
+        if before.step == 0 || before.waiting_for == what {
+            return Ok(());
+        }
+        let progress = ReplayProgress { waiting_for: what.to_owned(), ..before.clone() };
+        self.commit(before, Step { events: Vec::new(), progress }).await
+    }
+
+    async fn commit(&mut self, before: &ReplayProgress, step: Step) -> Result<(), StepError> {
+        let skipped = step.progress.counts.skipped - before.counts.skipped;
+        let (events, targets): (Vec<_>, Vec<_>) = step.events.into_iter().unzip();
+        let progress = ReplayProgress { step: before.step + 1, ..step.progress };
+        let kind = Kind::AdvanceReplay(AdvanceReplay { replay: self.replay.resource.uid.0, progress, events });
+        let replies =
+            self.context.propose.shard(self.group, Some(self.term), vec![Command { kind: Some(kind) }]).await?;
+        let [Reply::Appended(sequences)] = replies.as_slice() else {
+            // The replay was stopped, a dead letter is gone, or the leader changed.
+            tokio::time::sleep(IDLE_PAUSE).await;
+            return Ok(());
+        };
+        let now = self.context.clock.boot();
+        sequences.iter().zip(&targets).for_each(|(sequence, targets)| self.throttle.appended(*sequence, targets, now));
+        if !self.replay.record.dry_run {
+            self.pool.count(sequences.len() as u64, skipped);
+        }
+        Ok(())
+    }
+}

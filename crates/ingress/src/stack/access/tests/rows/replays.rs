@@ -1,0 +1,51 @@
+//! The permissions of replay requests.
+
+use bascule_api::v1;
+
+use super::{Row, full, row, text};
+
+const REPLAY: &str = "events:replay/again";
+const ARCHIVE: &str = "events:archive/absent";
+const BUS: &str = "events:event-bus/default";
+const START: &str = "events:StartReplay";
+
+fn start(source: &str) -> v1::StartReplayRequest {
+    v1::StartReplayRequest {
+        name: text("again"),
+        event_source_arn: full(source),
+        destination: Some(v1::ReplayDestination { arn: full(BUS), ..Default::default() }),
+        validate_only: true,
+        ..Default::default()
+    }
+}
+
+pub fn rows() -> Vec<Row> {
+    vec![
+        row(
+            &start(ARCHIVE),
+            &[
+                (START, REPLAY),
+                (START, BUS),
+                (START, ARCHIVE),
+                ("bascule:ReadArchive", ARCHIVE),
+                ("events:PutEvents", BUS),
+            ],
+        ),
+        row(&start(BUS), &[(START, REPLAY), (START, BUS), ("bascule:RedriveDeadLetters", BUS)]),
+        row(&v1::ListReplaysRequest::default(), &[("events:ListReplays", "*")]),
+        row(
+            &v1::DescribeReplayRequest { name: text("again"), ..Default::default() },
+            &[("events:DescribeReplay", REPLAY)],
+        ),
+        row(&v1::PauseReplayRequest { name: text("again"), ..Default::default() }, &[("bascule:PauseReplay", REPLAY)]),
+        row(
+            &v1::ResumeReplayRequest { name: text("again"), ..Default::default() },
+            &[("bascule:ResumeReplay", REPLAY)],
+        ),
+        row(&v1::CancelReplayRequest { name: text("again"), ..Default::default() }, &[("events:CancelReplay", REPLAY)]),
+        row(
+            &v1::DeleteReplayRequest { name: text("again"), ..Default::default() },
+            &[("bascule:DeleteReplay", REPLAY)],
+        ),
+    ]
+}
