@@ -152,6 +152,11 @@ impl Nodes {
     /// # Errors
     /// Fails if a program is missing or fails.
     pub fn first(plan: &Plan) -> Outcome<Self> {
+        Self::first_by(plan, &["init"])
+    }
+
+    /// Creates the first node with this `basculed` command, and starts it.
+    pub(crate) fn first_by(plan: &Plan, command: &[&str]) -> Outcome<Self> {
         let binary = plan.binary.clone().map_or_else(|| Program::Daemon.find(), Ok)?;
         let passing = match &plan.home {
             Some(_) => None,
@@ -169,7 +174,7 @@ impl Nodes {
             nodes.configure(place)?;
         }
         let config = nodes.config_path(1)?;
-        let said = nodes.basculed(1, &["init", "--config", &config.display().to_string()])?;
+        let said = nodes.basculed(1, &[command, &["--config", &config.display().to_string()]].concat())?;
         ensure!(said.code == Some(0), "the first node was not made: {}", said.errors);
         nodes.start(1)?;
         Ok(nodes)

@@ -1,4 +1,5 @@
-//! Tests that no user data is stored in plain text, by sending canary values and searching the data folder for them.
+//! Tests that no user data is stored in plain text, by sending canary values and searching data folders, backups
+//! and core dumps for them.
 //!
 //! In: a daemon without table compression, and a random canary in every field that users control.
 //! Out: the fields whose canaries are in the data folder while running, after a graceful stop, and after a kill.
@@ -7,6 +8,7 @@
 
 mod canary {
     mod canaries;
+    mod core_dumps;
     mod plaintext;
     mod search;
 }

@@ -14,6 +14,7 @@ use bascule_model::ambient::Entropy;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 use tonic::{Code, Request, Response, Status};
 
+use crate::admin::v1::backups_client::BackupsClient;
 use crate::admin::v1::certificates_client::CertificatesClient;
 use crate::admin::v1::cluster_client::ClusterClient;
 use crate::admin::v1::dead_letters_client::DeadLettersClient;
@@ -48,6 +49,7 @@ use crate::v1::rules_client::RulesClient;
 use crate::v1::tags_client::TagsClient;
 use crate::v1::targets_client::TargetsClient;
 
+mod backup;
 pub mod endpoints;
 pub mod publisher;
 mod put_stream;
@@ -183,6 +185,8 @@ stubs! {
     deliveries DeliveriesClient;
     /// Tags.
     tags TagsClient;
+    /// Backups, with a deadline. [`Session::create_backup`] has none.
+    backups BackupsClient;
     /// Quotas, for operators.
     quotas QuotasClient;
     /// Returns the stub for managing the cluster's nodes and groups.

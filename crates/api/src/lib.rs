@@ -4,6 +4,7 @@
 //! Out: servers' and clients' stubs, a descriptor set for reflection, and (feature `client`) a connected session.
 //! Never: makes decisions about requests, accesses files, or exposes secrets in `Debug` output or errors.
 
+pub mod backup;
 #[cfg(any(feature = "client", test))]
 pub mod client;
 pub mod error;

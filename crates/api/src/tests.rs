@@ -113,6 +113,7 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
         ],
     ),
     ("bascule.admin.v1.DeadLetters", &[("ListDeadLetters", false), ("RedriveDeadLetters", true)]),
+    ("bascule.admin.v1.Backups", &[("CreateBackup", false)]),
     ("bascule.admin.v1.Deliveries", &[("DescribeDelivery", false)]),
     (
         "bascule.admin.v1.Cluster",
@@ -245,7 +246,7 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
 const STREAMS: &[&str] = &["Subscribe", "StreamEvents"];
 
 /// All server-streaming operations.
-const FOLLOWED: &[&str] = &["TailEvents"];
+const FOLLOWED: &[&str] = &["CreateBackup", "TailEvents"];
 
 /// Stream messages that carry the stream's request id.
 const NAMES_OF_STREAMS: &[&str] = &[".bascule.v1.SubscribeStart"];
@@ -342,6 +343,7 @@ fn every_write_verb_is_declared_as_a_write() {
     const READS: &[&str] = &[
         "AssumeRole",
         "CanStop",
+        "CreateBackup",
         "Describe",
         "Get",
         "HoldUpgrade",

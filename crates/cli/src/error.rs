@@ -353,6 +353,14 @@ pub enum Error {
     /// A rolling restart was requested on a single-node cluster.
     #[error("a rolling restart needs more than one node, but this cluster has only one")]
     SingleNode,
+    /// A backup command failed on this machine.
+    #[error("the backup could not be {verb}")]
+    Backup {
+        /// `created`, `verified` or `restored`.
+        verb: &'static str,
+        /// The reason.
+        why: String,
+    },
     /// A rolling restart stopped early.
     #[error("the rolling restart stopped")]
     RestartHalted {

@@ -21,6 +21,7 @@ use crate::verbs::streaming::AsyncOutput;
 pub mod account;
 pub mod archive;
 pub mod authz;
+pub mod backup;
 pub mod bus;
 pub mod certificate;
 pub mod cluster;
@@ -193,6 +194,9 @@ pub enum Noun {
     /// Revoke certificates issued by the cluster's CA, and list revoked ones.
     #[command(subcommand, after_help = certificate::AFTER_HELP)]
     Certificate(certificate::Verb),
+    /// Create, verify, restore and list backups of the cluster.
+    #[command(subcommand)]
+    Backup(backup::Verb),
     /// Check a single node.
     #[command(subcommand)]
     Node(node::Verb),
@@ -322,6 +326,7 @@ async fn dispatch(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error>
         Noun::Quota(verb) => Box::pin(quota::run(verb, ctx)).await,
         Noun::Cluster(verb) => Box::pin(cluster::run(verb, ctx)).await,
         Noun::Certificate(verb) => Box::pin(certificate::run(verb, ctx)).await,
+        Noun::Backup(verb) => Box::pin(backup::run(verb, ctx)).await,
         Noun::Node(verb) => Box::pin(node::run(verb, ctx)).await,
         Noun::Queue(verb) => Box::pin(queue::run(verb, ctx)).await,
         Noun::Event(verb) => Box::pin(event::run(verb, ctx)).await,

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
 
+use crate::backup::BackupVerb;
 use crate::doctor::{self, FailOn};
 use crate::limits::CLIENT_VALID_DEFAULT;
 
@@ -36,6 +37,9 @@ pub enum Verb {
     Join(Join),
     /// Run a development node on loopback, with generated keys and certificates.
     Dev(Dev),
+    /// Verify or restore a backup, and print a report as JSON. `bascule backup` runs these commands.
+    #[command(subcommand)]
+    Backup(BackupVerb),
     /// Validate a configuration. Exits with 0 if it is valid and 78 if not.
     Check(ConfigArgs),
     /// Check the machine, disk, certificates and ports, and suggest fixes.

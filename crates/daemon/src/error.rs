@@ -93,6 +93,14 @@ pub enum Error {
         /// The reason.
         why: String,
     },
+    /// A backup cannot be verified or restored.
+    #[error("cannot use the backup `{}`: {why}", path.display())]
+    Backup {
+        /// The backup file.
+        path: PathBuf,
+        /// The reason, and what to do.
+        why: String,
+    },
     /// The data folder is incomplete or inconsistent.
     #[error("the data folder `{}` is incomplete or inconsistent: {why}", folder.display())]
     InconsistentDataDir {
@@ -348,6 +356,7 @@ impl Error {
             Self::InUse { .. }
             | Self::NoMember { .. }
             | Self::HalfJoined { .. }
+            | Self::Backup { .. }
             | Self::File { .. }
             | Self::Entropy(_)
             | Self::Storage(_)

@@ -42,27 +42,49 @@ pub fn initialize(
     clock: &dyn Clock,
     entropy: &Arc<dyn Entropy>,
 ) -> Result<InitializedNode, Error> {
+    let folder = create_data_folder(settings)?;
+    let mut cluster = [0; 16];
+    entropy.fill(&mut cluster)?;
+    let cluster = ClusterId(cluster);
+    keys(settings, &folder, cluster, entropy)?;
+    create_certificates(settings, cluster, clock, &**entropy)?;
+    let NodeConfig { id: node, groups, ref scope, .. } = settings.node;
+    let identity = NodeIdentity { cluster, node, groups, scope: scope.clone(), begun: InitState::New };
+    folder.set_identity(&identity)?;
+    Ok(InitializedNode { folder, identity })
+}
+
+/// Creates and locks the data folder of a new cluster's first node.
+///
+/// # Errors
+/// Fails, creating nothing, if one of the node's files exists or one of its folders cannot be written.
+pub fn create_data_folder(settings: &Settings) -> Result<DataDir, Error> {
     let present = existing_paths(settings);
     if !present.is_empty() {
         return Err(Error::PathsExist { present });
     }
     preflight::check(settings)?;
-    let folder = DataDir::create(&settings.node.data)?;
-    let mut cluster = [0; 16];
-    entropy.fill(&mut cluster)?;
-    let cluster = ClusterId(cluster);
-    keys(settings, &folder, cluster, entropy)?;
-    let issuer = CertIssuer::create(&settings.tls.folder, cluster, clock, &**entropy)?;
+    DataDir::create(&settings.node.data)
+}
+
+/// Creates a new CA and the first node's certificates.
+///
+/// # Errors
+/// Fails with [`Error::File`] or [`Error::Pki`].
+pub fn create_certificates(
+    settings: &Settings,
+    cluster: ClusterId,
+    clock: &dyn Clock,
+    entropy: &dyn Entropy,
+) -> Result<(), Error> {
+    let issuer = CertIssuer::create(&settings.tls.folder, cluster, clock, entropy)?;
     // Peers always authenticate through the cluster CA, even if the API uses external certificates.
     issuer.node(cluster, settings.node.id, WriteMode::Create)?;
     if !settings.tls.external {
         issuer.server(&settings.tls.names, WriteMode::Create)?;
         issuer.operator(certificates::operator(&settings.tls, cluster)?, WriteMode::Create)?;
     }
-    let NodeConfig { id: node, groups, ref scope, .. } = settings.node;
-    let identity = NodeIdentity { cluster, node, groups, scope: scope.clone(), begun: InitState::New };
-    folder.set_identity(&identity)?;
-    Ok(InitializedNode { folder, identity })
+    Ok(())
 }
 
 /// Writes the context file of a cluster whose certificates `init` issued.

@@ -37,12 +37,14 @@ use crate::system::System;
 mod admin;
 mod admission;
 mod args;
+mod backup;
 mod base_services;
 mod bootstrap;
 mod cert_watcher;
 mod certificates;
 mod cluster_init;
 mod config;
+mod core_dumps;
 mod data_dir;
 mod databases;
 mod dev;
@@ -80,7 +82,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     prepare();
-    match dispatch(arguments) {
+    match core_dumps::disable().and_then(|()| dispatch(arguments)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(Error::AlreadyReported { exit }) => ExitCode::from(exit),
         Err(error) => {
@@ -114,6 +116,7 @@ fn dispatch(arguments: Arguments) -> Result<(), Error> {
             key_providers::configured(&config::read(&sources(configured)?)?)?;
             write_stdout("the configuration is valid\n")
         }
+        Some(Verb::Backup(verb)) => write_stdout(&backup::run(verb, variables()?)?),
         Some(Verb::Doctor(args)) => run_doctor(args),
         Some(Verb::Health(OptionalConfigArgs { config, set })) => health::health(&sources_or_default(config, set)?),
         Some(Verb::Config(Config { what })) => configuration(what),

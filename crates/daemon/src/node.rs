@@ -32,6 +32,7 @@ use bascule_statemachine::ports::query::LeaderQueries;
 use bascule_targets::http::Http;
 
 use crate::admission::JoinHandler;
+use crate::backup::create::BackupService;
 use crate::base_services::BaseServices;
 use crate::bootstrap::Bootstrap;
 use crate::cert_watcher::CertWatcher;
@@ -470,6 +471,7 @@ fn serve_api(
         ask: Arc::clone(&services.ask),
         handles: Arc::clone(&bootstrap.keys.handles),
         sessions: Arc::clone(&bootstrap.keys.sessions),
+        backups: Arc::new(BackupService::new(bootstrap, &services.groups, env, meter, runtimes.tasks())),
         clock: Arc::clone(&env.clock),
         spawn: runtimes.tasks(),
         nodes: Arc::clone(&services.groups) as _,

@@ -109,6 +109,7 @@ operations! {
     DescribeDelivery "bascule:DescribeDelivery" reads;
     DescribeQuotas "bascule:DescribeQuotas" reads;
     UpdateQuotas "bascule:UpdateQuotas" changes;
+    CreateBackup "bascule:CreateBackup" reads;
     DescribeCluster "bascule:DescribeCluster" reads;
     ListNodes "bascule:ListNodes" reads;
     CreateJoinToken "bascule:CreateJoinToken" changes;

@@ -22,6 +22,7 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::PolicyWarning;
 
+use crate::backup::Backups;
 use crate::cert_expiry::ExpiryTracker;
 use crate::key_status::KeyStatus;
 use crate::limits::CONFLICTS_LIMIT_COUNT;
@@ -45,6 +46,8 @@ pub struct Services {
     pub handles: Arc<HandleKeys>,
     /// Keys that encrypt session tokens.
     pub sessions: Arc<SessionKeys>,
+    /// Creates backups.
+    pub backups: Arc<dyn Backups>,
     /// The clock.
     pub clock: Arc<dyn Clock>,
     /// Starts tasks.

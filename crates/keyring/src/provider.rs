@@ -25,6 +25,8 @@ pub enum KeyPurpose {
     Index = 3,
     /// MACs of receipt handles and page tokens.
     Handle = 4,
+    /// Encrypting one backup file.
+    Backup = 16,
 }
 
 /// The owner and purpose of a key. Unwrapping with any other context fails.

@@ -182,6 +182,7 @@ pub const ACTIONS: &[ActionGroup] = &[
         &[CLUSTER],
         &[
             "DescribeCluster",
+            "CreateBackup",
             "ListNodes",
             "CreateJoinToken",
             "ListJoinTokens",

@@ -4,6 +4,7 @@
 //! Out: state machine replies once applied locally, the current leader and its lease, and replication progress.
 //! Never: decides which nodes should be members.
 
+mod backup;
 mod inbound;
 mod members;
 
@@ -82,13 +83,22 @@ pub struct Group<M: Machine> {
     /// The last term in which this node started a leadership transfer, or zero.
     offered: Arc<AtomicU64>,
     counters: Arc<GroupCounters>,
+    backups: Arc<backup::BackupPins>,
 }
 
 impl<M: Machine> Clone for Group<M> {
     fn clone(&self) -> Self {
         let (offered, counters) = (Arc::clone(&self.offered), Arc::clone(&self.counters));
         let (raft, snapshots) = (self.raft.clone(), self.snapshots.clone());
-        Self { id: self.id, raft, snapshots, timing: self.timing, offered, counters }
+        Self {
+            id: self.id,
+            raft,
+            snapshots,
+            timing: self.timing,
+            offered,
+            counters,
+            backups: Arc::clone(&self.backups),
+        }
     }
 }
 
@@ -111,7 +121,15 @@ impl<M: Machine> Group<M> {
         let snapshots = machine.snapshots();
         let started = Raft::new(node.0, Arc::new(config), network, log, machine).await;
         let raft = started.map_err(|fatal| stopped(id, &fatal))?;
-        Ok(Self { id, raft, snapshots, timing, offered: Arc::default(), counters: Arc::default() })
+        Ok(Self {
+            id,
+            raft,
+            snapshots,
+            timing,
+            offered: Arc::default(),
+            counters: Arc::default(),
+            backups: Arc::default(),
+        })
     }
 
     /// Attaches the counters that the group's log and state machine update.
@@ -270,6 +288,7 @@ impl<M: Machine> Group<M> {
     {
         let group = self.id;
         let unknown = move |why: String| ProposeError::Unknown { group, why };
+        self.backups.wait_while_paused().await;
         let (responder, complete) = ProgressResponder::complete_only();
         let mut write = self.raft.write(proposal).responder(responder);
         if let Some(term) = only_in_term {
@@ -393,6 +412,7 @@ impl<M: Machine> Group<M> {
         // This fails only if the task has already exited.
         let _ = self.raft.shutdown().await;
         self.snapshots.stop().await;
+        self.backups.clear();
     }
 }
 

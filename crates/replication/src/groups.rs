@@ -5,6 +5,7 @@
 //! Never: retries a proposal that may have been written.
 
 mod agreed_time;
+pub mod backup;
 mod disk_space;
 mod forwarding;
 mod hand_over;

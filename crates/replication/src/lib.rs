@@ -25,6 +25,7 @@ pub mod placement;
 mod proposer;
 pub mod raft;
 mod read_index_batch;
+pub mod restore;
 pub mod row_digest;
 pub mod runtime;
 pub mod snapshot;

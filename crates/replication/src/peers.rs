@@ -8,9 +8,9 @@ use std::pin::Pin;
 use futures_util::Stream;
 
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, KeyFileAnswer,
-    KeyFileRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest,
-    VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, BackupAnswer, BackupRequest, GreetAnswer, GreetRequest, HandOverAnswer,
+    HandOverRequest, KeyFileAnswer, KeyFileRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart,
+    TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::PortFuture;
 use bascule_model::uid::{GroupId, NodeId};
@@ -127,6 +127,13 @@ pub trait Peers: Send + Sync + 'static {
     /// Gets the index for a linearizable read of the control group.
     fn read_index(&self, peer: NodeId, request: ReadIndexRequest)
     -> PortFuture<'_, Result<ReadIndexAnswer, PeerError>>;
+
+    /// Takes one step in copying a group for a backup.
+    fn backup(&self, peer: NodeId, _: BackupRequest) -> PortFuture<'_, Result<BackupAnswer, PeerError>> {
+        Box::pin(
+            async move { Err(PeerError::Refused { peer, why: "the transport does not carry backups".to_owned() }) },
+        )
+    }
 
     /// Forwards a query to a group's leader.
     fn ask(&self, peer: NodeId, query: ForwardedQuery) -> PortFuture<'_, Result<AskResult, PeerError>>;

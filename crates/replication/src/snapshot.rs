@@ -96,6 +96,12 @@ impl DiskWorker {
 }
 
 impl PinnedRows {
+    /// Returns the chunk after `cursor` and the next cursor, or `None` at the end.
+    pub(crate) async fn chunk(&self, cursor: Cursor) -> Result<Option<(Chunk, Cursor)>, TableError> {
+        let rows = Arc::clone(&self.rows);
+        self.worker.work(move || rows.chunk(&cursor)).await
+    }
+
     /// Lazily streams the chunks after `cursor`, stopping at the first error.
     pub(crate) fn chunks(&self, cursor: Cursor) -> impl Stream<Item = Result<Chunk, TableError>> + Send + use<> {
         let (rows, worker) = (Arc::clone(&self.rows), self.worker.clone());

@@ -11,6 +11,8 @@ use bascule_api::v1::{
 use bascule_tests::Outcome;
 use bascule_tests::chance::TestRng;
 use bascule_tests::client::{Client, dead_letters_to, entry, retries, secret, target};
+use bascule_tests::command::run_json;
+use bascule_tests::daemon::Daemon;
 use bascule_tests::receiver::Receiver;
 use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use base64::Engine;
@@ -19,7 +21,7 @@ use base64::engine::general_purpose::STANDARD;
 use super::search::Canary;
 
 /// The fields and their canary sizes in bytes: 64, except for names with a lower length limit.
-const FIELDS: [(&str, usize); 22] = [
+const FIELDS: [(&str, usize); 28] = [
     ("detail", 64),
     ("detail of a dead letter in a queue", 64),
     ("detail of a dead letter in the bus's table", 64),
@@ -42,6 +44,12 @@ const FIELDS: [(&str, usize); 22] = [
     ("api key", 64),
     ("password", 64),
     ("client secret", 64),
+    ("archive name", 24),
+    ("archive description", 64),
+    ("archive pattern", 64),
+    ("detail that is archived and replayed", 64),
+    ("replay name", 32),
+    ("replay description", 64),
 ];
 
 /// The signing secret, which is sent as base64 of raw bytes instead of as hex digits.
@@ -67,8 +75,10 @@ impl Canaries {
         Ok(&canary.with_context(|| format!("no canary for `{place}`"))?.text)
     }
 
-    /// Sends every canary: in delivered, queued, pending and dead-lettered events, and in stored resources.
-    pub async fn send_all(&self, client: &Client, receiver: &Receiver) -> Outcome {
+    /// Sends every canary: in delivered, queued, pending, dead-lettered, archived and replayed events, and in stored
+    /// resources.
+    pub async fn send_all(&self, daemon: &Daemon, receiver: &Receiver) -> Outcome {
+        let client = &Client::operator(daemon).await?;
         self.bus_and_rule(client).await?;
         self.connections(client).await?;
         self.targets(client, receiver).await?;
@@ -88,6 +98,28 @@ impl Canaries {
         ensure!(held.body.contains(self.of("source")?), "the message is not the event");
         let letters = client.dead_letters(bus).await?;
         ensure!(letters.iter().any(|letter| letter.event.contains("mark")), "the table has no dead letter");
+        self.archive_and_replay(daemon, client).await
+    }
+
+    /// Archives an event that no rule matches, then replays it to a new rule's queue.
+    async fn archive_and_replay(&self, daemon: &Daemon, client: &Client) -> Outcome {
+        const DETAIL: &str = "detail that is archived and replayed";
+        let (bus, archive, replay) = (self.of("bus name")?, self.of("archive name")?, self.of("replay name")?);
+        let pattern = format!(r#"{{"source":[{{"anything-but":"{}"}}]}}"#, self.of("archive pattern")?);
+        let description = self.of("archive description")?;
+        run_json(
+            daemon,
+            &["archive", "create", archive, "--bus", bus, "--pattern", &pattern, "--description", description],
+        )?;
+        client.put_one(self.entry(DETAIL)?).await?;
+        client.rule(bus, "replayed", r#"{"source":["nobody.wants"]}"#).await?;
+        client.targets(bus, "replayed", vec![target("replayed", &client.queue("replayed").await?)]).await?;
+        let description = self.of("replay description")?;
+        run_json(daemon, &["replay", "start", replay, "--archive", archive, "--all", "--description", description])?;
+        let message =
+            until("the replayed event", WAIT_TIMEOUT, async || Ok(client.receive("replayed", Some(0)).await?.pop()))
+                .await?;
+        ensure!(message.body.contains(replay) && message.body.contains(self.of(DETAIL)?), "another event was replayed");
         Ok(())
     }
 

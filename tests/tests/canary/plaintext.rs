@@ -5,6 +5,7 @@ use std::env;
 use std::path::PathBuf;
 
 use anyhow::ensure;
+use bascule_tests::backup::{TestBackup, write_config};
 use bascule_tests::chance::TestRng;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::{Daemon, Options};
@@ -36,7 +37,7 @@ async fn data_folder_contains_no_plaintext() -> Outcome {
     let search = Search::new(&canaries.all);
     let mut daemon = Daemon::start(&options())?;
     let receiver = Receiver::start(&daemon)?;
-    canaries.send_all(&Client::operator(&daemon).await?, &receiver).await?;
+    canaries.send_all(&daemon, &receiver).await?;
     nothing("while it runs", &search.below(&daemon.data())?)?;
     ensure!(daemon.terminate()?.success(), "it did not end well");
     nothing("after an orderly stop", &search.below(&daemon.data())?)?;
@@ -68,6 +69,24 @@ async fn data_folder_contains_no_plaintext() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn backup_and_restored_node_contain_no_plaintext() -> Outcome {
+    let canaries = Canaries::new(&mut TestRng::from_env("backup_and_restored_node_contain_no_plaintext"));
+    let search = Search::new(&canaries.all);
+    let (daemon, folder) = (Daemon::start(&options())?, tempfile::tempdir()?);
+    let receiver = Receiver::start(&daemon)?;
+    canaries.send_all(&daemon, &receiver).await?;
+    let backup = TestBackup::create(&daemon, &folder.path().join("canaries.backup"))?;
+    let report = backup.verify(&[])?;
+    for kind in ["PendingEvents", "QueueMessages", "DeadLetters", "ArchivedEvents"] {
+        ensure!(report["Contents"][kind].as_u64() > Some(0), "the backup has no {kind}: {report}");
+    }
+    let config = write_config(&folder.path().join("restored"))?;
+    let done = backup.run("restore", &["--config", &config, "--set", "storage.compress_tables=false"])?;
+    ensure!(done.code == Some(0), "{}", done.errors);
+    nothing("in the backup or the restored node", &search.below(folder.path())?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn all_canaries_are_found_when_encryption_is_disabled() -> Outcome {
     const NAME: &str = "canary::all_canaries_are_found_when_encryption_is_disabled";
     let Some(planted) = env::var_os(PLANTED_ENV).map(PathBuf::from) else {
@@ -77,7 +96,7 @@ async fn all_canaries_are_found_when_encryption_is_disabled() -> Outcome {
     let search = Search::new(&canaries.all);
     let mut daemon = Daemon::start(&options().binary(&planted).environment("BASCULE_PLANT", "no-seal"))?;
     let receiver = Receiver::start(&daemon)?;
-    canaries.send_all(&Client::operator(&daemon).await?, &receiver).await?;
+    canaries.send_all(&daemon, &receiver).await?;
     let wanted: BTreeSet<&str> =
         canaries.all.iter().map(|canary| canary.place).filter(|p| !NEVER_STORED.contains(p)).collect();
     let everything = |when: &str, found: &CanaryHits| -> Outcome {

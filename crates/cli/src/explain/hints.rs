@@ -10,6 +10,9 @@ use crate::session::{FLAG, TokenLocation, VARIABLE};
 /// The hint for missing randomness, which request ids and retry jitter need.
 pub(super) const ENTROPY: &str = "check that /dev/urandom can be read";
 
+/// The hint for a backup command that failed on this machine.
+pub(super) const BACKUP: &str = "fix the cause and run the command again; see docs/backup.md";
+
 /// Returns the default hint for an error reason.
 pub(super) fn reason(reason: Reason) -> &'static str {
     match reason {

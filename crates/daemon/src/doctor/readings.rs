@@ -41,8 +41,6 @@ pub struct HostReadings {
     pub open_files_limit: Observation<ResourceLimit>,
     /// The size limit for core dumps.
     pub core_limit_bytes: Observation<ResourceLimit>,
-    /// The kernel's `core_pattern` setting.
-    pub core_pattern: Observation<String>,
     /// Devices and files that pages are swapped to.
     pub swaps: Observation<Vec<String>>,
     /// The swap limit of the daemon's cgroup.

@@ -34,7 +34,6 @@ fn host() -> HostReadings {
     HostReadings {
         open_files_limit: Ok(Some(65_536)),
         core_limit_bytes: Ok(Some(0)),
-        core_pattern: Ok("core".to_owned()),
         swaps: Ok(Vec::new()),
         swap_limit_bytes: Ok(None),
         memory_limit_bytes: Ok(None),
@@ -180,10 +179,6 @@ fn host_problems_are_reported() {
         (Check::CoreDumps, Well, "disabled", |_| {}),
         (Check::CoreDumps, Warn, "no size limit", |host| host.core_limit_bytes = Ok(None)),
         (Check::CoreDumps, Warn, "1.0 GiB", |host| host.core_limit_bytes = Ok(Some(GIB))),
-        (Check::CoreDumps, Warn, "program", |host| host.core_pattern = Ok("|/usr/share/apport/apport %p".to_owned())),
-        (Check::CoreDumps, Well, "disabled", |host| {
-            host.core_pattern = Ok("|/lib/systemd/systemd-coredump %P".to_owned())
-        }),
         (Check::Swap, Well, "no swap is configured", |_| {}),
         (Check::Swap, Warn, "/dev/dm-1", |host| host.swaps = Ok(vec!["/dev/dm-1".to_owned()])),
         (Check::Swap, Well, "disabled for the daemon's cgroup", |host| {

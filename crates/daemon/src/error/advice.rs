@@ -68,6 +68,7 @@ impl Error {
             | Self::NotAdmitted { .. }
             | Self::NoMember { .. }
             | Self::HalfJoined { .. }
+            | Self::Backup { .. }
             | Self::NotIssued { .. }
             | Self::Loss(_)
             | Self::LossOfMember { .. }

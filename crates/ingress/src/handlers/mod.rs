@@ -4,6 +4,7 @@
 //! Out: responses built from the view or from a proposal's result.
 //! Never: handling a request that has bypassed the middleware stack.
 
+mod backups;
 mod certificates;
 mod cluster;
 mod connections;

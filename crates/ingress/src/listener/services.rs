@@ -189,6 +189,18 @@ services! {
         list_dead_letters ListDeadLettersRequest ListDeadLettersResponse;
         redrive_dead_letters RedriveDeadLettersRequest RedriveDeadLettersResponse;
     }
+    admin::backups_server::Backups BackupsServer {
+        + {
+            type CreateBackupStream = GrpcStream<admin::CreateBackupResponse>;
+
+            async fn create_backup(
+                &self,
+                request: Request<admin::CreateBackupRequest>,
+            ) -> Result<Response<Self::CreateBackupStream>, Status> {
+                stream_response(dispatch(self, request::one(request)).await)
+            }
+        }
+    }
     admin::deliveries_server::Deliveries DeliveriesServer {
         describe_delivery DescribeDeliveryRequest DescribeDeliveryResponse;
     }

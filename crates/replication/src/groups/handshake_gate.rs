@@ -15,8 +15,9 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer,
-    ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, BackupAnswer, BackupRequest, GreetAnswer, GreetRequest, HandOverAnswer,
+    HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest,
+    VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::{Clock, PortFuture};
 use bascule_model::time::BootMillis;
@@ -207,6 +208,10 @@ impl Peers for GatedPeers {
         request: ReadIndexRequest,
     ) -> PortFuture<'_, Result<ReadIndexAnswer, PeerError>> {
         self.peers.read_index(peer, request)
+    }
+
+    fn backup(&self, peer: NodeId, request: BackupRequest) -> PortFuture<'_, Result<BackupAnswer, PeerError>> {
+        self.peers.backup(peer, request)
     }
 
     fn ask(&self, peer: NodeId, query: ForwardedQuery) -> PortFuture<'_, Result<AskResult, PeerError>> {

@@ -5,8 +5,9 @@ use std::sync::{Arc, Weak};
 use futures_util::{FutureExt, StreamExt, stream};
 
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer,
-    ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, BackupAnswer, BackupRequest, GreetAnswer, GreetRequest, HandOverAnswer,
+    HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest,
+    VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::PortFuture;
 use bascule_model::uid::{GroupId, NodeId};
@@ -125,6 +126,10 @@ impl Peers for Groups {
                 }
             })
         })
+    }
+
+    fn backup(&self, peer: NodeId, request: BackupRequest) -> PortFuture<'_, Result<BackupAnswer, PeerError>> {
+        Box::pin(async move { self.backup_step(request).await.map_err(|why| PeerError::Refused { peer, why }) })
     }
 
     fn ask(&self, peer: NodeId, query: ForwardedQuery) -> PortFuture<'_, Result<AskResult, PeerError>> {

@@ -177,6 +177,7 @@ async fn compact<M: Machine>(
     (retention, stage): (LogRetention, DiskPressure),
 ) {
     group.snapshots().expire_partial().await;
+    group.expire_backups();
     let written_bytes = group.counts().append_bytes;
     // This fails only if the group has stopped, which is reported elsewhere.
     if compaction.update_pressure(retention, stage, written_bytes)

@@ -13,9 +13,9 @@ use tokio::sync::{Semaphore, oneshot};
 use tonic::{Response, Status};
 
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, KeyFileAnswer,
-    KeyFileRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest,
-    VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, BackupAnswer, BackupRequest, BackupStep, GreetAnswer, GreetRequest, HandOverAnswer,
+    HandOverRequest, KeyFileAnswer, KeyFileRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart,
+    TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::{Clock, Entropy, PortFuture, Spawn};
 use bascule_model::uid::NodeId;
@@ -230,6 +230,14 @@ impl Peers for PeerConnections {
             request,
             |wire, request| async move { wire.backbone().read_index(request).await },
         ))
+    }
+
+    fn backup(&self, peer: NodeId, request: BackupRequest) -> PortFuture<'_, Result<BackupAnswer, PeerError>> {
+        Box::pin(async move {
+            let purpose = if request.step() == BackupStep::Read { LinkPurpose::Snapshots } else { LinkPurpose::Calls };
+            let answer = self.link(peer, purpose)?.wire().await?.backbone().backup(request).await;
+            answer.map(Response::into_inner).map_err(|status| outcome::error(peer, &status))
+        })
     }
 
     fn ask(&self, peer: NodeId, query: ForwardedQuery) -> PortFuture<'_, Result<AskResult, PeerError>> {

@@ -32,6 +32,7 @@ pub mod reply;
 mod request;
 mod resource;
 mod resource_policy;
+pub mod restore;
 mod role;
 mod rotation;
 mod rule;

@@ -15,6 +15,7 @@ mod expire;
 pub mod forward;
 mod lanes;
 pub mod new_events;
+pub mod payload_rows;
 mod queue;
 pub mod read;
 pub mod replay;

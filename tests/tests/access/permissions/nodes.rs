@@ -2,7 +2,7 @@
 //! error.
 
 use bascule_api::admin::v1::{
-    CanStopNodeRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
+    CanStopNodeRequest, CreateBackupRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
     DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest, HoldUpgradeRequest, ListJoinTokensRequest,
     ListNodesRequest, ListRevokedCertificatesRequest, RemoveNodeRequest, ResumeNodeRequest, ResumeUpgradeRequest,
     RetireOldKeysRequest, RevokeCertificateRequest, StartRotationRequest,
@@ -29,6 +29,7 @@ pub fn rows(id: &str) -> Vec<Row> {
     let cluster = format!("bascule:cluster/{id}");
     let cluster = cluster.as_str();
     let nodes = vec![
+        row("bascule.admin.v1.Backups/CreateBackup", &CreateBackupRequest {}, &[("bascule:CreateBackup", cluster)]),
         row(
             "bascule.admin.v1.Cluster/DescribeCluster",
             &DescribeClusterRequest {},

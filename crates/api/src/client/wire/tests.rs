@@ -108,6 +108,7 @@ async fn call_everything(session: &Session) {
         tags: tag_resource untag_resource list_tags_for_resource;
         dead_letters: list_dead_letters redrive_dead_letters;
         deliveries: describe_delivery;
+        backups: create_backup;
         quotas: describe_quotas update_quotas;
         cluster: describe_cluster list_nodes create_join_token list_join_tokens delete_join_token drain_node resume_node
             remove_node can_stop_node finish_upgrade hold_upgrade resume_upgrade;

@@ -57,13 +57,21 @@ pub fn join(it: &Join, variable: &EnvLookup) -> Error {
 }
 
 fn exec_daemon(words: Vec<OsString>, secret: &[OsString], variable: &EnvLookup) -> Error {
-    let beside = env::current_exe().ok();
-    let path = (**variable)("PATH");
-    let Some(program) = find(beside.as_deref(), path.as_deref(), Path::is_file) else {
-        return Error::NoDaemon { command: redacted_command(&words, secret) };
+    let program = match find_daemon(&words, secret, variable) {
+        Ok(program) => program,
+        Err(error) => return error,
     };
     let source = Command::new(&program).args(words).args(secret).exec();
     Error::DaemonNotRun { path: program, source }
+}
+
+/// Returns the daemon's path.
+///
+/// # Errors
+/// Fails with [`Error::NoDaemon`], which shows the command without its `secret` arguments.
+pub fn find_daemon(words: &[OsString], secret: &[OsString], variable: &EnvLookup) -> Result<PathBuf, Error> {
+    let found = find(env::current_exe().ok().as_deref(), (**variable)("PATH").as_deref(), Path::is_file);
+    found.ok_or_else(|| Error::NoDaemon { command: redacted_command(words, secret) })
 }
 
 /// Looks for the daemon next to this executable, then on the `PATH`.

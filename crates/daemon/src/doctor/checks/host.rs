@@ -56,26 +56,14 @@ fn clock_sync(host: &HostReadings) -> CheckResult {
 
 fn core_dumps(host: &HostReadings) -> CheckResult {
     const CHECK: Check = Check::CoreDumps;
-    let (limit, pattern) = match (&host.core_limit_bytes, &host.core_pattern) {
-        (Ok(limit), Ok(pattern)) => (*limit, pattern.as_str()),
-        (Err(why), _) | (_, Err(why)) => return CheckResult::skipped(CHECK, why),
-    };
-    let advice = "set `LimitCORE=0` in the systemd unit, or run `ulimit -c 0` before starting the daemon";
-    match (limit, pattern.strip_prefix('|')) {
-        (Some(0), None) => CheckResult::ok(CHECK, "core dumps are disabled"),
-        // systemd-coredump honors the process limit, although the kernel does not enforce it for pipes.
-        (Some(0), Some(program)) if program.contains("systemd-coredump") => {
-            CheckResult::ok(CHECK, "core dumps are disabled")
+    let advice = "restart the daemon with this build, which disables core dumps when it starts";
+    match &host.core_limit_bytes {
+        Ok(Some(0)) => CheckResult::ok(CHECK, "core dumps are disabled"),
+        Ok(Some(limit)) => {
+            CheckResult::warn(CHECK, format!("core dumps of up to {} are enabled", bytes(*limit)), advice)
         }
-        (Some(0), Some(_)) => CheckResult::warn(
-            CHECK,
-            "the kernel pipes core dumps to a program, regardless of the process limit",
-            "make sure that the program in /proc/sys/kernel/core_pattern discards core dumps of basculed",
-        ),
-        (Some(limit), _) => {
-            CheckResult::warn(CHECK, format!("core dumps of up to {} are enabled", bytes(limit)), advice)
-        }
-        (None, _) => CheckResult::warn(CHECK, "core dumps are enabled, with no size limit", advice),
+        Ok(None) => CheckResult::warn(CHECK, "core dumps are enabled, with no size limit", advice),
+        Err(why) => CheckResult::skipped(CHECK, why),
     }
 }
 

@@ -29,7 +29,6 @@ pub fn read(running: Option<u32>, clock: &dyn Clock) -> HostReadings {
     HostReadings {
         open_files_limit,
         core_limit_bytes,
-        core_pattern: text_of(Path::new("/proc/sys/kernel/core_pattern")).map(|text| text.trim().to_owned()),
         swaps: text_of(Path::new("/proc/swaps")).map(|text| swaps(&text)),
         swap_limit_bytes: limit("", "memory.swap.max"),
         memory_limit_bytes: limit("memory.limit_in_bytes", "memory.max"),

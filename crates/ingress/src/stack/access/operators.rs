@@ -1,7 +1,7 @@
 //! Permissions required by admin requests: dead letters, delivery status, quotas, nodes, join tokens and revocations.
 
 use bascule_api::admin::v1::{
-    CanStopNodeRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
+    CanStopNodeRequest, CreateBackupRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
     DescribeDeliveryRequest, DescribeQuotasRequest, DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest,
     HoldUpgradeRequest, ListDeadLettersRequest, ListJoinTokensRequest, ListNodesRequest,
     ListRevokedCertificatesRequest, RedriveDeadLettersRequest, RemoveNodeRequest, ResumeNodeRequest,
@@ -18,6 +18,7 @@ requires_permission! {
     DescribeDeliveryRequest DescribeDelivery |request, asking| asking.rule(&request.event_bus_name, &request.rule);
     DescribeQuotasRequest DescribeQuotas |_request, asking| asking.everything();
     UpdateQuotasRequest UpdateQuotas |_request, asking| asking.cluster();
+    CreateBackupRequest CreateBackup |_request, asking| asking.whole_cluster();
     DescribeClusterRequest DescribeCluster |_request, asking| asking.whole_cluster();
     ListNodesRequest ListNodes |_request, asking| asking.whole_cluster();
     CreateJoinTokenRequest CreateJoinToken |_request, asking| asking.whole_cluster();

@@ -420,6 +420,7 @@ fn tags_and_operators() -> Vec<Row> {
             &RevokeCertificateRequest { serial_number: text("4a"), ..RevokeCertificateRequest::default() },
             &[("bascule:RevokeCertificate", CLUSTER)],
         ),
+        row(&bascule_api::admin::v1::CreateBackupRequest {}, &[("bascule:CreateBackup", CLUSTER)]),
         row(&ListRevokedCertificatesRequest::default(), &[("bascule:ListRevokedCertificates", CLUSTER)]),
     ]
 }

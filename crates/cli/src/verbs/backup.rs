@@ -1,0 +1,85 @@
+//! `bascule backup`: create, verify, restore, list.
+//!
+//! In: the paths of backup files, and of the root key to pass to `basculed`.
+//! Out: backup files, and reports on them.
+//! Never: reads a key, decrypts a backup, or overwrites a file.
+
+use std::path::{Path, PathBuf};
+
+use bascule_api::admin::v1::BackupReport;
+use clap::Subcommand;
+
+use crate::error::Error;
+use crate::output::record::Record;
+use crate::output::{CommandOutput, OutputBlock};
+use crate::verbs::{CliContext, CliOutcome};
+
+mod create;
+mod list;
+mod offline;
+
+/// The subcommands for backups.
+#[derive(Debug, Subcommand)]
+pub enum Verb {
+    /// Write an encrypted backup of the running cluster to a file
+    Create {
+        /// The file to create
+        file: PathBuf,
+    },
+    /// Check a backup by restoring it into a temporary node that delivers nothing. Runs `basculed` on this machine
+    Verify(offline::Verify),
+    /// Create the first node of a new cluster from a backup. Runs `basculed` on this machine
+    Restore(offline::Restore),
+    /// List the backups in a folder, oldest first, without verifying them
+    List {
+        /// A folder or a single file
+        #[arg(default_value = ".")]
+        path: PathBuf,
+    },
+}
+
+/// Runs the subcommand.
+///
+/// # Errors
+/// Fails if a file cannot be used, or if the API call or `basculed` fails.
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let output = match verb {
+        Verb::Create { file } => {
+            let report = create::create(&file, ctx).await?;
+            let key = report.backup.as_ref().map_or("", |backup| &backup.root_key_id);
+            let advice = format!("restoring it needs root key {key}: keep a copy of `keys.root` apart from the backup");
+            describe(&file, "created", &report, Some(advice))
+        }
+        Verb::Verify(it) => {
+            let report = it.run(&ctx.variable)?;
+            let warning = report.payloads_without_key.filter(|count| *count > 0).map(|count| {
+                format!(
+                    "warning: {count} payloads were not decrypted, because their customer-managed key is disabled, \
+                     destroyed or unavailable; provide keys with `--set keys.folder=DIR` or `--set keys.providers=FILE`"
+                )
+            });
+            describe(&it.source.file, "verified", &report, warning)
+        }
+        Verb::Restore(it) => {
+            let report = it.run(&ctx.variable)?;
+            let advice = "next: start the node, which then delivers the pending events, and join more nodes";
+            describe(&it.source.file, "restored", &report, Some(advice.to_owned()))
+        }
+        Verb::List { path } => list::list(&path)?,
+    };
+    Ok(CliOutcome::done(output))
+}
+
+fn describe(file: &Path, done: &str, report: &BackupReport, advice: Option<String>) -> CommandOutput {
+    let record = with_file(Record::of(report), file);
+    let parts = [OutputBlock::Line(format!("backup `{}` {done}", file.display())), OutputBlock::Fields(record.flat())];
+    CommandOutput::new(parts.into_iter().chain(advice.map(OutputBlock::Line)).collect(), record)
+}
+
+fn with_file(record: Record, file: &Path) -> Record {
+    let record = record.text("File", &file.to_string_lossy());
+    match file.metadata() {
+        Ok(metadata) => record.number("SizeBytes", metadata.len()),
+        Err(_) => record,
+    }
+}

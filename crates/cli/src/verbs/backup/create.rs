@@ -1,0 +1,92 @@
+//! Downloads a backup. The file gets its name only once it is complete and on disk.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use bascule_api::admin::v1::BackupReport;
+use bascule_api::client::Session;
+use bascule_api::client::retry::Repeat;
+
+use crate::error::{Error, FailedCall, Intent};
+use crate::verbs::CliContext;
+use crate::verbs::streaming::InterruptListener;
+
+/// The extension of a file that is still being written.
+pub const PARTIAL: &str = "partial";
+const OPERATION: &str = "CreateBackup";
+
+/// Writes a backup to the new file `path`.
+///
+/// # Errors
+/// Fails, leaving no file, if the call or a write fails or the command is interrupted.
+pub async fn create(path: &Path, ctx: &mut CliContext) -> Result<BackupReport, Error> {
+    if path == Path::new("-") {
+        return Err(Error::Argument { flag: "FILE", problem: "name a file; stdout is not supported".to_owned() });
+    }
+    if path.symlink_metadata().is_ok() {
+        let problem = format!("`{}` already exists; name a new file", path.display());
+        return Err(Error::Argument { flag: "FILE", problem });
+    }
+    let client = ctx.connector.connect().await?;
+    let mut interrupt = InterruptListener::install();
+    let mut partial = PartialFile::create(path, &client.request_id(None)?).map_err(unwritable(path))?;
+    let report = tokio::select! {
+        biased;
+        () = interrupt.wait() => Err(Error::Backup { verb: "created", why: "the command was interrupted".to_owned() }),
+        report = download(&client.session, &mut partial.file, path) => report,
+    }?;
+    partial.finish(path).map_err(unwritable(path))?;
+    Ok(report)
+}
+
+async fn download(session: &Session, file: &mut File, path: &Path) -> Result<BackupReport, Error> {
+    let mut parts = session.create_backup().await.map_err(failed)?;
+    let mut report = None;
+    while let Some(part) = parts.message().await.map_err(|status| failed(status.into()))? {
+        file.write_all(&part.data).map_err(unwritable(path))?;
+        report = part.report;
+    }
+    report.ok_or(Error::MissingResponseField { operation: OPERATION, field: "report" })
+}
+
+/// A file under a temporary name, which is removed on drop.
+struct PartialFile {
+    path: PathBuf,
+    file: File,
+}
+
+impl PartialFile {
+    fn create(target: &Path, unique: &str) -> io::Result<Self> {
+        let path = target.with_file_name(format!("bascule-{unique}.{PARTIAL}"));
+        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
+        Ok(Self { path, file })
+    }
+
+    fn finish(self, target: &Path) -> io::Result<()> {
+        self.file.sync_all()?;
+        // Unlike a rename, a link never replaces a file. Some file systems have no links.
+        match fs::hard_link(&self.path, target) {
+            Err(error) if error.kind() != ErrorKind::AlreadyExists => fs::rename(&self.path, target)?,
+            linked => linked?,
+        }
+        File::open(target.with_file_name("."))?.sync_all()
+    }
+}
+
+impl Drop for PartialFile {
+    fn drop(&mut self) {
+        // The file is already gone after a rename.
+        let _ = fs::remove_file(&self.path);
+    }
+}
+
+fn unwritable(path: &Path) -> impl FnOnce(io::Error) -> Error {
+    move |source| Error::Unwritable { what: "backup", path: path.to_owned(), source }
+}
+
+fn failed(source: bascule_api::error::Error) -> Error {
+    let (operation, intent, repeat) = (OPERATION.to_owned(), Intent::Read, Repeat::Freely);
+    Error::Call(Box::new(FailedCall { operation, intent, repeat, request_id: None, broken: None, source }))
+}

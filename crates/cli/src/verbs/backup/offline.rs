@@ -1,0 +1,85 @@
+//! `bascule backup verify` and `restore`, which run `basculed` and read its report.
+
+use std::ffi::{OsStr, OsString};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use bascule_api::admin::v1::BackupReport;
+use clap::Args;
+
+use crate::context::EnvLookup;
+use crate::error::Error;
+use crate::verbs::cluster::offline::find_daemon;
+
+/// A backup and the key that opens it.
+#[derive(Debug, Args)]
+pub struct BackupSource {
+    /// The backup
+    pub file: PathBuf,
+    /// A copy of the cluster's root key (`keys.root`) from the time of the backup or later
+    #[arg(long, value_name = "FILE")]
+    root_key: PathBuf,
+    /// Override a setting of the node, such as `keys.folder`; may be repeated
+    #[arg(long, value_name = "SECTION.KEY=VALUE")]
+    set: Vec<String>,
+}
+
+/// The options of `backup verify`.
+#[derive(Debug, Args)]
+pub struct Verify {
+    #[command(flatten)]
+    pub source: BackupSource,
+    /// Where to keep the temporary node's data [default: $TMPDIR or /tmp]
+    #[arg(long, value_name = "DIR")]
+    scratch: Option<PathBuf>,
+}
+
+/// The options of `backup restore`.
+#[derive(Debug, Args)]
+pub struct Restore {
+    #[command(flatten)]
+    pub source: BackupSource,
+    /// The configuration file of the new node
+    #[arg(long, value_name = "FILE")]
+    config: PathBuf,
+}
+
+impl Verify {
+    /// Verifies the backup.
+    pub fn run(&self, variable: &EnvLookup) -> Result<BackupReport, Error> {
+        run_daemon(&self.source.words("verify", "--scratch", self.scratch.as_deref()), "verified", variable)
+    }
+}
+
+impl Restore {
+    /// Restores the backup.
+    pub fn run(&self, variable: &EnvLookup) -> Result<BackupReport, Error> {
+        run_daemon(&self.source.words("restore", "--config", Some(&self.config)), "restored", variable)
+    }
+}
+
+impl BackupSource {
+    /// Returns the arguments of `basculed`, with `flag` if it has a value.
+    fn words(&self, verb: &str, flag: &str, value: Option<&Path>) -> Vec<OsString> {
+        let option = |flag: &str, value: &OsStr| [OsStr::new(flag), value].join(OsStr::new("="));
+        let mut words = vec!["backup".into(), verb.into(), option("--root-key", self.root_key.as_os_str())];
+        words.extend(value.map(|value| option(flag, value.as_os_str())));
+        words.extend(self.set.iter().map(|setting| option("--set", OsStr::new(setting))));
+        words.extend([OsString::from("--"), self.file.clone().into_os_string()]);
+        words
+    }
+}
+
+fn run_daemon(words: &[OsString], verb: &'static str, variable: &EnvLookup) -> Result<BackupReport, Error> {
+    let path = find_daemon(words, &[], variable)?;
+    let output = Command::new(&path).args(words).output().map_err(|source| Error::DaemonNotRun { path, source })?;
+    if !output.status.success() {
+        let why = match String::from_utf8_lossy(&output.stderr).trim().trim_start_matches("basculed: ") {
+            "" => format!("`basculed` ended with {}", output.status),
+            message => message.replace('\n', "; "),
+        };
+        return Err(Error::Backup { verb, why });
+    }
+    let report = bascule_api::json::decode(&mut serde_json::Deserializer::from_slice(&output.stdout));
+    report.map_err(|_| Error::MissingResponseField { operation: "`basculed backup`", field: "report" })
+}

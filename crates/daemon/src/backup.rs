@@ -1,0 +1,70 @@
+//! Creates backups for the API, and runs `basculed backup verify` and `restore`.
+//!
+//! In: the rows of all groups at one instant; or a backup file and the root key.
+//! Out: an encrypted file; or the first node of a new cluster.
+//! Never: puts the root key, the CA's key or a customer's key into a backup, or contacts the original cluster.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use bascule_api::json::{self, Style};
+
+use crate::config::{self, ConfigSources};
+use crate::error::Error;
+
+pub mod create;
+mod file;
+mod offline;
+mod restore;
+mod verify;
+
+/// The subcommands of `basculed backup`. Both print a report as JSON.
+#[derive(Debug, Subcommand)]
+pub enum BackupVerb {
+    /// Check a backup by restoring it into a temporary node that delivers nothing.
+    Verify {
+        #[command(flatten)]
+        source: BackupSource,
+        /// Where to keep the temporary node's data [default: $TMPDIR or /tmp].
+        #[arg(long, value_name = "DIR")]
+        scratch: Option<PathBuf>,
+    },
+    /// Create the first node of a new cluster from a backup. Fails if the node already has data or keys.
+    Restore {
+        #[command(flatten)]
+        source: BackupSource,
+        /// The configuration file of the new node.
+        #[arg(long, value_name = "FILE")]
+        config: PathBuf,
+    },
+}
+
+/// A backup and the key that opens it.
+#[derive(Debug, Args)]
+pub struct BackupSource {
+    /// The backup.
+    file: PathBuf,
+    /// A copy of the cluster's root key (`keys.root`) from the time of the backup or later.
+    #[arg(long, value_name = "FILE")]
+    root_key: PathBuf,
+    /// Override a setting of the node, such as `keys.folder`. Can be repeated.
+    #[arg(long, value_name = "SECTION.KEY=VALUE")]
+    set: Vec<String>,
+}
+
+/// Runs the subcommand and returns its report.
+///
+/// # Errors
+/// Fails if the backup, the key or the configuration cannot be used.
+pub fn run(verb: BackupVerb, variables: Vec<(String, String)>) -> Result<String, Error> {
+    let report = match verb {
+        BackupVerb::Verify { source, scratch } => verify::verify(&source, &scratch.unwrap_or_else(std::env::temp_dir))?,
+        BackupVerb::Restore { source, config } => {
+            let sources =
+                ConfigSources { file: Some(config), variables, flags: source.set.clone(), ..Default::default() };
+            restore::restore(&source, &config::read(&sources)?)?
+        }
+    };
+    Ok(format!("{:#}\n", serde_json::json!(json::encode(&report, Style::ANSWER))))
+}

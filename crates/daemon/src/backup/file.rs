@@ -1,0 +1,208 @@
+//! Writes and reads backup files.
+//!
+//! A file is a header (see `bascule_api::backup`) and encrypted records, each after its length (4 bytes, big-endian). A
+//! record holds a group's number (4) and rows of that group: the canonical key and the value, each after its length
+//! (4). An empty record ends the file. Rows are in their logical form, so the format does not depend on storage.
+
+use std::io::{self, ErrorKind, Read};
+
+use bytes::Bytes;
+
+use bascule_api::admin::v1::{Backup, BackupContents, BackupReport};
+use bascule_api::backup::{BackupHeader, HeaderError};
+use bascule_keyring::backup::{BackupCipher, key_context, parse_id};
+use bascule_keyring::error::Error as KeyError;
+use bascule_keyring::provider::{KeyProvider, WrappedKey};
+use bascule_keyring::secret::{KeyId, Secret};
+use bascule_model::ambient::Entropy;
+use bascule_model::id::ClusterId;
+use bascule_model::uid::GroupId;
+use bascule_statemachine::key::Key;
+use bascule_statemachine::level;
+use bascule_statemachine::table_ids::Table;
+use bascule_storage::{keys, record};
+
+/// A record holds one snapshot chunk, which is about 1 MiB or a single larger row.
+const RECORD_LIMIT_BYTES: usize = 16 << 20;
+
+/// Rows of one group.
+pub type GroupRows = (GroupId, Vec<(Key, Bytes)>);
+
+/// Why a backup cannot be read. Positions are in bytes from the start of the file.
+#[derive(Debug, thiserror::Error)]
+pub enum FileError {
+    /// The header is invalid.
+    #[error(transparent)]
+    Header(#[from] HeaderError),
+    /// Another root key is needed.
+    #[error(
+        "wrong root key: it needs root key `{wanted}`, but `{present}` was given. Use a copy of `keys.root` that is not older than the backup"
+    )]
+    WrongKey { wanted: String, present: String },
+    /// A newer build wrote the file.
+    #[error("it holds data that this build does not support. Use build `{0}` or later")]
+    Newer(String),
+    /// A record fails authentication.
+    #[error("it is damaged: the record at byte {0} was changed, moved or taken from another backup. Use another copy")]
+    Damaged(u64),
+    /// The file ends early.
+    #[error("it is truncated: the record at byte {0} is incomplete or missing. Use another copy")]
+    Truncated(u64),
+    /// The file continues after its last record.
+    #[error("it is damaged: other data follows its end at byte {0}. Use another copy")]
+    Trailing(u64),
+    /// Reading failed.
+    #[error("it cannot be read: {0}")]
+    Io(io::Error),
+}
+
+/// Produces the bytes of a backup file.
+pub struct BackupWriter {
+    backup: Backup,
+    contents: BackupContents,
+    cipher: BackupCipher,
+}
+
+impl BackupWriter {
+    /// Starts a file with a new id and key. Also returns its first bytes.
+    pub fn start(
+        backup: Backup,
+        cluster: ClusterId,
+        root: &dyn KeyProvider,
+        entropy: &dyn Entropy,
+    ) -> Result<(Self, Vec<u8>), KeyError> {
+        let (id, key) = (KeyId::generate(entropy)?, Secret::generate(entropy)?);
+        let backup = Backup { backup_id: id.to_string(), cluster_id: cluster.to_string(), ..backup };
+        let wrapped_key = root.wrap(&key_context(cluster, id), &key)?.as_bytes().to_vec();
+        let header = BackupHeader { backup: backup.clone(), wrapped_key }.encode().ok_or(KeyError::CipherRefused)?;
+        Ok((Self { backup, contents: BackupContents::default(), cipher: BackupCipher::new(key, &header)? }, header))
+    }
+
+    /// Returns the record for some rows of a group.
+    pub fn write(&mut self, (group, rows): &GroupRows) -> Result<Vec<u8>, KeyError> {
+        let mut plain = group.0.to_be_bytes().to_vec();
+        for (key, value) in rows {
+            count(&mut self.contents, key);
+            plain.extend(record::field(&key.canonical()));
+            plain.extend(record::field(value));
+        }
+        Ok(record::field(&self.cipher.encrypt(plain)?))
+    }
+
+    /// Returns the last record, and what was written.
+    pub fn finish(mut self) -> Result<(Vec<u8>, BackupReport), KeyError> {
+        Ok((record::field(&self.cipher.encrypt(Vec::new())?), report(self.backup, self.contents)))
+    }
+}
+
+/// Reads a backup file one record at a time, and returns only authenticated rows.
+pub struct BackupReader<R> {
+    /// The backup's description.
+    pub backup: Backup,
+    /// The cluster that was backed up.
+    pub cluster: ClusterId,
+    contents: BackupContents,
+    cipher: BackupCipher,
+    from: R,
+    position: u64,
+    first_record: Option<Bytes>,
+}
+
+impl<R: Read> BackupReader<R> {
+    /// Reads the header, and authenticates it by decrypting the first record.
+    pub fn open(mut from: R, root: &dyn KeyProvider) -> Result<Self, FileError> {
+        let (BackupHeader { backup, wrapped_key }, header) = BackupHeader::read(&mut from)?;
+        let parsed = (ClusterId::parse(&backup.cluster_id), parse_id(&backup.backup_id), WrappedKey::new(wrapped_key));
+        let (Some(cluster), Some(id), Some(wrapped)) = parsed else { return Err(HeaderError::Damaged.into()) };
+        let cipher = root.unwrap(&key_context(cluster, id), &wrapped).and_then(|key| BackupCipher::new(key, &header));
+        let cipher = cipher.map_err(|error| match error {
+            KeyError::OtherProviderKey { wanted, present } => FileError::WrongKey { wanted, present },
+            _ => HeaderError::Damaged.into(),
+        })?;
+        let (contents, position) = (BackupContents::default(), header.len() as u64);
+        let mut reader = Self { backup, cluster, contents, cipher, from, position, first_record: None };
+        reader.first_record = Some(reader.read_record()?);
+        if reader.backup.feature_level > level::HIGHEST {
+            return Err(FileError::Newer(reader.backup.build));
+        }
+        Ok(reader)
+    }
+
+    /// Returns the next rows. `None` means that the whole file is intact.
+    pub fn read(&mut self) -> Result<Option<GroupRows>, FileError> {
+        let plain = match self.first_record.take() {
+            Some(first) => first,
+            None => self.read_record()?,
+        };
+        if plain.is_empty() {
+            return match self.fill(&mut [0]) {
+                Ok(()) => Err(FileError::Trailing(self.position)),
+                Err(FileError::Truncated(_)) => Ok(None),
+                Err(other) => Err(other),
+            };
+        }
+        // The record is authentic, so one that does not parse has an unknown table.
+        let (group, rows) = parse(&plain).ok_or_else(|| FileError::Newer(self.backup.build.clone()))?;
+        rows.iter().for_each(|(key, _)| count(&mut self.contents, key));
+        Ok(Some((group, rows)))
+    }
+
+    /// Describes what was read.
+    pub fn report(&self) -> BackupReport {
+        report(self.backup.clone(), self.contents)
+    }
+
+    fn read_record(&mut self) -> Result<Bytes, FileError> {
+        let mut prefix = [0; 4];
+        self.fill(&mut prefix)?;
+        let length = u32::from_be_bytes(prefix) as usize;
+        if length > RECORD_LIMIT_BYTES {
+            return Err(FileError::Damaged(self.position));
+        }
+        let mut encrypted = vec![0; length];
+        self.fill(&mut encrypted)?;
+        let plain = self.cipher.decrypt(&encrypted).map_err(|_| FileError::Damaged(self.position))?;
+        self.position += (prefix.len() + length) as u64;
+        Ok(Bytes::from_owner(plain))
+    }
+
+    fn fill(&mut self, buffer: &mut [u8]) -> Result<(), FileError> {
+        self.from.read_exact(buffer).map_err(|error| match error.kind() {
+            ErrorKind::UnexpectedEof => FileError::Truncated(self.position),
+            _ => FileError::Io(error),
+        })
+    }
+}
+
+fn parse(plain: &Bytes) -> Option<GroupRows> {
+    let (group, mut rest) = plain.split_first_chunk::<4>()?;
+    let mut rows = Vec::new();
+    while !rest.is_empty() {
+        let (key, after_key) = record::take_field(rest).ok()?;
+        let (value, after_value) = record::take_field(after_key).ok()?;
+        rows.push((keys::parse(key)?, plain.slice_ref(value)));
+        rest = after_value;
+    }
+    Some((GroupId(u32::from_be_bytes(*group)), rows))
+}
+
+fn count(contents: &mut BackupContents, key: &Key) {
+    contents.rows += 1;
+    match key.table {
+        Table::Buses => contents.event_buses += 1,
+        Table::Rules => contents.rules += 1,
+        Table::Queues => contents.queues += 1,
+        Table::Events => contents.pending_events += 1,
+        Table::Messages => contents.queue_messages += 1,
+        Table::DeadLetters => contents.dead_letters += 1,
+        Table::ArchiveEvents => contents.archived_events += 1,
+        _ => {}
+    }
+}
+
+fn report(backup: Backup, contents: BackupContents) -> BackupReport {
+    BackupReport { backup: Some(backup), contents: Some(contents), ..BackupReport::default() }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,77 @@
+//! Opens a backup file and a node's databases in a process that is not a running node.
+
+use std::fmt::Display;
+use std::fs::File;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use opentelemetry::metrics::Meter;
+
+use bascule_keyring::mac::IndexKey;
+use bascule_keyring::node_keys::NodeKeys;
+use bascule_keyring::root_keys::RootKeys;
+use bascule_storage::encryption::{KeyringCipher, StorageCipher};
+
+use crate::backup::BackupSource;
+use crate::backup::file::{BackupReader, FileError};
+use crate::config::Settings;
+use crate::data_dir::{DataDir, NodeIdentity};
+use crate::databases::{Databases, LossPolicy};
+use crate::error::Error;
+use crate::fault_injection::InjectedFault;
+use crate::limits::RELEASE_LIMIT_MS;
+use crate::runtimes::Runtimes;
+use crate::system::{self, Env, System};
+use crate::telemetry::metrics::MetricsRegistry;
+
+impl BackupSource {
+    /// Loads the root key, which must be outside the existing folder `data`, and opens the backup with it.
+    pub(super) fn open(&self, data: &Path) -> Result<(BackupReader<File>, RootKeys), Error> {
+        let root = RootKeys::load(&self.root_key, data, Arc::new(System));
+        let root = root.map_err(|error| self.error(format!("`--root-key`: {}", Error::Keys(error).chain())))?;
+        let reader = File::open(&self.file).map_err(FileError::Io).and_then(|file| BackupReader::open(file, &root));
+        Ok((reader.map_err(|error| self.error(error))?, root))
+    }
+
+    pub(super) fn error(&self, why: impl Display) -> Error {
+        Error::Backup { path: self.file.clone(), why: why.to_string() }
+    }
+}
+
+/// A node's open databases, without listeners or deliveries.
+pub struct OfflineNode {
+    pub databases: Databases,
+    pub env: Env,
+    pub meter: Meter,
+    pub runtimes: Runtimes,
+}
+
+/// Opens the node, runs `work`, and closes the databases.
+pub fn with_node<T>(
+    settings: &Settings,
+    (folder, identity): (&DataDir, &NodeIdentity),
+    root: &RootKeys,
+    work: impl AsyncFnOnce(&OfflineNode) -> Result<T, Error>,
+) -> Result<T, Error> {
+    let runtime =
+        system::runtime("bascule-backup", Some(2)).map_err(|source| Error::System { what: "a runtime", source })?;
+    let (main, raft) = (runtime.handle().clone(), runtime.handle().clone());
+    let runtimes = Runtimes { main, raft, monitor: Default::default(), ending: Default::default() };
+    let (env, metrics) = (Env { clock: Arc::new(System), entropy: Arc::new(System) }, MetricsRegistry::start()?);
+    let keys = NodeKeys::load(folder.path(), identity.cluster, root)?;
+    let at_rest = keys.cipher(identity.cluster, Arc::clone(&env.entropy))?;
+    let cipher: Arc<dyn StorageCipher> = Arc::new(KeyringCipher::new(at_rest, IndexKey::new(&keys.index)));
+    let node = runtime.block_on(async {
+        let (fault, tasks, meter) = (InjectedFault::Nothing, runtimes.tasks(), metrics.meter());
+        let how = (LossPolicy::Refuse, fault.sync(), settings.compression, settings.row_memory_bytes);
+        let clock = Arc::clone(&env.clock);
+        let databases = Databases::open((folder, identity), &cipher, clock, how, meter.clone(), &tasks)?;
+        Ok::<_, Error>(OfflineNode { databases, env, meter, runtimes })
+    })?;
+    let result = runtime.block_on(Box::pin(work(&node)));
+    node.runtimes.monitor.stopping();
+    runtime.shutdown_timeout(Duration::from_millis(RELEASE_LIMIT_MS));
+    node.databases.close();
+    result
+}

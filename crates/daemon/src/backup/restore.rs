@@ -1,0 +1,130 @@
+//! Creates the first node of a new cluster from a backup.
+//!
+//! The cluster keeps its id and root key, to which all payloads are bound. It gets a new CA and new node keys, so the
+//! two clusters reject each other's nodes, certificates, sessions and receipt handles.
+
+use std::fs::{self, File};
+use std::sync::Arc;
+
+use bascule_api::admin::v1::{Backup, BackupReport};
+use bascule_keyring::node_keys::NodeKeys;
+use bascule_keyring::root_keys::RootKeys;
+use bascule_model::uid::GroupId;
+use bascule_replication::logstore::LogStore;
+use bascule_replication::raft::Peer;
+use bascule_replication::restore::{applied_state, start_log};
+use bascule_statemachine::control::restore::restored_row;
+use bascule_statemachine::ports::snapshots::Snapshots;
+use bascule_statemachine::ports::tables::{Batch, Tables};
+use bascule_storage::raftlog::format::create_segment_log;
+
+use crate::backup::BackupSource;
+use crate::backup::file::BackupReader;
+use crate::backup::offline::with_node;
+use crate::config::Settings;
+use crate::config::settings::NodeConfig;
+use crate::data_dir::{self, DataDir, InitState, NodeIdentity};
+use crate::databases::Databases;
+use crate::error::Error;
+use crate::init;
+use crate::system::System;
+
+/// Creates the data folder, keys and certificates, like `init`. A failure removes the files again.
+pub fn restore(source: &BackupSource, settings: &Settings) -> Result<BackupReport, Error> {
+    let folder = init::create_data_folder(settings)?;
+    create_node(source, settings, &folder).inspect_err(|_| remove_created(settings))
+}
+
+fn create_node(source: &BackupSource, settings: &Settings, folder: &DataDir) -> Result<BackupReport, Error> {
+    let (mut reader, root) = source.open(folder.path())?;
+    let identity = write_node(source, (&mut reader, &root), settings, folder)?;
+    data_dir::create_dir(settings.root_key.parent().unwrap_or(folder.path()))?;
+    root.store(&settings.root_key)?;
+    let mut report = reader.report();
+    if !settings.tls.external {
+        report.context_file = init::context(settings)?.display().to_string();
+    }
+    // The identity comes last, so that an incomplete node cannot start.
+    folder.set_identity(&identity)?;
+    Ok(report)
+}
+
+/// Writes the node keys, certificates and databases. Returns the identity without storing it.
+pub fn write_node(
+    source: &BackupSource,
+    (reader, root): (&mut BackupReader<File>, &RootKeys),
+    settings: &Settings,
+    folder: &DataDir,
+) -> Result<NodeIdentity, Error> {
+    check_settings(&reader.backup, &settings.node).map_err(|why| source.error(why))?;
+    let NodeConfig { id: node, groups, ref scope, .. } = settings.node;
+    let identity =
+        NodeIdentity { cluster: reader.cluster, node, groups, scope: scope.clone(), begun: InitState::Formed };
+    NodeKeys::generate(&System)?.create(folder.path(), identity.cluster, root, &System)?;
+    init::create_certificates(settings, identity.cluster, &System, &System)?;
+    create_segment_log(&folder.log())?;
+    with_node(settings, (folder, &identity), root, async |node| {
+        write_groups(source, reader, settings, &node.databases).await
+    })?;
+    Ok(identity)
+}
+
+async fn write_groups(
+    source: &BackupSource,
+    reader: &mut BackupReader<File>,
+    settings: &Settings,
+    databases: &Databases,
+) -> Result<(), Error> {
+    let address = settings.peers.address.clone().or(settings.listen.peer.map(|address| address.to_string()));
+    let peer = Peer { address: address.unwrap_or_default(), zone: settings.node.zone.clone() };
+    let applied = applied_state(settings.node.id, peer).map_err(|error| source.error(error))?;
+    while let Some((group, rows)) = reader.read().map_err(|error| source.error(error))? {
+        let mut batch = Batch::default();
+        for (key, row) in rows {
+            let row = if group == GroupId::CONTROL { restored_row(&key, row) } else { Ok(Some(row)) };
+            batch.changes.push((key, row.map_err(|error| source.error(error))?));
+        }
+        batch.changes.sort();
+        databases.tables.commit(group, batch, applied.clone()).map_err(disk_error)?;
+    }
+    for group in (0..=settings.node.groups).map(GroupId) {
+        databases.tables.flush(group).map_err(disk_error)?;
+        start_log(LogStore::new(Arc::clone(&databases.log) as _, group), settings.node.id).await.map_err(disk_error)?;
+    }
+    Ok(())
+}
+
+fn disk_error(error: impl ToString) -> Error {
+    Error::Disk { why: error.to_string() }
+}
+
+/// Returns the settings that a restored node must share with the original cluster.
+pub fn fixed_settings(backup: &Backup) -> [(&'static str, String); 4] {
+    [
+        ("node.groups", backup.shard_groups.to_string()),
+        ("node.partition", backup.partition.clone()),
+        ("node.region", backup.region.clone()),
+        ("node.account", backup.account.clone()),
+    ]
+}
+
+fn check_settings(backup: &Backup, NodeConfig { groups, scope, .. }: &NodeConfig) -> Result<(), String> {
+    let configured =
+        [groups.to_string(), scope.partition().to_owned(), scope.region().to_owned(), scope.account().to_string()];
+    let differing = fixed_settings(backup).into_iter().zip(configured).filter(|((_, needed), found)| needed != found);
+    let differing: Vec<_> =
+        differing.map(|((key, needed), found)| format!("`{key}` must be `{needed}`, not `{found}`")).collect();
+    if differing.is_empty() { Ok(()) } else { Err(format!("{}. Correct the configuration", differing.join("; "))) }
+}
+
+/// Removes the node's files, none of which existed before. The data folder itself stays, since it may be a mount point.
+fn remove_created(settings: &Settings) {
+    let inside = fs::read_dir(&settings.node.data).into_iter().flatten().flatten();
+    // The next restore names any file that could not be removed.
+    for path in inside.map(|entry| entry.path()) {
+        let _ = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
+    }
+    for path in init::existing_paths(settings).into_iter().filter(|path| path.is_file()) {
+        let _ = fs::remove_file(path);
+    }
+}

@@ -1,0 +1,133 @@
+//! Verifies a backup: restores it into a temporary folder, starts its Raft groups, and reads everything back.
+//!
+//! The temporary node has no listeners and no delivery service. The root key is not copied into its folder.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use bascule_api::admin::v1::{Backup, BackupReport};
+use bascule_keyring::secret::KeyId;
+use bascule_model::uid::GroupId;
+use bascule_routing::archiving;
+use bascule_routing::error::PayloadCryptoError;
+use bascule_routing::payload_crypto::FrameBinding;
+use bascule_routing::view::View;
+use bascule_statemachine::key::Key;
+use bascule_statemachine::ports::tables::Tables;
+use bascule_statemachine::shard::payload_rows::{self, StoredPayload};
+
+use crate::backup::BackupSource;
+use crate::backup::offline::{OfflineNode, with_node};
+use crate::backup::restore::{fixed_settings, write_node};
+use crate::base_services::BaseServices;
+use crate::bootstrap::{self, Bootstrap};
+use crate::config::{self, ConfigSources, Settings};
+use crate::data_dir::{self, DataDir};
+use crate::error::{Error, file};
+use crate::fault_injection::InjectedFault;
+use crate::limits::VIEW_LIMIT_MS;
+use crate::system::System;
+
+const DATA: &str = "data";
+
+/// A folder that is removed on drop.
+struct ScratchFolder(PathBuf);
+
+impl Drop for ScratchFolder {
+    fn drop(&mut self) {
+        // Whatever remains is encrypted like any data folder.
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+/// Verifies the backup, using a new folder inside `parent`.
+pub fn verify(source: &BackupSource, parent: &Path) -> Result<BackupReport, Error> {
+    let parent = parent.canonicalize().map_err(file("found", parent))?;
+    let scratch = ScratchFolder(parent.join(format!("bascule-verify-{}", KeyId::generate(&System)?)));
+    data_dir::create_dir(&scratch.0)?;
+    let folder = DataDir::create(&scratch.0.join(DATA))?;
+    let (mut reader, root) = source.open(folder.path())?;
+    let settings = scratch_settings(source, &reader.backup, &scratch.0)?;
+    let identity = write_node(source, (&mut reader, &root), &settings, &folder)?;
+    folder.set_identity(&identity)?;
+    with_node(&settings, (&folder, &identity), &root, async |node| {
+        let OfflineNode { databases, env, meter, runtimes } = node;
+        let bootstrap = bootstrap::load(&settings, &folder, env, InjectedFault::Nothing, runtimes.tasks())?;
+        let services = BaseServices::start(&settings, &folder, (&bootstrap, databases), env, meter, runtimes).await?;
+        bootstrap.payload_crypto.connect(Arc::clone(&services.view_store), Arc::clone(&bootstrap.key_providers.stores));
+        let report = read_back(source, &folder, node, (&bootstrap, &services)).await;
+        services.groups.stop().await;
+        services.view_store.stop();
+        report
+    })
+}
+
+fn scratch_settings(source: &BackupSource, backup: &Backup, scratch: &Path) -> Result<Settings, Error> {
+    let inside = |name: &str| scratch.join(name).display().to_string();
+    let root_key = source.root_key.canonicalize().map_err(file("found", &source.root_key))?;
+    let paths =
+        [("node.data", inside(DATA)), ("tls.folder", inside("pki")), ("keys.root", root_key.display().to_string())];
+    Ok(config::read(&ConfigSources {
+        defaults: vec![("keys.folder", inside("managed"))],
+        flags: source.set.clone(),
+        omitted: vec!["listen.peer"],
+        forced: paths.into_iter().chain(fixed_settings(backup)).collect(),
+        ..ConfigSources::default()
+    })?)
+}
+
+/// Compares the shard groups' rows with the file and decrypts their payloads. The control rows have been decoded for
+/// the view.
+async fn read_back(
+    source: &BackupSource,
+    folder: &DataDir,
+    node: &OfflineNode,
+    (bootstrap, services): (&Bootstrap, &BaseServices),
+) -> Result<BackupReport, Error> {
+    let index = services.ask.barrier().await.map_err(|error| source.error(error))?;
+    let view = services.view_store.reached_within(index, VIEW_LIMIT_MS).await;
+    let view = view.ok_or_else(|| source.error("the temporary node did not load the configuration in time"))?;
+    let mut check = PayloadCheck { bootstrap, view: &view, decrypted: 0, without_key: 0 };
+    let (mut reader, _) = source.open(folder.path())?;
+    while let Some((group, rows)) = reader.read().map_err(|error| source.error(error))? {
+        let stored = node.databases.rows.view(group).map_err(|error| source.error(error))?;
+        for (key, row) in rows.iter().filter(|_| group != GroupId::CONTROL) {
+            let invalid =
+                |why: String| source.error(format!("a row of {group} in table {:?} is invalid: {why}", key.table));
+            if stored.get(key).map_err(|error| invalid(error.to_string()))?.as_ref() != Some(row) {
+                return Err(invalid("it differs after the restore".to_owned()));
+            }
+            check.payload(key, row).await.map_err(invalid)?;
+        }
+    }
+    let (decrypted_payloads, payloads_without_key) = (Some(check.decrypted), Some(check.without_key));
+    Ok(BackupReport { decrypted_payloads, payloads_without_key, ..reader.report() })
+}
+
+/// Decrypts payloads and counts the results.
+struct PayloadCheck<'a> {
+    bootstrap: &'a Bootstrap,
+    view: &'a View,
+    decrypted: u64,
+    without_key: u64,
+}
+
+impl PayloadCheck<'_> {
+    async fn payload(&mut self, key: &Key, row: &Bytes) -> Result<(), String> {
+        let Some(payload) = payload_rows::decode(key, row).map_err(|error| error.to_string())? else { return Ok(()) };
+        let (binding, frame) = match &payload {
+            StoredPayload::Event(event) => (Some(FrameBinding::of_event(event)), &event.frame),
+            StoredPayload::Archived(event) => (Some(archiving::binding(event)), &event.frame),
+            StoredPayload::Message(message) => (FrameBinding::of_message(message), message.frame()),
+        };
+        match self.bootstrap.payload_crypto.decrypt_bytes(self.view, binding.ok_or("it is malformed")?, frame).await {
+            Ok(_) => self.decrypted += 1,
+            Err(PayloadCryptoError::CustomerKey { .. }) => self.without_key += 1,
+            Err(error) => return Err(error.to_string()),
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,44 @@
+//! Adapts the control rows of a backup to the new cluster that is restored from it.
+
+use bytes::Bytes;
+
+use crate::codec;
+use crate::codec::control::rows::MetaRow;
+use crate::control::{Error, encryption_key};
+use crate::key::Key;
+use crate::table_ids::Table;
+
+/// Returns the row to store in the new cluster, or `None` if the row describes only the original one.
+///
+/// # Errors
+/// Fails if the row cannot be decoded, or if no incarnation number is left.
+pub fn restored_row(key: &Key, row: Bytes) -> Result<Option<Bytes>, Error> {
+    match key.table {
+        // The new cluster must not know the original's nodes, or admit one with the original's tokens.
+        Table::Nodes | Table::JoinTokens | Table::Assignments => Ok(None),
+        Table::Meta => Ok(Some(codec::encode(&restored_meta(codec::decode(&row)?)?))),
+        Table::Resources => Ok(Some(codec::encode(&encryption_key::restored(codec::decode(&row)?)))),
+        _ => Ok(Some(row)),
+    }
+}
+
+/// The log starts again, so a new incarnation keeps new control indexes and uids above all of the original's, including
+/// those in epochs and match stamps and those that clients received after the backup.
+fn restored_meta(meta: MetaRow) -> Result<MetaRow, Error> {
+    let next = u16::try_from(meta.incarnation).ok().and_then(|incarnation| incarnation.checked_add(1));
+    // The new cluster has its own CA and node keys, so the original's rotations do not apply.
+    Ok(MetaRow { incarnation: next.ok_or(Error::Exhausted)?.into(), rotation: None, ..meta })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restore_starts_the_next_incarnation_and_keeps_group_time() {
+        let row = |incarnation| codec::encode(&MetaRow { incarnation, time_ms: 9, next_uid: 7, ..MetaRow::default() });
+        let key = Key::new(Table::Meta, []);
+        assert_eq!(restored_row(&key, row(1)), Ok(Some(row(2))));
+        assert_eq!(restored_row(&key, row(65_535)), Err(Error::Exhausted));
+    }
+}

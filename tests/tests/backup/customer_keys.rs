@@ -1,0 +1,62 @@
+//! Checks that a backup holds no customer-managed key, and that a restore neither revives nor destroys one.
+
+use std::fs::{self, DirBuilder};
+use std::os::unix::fs::DirBuilderExt;
+
+use anyhow::ensure;
+use bascule_api::v1::PutEventsRequestEntry;
+use bascule_tests::Outcome;
+use bascule_tests::backup::TestBackup;
+use bascule_tests::client::Client;
+use bascule_tests::command::{run, run_json};
+use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
+
+use super::event;
+
+/// Restores the backup with the key files that the original has now.
+fn restore_with_keys(backup: &TestBackup, original: &Daemon, name: &str) -> Outcome<Daemon> {
+    let home = original.home().join(name);
+    DirBuilder::new().recursive(true).mode(0o700).create(home.join("keys/managed"))?;
+    for entry in fs::read_dir(original.home().join("keys/managed"))? {
+        let entry = entry?;
+        fs::copy(entry.path(), home.join("keys/managed").join(entry.file_name()))?;
+    }
+    Daemon::start(&backup.restore(&home)?)
+}
+
+fn has_state(daemon: &Daemon, key: &str, state: &str) -> Outcome<bool> {
+    Ok(run_json(daemon, &["encryption-key", "describe", key])?["State"] == state)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn destroyed_keys_stay_destroyed_and_scheduled_deletions_are_cancelled() -> Outcome {
+    let original = Daemon::start(&Options::default())?;
+    let cli = |line: &str| run_json(&original, &line.split(' ').collect::<Vec<_>>());
+    cli("encryption-key create used")?;
+    cli("encryption-key create scheduled")?;
+    cli("encryption-key schedule-deletion scheduled")?;
+    cli("bus create private --kms-key-identifier used")?;
+    cli("archive create kept --bus private")?;
+    let entry = PutEventsRequestEntry { event_bus_name: "private".to_owned(), ..event("confidential", 0) };
+    Client::operator(&original).await?.put_one(entry).await?;
+    let backup = TestBackup::create(&original, &original.home().join("keys.backup"))?;
+    let folder = format!("--set=keys.folder={}", original.home().join("keys/managed").display());
+    let decrypts = |more: &[&str]| -> Outcome<bool> {
+        let report = backup.verify(more)?;
+        ensure!((report["DecryptedPayloads"] == 0) != (report["PayloadsWithoutKey"] == 0), "{report}");
+        Ok(report["PayloadsWithoutKey"] == 0)
+    };
+    let reads =
+        |daemon: &Daemon| run(daemon, &["archive", "read", "kept"]).map(|done| done.output.contains("confidential"));
+    ensure!(decrypts(&[&folder])? && !decrypts(&[])?);
+    let before = restore_with_keys(&backup, &original, "before")?;
+    ensure!(reads(&before)? && has_state(&before, "scheduled", "DISABLED")?);
+
+    cli("encryption-key disable used")?;
+    cli("encryption-key destroy used --yes")?;
+    until("the key is destroyed", WAIT_TIMEOUT, async || Ok(has_state(&original, "used", "DESTROYED")?.then_some(())))
+        .await?;
+    ensure!(!decrypts(&[&folder])? && !reads(&restore_with_keys(&backup, &original, "after")?)?);
+    TestBackup::create(&original, &original.home().join("later.backup"))?.verify(&[]).map(drop)
+}
