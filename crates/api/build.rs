@@ -12,7 +12,8 @@ const PACKAGES: [&str; 3] = ["bascule/v1", "bascule/admin/v1", "bascule/iam/v1"]
 const PEER: &str = "bascule/peer/v1";
 
 /// Messages that contain secrets or user content. `src/redact.rs` implements their `Debug`.
-const REDACTED: [&str; 10] = [
+const REDACTED: [&str; 11] = [
+    ".bascule.v1.ArchivedEvent",
     ".bascule.v1.SendMessageEntry",
     ".bascule.v1.MessageAttribute",
     ".bascule.v1.Secret",

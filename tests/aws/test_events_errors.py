@@ -12,7 +12,7 @@ from harness.routing import EVERYTHING
 
 MODEL = botocore.session.Session().get_service_model("events")
 DISABLED = [name for name in MODEL.operation_names if re.search("Partner|EventSource", name)]
-UNKNOWN = [name for name in MODEL.operation_names if re.search("Archive|Replay|Endpoint", name)]
+UNKNOWN = [name for name in MODEL.operation_names if re.search("Endpoint", name)]
 SUPPORTED = sorted(set(MODEL.operation_names) - {*DISABLED, *UNKNOWN})
 
 CONNECTIVITY = ["KmsKeyIdentifier", "InvocationConnectivityParameters", "AuthParameters.ConnectivityParameters"]
@@ -52,7 +52,7 @@ def post(daemon, name, body):
 
 
 def test_operations_without_state_say_so(events):
-    assert (len(SUPPORTED), len(DISABLED), len(UNKNOWN)) == (33, 10, 14)
+    assert (len(SUPPORTED), len(DISABLED), len(UNKNOWN)) == (42, 10, 5)
     for name in DISABLED:
         with pytest.raises(events.exceptions.OperationDisabledException):
             call(events, name)

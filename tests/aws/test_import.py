@@ -57,8 +57,9 @@ def files(folder):
 
 def test_cdk_stacks_deliver_events(node, tmp_path):
     skipped = deploy(node, tmp_path, TEMPLATES / "cdk")
-    assert [name[:-8] for name in skipped] == ["Alerts", "AlertsPolicy", "BusArchive", "Refunded"]
+    assert [name[:-8] for name in skipped] == ["Alerts", "AlertsPolicy", "Refunded"]
     assert deliver(node, "default", "shop", {"amount": 11}, "invoices") == {"total": 11}
+    assert [each["EventCount"] for each in node.client("events").list_archives()["Archives"]] == [1]
 
 
 def test_sam_template_delivers_events(node, tmp_path):

@@ -10,6 +10,7 @@ use std::io::{self, Write};
 use std::path::Path;
 
 pub mod another_day;
+pub mod archives;
 pub mod backlog;
 pub mod backup;
 pub mod binaries;

@@ -6,7 +6,8 @@ use crate::admin::v1::{CreateJoinTokenResponse, DeadLetter};
 use crate::iam::v1::{AssumeRoleRequest, AssumeRoleResponse};
 use crate::peer::v1::{JoinAnswer, JoinRequest, KeyFileAnswer, KeyFileRequest};
 use crate::v1::{
-    MessageAttribute, PutEventsRequestEntry, QueueMessage, Secret, SendMessageEntry, TestEventPatternRequest,
+    ArchivedEvent, MessageAttribute, PutEventsRequestEntry, QueueMessage, Secret, SendMessageEntry,
+    TestEventPatternRequest,
 };
 
 /// Prints a string's length instead of its content.
@@ -15,6 +16,16 @@ struct RedactedLength(usize);
 impl fmt::Debug for RedactedLength {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "<{} bytes>", self.0)
+    }
+}
+
+impl fmt::Debug for ArchivedEvent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ArchivedEvent")
+            .field("event_id", &self.event_id)
+            .field("event", &RedactedLength(self.event.len()))
+            .field("archived_time", &self.archived_time)
+            .finish()
     }
 }
 

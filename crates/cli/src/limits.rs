@@ -23,6 +23,8 @@ pub const IMPORT_MAX_BYTES: usize = 256 * 1024 * 1024;
 pub const IMPORT_MAX_DEPTH: usize = 64;
 /// Maximum length of a name that an import generates. It fits every resource type.
 pub const IMPORT_NAME_MAX_BYTES: usize = 64;
+/// The same for an archive.
+pub const IMPORT_ARCHIVE_NAME_MAX_BYTES: usize = 48;
 /// Longest wait for a connection to one of several endpoints.
 pub const ENDPOINT_CONNECT_MAX_MS: u64 = 3_000;
 /// Maximum size of a file with certificates or a key.

@@ -4,6 +4,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use bascule_keyring::context::RecordKind;
+use bascule_keyring::secret::KeyId;
 use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
 use bascule_statemachine::codec::shard::{ArchiveStamp, Stamp};
@@ -46,7 +47,8 @@ impl MatchedArchives {
             }
             let numbered = (0..).zip(&of_bus.archives);
             let matched = numbered.filter(|(number, archive)| archive.pattern.is_none() || found.contains(number));
-            Ok(Self { uids: matched.map(|(_, archive)| archive.uid.0).collect(), time })
+            let enabled = matched.map(|(_, archive)| archive.uid).filter(|uid| view.is_archive_enabled(*uid));
+            Ok(Self { uids: enabled.map(|uid| uid.0).collect(), time })
         })
     }
 
@@ -60,7 +62,8 @@ impl MatchedArchives {
             return stamp;
         }
         let bytes = u32::try_from(text.len()).unwrap_or(u32::MAX);
-        let archives = Some(ArchiveStamp { uids: self.uids, time_ms: self.time.0, bytes, own_key: Vec::new() });
+        let own_key = self.uids.iter().copied().filter(|uid| view.keys.own_key(Uid(*uid)).is_some()).collect();
+        let archives = Some(ArchiveStamp { uids: self.uids, time_ms: self.time.0, bytes, own_key });
         Some(Stamp { control_index: view.index.0, archives, ..stamp.unwrap_or_default() })
     }
 }
@@ -73,6 +76,12 @@ fn time_unless_replayed(event: MatchInput<'_>) -> Result<Option<Millis>, EntryEr
     };
     let time = Millis::parse(fields.time).map_err(|_| malformed())?;
     Ok(fields.replay_name.is_none().then_some(time))
+}
+
+/// Returns the data keys of the archives that have their own, in the order of their slots. The stamp must come from this view.
+pub(crate) fn own_keys(view: &View, stamp: &Stamp) -> Vec<KeyId> {
+    let uids = stamp.archives.iter().flat_map(|archives| &archives.own_key);
+    uids.filter_map(|uid| view.keys.own_key(Uid(*uid))).collect()
 }
 
 /// Returns what is needed to decrypt an archived event's frame.

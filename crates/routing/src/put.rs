@@ -27,7 +27,7 @@ use bascule_statemachine::codec::shard::{Append, Command, Event, Kind, Stamp, To
 use bascule_statemachine::ports::propose::{Propose, ProposeError};
 use bascule_statemachine::shard::reply::Reply;
 
-use crate::archiving::MatchedArchives;
+use crate::archiving::{self, MatchedArchives};
 use crate::authz_cache::AuthzCache;
 use crate::envelope::Envelope;
 use crate::error::{EntryError, Error};
@@ -252,8 +252,8 @@ impl EventPublisher {
     ) -> Result<Event, EntryError> {
         let uid = bus.uid;
         let place = FrameBinding::of_stamp(uid, id, &stamp);
-        let sealed = self.crypto.encrypt(view, bus.key, place, payload).await;
-        let frame = sealed?;
+        let archive_keys = archiving::own_keys(view, &stamp);
+        let frame = self.crypto.encrypt_for(view, (bus.key, &archive_keys), place, payload).await?;
         let event_id = Bytes::copy_from_slice(&id.0);
         let arrival_id = Bytes::copy_from_slice(&arrival.0);
         Ok(Event { event_id, arrival_id, bus: uid.0, stamp: Some(stamp), frame })

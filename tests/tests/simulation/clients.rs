@@ -266,7 +266,9 @@ fn append(event: [u8; 16], rules: &[u64], queued: bool, keyed: bool) -> shard::C
     let id = Bytes::copy_from_slice(&event);
     let direct = queued.then_some(DirectTarget { target: 31, queue: QUEUE, rule: 30 }).into_iter().collect();
     let rules: BTreeSet<u64> = rules.iter().copied().collect();
-    let stamp = Stamp { control_index: 1, rules: rules.into_iter().collect(), direct, ..Stamp::default() };
+    // Queued events are also archived, so that the comparison of replicas covers archives.
+    let archives = queued.then(|| shard::ArchiveStamp { uids: vec![40], bytes: 6, ..Default::default() });
+    let stamp = Stamp { control_index: 1, rules: rules.into_iter().collect(), direct, archives, ..Stamp::default() };
     let token = keyed.then(|| Token {
         bus: 5,
         mac: id.clone(),

@@ -7,7 +7,7 @@ use bascule_api::v1;
 use super::operations::{ARN, DESCRIPTION, LIMIT, NOTHING, Operation, Output, PATTERN, TOKEN};
 use super::shape::Shape::{self, Enum, Integer, Name, Text};
 use super::shape::{Member, optional, required};
-use super::{errors, forward, take};
+use super::{errors, forward, set, take};
 use crate::errors::AwsError;
 use crate::service::Context;
 
@@ -23,7 +23,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         name: "CreateArchive",
         input: &[NAME, required("EventSourceArn", ARN), DESCRIPTION, EVENT_PATTERN, RETENTION, KEY],
         output: CHANGED,
-        run: |context, input| Box::pin(create(context, input)),
+        run: |context, input| Box::pin(forward::<v1::CreateArchiveRequest>(context, input)),
     },
     Operation {
         name: "DescribeArchive",
@@ -82,23 +82,11 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
 ];
 
-/// The API also accepts the name of a bus. EventBridge does not.
-fn check_source(input: &Value) -> Result<(), AwsError> {
-    match input["EventSourceArn"].as_str() {
-        Some(source) if !source.starts_with("arn:") => Err(errors::validation(
-            "Parameter EventSourceArn is not valid. Reason: It must be the ARN of an event bus.",
-        )),
-        _ => Ok(()),
-    }
-}
-
-async fn create(context: &Context, input: Value) -> Result<Value, AwsError> {
-    check_source(&input)?;
-    forward::<v1::CreateArchiveRequest>(context, input).await
-}
-
-async fn update(context: &Context, input: Value) -> Result<Value, AwsError> {
+async fn update(context: &Context, mut input: Value) -> Result<Value, AwsError> {
     if input.as_object().is_some_and(|members| members.len() == 1) {
+        // A missing permission or archive is reported first.
+        set(&mut input, "ValidateOnly", true);
+        forward::<v1::UpdateArchiveRequest>(context, input).await?;
         let message = "At least one of EventPattern, RetentionDays, Description or KmsKeyIdentifier must be provided.";
         return Err(errors::validation(message));
     }
@@ -106,7 +94,6 @@ async fn update(context: &Context, input: Value) -> Result<Value, AwsError> {
 }
 
 async fn list(context: &Context, mut input: Value) -> Result<Value, AwsError> {
-    check_source(&input)?;
     if ["NamePrefix", "EventSourceArn", "State"].into_iter().filter(|filter| input.get(filter).is_some()).count() > 1 {
         return Err(errors::validation("At most one of NamePrefix, EventSourceArn and State may be provided."));
     }

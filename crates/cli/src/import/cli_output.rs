@@ -8,8 +8,8 @@ use serde_json::{Map, Value, json};
 use crate::error::Error;
 use crate::import::report::{DifferenceKind, ImportReport};
 use crate::import::resource::{
-    AwsResource, BUS, CONNECTION, DESTINATION, MANAGED_POLICY, QUEUE, ROLE, ROLE_POLICY, RULE, SourceLine, bus_name,
-    last_segment, name_property,
+    ARCHIVE, AwsResource, BUS, CONNECTION, DESTINATION, MANAGED_POLICY, QUEUE, ROLE, ROLE_POLICY, RULE, SourceLine,
+    bus_name, last_segment, name_property,
 };
 use crate::import::sources::SourceDocument;
 use crate::inputs::yaml::Node;
@@ -34,7 +34,7 @@ const LISTS: [&str; 14] = [
 
 /// A key that identifies the type, the type, and the key with the name. The first match counts.
 const SIGNATURES: [(&str, &str, &str); 15] = [
-    ("ArchiveName", "AWS::Events::Archive", "ArchiveName"),
+    ("ArchiveName", ARCHIVE, "ArchiveName"),
     ("ReplayName", "replay", "ReplayName"),
     ("RoutingConfig", "AWS::Events::Endpoint", "Name"),
     ("FlexibleTimeWindow", "AWS::Scheduler::Schedule", "Name"),
@@ -239,7 +239,7 @@ fn names_in_path<'a>(path: &'a Path, words: &[&str]) -> Vec<&'a str> {
 
 /// Recognizes a resource, and moves its ARN and name to the same members as in a template.
 fn identify(value: &mut Value) -> Option<ResourceKey> {
-    let arn = ["Arn", "QueueArn", "ApiDestinationArn", "ConnectionArn"]
+    let arn = ["Arn", "QueueArn", "ArchiveArn", "ApiDestinationArn", "ConnectionArn"]
         .iter()
         .find_map(|key| value[key].as_str())
         .map(str::to_owned);

@@ -33,7 +33,7 @@ mod roles;
 type Conversion = fn(&mut Converter<'_>, &mut Properties) -> Converted<()>;
 
 /// The supported types, each after those that it refers to.
-const CONVERSIONS: [(&str, Conversion); 13] = [
+const CONVERSIONS: [(&str, Conversion); 14] = [
     (resource::ROLE, roles::role),
     (resource::ROLE_POLICY, roles::inline_policy),
     (resource::INLINE_POLICY, roles::inline_policy),
@@ -47,6 +47,7 @@ const CONVERSIONS: [(&str, Conversion); 13] = [
     (resource::BUS, events::bus),
     (resource::BUS_POLICY, events::bus_policy),
     (resource::RULE, events::rule),
+    (resource::ARCHIVE, events::archive),
 ];
 
 /// Members of responses that AWS sets itself.

@@ -7,6 +7,7 @@ use serde_json::{Map, Value, json};
 use crate::error::Error;
 use crate::inputs::Problem;
 
+pub const ARCHIVE: &str = "AWS::Events::Archive";
 pub const BUS: &str = "AWS::Events::EventBus";
 pub const BUS_POLICY: &str = "AWS::Events::EventBusPolicy";
 pub const RULE: &str = "AWS::Events::Rule";
@@ -25,6 +26,7 @@ pub const LOG_GROUP: &str = "AWS::Logs::LogGroup";
 pub fn name_property(kind: &str) -> Option<&'static str> {
     match kind {
         BUS | RULE | CONNECTION | DESTINATION => Some("Name"),
+        ARCHIVE => Some("ArchiveName"),
         QUEUE => Some("QueueName"),
         ROLE => Some("RoleName"),
         MANAGED_POLICY => Some("ManagedPolicyName"),

@@ -190,12 +190,16 @@ fn other_cli_output_is_recognized() {
         "RolePolicyList":[{"PolicyName":"p","PolicyDocument":{"Statement":
             {"Effect":"Allow","Action":"events:*","Resource":"arn:aws:events:eu-west-1:111122223333:api-destination/d/*"}}}],
         "AttachedManagedPolicies":[{"PolicyArn":"arn:aws:iam::aws:policy/ReadOnlyAccess"}]}]}"#;
+    let archive = r#"{"ArchiveName":"old","ArchiveArn":"arn:aws:events:eu-west-1:111122223333:archive/old",
+        "EventSourceArn":"arn:aws:events:eu-west-1:111122223333:event-bus/default","RetentionDays":7}"#;
     for (text, expected) in [
         (details, r#""arn:aws:events:us-east-1:000000000001:api-destination/d""#),
         (details, "ReadOnlyAccess` is managed by AWS"),
         (&details.replace("ReadOnlyAccess", "AWSDenyAll"), "skipped: r: Bascule has no equivalent"),
         (r#"{"TemplateBody":"Resources:\n  Q: {Type: AWS::SQS::Queue}"}"#, "Name: Q"),
-        (r#"{"Archives":[{"ArchiveName":"old"}]}"#, "skipped: old: AWS::Events::Archive is not supported"),
+        (r#"{"Archives":[{"ArchiveName":"old"}]}"#, "skipped: old: add the output of `aws events describe-archive`"),
+        (archive, "EventSourceArn: arn:aws:events:us-east-1:000000000001:event-bus/default"),
+        (archive, "RetentionDays: 7"),
         (r#"{"Rules":[],"NextToken":"a"}"#, "one page of a longer list"),
         (r#"{"QueueUrls":["https://localhost/1/q"]}"#, "skipped: q: add the output"),
         (r#"{"name":"package"}"#, "skipped: file: this is neither"),

@@ -1,4 +1,4 @@
-//! `bascule tag`: list, set, remove the tags of a bus, rule or API destination.
+//! `bascule tag`: list, set, remove the tags of a resource.
 
 use bascule_api::iam::v1::{GetPolicyRequest, TagPolicyRequest, UntagPolicyRequest};
 use bascule_api::v1::{
@@ -28,7 +28,7 @@ pub enum Verb {
 /// The resource whose tags are listed.
 #[derive(Debug, Args)]
 pub struct List {
-    /// The ARN of a bus, rule, queue, managed policy or API destination.
+    /// The ARN of a bus, rule, archive, queue, managed policy or API destination.
     arn: String,
     #[command(flatten)]
     reading: ReadArgs,
@@ -37,7 +37,7 @@ pub struct List {
 /// The tags to set.
 #[derive(Debug, Args)]
 pub struct Set {
-    /// The ARN of a bus, rule, queue, managed policy or API destination.
+    /// The ARN of a bus, rule, archive, queue, managed policy or API destination.
     arn: String,
     /// Tag; may be repeated
     #[arg(long = "tag", value_name = "KEY=VALUE", required = true)]
@@ -49,7 +49,7 @@ pub struct Set {
 /// The tags to remove.
 #[derive(Debug, Args)]
 pub struct Remove {
-    /// The ARN of a bus, rule, queue, managed policy or API destination.
+    /// The ARN of a bus, rule, archive, queue, managed policy or API destination.
     arn: String,
     /// Key of a tag; may be repeated
     #[arg(long = "key", value_name = "KEY", required = true)]

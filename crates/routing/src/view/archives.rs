@@ -99,10 +99,10 @@ impl View {
         self.resources.archives.by_uid.get(&uid)
     }
 
-    /// Whether the archive receives events.
+    /// Whether the archive receives events, which it does unless its own key was destroyed.
     #[must_use]
     pub fn is_archive_enabled(&self, uid: Uid) -> bool {
-        self.archive(uid).is_some()
+        self.keys.own_key(uid).is_none_or(|key| !self.keys.is_destroyed(key))
     }
 
     /// All archives of all accounts.

@@ -31,13 +31,14 @@ pub(super) fn append_event(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, s
     }
     let sequence = ctx.meta.next_sequence;
     ctx.meta.next_sequence += 1;
+    archive::store(ctx, sequence, event, stamp)?;
+    let event = &*archive::without_archive_keys(event, stamp);
     if !stamp.rules.is_empty() {
         let owners = reference(ctx, sequence, stamp, skip)?;
         let row = EventRow { event: Some(event.clone()), accepted_ms: ctx.meta.time_ms, owners };
         event_rows::insert(ctx, sequence, row);
     }
     direct(ctx, sequence, event, stamp)?;
-    archive::store(ctx, sequence, event, stamp)?;
     Ok(sequence)
 }
 

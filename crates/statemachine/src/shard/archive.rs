@@ -1,8 +1,11 @@
 //! Stores events in archives, and deletes them in bounded steps when they expire or their archive is deleted.
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
 
 use crate::codec;
+use crate::codec::frame::only_slot;
 use crate::codec::shard::{
     ArchiveEventRow, ArchiveMinuteRow, ArchiveStamp, ArchiveTotalsRow, Event, ExpireArchive, Stamp, stamp_hash,
 };
@@ -32,6 +35,7 @@ pub(super) fn store(
         if ctx.has_tombstone(archive)? {
             continue;
         }
+        let slot = archives.own_key.iter().position(|uid| *uid == archive).map_or(0, |position| position + 1);
         let row = ArchiveEventRow {
             event_id: event.event_id.clone(),
             arrival_id: if event.arrival_id == event.event_id { Bytes::new() } else { event.arrival_id.clone() },
@@ -42,12 +46,20 @@ pub(super) fn store(
             accepted_ms: ctx.meta.time_ms,
             bytes: archives.bytes,
             stamp_hash: stamp_hash.clone(),
-            frame: event.frame.clone(),
+            frame: only_slot(&event.frame, slot),
         };
         let index = count_event(ctx, archive, minute, archives)?;
         ctx.put(rows::archive_event(archive, minute, index), &row);
     }
     Ok(())
+}
+
+/// Returns the event with only the bus's slot, so that an archive's key opens nothing outside that archive.
+pub(super) fn without_archive_keys<'e>(event: &'e Event, stamp: &Stamp) -> Cow<'e, Event> {
+    if stamp.archives.as_ref().is_none_or(|archives| archives.own_key.is_empty()) {
+        return Cow::Borrowed(event);
+    }
+    Cow::Owned(Event { frame: only_slot(&event.frame, 0), ..event.clone() })
 }
 
 /// Adds an event to its minute's summary and to the totals. Returns its index within the minute.

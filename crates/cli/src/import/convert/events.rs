@@ -105,6 +105,21 @@ pub(super) fn rule(converter: &mut Converter<'_>, properties: &mut Properties) -
     converter.add(&json!({"EventBus": {"Name": bus, "Rules": [rule]}}))
 }
 
+pub(super) fn archive(converter: &mut Converter<'_>, properties: &mut Properties) -> Converted<()> {
+    let source = match properties.optional("SourceArn")? {
+        Some(source) => source,
+        None if properties.optional("ArchiveArn")?.is_some() => properties.required("EventSourceArn")?,
+        None => return unsupported("add the output of `aws events describe-archive`, or `SourceArn` in a template"),
+    };
+    let mut archive = properties.extract(&["ArchiveName", "Description", "RetentionDays"]);
+    archive["EventSourceArn"] = json!(converter.dependency(&source)?);
+    archive["EventPattern"] = pattern(converter, properties.take("EventPattern"))?;
+    // These report the archive's status.
+    properties.extract(&["State", "EventCount", "SizeBytes"]);
+    converter.note("the archive starts empty; its events in AWS are not copied");
+    converter.add(&json!({"Archives": [archive]}))
+}
+
 fn pattern(converter: &mut Converter<'_>, original: Value) -> Converted<Value> {
     check_resolved(&original)?;
     let parsed = original.as_str().and_then(|text| serde_json::from_str(text).ok()).unwrap_or_else(|| original.clone());

@@ -3,12 +3,12 @@
 use serde_json::{Value, json};
 
 use crate::import::resource::{
-    BUS, CONNECTION, Converted, DESTINATION, LOG_GROUP, MANAGED_POLICY, QUEUE, ROLE, RULE, bus_name, invalid,
+    ARCHIVE, BUS, CONNECTION, Converted, DESTINATION, LOG_GROUP, MANAGED_POLICY, QUEUE, ROLE, RULE, bus_name, invalid,
     name_property, to_text, unsupported,
 };
 use crate::import::template::TemplateEvaluator;
 use crate::inputs::yaml::Node;
-use crate::limits::IMPORT_NAME_MAX_BYTES;
+use crate::limits::{IMPORT_ARCHIVE_NAME_MAX_BYTES, IMPORT_NAME_MAX_BYTES};
 
 fn missing<T>(what: &str, name: &str) -> Converted<T> {
     invalid(format!("the {what} `{name}` has no value; give it with --parameter '{name}=VALUE'"))
@@ -35,11 +35,13 @@ impl<'a> TemplateEvaluator<'a> {
     /// Unlike CloudFormation's random names, this is the same in every import.
     pub(super) fn generated_name(self, id: &str) -> String {
         let name = self.stack_name().map_or_else(|| id.to_owned(), |stack| format!("{stack}-{id}"));
-        if name.len() <= IMPORT_NAME_MAX_BYTES {
+        let kind = self.entry("Resources", id).and_then(|resource| resource.get("Type")).and_then(Node::scalar);
+        let max_bytes = if kind == Some(ARCHIVE) { IMPORT_ARCHIVE_NAME_MAX_BYTES } else { IMPORT_NAME_MAX_BYTES };
+        if name.len() <= max_bytes {
             return name;
         }
         let hash = name.bytes().fold(0_u32, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
-        format!("{}{hash:08X}", &name[..name.floor_char_boundary(IMPORT_NAME_MAX_BYTES - 8)])
+        format!("{}{hash:08X}", &name[..name.floor_char_boundary(max_bytes - 8)])
     }
 
     /// The value of `Name` or `Name.Attribute`.
@@ -135,6 +137,7 @@ impl<'a> TemplateEvaluator<'a> {
             },
             (CONNECTION, "Arn" | "ArnForPolicy") => arn("events", "connection/"),
             (DESTINATION, "Arn" | "ArnForPolicy") => arn("events", "api-destination/"),
+            (ARCHIVE, "Arn") => arn("events", "archive/"),
             (QUEUE, "Arn") => arn("sqs", ""),
             (QUEUE, "Ref" | "QueueUrl") => format!("https://sqs.{region}.amazonaws.com/{account}/{name}"),
             (LOG_GROUP, "Arn") => arn("logs", "log-group:") + ":*",

@@ -368,6 +368,7 @@ impl ApiService {
         let seen = old.map_or(0, |old| old.changed_at);
         let write_options = WriteOptions { if_changed_at: seen, ..change.write_options.clone() };
         let put = if cluster.level == 0 { destination::before_level_1(&put).unwrap_or(put) } else { put };
+        let put = self.with_key(permit, &resource.text("kms_key_identifier"), old.map(|old| old.uid), put).await?;
         self.services.change(permit, write_options, change.content, put).await.map_err(specialize_error::<K>)
     }
 

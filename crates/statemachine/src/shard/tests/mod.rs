@@ -1,5 +1,6 @@
 //! Tests the shard state machine with single commands, and with random histories against a reference model.
 
+mod archives;
 mod history;
 mod naive;
 mod replay;

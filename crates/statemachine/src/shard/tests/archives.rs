@@ -1,0 +1,159 @@
+//! Tests archives against a plain list of events, and checks that each step is bounded.
+
+use proptest::prelude::*;
+
+use bascule_model::time::Millis;
+use bascule_model::uid::{GroupId, Uid};
+
+use super::{append, entry, event, run};
+use crate::codec::shard::{ArchiveStamp, Event, ExpireArchive, Kind, Tombstone};
+use crate::limits::{ARCHIVE_EXPIRE_LIMIT_ROWS, ARCHIVE_MINUTES_CHUNK_ROWS, ARCHIVE_SCAN_LIMIT_ROWS};
+use crate::overlay::{InMemory, Overlay};
+use crate::ports::query::forwarded::{ForwardedQuery, QueryResponse};
+use crate::ports::query::wire::write_response;
+use crate::shard::apply;
+use crate::shard::archive_read::{self, ArchivePage, ArchiveQuery, ArchiveScan, MINUTE_MS, Position, Window};
+use crate::shard::reply::{Reply, ShardRejection};
+use crate::table_ids::Table;
+
+fn archived(uids: &[u64], time_ms: u64, bytes: u32) -> Event {
+    let mut event = event(1, 5, &[], &[]);
+    let stamp = ArchiveStamp { uids: uids.to_vec(), time_ms, bytes, ..ArchiveStamp::default() };
+    event.stamp.as_mut().unwrap().archives = Some(stamp);
+    event
+}
+
+fn expire(archive: u64, kept_ms: u64) -> Kind {
+    Kind::ExpireArchive(ExpireArchive { archive, kept_ms })
+}
+
+fn reply(rows: &mut InMemory, time_ms: u64, kind: Kind) -> Reply {
+    run(rows, 1, &entry(time_ms, [kind])).replies.remove(0)
+}
+
+fn scan(archive: u64, window: Window, limit_rows: usize) -> ArchiveScan {
+    ArchiveScan { archive: Uid(archive), window, from: Position::default(), limit_rows, limit_bytes: usize::MAX }
+}
+
+/// Answers a query, and checks that both it and the answer survive the trip between nodes.
+fn ask(rows: &InMemory, query: ArchiveQuery) -> ArchivePage {
+    let (sent, page) = (ForwardedQuery::Archive { group: GroupId(1), query }, query.answer(rows).unwrap());
+    let response = Ok(QueryResponse::Archive(page.clone()));
+    assert_eq!(ForwardedQuery::read(&sent.write()), Ok(sent));
+    assert_eq!(sent.read_response(&write_response(&response)), response);
+    page
+}
+
+fn pages(rows: &InMemory, scan: ArchiveScan, query: fn(ArchiveScan) -> ArchiveQuery) -> Vec<ArchivePage> {
+    let following = |page: &ArchivePage| Some(ask(rows, query(ArchiveScan { from: page.next?, ..scan })));
+    std::iter::successors(Some(ask(rows, query(scan))), following).collect()
+}
+
+fn counts(pages: &[ArchivePage]) -> Vec<usize> {
+    pages.iter().map(|page| usize::try_from(page.count).unwrap()).collect()
+}
+
+fn row_count(rows: &InMemory, table: Table) -> usize {
+    rows.rows().filter(|(key, _)| key.table == table).count()
+}
+
+proptest! {
+    /// Each step is a delay, a choice of command, an archive, an event time or retention period, and a size.
+    #[test]
+    fn archives_match_a_list_and_do_not_depend_on_batching(
+        steps in prop::collection::vec((0..30_000_u64, 0..40_u8, 7..9_u64, 0..20_u64, 1..500_u32), 0..60),
+        (from, length, limit_rows) in (0..20_u64, 1..25_u64, 1..6_usize),
+    ) {
+        let (mut rows, mut replica) = (InMemory::default(), InMemory::default());
+        let mut one_batch = Overlay::over(&replica);
+        let (mut now, mut deleted, mut list) = (0, Vec::new(), Vec::<(u64, u64, u64, u32)>::new());
+        for (delay_ms, choice, uid, time, bytes) in steps {
+            now += delay_ms;
+            let kind = match choice {
+                0 => {
+                    deleted.push(uid);
+                    Kind::Tombstone(Tombstone { uid })
+                }
+                1..5 => {
+                    let kept_ms = time * 10_000;
+                    list.retain(|it| it.0 != uid || kept_ms == 0 || (it.1 / MINUTE_MS + 1) * MINUTE_MS + kept_ms > now);
+                    expire(uid, kept_ms)
+                }
+                _ => {
+                    list.extend([(uid, now, time, bytes), (9, now, time, bytes)]);
+                    append([archived(&[uid, 9], time, bytes)])
+                }
+            };
+            apply(&mut one_batch, 1, &entry(now, [kind.clone()])).unwrap();
+            reply(&mut rows, now, kind);
+        }
+        let batch = one_batch.into_batch();
+        replica.write(batch);
+        prop_assert_eq!(&replica, &rows);
+        list.retain(|it| !deleted.contains(&it.0));
+        prop_assert_eq!((row_count(&rows, Table::ArchiveEvents), row_count(&rows, Table::Events)), (list.len(), 0));
+        for uid in 7..10 {
+            let all: Vec<_> = list.iter().copied().filter(|it| it.0 == uid).collect();
+            let totals = ask(&rows, ArchiveQuery::Totals(Uid(uid)));
+            prop_assert_eq!((totals.count, totals.bytes), (all.len() as u64, all.iter().map(|it| u64::from(it.3)).sum::<u64>()));
+            let expected: Vec<_> = all.into_iter().filter(|it| (from..from + length).contains(&it.2)).collect();
+            let scan = scan(uid, Window { from: Millis(from), to: Millis(from + length) }, limit_rows);
+            prop_assert_eq!(counts(&pages(&rows, scan, ArchiveQuery::Count)), [expected.len()]);
+            let events = pages(&rows, scan, ArchiveQuery::Events).into_iter().flat_map(|page| page.events);
+            prop_assert_eq!(events.map(|it| (uid, it.accepted.0, it.time.0, it.bytes)).collect::<Vec<_>>(), expected);
+        }
+    }
+}
+
+#[test]
+fn a_large_minute_expires_at_once_and_is_deleted_in_steps() {
+    let (mut rows, total) = (InMemory::default(), 4 * ARCHIVE_EXPIRE_LIMIT_ROWS);
+    reply(&mut rows, 1, append((0..total).map(|_| archived(&[7], 0, 10))));
+    let has_expired =
+        |rows: &InMemory, now, kept_ms| archive_read::has_expired_rows(rows, Uid(7), Millis(now), kept_ms);
+    assert_eq!(has_expired(&rows, MINUTE_MS + 4, 5), Ok(false));
+    assert_eq!(reply(&mut rows, MINUTE_MS + 4, expire(7, 5)), Reply::Expired(0));
+    assert_eq!(has_expired(&rows, MINUTE_MS + 5, 5), Ok(true));
+    reply(&mut rows, MINUTE_MS + 5, expire(7, 5));
+    assert_eq!(row_count(&rows, Table::ArchiveEvents), total - ARCHIVE_EXPIRE_LIMIT_ROWS + 1);
+    assert_eq!(ask(&rows, ArchiveQuery::Totals(Uid(7))).count, 0);
+    assert_eq!(counts(&pages(&rows, scan(7, Window::ALL, 9), ArchiveQuery::Events)), [0]);
+    assert_eq!(has_expired(&rows, 0, 0), Ok(true), "a longer period does not stop a deletion that has begun");
+    for expected in [true, false] {
+        let found = reply(&mut rows, 0, Kind::Tombstone(Tombstone { uid: 7 }));
+        assert!(matches!(found, Reply::TombstoneAdded { more, .. } if more == expected), "{found:?}");
+    }
+    assert_eq!(rows.rows().map(|(key, _)| key.table).collect::<Vec<_>>(), [Table::Meta, Table::Tombstones]);
+}
+
+#[test]
+fn scans_stop_at_their_limits_and_continue() {
+    let mut rows = InMemory::default();
+    let times = std::iter::repeat_n(0, ARCHIVE_SCAN_LIMIT_ROWS).chain([9]);
+    reply(&mut rows, 0, append(times.map(|time| archived(&[7], time, 10))));
+    let large = Event { frame: vec![0; 1 << 20].into(), ..archived(&[9], 9, 1 << 20) };
+    reply(&mut rows, 0, append(vec![large; 5]));
+    for minute in 0..=ARCHIVE_MINUTES_CHUNK_ROWS as u64 {
+        reply(&mut rows, minute * MINUTE_MS, append([archived(&[8], 9, 10)]));
+    }
+    let late = |archive| scan(archive, Window { from: Millis(9), ..Window::ALL }, usize::MAX);
+    for query in [ArchiveQuery::Count, ArchiveQuery::Events] {
+        assert_eq!(counts(&pages(&rows, late(7), query)), [0, 1]);
+        assert_eq!(counts(&pages(&rows, late(8), query)), [ARCHIVE_MINUTES_CHUNK_ROWS, 1]);
+    }
+    assert_eq!(counts(&pages(&rows, late(9), ArchiveQuery::Events)), [4, 1]);
+}
+
+#[test]
+fn invalid_commands_are_refused() {
+    let many: Vec<u64> = (1..102).collect();
+    for (kind, expected) in [
+        (append([archived(&[], 0, 1)]), ShardRejection::NoUid),
+        (append([archived(&[0], 0, 1)]), ShardRejection::NoUid),
+        (append([archived(&[7, 7], 0, 1)]), ShardRejection::Unsorted),
+        (append([archived(&many, 0, 1)]), ShardRejection::TooMany),
+        (expire(0, 1), ShardRejection::NoUid),
+    ] {
+        assert_eq!(reply(&mut InMemory::default(), 1, kind), Reply::Refused(expected));
+    }
+}
