@@ -35,8 +35,7 @@ pub const AUTHORITY_VALID_SECONDS: i64 = 10 * 365 * 86_400;
 pub const LEAF_VALID_SECONDS: i64 = 365 * 86_400;
 /// A certificate is renewed when 1/N of its lifetime remains: four months before expiry for a one-year certificate.
 pub const RENEW_LIFE_PART: i64 = 3;
-/// How long before the cluster CA expires to start warning. The CA cannot be renewed, and its certificates expire with
-/// it.
+/// How long before the cluster CA expires to start warning. Replacing it takes new certificates for all clients.
 pub const AUTHORITY_ALARM_SECONDS: i64 = 365 * 86_400;
 /// How often a node checks whether a certificate is due for renewal.
 pub const RENEWAL_INTERVAL_MS: u64 = 60_000;

@@ -7,6 +7,7 @@
 //! reads the system clock directly.
 
 pub mod authority;
+mod authority_hints;
 pub mod authority_set;
 pub mod client;
 pub mod error;

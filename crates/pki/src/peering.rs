@@ -22,13 +22,14 @@ use bascule_model::ambient::Clock;
 use bascule_model::id::ClusterId;
 use bascule_model::uid::NodeId;
 
+use crate::authority_hints::HintingVerifier;
 use crate::client::tls13_only;
 use crate::error::{Error, HandshakeRejection, handshake};
 use crate::material::{TlsMaterial, TlsSource, now_unix_s};
 use crate::node;
 use crate::peer::{TlsPeer, sha256};
 use crate::revoked::hex;
-use crate::server::{Audience, ServerTls, key_pair_error, without_client_auth};
+use crate::server::{Audience, LoadedServerTls, ServerTls, key_pair_error, without_client_auth};
 use crate::stream::TlsStream;
 
 /// The ALPN protocol for traffic between nodes.
@@ -40,8 +41,8 @@ pub(crate) const JOIN: &[u8] = b"bascule-join";
 pub struct PeerTls {
     cluster: ClusterId,
     listening: Arc<ServerTls>,
-    /// Configurations for joining nodes by server name, which identifies the CA in their token.
-    joining: ArcSwap<BTreeMap<String, Arc<rustls::ServerConfig>>>,
+    /// One configuration per CA, by the server name that a joining node derives from its token.
+    fallbacks: ArcSwap<BTreeMap<String, Arc<LoadedServerTls>>>,
     reconnects: AtomicU64,
 }
 
@@ -63,6 +64,13 @@ pub enum AcceptedConnection<G> {
         /// Its certificate, for [`PeerTls::recheck`].
         peer: TlsPeer,
     },
+    /// A node with a certificate from an earlier CA. It is not a peer, and may only be told that it was removed.
+    Outdated {
+        /// The id in its certificate, which any former node could have issued.
+        node: NodeId,
+        /// The connection.
+        stream: TlsStream,
+    },
     /// A client without a certificate, which may only send a join request.
     Joining {
         /// The connection.
@@ -79,23 +87,31 @@ impl PeerTls {
     /// Fails like [`ServerTls::load`].
     pub fn load(cluster: ClusterId, source: TlsSource, clock: Arc<dyn Clock>) -> Result<Self, Error> {
         let listening = Arc::new(ServerTls::load_for(Audience::Peers, source, clock)?);
-        Ok(Self { cluster, listening, joining: ArcSwap::default(), reconnects: AtomicU64::new(0) })
+        Ok(Self { cluster, listening, fallbacks: ArcSwap::default(), reconnects: AtomicU64::new(0) })
     }
 
-    /// Sets a node certificate for each CA that a join token may name, so that tokens outlive a rotation of the CA.
-    /// They are shown only to joining nodes.
+    /// Sets a node certificate for each CA that is not retired. They serve only nodes that join with a token from before
+    /// a rotation, and nodes that were removed before it.
     ///
     /// # Errors
     /// Fails like [`ServerTls::load`], and keeps the previous certificates.
-    pub fn set_join_certificates(&self, sources: &[TlsSource], clock: &Arc<dyn Clock>) -> Result<(), Error> {
+    pub fn set_fallback_certificates(&self, sources: Vec<TlsSource>, clock: &Arc<dyn Clock>) -> Result<(), Error> {
         let mut configs = BTreeMap::new();
         for source in sources {
             let material = source.load(now_unix_s(clock.as_ref()))?;
             let authority = material.authorities.first().ok_or(Error::Empty { what: "CA bundle" })?;
-            configs.insert(join_name(self.cluster, &sha256(authority)?), PeerConfigs::of(&material, clock)?.join);
+            let loaded = ServerTls::load_for(Audience::Peers, source, Arc::clone(clock))?.loaded();
+            configs.insert(join_name(self.cluster, &sha256(authority)?), loaded);
         }
-        self.joining.store(Arc::new(configs));
+        self.fallbacks.store(Arc::new(configs));
         Ok(())
+    }
+
+    /// Returns the configuration for a node that trusts only a CA that peers no longer use.
+    fn outdated_config(&self, hello: &ClientHello<'_>, current: &LoadedServerTls) -> Option<Arc<rustls::ServerConfig>> {
+        let names = hello.certificate_authorities().filter(|names| !current.trusts_any(names))?;
+        let fallbacks = self.fallbacks.load();
+        fallbacks.values().find(|loaded| loaded.trusts_any(names)).map(|loaded| Arc::clone(&loaded.config))
     }
 
     /// Asks for all outgoing connections to be replaced, so that both sides present their current certificates.
@@ -147,6 +163,13 @@ impl PeerTls {
         let loaded = self.listening.loaded();
         match offered.as_slice() {
             PEER => {
+                let outdated = self.outdated_config(&hello.client_hello(), &loaded);
+                if let Some(config) = outdated {
+                    let stream = hello.into_stream(config).await.map_err(handshake)?;
+                    let peer = TlsPeer::from_chain(stream.get_ref().1.peer_certificates().unwrap_or_default(), 0)?;
+                    let node = node::id_of_peer(self.cluster, &peer)?;
+                    return Ok(AcceptedConnection::Outdated { node, stream: TlsStream(Box::new(stream.into())) });
+                }
                 let stream = hello.into_stream(Arc::clone(&loaded.config)).await.map_err(handshake)?;
                 let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
                 let peer = TlsPeer::from_chain(chain, loaded.generation)?;
@@ -157,10 +180,10 @@ impl PeerTls {
             }
             JOIN => {
                 let guard = joining().ok_or(NO)?;
-                let peering = loaded.peering.as_ref().ok_or(NO)?;
-                let named = hello.client_hello().server_name().and_then(|name| self.joining.load().get(name).cloned());
-                let config = named.unwrap_or_else(|| Arc::clone(&peering.join));
-                let stream = hello.into_stream(config).await.map_err(handshake)?;
+                let named =
+                    hello.client_hello().server_name().and_then(|name| self.fallbacks.load().get(name).cloned());
+                let peering = named.as_ref().unwrap_or(&loaded).peering.as_ref().ok_or(NO)?;
+                let stream = hello.into_stream(Arc::clone(&peering.join)).await.map_err(handshake)?;
                 Ok(AcceptedConnection::Joining { stream: TlsStream(Box::new(stream.into())), guard })
             }
             _ => Err(NO),
@@ -227,7 +250,8 @@ impl PeerConfigs {
             verifier = verifier.with_crls(crls.iter().cloned()).enforce_revocation_expiration();
         }
         let verifier = verifier.build().map_err(|error| Error::Tls(rustls::Error::General(error.to_string())))?;
-        let builder = tls13_only(clock)?.with_webpki_verifier(verifier);
+        let verifier = Arc::new(HintingVerifier { verifier, authorities: roots.subjects() });
+        let builder = tls13_only(clock)?.dangerous().with_custom_certificate_verifier(verifier);
         let calling = builder.with_client_auth_cert(chain.clone(), key.clone_key()).map_err(key_pair_error)?;
         Ok(Self { join, calling: Arc::new(without_resumption(calling, PEER)) })
     }

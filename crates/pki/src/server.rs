@@ -258,6 +258,11 @@ impl fmt::Debug for ServerTls {
 }
 
 impl LoadedServerTls {
+    /// Whether one of these CAs is trusted.
+    pub(crate) fn trusts_any(&self, names: &[rustls::DistinguishedName]) -> bool {
+        self.verifier.root_hint_subjects().iter().any(|own| names.iter().any(|name| name.as_ref() == own.as_ref()))
+    }
+
     fn from_source(
         source: &TlsSource,
         clock: &Arc<dyn Clock>,

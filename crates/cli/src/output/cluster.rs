@@ -259,7 +259,7 @@ fn expiry_warning(it: &EndingCertificate) -> String {
     match it.owner() {
         CertificateOwner::Authority => format!(
             "the cluster's certificate authority `{identity}` expires at {until}, and so do all certificates \
-             it issued: move to a new cluster before then, or use your own CA for the API (tls.authorities)"
+             it issued: rotate and retire it before then (docs/rotation.md)"
         ),
         CertificateOwner::Node => format!(
             "the responding node's certificate `{identity}` expires at {until} and could not be renewed: {}",

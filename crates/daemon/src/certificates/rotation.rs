@@ -114,11 +114,11 @@ impl CertIssuer<'_> {
         self.renew_list().map(drop)
     }
 
-    /// Issues a node certificate in memory from each CA, for joining nodes. With one CA, `node.pem` serves them.
+    /// Issues a node certificate in memory from each CA, for joining and removed nodes. A single CA needs none.
     ///
     /// # Errors
     /// Fails with [`Error::Pki`] or [`Error::Entropy`].
-    pub fn join_certificates(&self, cluster: ClusterId, node: NodeId) -> Result<Vec<TlsSource>, Error> {
+    pub fn fallback_certificates(&self, cluster: ClusterId, node: NodeId) -> Result<Vec<TlsSource>, Error> {
         let (all, leaf) = (self.all.valid(now_unix_s(self.clock)), node::leaf(cluster, node, &[])?);
         let issue = |authority: &Authority| -> Result<TlsSource, Error> {
             let IssuedCert { certificate_pem: chain, key } =

@@ -143,7 +143,7 @@ impl RotatedFiles {
         self.publish()
     }
 
-    /// Updates the summary and the certificates for joining nodes.
+    /// Updates the summary and the certificates for joining and removed nodes.
     pub(super) fn publish(&self) -> Result<(), Error> {
         let (_lock, tls) = self.renewal.lock_files();
         // A node can run without the CA's key, and with external certificates even without the CA.
@@ -161,8 +161,8 @@ impl RotatedFiles {
         }
         if let Some(peers) = &self.peer_tls {
             let sources =
-                issuer.as_ref().map(|issuer| issuer.join_certificates(self.cluster, self.node)).transpose()?;
-            peers.set_join_certificates(&sources.unwrap_or_default(), &self.env.clock)?;
+                issuer.as_ref().map(|issuer| issuer.fallback_certificates(self.cluster, self.node)).transpose()?;
+            peers.set_fallback_certificates(sources.unwrap_or_default(), &self.env.clock)?;
             summary.join_authority = active.map(inventory::fingerprint_sha256).transpose()?;
         }
         self.status.set_summary(summary);

@@ -151,6 +151,12 @@ impl PeerAcceptor {
                     self.serve_removed(stream, stop).await;
                 }
             }
+            Ok(AcceptedConnection::Outdated { node, stream }) => {
+                tracing::info!(peer = node.0, %from, "rejecting a node whose certificate is from an earlier CA");
+                if !(self.is_member)(node) {
+                    self.serve_removed(stream, stop).await;
+                }
+            }
             Ok(AcceptedConnection::Joining { stream, guard }) => {
                 slot.assign_joining();
                 tracing::info!(%from, "received a connection from a joining node");

@@ -10,6 +10,7 @@ use bascule_api::admin::v1::cluster_server::ClusterServer;
 use bascule_api::admin::v1::dead_letters_server::{DeadLetters, DeadLettersServer};
 use bascule_api::admin::v1::deliveries_server::{Deliveries, DeliveriesServer};
 use bascule_api::admin::v1::quotas_server::{Quotas, QuotasServer};
+use bascule_api::admin::v1::rotation_server::RotationServer;
 use bascule_api::admin::v1::*;
 use bascule_api::iam::v1::access_keys_server::AccessKeysServer;
 use bascule_api::iam::v1::authorization_server::AuthorizationServer;
@@ -61,6 +62,7 @@ pub fn served(mut server: Server, fake: &MockCluster) -> Router {
         .add_service(QuotasServer::new(fake.clone()))
         .add_service(ClusterServer::new(fake.clone()))
         .add_service(CertificatesServer::new(fake.clone()))
+        .add_service(RotationServer::new(fake.clone()))
         .add_service(DeadLettersServer::new(fake.clone()))
         .add_service(DeliveriesServer::new(fake.clone()))
         .add_service(UsersServer::new(fake.clone()))

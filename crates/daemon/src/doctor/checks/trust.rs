@@ -85,8 +85,7 @@ impl ExpiryEntry {
     }
 }
 
-/// Returns the default warning period before expiry. It is longer for the cluster CA, which cannot be renewed and takes
-/// time to replace.
+/// Returns the default warning period before expiry. It is longer for the cluster CA, which takes time to replace.
 fn warning_period(trust: &TlsReadings, purpose: &str) -> i64 {
     let own = purpose == OWN_AUTHORITY || (purpose == CLIENTS && !trust.external);
     if own { AUTHORITY_ALARM_SECONDS } else { EXPIRY_WARN_SECONDS }

@@ -2,6 +2,7 @@
 
 use bascule_api::admin::v1::certificates_server::Certificates;
 use bascule_api::admin::v1::cluster_server::Cluster;
+use bascule_api::admin::v1::rotation_server::Rotation;
 use bascule_api::admin::v1::*;
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
@@ -81,6 +82,24 @@ fn unless_needed<T>(id: u64, response: T) -> Result<T, Status> {
             .to_status()),
         _ => Ok(response),
     }
+}
+
+answers! { Rotation:
+    start_rotation(StartRotationRequest) -> StartRotationResponse = |_| Ok(StartRotationResponse { control_index: 7 });
+    describe_rotation(DescribeRotationRequest) -> DescribeRotationResponse = |_| Ok(DescribeRotationResponse {
+        in_progress: true,
+        remaining_steps: vec![RotationStep::IssueCertificates.into(), RotationStep::Reconnect.into()],
+        awaited_nodes: [(2, "the disk is full"), (3, "")].map(|(node_id, why)| AwaitedNode { node_id, problem: why.into() }).into(),
+        root_key_id: "4a01".into(),
+        authorities: vec![ClusterAuthority { subject: "CN=bascule c".into(), active: true, ..Default::default() }],
+        ..Default::default()
+    });
+    retire_old_keys(RetireOldKeysRequest) -> RetireOldKeysResponse = |it| match it.force {
+        true => Ok(RetireOldKeysResponse { control_index: 7 }),
+        false => Err(Refusal::new(Reason::InvalidState, "cluster `c` still has clients with certificates from an earlier CA")
+            .with_resource("cluster", "c")
+            .to_status()),
+    };
 }
 
 answers! { Certificates:

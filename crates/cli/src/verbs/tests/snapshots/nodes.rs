@@ -1,7 +1,7 @@
 //! Snapshot cases for the cluster and node commands.
 
 /// For each command, a successful invocation and its most likely mistake.
-pub const LINES: [(&str, &str); 18] = [
+pub const LINES: [(&str, &str); 21] = [
     ("cluster status", "cluster status 1"),
     ("cluster members", "cluster member"),
     ("cluster token create --zone b", "cluster token create --zone again"),
@@ -16,6 +16,9 @@ pub const LINES: [(&str, &str); 18] = [
     ("cluster upgrade resume", "cluster upgrade resume 1"),
     ("cluster remove 2", "cluster remove 1 --yes"),
     ("cluster replace 4 --yes", "cluster replace 3"),
+    ("cluster rotation start ca root-key --wait 0", "cluster rotation start"),
+    ("cluster rotation status", "cluster rotation status --wait soon"),
+    ("cluster rotation retire --force", "cluster rotation retire --yes"),
     ("node can-stop 2", "node can-stop 1"),
     ("certificate revoke 4a:01 --reason lost", "certificate revoke client"),
     ("certificate revoke 4a01 --validate-only", "certificate revoke nowhere/client.pem"),

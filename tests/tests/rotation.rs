@@ -1,0 +1,11 @@
+//! Tests the rotation of the root key, the cluster CA and node certificates on running nodes.
+//!
+//! In: daemons, the CLI, and copies of files from before a rotation.
+//! Out: which clients, peers and keys work afterwards, and whether any event was lost.
+//! Never: asserts how long a rotation takes.
+
+mod rotation {
+    mod commands;
+    mod one_node;
+    mod three_nodes;
+}

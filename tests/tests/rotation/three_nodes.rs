@@ -1,0 +1,136 @@
+//! Tests rotations under load while nodes fail, join and are removed.
+
+use std::fs;
+use std::sync::Arc;
+use std::time::Instant;
+
+use anyhow::{Context as _, ensure};
+use bascule_model::id::ClusterId;
+use bascule_model::uid::NodeId;
+use bascule_pki::TlsSource;
+use bascule_pki::peering::PeerTls;
+use bascule_pki::secret::PrivateKey;
+use bascule_tests::chance::SystemAmbient;
+use bascule_tests::client::Client;
+use bascule_tests::load::Load;
+use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
+use bascule_tests::wait::WAIT_TIMEOUT;
+use bascule_tests::{Outcome, command};
+use tokio::net::TcpStream;
+
+use super::commands::{awaits_only, read, rotation, status_when};
+
+const CLUSTER_FILES: [&str; 3] = ["root.key", "pki/authority.key", "pki/authority.pem"];
+
+async fn three_of(planned: u32) -> Outcome<Nodes> {
+    Nodes::begin(&Plan { ways: Ways::Straight, groups: 3, ..Plan::zones(planned) }, 3).await
+}
+
+fn ensure_same_keys(nodes: &Nodes, others: &[u64]) -> Outcome {
+    for number in others {
+        for name in CLUSTER_FILES.into_iter().chain(["pki/peer-authority.pem"]) {
+            ensure!(read(nodes.node(1)?, name)? == read(nodes.node(*number)?, name)?, "{name} differs on {number}");
+        }
+    }
+    Ok(())
+}
+
+/// Whether node 1 keeps a peer connection from this certificate and key, for a caller that trusts `authorities`.
+async fn is_peer(nodes: &Nodes, (chain, key): &(String, String), authorities: String) -> Outcome<bool> {
+    let cluster = ClusterId::parse(&nodes.status(1).await?.cluster_id).context("no cluster id")?;
+    let source =
+        TlsSource::Pem { chain: chain.clone(), key: PrivateKey::from_pem(key.clone())?, authorities, crls: Vec::new() };
+    let tls = PeerTls::load(cluster, source, Arc::new(SystemAmbient))?;
+    Ok(tls.connect(TcpStream::connect(nodes.peer_addresses()[0]).await?, NodeId(1), WAIT_TIMEOUT).await.is_ok())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_put_fails_during_a_rotation_and_an_earlier_token_joins_after_it() -> Outcome {
+    let mut nodes = three_of(4).await?;
+    let (token, old_client) = (nodes.token("").await?, nodes.context(2)?);
+    let load = Load::start(&nodes, nodes.contexts()?).await?;
+    load.await_progress("before the rotation").await?;
+    let old = CLUSTER_FILES.map(|name| nodes.node(1).and_then(|node| read(node, name)).ok());
+    let began = Instant::now();
+    rotation(nodes.node(1)?, "start ca root-key --wait 120")?;
+    let (took, gap) = (began.elapsed(), load.longest_gap(began));
+    load.await_progress("after the rotation").await?;
+    let result = load.end(&Client::connect(&old_client).await?).await?;
+    result.ensure_acknowledged()?;
+    println!("rotated in {took:?}; {} puts, none failed; longest gap between puts {gap:?}", result.sent.len());
+    for (name, old) in CLUSTER_FILES.into_iter().zip(old) {
+        ensure!(Some(read(nodes.node(1)?, name)?) != old, "{name} is unchanged");
+    }
+
+    let said = nodes.join(4, &token)?;
+    ensure!(said.code == Some(0), "{said:?}");
+    nodes.start(4)?;
+    Client::connect(&nodes.at(4, &old_client)?).await?.queue("through-the-new-node").await?;
+    rotation(nodes.node(4)?, "retire --yes --wait 120")?;
+    ensure_same_keys(&nodes, &[2, 3, 4])
+}
+
+/// With `BASCULE_LONG=1`, all nodes are killed in every step; otherwise once.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rotation_waits_for_a_node_that_is_down_and_survives_a_join_and_crashes() -> Outcome {
+    let mut nodes = three_of(4).await?;
+    let load = Load::start(&nodes, nodes.contexts()?).await?;
+    let operator = nodes.context(1)?;
+    nodes.node_mut(3)?.kill9()?;
+    nodes.leader(0, &[1, 2]).await?;
+    rotation(nodes.node(1)?, "start ca root-key --wait 0")?;
+    status_when(&nodes.client(1).await?, "only node 3 is awaited", |status| awaits_only(status, 3)).await?;
+    load.await_progress("while the rotation waits").await?;
+    nodes.admit(4).await?;
+    nodes.node_mut(3)?.start_again()?;
+
+    let crash_at = if std::env::var_os("BASCULE_LONG").is_some() { 1..=7 } else { 4..=4 };
+    for left in crash_at.rev() {
+        let client = Client::connect(&operator).await?;
+        let status = status_when(&client, "the step begins", |status| status.remaining_steps.len() <= left).await?;
+        (1..=4).try_for_each(|number| nodes.node_mut(number)?.kill9().map(drop))?;
+        println!("killed all nodes in {:?}", status.remaining_steps().next());
+        nodes.start_all()?;
+    }
+    let client = Client::connect(&operator).await?;
+    status_when(&client, "the rotation ends", |status| !status.in_progress).await?;
+    load.await_progress("after the rotation").await?;
+    load.end(&client).await?;
+    ensure_same_keys(&nodes, &[2, 3, 4])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_from_before_a_removal_neither_pass_as_a_peer_nor_open_the_data() -> Outcome {
+    let mut nodes = three_of(4).await?;
+    nodes.admit(4).await?;
+    nodes.whole(FORM_LIMIT).await?;
+    // The old CA's key could issue such a certificate for any member.
+    let member = (read(nodes.node(2)?, "pki/node.pem")?, read(nodes.node(2)?, "pki/node.key")?);
+    let old_bundle = read(nodes.node(4)?, "pki/authority.pem")?;
+    ensure!(is_peer(&nodes, &member, old_bundle.clone()).await?);
+    let (kept, removed) = (nodes.node(3)?.home().to_owned(), nodes.node(4)?.home().to_owned());
+    let key_files = ["root.key", "data/keys"];
+    for name in key_files {
+        ensure!(fs::read(kept.join(name))? == fs::read(removed.join(name))?, "{name} does not open the data yet");
+    }
+
+    let client = nodes.client(1).await?;
+    command::run_json(nodes.node(1)?, &["cluster", "remove", "4", "--yes"])?;
+    status_when(&client, "the rotation ends", |status| status.removed_node_id == 4 && !status.in_progress).await?;
+    nodes.client(3).await?.queue("after-the-removal").await?;
+    for bundle in [old_bundle, read(nodes.node(1)?, "pki/authority.pem")?] {
+        ensure!(!is_peer(&nodes, &member, bundle).await?);
+    }
+    ensure!(!removed.join("managed").exists(), "the removed node received a new key");
+    nodes.node_mut(4)?.await_exit()?;
+    let refused = nodes.node_mut(4)?.start_again().err().context("the removed node serves")?;
+    ensure!(format!("{refused:#}").contains("exit status: 78"), "{refused:#}");
+
+    let node = nodes.node_mut(3)?;
+    node.terminate()?;
+    for (name, expected) in key_files.into_iter().zip(["wrong root key", "decrypt"]) {
+        fs::copy(removed.join(name), kept.join(name))?;
+        ensure!(node.start_again().is_err() && node.log_tail().contains(expected), "{}", node.log_tail());
+    }
+    Ok(())
+}
