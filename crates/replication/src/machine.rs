@@ -222,7 +222,12 @@ impl<M: Machine> RaftStateMachine<Types> for GroupMachine<M> {
     {
         let mut stretches = entries.chunks(APPLY_BATCH_LIMIT_ENTRIES);
         while let Some(stretch) = stretches.next().await {
+            let is_full = stretch.len() == APPLY_BATCH_LIMIT_ENTRIES;
             self.apply_batch(stretch.into_iter().collect::<io::Result<_>>()?)?;
+            if is_full {
+                // A long replay after a crash must not delay the heartbeats of other groups.
+                tokio::task::yield_now().await;
+            }
         }
         Ok(())
     }
