@@ -6,6 +6,7 @@ use std::path::Path;
 use anyhow::{Context as _, ensure};
 use bascule_api::admin::v1::StartRotationRequest;
 use bascule_api::iam::v1::GetCallerIdentityRequest;
+use bascule_tests::backup::TestBackup;
 use bascule_tests::client::{Client, entry, reason};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::nodes::{Nodes, Plan, Ways};
@@ -127,4 +128,23 @@ async fn the_operator_appends_the_key_if_the_root_key_file_cannot_be_written() -
         ensure!(node.start_again().is_err() && node.log_tail().contains(expected), "{}", node.log_tail());
     }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_newest_root_key_file_opens_all_backups_and_a_restored_cluster_rotates() -> Outcome {
+    let (node, folder) = (Daemon::start(&Options::default())?, tempfile::tempdir()?);
+    let operator = Client::operator(&node).await?;
+    operator.queued("kept", r#"{"source":["shop"]}"#).await?;
+    operator.put_one(entry("shop", "before", "{}")).await?;
+    let older = TestBackup::create(&node, &folder.path().join("older.backup"))?;
+    rotation(&node, "start root-key ca")?;
+    operator.put_one(entry("shop", "after", "{}")).await?;
+    let newer = TestBackup::create(&node, &folder.path().join("newer.backup"))?;
+
+    TestBackup { root_key: newer.root_key.clone(), file: older.file }.verify(&[])?;
+    ensure_refused(&TestBackup { root_key: older.root_key, file: newer.file.clone() }.run("verify", &[])?, "root key")?;
+    let mut restored = Daemon::start(&newer.restore(&folder.path().join("restored"))?)?;
+    rotation(&restored, "start root-key")?;
+    restored.restart()?;
+    Client::operator(&restored).await?.drain_at_least("kept", 2).await.map(drop)
 }
