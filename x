@@ -5,7 +5,7 @@ caller_folder=$PWD caller_path=$PATH
 cd "$(dirname "$0")"
 
 # Debian 12 packages that builds and tests need.
-PACKAGES="build-essential pkg-config git ca-certificates libclang1-14 libclang-common-14-dev clang-14 lld-14 xz-utils openssl python3-venv"
+PACKAGES="build-essential pkg-config git ca-certificates libclang1-14 libclang-common-14-dev clang-14 lld-14 xz-utils openssl python3-venv softhsm2"
 
 say() { printf 'x: %s\n' "$*" >&2; }
 
@@ -182,17 +182,17 @@ install_programs() {
     esac
 }
 
-# Sets BASCULE_AWS_PYTHON to a Python that has tests/aws/requirements.txt. Needs build_env.
+# Sets BASCULE_AWS_PYTHON to a Python that has tests/aws/requirements.txt, and BASCULE_MOTO. Needs build_env.
 python_env() {
     [ -z "${BASCULE_AWS_PYTHON:-}" ] || return 0
     venv="$cache/python-$( { python3 -V; cat tests/aws/requirements.txt; } | sha256sum | cut -c1-16)"
     locked_function create_venv
-    export BASCULE_AWS_PYTHON="$venv/bin/python"
+    export BASCULE_AWS_PYTHON="$venv/bin/python" BASCULE_MOTO="${BASCULE_MOTO:-$venv/bin/moto_server}"
 }
 
 create_venv() {
     [ ! -e "$venv/complete" ] || [ ! -x "$venv/bin/python" ] || return 0
-    say "installing boto3, the AWS CLI and ruff into $venv"
+    say "installing boto3, the AWS CLI, moto and ruff into $venv"
     python3 -m venv --clear "$venv" &&
         "$venv/bin/python" -m pip install --quiet --disable-pip-version-check --only-binary :all: -r tests/aws/requirements.txt || {
         say "cannot install tests/aws/requirements.txt. It needs Python 3.11 or later and access to PyPI"
