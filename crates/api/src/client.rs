@@ -166,8 +166,9 @@ stubs! {
     event_streams EventStreamsClient;
     /// Buses.
     event_buses EventBusesClient;
-    /// Rules.
+    /// Replays.
     replays ReplaysClient;
+    /// Rules.
     rules RulesClient;
     /// Targets.
     targets TargetsClient;
