@@ -140,6 +140,22 @@ const OPERATIONS: &[(&str, &[&str])] = &[
             "ListOidcProviders",
         ],
     ),
+    (
+        "bascule.v1.EncryptionKeys",
+        &[
+            "CreateEncryptionKey",
+            "DescribeEncryptionKey",
+            "UpdateEncryptionKey",
+            "ListEncryptionKeys",
+            "RotateEncryptionKey",
+            "RotateDataKeys",
+            "DisableEncryptionKey",
+            "EnableEncryptionKey",
+            "ScheduleKeyDeletion",
+            "CancelKeyDeletion",
+            "DestroyEncryptionKey",
+        ],
+    ),
     ("bascule.iam.v1.AccessKeys", &["CreateAccessKey", "ListAccessKeys", "UpdateAccessKey", "DeleteAccessKey"]),
     (
         "bascule.iam.v1.Roles",

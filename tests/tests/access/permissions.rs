@@ -14,6 +14,7 @@ mod archives;
 mod aws_parity;
 mod buses;
 mod destinations;
+mod encryption_keys;
 mod nodes;
 mod policies;
 mod queues;
@@ -365,6 +366,13 @@ async fn replay_permissions() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn encryption_key_permissions() -> Outcome {
+    let daemon = Daemon::start(&Options::default())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    Probe::of(&principals).await?.walk(&encryption_keys::rows()).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn queue_and_quota_permissions() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
@@ -405,6 +413,7 @@ fn table() -> Vec<Row> {
         destinations::rows(""),
         replays::rows(),
         queues_and_quotas(""),
+        encryption_keys::rows(),
         principals_and_policies(""),
         organization_and_sessions(&units::Tree::default()),
         nodes::rows(""),

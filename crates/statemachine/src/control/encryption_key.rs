@@ -43,7 +43,7 @@ pub(super) fn change(ctx: &mut CommandContext<'_, '_>, command: &ChangeKey) -> R
 
 /// Explains why the key's state does not allow the change.
 ///
-/// INVARIANT CO-20: once a key's destruction has started, it never becomes usable again and gains no version.
+/// INVARIANT CO-15: once a key's destruction has started, it never becomes usable again and gains no version.
 fn obstacle(spec: &KeySpec, change: &KeyChange, now_ms: u64) -> Option<&'static str> {
     use KeyChange::{CancelDeletion, Destroy, Progress, Rotate, ScheduleDeletion, SetEnabled, Update};
     use KeyState::{Destroyed, Destroying, Disabled, Enabled, PendingDeletion};

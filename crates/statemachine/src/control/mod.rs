@@ -21,6 +21,7 @@ pub mod destination;
 mod document;
 pub mod encryption_key;
 mod epoch;
+mod iam_commands;
 mod join;
 pub mod limits;
 mod membership;
@@ -56,6 +57,7 @@ use bascule_model::uid::ControlIndex;
 use crate::codec::CodecError;
 use crate::codec::control::{Entry, Kind};
 use crate::control::command_context::{CommandAbort, CommandContext};
+use crate::control::iam_commands::iam_command;
 use crate::control::reply::{CommandSuccess, Outcome, Reply};
 use crate::control::state::Effect;
 use crate::overlay::Overlay;
@@ -201,39 +203,7 @@ fn perform(ctx: &mut CommandContext<'_, '_>, kind: &Kind, initialised: bool) -> 
         Kind::Fired(fired) => rule::fired(ctx, fired),
         Kind::Tag(change) => tag::tag(ctx, change),
         Kind::UpdateQuotas(quotas) => cluster::update_quotas(ctx, quotas),
-        Kind::Organize(message) => organization::organize(ctx, message),
-        Kind::CreateUnit(create) => unit::create(ctx, create),
-        Kind::RenameUnit(rename) => unit::rename(ctx, rename),
-        Kind::DeleteUnit(unit) => unit::delete(ctx, &unit.id),
-        Kind::CreateAccount(create) => account::create(ctx, create),
-        Kind::MoveAccount(to) => account::relocate(ctx, to),
-        Kind::CloseAccount(account) => account::close(ctx, account.number),
-        Kind::ReopenAccount(account) => account::reopen(ctx, account.number),
-        Kind::CreateRole(create) => role::create(ctx, create),
-        Kind::UpdateRole(update) => role::update(ctx, update),
-        Kind::DeleteRole(named) => role::delete(ctx, &named.name),
-        Kind::CreateUser(create) => user::create(ctx, create),
-        Kind::UpdateUser(update) => user::update(ctx, update),
-        Kind::DeleteUser(named) => user::delete(ctx, &named.name),
-        Kind::SetIdentities(set) => user::set_identities(ctx, set),
-        Kind::PutInlinePolicy(put) => principal::put_inline(ctx, put),
-        Kind::DeleteInlinePolicy(delete) => principal::delete_inline(ctx, delete),
-        Kind::AttachPolicy(attach) => principal::attach(ctx, attach),
-        Kind::DetachPolicy(detach) => principal::detach(ctx, detach),
-        Kind::TagPrincipal(change) => principal::tag(ctx, change),
-        Kind::CreatePolicy(create) => policy::create(ctx, create),
-        Kind::TagPolicy(change) => policy::change_tags(ctx, change),
-        Kind::DeletePolicy(name) => policy::delete(ctx, name),
-        Kind::CreatePolicyVersion(create) => policy::create_version(ctx, create),
-        Kind::DeletePolicyVersion(delete) => policy::delete_version(ctx, delete),
-        Kind::SetDefaultPolicyVersion(set) => policy::set_default_version(ctx, set),
-        Kind::AttachControlPolicy(attach) => control_policy::attach(ctx, attach),
-        Kind::DetachControlPolicy(detach) => control_policy::detach(ctx, detach),
-        Kind::PutResourcePolicy(put) => resource_policy::put(ctx, put),
-        Kind::DeleteResourcePolicy(resource) => resource_policy::delete(ctx, resource),
-        Kind::CreateAccessKey(create) => access_key::create(ctx, create),
-        Kind::UpdateAccessKey(update) => access_key::update(ctx, update),
-        Kind::DeleteAccessKey(key) => access_key::delete(ctx, key),
+        iam_command!() => iam_commands::perform(ctx, kind),
         Kind::CreateJoinToken(create) => join::create(ctx, create),
         Kind::DeleteJoinToken(named) => join::delete(ctx, &named.name),
         Kind::RevokeCertificates(revoke) => certificate::revoke(ctx, revoke),

@@ -4,6 +4,7 @@ use crate::codec::control::{
     Auth, AuthKind, Command, CreateUser, Identity, IdentityKind, Kind, NodeState, Organize, PolicyKind, PolicyName,
     Principal, PrincipalKind, ResourceKind, ResourceName, RuleState,
 };
+use crate::control::iam_commands::iam_command;
 
 /// Whether this build knows the command and all its enum values. An unknown value would stop the group, whereas a
 /// missing value only causes the command to be rejected.
@@ -11,32 +12,16 @@ pub(crate) fn is_known(command: &Command) -> bool {
     let Some(kind) = &command.kind else { return false };
     // No wildcard arm, so that each new kind must be checked for enum fields.
     match kind {
+        iam_command!() => is_known_iam(kind),
         Kind::Init(init) => init.organization.as_ref().is_none_or(organization),
-        Kind::Organize(organize) => organization(organize),
         Kind::PutRule(rule) => RuleState::try_from(rule.state).is_ok(),
         Kind::CreateConnection(create) => auth(create.auth.as_ref()),
         Kind::UpdateConnection(update) => auth(update.auth.as_ref()),
-        Kind::CreateUser(create) => user(create),
-        Kind::SetIdentities(set) => identities(&set.identities),
-        Kind::PutInlinePolicy(put) => principal(put.principal.as_ref()),
-        Kind::DeleteInlinePolicy(delete) => principal(delete.principal.as_ref()),
-        Kind::AttachPolicy(attach) | Kind::DetachPolicy(attach) => principal(attach.principal.as_ref()),
-        Kind::TagPrincipal(tag) => principal(tag.principal.as_ref()),
-        Kind::CreatePolicy(create) => PolicyKind::try_from(create.kind).is_ok(),
-        Kind::TagPolicy(tag) => policy(tag.policy.as_ref()),
-        Kind::DeletePolicy(name) => policy(Some(name)),
-        Kind::CreatePolicyVersion(create) => policy(create.policy.as_ref()),
-        Kind::DeletePolicyVersion(version) | Kind::SetDefaultPolicyVersion(version) => policy(version.policy.as_ref()),
-        Kind::PutResourcePolicy(put) => resource(put.resource.as_ref()),
-        Kind::DeleteResourcePolicy(name) => resource(Some(name)),
         Kind::Rotate(rotate) => rotate.action.is_some(),
         Kind::ChangeNode(change) => NodeState::try_from(change.state).is_ok(),
         Kind::ChangeKey(command) => command.change.is_some(),
         Kind::SetDataKey(command) => command.owner.is_some(),
         Kind::ReencryptSecret(_)
-        | Kind::CreateAccessKey(_)
-        | Kind::UpdateAccessKey(_)
-        | Kind::DeleteAccessKey(_)
         | Kind::CreateJoinToken(_)
         | Kind::DeleteJoinToken(_)
         | Kind::RevokeCertificates(_)
@@ -66,7 +51,29 @@ pub(crate) fn is_known(command: &Command) -> bool {
         | Kind::ConfirmTombstone(_)
         | Kind::Fired(_)
         | Kind::Tag(_)
-        | Kind::UpdateQuotas(_)
+        | Kind::UpdateQuotas(_) => true,
+    }
+}
+
+fn is_known_iam(kind: &Kind) -> bool {
+    match kind {
+        Kind::Organize(organize) => organization(organize),
+        Kind::CreateUser(create) => user(create),
+        Kind::SetIdentities(set) => identities(&set.identities),
+        Kind::PutInlinePolicy(put) => principal(put.principal.as_ref()),
+        Kind::DeleteInlinePolicy(delete) => principal(delete.principal.as_ref()),
+        Kind::AttachPolicy(attach) | Kind::DetachPolicy(attach) => principal(attach.principal.as_ref()),
+        Kind::TagPrincipal(tag) => principal(tag.principal.as_ref()),
+        Kind::CreatePolicy(create) => PolicyKind::try_from(create.kind).is_ok(),
+        Kind::TagPolicy(tag) => policy(tag.policy.as_ref()),
+        Kind::DeletePolicy(name) => policy(Some(name)),
+        Kind::CreatePolicyVersion(create) => policy(create.policy.as_ref()),
+        Kind::DeletePolicyVersion(version) | Kind::SetDefaultPolicyVersion(version) => policy(version.policy.as_ref()),
+        Kind::PutResourcePolicy(put) => resource(put.resource.as_ref()),
+        Kind::DeleteResourcePolicy(name) => resource(Some(name)),
+        Kind::CreateAccessKey(_)
+        | Kind::UpdateAccessKey(_)
+        | Kind::DeleteAccessKey(_)
         | Kind::CreateUnit(_)
         | Kind::RenameUnit(_)
         | Kind::DeleteUnit(_)
@@ -81,6 +88,7 @@ pub(crate) fn is_known(command: &Command) -> bool {
         | Kind::DeleteUser(_)
         | Kind::AttachControlPolicy(_)
         | Kind::DetachControlPolicy(_) => true,
+        _ => false,
     }
 }
 

@@ -101,6 +101,9 @@ async fn call_everything(session: &Session) {
             list_api_destinations;
         connections: create_connection describe_connection update_connection delete_connection list_connections
             deauthorize_connection;
+        encryption_keys: create_encryption_key describe_encryption_key update_encryption_key list_encryption_keys
+            rotate_encryption_key rotate_data_keys disable_encryption_key enable_encryption_key
+            schedule_key_deletion cancel_key_deletion destroy_encryption_key;
         oidc_providers: create_oidc_provider describe_oidc_provider update_oidc_provider delete_oidc_provider list_oidc_providers;
         queues: send_message get_queue_arn tag_queue untag_queue list_queue_tags
             create_queue update_queue delete_queue purge_queue describe_queue list_queues put_queue_policy delete_queue_policy

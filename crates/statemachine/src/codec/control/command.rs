@@ -304,82 +304,14 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Returns the command's number.
+    /// Returns the command's number, which is its field number.
     #[must_use]
     pub fn number(&self) -> u64 {
-        match self {
-            Self::Init(_) => 16,
-            Self::CreateBus(_) => 17,
-            Self::UpdateBus(_) => 18,
-            Self::DeleteBus(_) => 19,
-            Self::PutRule(_) => 20,
-            Self::EnableRule(_) => 21,
-            Self::DisableRule(_) => 22,
-            Self::DeleteRule(_) => 23,
-            Self::PutTargets(_) => 24,
-            Self::RemoveTargets(_) => 25,
-            Self::CreateConnection(_) => 26,
-            Self::UpdateConnection(_) => 27,
-            Self::DeleteConnection(_) => 28,
-            Self::DeauthorizeConnection(_) => 29,
-            Self::CreateDestination(_) => 30,
-            Self::UpdateDestination(_) => 31,
-            Self::DeleteDestination(_) => 32,
-            Self::CreateQueue(_) => 33,
-            Self::DeleteQueue(_) => 34,
-            Self::ConfirmTombstone(_) => 35,
-            Self::Fired(_) => 36,
-            Self::Tag(_) => 37,
-            Self::UpdateQuotas(_) => 38,
-            Self::Organize(_) => 39,
-            Self::CreateUnit(_) => 40,
-            Self::RenameUnit(_) => 41,
-            Self::DeleteUnit(_) => 42,
-            Self::CreateAccount(_) => 43,
-            Self::MoveAccount(_) => 44,
-            Self::CloseAccount(_) => 45,
-            Self::ReopenAccount(_) => 46,
-            Self::CreateRole(_) => 47,
-            Self::UpdateRole(_) => 48,
-            Self::DeleteRole(_) => 49,
-            Self::CreateUser(_) => 50,
-            Self::UpdateUser(_) => 51,
-            Self::DeleteUser(_) => 52,
-            Self::SetIdentities(_) => 53,
-            Self::PutInlinePolicy(_) => 54,
-            Self::DeleteInlinePolicy(_) => 55,
-            Self::AttachPolicy(_) => 56,
-            Self::DetachPolicy(_) => 57,
-            Self::TagPrincipal(_) => 58,
-            Self::CreatePolicy(_) => 59,
-            Self::DeletePolicy(_) => 60,
-            Self::CreatePolicyVersion(_) => 61,
-            Self::DeletePolicyVersion(_) => 62,
-            Self::SetDefaultPolicyVersion(_) => 63,
-            Self::AttachControlPolicy(_) => 64,
-            Self::DetachControlPolicy(_) => 65,
-            Self::PutResourcePolicy(_) => 66,
-            Self::DeleteResourcePolicy(_) => 67,
-            Self::CreateAccessKey(_) => 68,
-            Self::UpdateAccessKey(_) => 69,
-            Self::DeleteAccessKey(_) => 70,
-            Self::CreateJoinToken(_) => 80,
-            Self::DeleteJoinToken(_) => 81,
-            Self::AdmitNode(_) => 82,
-            Self::AdmitFirst(_) => 83,
-            Self::AnnounceNode(_) => 84,
-            Self::ChangeNode(_) => 85,
-            Self::Assign(_) => 86,
-            Self::RaiseLevel(_) => 87,
-            Self::RevokeCertificates(_) => 88,
-            Self::Rotate(_) => 120,
-            Self::UpdateQueue(_) => 95,
-            Self::PutResource(_) => 96,
-            Self::DeleteResource(_) => 97,
-            Self::TagPolicy(_) => 98,
-            Self::ChangeKey(_) => 110,
-            Self::SetDataKey(set) => set.number(),
-            Self::ReencryptSecret(_) => 112,
+        if let Self::SetDataKey(set) = self {
+            return set.number();
         }
+        let mut encoded = Vec::new();
+        self.encode(&mut encoded);
+        prost::encoding::decode_key(&mut encoded.as_slice()).map_or(0, |(number, _)| number.into())
     }
 }

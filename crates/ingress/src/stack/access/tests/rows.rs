@@ -2,6 +2,7 @@
 
 mod archives;
 mod aws_parity;
+mod encryption_keys;
 mod organizations;
 mod principals;
 mod replays;
@@ -86,6 +87,7 @@ pub fn rows() -> Vec<Row> {
     rows.extend(organizations::rows());
     rows.extend(archives::rows());
     rows.extend(sessions::rows());
+    rows.extend(encryption_keys::rows());
     rows.extend(aws_parity::rows());
     rows.extend(replays::rows());
     rows
