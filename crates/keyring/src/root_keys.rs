@@ -82,6 +82,13 @@ impl RootKeys {
         Arc::clone(&self.0.read().active)
     }
 
+    /// Returns the last key. During a rotation, other nodes may use it before it is active here.
+    #[must_use]
+    pub fn newest(&self) -> Arc<LocalProvider> {
+        let list = self.0.read();
+        Arc::clone(list.all.last().unwrap_or(&list.active))
+    }
+
     /// Returns the active key's public id, as hex. It is the last word of the key's line.
     #[must_use]
     pub fn id(&self) -> String {

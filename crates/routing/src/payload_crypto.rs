@@ -309,6 +309,7 @@ impl PayloadCrypto {
 
 /// The owner is zero because data keys are wrapped before their bus has a uid. The random key id binds the wrapped key,
 /// and each frame's associated data binds the bus.
-fn key_context(cluster: ClusterId, key: KeyId) -> KeyContext {
+#[must_use]
+pub fn key_context(cluster: ClusterId, key: KeyId) -> KeyContext {
     KeyContext { cluster, owner: Uid(0), key, purpose: KeyPurpose::Data }
 }

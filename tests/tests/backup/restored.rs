@@ -1,5 +1,7 @@
 //! Checks how a restored cluster continues, and that it is separate from the original.
 
+use std::fs;
+
 use anyhow::{Context as _, ensure};
 use bascule_api::client::Context;
 use bascule_api::iam::v1::AssumeRoleRequest;
@@ -84,4 +86,28 @@ async fn original_rejects_the_certificates_sessions_and_receipts_of_a_restored_c
     let (own, foreign) = (receive(&ours).await?, receive(&theirs).await?);
     ensure!(ours.delete("kept", vec![foreign.receipt_handle]).await.is_err(), "the original accepts a foreign receipt");
     ours.delete("kept", vec![own.receipt_handle]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backups_span_key_rotations() -> Outcome {
+    let rotate = |nodes: &Nodes| run_json(nodes.node(1)?, &["cluster", "rotation", "start", "root-key", "ca"]);
+    let plan = |nodes| Plan { groups: 2, ways: Ways::Straight, ..Plan::zones(nodes) };
+    let original = Nodes::first(&plan(1))?;
+    let client = original.client(1).await?;
+    client.queued("kept", PATTERN).await?;
+    client.put_one(event("before", 0)).await?;
+    let old = TestBackup::create(original.node(1)?, &original.home().join("old.backup"))?;
+    rotate(&original)?;
+    original.client(1).await?.put_one(event("after", 0)).await?;
+    let new = TestBackup::create(original.node(1)?, &original.home().join("new.backup"))?;
+    TestBackup { root_key: new.root_key.clone(), file: old.file }.verify(&[])?;
+    let stale = TestBackup { root_key: old.root_key, file: new.file.clone() };
+    ensure!(stale.run("verify", &[])?.errors.contains("not older than the backup"));
+    fs::write(&stale.root_key, fs::read_to_string(&new.root_key)?.lines().last().context("no key")?)?;
+    ensure!(stale.run("verify", &[])?.errors.contains("with all its lines"));
+
+    let mut restored = Nodes::restore(&plan(2), &new)?;
+    restored.admit(2).await?;
+    rotate(&restored)?;
+    restored.client(2).await?.drain_at_least("kept", 2).await.map(drop)
 }

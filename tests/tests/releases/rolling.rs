@@ -155,6 +155,7 @@ fn new_features_wait(nodes: &Nodes, number: u64, queue: &str) -> Outcome {
         &["queue", "create", "tagged", "--tag", "a=b"],
         &["user", "create", "bounded", "--boundary", "arn:aws:iam::aws:policy/AmazonSQSFullAccess"],
         &["dead-letter", "redrive", "--all"],
+        &["backup", "create", &nodes.home().join("early.backup").to_string_lossy()],
         &["cluster", "rotation", "start", "root-key"],
         &["rule", "put", "night", "--schedule", "cron(0 20-2 * * ? *)"],
         &["oidc-provider", "create", "id.example", "--client-id", "app"],

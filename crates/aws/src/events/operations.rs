@@ -128,8 +128,8 @@ const TAGS: Shape = List(0, usize::MAX, &Object(&[required("Key", TAG_KEY), requ
 
 pub(super) const BUS: Member = optional("EventBusName", ARN);
 pub(super) const DEAD_LETTER: Member = optional("DeadLetterConfig", Object(&[optional("Arn", ARN)]));
-pub(super) const BUS_KEY: Member = optional("KmsKeyIdentifier", Text(0, 2048));
-const DESCRIPTION: Member = optional("Description", Text(0, 512));
+const BUS_KEY: Member = optional("KmsKeyIdentifier", Text(0, 2048));
+pub(super) const DESCRIPTION: Member = optional("Description", Text(0, 512));
 const FORCE: Member = optional("Force", Boolean);
 const KMS_KEY: Member = optional("KmsKeyIdentifier", Off(""));
 pub(super) const LIMIT: Member = optional("Limit", Integer(1, 100));

@@ -60,7 +60,7 @@ impl BackupService {
         let snapshot =
             ClusterSnapshot::take(&self.groups, &self.spawn, u64::from_be_bytes(random)).await.map_err(unavailable)?;
         // The root key is read after the snapshot, so it is at least as new as those that wrap the data keys in it.
-        let root = self.root.active();
+        let root = self.root.newest();
         let NodeIdentity { cluster, groups, scope, .. } = &self.identity;
         let backup = Backup {
             creation_time: Some(bascule_api::time::timestamp(began)),

@@ -6,14 +6,21 @@
 use std::fs::{self, File};
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use bascule_api::admin::v1::{Backup, BackupReport};
 use bascule_keyring::node_keys::NodeKeys;
+use bascule_keyring::provider::{KeyProvider, WrappedKey};
 use bascule_keyring::root_keys::RootKeys;
+use bascule_keyring::secret::KeyId;
+use bascule_model::id::ClusterId;
 use bascule_model::uid::GroupId;
 use bascule_replication::logstore::LogStore;
 use bascule_replication::raft::Peer;
 use bascule_replication::restore::{applied_state, start_log};
-use bascule_statemachine::control::restore::restored_row;
+use bascule_routing::payload_crypto::key_context;
+use bascule_statemachine::control::restore::{restored_row, root_wrapped_key};
+use bascule_statemachine::key::Key;
 use bascule_statemachine::ports::snapshots::Snapshots;
 use bascule_statemachine::ports::tables::{Batch, Tables};
 use bascule_storage::raftlog::format::create_segment_log;
@@ -64,14 +71,14 @@ pub fn write_node(
     init::create_certificates(settings, identity.cluster, &System, &System)?;
     create_segment_log(&folder.log())?;
     with_node(settings, (folder, &identity), root, async |node| {
-        write_groups(source, reader, settings, &node.databases).await
+        write_groups(source, (reader, root), settings, &node.databases).await
     })?;
     Ok(identity)
 }
 
 async fn write_groups(
     source: &BackupSource,
-    reader: &mut BackupReader<File>,
+    (reader, root): (&mut BackupReader<File>, &RootKeys),
     settings: &Settings,
     databases: &Databases,
 ) -> Result<(), Error> {
@@ -81,6 +88,7 @@ async fn write_groups(
     while let Some((group, rows)) = reader.read().map_err(|error| source.error(error))? {
         let mut batch = Batch::default();
         for (key, row) in rows {
+            check_data_key(root, reader.cluster, &key, &row).map_err(|why| source.error(why))?;
             let row = if group == GroupId::CONTROL { restored_row(&key, row) } else { Ok(Some(row)) };
             batch.changes.push((key, row.map_err(|error| source.error(error))?));
         }
@@ -92,6 +100,15 @@ async fn write_groups(
         start_log(LogStore::new(Arc::clone(&databases.log) as _, group), settings.node.id).await.map_err(disk_error)?;
     }
     Ok(())
+}
+
+/// Fails if the row holds a data key that `root` should unwrap but does not. Earlier root keys wrap some of them.
+fn check_data_key(root: &RootKeys, cluster: ClusterId, key: &Key, row: &Bytes) -> Result<(), String> {
+    let Some((id, wrapped)) = root_wrapped_key(key, row).map_err(|error| error.to_string())? else { return Ok(()) };
+    let (id, wrapped) =
+        KeyId::from_slice(&id).zip(WrappedKey::new(wrapped.to_vec())).ok_or("a data key is malformed")?;
+    let unwrapped = root.unwrap(&key_context(cluster, id), &wrapped);
+    unwrapped.map(drop).map_err(|error| format!("{error}. Use a copy of `keys.root` with all its lines"))
 }
 
 fn disk_error(error: impl ToString) -> Error {

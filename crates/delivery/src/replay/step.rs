@@ -100,7 +100,7 @@ impl StepBuilder<'_> {
                 }
             }
             progress.counts.examined += 1;
-            tokio::task::consume_budget().await;
+            tokio::task::coop::consume_budget().await;
         }
         Ok(Step { events, progress })
     }

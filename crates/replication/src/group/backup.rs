@@ -63,6 +63,10 @@ impl BackupPins {
 
     fn insert(&self, attempt: u64, rows: PinnedRows, index: u64) -> Result<(), String> {
         let mut pins = self.pins.lock();
+        // A release may have overtaken the pin, and would not come again.
+        if self.pause.borrow().is_none_or(|(paused_by, _)| paused_by != attempt) {
+            return Err("the backup was cancelled, or another one began at the same time".to_owned());
+        }
         if pins.len() >= PINS_LIMIT_COUNT {
             return Err(format!("{PINS_LIMIT_COUNT} other backups are in progress, which is the limit"));
         }

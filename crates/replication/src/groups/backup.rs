@@ -24,8 +24,8 @@ use crate::runtime;
 
 /// How often taking the snapshot, or reading one chunk, is tried.
 const ATTEMPTS_LIMIT_COUNT: u64 = 8;
-/// The wait between attempts, during which writes run.
-const RETRY_DELAY: Duration = Duration::from_secs(2);
+/// The shortest wait between attempts, during which writes run.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The timeout for one step on another node.
 const PEER_STEP_LIMIT: Duration = Duration::from_secs(15);
 /// How often leaders are told to keep the rows that have not been read yet.
@@ -59,7 +59,7 @@ impl ClusterSnapshot {
     /// # Errors
     /// Fails if a group stays without a leader, or keeps changing.
     pub async fn take(groups: &Arc<Groups>, spawn: &Arc<dyn Spawn>, random: u64) -> Result<Self, CopyError> {
-        retry(|count| Self::take_once(Arc::clone(groups), Arc::clone(spawn), random.wrapping_add(count))).await
+        retry(random, |count| Self::take_once(Arc::clone(groups), Arc::clone(spawn), random.wrapping_add(count))).await
     }
 
     async fn take_once(groups: Arc<Groups>, spawn: Arc<dyn Spawn>, attempt: u64) -> Result<Self, CopyError> {
@@ -77,11 +77,11 @@ impl ClusterSnapshot {
     /// Fails if a node that has pinned rows restarts, stays unreachable or cannot read them.
     pub async fn next_chunk(&mut self) -> Result<Option<(GroupId, Chunk)>, CopyError> {
         if runtime::now() > self.last_kept + KEEP_INTERVAL {
-            retry(|_| self.step_all(BackupStep::Keep)).await?;
+            retry(self.attempt, |_| self.step_all(BackupStep::Keep)).await?;
             self.last_kept = runtime::now();
         }
         while let Some(source) = self.unread.front().copied() {
-            let BackupAnswer { chunk, cursor } = retry(|_| self.step(source, BackupStep::Read)).await?;
+            let BackupAnswer { chunk, cursor } = retry(self.attempt, |_| self.step(source, BackupStep::Read)).await?;
             self.cursor = cursor;
             if !chunk.is_empty() {
                 return Ok(Some((source.0, chunk)));
@@ -127,13 +127,17 @@ impl Drop for ClusterSnapshot {
     }
 }
 
-async fn retry<T, F: Future<Output = Result<T, CopyError>>>(attempt: impl Fn(u64) -> F) -> Result<T, CopyError> {
+async fn retry<T, F: Future<Output = Result<T, CopyError>>>(
+    random: u64,
+    attempt: impl Fn(u64) -> F,
+) -> Result<T, CopyError> {
     for count in 1..ATTEMPTS_LIMIT_COUNT {
         match attempt(count).await {
             Ok(done) => return Ok(done),
             Err(error) => tracing::info!(%error, "a step of a backup failed; will retry"),
         }
-        sleep(RETRY_DELAY).await;
+        // The jitter separates backups that began at the same time.
+        sleep(RETRY_DELAY + Duration::from_millis(random % 1_000)).await;
     }
     attempt(ATTEMPTS_LIMIT_COUNT).await
 }

@@ -10,6 +10,7 @@ use bascule_keyring::provider::local::LocalProvider;
 use bascule_keyring::secret::Secret as Root;
 use bascule_model::ambient::{Clock, Entropy, NoEntropy, PortFuture, Spawn, TaskKind};
 use bascule_model::id::{self, ClusterId};
+use bascule_model::name::BusName;
 use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::ControlIndex;
 use bascule_model::uid::Uid;

@@ -60,24 +60,29 @@ impl KeyMaintenance {
         let failing = gauge("bascule.data_keys.failing", "Data keys that their provider recently failed to unwrap.");
         let due = gauge("bascule.data_keys.due", "Data keys that are waiting to be rotated.");
         let destroying = gauge("bascule.encryption_keys.destroying", "Keys whose destruction is not confirmed yet.");
+        let mut counted = None;
         loop {
             let view = self.views.current();
             failing.record(self.crypto.customer_keys().expire(&view) as u64, &[]);
-            due.record(rotation::due_owners(&view, self.clock.wall()).len() as u64, &[]);
-            let count = view.keys.all().filter(|key| key.spec.state() == KeyState::Destroying).count();
-            destroying.record(count as u64, &[]);
+            if counted.replace(view.index) != Some(view.index) {
+                due.record(rotation::due_owners(&view, self.clock.wall()).len() as u64, &[]);
+                let count = view.keys.all().filter(|key| key.spec.state() == KeyState::Destroying).count();
+                destroying.record(count as u64, &[]);
+            }
             sleep(INTERVAL).await;
         }
     }
 
     async fn rotate_keys(&self) {
-        let mut ages_checked = None;
+        let (mut ages_checked, mut finished) = (None, None);
         loop {
             let (view, management) = self.next_round().await;
             let (crypto, mut now) = (&self.crypto, Millis(0));
             // Ages are checked rarely: to a clock that is far ahead, even a new data key looks old.
             if ages_checked.is_none_or(|then| self.clock.boot().since(then) >= AGE_CHECK_INTERVAL_MS) {
                 (now, ages_checked) = (self.clock.wall(), Some(self.clock.boot()));
+            } else if finished == Some(view.index) {
+                continue;
             }
             // The wrapping keys that failed in this round; `None` is the root key.
             let mut failed = BTreeSet::new();
@@ -100,7 +105,8 @@ impl KeyMaintenance {
                     failed.insert(key);
                 }
             }
-            if !succeeded || !failed.is_empty() {
+            finished = (succeeded && failed.is_empty()).then_some(view.index);
+            if finished.is_none() {
                 sleep(RETRY_PAUSE).await;
             }
         }

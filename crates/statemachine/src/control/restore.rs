@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::codec;
-use crate::codec::control::rows::MetaRow;
+use crate::codec::control::rows::{DataKeyRow, MetaRow};
 use crate::control::{Error, encryption_key};
 use crate::key::Key;
 use crate::table_ids::Table;
@@ -20,6 +20,15 @@ pub fn restored_row(key: &Key, row: Bytes) -> Result<Option<Bytes>, Error> {
         Table::Resources => Ok(Some(codec::encode(&encryption_key::restored(codec::decode(&row)?)))),
         _ => Ok(Some(row)),
     }
+}
+
+/// Returns the id and the wrapped form of the data key in this row, if it has one that a root key wraps.
+///
+/// # Errors
+/// Fails if the row cannot be decoded.
+pub fn root_wrapped_key(key: &Key, row: &Bytes) -> Result<Option<(Bytes, Bytes)>, Error> {
+    let row = (key.table == Table::DataKeys).then(|| codec::decode::<DataKeyRow>(row)).transpose()?;
+    Ok(row.filter(|row| row.encryption_key == 0).map(|row| (row.key_id, row.wrapped)))
 }
 
 /// The log starts again, so a new incarnation keeps new control indexes and uids above all of the original's, including

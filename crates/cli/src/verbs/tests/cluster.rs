@@ -24,6 +24,7 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::api_destinations_server::{ApiDestinations, ApiDestinationsServer};
 use bascule_api::v1::connections_server::{Connections, ConnectionsServer};
+use bascule_api::v1::encryption_keys_server::EncryptionKeysServer;
 use bascule_api::v1::event_buses_server::{EventBuses, EventBusesServer};
 use bascule_api::v1::events_server::{Events, EventsServer};
 use bascule_api::v1::queues_server::{Queues, QueuesServer};
@@ -66,6 +67,7 @@ pub fn served(mut server: Server, fake: &MockCluster) -> Router {
         .add_service(DeadLettersServer::new(fake.clone()))
         .add_service(DeliveriesServer::new(fake.clone()))
         .add_service(UsersServer::new(fake.clone()))
+        .add_service(EncryptionKeysServer::new(fake.clone()))
         .add_service(OidcProvidersServer::new(fake.clone()))
         .add_service(AccessKeysServer::new(fake.clone()))
         .add_service(RolesServer::new(fake.clone()))
@@ -96,6 +98,7 @@ macro_rules! with {
     ($tell:ident $($field:ident: $value:expr),*) => { Ok($tell { $($field: $value,)* ..Default::default() }) };
 }
 
+mod encryption_keys;
 mod iam;
 mod nodes;
 mod session;

@@ -85,11 +85,22 @@ const POLICY: &str =
     r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"events:PutEvents","Resource":"*"}]}"#;
 
 /// Commands tested elsewhere, because their output is a whole file or depends on the terminal or a temporary folder.
-const ELSEWHERE: [(&str, &str); 9] = [
+const ELSEWHERE: [(&str, &str); 20] = [
+    ("replay start", "tests/replay"),
+    ("replay describe", "tests/replay"),
+    ("replay list", "tests/replay"),
+    ("replay pause", "tests/replay"),
+    ("replay resume", "tests/replay"),
+    ("replay cancel", "tests/replay"),
+    ("replay delete", "tests/replay"),
     ("import aws", "needs input files; the import tests cover it"),
     ("event put", "verbs::event::publish::tests and output::tests"),
     ("cluster init", "verbs::cluster::offline::tests, and tests/deploy"),
     ("cluster join", "verbs::cluster::offline::tests, and tests/deploy"),
+    ("backup create", "tests/backup"),
+    ("backup verify", "tests/backup"),
+    ("backup restore", "tests/backup"),
+    ("backup list", "tests/backup"),
     ("completion", "verbs::shell::tests"),
     ("man", "verbs::shell::tests"),
     ("context add", "verbs::context::tests"),

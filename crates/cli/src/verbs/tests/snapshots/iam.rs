@@ -1,7 +1,18 @@
 //! Snapshot cases for the access control commands.
 
 /// For each command, a successful invocation and its most likely mistake.
-pub const LINES: [(&str, &str); 74] = [
+pub const LINES: [(&str, &str); 85] = [
+    ("encryption-key create k", "encryption-key create k --cache-seconds 0"),
+    ("encryption-key list", "encryption-key list x"),
+    ("encryption-key update k --description d", "encryption-key update k"),
+    ("encryption-key destroy k --yes", "encryption-key destroy k"),
+    ("encryption-key rotate-data-keys --all", "encryption-key rotate-data-keys"),
+    ("encryption-key describe k", "encryption-key describe gone"),
+    ("encryption-key rotate k", "encryption-key rotate gone"),
+    ("encryption-key disable k", "encryption-key disable gone"),
+    ("encryption-key enable k", "encryption-key enable gone"),
+    ("encryption-key schedule-deletion k", "encryption-key schedule-deletion gone"),
+    ("encryption-key cancel-deletion k", "encryption-key cancel-deletion gone"),
     ("oidc-provider create https://id.example --client-id app", "oidc-provider create"),
     ("oidc-provider describe https://id.example", "oidc-provider describe"),
     ("oidc-provider update https://id.example --client-id app", "oidc-provider update"),

@@ -1,0 +1,42 @@
+//! The mock cluster's encryption keys.
+
+use bascule_api::v1::encryption_keys_server::EncryptionKeys;
+use bascule_api::v1::*;
+use tonic::{Request, Response, Status};
+
+use super::{MockCluster, gone};
+
+fn key(name: &str, state: KeyState) -> Result<EncryptionKey, Status> {
+    let key = EncryptionKey {
+        name: name.into(),
+        state: state.into(),
+        provider: "local".into(),
+        version: 1,
+        ..Default::default()
+    };
+    gone("encryption key", name, key)
+}
+
+answers! { EncryptionKeys:
+    create_encryption_key(CreateEncryptionKeyRequest) -> CreateEncryptionKeyResponse =
+        |it| with!(CreateEncryptionKeyResponse encryption_key: Some(key(&it.name, KeyState::Enabled)?));
+    describe_encryption_key(DescribeEncryptionKeyRequest) -> DescribeEncryptionKeyResponse =
+        |it| with!(DescribeEncryptionKeyResponse encryption_key: Some(key(&it.name, KeyState::Enabled)?));
+    update_encryption_key(UpdateEncryptionKeyRequest) -> UpdateEncryptionKeyResponse =
+        |it| with!(UpdateEncryptionKeyResponse encryption_key: Some(key(&it.name, KeyState::Enabled)?));
+    rotate_encryption_key(RotateEncryptionKeyRequest) -> RotateEncryptionKeyResponse =
+        |it| with!(RotateEncryptionKeyResponse encryption_key: Some(key(&it.name, KeyState::Enabled)?));
+    enable_encryption_key(EnableEncryptionKeyRequest) -> EnableEncryptionKeyResponse =
+        |it| with!(EnableEncryptionKeyResponse encryption_key: Some(key(&it.name, KeyState::Enabled)?));
+    disable_encryption_key(DisableEncryptionKeyRequest) -> DisableEncryptionKeyResponse =
+        |it| with!(DisableEncryptionKeyResponse encryption_key: Some(key(&it.name, KeyState::Disabled)?));
+    schedule_key_deletion(ScheduleKeyDeletionRequest) -> ScheduleKeyDeletionResponse =
+        |it| with!(ScheduleKeyDeletionResponse encryption_key: Some(key(&it.name, KeyState::PendingDeletion)?));
+    cancel_key_deletion(CancelKeyDeletionRequest) -> CancelKeyDeletionResponse =
+        |it| with!(CancelKeyDeletionResponse encryption_key: Some(key(&it.name, KeyState::Disabled)?));
+    destroy_encryption_key(DestroyEncryptionKeyRequest) -> DestroyEncryptionKeyResponse =
+        |it| with!(DestroyEncryptionKeyResponse encryption_key: Some(key(&it.name, KeyState::Destroying)?));
+    list_encryption_keys(ListEncryptionKeysRequest) -> ListEncryptionKeysResponse =
+        |_| with!(ListEncryptionKeysResponse encryption_keys: vec![key("k", KeyState::Enabled)?]);
+    rotate_data_keys(RotateDataKeysRequest) -> RotateDataKeysResponse = |_| with!(RotateDataKeysResponse pending_count: 2);
+}
