@@ -184,9 +184,9 @@ impl RotationWorker {
             RotationStep::ActivateRootKey => {
                 self.blocking(|files| files.change_keys(NodeKeys::activate_newest)).await?
             }
-            RotationStep::ReplaceDataKeys => match data_keys::pending(view) {
+            RotationStep::ReplaceDataKeys => match data_keys::pending_under_root(view) {
                 0 => {}
-                count => return Err(format!("data keys left: {count}; if this stays, check the key providers")),
+                count => return Err(format!("data keys left: {count}")),
             },
             RotationStep::EraseTransferFiles => self.erase(&state.transfer_files).await?,
             RotationStep::Retire => {

@@ -47,7 +47,9 @@ async fn keys_change_under_load_and_nothing_fails() -> Outcome {
         &one_bus,
         "bus update default --kms-key-identifier two",
         "encryption-key rotate-data-keys --all",
+        "cluster rotation start root-key",
         "bus update default --kms-key-identifier=",
+        "cluster rotation start root-key --request-id again",
     ];
     for step in steps {
         cli(&daemon, step)?;
@@ -61,7 +63,9 @@ async fn keys_change_under_load_and_nothing_fails() -> Outcome {
     let (with_files, with_root) = (copy.readable(&key_files(&[&daemon])?)?, copy.readable(&[])?);
     let data_keys: BTreeSet<_> = steps.iter().filter_map(|step| with_files.get(*step)).collect();
     ensure!(data_keys.len() == steps.len(), "each step must bring a new data key: {data_keys:?}");
-    ensure!(steps.map(|step| with_root.contains_key(step)) == [true, false, false, false, false, false, true]);
+    ensure!(
+        steps.map(|step| with_root.contains_key(step)) == [true, false, false, false, false, false, false, true, true]
+    );
     daemon.restart()?;
     let expected: Vec<&str> = labels.iter().map(String::as_str).chain(steps).collect();
     receives(&Client::operator(&daemon).await?, "q", &expected).await
@@ -74,8 +78,7 @@ async fn destroying_the_key_of_the_default_bus_locks_nobody_out() -> Outcome {
     cli(&daemon, "user create app; queue create q; queue send q --body kept")?;
     let (before, (first, _)) = (secret(&daemon)?, DiskCopy::of(&daemon)?.key_of_secret()?);
     destroy(&daemon, "k").await?;
-    cli(&daemon, "encryption-key rotate-data-keys --all")?;
-    rotated(&daemon).await?;
+    cli(&daemon, "cluster rotation start root-key")?;
     let (second, owner) = DiskCopy::of(&daemon)?.key_of_secret()?;
     ensure!(second != first && owner == 0, "the secret is not under the cluster's new data key");
     daemon.restart()?;

@@ -137,6 +137,7 @@ pub(super) fn invalid_state(kind: &str) -> &'static str {
             "check where the policy is attached: use `bascule org tree` for control policies, otherwise \
              `bascule user list` and `bascule role list` (add `-o wide` to see boundaries)"
         }
+        "encryption key" => "`bascule encryption-key describe NAME` shows its state and what uses it",
         "user" => "delete its access keys first: `bascule key list --user NAME` shows them",
         "policy version" => "make another version the default first: `bascule policy version set-default ARN VERSION`",
         "organizational unit" => "move or delete the unit's children first: `bascule org tree` shows them",
@@ -152,6 +153,7 @@ pub(super) fn not_found(kind: &str) -> &'static str {
         "target" => "check the id with `bascule target list --rule NAME`; you may also lack permission to see it",
         "connection" => "check the name with `bascule connection list`; you may also lack permission to see it",
         "api destination" => "check the name with `bascule destination list`; you may also lack permission to see it",
+        "encryption key" => "check the name with `bascule encryption-key list`",
         "queue" => "check the name with `bascule queue list`; you may also lack permission to see it",
         "user" => "check the name with `bascule user list`; you may also lack permission to see it",
         "access key" => "check the id with `bascule key list --user NAME`; you may also lack permission to see it",

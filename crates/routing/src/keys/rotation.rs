@@ -82,6 +82,13 @@ pub fn pending(view: &View) -> usize {
     due_owners(view, Millis(0)).len() + due_secrets(view).len()
 }
 
+/// Like [`pending`], but without the owners that have a customer-managed key, whose provider may never answer.
+#[must_use]
+pub fn pending_under_root(view: &View) -> usize {
+    let owners = due_owners(view, Millis(0));
+    owners.iter().filter(|owner| view.keys.own_key(owner.uid()).is_none()).count() + due_secrets(view).len()
+}
+
 /// Returns the owners whose data key is too old, or older than a requested rotation or their key's current version.
 pub(crate) fn due_owners(view: &View, now: Millis) -> Vec<Owner<'_>> {
     let is_due = |id: KeyId| {

@@ -22,7 +22,7 @@ use crate::stack::{Authorized, Incoming, Validated};
 use crate::warnings;
 
 /// Maximum keys per account, including destroyed ones.
-const ACCOUNT_KEYS_LIMIT_COUNT: u32 = 1_000;
+const ACCOUNT_KEYS_LIMIT_COUNT: u32 = 10_000;
 const CACHE_DEFAULT_SECONDS: u32 = 300;
 const CACHE_LIMIT_SECONDS: u32 = 86_400;
 const WAIT_MIN_DAYS: u32 = 7;
