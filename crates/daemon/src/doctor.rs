@@ -64,6 +64,8 @@ pub fn doctor(options: DoctorOptions) -> Result<(String, u8), Error> {
     let DoctorOptions { mut sources, form, fail_on, expiry_seconds } = options;
     let read = node_settings::read(&mut sources);
     let problems = read.as_ref().err().map(|refused| refused.0.iter().map(ToString::to_string).collect());
+    let providers = read.as_ref().ok().and_then(|settings| crate::key_providers::configured(settings).err());
+    let problems = problems.or(providers.map(|error| vec![error.to_string()]));
     let configuration = ConfigReadings { file: sources.file.clone(), problems: problems.unwrap_or_default() };
     let air = Env { clock: Arc::new(System), entropy: Arc::new(System) };
     let readings = read::read(configuration, read.as_ref().ok(), &air);

@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
 use bascule_keyring::key_store::LOCAL_PROVIDER;
+use bascule_model::limits::NAME_LIMIT_CHARS;
 
 use crate::credentials::read_text;
 use crate::folder::is_valid_name;
-use crate::limits::{NAME_LIMIT_BYTES, PROVIDERS_LIMIT_COUNT};
+use crate::limits::PROVIDERS_LIMIT_COUNT;
 
 /// The settings of one external provider.
 #[derive(Debug, Clone)]
@@ -98,9 +99,9 @@ fn provider(name: &str, value: Value, folder: &Path) -> Result<ProviderConfig, S
     let Value::Table(table) = value else {
         return Err("expected a table; start each provider with a line such as `[my-vault]`".to_owned());
     };
-    if !is_valid_name(name) || name == LOCAL_PROVIDER {
+    if !is_valid_name(name) || name.len() > NAME_LIMIT_CHARS || name == LOCAL_PROVIDER {
         return Err(format!(
-            "a name has 1 to {NAME_LIMIT_BYTES} lowercase letters, digits and hyphens, and is not `{LOCAL_PROVIDER}`"
+            "a name has 1 to {NAME_LIMIT_CHARS} lowercase letters, digits and hyphens, and is not `{LOCAL_PROVIDER}`"
         ));
     }
     let mut fields = Fields { table, folder };

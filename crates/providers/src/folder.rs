@@ -113,7 +113,9 @@ impl KeyFolder {
     /// Fails on an I/O error. The call can be repeated.
     pub fn erase(&self, name: &str) -> io::Result<()> {
         let _changing = self.changing.lock();
-        self.create(&self.file(name, DESTROYED)?, b"")?;
+        if !self.is_destroyed(name)? {
+            self.create(&self.file(name, DESTROYED)?, b"")?;
+        }
         sync(&self.path)?;
         for path in [self.file(name, KEY)?, self.file(name, PARTIAL)?] {
             // A read-only file cannot be overwritten, but must still be removed.

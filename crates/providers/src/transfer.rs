@@ -23,7 +23,7 @@ use bascule_model::uid::NodeId;
 use crate::backend::{logged, refused, unavailable};
 use crate::env::blocking;
 use crate::folder::{KeyFolder, Listing};
-use crate::limits::{LISTING_LIMIT_PAGES, PAGE_LIMIT_NAMES, PEER_LIMIT_MS, SYNC_INTERVAL_MS};
+use crate::limits::{LISTING_LIMIT_PAGES, PAGE_LIMIT_NAMES, PEER_LIMIT_MS, SYNC_INTERVAL_MS, SYNC_RETRY_MS};
 
 /// The members of a cluster, including this node.
 #[derive(Debug, Clone, Default)]
@@ -127,14 +127,22 @@ impl KeyTransfer {
             if let Err(error) = self.sync().await {
                 tracing::debug!(%error, "cannot synchronize the key files");
             }
-            tokio::time::sleep(Duration::from_millis(SYNC_INTERVAL_MS)).await;
+            let files = self.pending.load(Ordering::Relaxed);
+            if files > 0 {
+                tracing::warn!(
+                    files,
+                    "this node's key files are out of date; check `keys.folder`, and wipe no other node"
+                );
+            }
+            tokio::time::sleep(Duration::from_millis(if files > 0 { SYNC_RETRY_MS } else { SYNC_INTERVAL_MS })).await;
         }
     }
 
     async fn sync(&self) -> Result<(), StoreError> {
         let mut peers = self.peers.get().map(|peers| peers.known_members()).unwrap_or_default();
         peers.retain(|peer| *peer != self.node);
-        let own = self.in_folder(KeyFolder::scan).await?;
+        // If the folder is unreadable, every file counts as pending.
+        let own = self.in_folder(KeyFolder::scan).await.unwrap_or_default();
         let listings = join_all(peers.iter().map(|peer| self.changes_at(*peer, &own))).await;
         let mut names: Vec<&String> = listings.iter().flatten().collect();
         names.sort_unstable();

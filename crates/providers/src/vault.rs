@@ -10,7 +10,7 @@ use bascule_keyring::key_store::{Destruction, StoreError, StoreFuture};
 use bascule_keyring::provider::{KeyContext, WrappedKey};
 use bascule_keyring::secret::Secret;
 
-use crate::backend::{Backend, malformed_response, refused};
+use crate::backend::{Backend, malformed_response, refused, unavailable};
 use crate::config::VaultConfig;
 use crate::credentials;
 use crate::env::{ProviderEnv, blocking};
@@ -63,7 +63,7 @@ impl Vault {
 fn failure(status: u16) -> StoreError {
     let why = match status {
         401 | 403 => "its token has expired or lacks permission",
-        404 | 405 => "no Transit engine is mounted at its path",
+        404 | 405 => return unavailable(format!("no Transit engine answers at its path (HTTP status {status})")),
         _ => "the key is missing or does not match the data key",
     };
     refused(format!("{why} (HTTP status {status})"))

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use anyhow::ensure;
 use bascule_tests::Outcome;
+use bascule_tests::backup::TestBackup;
 use bascule_tests::client::Client;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
@@ -105,8 +106,14 @@ async fn destroy_with_one_node_down(kind: Kind) -> Outcome {
     nodes.client(1).await?.put_one(event("k")).await?;
     cli(nodes.node(2)?, "encryption-key rotate k")?;
     await_readable(nodes.node(3)?).await?;
-    nodes.stop_all()?;
     let copies = tempfile::tempdir()?;
+    let backup = TestBackup::create(nodes.node(1)?, &copies.path().join("backup"))?;
+    let restore = |name: &str| {
+        let options = backup.restore(&copies.path().join(name))?.set(&peer.setting());
+        Daemon::start(&options.environment(SOFTHSM_CONF, &peer.path("softhsm.conf")))
+    };
+    nodes.stop_all()?;
+    await_readable(&restore("before")?).await?;
     for number in nodes.numbers() {
         copy(nodes.node(number)?.home(), &copies.path().join(number.to_string()))?;
     }
@@ -120,18 +127,24 @@ async fn destroy_with_one_node_down(kind: Kind) -> Outcome {
         nodes.node_mut(number)?.kill9()?;
     }
 
-    // The copy knows nothing of the destruction and has valid credentials, so only the provider stops it.
+    check_unreadable(&restore("after")?).await?;
     start_from_copy(&mut nodes, copies.path())?;
-    await_key(nodes.node(3)?, "k", "State", "ENABLED").await?;
-    let client = nodes.client(3).await?;
+    check_unreadable(nodes.node(3)?).await?;
+    nodes.end()
+}
+
+/// An old copy knows nothing of the destruction and has valid credentials, so only the provider stops it.
+async fn check_unreadable(node: &Daemon) -> Outcome {
+    await_key(node, "k", "State", "ENABLED").await?;
+    let client = Client::operator(node).await?;
     let refused = async || {
         let received = format!("{:?}", client.receive("k", Some(0)).await.map(|messages| messages.len()));
         ensure!(received != "Ok(1)", "the event is still readable");
         Ok(received.contains("key provider `external` refused").then_some(()))
     };
     until("the provider refuses to unwrap the data key", FORM_LIMIT, refused).await?;
-    ensure!(client.put_one(event("k")).await.is_err(), "the second version of the key still works");
-    nodes.end()
+    ensure!(client.put_one(event("k")).await.is_err(), "the key still encrypts");
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,14 +5,17 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use bascule_tests::Outcome;
-use bascule_tests::client::Client;
+use bascule_tests::client::{Client, signing, target};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::wait::{WAIT_TIMEOUT, until};
+use bascule_tests::receiver::Receiver;
+use bascule_tests::wait::{WAIT_TIMEOUT, stays, until};
 use rustix::process::Signal;
 use serde_json::Value;
 
 use super::peers::{Kind, NAME, Peer};
 use super::setup::{await_key, encrypted_bus, event, start_destruction};
+
+const HOOK: &str = "/status/500";
 
 /// The events put on one bus.
 #[derive(Default)]
@@ -51,6 +54,18 @@ async fn check_delivered(client: &Client, bus: &str, puts: &Puts) -> Outcome {
     Ok(())
 }
 
+/// Leaves one delivery from the bus `short` waiting for its retry.
+async fn failing_webhook(daemon: &Daemon, client: &Client) -> Outcome<Receiver> {
+    let receiver = Receiver::start(daemon)?;
+    let destination = client.destination("hook", &receiver.url(HOOK), signing()).await?;
+    client.rule("short", "hook", r#"{"source":["hook"]}"#).await?;
+    client.targets("short", "hook", vec![target("hook", &destination)]).await?;
+    let mut entry = event("short");
+    entry.source = "hook".to_owned();
+    client.put_one(entry).await?;
+    Ok(receiver)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_outage_stops_only_expired_keys_and_loses_nothing() -> Outcome {
     let (outage_s, cache_s) = if std::env::var_os("BASCULE_LONG").is_some() { (300, 60) } else { (8, 2) };
@@ -64,6 +79,7 @@ async fn an_outage_stops_only_expired_keys_and_loses_nothing() -> Outcome {
         client.put_one(event(bus)).await?;
         client.drain_at_least(bus, 1).await?;
     }
+    let receiver = failing_webhook(&daemon, &client).await?;
     let (waiting, memory_before) = (client.put_one(event("short")).await?, daemon.rss_bytes()? >> 20);
 
     peer.signal(Signal::STOP)?;
@@ -81,10 +97,13 @@ async fn an_outage_stops_only_expired_keys_and_loses_nothing() -> Outcome {
     let memory_after = daemon.rss_bytes()? >> 20;
 
     // A node starts and serves other keys without the provider.
+    receiver.behave(HOOK, "/ok")?;
     daemon.restart()?;
     let client = Client::operator(&daemon).await?;
     check_delivered(&client, "local", &local).await?;
 
+    let called = || anyhow::Ok(receiver.at(HOOK)?.iter().any(|call| call.is_accepted()));
+    stays("the delivery waits", Duration::from_secs(2), async || Ok(!called()?)).await?;
     peer.signal(Signal::CONT)?;
     let returned = Instant::now();
     let first = until("puts work again", WAIT_TIMEOUT, async || Ok(client.put_one(event("short")).await.ok())).await?;
@@ -97,6 +116,7 @@ async fn an_outage_stops_only_expired_keys_and_loses_nothing() -> Outcome {
         long.accepted.len() + local.accepted.len(),
         returned.elapsed(),
     );
+    until("the delivery resumes", 4 * WAIT_TIMEOUT, async || Ok(called()?.then_some(()))).await?;
     short.accepted.extend([waiting, first]);
     check_delivered(&client, "short", &short).await?;
     await_key(&daemon, "unused", "State", "DESTROYED").await?;

@@ -20,7 +20,7 @@ const FIXED: [(&str, &str); 4] = [
     ("CustomerMasterKeySpec", SYMMETRIC),
     ("Origin", "AWS_KMS"),
 ];
-/// There is no such check, so both values mean the same.
+/// Accepted but ignored: a policy that locks its author out is always refused.
 const LOCKOUT_CHECK: &str = "BypassPolicyLockoutSafetyCheck";
 
 pub(super) async fn create(Call { context, mut params }: Call<'_>) -> Output {
