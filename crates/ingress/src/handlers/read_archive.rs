@@ -55,14 +55,19 @@ impl ApiService {
         let view = self.services.view(false).await?;
         let uid = archive::find(&view, permit.account(), &input.name)?.uid;
         let mut merge = match input.page.after(&self.services.handles)?.as_str() {
-            "" => Merge::new(uid, &self.services.ask.groups()),
+            "" => {
+                let until = self.archive_totals(uid).await?.iter().map(|totals| totals.reached).max();
+                Merge::new(uid, until.unwrap_or_default(), &self.services.ask.groups())
+            }
             cursor => Merge::resume(uid, cursor).ok_or_else(page::refused)?,
         };
         let mut response = ReadArchiveResponse::default();
         let events = self.fetch_archived(uid, &input, &mut merge, &mut response).await?;
         // Meanwhile a data key may have been added, or the archive may have been deleted and be missing events.
         let view = self.services.view(false).await?;
-        archive::find(&view, permit.account(), &input.name)?;
+        if archive::find(&view, permit.account(), &input.name)?.uid != uid {
+            return Err(page::refused());
+        }
         for event in events {
             match self.services.crypto.decrypt(&view, archiving::binding(&event), &event.frame).await {
                 Ok(payload) => add_if_matching(&mut response, &input, &event, &String::from_utf8_lossy(&payload.body)),

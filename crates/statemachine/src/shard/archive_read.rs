@@ -13,6 +13,7 @@ use crate::limits::{
     ARCHIVE_CHUNK_BYTES, ARCHIVE_MINUTES_CHUNK_ROWS, ARCHIVE_SCAN_LIMIT_BYTES, ARCHIVE_SCAN_LIMIT_ROWS, SCAN_CHUNK_ROWS,
 };
 use crate::ports::tables::Read;
+use crate::shard::read::meta;
 use crate::shard::{Error, rows};
 use crate::table_ids::Table;
 
@@ -141,7 +142,7 @@ pub struct ArchivePage {
 /// A question about an archive's events in one group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ArchiveQuery {
-    /// The count and bytes of the whole archive.
+    /// The count and bytes of the whole archive, with the time of the group's last entry as `reached`.
     Totals(Uid),
     /// See [`count`].
     Count(ArchiveScan),
@@ -158,7 +159,8 @@ impl ArchiveQuery {
         match self {
             Self::Totals(archive) => {
                 let totals = totals(read, *archive)?;
-                Ok(ArchivePage { count: totals.events, bytes: totals.bytes, ..ArchivePage::default() })
+                let reached = Millis(meta(read)?.time_ms);
+                Ok(ArchivePage { count: totals.events, bytes: totals.bytes, reached, ..ArchivePage::default() })
             }
             Self::Count(scan) => count(read, scan),
             Self::Events(scan) => events(read, scan),

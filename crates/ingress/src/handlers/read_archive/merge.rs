@@ -38,12 +38,14 @@ pub(super) enum Step {
 /// A read of one archive across all groups.
 pub(super) struct Merge {
     archive: Uid,
+    /// Events accepted after this time are left out, so that a slow reader of a busy archive finishes.
+    until: Millis,
     sources: BTreeMap<GroupId, Source>,
 }
 
 impl Merge {
-    pub(super) fn new(archive: Uid, groups: &[GroupId]) -> Self {
-        Self { archive, sources: groups.iter().map(|group| (*group, Source::at(Position::default()))).collect() }
+    pub(super) fn new(archive: Uid, until: Millis, groups: &[GroupId]) -> Self {
+        Self { archive, until, sources: groups.iter().map(|group| (*group, Source::at(Position::default()))).collect() }
     }
 
     /// Continues from a [`Merge::cursor`]. Returns `None` if the cursor belongs to another archive.
@@ -53,15 +55,16 @@ impl Merge {
             let (group, minute, index) = (numbers.next()??, numbers.next()??, numbers.next()??);
             Some((GroupId(u32::try_from(group).ok()?), Source::at(Position { minute, index })))
         };
-        let positions = cursor.strip_prefix(&format!("{}:", archive.0))?;
-        Some(Self { archive, sources: positions.split(',').map(source).collect::<Option<_>>()? })
+        let (until, positions) = cursor.strip_prefix(&format!("{}:", archive.0))?.split_once(':')?;
+        let until = Millis(until.parse().ok()?);
+        Some(Self { archive, until, sources: positions.split(',').map(source).collect::<Option<_>>()? })
     }
 
     /// Encodes the position in each unfinished group. Returns `None` if all are finished.
     pub(super) fn cursor(&self) -> Option<String> {
         let positions: Vec<String> =
             self.heads().map(|(_, group, at)| format!("{}.{}.{}", group.0, at.minute, at.index)).collect();
-        (!positions.is_empty()).then(|| format!("{}:{}", self.archive.0, positions.join(",")))
+        (!positions.is_empty()).then(|| format!("{}:{}:{}", self.archive.0, self.until.0, positions.join(",")))
     }
 
     /// Returns `None` once all groups are finished.
@@ -75,7 +78,10 @@ impl Merge {
     }
 
     fn heads(&self) -> impl Iterator<Item = (Millis, GroupId, Position)> {
-        self.sources.iter().filter_map(|(group, source)| source.head().map(|(time, position)| (time, *group, position)))
+        self.sources
+            .iter()
+            .filter_map(|(group, source)| source.head().map(|(time, position)| (time, *group, position)))
+            .filter(|(time, ..)| *time <= self.until)
     }
 }
 
@@ -113,7 +119,7 @@ mod tests {
     #[test]
     fn each_event_comes_once_and_in_order_wherever_a_read_is_resumed() {
         for (rows, steps) in (1..5).flat_map(|rows| (5..12).map(move |steps| (rows, steps))) {
-            let (mut merge, mut times) = (Merge::new(Uid(9), &[0, 1, 2, 3].map(GroupId)), Vec::new());
+            let (mut merge, mut times) = (Merge::new(Uid(9), Millis(20), &[0, 1, 2, 3].map(GroupId)), Vec::new());
             while let Some(cursor) = merge.cursor() {
                 assert!(Merge::resume(Uid(8), &cursor).is_none());
                 merge = Merge::resume(Uid(9), &cursor).unwrap();
@@ -127,7 +133,7 @@ mod tests {
                     }
                 }
             }
-            assert_eq!(times, [2, 4, 4, 4, 4, 6, 8, 10, 12, 20, 30], "{rows} rows, {steps} steps");
+            assert_eq!(times, [2, 4, 4, 4, 4, 6, 8, 10, 12, 20], "{rows} rows, {steps} steps");
         }
     }
 }

@@ -14,11 +14,12 @@ use bascule_model::arn::Arn;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::limits::{PATTERN_LIMIT_CHARS, Quotas};
 use bascule_model::name::{AccountId, BusName, DestinationName};
+use bascule_model::uid::Uid;
 use bascule_pattern::Pattern;
 use bascule_routing::view::{Resource, View};
 use bascule_statemachine::control::archive::{BUS_KIND, KIND};
 use bascule_statemachine::limits::STAMP_ARCHIVES_LIMIT_COUNT;
-use bascule_statemachine::shard::archive_read::ArchiveQuery;
+use bascule_statemachine::shard::archive_read::{ArchivePage, ArchiveQuery};
 
 use super::{ResourceChange, ResourceDefinition, arn, check_create, check_delete, check_update, missing, to_api};
 use crate::handlers::request_fields::{self, NameOrArn};
@@ -162,13 +163,18 @@ impl ApiService {
         Ok(UpdateArchiveResponse { warnings, ..response })
     }
 
+    /// Asks the leader of each group for its totals.
+    pub(in crate::handlers) async fn archive_totals(&self, archive: Uid) -> Result<Vec<ArchivePage>, Refusal> {
+        let (leaders, query) = (&self.services.ask, ArchiveQuery::Totals(archive));
+        let queries: Vec<_> = leaders.groups().into_iter().map(|group| leaders.archive(group, query)).collect();
+        try_join_all(queries).await.map_err(|error| errors::query_error(&error))
+    }
+
     /// Counts come from the leaders of all groups, so a stale read, which must work without them, has none.
     async fn archive_to_api(&self, view: &View, resource: &Resource, allow_stale: bool) -> Result<Archive, Refusal> {
         let mut archive: Archive = to_api::<Archives>(view, resource)?.message();
         if !allow_stale {
-            let (leaders, query) = (&self.services.ask, ArchiveQuery::Totals(resource.uid));
-            let queries: Vec<_> = leaders.groups().into_iter().map(|group| leaders.archive(group, query)).collect();
-            let totals = try_join_all(queries).await.map_err(|error| errors::query_error(&error))?;
+            let totals = self.archive_totals(resource.uid).await?;
             archive.event_count = Some(totals.iter().map(|totals| totals.count).sum());
             archive.size_bytes = Some(totals.iter().map(|totals| totals.bytes).sum());
         }
