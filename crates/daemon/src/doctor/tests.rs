@@ -166,7 +166,7 @@ fn every_check_is_reported_once_in_order() {
 fn host_problems_are_reported() {
     use CheckStatus::{Fail, Ok as Well, Skipped, Warn};
     type Change = fn(&mut HostReadings);
-    let rows: [(Check, CheckStatus, &str, Change); 20] = [
+    let rows: [(Check, CheckStatus, &str, Change); 18] = [
         (Check::OpenFiles, Well, "65536", |_| {}),
         (Check::OpenFiles, Well, "no limit", |host| host.open_files_limit = Ok(None)),
         (Check::OpenFiles, Warn, "16384", |host| host.open_files_limit = Ok(Some(16_384))),

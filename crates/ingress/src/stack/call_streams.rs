@@ -15,7 +15,8 @@ use bascule_api::status::Refusal;
 use bascule_model::ambient::{Spawn, TaskKind};
 
 use crate::limits::{
-    NODE_LIMIT_PUT_STREAMS, PUT_STREAM_CHECK_INTERVAL_MS, PUT_STREAM_IDLE_MS, PUT_STREAM_LIMIT_CALLS, STREAM_RETRY_MS,
+    NODE_LIMIT_PUT_STREAMS, PUT_STREAM_CHECK_INTERVAL_MS, PUT_STREAM_IDLE_MS, PUT_STREAM_LIMIT_CALLS,
+    STALL_CHECK_INTERVAL_MS, STREAM_RETRY_MS,
 };
 use crate::listener::DrainSignal;
 use crate::stack::access::RequiresPermissions;
@@ -62,7 +63,12 @@ impl Stack {
                     }
                 }),
             );
-            Ok(stream::poll_fn(move |cx| unread.poll_recv(cx)))
+            let mut wakeups = tokio::time::interval(Duration::from_millis(STALL_CHECK_INTERVAL_MS));
+            Ok(stream::poll_fn(move |cx| {
+                // Without a wakeup, the stall detector would take a slow call for a client that has stopped reading.
+                while wakeups.poll_tick(cx).is_ready() {}
+                unread.poll_recv(cx)
+            }))
         })
     }
 
