@@ -11,13 +11,14 @@ use crate::view::{EncryptionKey, View};
 pub(super) const DECRYPT: &str = "kms:Decrypt";
 
 /// The actions that reveal a resource's events or messages.
-const READS: [&str; 6] = [
+const READS: [&str; 7] = [
     "sqs:ReceiveMessage",
     "bascule:TailEvents",
     "bascule:GetEvent",
     "bascule:ListDeadLetters",
     "bascule:ReadArchive",
     "events:StartReplay",
+    "events:CreateArchive",
 ];
 
 /// Returns the resource's key, and its earlier keys that are still enabled. Otherwise, changing the key would give

@@ -1,8 +1,9 @@
 //! Takes a customer-managed key from its deletion time to its confirmed destruction.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bascule_keyring::key_store::{Destruction, StoreError};
+use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use bascule_statemachine::codec::control::keys::{Destroy, DestructionProgress, KeyChange, KeyState};
 
@@ -11,23 +12,37 @@ use crate::view::EncryptionKey;
 
 /// Maximum length of a stored provider error.
 const ERROR_LIMIT_CHARS: usize = 512;
+/// After this many unanswered calls, an account's other keys at that provider wait for the next round.
+const OUTAGES_LIMIT_COUNT: u32 = 3;
+
+/// The unanswered calls of one round, by account and provider.
+pub(super) type Outages = BTreeMap<(AccountId, String), u32>;
 
 /// Does the next step, and returns the change that records it. Returns `None` if there is nothing new to record.
-pub(super) async fn advance(keys: &CustomerKeys, key: &EncryptionKey, now: Millis) -> Option<KeyChange> {
+pub(super) async fn advance(
+    keys: &CustomerKeys,
+    key: &EncryptionKey,
+    now: Millis,
+    outages: &mut Outages,
+) -> Option<KeyChange> {
     match key.spec.state() {
         // Apply checks the time again, so that neither a cancellation nor one wrong clock is overlooked.
         KeyState::PendingDeletion if key.spec.deletion_ms <= now.0 => {
             Some(KeyChange::Destroy(Destroy { only_if_due: true }))
         }
         KeyState::Destroying => {
-            let progress = destroy_versions(keys, key).await;
+            let outages = outages.entry((key.account, key.spec.provider.clone())).or_default();
+            if *outages >= OUTAGES_LIMIT_COUNT {
+                return None;
+            }
+            let progress = destroy_versions(keys, key, outages).await;
             (key.spec.progress.as_ref() != Some(&progress)).then_some(KeyChange::Progress(progress))
         }
         _ => None,
     }
 }
 
-async fn destroy_versions(keys: &CustomerKeys, key: &EncryptionKey) -> DestructionProgress {
+async fn destroy_versions(keys: &CustomerKeys, key: &EncryptionKey, outages: &mut u32) -> DestructionProgress {
     let (mut unconfirmed, mut error) = (BTreeSet::new(), String::new());
     for reference in &key.spec.versions {
         match keys.destroy_version(&key.spec.provider, key.account, reference).await {
@@ -37,6 +52,7 @@ async fn destroy_versions(keys: &CustomerKeys, key: &EncryptionKey) -> Destructi
                 error = format!("the provider has not destroyed it: {why}").chars().take(ERROR_LIMIT_CHARS).collect();
                 // A refusal may concern only this version.
                 if !matches!(why, StoreError::Refused(_)) {
+                    *outages += 1;
                     break;
                 }
             }

@@ -116,9 +116,10 @@ impl KeyMaintenance {
         loop {
             let (view, _) = self.next_round().await;
             let keys: Vec<_> = view.keys.all().filter(|key| key.spec.deletion_ms != 0).collect();
-            let mut succeeded = true;
+            let (mut succeeded, mut outages) = (true, destruction::Outages::new());
             for key in keys {
-                let change = destruction::advance(self.crypto.customer_keys(), key, self.clock.wall()).await;
+                let change =
+                    destruction::advance(self.crypto.customer_keys(), key, self.clock.wall(), &mut outages).await;
                 if change.is_some() {
                     let command = Kind::ChangeKey(ChangeKey { name: key.name.clone(), change });
                     succeeded &= self.commit(key.account, Ok(command)).await;

@@ -178,7 +178,9 @@ impl ApiService {
             Ok(ChangeResult { view, index, done, .. }) => {
                 view.index >= *index && view.keys.get(done.uid).is_some_and(|it| !it.spec.versions.contains(&reference))
             }
-            Err(refusal) => matches!(refusal.reason, Reason::ResourceAlreadyExists | Reason::LimitExceeded),
+            Err(refusal) => {
+                matches!(refusal.reason, Reason::ResourceAlreadyExists | Reason::LimitExceeded | Reason::ResourceInUse)
+            }
         };
         if unused && let Err(error) = keys.destroy_version(provider, account, &reference).await {
             tracing::warn!(%provider, %reference, %error, "cannot remove an unused key from its provider");
