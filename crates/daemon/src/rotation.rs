@@ -42,6 +42,8 @@ const BUSY_POLL_MS: u64 = 100;
 const IDLE_POLL_MS: u64 = 1_000;
 /// How often the certificates for joining nodes are renewed.
 const PUBLISH_INTERVAL_MS: u64 = 3_600_000;
+/// How long a rotation waits for the providers of customer-managed keys.
+const DATA_KEYS_LIMIT_MS: u64 = 60_000;
 /// Longer problems are cut before they are reported.
 const PROBLEM_LIMIT_CHARS: usize = 1_000;
 
@@ -184,10 +186,7 @@ impl RotationWorker {
             RotationStep::ActivateRootKey => {
                 self.blocking(|files| files.change_keys(NodeKeys::activate_newest)).await?
             }
-            RotationStep::ReplaceDataKeys => match data_keys::pending_under_root(view) {
-                0 => {}
-                count => return Err(format!("data keys left: {count}")),
-            },
+            RotationStep::ReplaceDataKeys => self.wait_for_data_keys(state.step_at).await?,
             RotationStep::EraseTransferFiles => self.erase(&state.transfer_files).await?,
             RotationStep::Retire => {
                 if !self.files.status.summary().old_issuers.is_empty() {
@@ -196,6 +195,25 @@ impl RotationWorker {
                 self.blocking(|files| files.change_keys(NodeKeys::retire_earlier)).await?;
             }
         }
+        Ok(())
+    }
+
+    /// Waits until the data keys are replaced. One account's broken key must not block the rotation, so keys under
+    /// customer-managed keys get a limited time. They stay due, and are replaced when their provider is back.
+    async fn wait_for_data_keys(&self, step_at: u64) -> Result<(), String> {
+        for _ in 0..DATA_KEYS_LIMIT_MS / IDLE_POLL_MS {
+            let view = self.view_store.current();
+            let is_current = view.cluster.as_ref().is_some_and(|cluster| cluster.rotation.step_at == step_at);
+            if !is_current || data_keys::pending(&view) == 0 {
+                return Ok(());
+            }
+            sleep(Duration::from_millis(IDLE_POLL_MS)).await;
+        }
+        let count = data_keys::pending_under_root(&self.view_store.current());
+        if count > 0 {
+            return Err(format!("data keys left: {count}; if this stays, see the log of the control group's leader"));
+        }
+        tracing::warn!("some data keys under customer-managed keys are not replaced yet; check the key providers");
         Ok(())
     }
 

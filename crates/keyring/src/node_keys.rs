@@ -157,6 +157,8 @@ impl NodeKeys {
         let ((id, form), _) = entry(wrapped).ok_or(Error::WrongWrap)?;
         let secret = root.unwrap(&context(cluster, id, KeyPurpose::AtRest), &form)?;
         if !self.root_ids().contains(&root.id) {
+            // A generation that never became active is from an abandoned rotation, and other nodes may lack its root key.
+            self.generations.later.truncate(usize::from(self.generations.active));
             self.generations.later.push((root.id, secret));
         }
         Ok(())

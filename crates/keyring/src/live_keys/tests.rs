@@ -128,3 +128,14 @@ fn root_key_files_from_editors_are_read_and_damaged_ones_are_refused() {
         assert!(parse(&text).is_none());
     }
 }
+
+#[test]
+fn the_root_key_of_an_abandoned_rotation_is_not_needed() {
+    let files = KeyFilesOnDisk::new();
+    let live = files.start();
+    files.distribute(&live, 2);
+    files.distribute(&live, 3);
+    files.change(&live, NodeKeys::activate_newest);
+    fs::write(files.path(), [1, 3].map(|byte| files.root(byte).text().to_vec()).concat()).unwrap();
+    assert_eq!(accepts(&files.start(), &live), [true; 3]);
+}

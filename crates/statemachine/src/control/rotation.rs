@@ -41,10 +41,11 @@ pub(super) fn change_node(
     if was_member && change.state() == NodeState::Gone && ctx.level() >= 1 {
         let mut state = ctx.meta.rotation.take().unwrap_or_default();
         state.reports.retain(|report| report.node != change.node);
-        // A retirement must finish, or the nodes would differ in which clients they accept.
-        let retirement = state.step().filter(|step| *step == RotationStep::Retire);
+        // These steps must finish, or the nodes would differ in which keys they use and accept.
+        let unfinished =
+            state.step().filter(|step| matches!(step, RotationStep::ActivateRootKey | RotationStep::Retire));
         let everything = steps(RotationScope { root_key: true, authority: true, node_certificates: true });
-        start(ctx, &mut state, retirement.into_iter().chain(everything).collect(), change.node);
+        start(ctx, &mut state, unfinished.into_iter().chain(everything).collect(), change.node);
         ctx.meta.rotation = Some(state);
     }
     Ok(done)

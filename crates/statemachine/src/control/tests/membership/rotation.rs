@@ -84,3 +84,13 @@ fn a_removal_starts_again_with_new_keys_from_level_one() {
     world.remove_node(2);
     assert_eq!(world.state.cluster.unwrap().rotation, None);
 }
+
+#[test]
+fn a_root_key_that_some_nodes_use_is_activated_everywhere_despite_a_removal() {
+    let mut world = World::with_two_nodes(1);
+    assert!(world.accepts(ROOT_KEY));
+    let at = world.rotation().step_at;
+    assert!(world.finish_step(1, at) && world.finish_step(2, at));
+    world.remove_node(2);
+    assert!(world.rotation().steps().take(2).eq([RotationStep::ActivateRootKey, RotationStep::DistributeAuthority]));
+}
