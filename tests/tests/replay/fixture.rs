@@ -1,10 +1,12 @@
 //! A daemon whose default bus has the archive `kept`, and the calls that the replay tests share.
 
 use std::ops::Range;
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bascule_api::v1::{self, PutEventsRequestEntry, Replay, ReplayState, StartReplayRequest};
+use bascule_tests::binaries::Program;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::{Outcome, command, wait};
@@ -21,6 +23,8 @@ pub struct Fixture {
     pub client: Client,
     /// Replays the whole archive under the name `again`.
     pub request: StartReplayRequest,
+    /// More environment variables for [`Fixture::cli`].
+    pub environment: Vec<(String, String)>,
 }
 
 impl Fixture {
@@ -31,14 +35,16 @@ impl Fixture {
     pub async fn with(options: &Options) -> Outcome<Self> {
         let daemon = Daemon::start(options)?;
         let client = Client::operator(&daemon).await?;
-        Ok(Self { request: archive(&client, "kept", "default").await?, daemon, client })
+        Ok(Self { request: archive(&client, "kept", "default").await?, daemon, client, environment: Vec::new() })
     }
 
     /// Runs the CLI, checks its exit code, and returns its output and errors.
     pub fn cli(&self, line: &str, code: i32) -> Outcome<String> {
-        let done = command::run(&self.daemon, &line.split(' ').collect::<Vec<_>>())?;
-        ensure!(done.code == Some(code), "{line}: {done:?}");
-        Ok(done.output + &done.errors)
+        let mut command = Command::new(Program::Command.find()?);
+        command.args(line.split(' ')).args(["--output", "table"]).envs(self.environment.clone());
+        let done = command.env("BASCULE_CONTEXT", self.daemon.context_path()).output()?;
+        ensure!(done.status.code() == Some(code), "{line}: {done:?}");
+        Ok(String::from_utf8([done.stdout, done.stderr].concat())?)
     }
 
     pub fn json(&self, line: &str) -> Outcome<Value> {

@@ -98,15 +98,15 @@ async fn finished_replays_expire() -> Outcome {
     const DAY_S: i64 = 86_400;
     let home = tempfile::tempdir()?;
     let options = Options::default().home(home.path());
-    let it = Fixture::with(&options).await?;
+    let mut it = Fixture::with(&options).await?;
     it.cli("replay start dry --archive kept --all --dry-run", 0)?;
     it.cli("replay start again --archive kept --all --wait", 0)?;
-    it.daemon.end()?;
-    let daemon = Daemon::start(&another_day::shifted(options, home.path(), DAY_S + 60)?)?;
-    let client = Client::operator(&daemon).await?;
-    let is_gone = |error: &anyhow::Error| error.to_string().contains("does not exist");
-    wait::until("expiry", LIMIT, async || Ok(describe(&client, "dry").await.err().filter(is_gone))).await?;
-    let kept = describe(&client, "again").await?;
+    let kept = describe(&it.client, "again").await?;
     assert_eq!(kept.expiration_time.zip(kept.replay_end_time).map(|(a, b)| a.seconds - b.seconds), Some(90 * DAY_S));
+    it.daemon.terminate()?;
+    let tomorrow = another_day::shifted(options, home.path(), DAY_S + 60)?;
+    (it.daemon, it.environment) = (Daemon::start(&tomorrow)?, tomorrow.environment);
+    let without_dry_run = async || Ok(Some(it.cli("replay list", 0)?).filter(|list| !list.contains("dry")));
+    assert!(wait::until("expiry", LIMIT, without_dry_run).await?.contains("again"));
     Ok(())
 }

@@ -57,11 +57,12 @@ async fn only_chosen_events_go_to_chosen_rules_and_targets() -> Outcome {
         it.client.targets("", "a", vec![target(name, &queue.arn)]).await?;
     }
     let one_event = format!("--event-id {}", ids[1]);
-    let cases: [(&str, &[&str], &[u64]); 5] = [
+    let cases: [(&str, &[&str], &[u64]); 6] = [
         ("--all --rule a", &["a", "b", "c"], &[0, 1, 2]),
         ("--all --rule a --target a", &["a"], &[0, 1, 2]),
         ("--all --rule a --target b", &["b"], &[0, 1, 2]),
         (&one_event, &["a", "b", "c", "other"], &[1]),
+        ("--from 2020-01-01T00:00:01.2Z --to 2020-01-01T00:00:01.5Z --rule other", &["other"], &[1]),
         ("--from 2021-01-01T00:00:00Z", &[], &[]),
     ];
     for (case, (flags, queues, numbers)) in cases.into_iter().enumerate() {
@@ -75,6 +76,8 @@ async fn only_chosen_events_go_to_chosen_rules_and_targets() -> Outcome {
             );
         }
     }
+    let unknown = "replay start none --archive kept --wait --event-id 11111111-1111-1111-1111-111111111111";
+    assert!(it.cli(unknown, 1)?.contains("not found or match no target: 1."));
     Ok(())
 }
 

@@ -62,7 +62,9 @@ pub(super) fn updated(
     let (state, reason) = match (old.state(), failure) {
         (ReplayState::Cancelling, _) => (ReplayState::Cancelled, String::new()),
         (_, Some(failure)) => (ReplayState::Failed, failure.to_owned()),
-        _ if groups.iter().all(ReplayProgress::is_done) => (ReplayState::Completed, omissions(&counts)),
+        _ if groups.iter().all(ReplayProgress::is_done) => {
+            (ReplayState::Completed, omissions(&counts, old.event_ids.len() as u64))
+        }
         (ReplayState::Pausing | ReplayState::Paused, _) => (ReplayState::Paused, String::new()),
         _ if groups.iter().all(|group| group.step > 0) => (ReplayState::Running, waiting),
         (state, _) => (state, waiting),
@@ -71,10 +73,14 @@ pub(super) fn updated(
     ReplayRecord { state: state.into(), reason, counts, ended_ms, ..old.clone() }
 }
 
-fn omissions(counts: &ReplayCounts) -> String {
+fn omissions(counts: &ReplayCounts, chosen_events: u64) -> String {
     let kinds = [
         ("Events that cannot be decrypted or matched, or whose target no longer exists", counts.skipped),
         ("Events that expired or were removed during the replay", counts.total.saturating_sub(counts.examined)),
+        (
+            "Event IDs that were not found or match no target",
+            chosen_events.saturating_sub(counts.replayed + counts.skipped),
+        ),
     ];
     let found = kinds.iter().filter(|(_, count)| *count > 0);
     found.map(|(what, count)| format!("{what}: {count}.")).collect::<Vec<_>>().join(" ")

@@ -44,7 +44,7 @@ pub(super) fn check_rate(rate: u32) -> Result<(), Refusal> {
     check_limit("RateLimitPerSecond", rate, RATE_LIMIT_PER_SECOND)
 }
 
-/// Returns the window, truncated to seconds like the times of events.
+/// Returns the window. Its start is truncated to seconds like the times of events, so that no event in it is missed.
 fn window(request: &StartReplayRequest) -> Result<[u64; 2], Refusal> {
     let mut window = [0, u64::MAX];
     let given = [("EventStartTime", request.event_start_time), ("EventEndTime", request.event_end_time)];
@@ -52,13 +52,13 @@ fn window(request: &StartReplayRequest) -> Result<[u64; 2], Refusal> {
         let Some(time) = time else { continue };
         let valid = (time.seconds < TIME_LIMIT_SECONDS).then(|| millis(&time)).flatten();
         let invalid = || errors::field(field, "it must be in the years 1970 to 9999", &time.seconds.to_string());
-        *bound = valid.ok_or_else(invalid)?.0 / 1_000 * 1_000;
+        *bound = valid.ok_or_else(invalid)?.0;
     }
     if window[0] >= window[1] {
         let end = Millis(window[1]).rfc3339_seconds();
         return Err(errors::field("EventEndTime", "EventStartTime must be before EventEndTime.", &end));
     }
-    Ok(window)
+    Ok([window[0] / 1_000 * 1_000, window[1]])
 }
 
 pub(super) fn check(_: &Authorized, request: StartReplayRequest) -> Result<StartInput, Refusal> {
