@@ -44,7 +44,7 @@ async fn an_archive_is_read_through_any_node_while_each_node_is_down_in_turn() -
         let client = nodes.client(others[0]).await?;
         let totals = until("the totals", FORM_LIMIT, async || Ok(client.archive_totals("kept").await.ok())).await?;
         assert_eq!(totals, (put.len() as u64, events.iter().map(|it| it.event.len() as u64).sum::<u64>()));
-        nodes.start(down)?;
+        nodes.node_mut(down)?.start_again()?;
         nodes.whole(FORM_LIMIT).await?;
     }
     nodes.end()

@@ -363,7 +363,11 @@ impl ApiService {
             references.push(key);
         }
         let limit = K::limit(&cluster.quotas);
-        let put = PutResource { references, limit, ..command(K::KIND, &change.name, resource, old) };
+        let mut put = PutResource { references, limit, ..command(K::KIND, &change.name, resource, old) };
+        // Only the update itself tells an empty policy, which removes the old one, from an absent one.
+        if change.fields.is_set("policy") {
+            put.policy = resource.text("policy");
+        }
         let put = Kind::PutResource(put);
         let seen = old.map_or(0, |old| old.changed_at);
         let write_options = WriteOptions { if_changed_at: seen, ..change.write_options.clone() };
