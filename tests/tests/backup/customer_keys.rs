@@ -31,7 +31,7 @@ fn has_state(daemon: &Daemon, key: &str, state: &str) -> Outcome<bool> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn destroyed_keys_stay_destroyed_and_scheduled_deletions_are_cancelled() -> Outcome {
-    let original = Daemon::start(&Options::default())?;
+    let original = Daemon::start(&Options::default().set("node.groups=2"))?;
     let cli = |line: &str| run_json(&original, &line.split(' ').collect::<Vec<_>>());
     cli("encryption-key create used")?;
     cli("encryption-key create scheduled")?;

@@ -19,7 +19,7 @@ use super::{PATTERN, event};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pending_deliveries_continue_after_restore_but_not_in_verify() -> Outcome {
-    let mut original = Daemon::start(&Options::default())?;
+    let mut original = Daemon::start(&Options::default().set("node.groups=2"))?;
     let (client, receiver) = (Client::operator(&original).await?, Receiver::start(&original)?);
     receiver.behave("/hook", "/status/503")?;
     client.webhook("hook", PATTERN, &receiver.url("/hook")).await?;

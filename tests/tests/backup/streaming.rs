@@ -45,7 +45,7 @@ async fn failure(mut parts: Streaming<CreateBackupResponse>) -> Outcome<Status> 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_download_blocks_only_other_backups_and_ends_with_its_right() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::default().set("node.groups=2"))?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
     let messages = fill(operator, if is_long() { 500 } else { 12 }).await?;

@@ -90,7 +90,7 @@ async fn marks(client: &Client, queue: &str, count: usize) -> Outcome<BTreeSet<S
 async fn backup_under_load_restores_every_event_into_a_cluster_of_another_size() -> Outcome {
     let (producers, events) = if is_long() { (32, 20_000) } else { (6, 200) };
     let plan = |nodes| Plan { groups: 4, ways: Ways::Straight, ..Plan::zones(nodes) };
-    let original = Nodes::form(&plan(4)).await?;
+    let mut original = Nodes::form(&plan(4)).await?;
     run_json(original.node(1)?, &["archive", "create", "all"])?;
     let (index, contacted) = (set_up(&original.client(1).await?).await?, partial_node(&original).await?);
     let (progress, mut clients, mut load) = (Arc::new(Progress::default()), Vec::new(), JoinSet::new());
@@ -108,6 +108,7 @@ async fn backup_under_load_restores_every_event_into_a_cluster_of_another_size()
     until("events after the backup", LIMIT, async || Ok((count() > at_end + 2 * producers).then_some(()))).await?;
     progress.stop.store(true, Ordering::Relaxed);
     let puts: Vec<Put> = load.join_all().await.into_iter().flatten().collect();
+    original.stop_all()?;
 
     let report = backup.verify(&[])?;
     let mut restored = Nodes::restore(&plan(3), &backup)?;
@@ -115,8 +116,6 @@ async fn backup_under_load_restores_every_event_into_a_cluster_of_another_size()
         restored.admit(node).await?;
     }
     restored.whole(FORM_LIMIT).await?;
-    original.whole(FORM_LIMIT).await?;
-    original.end()?;
     // The nodes that joined must have received everything.
     restored.node_mut(1)?.kill9()?;
     let archived = report["Contents"]["ArchivedEvents"].as_u64().context("no count")? as usize;

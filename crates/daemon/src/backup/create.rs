@@ -2,9 +2,11 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
+use std::time::Duration;
 
 use opentelemetry::metrics::{Gauge, Meter};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::time::timeout;
 
 use bascule_api::admin::v1::{Backup, CreateBackupResponse};
 use bascule_api::reasons::Reason;
@@ -22,6 +24,9 @@ use crate::backup::file::BackupWriter;
 use crate::bootstrap::Bootstrap;
 use crate::data_dir::NodeIdentity;
 use crate::system::Env;
+
+/// How long a backup waits for the previous one, which may just have been cancelled.
+const SLOT_WAIT: Duration = Duration::from_secs(3);
 
 /// Creates this node's backups, one at a time.
 #[derive(Clone)]
@@ -54,7 +59,8 @@ impl BackupService {
 
     async fn begin(&self, level: u32) -> Result<Box<dyn RunningBackup>, Refusal> {
         let busy = "this node is already creating a backup; wait until that one has finished";
-        let slot = Arc::clone(&self.slot).try_acquire_owned().map_err(|_| Refusal::new(Reason::Overloaded, busy))?;
+        let slot = timeout(SLOT_WAIT, Arc::clone(&self.slot).acquire_owned()).await;
+        let slot = slot.map_err(|_| Refusal::new(Reason::Overloaded, busy))?.map_err(internal)?;
         let (began, mut random) = (self.env.clock.wall(), [0; 8]);
         self.env.entropy.fill(&mut random).map_err(internal)?;
         let snapshot =
