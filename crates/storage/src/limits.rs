@@ -25,9 +25,9 @@ pub const SEGMENT_GROWTH_BYTES: usize = 1024 * 1024;
 pub const SEGMENT_COPY_BYTES: usize = 512 * 1024;
 /// The oldest segment is removed once its remaining entries take at most one in this many of its bytes.
 pub const SEGMENT_SPARSE_PART: usize = 32;
-/// By how many segments the log may exceed twice the size of its entries.
+/// By how many segments the log may exceed three times the size of its entries.
 pub const SEGMENT_SLACK_COUNT: usize = 4;
-/// Maximum number of removed segments kept for reuse. Under even load, all groups purge at about the same time.
+/// Maximum number of removed segments kept for reuse. Many groups can purge at about the same time.
 pub const SEGMENT_SPARE_FILES: usize = 48;
 /// Maximum number of segment files kept open.
 pub const SEGMENT_OPEN_FILES: usize = 64;

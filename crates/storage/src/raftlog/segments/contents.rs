@@ -99,12 +99,14 @@ impl Contents {
     }
 
     /// Returns the oldest segment if removing it is worth copying its remaining entries: either they are few, or the
-    /// log is more than twice as large as its entries.
+    /// log is much larger than its entries.
     pub fn segment_to_remove(&self, segment_bytes: usize, is_space_low: bool) -> Option<u64> {
         let (oldest, size) = *self.complete.front()?;
-        let slack = if is_space_low { 0 } else { SEGMENT_SLACK_COUNT * segment_bytes };
+        // Groups that purge in turn leave half of the log unused, and their oldest entries are about to be purged.
+        let needed = self.entries.bytes();
+        let limit = if is_space_low { 2 * needed } else { 3 * needed + SEGMENT_SLACK_COUNT * segment_bytes };
         let is_sparse = self.entries.bytes_in(oldest) <= size / SEGMENT_SPARSE_PART;
-        (is_sparse || self.complete_bytes > 2 * self.entries.bytes() + slack).then_some(oldest)
+        (is_sparse || self.complete_bytes > limit).then_some(oldest)
     }
 
     /// Records that the oldest segment was removed.

@@ -246,7 +246,7 @@ fn quiet_group_does_not_keep_old_segments_and_files_are_reused() {
         let quiet = all(&disk);
         for index in 0..1_000 {
             commit(&disk, vec![entry(2, index, 1_000), purge(2, index / 20 * 20)]);
-            assert!(folder.list().unwrap().len() < 25, "{:?}", folder.list());
+            assert!(folder.list().unwrap().len() < 35, "{:?}", folder.list());
         }
         disk.set_space_low(true);
         commit(&disk, vec![purge(2, 1_000)]);
