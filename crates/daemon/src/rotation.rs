@@ -106,7 +106,11 @@ impl RotationWorker {
         if state.step_at == 0 || !view.members.may_be_member(node) {
             return false;
         }
-        self.candidate.take_if(|(candidate, _)| candidate.step_at != state.step_at);
+        let outdated = self.candidate.take_if(|(candidate, _)| candidate.step_at != state.step_at);
+        if let Some((unused, _)) = outdated.filter(|(candidate, _)| !state.transfer_files.contains(&candidate.file)) {
+            // Another leader's key was chosen. This one protects nothing, so a failure to erase it does no harm.
+            let _ = self.transfer.destroy(&unused.file).await;
+        }
         let stored = state.report_of(node.0);
         let finished = self.report.finished_step_at.max(stored.map_or(0, |report| report.finished_step_at));
         let mut report =

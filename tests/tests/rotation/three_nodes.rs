@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use bascule_model::id::ClusterId;
@@ -13,7 +13,7 @@ use bascule_pki::secret::PrivateKey;
 use bascule_tests::chance::SystemAmbient;
 use bascule_tests::client::Client;
 use bascule_tests::load::Load;
-use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
+use bascule_tests::nodes::{Nodes, Plan, Ways};
 use bascule_tests::wait::WAIT_TIMEOUT;
 use bascule_tests::{Outcome, command};
 use tokio::net::TcpStream;
@@ -22,8 +22,20 @@ use super::commands::{awaits_only, read, rotation, status_when};
 
 const CLUSTER_FILES: [&str; 3] = ["root.key", "pki/authority.key", "pki/authority.pem"];
 
-async fn three_of(planned: u32) -> Outcome<Nodes> {
-    Nodes::begin(&Plan { ways: Ways::Straight, groups: 3, ..Plan::zones(planned) }, 3).await
+/// Starts three nodes and plans a fourth. Long timeouts keep a busy machine from causing elections, which fail puts.
+async fn three_nodes() -> Outcome<Nodes> {
+    let plan = Plan { ways: Ways::Straight, groups: 2, ..Plan::zones(4) };
+    let plan = plan.set("raft.heartbeat_ms=500").set("raft.election_min_ms=2000").set("raft.election_max_ms=3000");
+    Nodes::begin(&plan, 3).await
+}
+
+fn is_long() -> bool {
+    std::env::var_os("BASCULE_LONG").is_some()
+}
+
+/// The pause between two puts of one producer.
+fn pause() -> Duration {
+    Duration::from_millis(if is_long() { 10 } else { 250 })
 }
 
 fn ensure_same_keys(nodes: &Nodes, others: &[u64]) -> Outcome {
@@ -46,9 +58,9 @@ async fn is_peer(nodes: &Nodes, (chain, key): &(String, String), authorities: St
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_put_fails_during_a_rotation_and_an_earlier_token_joins_after_it() -> Outcome {
-    let mut nodes = three_of(4).await?;
+    let mut nodes = three_nodes().await?;
     let (token, old_client) = (nodes.token("").await?, nodes.context(2)?);
-    let load = Load::start(&nodes, nodes.contexts()?).await?;
+    let load = Load::paced(&nodes, nodes.contexts()?, pause()).await?;
     load.await_progress("before the rotation").await?;
     let old = CLUSTER_FILES.map(|name| nodes.node(1).and_then(|node| read(node, name)).ok());
     let began = Instant::now();
@@ -73,8 +85,8 @@ async fn no_put_fails_during_a_rotation_and_an_earlier_token_joins_after_it() ->
 /// With `BASCULE_LONG=1`, all nodes are killed in every step; otherwise once.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rotation_waits_for_a_node_that_is_down_and_survives_a_join_and_crashes() -> Outcome {
-    let mut nodes = three_of(4).await?;
-    let load = Load::start(&nodes, nodes.contexts()?).await?;
+    let mut nodes = three_nodes().await?;
+    let load = Load::paced(&nodes, nodes.contexts()?, pause()).await?;
     let operator = nodes.context(1)?;
     nodes.node_mut(3)?.kill9()?;
     nodes.leader(0, &[1, 2]).await?;
@@ -84,7 +96,7 @@ async fn a_rotation_waits_for_a_node_that_is_down_and_survives_a_join_and_crashe
     nodes.admit(4).await?;
     nodes.node_mut(3)?.start_again()?;
 
-    let crash_at = if std::env::var_os("BASCULE_LONG").is_some() { 1..=7 } else { 4..=4 };
+    let crash_at = if is_long() { 1..=7 } else { 4..=4 };
     for left in crash_at.rev() {
         let client = Client::connect(&operator).await?;
         let status = status_when(&client, "the step begins", |status| status.remaining_steps.len() <= left).await?;
@@ -101,9 +113,8 @@ async fn a_rotation_waits_for_a_node_that_is_down_and_survives_a_join_and_crashe
 
 #[tokio::test(flavor = "multi_thread")]
 async fn files_from_before_a_removal_neither_pass_as_a_peer_nor_open_the_data() -> Outcome {
-    let mut nodes = three_of(4).await?;
+    let mut nodes = three_nodes().await?;
     nodes.admit(4).await?;
-    nodes.whole(FORM_LIMIT).await?;
     // The old CA's key could issue such a certificate for any member.
     let member = (read(nodes.node(2)?, "pki/node.pem")?, read(nodes.node(2)?, "pki/node.key")?);
     let old_bundle = read(nodes.node(4)?, "pki/authority.pem")?;
