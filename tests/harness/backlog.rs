@@ -1,4 +1,4 @@
-//! Builds a backlog for a failing target on one node, restarts the node, delivers the backlog, and measures each step.
+//! Builds a backlog for a denied target on one node, restarts the node, delivers the backlog, and measures each step.
 
 use std::fmt;
 use std::path::Path;
@@ -11,15 +11,16 @@ use tokio::task::JoinSet;
 use crate::Outcome;
 use crate::client::{Client, entry, target};
 use crate::daemon::{Daemon, Options};
-use crate::receiver::Receiver;
 
 const CALLERS: u64 = 20;
 const BATCH_EVENTS: u64 = 10;
 /// Makes an event with its envelope about 1 KiB long.
 const FILLER_BYTES: usize = 800;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
-/// How long delivery may make no progress. It exceeds the longest pause of a circuit breaker.
+/// How long delivery may make no progress.
 const STALL_LIMIT: Duration = Duration::from_secs(120);
+const TRUST: &str = r#"{"Version":"2012-10-17","Statement":[
+    {"Effect":"Allow","Principal":{"Service":"events.amazonaws.com"},"Action":"sts:AssumeRole"}]}"#;
 const MIB: f64 = 1_048_576.0;
 
 /// The measurements of one run. Memory is sampled five times a second.
@@ -82,10 +83,9 @@ impl BacklogFigures {
         Ok(())
     }
 
-    /// Points the target at a log group, and waits until every event is delivered.
+    /// Removes the target's role, which allows delivery, and waits until every event is delivered.
     async fn deliver(&mut self, daemon: &Daemon, client: &Client) -> Outcome {
-        let log = target("backlog", "arn:aws:logs:us-east-1:000000000000:log-group:backlog");
-        client.targets("", "backlog", vec![Target { input_path: Some("$.id".to_owned()), ..log }]).await?;
+        put_target(client, String::new()).await?;
         let (began, mut progress) = (Instant::now(), (0, Instant::now()));
         loop {
             for _ in 0..10 {
@@ -103,6 +103,12 @@ impl BacklogFigures {
             ensure!(progress.1.elapsed() < STALL_LIMIT, "delivery makes no progress: {counts:?}");
         }
     }
+}
+
+async fn put_target(client: &Client, role_arn: String) -> Outcome {
+    let log = target("backlog", "arn:aws:logs:us-east-1:000000000000:log-group:backlog");
+    let log = Target { role_arn, input_path: Some("$.id".to_owned()), ..log };
+    client.targets("", "backlog", vec![log]).await.map(drop)
 }
 
 /// Connects, and asks every shard group for its part of the backlog.
@@ -126,9 +132,9 @@ pub async fn run(folder: &Path, events: u64, row_memory_mib: u32) -> Outcome<Bac
         .set(&format!("storage.row_memory_mib={row_memory_mib}"))
         .set(&format!("delivery.log_folder={}", folder.join("delivered").display()));
     let mut daemon = Daemon::start(&options)?;
-    let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
-    client.webhook("backlog", r#"{"source":["backlog"]}"#, &receiver.url("/status/503/backlog")).await?;
+    client.rule("", "backlog", r#"{"source":["backlog"]}"#).await?;
+    put_target(&client, client.role("without-permissions", TRUST, "").await?).await?;
     let events = events.next_multiple_of(CALLERS * BATCH_EVENTS);
     let mut figures = BacklogFigures { events, ..BacklogFigures::default() };
     figures.fill(&daemon, &client).await?;

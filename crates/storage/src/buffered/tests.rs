@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::families::Family;
+use crate::files::manifest;
 use node::{GROUP, TestNode, applied, key, meta};
 
 const MIB: usize = 1024 * 1024;
@@ -142,4 +143,32 @@ fn deleted_archive_rows_free_their_space_without_further_writes() {
         });
         assert!(reached, "{} bytes are on disk", bytes());
     }
+}
+
+#[test]
+fn torn_flush_of_both_families_is_undone_as_a_whole() {
+    let node = TestNode::new(MIB);
+    let folder = node.disk.database.db.path();
+    let path = manifest::read(folder).unwrap().unwrap().path;
+    let archived = |n| key(Table::ArchiveEvents, &[1, 1, n]);
+    let starts = [1, 2].map(|n| {
+        node.tables.commit(GROUP, Batch { changes: vec![(archived(n), Some(Bytes::new()))] }, applied(n)).unwrap();
+        node.tables.write_all().unwrap();
+        let start = std::fs::read(&path).unwrap().len();
+        node.tables.flush(GROUP).unwrap();
+        start
+    });
+    let whole = std::fs::read(&path).unwrap();
+    let [earlier, last] = starts.map(|start| {
+        let mut torn = whole.clone();
+        torn[start..start + 16].fill(0);
+        std::fs::write(&path, torn).unwrap();
+        manifest::read(folder)
+    });
+    assert!(earlier.is_err());
+    assert_eq!(last.unwrap().unwrap().damage.unwrap().position, starts[1] as u64);
+    std::fs::write(&path, &whole[..whole.len() - 1]).unwrap();
+    let node = node.crash();
+    assert_eq!(node.tables.applied(GROUP), Ok(applied(1)));
+    assert_eq!([1, 2].map(|n| node.tables.view(GROUP).unwrap().get(&archived(n)).unwrap().is_some()), [true, false]);
 }

@@ -1,7 +1,7 @@
 //! Reads a RocksDB manifest to check its integrity and find which log files are still needed.
 //!
-//! RocksDB syncs each manifest record before writing the next. A damaged last record may therefore be just a torn
-//! write. Damage to any earlier record affects synced data and cannot be repaired.
+//! RocksDB syncs each manifest record, or each atomic group of records, before writing the next. Damage in the last one
+//! may therefore be just a torn write. Any earlier damage affects synced data and cannot be repaired.
 
 use std::fs::{self, File};
 use std::io;
@@ -23,6 +23,8 @@ const PREVIOUS_LOG_NUMBER: u64 = 9;
 const LEAST_LOG_NUMBER: u64 = 10;
 const GREATEST_COLUMN_FAMILY: u64 = 203;
 const DATABASE_ID: u64 = (1 << 13) + 1;
+/// The encoded tag of the last field in each record of an atomic group, which counts the records that follow.
+const IN_ATOMIC_GROUP: [u8; 2] = [0xac, 0x02];
 
 /// The values read from a manifest.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -33,7 +35,7 @@ pub struct RocksManifest {
     pub log_number: u64,
     /// The last sequence number stored in an SST file.
     pub last_sequence: u64,
-    /// The damage in the last record, if any.
+    /// The damage in the last record or atomic group, if any.
     pub damage: Option<RecordDamage>,
 }
 
@@ -75,7 +77,7 @@ pub fn read(folder: &Path) -> Result<Option<RocksManifest>, Error> {
             // Leave unknown record types to RocksDB.
             NextRecord::Unknown => return Ok(Some(manifest)),
             NextRecord::Damaged(damage) => {
-                if records == 0 || frames.resume().map_err(failed(&manifest.path))? {
+                if records == 0 || !is_last_write(&mut frames).map_err(failed(&manifest.path))? {
                     return Err(FileOffset { file: manifest.path, position: damage.position }.damaged(damage.why));
                 }
                 manifest.damage = Some(damage);
@@ -83,6 +85,31 @@ pub fn read(folder: &Path) -> Result<Option<RocksManifest>, Error> {
             }
         }
     }
+}
+
+/// Returns whether the intact records after a damaged one, if any, all belong to one atomic group.
+fn is_last_write(frames: &mut RecordReader<File>) -> io::Result<bool> {
+    let mut remaining = u64::MAX;
+    while frames.resume()? {
+        loop {
+            match frames.record()? {
+                NextRecord::Record { start, .. } => match remaining_in_group(&start) {
+                    Some(fewer) if fewer < remaining => remaining = fewer,
+                    _ => return Ok(false),
+                },
+                NextRecord::End => return Ok(true),
+                NextRecord::Damaged(_) if remaining > 0 => break,
+                NextRecord::Damaged(_) | NextRecord::Unknown => return Ok(false),
+            }
+        }
+    }
+    Ok(true)
+}
+
+fn remaining_in_group(record: &[u8]) -> Option<u64> {
+    let tag = record.windows(IN_ATOMIC_GROUP.len()).rposition(|bytes| bytes == IN_ATOMIC_GROUP)?;
+    let (remaining, rest) = varint(&record[tag + IN_ATOMIC_GROUP.len()..])?;
+    rest.is_empty().then_some(remaining)
 }
 
 /// Extracts the log and sequence numbers from a record. They precede all fields that this parser cannot skip.
