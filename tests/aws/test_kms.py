@@ -167,7 +167,7 @@ def test_a_queue_uses_its_key(sqs, kms, key):
 
     assert read() == attributes
     with refused("QueueAlreadyExists", "KmsMasterKeyId"):
-        sqs.create_queue(QueueName=name, Attributes={"KmsMasterKeyId": ""})
+        sqs.create_queue(QueueName=name, Attributes={"KmsMasterKeyId": kms.create_key()["KeyMetadata"]["Arn"]})
     for invalid in ({"KmsMasterKeyId": "absent"}, attributes | {"SqsManagedSseEnabled": "true"}):
         with refused("InvalidAttributeValue", "KmsMasterKeyId"):
             sqs.set_queue_attributes(QueueUrl=url, Attributes=invalid)

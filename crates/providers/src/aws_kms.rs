@@ -94,7 +94,9 @@ impl Backend for AwsKms {
                 return Err(failure("DescribeKey", &output));
             }
             if status == 200 && output.text("/KeyMetadata/KeyState")? != "PendingDeletion" {
-                self.call("ScheduleKeyDeletion", json!({ "KeyId": key, "PendingWindowInDays": PENDING_WINDOW_DAYS }))
+                // Some compatible servers accept no ARN here.
+                let id = output.text("/KeyMetadata/KeyId")?;
+                self.call("ScheduleKeyDeletion", json!({ "KeyId": id, "PendingWindowInDays": PENDING_WINDOW_DAYS }))
                     .await?;
             }
             Ok(Destruction::Done)

@@ -46,7 +46,7 @@ async fn kill_node_3(nodes: &mut Nodes) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn local_keys_reach_every_node_and_stay_destroyed() -> Outcome {
-    let mut nodes = Nodes::first(&Plan { groups: 1, ..Plan::zones(3) })?;
+    let mut nodes = Nodes::first(&Plan { groups: 2, ..Plan::zones(3) })?;
     encrypted_bus(nodes.node(1)?, "k", "local", 300).await?;
     nodes.client(1).await?.put_one(event("k")).await?;
     for number in [2, 3] {
@@ -101,7 +101,7 @@ fn start_from_copy(nodes: &mut Nodes, copies: &Path) -> Outcome {
 async fn destroy_with_one_node_down(kind: Kind) -> Outcome {
     let Some(peer) = Peer::start(kind, "destruction").await? else { return Ok(()) };
     let environment = vec![(SOFTHSM_CONF.to_owned(), peer.path("softhsm.conf"))];
-    let mut nodes = Nodes::form(&Plan { groups: 1, environment, ..Plan::zones(3).set(&peer.setting()) }).await?;
+    let mut nodes = Nodes::form(&Plan { groups: 2, environment, ..Plan::zones(3).set(&peer.setting()) }).await?;
     encrypted_bus(nodes.node(1)?, "k", NAME, 300).await?;
     nodes.client(1).await?.put_one(event("k")).await?;
     cli(nodes.node(2)?, "encryption-key rotate k")?;

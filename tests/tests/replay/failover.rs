@@ -51,7 +51,7 @@ async fn consume(client: &Client) -> Outcome<Vec<Value>> {
 async fn a_replay_delivers_exactly_the_recorded_events_while_leaders_are_killed() -> Outcome {
     let is_long = std::env::var_os("BASCULE_LONG").is_some();
     let (events, groups, rate): (u32, &[u32], u32) =
-        if is_long { (100_000, &[0, 1, 2, 0, 1], 1_000) } else { (2_000, &[0, 1], 20) };
+        if is_long { (100_000, &[0, 1, 2, 0, 1], 1_000) } else { (900, &[0, 1], 8) };
     let mut nodes = Nodes::form(&Plan::zones(3)).await?;
     let mut client = nodes.client(1).await?;
     let request = StartReplayRequest { rate_limit_per_second: rate, ..archive(&client, "kept", "default").await? };

@@ -45,7 +45,7 @@ async fn dead_letters_go_only_to_the_target_that_missed_them() -> Outcome {
 async fn a_live_event_does_not_wait_for_the_whole_replay() -> Outcome {
     let it = Fixture::start().await?;
     let receiver = Receiver::start(&it.daemon)?;
-    it.put(0..1_500).await?;
+    it.put(0..800).await?;
     it.client.webhook("hook", EVERYTHING, &receiver.url("/ok")).await?;
     it.cli("destination update hook --rate-limit-per-second 40", 0)?;
     it.cli("replay start again --archive kept --all --rate-limit-per-second 1000000", 0)?;

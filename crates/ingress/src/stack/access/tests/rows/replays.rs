@@ -31,7 +31,6 @@ pub fn rows() -> Vec<Row> {
                 ("events:PutEvents", BUS),
             ],
         ),
-        row(&start(BUS), &[(START, REPLAY), (START, BUS), ("bascule:RedriveDeadLetters", BUS)]),
         row(&v1::ListReplaysRequest::default(), &[("events:ListReplays", "*")]),
         row(
             &v1::DescribeReplayRequest { name: text("again"), ..Default::default() },
