@@ -112,7 +112,7 @@ def create_everything(emulator, keys):
     sqs.create_queue(QueueName="b-orders", Attributes={"RedrivePolicy": redrive})
     assert not sqs.receive_message(QueueUrl=dead).get("Messages")
     sqs.send_message(QueueUrl=dead, MessageBody="left over")
-    events.create_event_bus(Name="shop")
+    events.create_archive(ArchiveName="kept", EventSourceArn=events.create_event_bus(Name="shop")["EventBusArn"])
     for bus in ("default", "shop"):
         events.put_rule(Name="all", EventBusName=bus, EventPattern='{"source":["a"]}')
         events.put_targets(Rule="all", EventBusName=bus, Targets=[{"Id": "queue", "Arn": queue}])

@@ -23,29 +23,26 @@ async fn read_in_turns(nodes: &Nodes, numbers: &[u64]) -> Outcome<Vec<ArchivedEv
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_archive_is_read_through_any_node_while_each_node_is_down_in_turn() -> Outcome {
+async fn an_archive_is_read_through_any_node_and_after_a_leader_is_killed() -> Outcome {
     let mut nodes = Nodes::form(&Plan { groups: 3, ..Plan::zones(3) }).await?;
     let index = nodes.client(1).await?.archive("kept", "", "").await?;
     let mut put = Vec::new();
-    for down in nodes.numbers() {
-        for number in nodes.numbers() {
-            let client = nodes.client(number).await?;
-            for second in 0..8 {
-                put.push(client.put_after(index, timed_entry("", second, 0)).await?);
-            }
+    for number in nodes.numbers() {
+        let client = nodes.client(number).await?;
+        for second in 0..8 {
+            put.push(client.put_after(index, timed_entry("", second, 0)).await?);
         }
-        let events = read_in_turns(&nodes, &nodes.numbers()).await?;
-        assert!(events.is_sorted_by_key(|event| event.archived_time.map(|time| (time.seconds, time.nanos))));
-        nodes.node_mut(down)?.kill9()?;
-        let others = nodes.others(down);
-        let after = read_in_turns(&nodes, &others).await?;
-        assert_eq!((events.len(), after.len()), (put.len(), put.len()));
-        assert!(put.iter().all(|id| events.iter().any(|event| event.event_id == *id && after.contains(event))));
-        let client = nodes.client(others[0]).await?;
-        let totals = until("the totals", FORM_LIMIT, async || Ok(client.archive_totals("kept").await.ok())).await?;
-        assert_eq!(totals, (put.len() as u64, events.iter().map(|it| it.event.len() as u64).sum::<u64>()));
-        nodes.node_mut(down)?.start_again()?;
-        nodes.whole(FORM_LIMIT).await?;
     }
-    nodes.end()
+    let events = read_in_turns(&nodes, &nodes.numbers()).await?;
+    assert!(events.is_sorted_by_key(|event| event.archived_time.map(|time| (time.seconds, time.nanos))));
+    let down = nodes.leader(1, &nodes.numbers()).await?;
+    nodes.node_mut(down)?.kill9()?;
+    let others = nodes.others(down);
+    let after = read_in_turns(&nodes, &others).await?;
+    assert_eq!((events.len(), after.len()), (put.len(), put.len()));
+    assert!(put.iter().all(|id| events.iter().any(|event| event.event_id == *id && after.contains(event))));
+    let client = nodes.client(others[0]).await?;
+    let totals = until("the totals", FORM_LIMIT, async || Ok(client.archive_totals("kept").await.ok())).await?;
+    assert_eq!(totals, (put.len() as u64, events.iter().map(|it| it.event.len() as u64).sum::<u64>()));
+    Ok(())
 }

@@ -154,6 +154,7 @@ fn new_features_wait(nodes: &Nodes, number: u64, queue: &str) -> Outcome {
         &["queue", "create", "delayed", "--delay", "1"],
         &["queue", "create", "tagged", "--tag", "a=b"],
         &["user", "create", "bounded", "--boundary", "arn:aws:iam::aws:policy/AmazonSQSFullAccess"],
+        &["archive", "create", "early"],
         &["dead-letter", "redrive", "--all"],
         &["backup", "create", &nodes.home().join("early.backup").to_string_lossy()],
         &["cluster", "rotation", "start", "root-key"],

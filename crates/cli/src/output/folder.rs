@@ -103,7 +103,10 @@ pub fn exported(setup: &Setup, paths: &[PathBuf]) -> CommandOutput {
         setup.connections.len()
     );
     for kind in crate::verbs::RESOURCE_TYPES {
-        text += &format!(", {}: {}", kind.plural, setup.generic.of(kind).count());
+        let count = setup.generic.of(kind).count();
+        if count > 0 || !kind.is_optional {
+            text += &format!(", {}: {count}", kind.plural);
+        }
     }
     let files: Vec<String> = paths.iter().map(|path| path.to_string_lossy().into_owned()).collect();
     let mut parts = vec![OutputBlock::Line(text)];

@@ -23,6 +23,7 @@ use bascule_api::iam::v1::users_server::UsersServer;
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::api_destinations_server::{ApiDestinations, ApiDestinationsServer};
+use bascule_api::v1::archives_server::ArchivesServer;
 use bascule_api::v1::connections_server::{Connections, ConnectionsServer};
 use bascule_api::v1::encryption_keys_server::EncryptionKeysServer;
 use bascule_api::v1::event_buses_server::{EventBuses, EventBusesServer};
@@ -56,6 +57,7 @@ pub fn served(mut server: Server, fake: &MockCluster) -> Router {
         .add_service(EventBusesServer::new(fake.clone()))
         .add_service(RulesServer::new(fake.clone()))
         .add_service(TargetsServer::new(fake.clone()))
+        .add_service(ArchivesServer::new(fake.clone()))
         .add_service(ApiDestinationsServer::new(fake.clone()))
         .add_service(ConnectionsServer::new(fake.clone()))
         .add_service(QueuesServer::new(fake.clone()))
@@ -98,6 +100,7 @@ macro_rules! with {
     ($tell:ident $($field:ident: $value:expr),*) => { Ok($tell { $($field: $value,)* ..Default::default() }) };
 }
 
+mod archives;
 mod encryption_keys;
 mod iam;
 mod nodes;

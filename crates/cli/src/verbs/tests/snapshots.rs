@@ -19,7 +19,7 @@ mod iam;
 mod nodes;
 
 /// For each command, a successful invocation and its most likely mistake.
-const LINES: [(&str, &str); 55] = [
+const LINES: [(&str, &str); 61] = [
     ("bus create orders --description d", "bus create"),
     ("bus list", "bus list orders"),
     ("bus describe orders", "bus describe hidden"),
@@ -51,6 +51,12 @@ const LINES: [(&str, &str); 55] = [
     ("connection update c --description d", "connection update c"),
     ("connection deauthorize c", "connection deauthorize"),
     ("connection delete c", "connection delete gone"),
+    ("archive create a --retention-days 7", "archive create"),
+    ("archive list --bus orders", "archive list a"),
+    ("archive describe a", "archive describe"),
+    ("archive update a --retention-days 9", "archive update a"),
+    ("archive delete a", "archive delete gone"),
+    ("archive read a --from 2026-11-23", "archive read a --from yesterday"),
     ("tag list arn:r", "tag list gone"),
     ("tag set arn:r --tag a=b", "tag set arn:r --tag a"),
     ("tag remove arn:r --key a", "tag remove arn:r"),
