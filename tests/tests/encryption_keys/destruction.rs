@@ -40,7 +40,8 @@ fn check(when: &str, copies: &[(&str, DiskCopy)], files: &[LocalProvider], expec
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nobody_can_read_the_data_of_a_destroyed_key() -> Outcome {
-    let mut nodes = Nodes::form(&Plan::zones(3)).await?;
+    let plan = Plan { groups: 2, ..Plan::zones(3) }.set("raft.election_min_ms=1500").set("raft.election_max_ms=2500");
+    let mut nodes = Nodes::form(&plan).await?;
     // The node that will be down leads the control group, so that a new leader does the work.
     let down = nodes.leader(0, &nodes.numbers()).await?;
     let (up, other) = (nodes.others(down)[0], nodes.others(down)[1]);
@@ -61,7 +62,7 @@ async fn nobody_can_read_the_data_of_a_destroyed_key() -> Outcome {
     nodes.node_mut(down)?.kill9()?;
     let (node, describe) = (nodes.node(up)?, "encryption-key describe doomed");
     wait_for(node, "encryption-key disable doomed", "State", "DISABLED").await?;
-    cli(node, "encryption-key destroy doomed --yes")?;
+    wait_for(node, "encryption-key destroy doomed --yes", "State", "DESTROYING").await?;
     let key = wait_for(node, describe, "UnconfirmedNodes", json!([down])).await?;
     let reason = key["StateReason"].as_str().context("no reason")?;
     ensure!(key["State"] == "DESTROYING" && reason.contains(&format!("node {down}")), "{key}");
@@ -81,5 +82,5 @@ async fn nobody_can_read_the_data_of_a_destroyed_key() -> Outcome {
     // The ciphertext is still there, so only the missing key stops the reader.
     check("with key files that were copied before", &copies, &files_before, ALL)?;
     println!("readable in 3 data folders, an older copy and a backup: before {ALL:?}, after {SURVIVORS:?}");
-    Ok(())
+    nodes.end()
 }

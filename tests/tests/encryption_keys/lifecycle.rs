@@ -2,17 +2,17 @@
 
 use anyhow::ensure;
 use bascule_tests::client::Client;
-use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::daemon::Daemon;
 use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use bascule_tests::{Outcome, another_day};
 use serde_json::json;
 
 use super::reader::{DiskCopy, key_files};
-use super::setup::{arn, cli, destroy, event, refused, route, wait_for};
+use super::setup::{arn, cli, destroy, event, refused, route, small, wait_for};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_goes_through_its_states() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&small())?;
     for (verb, state, not_allowed, why) in [
         ("create", "ENABLED", "destroy --yes", "encryption key `k` is enabled: disable it first"),
         ("rotate", "ENABLED", "cancel-deletion", "INVALID_STATE"),
@@ -40,9 +40,10 @@ async fn a_key_goes_through_its_states() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn deletions_and_rotations_happen_when_they_are_due() -> Outcome {
     let folder = tempfile::tempdir()?;
-    let options = Options::default().home(&folder.path().join("node"));
-    let on_day = |day: i64| Daemon::start(&another_day::shifted(options.clone(), folder.path(), day * 86_400)?);
-    let daemon = Daemon::start(&options)?;
+    let options = small().home(&folder.path().join("node"));
+    // Today is day 31, because clients would reject certificates from the future.
+    let on_day = |day: i64| Daemon::start(&another_day::shifted(options.clone(), folder.path(), (day - 31) * 86_400)?);
+    let daemon = on_day(0)?;
     for (key, days) in [("cancelled", 7), ("late", 30), ("early", 7)] {
         cli(&daemon, &format!("encryption-key create {key}; encryption-key schedule-deletion {key} --days {days}"))?;
     }
@@ -63,12 +64,13 @@ async fn deletions_and_rotations_happen_when_they_are_due() -> Outcome {
         Client::operator(&daemon).await?.put_one(event("default", "x")).await?;
         Ok((DiskCopy::of(&daemon)?.readable(&[])?["x"].len() == 2).then_some(()))
     })
-    .await
+    .await?;
+    daemon.end()
 }
 
 #[test]
 fn bad_requests_change_nothing() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&small())?;
     cli(&daemon, "encryption-key create k; queue create plain")?;
     for (line, why) in [
         ("encryption-key create a/b", "1 to 64 characters"),

@@ -4,11 +4,11 @@ use anyhow::ensure;
 use bascule_api::v1::DisableEncryptionKeyRequest;
 use bascule_tests::Outcome;
 use bascule_tests::client::Client;
-use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::daemon::Daemon;
 use bascule_tests::principals::{ACCOUNT, TestPrincipals, allow};
 use serde_json::json;
 
-use super::setup::{arn, cli, receives, refused};
+use super::setup::{arn, cli, receives, refused, small};
 
 fn set_policy(effect: &str, principal: &str, action: &str) -> String {
     let statement = json!({"Effect": effect, "Principal": {"AWS": principal}, "Action": action, "Resource": "*"});
@@ -23,7 +23,7 @@ async fn cannot_decrypt(client: &Client) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reading_needs_permission_on_the_key() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let consumer = principals.user("consumer", &allow("sqs:*", "*")).await?;
     cli(&daemon, "encryption-key create k; queue create q --kms-key-identifier k; queue send q --body secret")?;
@@ -40,12 +40,13 @@ async fn reading_needs_permission_on_the_key() -> Outcome {
     }
     refused(&daemon, &set_policy("Deny", "*", "kms:*"), "never change the policy again")?;
     cli(&daemon, &set_policy("Allow", &format!("arn:aws:iam::{ACCOUNT}:user/consumer"), "kms:Decrypt"))?;
-    receives(&consumer, "q", &["secret"]).await
+    receives(&consumer, "q", &["secret"]).await?;
+    daemon.end()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn another_account_needs_the_key_policy() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&small())?;
     let security = TestPrincipals::of(&daemon).await?.account("222222222222", "").await?;
     cli(&daemon, "encryption-key create k")?;
     let request = DisableEncryptionKeyRequest { name: arn("kms", "key/k"), ..Default::default() };
@@ -54,5 +55,5 @@ async fn another_account_needs_the_key_policy() -> Outcome {
     cli(&daemon, &set_policy("Allow", "222222222222", "kms:DisableKey"))?;
     security.session().encryption_keys().disable_encryption_key(request).await?;
     ensure!(cli(&daemon, "encryption-key describe k")?["State"] == "DISABLED");
-    Ok(())
+    daemon.end()
 }

@@ -7,13 +7,13 @@ use anyhow::ensure;
 use bascule_tests::Outcome;
 use bascule_tests::binaries::Program;
 use bascule_tests::client::Client;
-use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::daemon::Daemon;
 use bascule_tests::released::ReleasedBinaries;
 use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use tokio::sync::watch;
 
 use super::reader::{DiskCopy, key_files};
-use super::setup::{arn, cli, destroy, event, receives, refused, rotated, route};
+use super::setup::{arn, cli, destroy, event, receives, refused, rotated, route, small};
 
 /// A repeated request returns the stored secret, so it shows that the secret can still be decrypted.
 fn secret(daemon: &Daemon) -> Outcome<String> {
@@ -24,7 +24,7 @@ fn secret(daemon: &Daemon) -> Outcome<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_change_under_load_and_nothing_fails() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&small())?;
     let client = Client::operator(&daemon).await?;
     cli(&daemon, "encryption-key create one; encryption-key create two; queue create q")?;
     route(&client, "default", &["q"]).await?;
@@ -68,12 +68,13 @@ async fn keys_change_under_load_and_nothing_fails() -> Outcome {
     );
     daemon.restart()?;
     let expected: Vec<&str> = labels.iter().map(String::as_str).chain(steps).collect();
-    receives(&Client::operator(&daemon).await?, "q", &expected).await
+    receives(&Client::operator(&daemon).await?, "q", &expected).await?;
+    daemon.end()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn destroying_the_key_of_the_default_bus_locks_nobody_out() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&small())?;
     cli(&daemon, "encryption-key create k; bus update default --kms-key-identifier k")?;
     cli(&daemon, "user create app; queue create q; queue send q --body kept")?;
     let (before, (first, _)) = (secret(&daemon)?, DiskCopy::of(&daemon)?.key_of_secret()?);
@@ -83,14 +84,15 @@ async fn destroying_the_key_of_the_default_bus_locks_nobody_out() -> Outcome {
     ensure!(second != first && owner == 0, "the secret is not under the cluster's new data key");
     daemon.restart()?;
     ensure!(secret(&daemon)? == before);
-    receives(&Client::operator(&daemon).await?, "q", &["kept"]).await
+    receives(&Client::operator(&daemon).await?, "q", &["kept"]).await?;
+    daemon.end()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn existing_secrets_move_when_the_upgrade_is_finished() -> Outcome {
     let name = "encryption_keys::rotation::existing_secrets_move_when_the_upgrade_is_finished";
     let Some(released) = ReleasedBinaries::find(name)? else { return Ok(()) };
-    let mut daemon = Daemon::start(&Options::default().binary(&released.basculed))?;
+    let mut daemon = Daemon::start(&small().binary(&released.basculed))?;
     cli(&daemon, "user create app")?;
     let before = secret(&daemon)?;
     daemon.run_program(&Program::Daemon.find()?);
@@ -105,5 +107,5 @@ async fn existing_secrets_move_when_the_upgrade_is_finished() -> Outcome {
     let moved = async || Ok((DiskCopy::of(&daemon)?.key_of_secret()?.1 == 0).then_some(()));
     until("the secret moves to the cluster's data key", WAIT_TIMEOUT, moved).await?;
     ensure!(secret(&daemon)? == before);
-    Ok(())
+    daemon.end()
 }

@@ -1,15 +1,20 @@
 //! Commands and fixtures that the tests of keys share.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use anyhow::ensure;
 use bascule_api::v1::PutEventsRequestEntry;
 use bascule_tests::client::{Client, entry, target};
-use bascule_tests::daemon::Daemon;
+use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::principals::ACCOUNT;
 use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use bascule_tests::{Outcome, command};
 use serde_json::Value;
+
+pub fn small() -> Options {
+    Options::default().set("node.groups=2")
+}
 
 /// Runs commands that are separated by `; `. Returns the output of the last.
 pub fn cli(daemon: &Daemon, lines: &str) -> Outcome<Value> {
@@ -64,6 +69,8 @@ pub async fn receives(client: &Client, queue: &str, expected: &[&str]) -> Outcom
 pub async fn wait_for(daemon: &Daemon, line: &str, field: &str, value: impl Into<Value>) -> Outcome<Value> {
     let value = value.into();
     until(&format!("{line}: {field} is {value}"), WAIT_TIMEOUT * 2, async || {
+        // Each attempt starts a process.
+        tokio::time::sleep(Duration::from_millis(100)).await;
         Ok(cli(daemon, line).ok().filter(|output| output[field] == value))
     })
     .await

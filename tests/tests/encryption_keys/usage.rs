@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use bascule_tests::client::Client;
-use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::daemon::Daemon;
 use bascule_tests::wait::{WAIT_TIMEOUT, stays, until};
 use bascule_tests::{Outcome, command};
 
 use super::reader::key_home;
-use super::setup::{cli, destroy, event, receives, refused, route, wait_for};
+use super::setup::{cli, destroy, event, receives, refused, route, small, wait_for};
 
 /// Puts one event on the bus `b`. Returns the error code and message, which are empty on success.
 async fn put(client: &Client, label: &str) -> Outcome<String> {
@@ -20,7 +20,7 @@ async fn put(client: &Client, label: &str) -> Outcome<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disabled_key_stops_only_its_own_data() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&small())?;
     let client = Client::operator(&daemon).await?;
     cli(&daemon, "encryption-key create bus; encryption-key create queue; bus create b --kms-key-identifier bus")?;
     cli(&daemon, "queue create shared; queue create own --kms-key-identifier queue; encryption-key disable queue")?;
@@ -58,7 +58,7 @@ async fn a_disabled_key_stops_only_its_own_data() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn archives_and_queues_with_their_own_key_are_independent_of_the_bus() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&small())?;
     let client = Client::operator(&daemon).await?;
     cli(&daemon, "encryption-key create bus; bus create b --kms-key-identifier bus")?;
     cli(&daemon, "queue create shared; archive create shared --bus b")?;
@@ -93,7 +93,7 @@ async fn archives_and_queues_with_their_own_key_are_independent_of_the_bus() -> 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_missing_key_file_refuses_puts_until_it_is_back() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&small())?;
     let client = Client::operator(&daemon).await?;
     cli(&daemon, "encryption-key create k --cache-seconds 4; bus create b --kms-key-identifier k; queue create q")?;
     route(&client, "b", &["q"]).await?;

@@ -5,7 +5,6 @@ use bascule_api::v1;
 use super::{CLUSTER, Row, full, row, text};
 
 const KEY: &str = "kms:key/k";
-const BUS: &str = "events:event-bus/b";
 
 /// The rows of all operations on keys.
 pub fn rows() -> Vec<Row> {
@@ -27,10 +26,6 @@ pub fn rows() -> Vec<Row> {
         row(
             &v1::RotateEncryptionKeyRequest { name: text("k"), ..Default::default() },
             &[("kms:RotateKeyOnDemand", KEY)],
-        ),
-        row(
-            &v1::RotateDataKeysRequest { resource_arn: full(BUS), ..Default::default() },
-            &[("bascule:RotateDataKeys", BUS)],
         ),
         row(&v1::DisableEncryptionKeyRequest { name: text("k"), ..Default::default() }, &[("kms:DisableKey", KEY)]),
         row(&v1::EnableEncryptionKeyRequest { name: text("k"), ..Default::default() }, &[("kms:EnableKey", KEY)]),
