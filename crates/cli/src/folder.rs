@@ -251,7 +251,7 @@ impl Setup {
             let all: Vec<_> = self.generic.of(kind).collect();
             if !all.is_empty() {
                 let text = yaml::text(&BTreeMap::from([(kind.section, all)]))?;
-                files.insert(format!("{}.yaml", kind.plural.replace(' ', "-")).into(), format!("{FILE_HEADER}{text}"));
+                files.insert(kind.file_name(), format!("{FILE_HEADER}{text}"));
             }
         }
         Ok(files)
@@ -267,6 +267,7 @@ impl Setup {
             (USERS, self.users.is_none()),
         ];
         is_lacking.iter().any(|(file, is_lacking)| *is_lacking && within == Path::new(file))
+            || self.generic.omitted.iter().any(|kind| within == kind.file_name())
     }
 
     /// Writes the files and removes obsolete files of earlier exports. Returns the paths written.

@@ -87,6 +87,12 @@ fn archives_are_planned_applied_and_exported() -> Outcome {
             ("bascule export changed && grep -A1 Tags changed/archives.yaml", 0, "tier: shop"),
             ("head -1 all.yaml > in/all.yaml; bascule apply in --prune && bascule archive list", 0, "kept"),
             ("sed s/kept/other/ all.yaml > in/all.yaml; bascule apply in --prune", 0, "`kept` loses all its events"),
+            (
+                "sed 's/kept/other/; s/StartReplay/DescribeArchive/' all.yaml > in/all.yaml; bascule apply in",
+                0,
+                "other",
+            ),
+            ("bascule export out && test -f out/archives.yaml", 0, "not exported: archives"),
             ("bascule archive describe kept", 3, "does not exist"),
         ],
     )

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::path::PathBuf;
 use std::pin::Pin;
 
 use bascule_api::json::{self, ContractMessage, Style, Times, Value};
@@ -67,6 +68,11 @@ impl PartialEq for ResourceType {
 impl ResourceType {
     fn keys(&self) -> impl Iterator<Item = (&'static str, Presence)> {
         self.fields.iter().filter_map(|(field, presence)| Some(((self.key)(field)?, *presence)))
+    }
+
+    /// The name of its exported file.
+    pub fn file_name(&self) -> PathBuf {
+        format!("{}.yaml", self.plural.replace(' ', "-")).into()
     }
 
     /// Whether an update can change the field with this key.
@@ -147,21 +153,25 @@ impl Serialize for Definition {
 
 /// Resources by type and name.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Definitions(BTreeMap<&'static str, BTreeMap<String, Definition>>);
+pub struct Definitions {
+    by_section: BTreeMap<&'static str, BTreeMap<String, Definition>>,
+    /// The types that an export was not allowed to read.
+    pub omitted: Vec<&'static ResourceType>,
+}
 
 impl Definitions {
     /// Adds or replaces a resource.
     pub fn insert(&mut self, it: Definition) {
-        self.0.entry(it.kind.section).or_default().insert(it.name.clone(), it);
+        self.by_section.entry(it.kind.section).or_default().insert(it.name.clone(), it);
     }
 
     /// The resource with the same type and name as `other`.
     pub fn find(&self, other: &Definition) -> Option<&Definition> {
-        self.0.get(other.kind.section)?.get(&other.name)
+        self.by_section.get(other.kind.section)?.get(&other.name)
     }
 
     /// The resources of one type, in name order.
     pub fn of(&self, kind: &ResourceType) -> impl Iterator<Item = &Definition> {
-        self.0.get(kind.section).into_iter().flat_map(BTreeMap::values)
+        self.by_section.get(kind.section).into_iter().flat_map(BTreeMap::values)
     }
 }

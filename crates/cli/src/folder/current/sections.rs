@@ -93,8 +93,9 @@ impl SectionReader<'_> {
                 Err(error) if self.folder.is_none() && is_unknown_operation(&error) => continue,
                 read => read,
             };
-            for definition in self.omit_if_denied(kind.plural, read)?.unwrap_or_default() {
-                self.live.setup.generic.insert(definition);
+            match self.omit_if_denied(kind.plural, read)? {
+                Some(all) => all.into_iter().for_each(|definition| self.live.setup.generic.insert(definition)),
+                None => self.live.setup.generic.omitted.push(kind),
             }
         }
         Ok(())
