@@ -8,7 +8,7 @@
 
 mod canary {
     mod canaries;
-    mod core_dumps;
+    mod crash_dumps;
     mod plaintext;
     mod search;
 }

@@ -44,7 +44,7 @@ mod cert_watcher;
 mod certificates;
 mod cluster_init;
 mod config;
-mod core_dumps;
+mod crash_dumps;
 mod data_dir;
 mod databases;
 mod dev;
@@ -82,7 +82,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     prepare();
-    match core_dumps::disable().and_then(|()| dispatch(arguments)) {
+    match crash_dumps::disable().and_then(|()| dispatch(arguments)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(Error::AlreadyReported { exit }) => ExitCode::from(exit),
         Err(error) => {
