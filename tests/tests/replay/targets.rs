@@ -65,6 +65,10 @@ async fn a_target_that_is_down_does_not_hold_up_the_others() -> Outcome {
     let receiver = Receiver::start(&it.daemon)?;
     it.put(0..300).await?;
     it.client.webhook("down", EVERYTHING, &receiver.url("/status/503")).await?;
+    it.client.queued("locked", EVERYTHING).await?;
+    it.cli("encryption-key create own", 0)?;
+    it.cli("queue update locked --kms-key-identifier own", 0)?;
+    it.cli("encryption-key disable own", 0)?;
     it.client.queued("inbox", EVERYTHING).await?;
     it.cli("replay start again --archive kept --all", 0)?;
     until(&it.client, is_completed).await?;

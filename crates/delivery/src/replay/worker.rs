@@ -186,8 +186,9 @@ impl Worker {
         };
         let last = self.context.attempts.get(target).unwrap_or_default();
         let is_down = last.failed_ms > last.succeeded_ms + TARGET_WAIT_MS
-            || read::lane(&*rows, target)?.is_some_and(|lane| lane.why() == DetachReason::Forbidden);
-        Ok(!is_down && parked.is_none_or(|parked| parked.attempts == 0))
+            || read::lane(&*rows, target)?
+                .is_some_and(|lane| matches!(lane.why(), DetachReason::Forbidden | DetachReason::Key));
+        Ok(!is_down && parked.is_none_or(|parked| parked.attempts == 0 && parked.fault.is_empty()))
     }
 
     /// Records why the replay is not advancing. The first step is reserved for the total.
