@@ -77,13 +77,7 @@ async fn deliver(
     let binding = FrameBinding::of_event(&event);
     let payload = match context.crypto.decrypt(&view, binding, &event.frame).await {
         Ok(payload) => payload,
-        Err(error) if error.is_final() => return (kind, AttemptOutcome::Undecryptable),
-        Err(
-            error @ (PayloadCryptoError::Key { .. } | PayloadCryptoError::CustomerKey(_) | PayloadCryptoError::NoKey),
-        ) => {
-            return (kind, AttemptOutcome::NoKey { message: error.to_string() });
-        }
-        Err(error) => return (kind, AttemptOutcome::internal(&error)),
+        Err(error) => return (kind, decryption_failed(&error)),
     };
     // The frame may keep a whole log entry in memory.
     drop(event.frame);
@@ -113,6 +107,16 @@ async fn deliver(
     let (target, sequence) = (start.target, start.sequence);
     let order = Invocation { group, term, target, sequence, view, delivery, binding, hops, payload, http: &http };
     recorded(context.callers.call(&lane.target, order).await)
+}
+
+fn decryption_failed(error: &PayloadCryptoError) -> AttemptOutcome {
+    match error {
+        _ if error.is_final() => AttemptOutcome::Undecryptable,
+        PayloadCryptoError::Key { .. } | PayloadCryptoError::CustomerKey(_) | PayloadCryptoError::NoKey => {
+            AttemptOutcome::NoKey { message: error.to_string() }
+        }
+        _ => AttemptOutcome::internal(error),
+    }
 }
 
 /// Rechecks permissions after decryption, which can be slow, and returns the latest view. The check uses the original

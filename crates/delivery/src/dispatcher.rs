@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use tokio::sync::{oneshot, watch};
+use tokio::task::coop::unconstrained;
 
 use bascule_model::ambient::{PortFuture, TaskKind};
 use bascule_model::time::Millis;
@@ -358,7 +359,7 @@ impl Dispatcher {
         let (over, inline) = (Arc::clone(&state.over.0), known.is_some());
         let lost = || AttemptOutcome::internal("the attempt's task exited without an outcome");
         let mut work = Box::pin(async move { attempt(&context, lead, start, known, &over).await });
-        if inline && let Some(ended) = AssertUnwindSafe(&mut work).catch_unwind().now_or_never() {
+        if inline && let Some(ended) = AssertUnwindSafe(unconstrained(&mut work)).catch_unwind().now_or_never() {
             return self.report(state, start, ended.unwrap_or_else(|_| lost()));
         }
         let (done, ended) = oneshot::channel();

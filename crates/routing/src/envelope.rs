@@ -113,7 +113,11 @@ fn quote_all(text: &mut String, values: &[String]) {
 }
 
 fn quote(text: &mut String, value: &str) {
-    text.push_str(&serde_json::Value::from(value).to_string());
+    if value.bytes().any(|byte| byte < b' ' || byte == b'"' || byte == b'\\') {
+        text.push_str(&serde_json::Value::from(value).to_string());
+    } else {
+        text.extend(["\"", value, "\""]);
+    }
 }
 
 #[cfg(test)]

@@ -283,14 +283,14 @@ impl PayloadCrypto {
                 |id| if *first.get_or_init(|| id) == id { self.keys.get(id) } else { None },
             )
         };
-        let opened = match cached {
+        let mut opened = match cached {
             Err(DecryptError::KeyUnavailable { key }) => {
                 let found = self.key(view, key).await?;
                 frame::decrypt(sealed, &context, |id| (id == key).then(|| Arc::clone(&found)))?
             }
             other => other?,
         };
-        Ok(Bytes::copy_from_slice(&opened))
+        Ok(Bytes::from(std::mem::take(&mut *opened)))
     }
 
     /// Runs blocking work on another thread.

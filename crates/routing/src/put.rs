@@ -200,9 +200,11 @@ impl EventPublisher {
         // Tails see only accepted events.
         let accepted = seen.into_iter().filter(|(at, _)| results.get(*at).is_some_and(Result::is_ok));
         self.tails.broadcast(&accepted.map(|(_, seen)| seen).collect::<Vec<_>>());
-        for result in &results {
-            let outcome = if result.is_ok() { "accepted" } else { "refused" };
-            self.entries.add(1, &[KeyValue::new("outcome", outcome)]);
+        let refused = results.iter().filter(|result| result.is_err()).count();
+        for (outcome, count) in [("accepted", results.len() - refused), ("refused", refused)] {
+            if count > 0 {
+                self.entries.add(count as u64, &[KeyValue::new("outcome", outcome)]);
+            }
         }
         Ok(PutOutcome { index: view.index, entries: results })
     }
