@@ -9,7 +9,7 @@ use bascule_tests::Outcome;
 use bascule_tests::backup::TestBackup;
 use bascule_tests::client::Client;
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
+use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
 use bascule_tests::wait::{WAIT_TIMEOUT, until};
 
 use super::peers::{Kind, NAME, Peer, SOFTHSM_CONF};
@@ -66,7 +66,7 @@ async fn local_keys_reach_every_node_and_stay_destroyed() -> Outcome {
     ensure!(refusal.contains("these did not: 2, 3"), "{refusal}");
     fs::remove_file(&folder)?;
     ensure!(cli(nodes.node(1)?, "encryption-key rotate k")?["Version"] == 2);
-    nodes.start(3)?;
+    nodes.node_mut(3)?.start_again()?;
     for number in [2, 3] {
         await_files(nodes.node(number)?, 2).await?;
         await_readable(nodes.node(number)?).await?;
@@ -75,13 +75,13 @@ async fn local_keys_reach_every_node_and_stay_destroyed() -> Outcome {
     kill_node_3(&mut nodes).await?;
     start_destruction(nodes.node(1)?, "k")?;
     ensure!(await_key(nodes.node(1)?, "k", "UnconfirmedNodes", "3").await?["State"] == "DESTROYING");
-    nodes.start(3)?;
+    nodes.node_mut(3)?.start_again()?;
     await_key(nodes.node(1)?, "k", "State", "DESTROYED").await?;
     nodes.node_mut(2)?.kill9()?;
     fs::remove_dir_all(&folder)?;
     copy(&old_copy, &folder)?;
     await_files(nodes.node(2)?, 1).await?;
-    nodes.start(2)?;
+    nodes.node_mut(2)?.start_again()?;
     for number in [2, 1, 3] {
         await_files(nodes.node(number)?, 0).await?;
     }
@@ -101,7 +101,9 @@ fn start_from_copy(nodes: &mut Nodes, copies: &Path) -> Outcome {
 async fn destroy_with_one_node_down(kind: Kind) -> Outcome {
     let Some(peer) = Peer::start(kind, "destruction").await? else { return Ok(()) };
     let environment = vec![(SOFTHSM_CONF.to_owned(), peer.path("softhsm.conf"))];
-    let mut nodes = Nodes::form(&Plan { groups: 2, environment, ..Plan::zones(3).set(&peer.setting()) }).await?;
+    let mut nodes =
+        Nodes::form(&Plan { groups: 2, ways: Ways::Straight, environment, ..Plan::zones(3).set(&peer.setting()) })
+            .await?;
     encrypted_bus(nodes.node(1)?, "k", NAME, 300).await?;
     nodes.client(1).await?.put_one(event("k")).await?;
     cli(nodes.node(2)?, "encryption-key rotate k")?;
