@@ -343,7 +343,8 @@ mod tests {
     fn failures_change_the_stream_state_or_end_it() {
         for reason in Reason::ALL.iter().copied() {
             let expected = match reason {
-                Reason::KeyUnavailable => Some(State::KeyUnavailable),
+                // A stream waits for a disabled key to be enabled.
+                Reason::KeyUnavailable | Reason::InvalidState => Some(State::KeyUnavailable),
                 Reason::NoLeader | Reason::OutcomeUnknown => Some(State::NoLeader),
                 Reason::Overloaded => Some(State::Overloaded),
                 _ => None,

@@ -84,7 +84,7 @@ impl KeyMaintenance {
             } else if finished == Some(view.index) {
                 continue;
             }
-            // The wrapping keys that failed in this round; `None` is the root key.
+            // The accounts and wrapping keys that failed in this round; `None` is the root key.
             let mut failed = BTreeSet::new();
             let mut succeeded = true;
             if rotation::is_cluster_key_due(&view, now) {
@@ -94,8 +94,11 @@ impl KeyMaintenance {
             for (user, key) in rotation::due_secrets(&view) {
                 succeeded &= self.commit(user.account, rotation::reencrypt(crypto, &view, user, key).await).await;
             }
-            for owner in rotation::due_owners(&view, now) {
-                let key = view.keys.key_of(owner.uid()).map(|key| key.uid);
+            let mut owners = rotation::due_owners(&view, now);
+            // Those that need no provider come first.
+            owners.sort_by_key(|owner| view.keys.own_key(owner.uid()).is_some());
+            for owner in owners {
+                let key = (owner.account(), view.keys.key_of(owner.uid()).map(|key| key.uid));
                 if failed.contains(&key) {
                     continue;
                 }
