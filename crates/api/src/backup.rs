@@ -1,6 +1,6 @@
 //! The unencrypted header of a backup file.
 //!
-//! Layout of format 1, in bytes: `bascule backup\n` (15), format (1), the [`Backup`] message and the wrapped file key,
+//! Layout of format 1, in bytes: the magic text (15), format (1), the [`Backup`] message and the wrapped file key,
 //! each after its length (2, big-endian), and a checksum of all that (16). The checksum only tells damage from a wrong
 //! key: the encrypted records that follow authenticate the header.
 

@@ -115,7 +115,6 @@ impl Databases {
         let damage = [log_damage, tables.damage().clone()];
         let held = Arc::downgrade(&disk);
         let tables = Arc::new(tables);
-        let row_memory_bytes = std::env::var_os("BASCULE_TMP_NO_ROWS").map_or(row_memory_bytes, |_| 0); // TMP
         let rows = Arc::new(BufferedTables::new(Arc::clone(&tables), row_memory_bytes, Arc::clone(spawn)));
         rows.register_metrics(&meter);
         let options = LogOptions {

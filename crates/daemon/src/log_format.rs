@@ -16,7 +16,6 @@ use crate::data_dir::InitState;
 const SEGMENTS_LEVEL: u32 = 1;
 
 fn allows_segments(level: u32) -> bool {
-    let level = if std::env::var_os("BASCULE_TMP_OLD_LOG").is_some() { 0 } else { level }; // TMP
     level >= SEGMENTS_LEVEL
 }
 

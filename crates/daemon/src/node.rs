@@ -38,7 +38,7 @@ use crate::bootstrap::Bootstrap;
 use crate::cert_watcher::CertWatcher;
 use crate::cluster_init;
 use crate::config::Settings;
-use crate::data_dir::{self, DataDir, InitState};
+use crate::data_dir::{self, DataDir, InitState, NodeIdentity};
 use crate::databases::Databases;
 use crate::error::Error;
 use crate::limits::{EARLY_API_AFTER_MS, PEERS_POLL_MS};
@@ -116,23 +116,7 @@ impl BaseServices {
         let mut peer_setup = PeerSetup::prepare(settings, identity, &view_store, air, runtimes).await?;
         watch_peer_certificates(&peer_setup, air, meter, runtimes);
         let address = peer_setup.peer_address.as_ref().map(|(_, said)| said.clone()).unwrap_or_default();
-        // Only the first node forms groups, on its first start. Any other node with an empty log gets the log from its
-        // peers.
-        let formation = if identity.begun == InitState::New { Formation::Initialized } else { Formation::Joined };
-        let shape = groups::GroupsSettings {
-            node: identity.node,
-            advertised: AdvertisedIdentity {
-                cluster: identity.cluster,
-                build: env!("CARGO_PKG_VERSION"),
-                address: address.clone(),
-            },
-            formation,
-            peer: Peer { address, zone: settings.node.zone.clone() },
-            timing: settings.timing,
-            retention: LogRetention::default(),
-            shards: bootstrap.identity.shards(),
-            start_limit: settings.start_limit,
-        };
+        let shape = groups_settings(settings, identity, address);
         let ports = groups::GroupsPorts {
             log: Arc::clone(&databases.log) as _,
             tables: Arc::clone(&databases.rows) as _,
@@ -172,6 +156,27 @@ impl BaseServices {
             peer_tls: peer_setup.tls,
             leads,
         })
+    }
+}
+
+/// Returns the settings of the node's groups. `address` is the one that it advertises to peers.
+fn groups_settings(settings: &Settings, identity: &NodeIdentity, address: String) -> groups::GroupsSettings {
+    // Only the first node forms groups, on its first start. Any other node with an empty log gets the log from its
+    // peers.
+    let formation = if identity.begun == InitState::New { Formation::Initialized } else { Formation::Joined };
+    groups::GroupsSettings {
+        node: identity.node,
+        advertised: AdvertisedIdentity {
+            cluster: identity.cluster,
+            build: env!("CARGO_PKG_VERSION"),
+            address: address.clone(),
+        },
+        formation,
+        peer: Peer { address, zone: settings.node.zone.clone() },
+        timing: settings.timing,
+        retention: LogRetention::default(),
+        shards: identity.shards(),
+        start_limit: settings.start_limit,
     }
 }
 

@@ -13,9 +13,6 @@ use bascule_statemachine::shard::reply::Effect;
 use crate::last_attempts::AttemptTracker;
 use crate::recent_events::RecentEvents;
 
-use std::sync::LazyLock; // TMP
-static TMP_OFF: LazyLock<bool> = LazyLock::new(|| std::env::var("BASCULE_TMP_NO_MEMORY_DELIVERY").is_ok()); // TMP
-
 /// Changes that a dispatcher has not processed yet.
 #[derive(Debug, Default)]
 pub(crate) struct AppliedChanges {
@@ -148,7 +145,6 @@ impl ShardObserver for Leadership {
             }
         }
         if heard {
-            let entries = if *TMP_OFF { AppliedEntries::default() } else { entries }; // TMP
             changes.events.applied(entries);
             drop(changes);
             signal.wake.notify_one();

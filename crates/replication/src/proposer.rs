@@ -163,7 +163,6 @@ impl Proposer {
     pub(crate) async fn run(mut self) {
         let mut open: FuturesUnordered<PortFuture<'static, AnsweredEntry>> = FuturesUnordered::new();
         let mut previous = None;
-        let no_wait = std::env::var_os("BASCULE_TMP_NO_GATHER").is_some(); // TMP
         loop {
             // If a call's size or term kept it out of the previous batch, propose it without waiting for that batch.
             if open.len() >= GROUP_OPEN_LIMIT_ENTRIES + usize::from(self.held.is_some()) {
@@ -182,7 +181,6 @@ impl Proposer {
                     },
                 },
             };
-            previous = previous.filter(|_| !no_wait); // TMP
             let batch = self.gather(first, previous.take(), was_idle).await;
             if let Some(answered) = self.submit(batch).await {
                 open.push(answered);

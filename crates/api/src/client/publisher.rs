@@ -77,8 +77,7 @@ impl Publisher {
 impl Courier {
     /// Sends batches until all publishers are dropped and all calls have finished.
     pub async fn run(mut self) {
-        let (mut streams, workers) = self.endpoints.put_streams();
-        let _kept = std::env::var_os("BASCULE_TMP_NO_STREAM").map(|_| std::mem::take(&mut streams)); // TMP
+        let (streams, workers) = self.endpoints.put_streams();
         tokio::select! {
             biased;
             () = self.send_batches(&streams) => {}

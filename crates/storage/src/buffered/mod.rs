@@ -77,9 +77,7 @@ impl BufferedTables {
 
     /// Returns a group's buffer, or `None` for the control group.
     fn buffer(&self, group: GroupId) -> Result<Option<Arc<GroupBuffer>>, TableError> {
-        let buffered = group != GroupId::CONTROL;
-        let buffered = buffered && self.limit_bytes > 0; // TMP
-        if !buffered {
+        if group == GroupId::CONTROL {
             return Ok(None);
         }
         if let Some(buffer) = self.groups.read().get(&group) {

@@ -97,6 +97,7 @@ async fn call_everything(session: &Session) {
         rules: put_rule describe_rule list_rules enable_rule disable_rule delete_rule test_event_pattern;
         targets: put_targets remove_targets list_targets_by_rule list_rule_names_by_target;
         archives: create_archive describe_archive update_archive delete_archive list_archives read_archive;
+        replays: start_replay describe_replay list_replays pause_replay resume_replay cancel_replay delete_replay;
         api_destinations: create_api_destination describe_api_destination update_api_destination delete_api_destination
             list_api_destinations;
         connections: create_connection describe_connection update_connection delete_connection list_connections
