@@ -166,19 +166,6 @@ pub struct PlanOptions {
     pub renew_secrets: bool,
 }
 
-/// The fields that can be updated on an existing queue.
-const QUEUE_SETTINGS: [&str; 9] = [
-    "VisibilityTimeout",
-    "MessageRetentionPeriod",
-    "DelaySeconds",
-    "ReceiveMessageWaitTimeSeconds",
-    "MaximumMessageSize",
-    "RedrivePolicy",
-    "MaxMessages",
-    "MaxBytes",
-    POLICY,
-];
-
 /// The steps from `live` to `wanted`.
 ///
 /// # Errors
@@ -256,7 +243,6 @@ fn resources(steps: &mut Vec<ApplyStep>, wanted: &Setup, live: &Setup, options: 
         let before =
             before.map(|it| QueueDocument { policy: comparable_policy(it.policy, queue.policy.as_ref()), ..it });
         let changes = changed_fields(before.as_ref(), queue);
-        check_mutable("queue", &queue.name, &changes, |field| QUEUE_SETTINGS.contains(&field))?;
         push_step(steps, changes, StepResource::Queue(queue.clone()));
     }
     for bus in wanted.buses.values() {

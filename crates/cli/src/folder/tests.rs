@@ -161,8 +161,7 @@ fn steps_are_in_dependency_order() {
     let longer = WHOLE.replace("MessageRetentionPeriod: 60", "MessageRetentionPeriod: 61");
     assert_eq!(steps(&longer, WHOLE, options), ["Update queue dead MessageRetentionPeriod"]);
     let keyed = WHOLE.replace("MessageRetentionPeriod: 60", "MessageRetentionPeriod: 60, KmsKeyIdentifier: k");
-    let refused = plan(&setup(&keyed).unwrap(), &setup(WHOLE).unwrap(), options).unwrap_err();
-    assert_eq!(refused.to_string(), "the queue `dead` cannot be changed: KmsKeyIdentifier");
+    assert_eq!(steps(&keyed, WHOLE, options), ["Update queue dead KmsKeyIdentifier"]);
 }
 
 /// A folder with every section, not in dependency order.
