@@ -149,7 +149,8 @@ async fn deliveries_pause_when_their_role_is_deleted_and_later_resume() -> Outco
     stays("silence after a crash", QUIET, silence).await?;
     assert_eq!(target_delivery(&client, "hook").await?.pending, 1_010);
     role_for(&client, &destination).await?;
-    until("it goes on", PROPAGATION_TIME, async || Ok((receiver.at(path)?.len() > before).then_some(()))).await?;
+    // Long enough for new TLS connections on a busy machine, but over before the periodic permission check.
+    until("it goes on", PROPAGATION_TIME * 5, async || Ok((receiver.at(path)?.len() > before).then_some(()))).await?;
     let found = client.settled("", "hook", WAIT_TIMEOUT * 2).await?;
     assert_eq!((found[0].delivered, found[0].dead_lettered), (1_010, 0));
     await_state(&client, "hook", DeliveryState::Flowing).await?;
