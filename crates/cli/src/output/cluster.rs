@@ -388,7 +388,7 @@ mod tests {
             (
                 CertificateOwner::Authority,
                 "the cluster's certificate authority `x` expires at 2026-",
-                "tls.authorities",
+                "rotate and retire",
             ),
         ] {
             let expiration_time = Some(bascule_api::time::timestamp(Millis(1_795_426_200_000)));
