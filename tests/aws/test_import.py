@@ -136,7 +136,7 @@ def test_only_files_of_an_earlier_import_are_replaced(tmp_path):
     assert "is not empty" in run(*command, *SAM, status=2)
     (out / "users.yaml").write_text("# Written by `bascule export`.\nUsers: []\n")
     run(*command, TEMPLATES / "cdk/Platform.template.json", "--overwrite")
-    assert sorted(files(out)) == ["buses/PlatformBusB4A9F263.yaml", "users.yaml"]
+    assert sorted(files(out)) == ["archives.yaml", "buses/PlatformBusB4A9F263.yaml", "users.yaml"]
     (out / "queues.yaml").write_text("Queues: [{Name: mine}]\n")
     before = files(out)
     assert "queues.yaml" in run(*command, *SAM, "--overwrite", status=2)
