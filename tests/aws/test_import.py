@@ -57,8 +57,9 @@ def files(folder):
 
 def test_cdk_stacks_deliver_events(node, tmp_path):
     skipped = deploy(node, tmp_path, TEMPLATES / "cdk")
-    assert [name[:-8] for name in skipped] == ["Alerts", "AlertsPolicy", "BusArchive", "Refunded"]
+    assert [name[:-8] for name in skipped] == ["Alerts", "AlertsPolicy", "Refunded"]
     assert deliver(node, "default", "shop", {"amount": 11}, "invoices") == {"total": 11}
+    assert [each["EventCount"] for each in node.client("events").list_archives()["Archives"]] == [1]
 
 
 def test_sam_template_delivers_events(node, tmp_path):
@@ -135,7 +136,7 @@ def test_only_files_of_an_earlier_import_are_replaced(tmp_path):
     assert "is not empty" in run(*command, *SAM, status=2)
     (out / "users.yaml").write_text("# Written by `bascule export`.\nUsers: []\n")
     run(*command, TEMPLATES / "cdk/Platform.template.json", "--overwrite")
-    assert sorted(files(out)) == ["buses/PlatformBusB4A9F263.yaml", "users.yaml"]
+    assert sorted(files(out)) == ["archives.yaml", "buses/PlatformBusB4A9F263.yaml", "users.yaml"]
     (out / "queues.yaml").write_text("Queues: [{Name: mine}]\n")
     before = files(out)
     assert "queues.yaml" in run(*command, *SAM, "--overwrite", status=2)

@@ -14,11 +14,13 @@ use bascule_model::ambient::Entropy;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 use tonic::{Code, Request, Response, Status};
 
+use crate::admin::v1::backups_client::BackupsClient;
 use crate::admin::v1::certificates_client::CertificatesClient;
 use crate::admin::v1::cluster_client::ClusterClient;
 use crate::admin::v1::dead_letters_client::DeadLettersClient;
 use crate::admin::v1::deliveries_client::DeliveriesClient;
 use crate::admin::v1::quotas_client::QuotasClient;
+use crate::admin::v1::rotation_client::RotationClient;
 use crate::client::retry::{Repeat, Schedule};
 use crate::client::wire::{Connection, SessionToken};
 use crate::error::Error;
@@ -35,16 +37,22 @@ use crate::limits::{
     KEEPALIVE_TIMEOUT_MS, MESSAGE_MAX_BYTES,
 };
 use crate::v1::api_destinations_client::ApiDestinationsClient;
+use crate::v1::archives_client::ArchivesClient;
 use crate::v1::connections_client::ConnectionsClient;
+use crate::v1::encryption_keys_client::EncryptionKeysClient;
 use crate::v1::event_buses_client::EventBusesClient;
+use crate::v1::event_streams_client::EventStreamsClient;
 use crate::v1::events_client::EventsClient;
 use crate::v1::queues_client::QueuesClient;
+use crate::v1::replays_client::ReplaysClient;
 use crate::v1::rules_client::RulesClient;
 use crate::v1::tags_client::TagsClient;
 use crate::v1::targets_client::TargetsClient;
 
+mod backup;
 pub mod endpoints;
 pub mod publisher;
+mod put_stream;
 pub mod retry;
 pub mod subscription;
 pub mod tail;
@@ -154,12 +162,18 @@ macro_rules! stubs {
 stubs! {
     /// Returns the stub for publishing events. Its calls have a deadline; use [`Session::call`] to add retries.
     events EventsClient;
+    /// Streamed puts. Set a longer deadline on the request, or use a [`publisher::Publisher`].
+    event_streams EventStreamsClient;
     /// Buses.
     event_buses EventBusesClient;
+    /// Replays.
+    replays ReplaysClient;
     /// Rules.
     rules RulesClient;
     /// Targets.
     targets TargetsClient;
+    /// Archives.
+    archives ArchivesClient;
     /// API destinations.
     api_destinations ApiDestinationsClient;
     /// Connections.
@@ -172,16 +186,22 @@ stubs! {
     deliveries DeliveriesClient;
     /// Tags.
     tags TagsClient;
+    /// Backups, with a deadline. [`Session::create_backup`] has none.
+    backups BackupsClient;
     /// Quotas, for operators.
     quotas QuotasClient;
     /// Returns the stub for managing the cluster's nodes and groups.
     cluster ClusterClient;
     /// Revoked certificates, for operators.
     certificates CertificatesClient;
+    /// Rotation of the cluster's keys, for operators.
+    rotation RotationClient;
     /// Users.
     users UsersClient;
     /// Access keys of users.
     access_keys AccessKeysClient;
+    /// Customer-managed encryption keys.
+    encryption_keys EncryptionKeysClient;
     /// OpenID Connect providers.
     oidc_providers OidcProvidersClient;
     /// Roles.

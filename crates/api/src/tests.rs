@@ -9,6 +9,7 @@ use crate::FILE_DESCRIPTOR_SET;
 
 /// Every API operation: service, name, and whether it writes.
 const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
+    ("bascule.v1.EventStreams", &[("StreamEvents", false)]),
     ("bascule.v1.Events", &[("PutEvents", true), ("TailEvents", false), ("GetEvent", false)]),
     (
         "bascule.v1.EventBuses",
@@ -41,6 +42,17 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("RemoveTargets", true),
             ("ListTargetsByRule", false),
             ("ListRuleNamesByTarget", false),
+        ],
+    ),
+    (
+        "bascule.v1.Archives",
+        &[
+            ("CreateArchive", true),
+            ("DescribeArchive", false),
+            ("UpdateArchive", true),
+            ("DeleteArchive", true),
+            ("ListArchives", false),
+            ("ReadArchive", false),
         ],
     ),
     (
@@ -88,7 +100,20 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("Subscribe", false),
         ],
     ),
+    (
+        "bascule.v1.Replays",
+        &[
+            ("StartReplay", true),
+            ("DescribeReplay", false),
+            ("ListReplays", false),
+            ("PauseReplay", true),
+            ("ResumeReplay", true),
+            ("CancelReplay", true),
+            ("DeleteReplay", true),
+        ],
+    ),
     ("bascule.admin.v1.DeadLetters", &[("ListDeadLetters", false), ("RedriveDeadLetters", true)]),
+    ("bascule.admin.v1.Backups", &[("CreateBackup", false)]),
     ("bascule.admin.v1.Deliveries", &[("DescribeDelivery", false)]),
     (
         "bascule.admin.v1.Cluster",
@@ -108,6 +133,7 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
         ],
     ),
     ("bascule.admin.v1.Certificates", &[("RevokeCertificate", true), ("ListRevokedCertificates", false)]),
+    ("bascule.admin.v1.Rotation", &[("StartRotation", true), ("DescribeRotation", false), ("RetireOldKeys", true)]),
     ("bascule.admin.v1.Quotas", &[("DescribeQuotas", false), ("UpdateQuotas", true)]),
     ("bascule.v1.Tags", &[("TagResource", true), ("UntagResource", true), ("ListTagsForResource", false)]),
     (
@@ -196,15 +222,31 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("ListOidcProviders", false),
         ],
     ),
+    (
+        "bascule.v1.EncryptionKeys",
+        &[
+            ("CreateEncryptionKey", true),
+            ("DescribeEncryptionKey", false),
+            ("UpdateEncryptionKey", true),
+            ("ListEncryptionKeys", false),
+            ("RotateEncryptionKey", true),
+            ("DisableEncryptionKey", true),
+            ("EnableEncryptionKey", true),
+            ("ScheduleKeyDeletion", true),
+            ("CancelKeyDeletion", true),
+            ("DestroyEncryptionKey", true),
+            ("RotateDataKeys", true),
+        ],
+    ),
     ("bascule.iam.v1.Sessions", &[("AssumeRole", false), ("GetCallerIdentity", false)]),
     ("bascule.iam.v1.Authorization", &[("SimulatePrincipalPolicy", false)]),
 ];
 
 /// All bidirectional streaming operations.
-const STREAMS: &[&str] = &["Subscribe"];
+const STREAMS: &[&str] = &["Subscribe", "StreamEvents"];
 
 /// All server-streaming operations.
-const FOLLOWED: &[&str] = &["TailEvents"];
+const FOLLOWED: &[&str] = &["CreateBackup", "TailEvents"];
 
 /// Stream messages that carry the stream's request id.
 const NAMES_OF_STREAMS: &[&str] = &[".bascule.v1.SubscribeStart"];
@@ -291,7 +333,7 @@ fn policy_writes_return_warnings() {
             stored.insert(stem.to_owned());
         }
     }
-    assert_eq!(stored.len(), 11, "{stored:?}");
+    assert_eq!(stored.len(), 15, "{stored:?}");
 }
 
 #[test]
@@ -301,13 +343,17 @@ fn every_write_verb_is_declared_as_a_write() {
     const READS: &[&str] = &[
         "AssumeRole",
         "CanStop",
+        "CreateBackup",
         "Describe",
         "Get",
         "HoldUpgrade",
         "List",
+        "ReadArchive",
         "ReceiveMessage",
         "ResumeUpgrade",
         "Simulate",
+        // The put inside each message has the fields of a write.
+        "StreamEvents",
         "Subscribe",
         "TailEvents",
         "TestEventPattern",

@@ -19,7 +19,9 @@ use crate::output::{CommandOutput, OutputFormat, policy_warning, warning};
 use crate::verbs::streaming::AsyncOutput;
 
 pub mod account;
+pub mod archive;
 pub mod authz;
+pub mod backup;
 pub mod bus;
 pub mod certificate;
 pub mod cluster;
@@ -28,6 +30,7 @@ pub mod context;
 pub mod dead_letter;
 pub mod delivery;
 pub mod destination;
+pub mod encryption_key;
 pub mod event;
 pub mod folder;
 pub mod import;
@@ -41,6 +44,7 @@ pub mod policy;
 pub mod principal;
 pub mod queue;
 pub mod quota;
+pub mod replay;
 mod resource;
 pub mod role;
 pub mod rule;
@@ -52,9 +56,9 @@ pub mod user;
 pub mod version;
 pub mod whoami;
 
-/// The resource types defined with `commands!`. `apply` creates them in this order, so list each type after its
+/// The generic resource types. `apply` creates them in this order, so list each type after its
 /// dependencies.
-pub static RESOURCE_TYPES: &[&crate::folder::generic::ResourceType] = &[&destination::TYPE];
+pub static RESOURCE_TYPES: &[&crate::folder::generic::ResourceType] = &[&destination::TYPE, &archive::file::TYPE];
 
 /// The connection settings, inputs and outputs available to a command.
 pub struct CliContext {
@@ -169,13 +173,16 @@ pub enum Noun {
     /// Manage the targets of rules.
     #[command(subcommand)]
     Target(target::Verb),
+    /// Manage and read archives, which keep the events of a bus.
+    #[command(subcommand)]
+    Archive(archive::Verb),
     /// Manage API destinations, the HTTPS endpoints used as targets.
     #[command(subcommand)]
     Destination(destination::Verb),
     /// Manage connections, which hold the credentials for API destinations.
     #[command(subcommand)]
     Connection(connection::Verb),
-    /// Manage tags on buses, rules, queues, managed policies and API destinations.
+    /// Manage tags on buses, rules, archives, queues, managed policies and API destinations.
     #[command(subcommand)]
     Tag(tag::Verb),
     /// Show and change per-account quotas.
@@ -187,6 +194,9 @@ pub enum Noun {
     /// Revoke certificates issued by the cluster's CA, and list revoked ones.
     #[command(subcommand, after_help = certificate::AFTER_HELP)]
     Certificate(certificate::Verb),
+    /// Create, verify, restore and list backups of the cluster.
+    #[command(subcommand)]
+    Backup(backup::Verb),
     /// Check a single node.
     #[command(subcommand)]
     Node(node::Verb),
@@ -196,6 +206,9 @@ pub enum Noun {
     /// Publish, inspect and tail events.
     #[command(subcommand)]
     Event(event::Verb),
+    /// Send archived events or dead letters to targets again.
+    #[command(subcommand)]
+    Replay(replay::Verb),
     /// Manage users. A user represents a service that connects with a client certificate.
     #[command(subcommand)]
     User(user::Verb),
@@ -205,6 +218,9 @@ pub enum Noun {
     /// Manage roles, which users and rules assume temporarily.
     #[command(subcommand)]
     Role(role::Verb),
+    /// Manage customer-managed keys for buses, archives and queues.
+    #[command(subcommand)]
+    EncryptionKey(encryption_key::Verb),
     /// Manage the OpenID Connect issuers whose tokens can assume roles.
     #[command(subcommand)]
     OidcProvider(oidc_provider::Verb),
@@ -300,7 +316,9 @@ async fn dispatch(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error>
         Noun::Authz(verb) => Box::pin(authz::run(verb, ctx)).await,
         Noun::Bus(verb) => Box::pin(bus::run(verb, ctx)).await,
         Noun::Rule(verb) => Box::pin(rule::run(verb, ctx)).await,
+        Noun::Archive(verb) => Box::pin(archive::run(verb, ctx)).await,
         Noun::Target(verb) => Box::pin(target::run(verb, ctx)).await,
+        Noun::EncryptionKey(verb) => Box::pin(encryption_key::run(verb, ctx)).await,
         Noun::OidcProvider(verb) => Box::pin(oidc_provider::run(verb, ctx)).await,
         Noun::Destination(verb) => Box::pin(destination::run(verb, ctx)).await,
         Noun::Connection(verb) => Box::pin(connection::run(verb, ctx)).await,
@@ -308,9 +326,11 @@ async fn dispatch(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error>
         Noun::Quota(verb) => Box::pin(quota::run(verb, ctx)).await,
         Noun::Cluster(verb) => Box::pin(cluster::run(verb, ctx)).await,
         Noun::Certificate(verb) => Box::pin(certificate::run(verb, ctx)).await,
+        Noun::Backup(verb) => Box::pin(backup::run(verb, ctx)).await,
         Noun::Node(verb) => Box::pin(node::run(verb, ctx)).await,
         Noun::Queue(verb) => Box::pin(queue::run(verb, ctx)).await,
         Noun::Event(verb) => Box::pin(event::run(verb, ctx)).await,
+        Noun::Replay(verb) => Box::pin(replay::run(verb, ctx)).await,
         Noun::User(verb) => Box::pin(user::run(verb, ctx)).await,
         Noun::Key(verb) => Box::pin(key::run(verb, ctx)).await,
         Noun::Role(verb) => Box::pin(role::run(verb, ctx)).await,

@@ -93,6 +93,14 @@ pub enum Error {
         /// The reason.
         why: String,
     },
+    /// A backup cannot be verified or restored.
+    #[error("cannot use the backup `{}`: {why}", path.display())]
+    Backup {
+        /// The backup file.
+        path: PathBuf,
+        /// The reason, and what to do.
+        why: String,
+    },
     /// The data folder is incomplete or inconsistent.
     #[error("the data folder `{}` is incomplete or inconsistent: {why}", folder.display())]
     InconsistentDataDir {
@@ -167,6 +175,14 @@ pub enum Error {
     /// `delivery.allow_private` contains an invalid range.
     #[error("`delivery.allow_private` is invalid")]
     Egress(#[from] bascule_targets::egress::Error),
+    /// The file `keys.providers` is invalid.
+    #[error("`keys.providers` (`{}`) is invalid: {why}", path.display())]
+    KeyProviders {
+        /// The file.
+        path: PathBuf,
+        /// The problem.
+        why: String,
+    },
     /// The databases could not be opened.
     #[error("cannot open the databases")]
     Storage(#[from] bascule_storage::error::Error),
@@ -330,6 +346,7 @@ impl Error {
             | Self::Pki(_)
             | Self::Listener { .. }
             | Self::Egress(_)
+            | Self::KeyProviders { .. }
             | Self::Damaged(_)
             | Self::DamageDetected { .. }
             | Self::Loss(_)
@@ -339,6 +356,7 @@ impl Error {
             Self::InUse { .. }
             | Self::NoMember { .. }
             | Self::HalfJoined { .. }
+            | Self::Backup { .. }
             | Self::File { .. }
             | Self::Entropy(_)
             | Self::Storage(_)

@@ -37,12 +37,14 @@ use crate::system::System;
 mod admin;
 mod admission;
 mod args;
+mod backup;
 mod base_services;
 mod bootstrap;
 mod cert_watcher;
 mod certificates;
 mod cluster_init;
 mod config;
+mod crash_dumps;
 mod data_dir;
 mod databases;
 mod dev;
@@ -52,7 +54,9 @@ mod fault_injection;
 mod health;
 mod init;
 mod join;
+mod key_providers;
 mod limits;
+mod log_format;
 mod log_target;
 mod node;
 mod node_settings;
@@ -62,6 +66,7 @@ mod peer_setup;
 mod readiness;
 mod renewal;
 mod revocations;
+mod rotation;
 mod run;
 mod runtimes;
 mod signals;
@@ -77,7 +82,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     prepare();
-    match dispatch(arguments) {
+    match crash_dumps::disable().and_then(|()| dispatch(arguments)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(Error::AlreadyReported { exit }) => ExitCode::from(exit),
         Err(error) => {
@@ -108,9 +113,10 @@ fn dispatch(arguments: Arguments) -> Result<(), Error> {
             dev::dev(DevOptions { folder: data, grpc, admin, aws, emulator, set }, variables()?, read_injected_fault()?)
         }
         Some(Verb::Check(configured)) => {
-            config::read(&sources(configured)?)?;
+            key_providers::configured(&config::read(&sources(configured)?)?)?;
             write_stdout("the configuration is valid\n")
         }
+        Some(Verb::Backup(verb)) => write_stdout(&backup::run(verb, variables()?)?),
         Some(Verb::Doctor(args)) => run_doctor(args),
         Some(Verb::Health(OptionalConfigArgs { config, set })) => health::health(&sources_or_default(config, set)?),
         Some(Verb::Config(Config { what })) => configuration(what),

@@ -13,6 +13,7 @@ use tokio::sync::{oneshot, watch};
 use bascule_delivery::leader_queries::{self, LocalQueries};
 use bascule_delivery::leadership::Leadership;
 use bascule_delivery::service::{self, Service};
+use bascule_ingress::key_status::KeyStatus;
 use bascule_ingress::listener::{ConnectionLimits, grpc};
 use bascule_ingress::services::Services;
 use bascule_ingress::stack::{self, Stack};
@@ -24,25 +25,27 @@ use bascule_replication::groups::{self, AdvertisedIdentity, Formation, Groups};
 use bascule_replication::leader_router::LeaderRouter;
 use bascule_replication::raft::Peer;
 use bascule_routing::freshness;
+use bascule_routing::keys::maintenance::KeyMaintenance;
 use bascule_routing::put::EventPublisher;
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::ports::query::LeaderQueries;
 use bascule_targets::http::Http;
 
 use crate::admission::JoinHandler;
+use crate::backup::create::BackupService;
 use crate::base_services::BaseServices;
 use crate::bootstrap::Bootstrap;
 use crate::cert_watcher::CertWatcher;
-use crate::certificates::AUTHORITY;
 use crate::cluster_init;
 use crate::config::Settings;
-use crate::data_dir::{self, DataDir, InitState};
+use crate::data_dir::{self, DataDir, InitState, NodeIdentity};
 use crate::databases::Databases;
 use crate::error::Error;
 use crate::limits::{EARLY_API_AFTER_MS, PEERS_POLL_MS};
 use crate::peer_addresses;
 use crate::peer_setup::PeerSetup;
 use crate::revocations::{RevocationEnforcer, RevocationStatus};
+use crate::rotation::{self, files::RotatedFiles};
 use crate::runtimes::Runtimes;
 use crate::space::watch::SpaceMonitor;
 use crate::system::Env;
@@ -113,27 +116,11 @@ impl BaseServices {
         let mut peer_setup = PeerSetup::prepare(settings, identity, &view_store, air, runtimes).await?;
         watch_peer_certificates(&peer_setup, air, meter, runtimes);
         let address = peer_setup.peer_address.as_ref().map(|(_, said)| said.clone()).unwrap_or_default();
-        // Only the first node forms groups, on its first start. Any other node with an empty log gets the log from its
-        // peers.
-        let formation = if identity.begun == InitState::New { Formation::Initialized } else { Formation::Joined };
-        let shape = groups::GroupsSettings {
-            node: identity.node,
-            advertised: AdvertisedIdentity {
-                cluster: identity.cluster,
-                build: env!("CARGO_PKG_VERSION"),
-                address: address.clone(),
-            },
-            formation,
-            peer: Peer { address, zone: settings.node.zone.clone() },
-            timing: settings.timing,
-            retention: LogRetention::default(),
-            shards: bootstrap.identity.shards(),
-            start_limit: settings.start_limit,
-        };
+        let shape = groups_settings(settings, identity, address);
         let ports = groups::GroupsPorts {
             log: Arc::clone(&databases.log) as _,
-            tables: Arc::clone(&databases.tables) as _,
-            snapshots: Arc::clone(&databases.tables) as _,
+            tables: Arc::clone(&databases.rows) as _,
+            snapshots: Arc::clone(&databases.rows) as _,
             spawn: runtimes.groups(),
             clock: Arc::clone(&air.clock),
             views: Arc::clone(&view_store) as _,
@@ -149,13 +136,14 @@ impl BaseServices {
         let groups = started.map_err(panicked)??;
         let leader_queries: Arc<dyn LeaderQueries> = LocalQueries::new(leader_queries::QueryPorts {
             leadership: Arc::clone(&leads),
-            tables: Arc::clone(&databases.tables) as _,
+            tables: Arc::clone(&databases.rows) as _,
             propose: bootstrap.injected_fault.wrap_proposer(Arc::clone(&groups) as _),
             viewer: Arc::clone(&view_store),
             clock: Arc::clone(&air.clock),
         });
         groups.set_query_handler(&leader_queries);
         let ask: Arc<dyn LeaderQueries> = LeaderRouter::new(leader_queries, Arc::clone(&groups));
+        bootstrap.key_providers.connect(&mut peer_setup, &view_store, &ask);
         serve_peers(&mut peer_setup, settings, bootstrap, (&groups, &view_store), air, runtimes);
         let put = put_service(&view_store, bootstrap, &groups, air, meter);
         Ok(Self {
@@ -164,10 +152,31 @@ impl BaseServices {
             ask,
             put: Arc::new(put),
             peer: peer_setup.peer_address,
-            authority: peer_setup.authority,
-            peer_tls: peer_setup.tls.as_ref().map(|tls| Arc::clone(tls.material())),
+            key_status: KeyStatus::new(Arc::clone(&air.clock)),
+            peer_tls: peer_setup.tls,
             leads,
         })
+    }
+}
+
+/// Returns the settings of the node's groups. `address` is the one that it advertises to peers.
+fn groups_settings(settings: &Settings, identity: &NodeIdentity, address: String) -> groups::GroupsSettings {
+    // Only the first node forms groups, on its first start. Any other node with an empty log gets the log from its
+    // peers.
+    let formation = if identity.begun == InitState::New { Formation::Initialized } else { Formation::Joined };
+    groups::GroupsSettings {
+        node: identity.node,
+        advertised: AdvertisedIdentity {
+            cluster: identity.cluster,
+            build: env!("CARGO_PKG_VERSION"),
+            address: address.clone(),
+        },
+        formation,
+        peer: Peer { address, zone: settings.node.zone.clone() },
+        timing: settings.timing,
+        retention: LogRetention::default(),
+        shards: identity.shards(),
+        start_limit: settings.start_limit,
     }
 }
 
@@ -199,6 +208,8 @@ impl RunningNode {
     ) -> Result<Self, Error> {
         let services = BaseServices::start(settings, folder, (bootstrap, databases), env, meter, runtimes).await?;
         telemetry::groups::watch(meter, &services.groups);
+        bootstrap.key_providers.start(meter, &*runtimes.tasks());
+        let rotated = RotatedFiles::open(settings, bootstrap, &services, env)?;
         let enforcer = enforce_revocations(settings, bootstrap, &services, env, runtimes);
         watch_disk_space(settings, databases, &services, env, meter, runtimes);
         let open_api = async || {
@@ -230,10 +241,11 @@ impl RunningNode {
         // Certificates that were revoked while this node was down must be rejected before the view authorizes calls.
         enforcer.apply();
         services.view_store.freshness().confirmed(confirmed);
+        rotation::start(rotated, bootstrap, &services, meter, runtimes.tasks());
         flag_first_peer(folder, &services.groups, runtimes);
         let recorder = peer_addresses::keep_current(folder.path().to_owned(), Arc::downgrade(&services.view_store));
         runtimes.tasks().spawn(TaskKind::Maintenance, Box::pin(recorder));
-        let freshness = start_freshness_checks(bootstrap, &services, env, runtimes);
+        let freshness = start_view_tasks(bootstrap, &services, env, meter, runtimes);
         let (grpc, aws, ingress) = match early_api {
             Some(api) => api,
             None => open_api().await?,
@@ -328,9 +340,10 @@ fn enforce_revocations(
     let folder = settings.tls.folder.clone();
     let enforcer = Arc::new(RevocationEnforcer {
         view_store: Arc::clone(&services.view_store),
-        listeners: std::iter::once(callers).chain(services.peer_tls.clone()).collect(),
-        // The cluster CA may be absent if the API uses external certificates.
-        authority: bascule_pki::pem::read(folder.join(AUTHORITY)).unwrap_or_default(),
+        listeners: std::iter::once(callers)
+            .chain(services.peer_tls.iter().map(|tls| Arc::clone(tls.material())))
+            .collect(),
+        key_status: Arc::clone(&services.key_status),
         folder,
         propose: Arc::clone(&services.groups) as _,
         account: bootstrap.identity.scope.account().number(),
@@ -357,7 +370,7 @@ fn serve_peers(
         identity: bootstrap.identity.clone(),
         data: settings.node.data.clone(),
         root_key: settings.root_key.clone(),
-        folder: settings.tls.folder.clone(),
+        renewal: Arc::clone(&bootstrap.renewal),
         groups: Arc::clone(groups),
         view_store: Arc::clone(view_store),
         spawn: runtimes.groups(),
@@ -378,16 +391,27 @@ fn log_stop(what: &'static str, orderly: bool) -> bool {
     orderly
 }
 
-/// Starts the task that periodically confirms that the view is up to date.
-fn start_freshness_checks(
+/// Starts the tasks that confirm that the view is up to date, and that expire, rotate and destroy keys.
+fn start_view_tasks(
     bootstrap: &Bootstrap,
     services: &BaseServices,
     env: &Env,
+    meter: &Meter,
     runtimes: &Runtimes,
 ) -> ServiceHandle {
     let (view_store, payload_crypto) = (Arc::clone(&services.view_store), Arc::clone(&bootstrap.payload_crypto));
     let (ask, clock) = (Arc::clone(&services.ask), Arc::clone(&env.clock));
-    let run = |stop| freshness::run((view_store, payload_crypto), ask, clock, stop);
+    payload_crypto.connect(Arc::clone(&view_store), Arc::clone(&bootstrap.key_providers.stores));
+    let keys = KeyMaintenance {
+        views: Arc::clone(&view_store),
+        crypto: Arc::clone(&payload_crypto),
+        propose: Arc::clone(&services.groups) as _,
+        clock: Arc::clone(&clock),
+        meter: meter.clone(),
+    };
+    let run = |stop: watch::Receiver<bool>| async move {
+        tokio::join!(keys.run(stop.clone()), freshness::run((view_store, payload_crypto), ask, clock, stop));
+    };
     ServiceHandle::start(&*runtimes.permanent_tasks(), TaskKind::Leading, run)
 }
 
@@ -404,7 +428,7 @@ fn start_delivery(
     let settings = service::DeliverySettings { unconfirmed_limit_deliveries, egress: bootstrap.egress.clone() };
     let ports = service::DeliveryPorts {
         leadership: Arc::clone(&services.leads),
-        tables: Arc::clone(&databases.tables) as _,
+        tables: Arc::clone(&databases.rows) as _,
         propose: Arc::clone(&services.groups) as _,
         ask: Arc::clone(&services.ask),
         viewer: Arc::clone(&services.view_store),
@@ -450,14 +474,16 @@ fn serve_api(
         crypto: Arc::clone(&bootstrap.payload_crypto),
         propose: Arc::clone(&services.groups) as _,
         ask: Arc::clone(&services.ask),
-        handles: Arc::clone(&bootstrap.handles),
-        sessions: Arc::clone(&bootstrap.sessions),
+        handles: Arc::clone(&bootstrap.keys.handles),
+        sessions: Arc::clone(&bootstrap.keys.sessions),
+        backups: Arc::new(BackupService::new(bootstrap, &services.groups, env, meter, runtimes.tasks())),
         clock: Arc::clone(&env.clock),
+        spawn: runtimes.tasks(),
         nodes: Arc::clone(&services.groups) as _,
-        authority: services.authority,
+        key_status: Arc::clone(&services.key_status),
         expiring_certs: Arc::clone(bootstrap.renewal.expiring()),
     };
-    let (tls, sessions) = (Arc::clone(&bootstrap.tls), Arc::clone(&bootstrap.sessions));
+    let (tls, sessions) = (Arc::clone(&bootstrap.tls), Arc::clone(&bootstrap.keys.sessions));
     let stack = Arc::new(Stack::new(
         &admission,
         tls,

@@ -23,12 +23,15 @@ use bascule_targets::kind;
 use bascule_targets::kinds::Invokers;
 use bascule_targets::log::Sink;
 
+use crate::allowed_targets::AllowedTargets;
+use crate::archive_retention::ArchiveRetention;
 use crate::backlog::BacklogGauges;
 use crate::context::DeliveryContext;
 use crate::dispatcher::Dispatcher;
 use crate::leadership::{GroupLeadership, Leadership};
 use crate::limits::{LOADING_LIMIT_ATTEMPTS, PAYLOADS_LIMIT_BYTES, RATES_LIMIT_TARGETS};
 use crate::metrics::DeliveryMetrics;
+use crate::replay::ReplayService;
 use crate::{retention, scheduler, tombstone_sync};
 
 /// The operator's delivery settings.
@@ -75,6 +78,8 @@ pub struct Service {
     context: Arc<DeliveryContext>,
     leadership: Arc<Leadership>,
     backlog: BacklogGauges,
+    replays: ReplayService,
+    archives: ArchiveRetention,
 }
 
 struct RunningDispatcher {
@@ -86,6 +91,7 @@ impl Service {
     /// Creates the service without starting it.
     #[must_use]
     pub fn new(settings: DeliverySettings, ports: DeliveryPorts) -> Self {
+        let archives = ArchiveRetention::new(Arc::clone(&ports.ask), &ports.meter);
         let http = Http::new(ports.outbound, settings.egress, Arc::clone(&ports.spawn));
         let callers = Invokers::new(&Arc::new(kind::TargetPorts {
             tables: Arc::clone(&ports.tables),
@@ -108,6 +114,7 @@ impl Service {
             spawn: ports.spawn,
             callers,
             rates: Mutex::new(Buckets::new(RATES_LIMIT_TARGETS)),
+            allowed: AllowedTargets::default(),
             meters: DeliveryMetrics::new(&ports.meter),
             attempts: Arc::clone(&ports.leadership.attempts),
             unconfirmed_limit: settings.unconfirmed_limit_deliveries,
@@ -115,7 +122,13 @@ impl Service {
             payloads: Semaphore::new(PAYLOADS_LIMIT_BYTES),
             forbidden: Mutex::default(),
         });
-        Self { context, leadership: ports.leadership, backlog: BacklogGauges::new(&ports.meter) }
+        Self {
+            replays: ReplayService::new(&context, &ports.meter),
+            context,
+            leadership: ports.leadership,
+            backlog: BacklogGauges::new(&ports.meter),
+            archives,
+        }
     }
 
     /// Delivers until `stop` is set, then waits for all dispatchers to write their outcomes.
@@ -126,11 +139,14 @@ impl Service {
         let (context, keeping, leadership) = (Arc::clone(&self.context), stop.clone(), Arc::clone(&self.leadership));
         let retention = async move { retention::run(&context, &leadership, keeping).await };
         self.context.spawn.spawn(TaskKind::Leading, Box::pin(retention));
+        let expiry = self.archives.clone().run(Arc::clone(&self.context), stop.clone());
+        self.context.spawn.spawn(TaskKind::Leading, Box::pin(expiry));
         let (context, ticking) = (Arc::clone(&self.context), stop.clone());
         let clock = async move { scheduler::run(&context, ticking).await };
         self.context.spawn.spawn(TaskKind::Leading, Box::pin(clock));
         let sampler = self.backlog.clone().run(Arc::clone(&self.context), Arc::clone(&self.leadership), stop.clone());
         self.context.spawn.spawn(TaskKind::Maintenance, Box::pin(sampler));
+        self.replays.start(stop.clone());
         let mut leadership = self.leadership.watch();
         let mut running: BTreeMap<GroupId, RunningDispatcher> = BTreeMap::new();
         loop {

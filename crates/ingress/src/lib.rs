@@ -6,9 +6,11 @@
 //! Never: invoking a target, accessing storage directly, proposing for an unauthorized caller, or serving a unary call
 //! without a deadline.
 
+pub mod backup;
 pub mod cert_expiry;
 mod errors;
 mod handlers;
+pub mod key_status;
 pub mod limits;
 pub mod listener;
 pub mod operation;

@@ -76,6 +76,25 @@ pub const RECEIPT_LIMIT_CHARS: usize = 1_024;
 pub const RECEIVE_LIMIT_BYTES: usize = 3 * 1_024 * 1_024;
 /// Maximum total size of the events in one page of dead letters.
 pub const DEAD_LETTERS_LIMIT_BYTES: usize = 3 * 1_024 * 1_024;
+
+/// Maximum archives per account.
+pub const ARCHIVES_LIMIT_COUNT: u32 = 100;
+/// Maximum length of an archive's name, as in EventBridge.
+pub const ARCHIVE_NAME_LIMIT_CHARS: usize = 48;
+/// Maximum retention period of an archive: the largest integer that AWS SDKs can read.
+pub const ARCHIVE_RETENTION_LIMIT_DAYS: u32 = i32::MAX.unsigned_abs();
+/// Maximum archived events per page.
+pub const ARCHIVE_PAGE_LIMIT_EVENTS: usize = 5_000;
+/// Maximum bytes of archived events per page. The last event may exceed it.
+pub const ARCHIVE_PAGE_LIMIT_BYTES: usize = 1_900_000;
+/// Maximum length of a token for archived events, which holds a position for each of up to 256 groups.
+pub const ARCHIVE_TOKEN_LIMIT_CHARS: usize = 16_384;
+/// Maximum archived events requested from a leader at once.
+pub const ARCHIVE_FETCH_ROWS: usize = 128;
+/// Maximum bytes of archived events requested from a leader at once. The last event may exceed it.
+pub const ARCHIVE_FETCH_BYTES: usize = 128 * 1024;
+/// Maximum queries to leaders per page of archived events, in addition to one for each group.
+pub const ARCHIVE_FETCHES_LIMIT_COUNT: usize = 32;
 /// Retry delay suggested to clients when the node is overloaded.
 pub const BUSY_RETRY_MS: u64 = 250;
 /// Retry delay suggested to clients when a disk is nearly full, which takes longer to fix.
@@ -84,6 +103,14 @@ pub const FULL_RETRY_MS: u64 = 5_000;
 pub const CONNECTION_LIMIT_SUBSCRIPTIONS: usize = 64;
 /// Maximum streaming calls per node.
 pub const NODE_LIMIT_SUBSCRIPTIONS: usize = 1_024;
+/// Maximum put streams per node. They do not count as subscriptions.
+pub const NODE_LIMIT_PUT_STREAMS: usize = 1_024;
+/// Maximum running puts and unread responses of one put stream.
+pub const PUT_STREAM_LIMIT_CALLS: usize = 32;
+/// A put stream ends after this time without a put.
+pub const PUT_STREAM_IDLE_MS: u64 = 30_000;
+/// Interval at which a put stream's caller is authorized again, even without a put.
+pub const PUT_STREAM_CHECK_INTERVAL_MS: u64 = 1_000;
 /// Retry delay suggested before reopening a stream, which gives a restarting node time to come back.
 pub const STREAM_RETRY_MS: u64 = 1_000;
 /// Interval between checks for streams whose client has stopped reading.

@@ -39,6 +39,7 @@ macro_rules! operations {
 
 operations! {
     PutEvents "events:PutEvents" changes;
+    StreamEvents "events:PutEvents" changes;
     TailEvents "bascule:TailEvents" reads;
     GetEvent "bascule:GetEvent" reads;
     CreateEventBus "events:CreateEventBus" changes;
@@ -59,6 +60,12 @@ operations! {
     RemoveTargets "events:RemoveTargets" changes;
     ListTargetsByRule "events:ListTargetsByRule" reads;
     ListRuleNamesByTarget "events:ListRuleNamesByTarget" reads;
+    CreateArchive "events:CreateArchive" changes;
+    DescribeArchive "events:DescribeArchive" reads;
+    UpdateArchive "events:UpdateArchive" changes;
+    DeleteArchive "events:DeleteArchive" changes;
+    ListArchives "events:ListArchives" reads;
+    ReadArchive "bascule:ReadArchive" reads;
     CreateApiDestination "events:CreateApiDestination" changes;
     DescribeApiDestination "events:DescribeApiDestination" reads;
     UpdateApiDestination "events:UpdateApiDestination" changes;
@@ -90,11 +97,19 @@ operations! {
     TagResource "events:TagResource" changes;
     UntagResource "events:UntagResource" changes;
     ListTagsForResource "events:ListTagsForResource" reads;
+    StartReplay "events:StartReplay" changes;
+    DescribeReplay "events:DescribeReplay" reads;
+    ListReplays "events:ListReplays" reads;
+    PauseReplay "bascule:PauseReplay" changes;
+    ResumeReplay "bascule:ResumeReplay" changes;
+    CancelReplay "events:CancelReplay" changes;
+    DeleteReplay "bascule:DeleteReplay" changes;
     ListDeadLetters "bascule:ListDeadLetters" reads;
     RedriveDeadLetters "bascule:RedriveDeadLetters" changes;
     DescribeDelivery "bascule:DescribeDelivery" reads;
     DescribeQuotas "bascule:DescribeQuotas" reads;
     UpdateQuotas "bascule:UpdateQuotas" changes;
+    CreateBackup "bascule:CreateBackup" reads;
     DescribeCluster "bascule:DescribeCluster" reads;
     ListNodes "bascule:ListNodes" reads;
     CreateJoinToken "bascule:CreateJoinToken" changes;
@@ -109,6 +124,9 @@ operations! {
     ResumeUpgrade "bascule:ResumeUpgrade" changes;
     RevokeCertificate "bascule:RevokeCertificate" changes;
     ListRevokedCertificates "bascule:ListRevokedCertificates" reads;
+    StartRotation "bascule:StartRotation" changes;
+    DescribeRotation "bascule:DescribeRotation" reads;
+    RetireOldKeys "bascule:RetireOldKeys" changes;
     CreateUser "iam:CreateUser" changes;
     GetUser "iam:GetUser" reads;
     ListUsers "iam:ListUsers" reads;
@@ -146,6 +164,17 @@ operations! {
     DeletePolicyVersion "iam:DeletePolicyVersion" changes;
     TagPolicy "iam:TagPolicy" changes;
     UntagPolicy "iam:UntagPolicy" changes;
+    CreateEncryptionKey "kms:CreateKey" changes;
+    DescribeEncryptionKey "kms:DescribeKey" reads;
+    UpdateEncryptionKey "kms:UpdateKeyDescription" changes;
+    ListEncryptionKeys "kms:ListKeys" reads;
+    RotateEncryptionKey "kms:RotateKeyOnDemand" changes;
+    DisableEncryptionKey "kms:DisableKey" changes;
+    EnableEncryptionKey "kms:EnableKey" changes;
+    ScheduleKeyDeletion "kms:ScheduleKeyDeletion" changes;
+    CancelKeyDeletion "kms:CancelKeyDeletion" changes;
+    DestroyEncryptionKey "bascule:DestroyKey" changes;
+    RotateDataKeys "bascule:RotateDataKeys" changes;
     CreateOidcProvider "iam:CreateOpenIDConnectProvider" changes;
     DescribeOidcProvider "iam:GetOpenIDConnectProvider" reads;
     UpdateOidcProvider "iam:UpdateOpenIDConnectProvider" changes;

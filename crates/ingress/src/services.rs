@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bascule_keyring::mac::HandleKeys;
 use bascule_keyring::session::SessionKeys;
-use bascule_model::ambient::Clock;
+use bascule_model::ambient::{Clock, Spawn};
 use bascule_model::fault::Fault;
 use bascule_model::uid::ControlIndex;
 use bascule_routing::payload_crypto::PayloadCrypto;
@@ -22,7 +22,9 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::PolicyWarning;
 
+use crate::backup::Backups;
 use crate::cert_expiry::ExpiryTracker;
+use crate::key_status::KeyStatus;
 use crate::limits::CONFLICTS_LIMIT_COUNT;
 use crate::stack::Authorized;
 use crate::{errors, warnings};
@@ -44,12 +46,16 @@ pub struct Services {
     pub handles: Arc<HandleKeys>,
     /// Keys that encrypt session tokens.
     pub sessions: Arc<SessionKeys>,
+    /// Creates backups.
+    pub backups: Arc<dyn Backups>,
     /// The clock.
     pub clock: Arc<dyn Clock>,
+    /// Starts tasks.
+    pub spawn: Arc<dyn Spawn>,
     /// Reports the status of nodes and groups.
     pub nodes: Arc<dyn Nodes>,
-    /// SHA-256 of the CA certificate that verifies peers, if this node has one.
-    pub authority: Option<[u8; 32]>,
+    /// Describes this node's root key and CAs.
+    pub key_status: Arc<KeyStatus>,
     /// Tracks certificates that expire soon.
     pub expiring_certs: Arc<ExpiryTracker>,
 }

@@ -6,17 +6,21 @@
 //! falls back to another key.
 
 pub mod at_rest;
+pub mod backup;
 mod cipher;
 pub mod context;
 pub mod data_keys;
 pub mod encryptor;
 pub mod error;
 pub mod frame;
+pub mod key_store;
 pub mod limits;
+pub mod live_keys;
 pub mod mac;
 pub mod node_keys;
 mod nonce;
 pub mod provider;
+pub mod root_keys;
 pub mod secret;
 pub mod session;
 pub mod signature;

@@ -20,9 +20,12 @@ const BUS: &ResourceType =
     &ResourceType { head: REGIONAL_EVENTS, forms: &["event-bus/NAME", "event-bus/aws.partner/PATH"] };
 const RULE: &ResourceType =
     &ResourceType { head: REGIONAL_EVENTS, forms: &["rule/NAME", "rule/NAME/NAME", "rule/aws.partner/PATH"] };
+const ARCHIVE: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["archive/NAME"] };
 const DESTINATION: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["api-destination/NAME"] };
+const REPLAY: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["replay/NAME"] };
 const CONNECTION: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["connection/NAME"] };
 const QUEUE: &ResourceType = &ResourceType { head: "sqs:REGION:ACCOUNT", forms: &["QUEUE"] };
+const ENCRYPTION_KEY: &ResourceType = &ResourceType { head: "kms:REGION:ACCOUNT", forms: &["key/NAME"] };
 const LOG_GROUP: &ResourceType = &ResourceType { head: "logs:REGION:ACCOUNT", forms: &["log-group:TEXT"] };
 const USER: &ResourceType = &ResourceType { head: "iam::ACCOUNT", forms: &["user/PATH"] };
 const ROLE: &ResourceType = &ResourceType { head: "iam::ACCOUNT", forms: &["role/PATH"] };
@@ -40,9 +43,12 @@ const TARGET: &ResourceType = &ResourceType { head: "bascule:REGION:ACCOUNT", fo
 pub const RESOURCES: &[&ResourceType] = &[
     BUS,
     RULE,
+    ARCHIVE,
+    REPLAY,
     DESTINATION,
     CONNECTION,
     QUEUE,
+    ENCRYPTION_KEY,
     LOG_GROUP,
     USER,
     ROLE,
@@ -107,7 +113,14 @@ pub const ACTIONS: &[ActionGroup] = &[
             "ListRuleNamesByTarget",
         ],
     ),
-    group("events", &[BUS, RULE, DESTINATION], &["TagResource", "UntagResource", "ListTagsForResource"]),
+    group("events", &[BUS, RULE, ARCHIVE, DESTINATION], &["TagResource", "UntagResource", "ListTagsForResource"]),
+    group("events", &[ARCHIVE, BUS], &["CreateArchive"]),
+    group("events", &[ARCHIVE], &["DescribeArchive", "UpdateArchive", "DeleteArchive"]),
+    group("events", &[], &["ListArchives", "ListReplays"]),
+    group("events", &[REPLAY, ARCHIVE, BUS], &["StartReplay"]),
+    group("events", &[REPLAY], &["DescribeReplay", "CancelReplay"]),
+    group("bascule", &[REPLAY], &["PauseReplay", "ResumeReplay", "DeleteReplay"]),
+    group("bascule", &[ARCHIVE], &["ReadArchive", "PutArchivePolicy"]),
     group("events", &[DESTINATION, CONNECTION], &["CreateApiDestination", "UpdateApiDestination"]),
     group("events", &[DESTINATION], &["DescribeApiDestination", "DeleteApiDestination", "InvokeApiDestination"]),
     group(
@@ -136,6 +149,29 @@ pub const ACTIONS: &[ActionGroup] = &[
         ],
     ),
     group("sqs", &[], &["ListQueues"]),
+    group(
+        "kms",
+        &[ENCRYPTION_KEY],
+        &[
+            "CreateKey",
+            "DescribeKey",
+            "UpdateKeyDescription",
+            "RotateKeyOnDemand",
+            "DisableKey",
+            "EnableKey",
+            "ScheduleKeyDeletion",
+            "CancelKeyDeletion",
+            "PutKeyPolicy",
+            "GenerateDataKey",
+            "Decrypt",
+            "TagResource",
+            "UntagResource",
+            "ListResourceTags",
+        ],
+    ),
+    group("kms", &[], &["ListKeys"]),
+    group("bascule", &[ENCRYPTION_KEY], &["DestroyKey"]),
+    group("bascule", &[BUS, QUEUE, ARCHIVE, CLUSTER], &["RotateDataKeys"]),
     group("logs", &[LOG_GROUP], &["PutLogEvents"]),
     group("bascule", &[BUS], &["TailEvents", "GetEvent", "ListDeadLetters", "RedriveDeadLetters"]),
     group("bascule", &[RULE], &["DescribeDelivery"]),
@@ -146,6 +182,7 @@ pub const ACTIONS: &[ActionGroup] = &[
         &[CLUSTER],
         &[
             "DescribeCluster",
+            "CreateBackup",
             "ListNodes",
             "CreateJoinToken",
             "ListJoinTokens",
@@ -155,6 +192,9 @@ pub const ACTIONS: &[ActionGroup] = &[
             "ResumeUpgrade",
             "RevokeCertificate",
             "ListRevokedCertificates",
+            "StartRotation",
+            "DescribeRotation",
+            "RetireOldKeys",
         ],
     ),
     group("bascule", &[NODE], &["DrainNode", "ResumeNode", "RemoveNode", "CanStopNode"]),

@@ -5,6 +5,7 @@
 //! `ShardObserver` ports.
 //! Never: RocksDB, openraft's own serialization, or decisions that belong to a state machine.
 
+mod batch_target;
 pub mod clocks;
 pub mod counters;
 pub mod encode;
@@ -24,6 +25,7 @@ pub mod placement;
 mod proposer;
 pub mod raft;
 mod read_index_batch;
+pub mod restore;
 pub mod row_digest;
 pub mod runtime;
 pub mod snapshot;

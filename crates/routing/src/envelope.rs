@@ -56,6 +56,12 @@ impl<'e> Envelope<'e> {
         ]
     }
 
+    /// The event's time, in RFC 3339 form.
+    #[must_use]
+    pub fn time(&self) -> &str {
+        &self.time
+    }
+
     /// The detail's key and text.
     #[must_use]
     pub const fn detail(&self) -> (&'static str, &'e str) {
@@ -107,7 +113,11 @@ fn quote_all(text: &mut String, values: &[String]) {
 }
 
 fn quote(text: &mut String, value: &str) {
-    text.push_str(&serde_json::Value::from(value).to_string());
+    if value.bytes().any(|byte| byte < b' ' || byte == b'"' || byte == b'\\') {
+        text.push_str(&serde_json::Value::from(value).to_string());
+    } else {
+        text.extend(["\"", value, "\""]);
+    }
 }
 
 #[cfg(test)]

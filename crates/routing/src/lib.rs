@@ -7,10 +7,12 @@
 //! acknowledging a write before it is durable.
 
 pub mod access_keys;
+pub mod archiving;
 pub mod authorizer;
 mod authz_cache;
 pub mod builtin_policies;
 pub mod credentials;
+pub mod customer_keys;
 mod detail;
 pub mod envelope;
 pub mod error;
@@ -18,12 +20,15 @@ pub mod event_tail;
 pub mod freshness;
 mod group_selector;
 pub mod iam_index;
+mod key_cache;
+pub mod keys;
 pub mod limits;
 pub mod membership;
 pub mod payload_crypto;
 pub mod persistent;
 pub mod put;
 pub mod queue_space;
+pub mod replay;
 pub mod revocations;
 pub mod rule_matcher;
 pub mod stamp;

@@ -24,7 +24,7 @@ impl Kind {
             Self::RaiseLevel(_) => 0,
             // Older builds assume that a rule's creator is the bus's account.
             Self::PutRule(rule) if rule.creator.is_some() => 1,
-            Self::RevokeCertificates(_) => 1,
+            Self::RevokeCertificates(_) | Self::Rotate(_) => 1,
             Self::UpdateQueue(_) => 1,
             Self::PutResource(_) | Self::DeleteResource(_) => 1,
             Self::CreateQueue(queue) if queue.has_limit() || !queue.tags.is_empty() => 1,
@@ -33,6 +33,7 @@ impl Kind {
             }
             Self::CreatePolicy(policy) if !policy.tags.is_empty() => 1,
             Self::TagPolicy(_) => 1,
+            Self::ChangeKey(_) | Self::SetDataKey(_) | Self::ReencryptSecret(_) => 1,
             // An older leader would never fire the rule.
             Self::PutRule(rule) if Schedule::parse(&rule.schedule).is_ok_and(|it| it.uses_extended_syntax()) => 1,
             _ => 0,

@@ -83,11 +83,19 @@ pub enum Table {
     TokenAges = 75,
     /// Shard: (bus uid, both halves of the event id, sequence) → empty. Indexes events by id.
     EventIds = 76,
+    /// Shard: (archive uid, minute of ingestion, index within the minute) → archived event.
+    ArchiveEvents = 77,
+    /// Shard: (archive uid, minute of ingestion) → count, bytes and range of event times.
+    ArchiveMinutes = 78,
+    /// Shard: (archive uid) → count and bytes, and the progress of deletion.
+    ArchiveTotals = 79,
+    /// Shard: (replay uid) → the replay's position, counts and share of its rate limit.
+    Replays = 90,
 }
 
 impl Table {
     /// All tables, sorted by number.
-    pub const ALL: [Self; 37] = [
+    pub const ALL: [Self; 41] = [
         Self::Meta,
         Self::Buses,
         Self::Rules,
@@ -125,6 +133,10 @@ impl Table {
         Self::Tokens,
         Self::TokenAges,
         Self::EventIds,
+        Self::ArchiveEvents,
+        Self::ArchiveMinutes,
+        Self::ArchiveTotals,
+        Self::Replays,
     ];
 
     /// Returns the table with this number, if this build knows it.
@@ -151,6 +163,9 @@ impl Table {
                 | Self::Tokens
                 | Self::TokenAges
                 | Self::EventIds
+                | Self::ArchiveEvents
+                | Self::ArchiveMinutes
+                | Self::ArchiveTotals
         )
     }
 }

@@ -13,6 +13,24 @@ pub const SYNC_WAIT_MS: u64 = 1_000;
 pub const MARKER_SLOT_BYTES: usize = 64 * 1024;
 /// Maximum size of a snapshot chunk, including its header. A larger row gets a chunk of its own.
 pub const CHUNK_BYTES: usize = 1024 * 1024;
+/// Size at which the log continues in a new segment. A larger record gets a segment of its own.
+pub const SEGMENT_BYTES: usize = 16 * 1024 * 1024;
+/// Maximum size of one write to the segment log, which keeps offsets within 32 bits.
+pub const SEGMENT_RECORD_BYTES: usize = 1024 * 1024 * 1024;
+/// Buffered bytes above which a writer writes the buffer itself, which bounds memory on a slow disk.
+pub const SEGMENT_BUFFER_BYTES: usize = 8 * 1024 * 1024;
+/// Maximum number of zeros written at once ahead of the records in a new segment file.
+pub const SEGMENT_GROWTH_BYTES: usize = 1024 * 1024;
+/// How much of an old segment is copied between two syncs.
+pub const SEGMENT_COPY_BYTES: usize = 512 * 1024;
+/// The oldest segment is removed once its remaining entries take at most one in this many of its bytes.
+pub const SEGMENT_SPARSE_PART: usize = 32;
+/// By how many segments the log may exceed three times the size of its entries.
+pub const SEGMENT_SLACK_COUNT: usize = 4;
+/// Maximum number of removed segments kept for reuse. Many groups can purge at about the same time.
+pub const SEGMENT_SPARE_FILES: usize = 48;
+/// Maximum number of segment files kept open.
+pub const SEGMENT_OPEN_FILES: usize = 64;
 /// Memtable size of the log database. It is large so that entries are usually purged before they are flushed.
 pub const LOG_MEMTABLE_BYTES: usize = 64 * 1024 * 1024;
 /// Maximum number of memtables in the log database.
@@ -23,6 +41,22 @@ pub const LOG_WAL_BYTES: u64 = 512 * 1024 * 1024;
 pub const TABLE_MEMTABLE_BYTES: usize = 8 * 1024 * 1024;
 /// Total size of all memtables in the table database.
 pub const TABLE_MEMTABLES_BYTES: usize = 128 * 1024 * 1024;
+/// Size of the block cache that all column families of the table database share.
+pub const TABLE_CACHE_BYTES: usize = 64 * 1024 * 1024;
+/// Block size for archived events. They are read in order, and large blocks keep the index in memory small.
+pub const ARCHIVE_BLOCK_BYTES: usize = 64 * 1024;
+/// A file of archived events with this many neighbouring deletions is compacted.
+pub const ARCHIVE_DELETIONS_ROWS: usize = 4_096;
+/// A background write starts when one group's rows exceed the memory limit divided by this.
+pub const GROUP_MEMORY_PART: usize = 8;
+/// A background write starts when the rows of all groups exceed the memory limit divided by this.
+pub const NODE_MEMORY_PART: usize = 2;
+/// Maximum rows of a table whose stored keys are listed in memory.
+pub const STORED_KEYS_LIMIT_ROWS: usize = 1_024;
+/// Maximum bytes read to list a table's keys.
+pub const STORED_KEYS_LIMIT_BYTES: usize = 2 * 1024 * 1024;
+/// Maximum consecutive deleted rows skipped to list a table's keys.
+pub const STORED_KEYS_SKIP_LIMIT_ROWS: u64 = 16_384;
 
 const _: () = assert!(SYNC_ROUND_JOBS <= SYNC_QUEUE_JOBS);
 const _: () = assert!(TABLE_MEMTABLE_BYTES * 13 <= TABLE_MEMTABLES_BYTES);

@@ -10,7 +10,8 @@ use prost_types::FileDescriptorSet;
 const PACKAGES: [&str; 3] = ["bascule.v1", "bascule.admin.v1", "bascule.iam.v1"];
 
 /// Every operation, `package.Service` and its methods.
-const OPERATIONS: [(&str, &[&str]); 21] = [
+const OPERATIONS: &[(&str, &[&str])] = &[
+    ("bascule.v1.EventStreams", &["StreamEvents"]),
     ("bascule.v1.Events", &["PutEvents", "TailEvents", "GetEvent"]),
     (
         "bascule.v1.EventBuses",
@@ -28,7 +29,23 @@ const OPERATIONS: [(&str, &[&str]); 21] = [
         "bascule.v1.Rules",
         &["PutRule", "DescribeRule", "ListRules", "EnableRule", "DisableRule", "DeleteRule", "TestEventPattern"],
     ),
+    (
+        "bascule.v1.Replays",
+        &[
+            "StartReplay",
+            "DescribeReplay",
+            "ListReplays",
+            "PauseReplay",
+            "ResumeReplay",
+            "CancelReplay",
+            "DeleteReplay",
+        ],
+    ),
     ("bascule.v1.Targets", &["PutTargets", "RemoveTargets", "ListTargetsByRule", "ListRuleNamesByTarget"]),
+    (
+        "bascule.v1.Archives",
+        &["CreateArchive", "DescribeArchive", "UpdateArchive", "DeleteArchive", "ListArchives", "ReadArchive"],
+    ),
     (
         "bascule.v1.ApiDestinations",
         &[
@@ -75,7 +92,9 @@ const OPERATIONS: [(&str, &[&str]); 21] = [
     ("bascule.admin.v1.DeadLetters", &["ListDeadLetters", "RedriveDeadLetters"]),
     ("bascule.admin.v1.Deliveries", &["DescribeDelivery"]),
     ("bascule.admin.v1.Quotas", &["DescribeQuotas", "UpdateQuotas"]),
+    ("bascule.admin.v1.Backups", &["CreateBackup"]),
     ("bascule.admin.v1.Certificates", &["RevokeCertificate", "ListRevokedCertificates"]),
+    ("bascule.admin.v1.Rotation", &["StartRotation", "DescribeRotation", "RetireOldKeys"]),
     (
         "bascule.admin.v1.Cluster",
         &[
@@ -119,6 +138,22 @@ const OPERATIONS: [(&str, &[&str]); 21] = [
             "UpdateOidcProvider",
             "DeleteOidcProvider",
             "ListOidcProviders",
+        ],
+    ),
+    (
+        "bascule.v1.EncryptionKeys",
+        &[
+            "CreateEncryptionKey",
+            "DescribeEncryptionKey",
+            "UpdateEncryptionKey",
+            "ListEncryptionKeys",
+            "RotateEncryptionKey",
+            "RotateDataKeys",
+            "DisableEncryptionKey",
+            "EnableEncryptionKey",
+            "ScheduleKeyDeletion",
+            "CancelKeyDeletion",
+            "DestroyEncryptionKey",
         ],
     ),
     ("bascule.iam.v1.AccessKeys", &["CreateAccessKey", "ListAccessKeys", "UpdateAccessKey", "DeleteAccessKey"]),

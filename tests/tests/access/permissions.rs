@@ -10,12 +10,15 @@
 
 mod access_keys;
 mod accounts;
+mod archives;
 mod aws_parity;
 mod buses;
 mod destinations;
+mod encryption_keys;
 mod nodes;
 mod policies;
 mod queues;
+mod replays;
 mod roles;
 mod rules;
 mod sessions;
@@ -342,11 +345,31 @@ async fn bus_and_rule_permissions() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn archive_operations_need_their_permissions() -> Outcome {
+    let daemon = Daemon::start(&Options::default())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    Probe::of(&principals).await?.walk(&archives::rows()).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn destination_and_connection_permissions() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let connection = destinations::set_up(principals.operator()).await?;
     Probe::of(&principals).await?.walk(&destinations::rows(&connection)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replay_permissions() -> Outcome {
+    let daemon = Daemon::start(&Options::default())?;
+    Probe::of(&TestPrincipals::of(&daemon).await?).await?.walk(&replays::rows()).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn encryption_key_permissions() -> Outcome {
+    let daemon = Daemon::start(&Options::default())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    Probe::of(&principals).await?.walk(&encryption_keys::rows()).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -386,8 +409,11 @@ async fn node_and_join_token_permissions() -> Outcome {
 fn table() -> Vec<Row> {
     let families = [
         buses_and_rules(""),
+        archives::rows(),
         destinations::rows(""),
+        replays::rows(),
         queues_and_quotas(""),
+        encryption_keys::rows(),
         principals_and_policies(""),
         organization_and_sessions(&units::Tree::default()),
         nodes::rows(""),

@@ -6,6 +6,7 @@ use http::Method;
 use http::header::ORIGIN;
 
 use bascule_api::iam::v1 as iam;
+use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1;
 use bascule_ingress::signed::{SignedApi, SignedCaller};
@@ -56,6 +57,10 @@ pub(crate) async fn handle(
     }
     // Targets can refer to resources of other accounts, so all buses go first.
     for caller in &administrators {
+        delete_replays(caller, &view).await?;
+        for archive in view.resources("archive", caller.scope().account()).collect::<Vec<_>>() {
+            call!(caller, v1::DeleteArchiveRequest { name: archive.name.clone() });
+        }
         for bus in view.buses(caller.scope().account()).collect::<Vec<_>>() {
             reset_bus(caller, bus).await?;
         }
@@ -64,10 +69,24 @@ pub(crate) async fn handle(
     for caller in &administrators {
         let kept_user = (management == Some(caller.scope().account())).then_some(dev.administrator);
         delete_destinations(caller, &view).await?;
+        destroy_keys(caller).await?;
         delete_iam(caller, &view, kept_user).await?;
     }
     tracing::info!("emulator reset");
     Ok(respond("application/json", "{}\n"))
+}
+
+async fn delete_replays(caller: &SignedCaller, view: &View) -> Result<(), Refusal> {
+    for replay in view.resources(bascule_routing::replay::KIND, caller.scope().account()).collect::<Vec<_>>() {
+        let cancel = v1::CancelReplayRequest { name: replay.name.clone(), ..Default::default() };
+        if let Err(refusal) = caller.call(cancel, DEADLINE).await
+            && refusal.reason != Reason::IllegalStatus
+        {
+            return Err(refusal);
+        }
+        call!(caller, v1::DeleteReplayRequest { name: replay.name.clone() });
+    }
+    Ok(())
 }
 
 async fn reset_bus(caller: &SignedCaller, bus: &Bus) -> Result<(), Refusal> {
@@ -94,6 +113,7 @@ async fn reset_bus(caller: &SignedCaller, bus: &Bus) -> Result<(), Refusal> {
         let arn = bascule_model::arn::Arn::bus(caller.scope(), &bus.name).to_string();
         call!(caller, v1::UntagResourceRequest { resource_arn: arn, tag_keys: bus.tags.keys().cloned().collect() });
     }
+    call!(caller, v1::UpdateEventBusRequest { kms_key_identifier: Some(String::new()) });
     let no_queue = Some(v1::DeadLetterConfig::default());
     call!(caller, v1::UpdateEventBusRequest { description: Some(String::new()), dead_letter_config: no_queue });
     Ok(())
@@ -114,6 +134,27 @@ async fn delete_destinations(caller: &SignedCaller, view: &View) -> Result<(), R
         call!(caller, v1::DeleteQueueRequest { queue_name: queue.settings.name.to_string() });
     }
     Ok(())
+}
+
+async fn destroy_keys(caller: &SignedCaller) -> Result<(), Refusal> {
+    let mut token = String::new();
+    loop {
+        let page = call!(caller, v1::ListEncryptionKeysRequest { page_token: token });
+        for key in page.encryption_keys {
+            if matches!(key.state(), v1::KeyState::Destroying | v1::KeyState::Destroyed) {
+                continue;
+            }
+            call!(caller, v1::UpdateEncryptionKeyRequest { name: key.name.clone(), policy: Some(String::new()) });
+            if key.state() == v1::KeyState::Enabled {
+                call!(caller, v1::DisableEncryptionKeyRequest { name: key.name.clone() });
+            }
+            call!(caller, v1::DestroyEncryptionKeyRequest { name: key.name });
+        }
+        token = page.next_page_token;
+        if token.is_empty() {
+            return Ok(());
+        }
+    }
 }
 
 /// Keeps the account's administrator: `kept_user` in the management account, the account role elsewhere.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::path::PathBuf;
 use std::pin::Pin;
 
 use bascule_api::json::{self, ContractMessage, Style, Times, Value};
@@ -31,6 +32,8 @@ pub struct ResourceType {
     pub section: &'static str,
     /// The resource type in an ARN: the part before `/NAME`.
     pub arn_type: &'static str,
+    /// Whether a folder that defines none of them leaves them alone, so that they are neither listed nor pruned.
+    pub is_optional: bool,
     /// Its fields in file order, by protobuf name.
     pub fields: &'static [(&'static str, Presence)],
     /// Returns a field's key in a file.
@@ -50,6 +53,8 @@ type Write = for<'a> fn(&'a ApiClient, StepAction, &'a Definition, &'a WriteArgs
 pub enum Presence {
     /// The field must be set.
     Required,
+    /// The field must be set, and cannot be changed.
+    Immutable,
     /// The field has a default, which is never exported.
     Optional,
 }
@@ -65,6 +70,16 @@ impl ResourceType {
         self.fields.iter().filter_map(|(field, presence)| Some(((self.key)(field)?, *presence)))
     }
 
+    /// The name of its exported file.
+    pub fn file_name(&self) -> PathBuf {
+        format!("{}.yaml", self.plural.replace(' ', "-")).into()
+    }
+
+    /// Whether an update can change the field with this key.
+    pub fn can_change(&self, key: &str) -> bool {
+        !self.keys().any(|(other, presence)| other == key && presence == Presence::Immutable)
+    }
+
     /// Reads this type's section of a document.
     ///
     /// # Errors
@@ -75,7 +90,7 @@ impl ResourceType {
         let keys: Vec<_> = self.keys().map(|(key, _)| key).collect();
         let read = |item: &Node| {
             item.check_keys(&keys)?;
-            match self.keys().find(|(key, presence)| *presence == Presence::Required && item.get(key).is_none()) {
+            match self.keys().find(|(key, presence)| *presence != Presence::Optional && item.get(key).is_none()) {
                 Some((key, _)) => Err(Problem::missing_key(item.line, key)),
                 None => (self.parse)(item),
             }
@@ -90,7 +105,9 @@ impl ResourceType {
         let fields = self.keys().filter_map(|(key, presence)| {
             let value = match presence {
                 // The encoder omits empty strings, but a file without a required key cannot be read back.
-                Presence::Required => full.get(key).cloned().unwrap_or_else(|| Value::Text(String::new())),
+                Presence::Required | Presence::Immutable => {
+                    full.get(key).cloned().unwrap_or_else(|| Value::Text(String::new()))
+                }
                 Presence::Optional => sparse.get(key)?.clone(),
             };
             Some((key, value))
@@ -136,21 +153,25 @@ impl Serialize for Definition {
 
 /// Resources by type and name.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Definitions(BTreeMap<&'static str, BTreeMap<String, Definition>>);
+pub struct Definitions {
+    by_section: BTreeMap<&'static str, BTreeMap<String, Definition>>,
+    /// The types that an export was not allowed to read.
+    pub omitted: Vec<&'static ResourceType>,
+}
 
 impl Definitions {
     /// Adds or replaces a resource.
     pub fn insert(&mut self, it: Definition) {
-        self.0.entry(it.kind.section).or_default().insert(it.name.clone(), it);
+        self.by_section.entry(it.kind.section).or_default().insert(it.name.clone(), it);
     }
 
     /// The resource with the same type and name as `other`.
     pub fn find(&self, other: &Definition) -> Option<&Definition> {
-        self.0.get(other.kind.section)?.get(&other.name)
+        self.by_section.get(other.kind.section)?.get(&other.name)
     }
 
     /// The resources of one type, in name order.
     pub fn of(&self, kind: &ResourceType) -> impl Iterator<Item = &Definition> {
-        self.0.get(kind.section).into_iter().flat_map(BTreeMap::values)
+        self.by_section.get(kind.section).into_iter().flat_map(BTreeMap::values)
     }
 }

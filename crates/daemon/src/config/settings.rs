@@ -37,8 +37,14 @@ pub struct Settings {
     pub tls: TlsConfig,
     /// `[keys] root`: the root key file, outside the data folder.
     pub root_key: PathBuf,
+    /// `[keys] folder`: the key files that all members share.
+    pub key_folder: PathBuf,
+    /// `[keys] providers`: the file that defines external key providers.
+    pub key_providers: Option<PathBuf>,
     /// `[storage] compress_tables`: whether the encrypted rows are compressed on disk.
     pub compression: Compression,
+    /// `[storage] row_memory_mib`, in bytes.
+    pub row_memory_bytes: usize,
     /// `[storage]`: the free space thresholds for warning, rejecting new events and pausing writes.
     pub space: space::SpaceThresholds,
     /// `[limits]`.
@@ -174,10 +180,12 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
     let peers = reading.peers(listen.peer);
     let tls = reading.tls();
     let root_key = reading.path("keys.root");
+    let (key_folder, key_providers) = (reading.maybe_path("keys.folder"), reading.maybe_path("keys.providers"));
     let compression = match reading.values.take("storage.compress_tables") {
         Some((ConfigValue::Flag(false), _)) => Compression::Off,
         _ => Compression::On,
     };
+    let row_memory_bytes = reading.size("storage.row_memory_mib").saturating_mul(1024 * 1024);
     let space = reading.space();
     let limits = LimitsConfig {
         connections: reading.size("limits.connections"),
@@ -194,6 +202,9 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
     let start_limit = Duration::from_millis(reading.count("raft.start_limit_ms"));
     if let Some(node) = &node {
         reading.require_outside("keys.root", &root_key, &node.data);
+        if let Some(folder) = &key_folder {
+            reading.require_outside("keys.folder", folder, &node.data);
+        }
         reading.require_outside("tls.folder", &tls.folder, &node.data);
         if let Some(folder) = &delivery.log_folder {
             reading.require_outside("delivery.log_folder", folder, &node.data);
@@ -206,8 +217,11 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
             listen,
             peers,
             tls,
+            key_folder: key_folder.unwrap_or_else(|| root_key.with_file_name("managed")),
+            key_providers,
             root_key,
             compression,
+            row_memory_bytes,
             space,
             limits,
             delivery,

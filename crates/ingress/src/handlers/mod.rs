@@ -4,12 +4,15 @@
 //! Out: responses built from the view or from a proposal's result.
 //! Never: handling a request that has bypassed the middleware stack.
 
+mod backups;
 mod certificates;
 mod cluster;
 mod connections;
 mod dead_letters;
 mod deliveries;
+mod encryption_keys;
 mod event_buses;
+mod event_streams;
 mod events;
 mod get_event;
 mod iam;
@@ -21,8 +24,10 @@ mod queue_tags;
 mod queues;
 mod quotas;
 mod reachability;
+mod read_archive;
 mod receipts;
 mod redrive;
+mod replays;
 mod request_fields;
 pub(crate) mod resources;
 mod rules;

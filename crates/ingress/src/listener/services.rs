@@ -41,7 +41,7 @@ fn stream_response<A: 'static>(answers: Result<ResponseStream<A>, Refusal>) -> R
 
 macro_rules! services {
     ($($package:ident::$module:ident::$service:ident $server:ident {
-        $($method:ident $request:ident $answer:ident;)+
+        $($method:ident $request:ident $answer:ident;)*
         $(+ { $($more:tt)+ })?
     })+) => {
         $(#[tonic::async_trait]
@@ -51,7 +51,7 @@ macro_rules! services {
                 request: Request<$package::$request>,
             ) -> Result<Response<$package::$answer>, Status> {
                 unary_response(dispatch(self, request::one(request)).await)
-            })+
+            })*
             $($($more)+)?
         })+
 
@@ -84,6 +84,18 @@ services! {
             }
         }
     }
+    v1::event_streams_server::EventStreams EventStreamsServer {
+        + {
+            type StreamEventsStream = GrpcStream<v1::StreamEventsResponse>;
+
+            async fn stream_events(
+                &self,
+                request: Request<Streaming<v1::StreamEventsRequest>>,
+            ) -> Result<Response<Self::StreamEventsStream>, Status> {
+                stream_response(dispatch(self, request::many(request)).await)
+            }
+        }
+    }
     v1::event_buses_server::EventBuses EventBusesServer {
         create_event_bus CreateEventBusRequest CreateEventBusResponse;
         describe_event_bus DescribeEventBusRequest DescribeEventBusResponse;
@@ -92,6 +104,15 @@ services! {
         list_event_buses ListEventBusesRequest ListEventBusesResponse;
         put_permission PutPermissionRequest PutPermissionResponse;
         remove_permission RemovePermissionRequest RemovePermissionResponse;
+    }
+    v1::replays_server::Replays ReplaysServer {
+        start_replay StartReplayRequest StartReplayResponse;
+        describe_replay DescribeReplayRequest DescribeReplayResponse;
+        list_replays ListReplaysRequest ListReplaysResponse;
+        pause_replay PauseReplayRequest PauseReplayResponse;
+        resume_replay ResumeReplayRequest ResumeReplayResponse;
+        cancel_replay CancelReplayRequest CancelReplayResponse;
+        delete_replay DeleteReplayRequest DeleteReplayResponse;
     }
     v1::rules_server::Rules RulesServer {
         put_rule PutRuleRequest PutRuleResponse;
@@ -107,6 +128,14 @@ services! {
         remove_targets RemoveTargetsRequest RemoveTargetsResponse;
         list_targets_by_rule ListTargetsByRuleRequest ListTargetsByRuleResponse;
         list_rule_names_by_target ListRuleNamesByTargetRequest ListRuleNamesByTargetResponse;
+    }
+    v1::archives_server::Archives ArchivesServer {
+        create_archive CreateArchiveRequest CreateArchiveResponse;
+        describe_archive DescribeArchiveRequest DescribeArchiveResponse;
+        update_archive UpdateArchiveRequest UpdateArchiveResponse;
+        delete_archive DeleteArchiveRequest DeleteArchiveResponse;
+        list_archives ListArchivesRequest ListArchivesResponse;
+        read_archive ReadArchiveRequest ReadArchiveResponse;
     }
     v1::api_destinations_server::ApiDestinations ApiDestinationsServer {
         create_api_destination CreateApiDestinationRequest CreateApiDestinationResponse;
@@ -160,6 +189,18 @@ services! {
         list_dead_letters ListDeadLettersRequest ListDeadLettersResponse;
         redrive_dead_letters RedriveDeadLettersRequest RedriveDeadLettersResponse;
     }
+    admin::backups_server::Backups BackupsServer {
+        + {
+            type CreateBackupStream = GrpcStream<admin::CreateBackupResponse>;
+
+            async fn create_backup(
+                &self,
+                request: Request<admin::CreateBackupRequest>,
+            ) -> Result<Response<Self::CreateBackupStream>, Status> {
+                stream_response(dispatch(self, request::one(request)).await)
+            }
+        }
+    }
     admin::deliveries_server::Deliveries DeliveriesServer {
         describe_delivery DescribeDeliveryRequest DescribeDeliveryResponse;
     }
@@ -185,6 +226,11 @@ services! {
         revoke_certificate RevokeCertificateRequest RevokeCertificateResponse;
         list_revoked_certificates ListRevokedCertificatesRequest ListRevokedCertificatesResponse;
     }
+    admin::rotation_server::Rotation RotationServer {
+        start_rotation StartRotationRequest StartRotationResponse;
+        describe_rotation DescribeRotationRequest DescribeRotationResponse;
+        retire_old_keys RetireOldKeysRequest RetireOldKeysResponse;
+    }
     iam::users_server::Users UsersServer {
         create_user CreateUserRequest CreateUserResponse;
         get_user GetUserRequest GetUserResponse;
@@ -198,6 +244,19 @@ services! {
         detach_user_policy DetachUserPolicyRequest DetachUserPolicyResponse;
         tag_user TagUserRequest TagUserResponse;
         untag_user UntagUserRequest UntagUserResponse;
+    }
+    v1::encryption_keys_server::EncryptionKeys EncryptionKeysServer {
+        create_encryption_key CreateEncryptionKeyRequest CreateEncryptionKeyResponse;
+        describe_encryption_key DescribeEncryptionKeyRequest DescribeEncryptionKeyResponse;
+        update_encryption_key UpdateEncryptionKeyRequest UpdateEncryptionKeyResponse;
+        list_encryption_keys ListEncryptionKeysRequest ListEncryptionKeysResponse;
+        rotate_encryption_key RotateEncryptionKeyRequest RotateEncryptionKeyResponse;
+        disable_encryption_key DisableEncryptionKeyRequest DisableEncryptionKeyResponse;
+        enable_encryption_key EnableEncryptionKeyRequest EnableEncryptionKeyResponse;
+        schedule_key_deletion ScheduleKeyDeletionRequest ScheduleKeyDeletionResponse;
+        cancel_key_deletion CancelKeyDeletionRequest CancelKeyDeletionResponse;
+        destroy_encryption_key DestroyEncryptionKeyRequest DestroyEncryptionKeyResponse;
+        rotate_data_keys RotateDataKeysRequest RotateDataKeysResponse;
     }
     iam::oidc_providers_server::OidcProviders OidcProvidersServer {
         create_oidc_provider CreateOidcProviderRequest CreateOidcProviderResponse;

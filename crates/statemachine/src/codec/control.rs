@@ -8,11 +8,13 @@ mod certificates;
 mod command;
 pub mod credentials;
 mod destinations;
+pub mod keys;
 mod membership;
 mod organization;
 mod policies;
 mod principals;
 mod resources;
+pub mod rotation;
 pub mod rows;
 
 use std::fmt;

@@ -5,12 +5,15 @@
 //! Out: bytes that are identical on every replica, and decoded messages.
 //! Never: openraft's types, or reused field numbers.
 
+pub mod archive_query;
 pub mod control;
 #[cfg(test)]
 mod foreign_input_tests;
+pub mod frame;
 pub mod payload;
 pub mod propose;
 pub mod query;
+pub mod replay;
 pub mod shard;
 pub mod validate;
 

@@ -6,17 +6,23 @@
 
 mod append;
 mod apply_context;
+mod archive;
+pub mod archive_read;
 mod checkpoint;
 mod delivery_outcome;
 mod event_rows;
 mod expire;
 pub mod forward;
 mod lanes;
+pub mod new_events;
+pub mod payload_rows;
 mod queue;
 pub mod read;
+pub mod replay;
 pub mod reply;
 mod rows;
 mod send;
+pub mod sequence_bound;
 mod size;
 pub mod stored;
 #[cfg(test)]
@@ -30,6 +36,7 @@ use crate::codec::shard::{Entry, Kind};
 use crate::overlay::Overlay;
 use crate::ports::tables::TableError;
 use crate::shard::apply_context::ShardApplyContext;
+use crate::shard::new_events::NewEvents;
 use crate::shard::reply::{Effect, Reply};
 use crate::table_ids::Table;
 
@@ -62,6 +69,8 @@ pub struct ApplyOutput {
     pub replies: Vec<Reply>,
     /// The effects, sorted and without duplicates.
     pub effects: Vec<Effect>,
+    /// The events that the entry stored.
+    pub events: NewEvents,
 }
 
 /// Applies `entry`, committed in `term`, to `overlay`. The result is deterministic. Group time advances to the entry's
@@ -71,7 +80,7 @@ pub struct ApplyOutput {
 /// Fails if rows are corrupt or the entry is from a newer build. A client or former leader cannot cause an error.
 pub fn apply(overlay: &mut Overlay<'_>, term: u64, entry: &Entry) -> Result<ApplyOutput, Error> {
     if entry.only_in_term != 0 && entry.only_in_term != term {
-        return Ok(ApplyOutput { replies: vec![Reply::Deposed; entry.commands.len()], effects: Vec::new() });
+        return Ok(ApplyOutput { replies: vec![Reply::Deposed; entry.commands.len()], ..ApplyOutput::default() });
     }
     let kinds = validate::known(entry)?;
     let mut ctx = ShardApplyContext::open(overlay, entry.time_ms)?;
@@ -82,7 +91,7 @@ pub fn apply(overlay: &mut Overlay<'_>, term: u64, entry: &Entry) -> Result<Appl
             None => command(&mut ctx, kind)?,
         });
     }
-    Ok(ApplyOutput { replies, effects: ctx.close()? })
+    Ok(ApplyOutput { replies, events: ctx.take_new_events(), effects: ctx.close()? })
 }
 
 fn command(ctx: &mut ShardApplyContext<'_, '_>, kind: &Kind) -> Result<Reply, Error> {
@@ -100,8 +109,12 @@ fn command(ctx: &mut ShardApplyContext<'_, '_>, kind: &Kind) -> Result<Reply, Er
         Kind::Settle(settle) => queue::settle(ctx, settle),
         Kind::Tombstone(tombstone) => tombstone::add_tombstone(ctx, *tombstone),
         Kind::Expire(expire) => expire::expire(ctx, expire),
+        Kind::ExpireArchive(expire) => archive::expire(ctx, *expire),
         Kind::Measure(measure) => size::measure(ctx, *measure),
         Kind::SendMessages(send) => send::send(ctx, send),
         Kind::Redeliver(redeliver) => append::redeliver(ctx, redeliver),
+        Kind::ControlReplay(control) => replay::control(ctx, *control),
+        Kind::AdvanceReplay(step) => replay::advance(ctx, step),
+        Kind::ForgetReplay(uid) => Ok(replay::forget(ctx, *uid)),
     }
 }

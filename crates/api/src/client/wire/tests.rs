@@ -96,10 +96,15 @@ async fn call_everything(session: &Session) {
             remove_permission;
         rules: put_rule describe_rule list_rules enable_rule disable_rule delete_rule test_event_pattern;
         targets: put_targets remove_targets list_targets_by_rule list_rule_names_by_target;
+        archives: create_archive describe_archive update_archive delete_archive list_archives read_archive;
+        replays: start_replay describe_replay list_replays pause_replay resume_replay cancel_replay delete_replay;
         api_destinations: create_api_destination describe_api_destination update_api_destination delete_api_destination
             list_api_destinations;
         connections: create_connection describe_connection update_connection delete_connection list_connections
             deauthorize_connection;
+        encryption_keys: create_encryption_key describe_encryption_key update_encryption_key list_encryption_keys
+            rotate_encryption_key rotate_data_keys disable_encryption_key enable_encryption_key
+            schedule_key_deletion cancel_key_deletion destroy_encryption_key;
         oidc_providers: create_oidc_provider describe_oidc_provider update_oidc_provider delete_oidc_provider list_oidc_providers;
         queues: send_message get_queue_arn tag_queue untag_queue list_queue_tags
             create_queue update_queue delete_queue purge_queue describe_queue list_queues put_queue_policy delete_queue_policy
@@ -107,10 +112,12 @@ async fn call_everything(session: &Session) {
         tags: tag_resource untag_resource list_tags_for_resource;
         dead_letters: list_dead_letters redrive_dead_letters;
         deliveries: describe_delivery;
+        backups: create_backup;
         quotas: describe_quotas update_quotas;
         cluster: describe_cluster list_nodes create_join_token list_join_tokens delete_join_token drain_node resume_node
             remove_node can_stop_node finish_upgrade hold_upgrade resume_upgrade;
         certificates: revoke_certificate list_revoked_certificates;
+        rotation: start_rotation describe_rotation retire_old_keys;
         users: create_user get_user list_users update_user delete_user set_user_identities put_user_policy delete_user_policy
             attach_user_policy detach_user_policy tag_user untag_user;
         access_keys: create_access_key list_access_keys update_access_key delete_access_key;
@@ -125,6 +132,7 @@ async fn call_everything(session: &Session) {
         sessions: assume_role get_caller_identity;
         authorization: simulate_principal_policy;
     }
+    assert!(session.event_streams().stream_events(tokio_stream::empty()).await.is_err());
     let requests = tokio_stream::iter([SubscribeRequest::default()]);
     assert!(session.queues().subscribe(requests).await.is_err());
 }
@@ -195,9 +203,17 @@ async fn endpoint_pool_sends_the_session_token() {
         let (publisher, courier) = Publisher::new(endpoints.clone());
         let courier = tokio::spawn(courier.run());
         assert!(publisher.publish(PutEventsRequestEntry::default()).await.is_err());
+        let stream = "/bascule.v1.EventStreams/StreamEvents".to_owned();
+        let opened = async {
+            while !recorder.0.lock().unwrap().contains_key(&stream) {
+                tokio::task::yield_now().await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(30), opened).await.unwrap();
         drop(publisher);
         courier.await.unwrap();
-        assert_eq!(recorder.heard(), by(token, true, [path]));
+        let expected: Callers = by(token, true, [path]).into_iter().chain(by(token, false, [stream])).collect();
+        assert_eq!(recorder.heard(), expected);
     }
 }
 

@@ -10,6 +10,7 @@ use bascule_api::admin::v1::cluster_server::ClusterServer;
 use bascule_api::admin::v1::dead_letters_server::{DeadLetters, DeadLettersServer};
 use bascule_api::admin::v1::deliveries_server::{Deliveries, DeliveriesServer};
 use bascule_api::admin::v1::quotas_server::{Quotas, QuotasServer};
+use bascule_api::admin::v1::rotation_server::RotationServer;
 use bascule_api::admin::v1::*;
 use bascule_api::iam::v1::access_keys_server::AccessKeysServer;
 use bascule_api::iam::v1::authorization_server::AuthorizationServer;
@@ -22,7 +23,9 @@ use bascule_api::iam::v1::users_server::UsersServer;
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::api_destinations_server::{ApiDestinations, ApiDestinationsServer};
+use bascule_api::v1::archives_server::ArchivesServer;
 use bascule_api::v1::connections_server::{Connections, ConnectionsServer};
+use bascule_api::v1::encryption_keys_server::EncryptionKeysServer;
 use bascule_api::v1::event_buses_server::{EventBuses, EventBusesServer};
 use bascule_api::v1::events_server::{Events, EventsServer};
 use bascule_api::v1::queues_server::{Queues, QueuesServer};
@@ -54,6 +57,7 @@ pub fn served(mut server: Server, fake: &MockCluster) -> Router {
         .add_service(EventBusesServer::new(fake.clone()))
         .add_service(RulesServer::new(fake.clone()))
         .add_service(TargetsServer::new(fake.clone()))
+        .add_service(ArchivesServer::new(fake.clone()))
         .add_service(ApiDestinationsServer::new(fake.clone()))
         .add_service(ConnectionsServer::new(fake.clone()))
         .add_service(QueuesServer::new(fake.clone()))
@@ -61,9 +65,11 @@ pub fn served(mut server: Server, fake: &MockCluster) -> Router {
         .add_service(QuotasServer::new(fake.clone()))
         .add_service(ClusterServer::new(fake.clone()))
         .add_service(CertificatesServer::new(fake.clone()))
+        .add_service(RotationServer::new(fake.clone()))
         .add_service(DeadLettersServer::new(fake.clone()))
         .add_service(DeliveriesServer::new(fake.clone()))
         .add_service(UsersServer::new(fake.clone()))
+        .add_service(EncryptionKeysServer::new(fake.clone()))
         .add_service(OidcProvidersServer::new(fake.clone()))
         .add_service(AccessKeysServer::new(fake.clone()))
         .add_service(RolesServer::new(fake.clone()))
@@ -94,6 +100,8 @@ macro_rules! with {
     ($tell:ident $($field:ident: $value:expr),*) => { Ok($tell { $($field: $value,)* ..Default::default() }) };
 }
 
+mod archives;
+mod encryption_keys;
 mod iam;
 mod nodes;
 mod session;

@@ -19,7 +19,7 @@ mod iam;
 mod nodes;
 
 /// For each command, a successful invocation and its most likely mistake.
-const LINES: [(&str, &str); 55] = [
+const LINES: [(&str, &str); 61] = [
     ("bus create orders --description d", "bus create"),
     ("bus list", "bus list orders"),
     ("bus describe orders", "bus describe hidden"),
@@ -51,6 +51,12 @@ const LINES: [(&str, &str); 55] = [
     ("connection update c --description d", "connection update c"),
     ("connection deauthorize c", "connection deauthorize"),
     ("connection delete c", "connection delete gone"),
+    ("archive create a --retention-days 7", "archive create"),
+    ("archive list --bus orders", "archive list a"),
+    ("archive describe a", "archive describe"),
+    ("archive update a --retention-days 9", "archive update a"),
+    ("archive delete a", "archive delete gone"),
+    ("archive read a --from 2026-11-23", "archive read a --from yesterday"),
     ("tag list arn:r", "tag list gone"),
     ("tag set arn:r --tag a=b", "tag set arn:r --tag a"),
     ("tag remove arn:r --key a", "tag remove arn:r"),
@@ -85,11 +91,22 @@ const POLICY: &str =
     r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"events:PutEvents","Resource":"*"}]}"#;
 
 /// Commands tested elsewhere, because their output is a whole file or depends on the terminal or a temporary folder.
-const ELSEWHERE: [(&str, &str); 9] = [
+const ELSEWHERE: [(&str, &str); 20] = [
+    ("replay start", "tests/replay"),
+    ("replay describe", "tests/replay"),
+    ("replay list", "tests/replay"),
+    ("replay pause", "tests/replay"),
+    ("replay resume", "tests/replay"),
+    ("replay cancel", "tests/replay"),
+    ("replay delete", "tests/replay"),
     ("import aws", "needs input files; the import tests cover it"),
     ("event put", "verbs::event::publish::tests and output::tests"),
     ("cluster init", "verbs::cluster::offline::tests, and tests/deploy"),
     ("cluster join", "verbs::cluster::offline::tests, and tests/deploy"),
+    ("backup create", "tests/backup"),
+    ("backup verify", "tests/backup"),
+    ("backup restore", "tests/backup"),
+    ("backup list", "tests/backup"),
     ("completion", "verbs::shell::tests"),
     ("man", "verbs::shell::tests"),
     ("context add", "verbs::context::tests"),

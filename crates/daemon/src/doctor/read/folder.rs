@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bascule_keyring::node_keys::{self, NodeKeys};
-use bascule_keyring::provider::local::LocalProvider;
+use bascule_keyring::root_keys::RootKeys;
 use rustix::fs::{major, minor};
 
 use crate::bootstrap;
@@ -119,6 +119,8 @@ pub fn keys(settings: &Settings) -> Vec<KeyFile> {
     if !settings.tls.external {
         paths.extend(certificates::spare_keys(&settings.tls.folder).into_iter().map(|path| (path, false)));
     }
+    let providers = crate::key_providers::configured(settings).unwrap_or_default();
+    paths.extend(providers.iter().map(|provider| (provider.credentials_file().to_owned(), true)));
     paths.into_iter().map(|(path, needed)| key(path, needed)).collect()
 }
 
@@ -150,8 +152,8 @@ pub fn root_key(settings: &Settings, state: &DataDirState, env: &Env) -> Observa
     }
     let opened = || {
         let cluster = data_dir::identity(data)?.cluster;
-        let root = LocalProvider::load(path, data, Arc::clone(&env.entropy))?;
-        NodeKeys::load(data, cluster, &root)?;
+        let root = RootKeys::load(path, data, Arc::clone(&env.entropy))?;
+        NodeKeys::load(data, cluster, &root)?.check_root_keys(&root)?;
         Ok::<(), Error>(())
     };
     Ok(opened().map_or_else(|error| RootKeyMatch::No(error_chain(error)), |()| RootKeyMatch::Yes))

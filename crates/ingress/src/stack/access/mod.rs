@@ -8,13 +8,16 @@
 //! Invalid requests are authorized too, so that unauthorized callers learn nothing from validation errors. All
 //! spellings of a resource map to one ARN, so that a denial cannot be bypassed.
 
+mod archives;
 mod connections;
+mod encryption_keys;
 mod events;
 mod iam;
 mod literals;
 mod operators;
 mod organizations;
 mod queues;
+mod replays;
 mod request_scope;
 pub(crate) mod resources;
 mod rules;

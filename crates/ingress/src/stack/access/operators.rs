@@ -1,11 +1,11 @@
 //! Permissions required by admin requests: dead letters, delivery status, quotas, nodes, join tokens and revocations.
 
 use bascule_api::admin::v1::{
-    CanStopNodeRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
-    DescribeDeliveryRequest, DescribeQuotasRequest, DrainNodeRequest, FinishUpgradeRequest, HoldUpgradeRequest,
-    ListDeadLettersRequest, ListJoinTokensRequest, ListNodesRequest, ListRevokedCertificatesRequest,
-    RedriveDeadLettersRequest, RemoveNodeRequest, ResumeNodeRequest, ResumeUpgradeRequest, RevokeCertificateRequest,
-    UpdateQuotasRequest,
+    CanStopNodeRequest, CreateBackupRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
+    DescribeDeliveryRequest, DescribeQuotasRequest, DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest,
+    HoldUpgradeRequest, ListDeadLettersRequest, ListJoinTokensRequest, ListNodesRequest,
+    ListRevokedCertificatesRequest, RedriveDeadLettersRequest, RemoveNodeRequest, ResumeNodeRequest,
+    ResumeUpgradeRequest, RetireOldKeysRequest, RevokeCertificateRequest, StartRotationRequest, UpdateQuotasRequest,
 };
 
 use crate::operation::Operation;
@@ -18,6 +18,7 @@ requires_permission! {
     DescribeDeliveryRequest DescribeDelivery |request, asking| asking.rule(&request.event_bus_name, &request.rule);
     DescribeQuotasRequest DescribeQuotas |_request, asking| asking.everything();
     UpdateQuotasRequest UpdateQuotas |_request, asking| asking.cluster();
+    CreateBackupRequest CreateBackup |_request, asking| asking.whole_cluster();
     DescribeClusterRequest DescribeCluster |_request, asking| asking.whole_cluster();
     ListNodesRequest ListNodes |_request, asking| asking.whole_cluster();
     CreateJoinTokenRequest CreateJoinToken |_request, asking| asking.whole_cluster();
@@ -30,6 +31,9 @@ requires_permission! {
     FinishUpgradeRequest FinishUpgrade |_request, asking| asking.whole_cluster();
     HoldUpgradeRequest HoldUpgrade |_request, asking| asking.whole_cluster();
     ResumeUpgradeRequest ResumeUpgrade |_request, asking| asking.whole_cluster();
+    StartRotationRequest StartRotation |_request, asking| asking.whole_cluster();
+    DescribeRotationRequest DescribeRotation |_request, asking| asking.whole_cluster();
+    RetireOldKeysRequest RetireOldKeys |_request, asking| asking.whole_cluster();
     RevokeCertificateRequest RevokeCertificate |_request, asking| asking.whole_cluster();
     ListRevokedCertificatesRequest ListRevokedCertificates |_request, asking| asking.whole_cluster();
 }

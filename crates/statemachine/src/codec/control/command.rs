@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use prost::{Message, Oneof};
 
+use super::keys::{ChangeKey, ReencryptSecret, SetDataKey};
 use super::{
     AccessKeyName, AccountNumber, AdmitFirst, AdmitNode, AnnounceNode, Assign, AttachControlPolicy, AttachPolicy, Bus,
     ByName, ChangeNode, ConfirmTombstone, Connection, CreateAccessKey, CreateAccount, CreateJoinToken, CreatePolicy,
@@ -54,7 +55,7 @@ pub struct Command {
     /// The command. Missing if a newer build wrote an unknown kind, which is an error.
     #[prost(
         oneof = "Kind",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 80, 81, 82, 83, 84, 85, 86, 87, 88, 95, 96, 97, 98"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 80, 81, 82, 83, 84, 85, 86, 87, 88, 95, 96, 97, 98, 110, 111, 112, 120"
     )]
     pub kind: Option<Kind>,
 }
@@ -276,6 +277,9 @@ pub enum Kind {
     /// Revokes certificates issued by the cluster's CA.
     #[prost(message, tag = "88")]
     RevokeCertificates(RevokeCertificates),
+    /// Starts or advances a rotation of the cluster's keys. Since feature level 1.
+    #[prost(message, tag = "120")]
+    Rotate(super::rotation::Rotate),
     /// Updates a queue. Since feature level 1.
     #[prost(message, tag = "95")]
     UpdateQueue(UpdateQueue),
@@ -288,81 +292,26 @@ pub enum Kind {
     /// Changes the tags of a managed policy. Since feature level 1.
     #[prost(message, tag = "98")]
     TagPolicy(TagPolicy),
+    /// Changes a customer-managed key. Since feature level 1.
+    #[prost(message, tag = "110")]
+    ChangeKey(ChangeKey),
+    /// Gives an owner a new data key. Since feature level 1.
+    #[prost(message, tag = "111")]
+    SetDataKey(Box<SetDataKey>),
+    /// Moves an access key's secret to another data key. Since feature level 1.
+    #[prost(message, tag = "112")]
+    ReencryptSecret(ReencryptSecret),
 }
 
 impl Kind {
-    /// Returns the command's number.
+    /// Returns the command's number, which is its field number.
     #[must_use]
-    pub const fn number(&self) -> u64 {
-        match self {
-            Self::Init(_) => 16,
-            Self::CreateBus(_) => 17,
-            Self::UpdateBus(_) => 18,
-            Self::DeleteBus(_) => 19,
-            Self::PutRule(_) => 20,
-            Self::EnableRule(_) => 21,
-            Self::DisableRule(_) => 22,
-            Self::DeleteRule(_) => 23,
-            Self::PutTargets(_) => 24,
-            Self::RemoveTargets(_) => 25,
-            Self::CreateConnection(_) => 26,
-            Self::UpdateConnection(_) => 27,
-            Self::DeleteConnection(_) => 28,
-            Self::DeauthorizeConnection(_) => 29,
-            Self::CreateDestination(_) => 30,
-            Self::UpdateDestination(_) => 31,
-            Self::DeleteDestination(_) => 32,
-            Self::CreateQueue(_) => 33,
-            Self::DeleteQueue(_) => 34,
-            Self::ConfirmTombstone(_) => 35,
-            Self::Fired(_) => 36,
-            Self::Tag(_) => 37,
-            Self::UpdateQuotas(_) => 38,
-            Self::Organize(_) => 39,
-            Self::CreateUnit(_) => 40,
-            Self::RenameUnit(_) => 41,
-            Self::DeleteUnit(_) => 42,
-            Self::CreateAccount(_) => 43,
-            Self::MoveAccount(_) => 44,
-            Self::CloseAccount(_) => 45,
-            Self::ReopenAccount(_) => 46,
-            Self::CreateRole(_) => 47,
-            Self::UpdateRole(_) => 48,
-            Self::DeleteRole(_) => 49,
-            Self::CreateUser(_) => 50,
-            Self::UpdateUser(_) => 51,
-            Self::DeleteUser(_) => 52,
-            Self::SetIdentities(_) => 53,
-            Self::PutInlinePolicy(_) => 54,
-            Self::DeleteInlinePolicy(_) => 55,
-            Self::AttachPolicy(_) => 56,
-            Self::DetachPolicy(_) => 57,
-            Self::TagPrincipal(_) => 58,
-            Self::CreatePolicy(_) => 59,
-            Self::DeletePolicy(_) => 60,
-            Self::CreatePolicyVersion(_) => 61,
-            Self::DeletePolicyVersion(_) => 62,
-            Self::SetDefaultPolicyVersion(_) => 63,
-            Self::AttachControlPolicy(_) => 64,
-            Self::DetachControlPolicy(_) => 65,
-            Self::PutResourcePolicy(_) => 66,
-            Self::DeleteResourcePolicy(_) => 67,
-            Self::CreateAccessKey(_) => 68,
-            Self::UpdateAccessKey(_) => 69,
-            Self::DeleteAccessKey(_) => 70,
-            Self::CreateJoinToken(_) => 80,
-            Self::DeleteJoinToken(_) => 81,
-            Self::AdmitNode(_) => 82,
-            Self::AdmitFirst(_) => 83,
-            Self::AnnounceNode(_) => 84,
-            Self::ChangeNode(_) => 85,
-            Self::Assign(_) => 86,
-            Self::RaiseLevel(_) => 87,
-            Self::RevokeCertificates(_) => 88,
-            Self::UpdateQueue(_) => 95,
-            Self::PutResource(_) => 96,
-            Self::DeleteResource(_) => 97,
-            Self::TagPolicy(_) => 98,
+    pub fn number(&self) -> u64 {
+        if let Self::SetDataKey(set) = self {
+            return set.number();
         }
+        let mut encoded = Vec::new();
+        self.encode(&mut encoded);
+        prost::encoding::decode_key(&mut encoded.as_slice()).map_or(0, |(number, _)| number.into())
     }
 }

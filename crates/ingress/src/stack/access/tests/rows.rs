@@ -1,17 +1,21 @@
 //! A sample request and its expected permissions for each operation.
 
+mod archives;
 mod aws_parity;
+mod encryption_keys;
 mod organizations;
 mod principals;
+mod replays;
 mod sessions;
 
 use std::collections::BTreeMap;
 
 use bascule_api::admin::v1::{
     CanStopNodeRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
-    DescribeDeliveryRequest, DescribeQuotasRequest, DrainNodeRequest, FinishUpgradeRequest, HoldUpgradeRequest,
-    ListDeadLettersRequest, ListJoinTokensRequest, ListNodesRequest, ListRevokedCertificatesRequest, RemoveNodeRequest,
-    ResumeNodeRequest, ResumeUpgradeRequest, RevokeCertificateRequest, UpdateQuotasRequest,
+    DescribeDeliveryRequest, DescribeQuotasRequest, DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest,
+    HoldUpgradeRequest, ListDeadLettersRequest, ListJoinTokensRequest, ListNodesRequest,
+    ListRevokedCertificatesRequest, RemoveNodeRequest, ResumeNodeRequest, ResumeUpgradeRequest, RetireOldKeysRequest,
+    RevokeCertificateRequest, StartRotationRequest, UpdateQuotasRequest,
 };
 use bascule_api::v1::subscribe_request::Action;
 use bascule_api::v1::{
@@ -81,8 +85,11 @@ pub fn rows() -> Vec<Row> {
     rows.extend(tags_and_operators());
     rows.extend(principals::rows());
     rows.extend(organizations::rows());
+    rows.extend(archives::rows());
     rows.extend(sessions::rows());
+    rows.extend(encryption_keys::rows());
     rows.extend(aws_parity::rows());
+    rows.extend(replays::rows());
     rows
 }
 
@@ -101,6 +108,7 @@ fn events_and_buses() -> Vec<Row> {
             },
             &[("events:PutEvents", bus), ("events:PutEvents", "events:event-bus/default"), ("events:PutEvents", bus)],
         ),
+        row(&bascule_api::v1::StreamEventsRequest::default(), &[("events:PutEvents", "events:event-bus/default")]),
         row(
             &TailEventsRequest { event_bus_name: event_bus_name(), ..TailEventsRequest::default() },
             &[("bascule:TailEvents", bus)],
@@ -406,11 +414,15 @@ fn tags_and_operators() -> Vec<Row> {
         row(&CanStopNodeRequest { node_id: 3 }, &[("bascule:CanStopNode", NODE)]),
         row(&FinishUpgradeRequest::default(), &[("bascule:FinishUpgrade", CLUSTER)]),
         row(&HoldUpgradeRequest {}, &[("bascule:HoldUpgrade", CLUSTER)]),
+        row(&StartRotationRequest::default(), &[("bascule:StartRotation", CLUSTER)]),
+        row(&DescribeRotationRequest::default(), &[("bascule:DescribeRotation", CLUSTER)]),
+        row(&RetireOldKeysRequest::default(), &[("bascule:RetireOldKeys", CLUSTER)]),
         row(&ResumeUpgradeRequest {}, &[("bascule:ResumeUpgrade", CLUSTER)]),
         row(
             &RevokeCertificateRequest { serial_number: text("4a"), ..RevokeCertificateRequest::default() },
             &[("bascule:RevokeCertificate", CLUSTER)],
         ),
+        row(&bascule_api::admin::v1::CreateBackupRequest {}, &[("bascule:CreateBackup", CLUSTER)]),
         row(&ListRevokedCertificatesRequest::default(), &[("bascule:ListRevokedCertificates", CLUSTER)]),
     ]
 }
