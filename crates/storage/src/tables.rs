@@ -200,7 +200,11 @@ impl Database {
     }
 
     /// Returns the families that a generation has.
-    fn families(&self, group: GroupId, generation: u64) -> Result<Vec<Arc<BoundColumnFamily<'_>>>, TableError> {
+    pub(crate) fn families(
+        &self,
+        group: GroupId,
+        generation: u64,
+    ) -> Result<Vec<Arc<BoundColumnFamily<'_>>>, TableError> {
         let archive = self.db.cf_handle(&Family::Archive.name(group, generation));
         Ok(std::iter::once(self.handle(group, generation)?).chain(archive).collect())
     }

@@ -146,29 +146,37 @@ fn deleted_archive_rows_free_their_space_without_further_writes() {
 }
 
 #[test]
-fn torn_flush_of_both_families_is_undone_as_a_whole() {
-    let node = TestNode::new(MIB);
-    let folder = node.disk.database.db.path();
-    let path = manifest::read(folder).unwrap().unwrap().path;
-    let archived = |n| key(Table::ArchiveEvents, &[1, 1, n]);
-    let starts = [1, 2].map(|n| {
-        node.tables.commit(GROUP, Batch { changes: vec![(archived(n), Some(Bytes::new()))] }, applied(n)).unwrap();
-        node.tables.write_all().unwrap();
-        let start = std::fs::read(&path).unwrap().len();
-        node.tables.flush(GROUP).unwrap();
-        start
-    });
-    let whole = std::fs::read(&path).unwrap();
-    let [earlier, last] = starts.map(|start| {
-        let mut torn = whole.clone();
-        torn[start..start + 16].fill(0);
-        std::fs::write(&path, torn).unwrap();
-        manifest::read(folder)
-    });
-    assert!(earlier.is_err());
-    assert_eq!(last.unwrap().unwrap().damage.unwrap().position, starts[1] as u64);
-    std::fs::write(&path, &whole[..whole.len() - 1]).unwrap();
-    let node = node.crash();
-    assert_eq!(node.tables.applied(GROUP), Ok(applied(1)));
-    assert_eq!([1, 2].map(|n| node.tables.view(GROUP).unwrap().get(&archived(n)).unwrap().is_some()), [true, false]);
+fn torn_last_flush_of_one_or_both_families_is_undone_as_a_whole() {
+    for table in [Table::Events, Table::ArchiveEvents] {
+        let node = TestNode::new(MIB);
+        let db = &node.disk.database.db;
+        let path = manifest::read(db.path()).unwrap().unwrap().path;
+        let row = |n| key(table, &[1, 1, n]);
+        let starts = [1, 2].map(|n| {
+            node.tables.commit(GROUP, Batch { changes: vec![(row(n), Some(Bytes::new()))] }, applied(n)).unwrap();
+            node.tables.write_all().unwrap();
+            // A compaction would add its own record to the manifest.
+            for family in node.disk.database.families(GROUP, 1).unwrap() {
+                db.set_options_cf(&family, &[("disable_auto_compactions", "true")]).unwrap();
+            }
+            let start = std::fs::read(&path).unwrap().len();
+            node.tables.flush(GROUP).unwrap();
+            start
+        });
+        let whole = std::fs::read(&path).unwrap();
+        let [earlier, last] = starts.map(|start| {
+            let mut torn = whole.clone();
+            torn[start..start + 16].fill(0);
+            std::fs::write(&path, torn).unwrap();
+            manifest::read(db.path())
+        });
+        assert!(earlier.is_err());
+        assert_eq!(last.unwrap().unwrap().damage.unwrap().position, starts[1] as u64);
+        // One family's flush is complete with its first record; that of both only with the last.
+        let cut = if table == Table::Events { starts[1] + 16 } else { whole.len() - 1 };
+        std::fs::write(&path, &whole[..cut]).unwrap();
+        let node = node.crash();
+        assert_eq!(node.tables.applied(GROUP), Ok(applied(1)));
+        assert_eq!([1, 2].map(|n| node.tables.view(GROUP).unwrap().get(&row(n)).unwrap().is_some()), [true, false]);
+    }
 }

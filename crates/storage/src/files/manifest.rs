@@ -1,6 +1,6 @@
 //! Reads a RocksDB manifest to check its integrity and find which log files are still needed.
 //!
-//! RocksDB syncs each manifest record, or each atomic group of records, before writing the next. Damage in the last one
+//! RocksDB syncs each manifest record, or the records of one flush, before writing the next. Damage in the last one
 //! may therefore be just a torn write. Any earlier damage affects synced data and cannot be repaired.
 
 use std::fs::{self, File};
@@ -87,7 +87,7 @@ pub fn read(folder: &Path) -> Result<Option<RocksManifest>, Error> {
     }
 }
 
-/// Returns whether the intact records after a damaged one, if any, all belong to one atomic group.
+/// Returns whether the intact records after a damaged one, if any, were all synced together with it.
 fn is_last_write(frames: &mut RecordReader<File>) -> io::Result<bool> {
     let mut remaining = u64::MAX;
     while frames.resume()? {
@@ -106,7 +106,21 @@ fn is_last_write(frames: &mut RecordReader<File>) -> io::Result<bool> {
     Ok(true)
 }
 
+/// Returns whether `record` is the one that ends a flush, which holds only counters. After the flush of a single column
+/// family, RocksDB does not mark it as part of a group.
+fn ends_flush(record: &[u8]) -> bool {
+    let fields = [PREVIOUS_LOG_NUMBER, NEXT_FILE_NUMBER, LEAST_LOG_NUMBER, LAST_SEQUENCE];
+    let rest = fields.iter().try_fold(record, |rest, field| {
+        let (_, value) = varint(rest).filter(|(tag, _)| tag == field)?;
+        Some(varint(value)?.1)
+    });
+    rest.is_some_and(<[u8]>::is_empty)
+}
+
 fn remaining_in_group(record: &[u8]) -> Option<u64> {
+    if ends_flush(record) {
+        return Some(0);
+    }
     let tag = record.windows(IN_ATOMIC_GROUP.len()).rposition(|bytes| bytes == IN_ATOMIC_GROUP)?;
     let (remaining, rest) = varint(&record[tag + IN_ATOMIC_GROUP.len()..])?;
     rest.is_empty().then_some(remaining)
