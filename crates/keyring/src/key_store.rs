@@ -19,7 +19,7 @@ pub type StoreFuture<'a, T> = PortFuture<'a, Result<T, StoreError>>;
 
 /// Why a call to a key provider failed. The text has no secrets or addresses, so the key's owner may see it.
 ///
-/// None of these proves that a key is gone for good: an operator may yet repair the provider or its settings.
+/// None of these proves that a key is permanently lost: an operator may yet repair the provider or its settings.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
     /// The provider does not exist on this node, or the account may not use it.

@@ -1,7 +1,7 @@
 //! A node's folder of key files. Every call blocks.
 //!
 //! `NAME.key` is one line: `bascule-secret-1`, the content in hexadecimal, and a checksum of name and content. The empty
-//! file `NAME.destroyed` replaces it for good, so that no old copy is accepted again.
+//! file `NAME.destroyed` replaces it permanently, so that no old copy is accepted again.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions};

@@ -47,7 +47,7 @@ pub enum Verb {
     Destroy {
         #[command(flatten)]
         key: Key,
-        /// Confirm that the data will be lost for good, in backups too
+        /// Confirm that the data will be permanently lost, in backups too
         #[arg(long)]
         yes: bool,
     },
@@ -177,7 +177,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         ),
         Verb::Destroy { key: Key { name, .. }, .. } => {
             let problem = format!(
-                "it is required, because all data under this key will be lost for good; \
+                "it is required, because all data under this key will be permanently lost; \
                  `bascule encryption-key describe {name}` shows what uses it"
             );
             Err(Error::Argument { flag: "--yes", problem })

@@ -49,7 +49,7 @@ pub enum Verb {
         #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
         rate_limit_per_second: Option<u32>,
     },
-    /// Stop a replay for good; events that were already replayed are still delivered
+    /// Stop a replay permanently; events that were already replayed are still delivered
     Cancel(Change),
     /// Delete a finished replay, which frees its name
     Delete {

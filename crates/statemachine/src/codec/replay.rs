@@ -18,11 +18,11 @@ pub enum ReplayState {
     Paused = 3,
     /// Some shard groups have not confirmed the cancellation.
     Cancelling = 4,
-    /// Stopped for good by a caller.
+    /// Stopped permanently by a caller.
     Cancelled = 5,
     /// All events were examined. Deliveries may still be pending.
     Completed = 6,
-    /// Stopped for good, because something that the replay needs was deleted.
+    /// Stopped permanently, because something that the replay needs was deleted.
     Failed = 7,
 }
 
