@@ -6,6 +6,7 @@
 //! falls back to another key.
 
 pub mod at_rest;
+pub mod audit_seeds;
 pub mod backup;
 mod cipher;
 pub mod context;

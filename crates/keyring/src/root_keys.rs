@@ -123,6 +123,11 @@ impl RootKeys {
         Ok(self)
     }
 
+    pub(crate) fn oldest(&self) -> Arc<LocalProvider> {
+        let list = self.0.read();
+        Arc::clone(list.all.first().unwrap_or(&list.active))
+    }
+
     pub(crate) fn get(&self, id: RootKeyId) -> Result<Arc<LocalProvider>, Error> {
         self.0.read().find(id).cloned().ok_or_else(|| Error::MissingRootKey { id: hex::encode(id) })
     }

@@ -13,8 +13,9 @@ use std::sync::Arc;
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::name::AccountId;
 use bascule_model::target::Target;
-use bascule_model::uid::{ControlIndex, Uid};
+use bascule_model::uid::{ControlIndex, NodeId, Uid};
 use bascule_pattern::matcher::{Merge, MergeResult};
+use bascule_statemachine::codec::control::audit_anchors::AuditAnchor;
 use bascule_statemachine::codec::control::rows::{BusRow, ConnectionRow, QueueRow, RuleRow, TargetRow};
 use bascule_statemachine::control::destination;
 use bascule_statemachine::control::state::{Effect, Row, State};
@@ -55,6 +56,7 @@ pub struct View {
     pub revocations: Revocations,
     /// Customer-managed keys and data keys.
     pub keys: KeyIndex,
+    audit_anchors: Map<(NodeId, bool), AuditAnchor>,
     buses: Map<Uid, Arc<Bus>>,
     bus_names: Map<(AccountId, String), Uid>,
     /// Rules changed since the matchers were last updated, by bus and name. Empty between updates.
@@ -101,11 +103,18 @@ impl View {
         let rows = rows.chain(state.join_tokens.into_values().map(Row::JoinToken));
         let rows = rows.chain(state.assignments.into_values().map(Row::Assignment));
         let rows = rows.chain(state.revoked.into_values().map(Row::RevokedCertificate));
+        let rows = rows.chain(state.audit_anchors.into_values().map(Row::AuditAnchor));
         for row in rows {
             view.upsert(row);
         }
         view.update_matchers();
         view
+    }
+
+    /// Returns the anchor of a node's data log or management log.
+    #[must_use]
+    pub fn audit_anchor(&self, node: NodeId, data: bool) -> Option<&AuditAnchor> {
+        self.audit_anchors.get(&(node, data))
     }
 
     /// Applies one effect.
@@ -197,6 +206,7 @@ impl View {
             Row::JoinToken(row) => self.members.put_token(row),
             Row::Assignment(row) => self.members.put_assignment(&row),
             Row::RevokedCertificate(row) => self.revocations.put(row),
+            Row::AuditAnchor(row) => drop(self.audit_anchors.insert((NodeId(row.node), row.data), row)),
         }
     }
 

@@ -55,6 +55,8 @@ pub enum Table {
     Assignments = 42,
     /// Control: (serial number in hexadecimal) → revoked certificate.
     RevokedCertificates = 43,
+    /// Control: (node id, log) → the head of an audit log. Never deleted.
+    AuditAnchors = 44,
 
     /// Shard: (sequence) → event that is still needed for delivery.
     Events = 64,
@@ -95,7 +97,7 @@ pub enum Table {
 
 impl Table {
     /// All tables, sorted by number.
-    pub const ALL: [Self; 41] = [
+    pub const ALL: [Self; 42] = [
         Self::Meta,
         Self::Buses,
         Self::Rules,
@@ -120,6 +122,7 @@ impl Table {
         Self::JoinTokens,
         Self::Assignments,
         Self::RevokedCertificates,
+        Self::AuditAnchors,
         Self::Events,
         Self::Refs,
         Self::Lanes,

@@ -4,6 +4,7 @@
 //! Out: command and reply messages; row messages are in `rows`.
 //! Never: maps, floats, or reused field numbers.
 
+pub mod audit_anchors;
 mod certificates;
 mod command;
 pub mod credentials;

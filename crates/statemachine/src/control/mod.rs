@@ -10,6 +10,7 @@ mod account;
 pub mod archive;
 mod assignment;
 mod attachment;
+mod audit_anchor;
 mod bus;
 mod certificate;
 mod cluster;
@@ -212,6 +213,7 @@ fn perform(ctx: &mut CommandContext<'_, '_>, kind: &Kind, initialised: bool) -> 
         Kind::AnnounceNode(announce) => membership::announce(ctx, announce),
         Kind::ChangeNode(change) => rotation::change_node(ctx, change),
         Kind::Rotate(rotate) => rotation::apply(ctx, rotate),
+        Kind::AnchorAuditLog(anchor) => audit_anchor::store(ctx, anchor),
         Kind::Assign(assign) => assignment::assign(ctx, assign),
         Kind::ChangeKey(change) => encryption_key::change(ctx, change),
         Kind::SetDataKey(set) => data_key::set(ctx, set),

@@ -15,7 +15,7 @@ use crate::table_ids::Table;
 pub fn restored_row(key: &Key, row: Bytes) -> Result<Option<Bytes>, Error> {
     match key.table {
         // The new cluster must not know the original's nodes, or admit one with the original's tokens.
-        Table::Nodes | Table::JoinTokens | Table::Assignments => Ok(None),
+        Table::Nodes | Table::JoinTokens | Table::Assignments | Table::AuditAnchors => Ok(None),
         Table::Meta => Ok(Some(codec::encode(&restored_meta(codec::decode(&row)?)?))),
         Table::Resources => Ok(Some(codec::encode(&encryption_key::restored(codec::decode(&row)?)))),
         _ => Ok(Some(row)),

@@ -13,6 +13,7 @@ use bascule_model::uid::{GroupId, NodeId, Uid};
 use crate::codec;
 use crate::codec::CodecError;
 use crate::codec::control;
+use crate::codec::control::audit_anchors::AuditAnchor;
 use crate::codec::control::rows::{
     AccountRow, AssignmentRow, BusRow, ConnectionRow, DataKeyRow, DeletedRow, DestinationRow, JoinTokenRow, MetaRow,
     NodeRow, OrganizationRow, PolicyRow, QueueRow, ResourceRow, RevokedCertificateRow, RoleRow, RuleRow, TargetRow,
@@ -72,6 +73,8 @@ pub enum Row {
     RevokedCertificate(RevokedCertificateRow),
     /// A generic resource.
     Resource(ResourceRow),
+    /// The head of an audit log.
+    AuditAnchor(AuditAnchor),
 }
 
 /// A row change, used to update views.
@@ -131,6 +134,8 @@ pub struct State {
     pub assignments: BTreeMap<GroupId, AssignmentRow>,
     /// Revoked certificates, by serial number.
     pub revoked: BTreeMap<Bytes, RevokedCertificateRow>,
+    /// The heads of audit logs, by node and by whether it is the data log.
+    pub audit_anchors: BTreeMap<(NodeId, bool), AuditAnchor>,
 }
 
 impl State {
@@ -192,6 +197,7 @@ impl State {
             Row::JoinToken(row) => drop(self.join_tokens.insert(Uid(row.uid), row)),
             Row::Assignment(row) => drop(self.assignments.insert(GroupId(group_of(&row)), row)),
             Row::RevokedCertificate(row) => drop(self.revoked.insert(serial_of(&row), row)),
+            Row::AuditAnchor(row) => drop(self.audit_anchors.insert((NodeId(row.node), row.data), row)),
         }
     }
 }
@@ -221,6 +227,7 @@ pub fn all(read: &dyn Read) -> Result<State, Error> {
     each::<JoinTokenRow>(read, Table::JoinTokens, &mut state)?;
     each::<AssignmentRow>(read, Table::Assignments, &mut state)?;
     each::<RevokedCertificateRow>(read, Table::RevokedCertificates, &mut state)?;
+    each::<AuditAnchor>(read, Table::AuditAnchors, &mut state)?;
     Ok(state)
 }
 
@@ -321,6 +328,9 @@ stored!(NodeRow, Node, self => node_key(self.id));
 stored!(JoinTokenRow, JoinToken, self => join_token_key(&self.id));
 stored!(AssignmentRow, Assignment, self => assignment_key(group_of(self)));
 stored!(RevokedCertificateRow, RevokedCertificate, self => revoked_key(&serial_of(self)));
+stored!(AuditAnchor, AuditAnchor, self => {
+    Key::new(Table::AuditAnchors, [Part::Number(self.node), Part::Number(self.data.into())])
+});
 
 pub(super) fn resource_key(account: u64, kind: &str, name: &str) -> Key {
     Key::new(Table::Resources, [Part::Number(account), Part::from(kind), Part::from(name)])

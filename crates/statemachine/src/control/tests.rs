@@ -1,5 +1,6 @@
 //! Tests the control state machine with one script per feature, and with random commands against a reference model.
 
+mod audit_anchors;
 mod certificates;
 mod codec_refusals;
 mod commands;

@@ -28,6 +28,7 @@ pub(crate) fn is_known(command: &Command) -> bool {
         | Kind::AdmitNode(_)
         | Kind::AdmitFirst(_)
         | Kind::AnnounceNode(_)
+        | Kind::AnchorAuditLog(_)
         | Kind::Assign(_)
         | Kind::RaiseLevel(_)
         | Kind::PutResource(_)
