@@ -23,6 +23,7 @@ pub mod queue;
 pub mod rate;
 pub mod rule;
 pub mod schedule;
+pub mod secret_scan;
 pub mod size;
 pub mod tag;
 pub mod target;

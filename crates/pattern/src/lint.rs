@@ -17,9 +17,11 @@ mod code;
 mod cover;
 mod envelope;
 mod field;
+mod overlap;
 mod syntax;
 
 pub use code::{Code, Severity};
+pub use overlap::may_overlap;
 
 /// A problem found in a pattern.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -28,7 +28,7 @@ pub fn covers(wide: &Matcher, narrow: &Matcher) -> bool {
 }
 
 /// Whether no value is accepted by both matchers.
-fn are_disjoint(one: &Matcher, other: &Matcher) -> bool {
+pub fn are_disjoint(one: &Matcher, other: &Matcher) -> bool {
     if let Some(value) = single_value(one) {
         return !accepts(other, &value);
     }
