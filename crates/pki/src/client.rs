@@ -17,7 +17,7 @@ use crate::error::{Error, handshake};
 use crate::inventory::{self, CertInfo};
 use crate::material::{ClockAdapter, TlsMaterial, TlsSource, alpn, now_unix_s, provider, trust};
 use crate::server::key_pair_error;
-use crate::stream::TlsStream;
+use crate::stream::{TlsStream, unbuffered};
 
 /// The configuration that [`outbound`] returns. The alias lets other crates use it without depending on rustls.
 pub type OutboundConfig = Arc<ClientConfig>;
@@ -117,7 +117,7 @@ impl ClientTls {
     /// Fails with [`Error::BadName`], [`Error::Refused`], [`Error::HandshakeTimeout`] or [`Error::Handshake`].
     pub async fn connect(&self, tcp: TcpStream, name: &str, limit: Duration) -> Result<TlsStream, Error> {
         let server = ServerName::try_from(name.to_owned()).map_err(|_| Error::BadName { name: name.to_owned() })?;
-        let shake = TlsConnector::from(self.config()).connect(server, tcp);
+        let shake = TlsConnector::from(self.config()).connect(server, unbuffered(tcp));
         match tokio::time::timeout(limit, shake).await {
             Ok(Ok(stream)) => Ok(TlsStream(Box::new(stream.into()))),
             Ok(Err(error)) => Err(handshake(error)),

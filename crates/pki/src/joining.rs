@@ -23,7 +23,7 @@ use crate::node;
 use crate::peer::sha256;
 use crate::peering::{JOIN, join_name, within, without_resumption};
 use crate::spiffe::SpiffeId;
-use crate::stream::TlsStream;
+use crate::stream::{TlsStream, unbuffered};
 
 /// The TLS client configuration of a joining node.
 pub struct JoinTls {
@@ -55,7 +55,7 @@ impl JoinTls {
         let shake = async {
             let name =
                 ServerName::try_from(self.name.clone()).map_err(|_| Error::BadName { name: self.name.clone() })?;
-            let shaken = TlsConnector::from(Arc::clone(&self.config)).connect(name, tcp).await;
+            let shaken = TlsConnector::from(Arc::clone(&self.config)).connect(name, unbuffered(tcp)).await;
             let stream = shaken.map_err(handshake)?;
             if stream.get_ref().1.alpn_protocol() != Some(JOIN) {
                 return Err(Error::Refused(HandshakeRejection::Protocol));

@@ -30,7 +30,7 @@ use crate::node;
 use crate::peer::{TlsPeer, sha256};
 use crate::revoked::hex;
 use crate::server::{Audience, LoadedServerTls, ServerTls, key_pair_error, without_client_auth};
-use crate::stream::TlsStream;
+use crate::stream::{TlsStream, buffered, unbuffered};
 
 /// The ALPN protocol for traffic between nodes.
 pub(crate) const PEER: &[u8] = b"bascule-peer";
@@ -157,7 +157,7 @@ impl PeerTls {
         joining: impl FnOnce() -> Option<G>,
     ) -> Result<AcceptedConnection<G>, Error> {
         const NO: Error = Error::Refused(HandshakeRejection::Protocol);
-        let hello = LazyConfigAcceptor::new(Acceptor::default(), tcp).await.map_err(handshake)?;
+        let hello = LazyConfigAcceptor::new(Acceptor::default(), buffered(tcp)).await.map_err(handshake)?;
         let offered = only_protocol(&hello.client_hello()).ok_or(NO)?;
         // Load the configuration after the ClientHello, so that a slow client cannot pin an old one.
         let loaded = self.listening.loaded();
@@ -205,7 +205,7 @@ impl PeerTls {
         let peering = loaded.peering.as_ref().ok_or(Error::Refused(HandshakeRejection::Protocol))?;
         let name = node::dns_name(self.cluster, node);
         let server = ServerName::try_from(name.clone()).map_err(|_| Error::BadName { name })?;
-        let shaken = TlsConnector::from(Arc::clone(&peering.calling)).connect(server, tcp).await;
+        let shaken = TlsConnector::from(Arc::clone(&peering.calling)).connect(server, unbuffered(tcp)).await;
         let mut stream = shaken.map_err(handshake)?;
         if stream.get_ref().1.alpn_protocol() != Some(PEER) {
             return Err(Error::Refused(HandshakeRejection::Protocol));

@@ -22,7 +22,7 @@ use crate::optional_client::OptionalClient;
 use crate::peer::TlsPeer;
 use crate::peering::PeerConfigs;
 use crate::revoked::{DenyList, RevocationVerifier, RevokedSerials};
-use crate::stream::TlsStream;
+use crate::stream::{TlsStream, unbuffered};
 use crate::watch::{FileWatch, stamps};
 
 /// A listener's TLS. Cheap to share behind an `Arc`; accepts never wait for a reload.
@@ -239,7 +239,7 @@ impl ServerTls {
         tcp: TcpStream,
         config: SelectConfig,
     ) -> Result<(TlsStream, Option<TlsPeer>), Error> {
-        let hello = LazyConfigAcceptor::new(Acceptor::default(), tcp).await.map_err(handshake)?;
+        let hello = LazyConfigAcceptor::new(Acceptor::default(), unbuffered(tcp)).await.map_err(handshake)?;
         // Load the configuration after the ClientHello, so that a slow client cannot pin an old one.
         let loaded = self.current.load_full();
         let stream = hello.into_stream(Arc::clone(config(&loaded))).await.map_err(handshake)?;

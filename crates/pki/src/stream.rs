@@ -4,12 +4,25 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, BufReader, ReadBuf};
 use tokio::net::TcpStream;
+
+/// The read buffer for connections that receive log entries. The TLS library reads only 4 KiB per system call.
+const BULK_READ_BYTES: usize = 65_536;
+
+/// Prepares a socket that receives large messages.
+pub(crate) fn buffered(tcp: TcpStream) -> BufReader<TcpStream> {
+    BufReader::with_capacity(BULK_READ_BYTES, tcp)
+}
+
+/// Prepares any other socket. There can be thousands, so they get no buffer.
+pub(crate) fn unbuffered(tcp: TcpStream) -> BufReader<TcpStream> {
+    BufReader::with_capacity(0, tcp)
+}
 
 /// A connection whose handshake is done. Dropping it without `shutdown` looks like a truncation to the peer.
 #[derive(Debug)]
-pub struct TlsStream(pub(crate) Box<tokio_rustls::TlsStream<TcpStream>>);
+pub struct TlsStream(pub(crate) Box<tokio_rustls::TlsStream<BufReader<TcpStream>>>);
 
 impl TlsStream {
     /// The protocol agreed by ALPN, such as `h2`; none when the peer offered none.
@@ -34,7 +47,7 @@ impl TlsStream {
 
     /// The TCP stream underneath, for addresses and socket options.
     pub fn tcp(&self) -> &TcpStream {
-        self.0.get_ref().0
+        self.0.get_ref().0.get_ref()
     }
 }
 

@@ -17,6 +17,7 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, Fatal, InitializeError, RaftError};
 use openraft::impls::ProgressResponder;
+use openraft::metrics::RaftServerMetrics;
 use openraft::{Instant, Raft, RaftMetrics, ReadPolicy, SnapshotPolicy};
 
 use bascule_model::uid::{GroupId, NodeId};
@@ -354,14 +355,16 @@ impl<M: Machine> Group<M> {
     /// first applied entry of the term.
     pub async fn watch_leadership(self, observer: Arc<dyn ShardObserver>) {
         let mut metrics = self.raft.metrics();
+        let mut roles = self.raft.server_metrics();
         let mut reported_term: Option<u64> = None;
         loop {
-            let (leads, ended) = {
+            let (leads, ended, state, vote) = {
                 let now = metrics.borrow_watched();
                 let applied = now.last_applied.as_ref().map(|last| last.committed_leader_id().term);
                 let leads = (now.state.is_leader() && applied == Some(now.current_term)).then_some(now.current_term);
                 // Report nothing between the election and the first applied entry.
-                (leads, !now.state.is_leader() || reported_term.is_some_and(|term| term != now.current_term))
+                let ended = !now.state.is_leader() || reported_term.is_some_and(|term| term != now.current_term);
+                (leads, ended, now.state, now.vote)
             };
             if reported_term.is_some() && ended {
                 observer.stopped(self.id);
@@ -371,6 +374,10 @@ impl<M: Machine> Group<M> {
                 observer.leading(self.id, term);
                 reported_term = Some(term);
             }
+            // The full metrics change with every entry. Only a leader that has yet to apply its first entry needs them.
+            let is_settled = !state.is_leader() || leads.is_some();
+            let is_same = |role: &RaftServerMetrics<Types>| role.state == state && role.vote == vote;
+            while is_settled && is_same(&roles.borrow_and_update()) && roles.changed().await.is_ok() {}
             if metrics.changed().await.is_err() {
                 break;
             }
@@ -403,7 +410,7 @@ impl<M: Machine> Group<M> {
 
     /// Waits until the group stops, for any reason.
     pub(crate) async fn wait_until_stopped(self) {
-        let mut metrics = self.raft.metrics();
+        let mut metrics = self.raft.server_metrics();
         while metrics.changed().await.is_ok() {}
     }
 

@@ -28,6 +28,8 @@ pub const BATCH_WAIT_MIN_EVENTS: usize = 16;
 /// How long after the previous entry an entry waits for more puts. The timer rounds up to whole milliseconds, so the
 /// wait ends after one millisecond on average.
 pub const BATCH_WAIT_LIMIT_US: u64 = 500;
+/// How long a shard leader waits for new entries before it tells a follower only of a commit.
+pub const COMMIT_DELAY_MS: u64 = 10;
 /// Maximum control commands in flight.
 pub const CONTROL_OPEN_LIMIT_COMMANDS: usize = 256;
 /// How far a leader's timestamps may run ahead of its boot clock.

@@ -1,5 +1,8 @@
 //! Implements openraft's network on the [`Peers`] port, converting messages and applying timeouts.
 
+mod commit_delay;
+mod heartbeat_stream;
+
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,6 +24,7 @@ use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::ports::snapshots::{Chunk, Cursor};
 use bascule_statemachine::ports::tables::TableError;
 
+use self::heartbeat_stream::HeartbeatStream;
 use crate::counters::GroupCounters;
 use crate::encode::{self, EncodeError};
 use crate::limits::{SNAPSHOT_LIMIT_BREAKS, SNAPSHOT_PAUSE_MS};
@@ -62,7 +66,7 @@ impl RaftNetworkFactory<Types> for RaftNetworkAdapter {
 
     // Ignore the membership's address, which may be stale. The transport knows the current one.
     async fn new_client(&mut self, target: u64, _: &Peer) -> RaftConnection {
-        RaftConnection { network: self.clone(), target: NodeId(target) }
+        RaftConnection { network: self.clone(), target: NodeId(target), heartbeats: HeartbeatStream::default() }
     }
 }
 
@@ -70,6 +74,7 @@ impl RaftNetworkFactory<Types> for RaftNetworkAdapter {
 pub struct RaftConnection {
     network: RaftNetworkAdapter,
     target: NodeId,
+    heartbeats: HeartbeatStream,
 }
 
 impl RaftConnection {
@@ -215,7 +220,7 @@ impl RaftNetworkV2<Types> for RaftConnection {
 
     fn stream_append<'s, S>(
         &'s mut self,
-        input: S,
+        mut input: S,
         _: RPCOption,
     ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>, RPCError<Types>>>
     where
@@ -223,11 +228,25 @@ impl RaftNetworkV2<Types> for RaftConnection {
     {
         Box::pin(async move {
             let (group, limit) = (self.network.group, self.network.append_limit);
+            // openraft passes each heartbeat as a stream of one request.
+            if input.size_hint() == (1, Some(1))
+                && let Some(request) = input.next().await
+            {
+                let call = self.heartbeats.send(&*self.network.peers, self.target, wire::append(group, request));
+                let answer = self.within(limit, RPCTypes::AppendEntries, call).await?;
+                return Ok(
+                    stream::iter([wire::read_appended(answer).map_err(|error| invalid_response(&error))]).boxed()
+                );
+            }
+            let requests = input.map(move |request| wire::append(group, request));
+            // Followers of the control group serve reads, so they must learn of a commit at once.
+            let requests =
+                if group == GroupId::CONTROL { requests.boxed() } else { commit_delay::merged(requests).boxed() };
             let sent = Arc::new(AtomicU64::new(0));
             let counting = Arc::clone(&sent);
-            let requests = input.map(move |request| {
+            let requests = requests.map(move |request| {
                 counting.fetch_add(1, Ordering::AcqRel);
-                wire::append(group, request)
+                request
             });
             let call = self.network.peers.append(self.target, Box::pin(requests));
             let answers = self.within(limit, RPCTypes::AppendEntries, call).await?;

@@ -32,7 +32,12 @@ impl<'rows> Overlay<'rows> {
 
     /// Merges the changes of a nested overlay.
     pub fn merge(&mut self, batch: Batch) {
-        self.changes.extend(batch.changes);
+        if self.changes.is_empty() {
+            // Building a map from sorted keys needs no searches.
+            self.changes = batch.changes.into_iter().collect();
+        } else {
+            self.changes.extend(batch.changes);
+        }
     }
 
     /// Like [`Overlay::merge`] followed by [`Overlay::into_batch`], but free if there are no earlier changes.

@@ -21,6 +21,7 @@ use crate::stamp::{OwnerStamp, STAMP_BYTES};
 
 const MAGIC: &[u8; 4] = b"BSM\x01";
 const HEAD_BYTES: usize = 4 + 4 + 4;
+const USUAL_MARK_BYTES: usize = 96;
 /// The bytes that start the owner stamp. The stamp comes after the marks, so that the first release (commit 0de5cab)
 /// ignores it.
 const STAMP_MAGIC: &[u8; 4] = b"BSS\x01";
@@ -297,7 +298,8 @@ fn encode_slot(
     stamp: Option<OwnerStamp>,
     synced: u64,
 ) -> io::Result<Vec<u8>> {
-    let mut body = number.to_be_bytes().to_vec();
+    let mut body = Vec::with_capacity(USUAL_MARK_BYTES * marks.len());
+    body.extend_from_slice(&number.to_be_bytes());
     for (group, mark) in marks {
         body.extend_from_slice(&group.0.to_be_bytes());
         for half in [&mark.vote, &mark.last] {
@@ -306,7 +308,7 @@ fn encode_slot(
                 Some((number, bytes)) => {
                     body.push(1);
                     body.extend_from_slice(&number.to_be_bytes());
-                    body.extend_from_slice(&record::field(bytes));
+                    record::put_field(&mut body, bytes);
                 }
             }
         }

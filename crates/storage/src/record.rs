@@ -67,10 +67,15 @@ pub fn read<'a>(context: &[u8], bytes: &'a [u8]) -> Result<(u8, &'a [u8]), Recor
 #[must_use]
 pub fn field(bytes: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(4 + bytes.len());
+    put_field(&mut out, bytes);
+    out
+}
+
+/// Appends what [`field`] returns.
+pub fn put_field(out: &mut Vec<u8>, bytes: &[u8]) {
     // Keys, ids and rows are all far below 4 GiB. A longer field would be rejected when read.
     out.extend_from_slice(&u32::try_from(bytes.len()).unwrap_or(u32::MAX).to_be_bytes());
     out.extend_from_slice(bytes);
-    out
 }
 
 /// Splits a [`field`] off the front and returns it with the remaining bytes.

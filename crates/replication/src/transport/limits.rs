@@ -32,14 +32,16 @@ pub const REMOVED_GRACE_MS: u64 = 3_000;
 pub const REMOVED_AGE_LIMIT_MS: u64 = 2_000;
 /// Maximum concurrent calls on a removed node's connection.
 pub const REMOVED_LIMIT_STREAMS: u32 = 16;
-/// Maximum concurrent calls per connection: one append stream per group, plus many unary calls.
-pub const CONNECTION_LIMIT_STREAMS: u32 = 1_024;
+/// Maximum concurrent calls per connection: two append streams per group, plus many unary calls.
+pub const CONNECTION_LIMIT_STREAMS: u32 = 2_048;
 /// Maximum concurrent unary calls to one peer.
 pub const LINK_LIMIT_CALLS: usize = 512;
 /// Flow control window of a connection.
 pub const CONNECTION_WINDOW_BYTES: u32 = 8 * 1_048_576;
 /// Flow control window of a call. Small, so that stalled calls do not use up the connection's window.
 pub const STREAM_WINDOW_BYTES: u32 = 262_144;
+/// Maximum size of an HTTP/2 frame. Each frame takes a write of its own, so most log entries should fit into one.
+pub const FRAME_LIMIT_BYTES: u32 = 131_072;
 /// Send buffer size per call.
 pub const SEND_BUFFER_BYTES: usize = 1_048_576;
 /// Maximum size of a call's header list.

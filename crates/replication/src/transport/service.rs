@@ -23,9 +23,9 @@ use crate::transport::connection_slots::{JoinSlot, PeerSlot, PeerSlots};
 use crate::transport::executor::PeerExecutor;
 use crate::transport::limits::{
     ACCEPT_PAUSE_MS, CONNECTION_LIMIT_RESETS_LOCAL, CONNECTION_LIMIT_RESETS_PENDING, CONNECTION_LIMIT_STREAMS,
-    CONNECTION_WINDOW_BYTES, HANDSHAKE_LIMIT_MS, HEADERS_LIMIT_BYTES, JOIN_AGE_LIMIT_MS, JOIN_WINDOW_BYTES,
-    KEEPALIVE_INTERVAL_MS, KEEPALIVE_LIMIT_MS, RECHECK_INTERVAL_MS, REMOVED_AGE_LIMIT_MS, REMOVED_GRACE_MS,
-    REMOVED_LIMIT_STREAMS, SEND_BUFFER_BYTES, STOP_LIMIT_MS, STREAM_WINDOW_BYTES,
+    CONNECTION_WINDOW_BYTES, FRAME_LIMIT_BYTES, HANDSHAKE_LIMIT_MS, HEADERS_LIMIT_BYTES, JOIN_AGE_LIMIT_MS,
+    JOIN_WINDOW_BYTES, KEEPALIVE_INTERVAL_MS, KEEPALIVE_LIMIT_MS, RECHECK_INTERVAL_MS, REMOVED_AGE_LIMIT_MS,
+    REMOVED_GRACE_MS, REMOVED_LIMIT_STREAMS, SEND_BUFFER_BYTES, STOP_LIMIT_MS, STREAM_WINDOW_BYTES,
 };
 use crate::transport::outcome::chain;
 use crate::transport::server::{IncomingSnapshots, PeerRoutes};
@@ -176,6 +176,7 @@ impl PeerAcceptor {
             .max_concurrent_streams(CONNECTION_LIMIT_STREAMS)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
+            .max_frame_size(FRAME_LIMIT_BYTES)
             .max_send_buf_size(SEND_BUFFER_BYTES);
         let cut = async {
             loop {
