@@ -10,6 +10,7 @@ pub mod authority;
 mod authority_hints;
 pub mod authority_set;
 pub mod client;
+mod delegation;
 pub mod error;
 pub mod identity;
 pub mod inventory;
