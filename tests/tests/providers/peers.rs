@@ -5,8 +5,10 @@
 
 use std::env;
 use std::fs::{self, File, Permissions};
+use std::io::Write;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::sync::Arc;
@@ -98,6 +100,11 @@ impl Peer {
         command.env_clear().env("HOME", self.home.path()).current_dir(&self.home).stdout(log.try_clone()?).stderr(log);
         // Libraries in these programs must not look for a cloud's metadata service.
         command.env("AWS_EC2_METADATA_DISABLED", "true").env("SNOWFLAKE_DISABLE_PLATFORM_DETECTION", "true");
+        // Long runs are often started in the background. When their shell exits, a process group with a stopped member
+        // gets SIGHUP, which would end the provider.
+        if env::var_os("BASCULE_LONG").is_some() {
+            command.process_group(0);
+        }
         Ok(command)
     }
 
@@ -196,6 +203,10 @@ impl Peer {
 impl Drop for Peer {
     fn drop(&mut self) {
         if let Some(process) = &mut self.process {
+            if let Ok(Some(status)) = process.try_wait() {
+                let log = fs::read_to_string(self.home.path().join("log")).unwrap_or_default();
+                let _ = writeln!(std::io::stderr(), "the provider had already ended ({status}):\n{log}");
+            }
             let _ = process.kill().and_then(|()| process.wait());
         }
     }
