@@ -168,6 +168,11 @@ def test_a_queue_uses_its_key(sqs, kms, key):
     assert read() == attributes
     with refused("QueueAlreadyExists", "KmsMasterKeyId"):
         sqs.create_queue(QueueName=name, Attributes={"KmsMasterKeyId": kms.create_key()["KeyMetadata"]["Arn"]})
+    for no_key in ({"KmsMasterKeyId": ""}, {"SqsManagedSseEnabled": "true"}):
+        with refused("QueueAlreadyExists", "KmsMasterKeyId"):
+            sqs.create_queue(QueueName=name, Attributes=no_key)
+    for same in ({}, attributes):
+        assert sqs.create_queue(QueueName=name, Attributes=same)["QueueUrl"] == url
     for invalid in ({"KmsMasterKeyId": "absent"}, attributes | {"SqsManagedSseEnabled": "true"}):
         with refused("InvalidAttributeValue", "KmsMasterKeyId"):
             sqs.set_queue_attributes(QueueUrl=url, Attributes=invalid)
