@@ -16,10 +16,8 @@ use bascule_statemachine::codec::{self, CodecError};
 
 use crate::view::{Resource, View};
 
-/// The resource kind, as in a replay's ARN.
-pub const KIND: &str = "replay";
-/// The most unfinished replays per account, as in EventBridge.
-pub const ACTIVE_LIMIT_REPLAYS: usize = 10;
+pub use bascule_statemachine::codec::replay::{ACTIVE_LIMIT_REPLAYS, KIND};
+
 /// The most replays per account, including finished ones.
 const STORED_LIMIT_REPLAYS: u32 = 1_000;
 const DRY_RUN_KEPT_MS: u64 = 24 * 60 * 60 * 1_000;

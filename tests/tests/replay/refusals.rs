@@ -79,6 +79,21 @@ async fn invalid_replays_are_refused() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn concurrent_starts_respect_the_limit() -> Outcome {
+    let it = Fixture::start().await?;
+    it.client.queued("inbox", EVERYTHING).await?;
+    it.put(0..300).await?;
+    let starts = (0..30).map(|n| {
+        let request = StartReplayRequest { name: format!("r{n}"), rate_limit_per_second: 1, ..it.request.clone() };
+        let mut replays = it.client.session().replays();
+        async move { replays.start_replay(request).await.err().map(|status| reason(&status)) }
+    });
+    let refusals: Vec<_> = futures_util::future::join_all(starts).await.into_iter().flatten().collect();
+    assert_eq!(refusals, ["LIMIT_EXCEEDED"; 20]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_caller_must_be_allowed_to_read_and_publish_every_event() -> Outcome {
     let it = Fixture::start().await?;
     let principals = TestPrincipals::of(&it.daemon).await?;

@@ -4,6 +4,11 @@ use prost::{Enumeration, Message};
 
 use crate::codec::shard::replay::ReplayCounts;
 
+/// The resource kind, as in a replay's ARN.
+pub const KIND: &str = "replay";
+/// The most unfinished replays per account, as in EventBridge.
+pub const ACTIVE_LIMIT_REPLAYS: u32 = 10;
+
 /// The state of a replay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 #[repr(i32)]

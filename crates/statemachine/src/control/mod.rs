@@ -33,6 +33,7 @@ mod queue;
 pub mod reply;
 mod request;
 mod resource;
+mod replay;
 mod resource_policy;
 pub mod restore;
 mod role;

@@ -8,7 +8,8 @@ use crate::codec::control::rows::{BusRow, ConnectionRow, DeletedKind, KindCount,
 use crate::codec::control::{PutResource, ResourceKey};
 use crate::control::archive::{self, BUS_KIND};
 use crate::control::command_context::{CommandAbort, CommandContext, check_quota};
-use crate::control::document;
+use crate::control::{document, replay};
+use crate::codec::replay::KIND as REPLAY_KIND;
 use crate::control::reply::CommandSuccess;
 use crate::control::state::resource_key;
 use crate::table_ids::Table;
@@ -28,6 +29,7 @@ pub(super) fn put(ctx: &mut CommandContext<'_, '_>, put: &PutResource) -> Result
         None if !put.create => return Err(Fault::not_found(Kind::Resource, text(kind, name)).into()),
         None => {
             check_quota(&format!("{}s per account", kind.replace('-', " ")), *count(ctx, kind), put.limit)?;
+if kind == REPLAY_KIND { replay::check_limit(ctx)?; }
             *count(ctx, kind) += 1;
             (ctx.new_uid()?, ctx.now_ms)
         }

@@ -162,10 +162,10 @@ fn resolve_rules(view: &View, bus: &Bus, record: &mut ReplayRecord) -> Result<()
 
 fn check_active(view: &View, account: AccountId) -> Result<(), Refusal> {
     let active = read::all(view, account)?.iter().filter(|other| !other.record.state().is_finished()).count();
-    if active < ACTIVE_LIMIT_REPLAYS {
+    if active < ACTIVE_LIMIT_REPLAYS as usize {
         return Ok(());
     }
-    Err(errors::fault(Fault::limit("unfinished replays per account", active as u64 + 1, ACTIVE_LIMIT_REPLAYS as u64)))
+    Err(errors::fault(Fault::limit("unfinished replays per account", active as u64 + 1, ACTIVE_LIMIT_REPLAYS)))
 }
 
 impl ApiService {
@@ -181,7 +181,8 @@ impl ApiService {
         let is_retry = |old: &Replay| !record.request_id.is_empty() && old.record.request_id == record.request_id;
         let replaced =
             old.as_ref().filter(|old| old.record.dry_run && old.record.state().is_finished() && !is_retry(old));
-        if old.is_none() || replaced.is_some() {
+// Apply checks the limit too, but only after the dry run has been deleted.
+if replaced.is_some() {
             check_active(&view, account)?;
         }
         let validate_only = write_options.validate_only;
