@@ -7,6 +7,7 @@
 mod providers {
     mod cluster;
     mod contract;
+    mod missing;
     mod outage;
     mod peers;
     mod setup;

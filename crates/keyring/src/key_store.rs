@@ -38,6 +38,8 @@ pub enum StoreError {
 pub enum Destruction {
     /// The key can no longer be used.
     Done,
+    /// The provider does not know the key. It was destroyed earlier, or the settings point to the wrong place.
+    NotFound,
     /// These nodes have not confirmed that they erased their copy. Call again later.
     Unconfirmed(Vec<NodeId>),
 }

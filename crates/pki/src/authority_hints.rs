@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use rustls::DistinguishedName;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::DistinguishedName;
 
 use crate::delegation::delegate_signature_checks;
 

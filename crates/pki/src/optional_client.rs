@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use rustls::DistinguishedName;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::DistinguishedName;
 
 use crate::delegation::delegate_signature_checks;
 

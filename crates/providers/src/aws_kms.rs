@@ -90,10 +90,13 @@ impl Backend for AwsKms {
                 ));
             }
             let (status, output) = self.send("DescribeKey", json!({ "KeyId": key })).await?;
-            if status != 200 && error_code(&output) != Some("NotFoundException") {
-                return Err(failure("DescribeKey", &output));
+            if status != 200 {
+                return match error_code(&output) {
+                    Some("NotFoundException") => Ok(Destruction::NotFound),
+                    _ => Err(failure("DescribeKey", &output)),
+                };
             }
-            if status == 200 && output.text("/KeyMetadata/KeyState")? != "PendingDeletion" {
+            if output.text("/KeyMetadata/KeyState")? != "PendingDeletion" {
                 // Some compatible servers accept no ARN here.
                 let id = output.text("/KeyMetadata/KeyId")?;
                 self.call("ScheduleKeyDeletion", json!({ "KeyId": id, "PendingWindowInDays": PENDING_WINDOW_DAYS }))

@@ -12,7 +12,6 @@ pub(crate) trait Backend: Send + Sync {
     fn create<'a>(&'a self, name: &'a str) -> StoreFuture<'a, String>;
     fn wrap<'a>(&'a self, key: &'a str, context: &'a KeyContext, secret: &'a Secret) -> StoreFuture<'a, WrappedKey>;
     fn unwrap<'a>(&'a self, key: &'a str, context: &'a KeyContext, wrapped: &'a WrappedKey) -> StoreFuture<'a, Secret>;
-    /// Succeeds if the key is already gone.
     fn destroy<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Destruction>;
 }
 

@@ -193,7 +193,11 @@ impl Backend for Hsm {
     fn destroy<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Destruction> {
         let label = key.to_owned();
         self.with_session(move |session| {
-            find_all(session, label)?.into_iter().try_for_each(|key| session.destroy_object(key)).map_err(failure)?;
+            let keys = find_all(session, label)?;
+            if keys.is_empty() {
+                return Ok(Destruction::NotFound);
+            }
+            keys.into_iter().try_for_each(|key| session.destroy_object(key)).map_err(failure)?;
             Ok(Destruction::Done)
         })
     }

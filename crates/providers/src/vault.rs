@@ -102,10 +102,11 @@ impl Backend for Vault {
 
     fn destroy<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Destruction> {
         Box::pin(async move {
-            if self.exists(key).await? {
-                self.call(Method::POST, format!("keys/{key}/config"), json!({ "deletion_allowed": true })).await?;
-                self.call(Method::DELETE, format!("keys/{key}"), Value::Null).await?;
+            if !self.exists(key).await? {
+                return Ok(Destruction::NotFound);
             }
+            self.call(Method::POST, format!("keys/{key}/config"), json!({ "deletion_allowed": true })).await?;
+            self.call(Method::DELETE, format!("keys/{key}"), Value::Null).await?;
             Ok(Destruction::Done)
         })
     }

@@ -65,9 +65,10 @@ async fn check(home: &Path, kind: Kind) -> Outcome<(Arc<dyn KeyStore>, String)> 
     };
     ensure!(misconfigured.destroy(&key).await.is_err(), "a key that still exists was reported as destroyed");
     ensure!(store.unwrap(&key, &context(1), &wrapped).await?.expose() == secret.expose());
-    for _ in 0..2 {
-        ensure!(store.destroy(&key).await? == Destruction::Done);
-    }
+    ensure!(store.destroy(&key).await? == Destruction::Done);
+    // KMS still knows a key that is pending deletion.
+    let repeated = if kind == Kind::Kms { Destruction::Done } else { Destruction::NotFound };
+    ensure!(store.destroy(&key).await? == repeated);
     store.wrap(&second, &context(1), &secret).await?;
     // Unlike AWS, moto still uses a key that is pending deletion.
     if kind != Kind::Kms {

@@ -50,6 +50,9 @@ pub enum Verb {
         /// Confirm that the data will be permanently lost, in backups too
         #[arg(long)]
         yes: bool,
+        /// Count versions that the provider does not know as destroyed; first check that they were deleted there
+        #[arg(long)]
+        accept_missing: bool,
     },
     /// Replace the data key of a bus, archive or queue, or all data keys
     RotateDataKeys(RotateDataKeys),
@@ -168,12 +171,13 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::CancelDeletion(key) => {
             change_state!(ctx, key, cancel_key_deletion, CancelKeyDeletionRequest, "kept; it stays disabled")
         }
-        Verb::Destroy { key, yes } if yes || key.writing.validate_only => change_state!(
+        Verb::Destroy { key, yes, accept_missing } if yes || key.writing.validate_only => change_state!(
             ctx,
             key,
             destroy_encryption_key,
             DestroyEncryptionKeyRequest,
-            "marked for destruction; `bascule encryption-key describe` shows when it is DESTROYED"
+            "marked for destruction; `bascule encryption-key describe` shows when it is DESTROYED",
+            accept_missing: accept_missing
         ),
         Verb::Destroy { key: Key { name, .. }, .. } => {
             let problem = format!(

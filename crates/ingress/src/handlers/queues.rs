@@ -209,10 +209,10 @@ impl ApiService {
         };
         let changed = self.services.change(&permit, write_options, content, kind).await?;
         let queue = changed.view.queue(permit.account(), &name);
-// The state machine does not compare keys.
-if key.is_empty() && queue.is_some_and(|queue| changed.view.keys.key_of(queue.uid).is_some()) {
-return Err(errors::fault(Fault::already_exists(Noun::Queue, &name)));
-}
+        // The state machine does not compare keys.
+        if key.is_empty() && queue.is_some_and(|queue| changed.view.keys.key_of(queue.uid).is_some()) {
+            return Err(errors::fault(Fault::already_exists(Noun::Queue, &name)));
+        }
         let queue = queue.map(|queue| to_api(&changed.view, queue)).transpose()?;
         Ok(CreateQueueResponse { queue, control_index: changed.index.0 })
     }

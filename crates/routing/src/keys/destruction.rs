@@ -28,7 +28,7 @@ pub(super) async fn advance(
     match key.spec.state() {
         // Apply checks the time again, so that neither a cancellation nor one wrong clock is overlooked.
         KeyState::PendingDeletion if key.spec.deletion_ms <= now.0 => {
-            Some(KeyChange::Destroy(Destroy { only_if_due: true }))
+            Some(KeyChange::Destroy(Destroy { only_if_due: true, accept_missing: false }))
         }
         KeyState::Destroying => {
             let outages = outages.entry((key.account, key.spec.provider.clone())).or_default();
@@ -44,9 +44,16 @@ pub(super) async fn advance(
 
 async fn destroy_versions(keys: &CustomerKeys, key: &EncryptionKey, outages: &mut u32) -> DestructionProgress {
     let (mut unconfirmed, mut error) = (BTreeSet::new(), String::new());
-    for reference in &key.spec.versions {
+    let mut destroyed: BTreeSet<u32> = key.spec.progress.iter().flat_map(|it| &it.destroyed).copied().collect();
+    for (version, reference) in (1..).zip(&key.spec.versions) {
+        if destroyed.contains(&version) {
+            continue;
+        }
         match keys.destroy_version(&key.spec.provider, key.account, reference).await {
-            Ok(Destruction::Done) => {}
+            Ok(Destruction::NotFound) if !key.spec.accept_missing => error = not_found(key, version),
+            Ok(Destruction::Done | Destruction::NotFound) => {
+                destroyed.insert(version);
+            }
             Ok(Destruction::Unconfirmed(nodes)) => unconfirmed.extend(nodes.iter().map(|node| node.0)),
             Err(why) => {
                 error = format!("the provider has not destroyed it: {why}").chars().take(ERROR_LIMIT_CHARS).collect();
@@ -58,5 +65,18 @@ async fn destroy_versions(keys: &CustomerKeys, key: &EncryptionKey, outages: &mu
             }
         }
     }
-    DestructionProgress { unconfirmed: unconfirmed.into_iter().collect(), error }
+    DestructionProgress {
+        unconfirmed: unconfirmed.into_iter().collect(),
+        error,
+        destroyed: destroyed.into_iter().collect(),
+    }
+}
+
+fn not_found(key: &EncryptionKey, version: u32) -> String {
+    format!(
+        "key provider `{}` does not know version {version}, which may still exist elsewhere. An operator should check \
+         the provider's server, mount, token and credentials. If the key was already deleted there, run \
+         `bascule encryption-key destroy {} --yes --accept-missing`",
+        key.spec.provider, key.name
+    )
 }

@@ -84,16 +84,24 @@ fn apply(spec: &mut KeySpec, change: &KeyChange, now_ms: u64) {
             spec.set_state(KeyState::PendingDeletion);
             spec.deletion_ms = now_ms.saturating_add(*wait_ms);
         }
-        KeyChange::Destroy(_) if spec.state().is_final() => {}
-        KeyChange::Destroy(_) => {
+        KeyChange::Destroy(destroy) if spec.state().is_final() => spec.accept_missing |= destroy.accept_missing,
+        KeyChange::Destroy(destroy) => {
+            spec.accept_missing = destroy.accept_missing;
             spec.set_state(KeyState::Destroying);
             spec.deletion_ms = now_ms;
         }
-        KeyChange::Progress(progress) if *progress == DestructionProgress::default() => {
+        KeyChange::Progress(progress) if progress.unconfirmed.is_empty() && progress.error.is_empty() => {
             spec.set_state(KeyState::Destroyed);
             spec.progress = None;
         }
-        KeyChange::Progress(progress) => spec.progress = Some(progress.clone()),
+        KeyChange::Progress(progress) => {
+            // A new leader may not have seen its predecessor's last report.
+            let mut destroyed = spec.progress.take().unwrap_or_default().destroyed;
+            destroyed.extend(&progress.destroyed);
+            destroyed.sort_unstable();
+            destroyed.dedup();
+            spec.progress = Some(DestructionProgress { destroyed, ..progress.clone() });
+        }
     }
 }
 
@@ -119,8 +127,8 @@ mod tests {
     fn each_state_allows_only_its_changes() {
         use KeyState::{Destroyed, Destroying, Disabled, Enabled, PendingDeletion};
         let states = [Enabled, Disabled, PendingDeletion, Destroying, Destroyed];
-        let destroy = |only_if_due| KeyChange::Destroy(Destroy { only_if_due });
-        let waiting = DestructionProgress { unconfirmed: vec![3], error: String::new() };
+        let destroy = |only_if_due| KeyChange::Destroy(Destroy { only_if_due, accept_missing: false });
+        let waiting = DestructionProgress { unconfirmed: vec![3], ..DestructionProgress::default() };
         // The position of the resulting state for each of `states`, or `-` for a refusal. Deletion is due at 10.
         for (change, now_ms, expected) in [
             (KeyChange::Update(KeySettings::default()), 0, "01234"),

@@ -8,7 +8,8 @@ use crate::table_ids::Table;
 
 pub(super) fn check_limit(ctx: &CommandContext<'_, '_>) -> Result<(), CommandAbort> {
     let rows: Vec<ResourceRow> = ctx.list_of(Table::Resources, ctx.account)?;
-    let replays = rows.iter().filter(|row| row.kind == KIND).filter_map(|row| codec::decode::<ReplayRecord>(&row.spec).ok());
+    let replays =
+        rows.iter().filter(|row| row.kind == KIND).filter_map(|row| codec::decode::<ReplayRecord>(&row.spec).ok());
     let unfinished = replays.map(|replay| u32::from(!replay.state().is_finished())).sum();
     check_quota("unfinished replays per account", unfinished, ACTIVE_LIMIT_REPLAYS)
 }

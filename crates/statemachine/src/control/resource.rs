@@ -6,12 +6,12 @@ use bascule_model::limits::{RESOURCE_POLICY_LIMIT_CHARS, RESOURCE_SPEC_LIMIT_BYT
 
 use crate::codec::control::rows::{BusRow, ConnectionRow, DeletedKind, KindCount, Reference, ResourceRow};
 use crate::codec::control::{PutResource, ResourceKey};
+use crate::codec::replay::KIND as REPLAY_KIND;
 use crate::control::archive::{self, BUS_KIND};
 use crate::control::command_context::{CommandAbort, CommandContext, check_quota};
-use crate::control::{document, replay};
-use crate::codec::replay::KIND as REPLAY_KIND;
 use crate::control::reply::CommandSuccess;
 use crate::control::state::resource_key;
+use crate::control::{document, replay};
 use crate::table_ids::Table;
 
 /// The kind name of connections, which are stored in their own table.
@@ -29,7 +29,9 @@ pub(super) fn put(ctx: &mut CommandContext<'_, '_>, put: &PutResource) -> Result
         None if !put.create => return Err(Fault::not_found(Kind::Resource, text(kind, name)).into()),
         None => {
             check_quota(&format!("{}s per account", kind.replace('-', " ")), *count(ctx, kind), put.limit)?;
-if kind == REPLAY_KIND { replay::check_limit(ctx)?; }
+            if kind == REPLAY_KIND {
+                replay::check_limit(ctx)?;
+            }
             *count(ctx, kind) += 1;
             (ctx.new_uid()?, ctx.now_ms)
         }

@@ -223,5 +223,6 @@ write_handlers! {
     CancelKeyDeletionRequest CancelKeyDeletionResponse:
         |_, _| Ok(KeyChange::CancelDeletion(())) => change_encryption_key;
     DestroyEncryptionKeyRequest DestroyEncryptionKeyResponse:
-        |_, _| Ok(KeyChange::Destroy(Destroy { only_if_due: false })) => change_encryption_key;
+        |_, it| Ok(KeyChange::Destroy(Destroy { only_if_due: false, accept_missing: it.accept_missing }))
+        => change_encryption_key;
 }

@@ -73,9 +73,12 @@ pub struct KeySpec {
     /// What its destruction waits for.
     #[prost(message, optional, tag = "8")]
     pub progress: Option<DestructionProgress>,
+    /// Whether a version that the provider does not know counts as destroyed.
+    #[prost(bool, tag = "9")]
+    pub accept_missing: bool,
 }
 
-/// The result of an attempt to destroy a key. If both fields are empty, the key is gone.
+/// The result of an attempt to destroy a key. Without unconfirmed nodes or an error, the key is gone.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct DestructionProgress {
     /// The nodes that may still have a copy, ascending.
@@ -84,6 +87,9 @@ pub struct DestructionProgress {
     /// The provider's error.
     #[prost(string, tag = "2")]
     pub error: String,
+    /// The numbers of the versions that the provider has destroyed, ascending.
+    #[prost(uint32, repeated, tag = "3")]
+    pub destroyed: Vec<u32>,
 }
 
 /// Changes a customer-managed key.
@@ -129,6 +135,9 @@ pub struct Destroy {
     /// Whether group time must have reached the key's deletion time.
     #[prost(bool, tag = "1")]
     pub only_if_due: bool,
+    /// Sets [`KeySpec::accept_missing`].
+    #[prost(bool, tag = "2")]
+    pub accept_missing: bool,
 }
 
 /// New settings of a key. Absent fields are left unchanged.
