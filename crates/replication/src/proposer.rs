@@ -267,7 +267,7 @@ fn is_clear(command: &Command) -> bool {
         Some(Kind::AdvanceReplay(step)) => {
             step.progress.waiting_for.is_empty() && step.progress.counts.rules.is_empty()
         }
-        Some(Kind::DeadLetter(_)) | None => false,
+        Some(Kind::DeadLetter(_) | Kind::AuditRecord(_)) | None => false,
     }
 }
 

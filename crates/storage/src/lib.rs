@@ -4,6 +4,7 @@
 //! Out: the stored data, verified on every read; callbacks when writes are durable.
 //! Never: interprets rows, uses its own clock or threads, stores a name in plain text, or skips a damaged record.
 
+pub mod audited;
 pub mod buffered;
 pub mod damage;
 pub mod encryption;

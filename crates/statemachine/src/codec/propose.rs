@@ -11,7 +11,7 @@ pub struct ControlChangeMessage {
     /// The command.
     #[prost(message, optional, tag = "1")]
     pub command: Option<Command>,
-    /// The encrypted audit record, or empty.
+    /// The audit record, or empty.
     #[prost(bytes = "bytes", tag = "2")]
     pub record: Bytes,
     /// If set, the change is dropped in any other term. Never zero.

@@ -5,6 +5,7 @@
 //! Never: maps, floats, or reused field numbers.
 
 mod archive;
+mod audit;
 mod removal;
 pub mod replay;
 pub mod reply;
@@ -64,7 +65,7 @@ pub struct Commands {
 #[derive(Clone, PartialEq, Message)]
 pub struct Command {
     /// The command. Missing if a newer build wrote an unknown kind, which is an error.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 30, 31, 32")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 30, 31, 32, 40")]
     pub kind: Option<Kind>,
 }
 
@@ -122,6 +123,9 @@ pub enum Kind {
     /// Deletes the position of the replay with this uid. Since feature level 1.
     #[prost(uint64, tag = "32")]
     ForgetReplay(u64),
+    /// See [`Command::audit_record`].
+    #[prost(bytes = "bytes", tag = "40")]
+    AuditRecord(Bytes),
 }
 
 /// The match stamp: the rules and queues that an event matched when it was accepted.

@@ -4,6 +4,7 @@
 //! Out: traits and the plain values that cross them.
 //! Never: types from RocksDB, openraft or tonic.
 
+pub mod audit;
 pub mod cluster;
 pub mod disk_space;
 pub mod log;

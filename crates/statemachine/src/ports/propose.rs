@@ -163,7 +163,7 @@ pub trait Propose: Send + Sync {
 pub struct ControlChange {
     /// The command.
     pub command: control::Command,
-    /// The encrypted audit record. Currently always empty.
+    /// The call's audit record, which the leader encrypts. Must be empty below feature level 1.
     pub record: bytes::Bytes,
     /// If set, the change is dropped in any other term.
     pub only_in_term: Option<u64>,

@@ -37,7 +37,7 @@ use crate::overlay::Overlay;
 use crate::ports::tables::TableError;
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::new_events::NewEvents;
-use crate::shard::reply::{Effect, Reply};
+use crate::shard::reply::{Effect, Reply, ShardRejection};
 use crate::table_ids::Table;
 
 /// A fatal error in applying an entry. The partly changed overlay must be discarded, and the replica stops.
@@ -116,5 +116,7 @@ fn command(ctx: &mut ShardApplyContext<'_, '_>, kind: &Kind) -> Result<Reply, Er
         Kind::ControlReplay(control) => replay::control(ctx, *control),
         Kind::AdvanceReplay(step) => replay::advance(ctx, step),
         Kind::ForgetReplay(uid) => Ok(replay::forget(ctx, *uid)),
+        // The leader removes a record that is in its proper place.
+        Kind::AuditRecord(_) => Ok(Reply::Refused(ShardRejection::Incomplete)),
     }
 }
