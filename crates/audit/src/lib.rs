@@ -7,6 +7,7 @@
 pub mod attributes;
 pub mod compact;
 pub mod json;
+pub mod proof;
 pub mod record;
 pub mod recorder;
 
