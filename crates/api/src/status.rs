@@ -217,7 +217,9 @@ impl TrailerBudget {
 }
 
 /// Truncates to at most `max` bytes, at a character boundary.
+/// Also redacts, because errors quote requests.
 fn truncate(text: &str, max: usize) -> String {
+    let text = bascule_model::secret_scan::excerpt(text, max);
     text[..text.floor_char_boundary(max)].to_owned()
 }
 

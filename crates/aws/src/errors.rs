@@ -4,6 +4,7 @@ use http::{HeaderValue, StatusCode};
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
+use bascule_model::secret_scan;
 
 use crate::service::{Request, Response, respond};
 use crate::xml;
@@ -52,11 +53,12 @@ impl AwsError {
     pub(crate) fn render(&self, request: &Request, namespace: &str, request_id: &str) -> Response {
         let (mut status, query_code) = (self.status, self.query_code.unwrap_or(self.code));
         let is_sqs_json = request.target("AmazonSQS").is_some();
+        let message = secret_scan::redact(&self.message);
         let mut response = if request.is_query_protocol() {
-            respond(xml::CONTENT_TYPE, xml::error(namespace, status, query_code, &self.message, request_id))
+            respond(xml::CONTENT_TYPE, xml::error(namespace, status, query_code, &message, request_id))
         } else {
             let content_type = if is_sqs_json { "application/x-amz-json-1.0" } else { "application/x-amz-json-1.1" };
-            respond(content_type, serde_json::json!({"__type": self.code, "message": self.message}).to_string())
+            respond(content_type, serde_json::json!({"__type": self.code, "message": message}).to_string())
         };
         let fault = if status < 500 { "Sender" } else { "Receiver" };
         if is_sqs_json && let Ok(value) = HeaderValue::try_from(format!("{query_code};{fault}")) {

@@ -98,7 +98,7 @@ fn items<'a>(object: &'a mut Value, name: &str) -> impl Iterator<Item = &'a mut 
 
 /// The beginning of a text from a request, for an error message.
 pub(crate) fn excerpt(text: &str) -> String {
-    text.chars().take(EXCERPT_LIMIT_CHARS).collect()
+    bascule_model::secret_scan::excerpt(text, EXCERPT_LIMIT_CHARS)
 }
 
 #[cfg(test)]

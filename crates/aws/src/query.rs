@@ -29,7 +29,7 @@ pub struct Params {
 
 /// Shortens text from a request for use in an error message.
 pub fn excerpt(text: &str) -> String {
-    text.chars().take(EXCERPT_LIMIT_CHARS).collect()
+    bascule_model::secret_scan::excerpt(text, EXCERPT_LIMIT_CHARS)
 }
 
 /// The error for a parameter; `problem` completes the sentence "The parameter X …".

@@ -93,6 +93,13 @@ pub fn redact(text: &str) -> Cow<'_, str> {
     if clean.is_empty() { Cow::Borrowed(text) } else { Cow::Owned(clean + rest) }
 }
 
+/// The first `chars` characters, redacted. Reads a little further, to recognize a secret that the cut would split.
+#[must_use]
+pub fn excerpt(text: &str, chars: usize) -> String {
+    let head = &text[..text.floor_char_boundary(chars.saturating_mul(4).saturating_add(2_048))];
+    redact(head).chars().take(chars).collect()
+}
+
 /// The kind and length of the secret at the start of `text`. A secret is all ASCII.
 fn secret_at(before: &[u8], text: &[u8]) -> Option<(&'static str, usize)> {
     let previous = match before {

@@ -59,6 +59,22 @@ pub(crate) struct Pkcs11Config {
 }
 
 impl ProviderConfig {
+    /// Whether the provider loads a vendor's library into this process.
+    #[must_use]
+    pub const fn loads_module(&self) -> bool {
+        matches!(self.kind, KindConfig::Pkcs11(_))
+    }
+
+    /// The files that the provider's settings name.
+    pub fn files(&self) -> impl Iterator<Item = &Path> {
+        let other = match &self.kind {
+            KindConfig::Kms(config) => config.endpoint.ca_file.as_deref(),
+            KindConfig::Vault(config) => config.endpoint.ca_file.as_deref(),
+            KindConfig::Pkcs11(config) => Some(config.module.as_path()),
+        };
+        other.into_iter().chain([self.credentials_file()])
+    }
+
     /// The file with the provider's credentials, token or PIN.
     #[must_use]
     pub fn credentials_file(&self) -> &Path {

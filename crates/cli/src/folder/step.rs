@@ -169,9 +169,9 @@ async fn execute_resource(step: &ApplyStep, mode: ApplyMode, client: &ApiClient)
             warnings = write_call!(*client, event_buses.delete_event_bus, request).await?.warnings;
         }
         (StepResource::Rule(bus, it), StepAction::Delete) => call.delete_rule(bus, it).await?,
-        (StepResource::Rule(bus, it), StepAction::Create) => call.put_rule(bus, it).await?,
+        (StepResource::Rule(bus, it), StepAction::Create) => warnings = call.put_rule(bus, it).await?,
         (StepResource::Rule(bus, it), StepAction::Update) => {
-            call.put_rule(bus, it).await?;
+            warnings = call.put_rule(bus, it).await?;
             let Some(wanted) = step.changes.iter().any(|field| field == TAGS).then_some(&it.tags) else {
                 return Ok(warnings);
             };
@@ -310,7 +310,7 @@ impl StepCall<'_> {
         Ok(write_call!(*self.client, event_buses.update_event_bus, request).await?.warnings)
     }
 
-    async fn put_rule(self, bus: &str, it: &RuleDocument) -> Result<(), Error> {
+    async fn put_rule(self, bus: &str, it: &RuleDocument) -> Result<Vec<Warning>, Error> {
         let request = PutRuleRequest {
             name: it.name.clone(),
             event_bus_name: bus.to_owned(),
@@ -323,7 +323,7 @@ impl StepCall<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        write_call!(*self.client, rules.put_rule, request).await.map(drop)
+        Ok(write_call!(*self.client, rules.put_rule, request).await?.warnings)
     }
 
     async fn put_target(self, bus: &str, rule: &str, it: &Target) -> Result<Vec<Warning>, Error> {

@@ -151,7 +151,9 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             let response = write_call!(client, rules.enable_rule, request).await?;
             let text = change_message(&it.writing, "rule", &it.name, "enabled");
             let undo = format!("bascule rule disable {} --bus {}", it.name, it.bus);
-            Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_undo(&it.writing, undo))
+            Ok(CliOutcome::changed(text, Record::new(), response.control_index)
+                .with_warnings(&response.warnings)
+                .with_undo(&it.writing, undo))
         }
         Verb::Disable(it) => {
             let client = ctx.connector.connect().await?;
@@ -210,7 +212,7 @@ async fn put(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let response = response.map_err(|error| locate(error, put.pattern.as_deref().unwrap_or_default(), &pattern))?;
     let json = Record::new().text("RuleArn", &response.rule_arn);
     Ok(CliOutcome::changed(change_message(&put.writing, "rule", &put.name, "written"), json, response.control_index)
-        .with_warnings(&warnings(&pattern)))
+        .with_warnings(&[warnings(&pattern), response.warnings].concat()))
 }
 
 async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {

@@ -1,9 +1,10 @@
-//! Formats each `tracing` event as one line of JSON or text, and redacts fields named like secrets.
+//! Formats each `tracing` event as one line of JSON or text, and redacts secrets by field name and by format.
 
 use std::fmt;
 use std::sync::Arc;
 
 use bascule_model::ambient::Clock;
+use bascule_model::secret_scan::redact;
 use bascule_model::time::Millis;
 use serde_json::Value;
 use tracing::field::{Field, Visit};
@@ -92,11 +93,11 @@ impl LogFields {
 
 impl Visit for LogFields {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        self.put(field, quoted(&format!("{value:?}")));
+        self.put(field, quoted(&redact(&format!("{value:?}"))));
     }
 
     fn record_str(&mut self, field: &Field, value: &str) {
-        self.put(field, quoted(value));
+        self.put(field, quoted(&redact(value)));
     }
 
     fn record_u64(&mut self, field: &Field, value: u64) {
@@ -123,7 +124,7 @@ impl Visit for LogFields {
             text.push_str(&error.to_string());
             next = error.source();
         }
-        self.put(field, quoted(&text));
+        self.put(field, quoted(&redact(&text)));
     }
 }
 

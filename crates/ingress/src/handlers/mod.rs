@@ -5,6 +5,7 @@
 //! Never: handling a request that has bypassed the middleware stack.
 
 mod backups;
+mod bus_loops;
 mod certificates;
 mod cluster;
 mod connections;

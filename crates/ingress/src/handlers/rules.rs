@@ -21,6 +21,7 @@ use bascule_routing::view;
 use bascule_statemachine::codec::control::{self, Kind};
 
 use crate::errors;
+use crate::handlers::bus_loops::LoopSearch;
 use crate::handlers::{ApiService, RequestHandler, request_fields, tags, targets};
 use crate::limits::{NEXT_RUNS_COUNT, PATTERN_LIMIT_BYTES, TEST_EVENT_LIMIT_BYTES};
 use crate::page::Page;
@@ -175,16 +176,27 @@ impl ApiService {
         let kind = Kind::PutRule(control::Rule {
             bus: bus.to_owned(),
             name: rule.name.as_str().to_owned(),
-            pattern: rule.pattern.unwrap_or_default(),
-            schedule: rule.schedule.unwrap_or_default(),
+            pattern: rule.pattern.clone().unwrap_or_default(),
+            schedule: rule.schedule.clone().unwrap_or_default(),
             state: state.into(),
-            description: rule.description,
+            description: rule.description.clone(),
             role: request_fields::text(rule.role.as_ref()),
             tags,
             creator,
         });
         let changed = self.services.change(&permit, write_options, [0; 16], kind).await?;
-        Ok(PutRuleResponse { rule_arn: rule_arn.to_string(), control_index: changed.index.0 })
+        let loops = LoopSearch::new(&changed.view, &permit, &rule, self.services.clock.wall());
+        let warnings = loops.map(LoopSearch::stored_targets).unwrap_or_default();
+        Ok(PutRuleResponse { rule_arn: rule_arn.to_string(), warnings, control_index: changed.index.0 })
+    }
+
+    async fn handle_enable_rule(&self, validated: Validated<RuleChange>) -> Result<EnableRuleResponse, Refusal> {
+        let (view, permit, input) = (self.services.view_store.current(), validated.permit(), validated.input());
+        let stored = view.bus(permit.account(), &input.bus.name).and_then(|bus| bus.rules.get(input.name.as_str()));
+        let enabled = stored.map(|it| rule::Rule { state: rule::RuleState::Enabled, ..it.settings.clone() });
+        let loops = enabled.as_ref().and_then(|rule| LoopSearch::new(&view, permit, rule, self.services.clock.wall()));
+        let control_index = self.change_rule(validated, Kind::EnableRule).await?;
+        Ok(EnableRuleResponse { warnings: loops.map(LoopSearch::stored_targets).unwrap_or_default(), control_index })
     }
 
     /// Proposes a change to the named rule and returns its control index.
@@ -269,11 +281,7 @@ impl RequestHandler<EnableRuleRequest> for ApiService {
         let check = |_: &Authorized, request: EnableRuleRequest| {
             rule_change(&request.name, &request.event_bus_name, request.request_id, request.validate_only)
         };
-        let handle = |validated| async {
-            let control_index = self.change_rule(validated, Kind::EnableRule).await?;
-            Ok(EnableRuleResponse { control_index })
-        };
-        self.stack.run(request, check, handle).await
+        self.stack.run(request, check, |validated| self.handle_enable_rule(validated)).await
     }
 }
 

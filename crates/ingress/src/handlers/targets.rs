@@ -20,6 +20,7 @@ use bascule_targets::kind::RuleLocation;
 use bascule_targets::kinds;
 
 use crate::errors;
+use crate::handlers::bus_loops::LoopSearch;
 use crate::handlers::reachability::{self, SendingRule};
 use crate::handlers::{ApiService, RequestHandler, request_fields};
 use crate::page::Page;
@@ -299,13 +300,18 @@ impl ApiService {
             let missing = || errors::fault(Fault::not_found(Noun::Rule, rule.as_str()));
             bus.rules.get(rule.as_str()).ok_or_else(missing)?;
         } else {
-            let rule = Some(control::RuleName { bus: bus.to_owned(), name: rule.as_str().to_owned() });
-            let kind = Kind::PutTargets(control::PutTargets { rule, targets: targets.clone() });
+            let name = Some(control::RuleName { bus: bus.to_owned(), name: rule.as_str().to_owned() });
+            let kind = Kind::PutTargets(control::PutTargets { rule: name, targets: targets.clone() });
             let changed = self.services.change(&permit, write_options, [0; 16], kind).await?;
             failed.extend(failures(changed.done.failed));
             let written = targets.iter().filter(|target| failed.iter().all(|failure| failure.target_id != target.id));
             let sender = SendingRule { rule: &arn, role, now };
-            warnings.extend(written.flat_map(|target| sender.warnings(&changed.view, target)));
+            warnings.extend(written.clone().flat_map(|target| sender.warnings(&changed.view, target)));
+            let stored = changed.view.bus(permit.account(), bus).and_then(|bus| bus.rules.get(rule.as_str()));
+            if let Some(mut loops) = stored.and_then(|it| LoopSearch::new(&changed.view, &permit, &it.settings, now)) {
+                warnings
+                    .extend(written.filter_map(|it| loops.target(&it.id, &Arn::parse("Arn", &it.arn).ok()?, &it.role)));
+            }
             control_index = changed.index.0;
         }
         let failed_entry_count = u32::try_from(failed.len()).unwrap_or(u32::MAX);

@@ -45,6 +45,7 @@ fn each_format_is_found_and_removed_whole() {
             );
         }
     }
+    assert_eq!(excerpt(&format!("é ghp_{}", body(36)), 30), "é [REDACTED]");
     assert_eq!(redact(&format!("postgres://app:{}@db/x", body(8))), "postgres://[REDACTED]@db/x");
 }
 

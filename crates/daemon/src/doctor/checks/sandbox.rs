@@ -1,0 +1,45 @@
+//! Checks that the sandbox is enabled and that the kernel supports it.
+
+use crate::config::sandbox::SandboxMode;
+use crate::doctor::finding::{Check, CheckResult};
+use crate::doctor::readings::SandboxReadings;
+
+/// Evaluates the sandbox.
+pub fn evaluate(seen: &SandboxReadings) -> CheckResult {
+    const CHECK: Check = Check::Sandbox;
+    match (seen.mode, &seen.missing) {
+        (SandboxMode::Off, _) => {
+            CheckResult::warn(CHECK, "`sandbox.mode` is `off`", "set it to `standard` and restart")
+        }
+        (SandboxMode::Strict, Some(why)) => {
+            CheckResult::fail(CHECK, why, "correct that, or set `sandbox.mode` to `standard`")
+        }
+        (SandboxMode::Standard, Some(why)) => CheckResult::skipped(CHECK, why),
+        (_, None) if seen.runs_unfiltered => CheckResult::warn(
+            CHECK,
+            "the running daemon has no seccomp filter",
+            "restart it with this build and these settings",
+        ),
+        (_, None) => CheckResult::ok(CHECK, "enabled, and the kernel has Landlock and seccomp"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::doctor::finding::CheckStatus;
+
+    #[test]
+    fn a_missing_kernel_feature_fails_only_in_strict_mode() {
+        for (mode, missing, runs_unfiltered, expected) in [
+            (SandboxMode::Standard, false, false, CheckStatus::Ok),
+            (SandboxMode::Standard, false, true, CheckStatus::Warn),
+            (SandboxMode::Standard, true, false, CheckStatus::Skipped),
+            (SandboxMode::Strict, true, false, CheckStatus::Fail),
+            (SandboxMode::Off, false, false, CheckStatus::Warn),
+        ] {
+            let seen = SandboxReadings { mode, missing: missing.then(String::new), runs_unfiltered };
+            assert_eq!(evaluate(&seen).status, expected, "{seen:?}");
+        }
+    }
+}

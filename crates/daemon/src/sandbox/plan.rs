@@ -1,0 +1,84 @@
+//! Derives from the settings what a node must still be able to do inside the sandbox.
+
+use std::env;
+use std::path::{Path, PathBuf};
+
+use bascule_providers::config::ProviderConfig;
+
+use crate::config::Settings;
+use crate::config::sandbox::SandboxMode;
+use crate::error::Error;
+use crate::key_providers;
+
+/// Name resolution, trusted CAs, shared libraries and process metrics need these.
+const SYSTEM_PATHS: [&str; 8] = ["/etc", "/usr", "/lib", "/lib64", "/proc", "/sys", "/dev/urandom", "/dev/random"];
+
+/// What the sandbox allows. A folder includes everything below it.
+#[derive(Debug, Default)]
+pub struct Plan {
+    /// Paths that may be read and written.
+    pub writable: Vec<PathBuf>,
+    /// The writable folders that the node creates on first use.
+    pub created: Vec<PathBuf>,
+    /// Further paths that may be read. `None` allows all.
+    pub readable: Option<Vec<PathBuf>>,
+    /// A folder in which empty folders may be removed, so that a dev node can remove its own.
+    pub dev_parent: Option<PathBuf>,
+    /// Whether programs may be started, as some PKCS#11 modules do.
+    pub allow_programs: bool,
+    /// Whether a PKCS#11 module may need to write files that no setting names.
+    pub has_unknown_paths: bool,
+}
+
+impl Plan {
+    /// The plan for a node with these settings.
+    ///
+    /// # Errors
+    /// Fails if the key provider file is invalid.
+    pub fn of(settings: &Settings, config_file: Option<&Path>) -> Result<Self, Error> {
+        let providers = key_providers::configured(settings)?;
+        let strict = settings.sandbox.mode == SandboxMode::Strict;
+        let allow_programs = !strict && providers.iter().any(ProviderConfig::loads_module);
+        let mut created = vec![settings.key_folder.clone()];
+        created.extend(settings.delivery.log_folder.clone());
+        let mut writable = vec![settings.node.data.clone(), settings.tls.folder.clone(), "/dev/null".into()];
+        // An operator may have moved a part of the data to another disk.
+        let parts = settings.node.data.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
+        writable.extend(parts.filter(|path| path.is_symlink()));
+        writable.extend(folders_of(&settings.root_key));
+        writable.extend(created.iter().chain(&settings.sandbox.write_paths).chain(&settings.dev_folder).cloned());
+        writable.sort();
+        writable.dedup();
+        Ok(Self {
+            writable,
+            created,
+            readable: strict.then(|| readable(settings, config_file, &providers)),
+            dev_parent: settings.dev_folder.as_deref().and_then(Path::parent).map(Path::to_owned),
+            allow_programs,
+            has_unknown_paths: allow_programs && settings.sandbox.write_paths.is_empty(),
+        })
+    }
+
+    /// The folders that cannot be created later, because they are in no other writable folder.
+    pub fn folders_to_create(&self) -> impl Iterator<Item = &PathBuf> {
+        self.created.iter().filter(|folder| !self.writable.iter().any(|it| it != *folder && folder.starts_with(it)))
+    }
+}
+
+fn readable(settings: &Settings, config_file: Option<&Path>, providers: &[ProviderConfig]) -> Vec<PathBuf> {
+    let (tls, trusted) = (&settings.tls, env::var_os("SSL_CERT_FILE").map(PathBuf::from));
+    let optional = [&settings.delivery.roots, &settings.key_providers, &trusted].into_iter().flatten();
+    let files = [&tls.certificate, &tls.key, &tls.authorities].into_iter().chain(&tls.crls).chain(optional);
+    let files = files.map(PathBuf::as_path).chain(config_file).chain(providers.iter().flat_map(ProviderConfig::files));
+    let mut paths: Vec<PathBuf> = files.chain([Path::new("/etc/resolv.conf")]).flat_map(folders_of).collect();
+    paths.extend(env::var_os("SSL_CERT_DIR").iter().flat_map(env::split_paths));
+    paths.extend(SYSTEM_PATHS.map(PathBuf::from));
+    paths.extend_from_slice(&settings.sandbox.read_paths);
+    paths
+}
+
+/// The folder of a file, and of the file that it links to. A rule for the file itself would not cover its replacement.
+fn folders_of(file: &Path) -> Vec<PathBuf> {
+    let paths = [std::path::absolute(file), file.canonicalize()];
+    paths.iter().flatten().filter_map(|path| path.parent()).map(Path::to_owned).collect()
+}
