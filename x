@@ -203,7 +203,7 @@ create_venv() {
 
 ruff() {
     python_env
-    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache tests/aws
+    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache tests/aws tests/audit
 }
 
 check() {

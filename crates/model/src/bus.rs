@@ -5,6 +5,11 @@ use crate::fault::Fault;
 use crate::limits::{DESCRIPTION_LIMIT_CHARS, KEY_IDENTIFIER_LIMIT_CHARS};
 use crate::name::BusName;
 
+/// The name of the bus that receives audit records.
+pub const AUDIT_BUS: &str = "audit";
+/// The tag with which that bus must be created. Without it, a bus of that name is an ordinary one.
+pub const AUDIT_TAG: &str = "bascule:audit-log";
+
 /// An event bus.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bus {

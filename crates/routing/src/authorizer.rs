@@ -6,6 +6,7 @@
 //!
 //! Ingress uses it for API callers, and delivery for the roles of targets.
 
+mod audit_bus;
 pub mod cross_account;
 mod key_use;
 mod resolved_resource;
@@ -371,6 +372,7 @@ pub fn authorize(view: &View, caller: &Caller, question: &AuthzRequest<'_>) -> R
         Decision::Allowed(_) => Ok(()),
         Decision::Denied(denial) => Err(refused(&denial, !is_foreign(caller, question) || admits(request, layers))),
     })?;
+    audit_bus::check(view, caller, question)?;
     let Some(cluster) = &view.cluster else { return Ok(()) };
     key_use::keys_to_decrypt(view, question).into_iter().try_for_each(|key| {
         let (arn, on) = (key.arn(&cluster.scope), ResourceRef::Resource { kind: keys::KIND, name: &key.name });

@@ -5,6 +5,7 @@
 //! Out: commands for a shard group.
 //! Never: an unencrypted payload in a command.
 
+pub mod audit;
 mod direct;
 mod replayed;
 
@@ -220,6 +221,7 @@ impl EventPublisher {
         entry.check()?;
         entry.check_from_outside()?;
         let bus = find_bus(view, account, entry)?;
+        audit::refuse_other_events(bus)?;
         let scope = match &view.cluster {
             Some(cluster) => cluster.scope.of_account(account),
             None => return Err(EntryError::NoLeader),
@@ -268,6 +270,7 @@ impl EventPublisher {
     /// Fails if the event was not stored. After [`EntryError::Unknown`] it may have been.
     pub async fn hop(&self, view: &View, hop: Hop) -> Result<(), EntryError> {
         let bus = view.bus_by_uid(hop.bus).ok_or_else(|| EntryError::NoBus(hop.bus.to_string()))?;
+        audit::refuse_other_events(bus)?;
         let text = std::str::from_utf8(&hop.payload.body).map_err(|error| EntryError::Internal(error.to_string()))?;
         let seen = tail_copy(bus, hop.event, &hop.payload.body);
         let arriving = MatchInput::Written(text);

@@ -22,7 +22,7 @@ use bascule_statemachine::codec::control::{self, ByName, Kind, UpdateBus};
 use crate::errors;
 use crate::handlers::in_use::DeletedResource;
 use crate::handlers::reachability::{self, SendingRule};
-use crate::handlers::{ApiService, RequestHandler, permissions, request_fields, tags};
+use crate::handlers::{ApiService, RequestHandler, audit_bus, permissions, request_fields, tags};
 use crate::page::Page;
 use crate::services::{Services, WriteOptions};
 use crate::stack::{Authorized, Incoming, Validated};
@@ -148,6 +148,7 @@ impl ApiService {
     ) -> Result<CreateEventBusResponse, Refusal> {
         let (permit, BusChange { mut kind, key, write_options }) = validated.into_parts();
         let view = self.services.view_store.current();
+        audit_bus::check_create(&view, permit.account(), &kind)?;
         reachability::check_dead_letters(&view, &kind.dead_letter)?;
         let cluster = Services::cluster(&view)?.id;
         // Hash the request before adding the data key, because a retry generates a different key.

@@ -15,7 +15,7 @@ use bascule_model::tag;
 use bascule_statemachine::codec::control::{self, Kind, Pair, ResourceKey};
 
 use crate::errors;
-use crate::handlers::{ApiService, RequestHandler, encryption_keys, request_fields, resources};
+use crate::handlers::{ApiService, RequestHandler, audit_bus, encryption_keys, request_fields, resources};
 use crate::services::{Services, WriteOptions};
 use crate::stack::{Authorized, Incoming, Validated};
 
@@ -122,6 +122,14 @@ impl ApiService {
                 return Ok(self.handle_tag_resource(&permit, key, (set, remove), write_options).await?.0);
             }
         };
+        if rule.is_none() {
+            let view = self.services.view_store.current();
+            audit_bus::check_change(
+                view.bus(permit.account(), &bus).is_some_and(|bus| bus.is_audit_bus),
+                &set,
+                &remove,
+            )?;
+        }
         let kind = Kind::Tag(control::Tag { bus, rule: rule.unwrap_or_default(), set, remove });
         Ok(self.services.change(&permit, write_options, [0; 16], kind).await?.index.0)
     }

@@ -40,6 +40,8 @@ pub struct Bus {
     pub document: String,
     /// Its compiled resource policy.
     pub policy: Option<Arc<Policy>>,
+    /// Whether it receives audit records, and no other events.
+    pub is_audit_bus: bool,
     /// The data key that encrypts new events.
     pub key: KeyId,
     /// Its rules, by name.
@@ -74,6 +76,7 @@ impl Bus {
             tags: tags(row.tags),
             document: row.policy,
             policy,
+            is_audit_bus: row.is_audit_bus,
             key: KeyId::from_slice(&row.key_id)?,
             rules: old.map(|old| old.rules.clone()).unwrap_or_default(),
             wanted: old.map(|old| Arc::clone(&old.wanted)).unwrap_or_default(),

@@ -1,5 +1,6 @@
 //! Applies bus commands.
 
+use bascule_model::bus::AUDIT_TAG;
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::name::BusName;
 
@@ -33,6 +34,8 @@ pub(super) fn create(ctx: &mut CommandContext<'_, '_>, bus: &wire::Bus) -> Resul
         changed_at: ctx.index.0,
         tags: bus.tags.clone(),
         policy: String::new(),
+        // Earlier builds let anyone set this tag.
+        is_audit_bus: ctx.level() >= 1 && bus.tags.iter().any(|tag| tag.name == AUDIT_TAG),
     });
     Ok(CommandSuccess::for_uid(uid))
 }

@@ -139,6 +139,9 @@ pub struct BusRow {
     /// The resource policy document, or empty.
     #[prost(string, tag = "13")]
     pub policy: String,
+    /// Whether it was created as the audit bus. Since feature level 1.
+    #[prost(bool, tag = "15")]
+    pub is_audit_bus: bool,
 }
 
 /// Row of `Rules`.

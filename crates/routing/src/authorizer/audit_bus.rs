@@ -1,0 +1,42 @@
+//! Keeps the audit bus, its rules and its archives from callers who may not read the audit log.
+
+use bascule_model::bus::{AUDIT_BUS, AUDIT_TAG};
+
+use crate::authorizer::resolved_resource::ResolvedResource;
+use crate::authorizer::{AuthzDenial, AuthzRequest, Caller, ResourceRef, authorize};
+use crate::view::View;
+
+/// The action for reading the records of all accounts.
+const READ_LOG: &str = "bascule:ReadAuditLog";
+
+/// Prefixes of the actions that can neither reveal nor redirect a record. Puts are refused later, for every caller.
+const EXEMPT: [&str; 4] = ["events:Describe", "events:List", "bascule:DescribeDelivery", "events:PutEvents"];
+
+pub(super) fn check(view: &View, caller: &Caller, request: &AuthzRequest<'_>) -> Result<(), AuthzDenial> {
+    let has_prefix =
+        |prefix: &&str| request.action.get(..prefix.len()).is_some_and(|it| it.eq_ignore_ascii_case(prefix));
+    if !concerns_audit_bus(view, request) || EXEMPT.iter().any(has_prefix) {
+        return Ok(());
+    }
+    let read = AuthzRequest { action: READ_LOG, arn: "*", on: ResourceRef::Nothing, tags: &[], keys: &[], ..*request };
+    authorize(view, caller, &read).map_err(|mut denial| {
+        for reason in [&mut denial.public_reason, &mut denial.why] {
+            *reason = format!("the audit bus also needs {READ_LOG}: {reason}");
+        }
+        denial
+    })
+}
+
+fn concerns_audit_bus(view: &View, request: &AuthzRequest<'_>) -> bool {
+    match request.on {
+        ResourceRef::Bus(AUDIT_BUS) | ResourceRef::Rule { bus: AUDIT_BUS, .. } => {
+            view.bus(request.owner, AUDIT_BUS).is_some_and(|bus| bus.is_audit_bus)
+                || request.tags.iter().any(|(key, _)| *key == AUDIT_TAG)
+        }
+        ResourceRef::Resource { .. } => {
+            let ResolvedResource::Resource(archive) = ResolvedResource::of(request, view) else { return false };
+            archive.reference("event-bus").and_then(|uid| view.bus_by_uid(uid)).is_some_and(|bus| bus.is_audit_bus)
+        }
+        _ => false,
+    }
+}
