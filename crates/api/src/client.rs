@@ -25,6 +25,7 @@ use crate::client::retry::{Repeat, Schedule};
 use crate::client::wire::{Connection, SessionToken};
 use crate::error::Error;
 use crate::iam::v1::access_keys_client::AccessKeysClient;
+use crate::iam::v1::analysis_client::AnalysisClient;
 use crate::iam::v1::authorization_client::AuthorizationClient;
 use crate::iam::v1::oidc_providers_client::OidcProvidersClient;
 use crate::iam::v1::organizations_client::OrganizationsClient;
@@ -210,6 +211,8 @@ stubs! {
     policies PoliciesClient;
     /// The organization.
     organizations OrganizationsClient;
+    /// Policy analysis and account settings.
+    analysis AnalysisClient;
     /// Role sessions.
     sessions SessionsClient;
     /// Simulation of authorization decisions.

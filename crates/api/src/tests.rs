@@ -238,6 +238,17 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("RotateDataKeys", true),
         ],
     ),
+    (
+        "bascule.iam.v1.Analysis",
+        &[
+            ("ListAccess", false),
+            ("ListFindings", false),
+            ("ListUnusedAccess", false),
+            ("CheckPolicy", false),
+            ("DescribeAccountSettings", false),
+            ("UpdateAccountSettings", true),
+        ],
+    ),
     ("bascule.iam.v1.Sessions", &[("AssumeRole", false), ("GetCallerIdentity", false)]),
     ("bascule.iam.v1.Authorization", &[("SimulatePrincipalPolicy", false)]),
 ];
@@ -343,6 +354,7 @@ fn every_write_verb_is_declared_as_a_write() {
     const READS: &[&str] = &[
         "AssumeRole",
         "CanStop",
+        "CheckPolicy",
         "CreateBackup",
         "Describe",
         "Get",

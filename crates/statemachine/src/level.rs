@@ -32,7 +32,7 @@ impl Kind {
                 1
             }
             Self::CreatePolicy(policy) if !policy.tags.is_empty() => 1,
-            Self::TagPolicy(_) => 1,
+            Self::TagPolicy(_) | Self::SetAccountSettings(_) => 1,
             Self::ChangeKey(_) | Self::SetDataKey(_) | Self::ReencryptSecret(_) => 1,
             // An older leader would never fire the rule.
             Self::PutRule(rule) if Schedule::parse(&rule.schedule).is_ok_and(|it| it.uses_extended_syntax()) => 1,

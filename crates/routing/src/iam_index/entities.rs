@@ -106,6 +106,8 @@ pub struct Account {
     pub parent: String,
     /// Whether it is closed.
     pub closed: bool,
+    /// Whether public resource policies are refused.
+    pub block_public_access: bool,
     /// The control policies attached to it.
     pub attached: Vec<AttachedPolicy>,
     /// How many roles it has.
@@ -129,6 +131,7 @@ impl Account {
             name: row.name,
             parent: row.parent,
             closed: row.closed,
+            block_public_access: row.block_public_access,
             attached: AttachedPolicy::all(&row.attached),
             roles: row.roles,
             users: row.users,

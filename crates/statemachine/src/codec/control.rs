@@ -29,7 +29,9 @@ pub use destinations::{Destination, Queue, UpdateDestination, UpdateQueue};
 pub use membership::{
     AdmitFirst, AdmitNode, AnnounceNode, Assign, Assignment, ChangeNode, CreateJoinToken, NodeFacts, NodeState,
 };
-pub use organization::{AccountNumber, CreateAccount, CreateUnit, MoveAccount, Organize, RenameUnit, UnitId};
+pub use organization::{
+    AccountNumber, AccountSettings, CreateAccount, CreateUnit, MoveAccount, Organize, RenameUnit, UnitId,
+};
 pub use policies::{
     AttachControlPolicy, CreatePolicy, CreatePolicyVersion, PolicyKind, PolicyName, PolicyVersion, PutResourcePolicy,
     ResourceKind, ResourceName, TagPolicy,

@@ -109,6 +109,18 @@ fn set_closed(ctx: &mut CommandContext<'_, '_>, number: u64, closed: bool) -> Re
     Ok(save(ctx, row))
 }
 
+pub(super) fn set_settings(
+    ctx: &mut CommandContext<'_, '_>,
+    settings: &wire::AccountSettings,
+) -> Result<CommandSuccess, CommandAbort> {
+    let mut row = require_open(ctx)?;
+    if row.block_public_access == settings.block_public_access {
+        return Ok(CommandSuccess::default());
+    }
+    row.block_public_access = settings.block_public_access;
+    Ok(save(ctx, row))
+}
+
 fn save(ctx: &mut CommandContext<'_, '_>, mut row: AccountRow) -> CommandSuccess {
     row.changed_ms = ctx.now_ms;
     row.changed_at = ctx.index.0;

@@ -164,13 +164,16 @@ pub(super) fn unit(row: &UnitRow) -> AuthFingerprint {
     one(EpochOwner::Organization, &UnitRow { uid, id, parent, attached, ..UnitRow::default() })
 }
 
-/// Fingerprints an account. Its parent and policies affect the organization's epoch. Its closed flag affects the
-/// account's own epoch.
+/// Fingerprints an account. Its parent and policies affect the organization's epoch. Its closed flag and settings
+/// affect the account's own epoch.
 pub(super) fn account(row: &AccountRow) -> AuthFingerprint {
-    let AccountRow { number, parent, closed, attached, .. } = row.clone();
+    let AccountRow { number, parent, closed, attached, block_public_access, .. } = row.clone();
     let mut fingerprint =
         one(EpochOwner::Organization, &AccountRow { number, parent, attached, ..AccountRow::default() });
-    fingerprint.extend(one(EpochOwner::Account(number), &AccountRow { number, closed, ..AccountRow::default() }));
+    fingerprint.extend(one(
+        EpochOwner::Account(number),
+        &AccountRow { number, closed, block_public_access, ..AccountRow::default() },
+    ));
     fingerprint
 }
 

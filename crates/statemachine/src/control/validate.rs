@@ -82,6 +82,7 @@ fn is_known_iam(kind: &Kind) -> bool {
         | Kind::MoveAccount(_)
         | Kind::CloseAccount(_)
         | Kind::ReopenAccount(_)
+        | Kind::SetAccountSettings(_)
         | Kind::CreateRole(_)
         | Kind::UpdateRole(_)
         | Kind::DeleteRole(_)

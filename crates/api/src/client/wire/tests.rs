@@ -129,6 +129,8 @@ async fn call_everything(session: &Session) {
             list_organizational_units create_account describe_account list_accounts move_account close_account reopen_account
             create_control_policy update_control_policy describe_control_policy list_control_policies delete_control_policy
             attach_control_policy detach_control_policy;
+        analysis: list_access list_findings list_unused_access check_policy describe_account_settings
+            update_account_settings;
         sessions: assume_role get_caller_identity;
         authorization: simulate_principal_policy;
     }

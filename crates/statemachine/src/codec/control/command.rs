@@ -6,13 +6,13 @@ use prost::{Message, Oneof};
 use super::audit_anchors::AnchorAuditLog;
 use super::keys::{ChangeKey, ReencryptSecret, SetDataKey};
 use super::{
-    AccessKeyName, AccountNumber, AdmitFirst, AdmitNode, AnnounceNode, Assign, AttachControlPolicy, AttachPolicy, Bus,
-    ByName, ChangeNode, ConfirmTombstone, Connection, CreateAccessKey, CreateAccount, CreateJoinToken, CreatePolicy,
-    CreatePolicyVersion, CreateRole, CreateUnit, CreateUser, DeleteInlinePolicy, Destination, Fired, Init, MoveAccount,
-    Organize, PolicyName, PolicyVersion, PutInlinePolicy, PutResource, PutResourcePolicy, PutTargets, Queue,
-    RaiseLevel, RemoveTargets, RenameUnit, ResourceKey, ResourceName, RevokeCertificates, Rule, RuleName,
-    SetIdentities, Tag, TagPolicy, TagPrincipal, UnitId, UpdateAccessKey, UpdateBus, UpdateConnection,
-    UpdateDestination, UpdateQueue, UpdateQuotas, UpdateRole, UpdateUser,
+    AccessKeyName, AccountNumber, AccountSettings, AdmitFirst, AdmitNode, AnnounceNode, Assign, AttachControlPolicy,
+    AttachPolicy, Bus, ByName, ChangeNode, ConfirmTombstone, Connection, CreateAccessKey, CreateAccount,
+    CreateJoinToken, CreatePolicy, CreatePolicyVersion, CreateRole, CreateUnit, CreateUser, DeleteInlinePolicy,
+    Destination, Fired, Init, MoveAccount, Organize, PolicyName, PolicyVersion, PutInlinePolicy, PutResource,
+    PutResourcePolicy, PutTargets, Queue, RaiseLevel, RemoveTargets, RenameUnit, ResourceKey, ResourceName,
+    RevokeCertificates, Rule, RuleName, SetIdentities, Tag, TagPolicy, TagPrincipal, UnitId, UpdateAccessKey,
+    UpdateBus, UpdateConnection, UpdateDestination, UpdateQueue, UpdateQuotas, UpdateRole, UpdateUser,
 };
 
 /// The payload of a control group log entry.
@@ -56,7 +56,7 @@ pub struct Command {
     /// The command. Missing if a newer build wrote an unknown kind, which is an error.
     #[prost(
         oneof = "Kind",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 80, 81, 82, 83, 84, 85, 86, 87, 88, 95, 96, 97, 98, 110, 111, 112, 120, 125"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 80, 81, 82, 83, 84, 85, 86, 87, 88, 95, 96, 97, 98, 99, 110, 111, 112, 120, 125"
     )]
     pub kind: Option<Kind>,
 }
@@ -293,6 +293,9 @@ pub enum Kind {
     /// Changes the tags of a managed policy. Since feature level 1.
     #[prost(message, tag = "98")]
     TagPolicy(TagPolicy),
+    /// Sets an account's settings. Since feature level 1.
+    #[prost(message, tag = "99")]
+    SetAccountSettings(AccountSettings),
     /// Changes a customer-managed key. Since feature level 1.
     #[prost(message, tag = "110")]
     ChangeKey(ChangeKey),

@@ -98,3 +98,11 @@ pub struct AccountNumber {
     #[prost(uint64, tag = "1")]
     pub number: u64,
 }
+
+/// Sets the settings of the command's account. Since feature level 1.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct AccountSettings {
+    /// Whether public resource policies are refused. The proposer of a policy checks this.
+    #[prost(bool, tag = "1")]
+    pub block_public_access: bool,
+}

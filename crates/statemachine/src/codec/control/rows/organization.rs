@@ -132,4 +132,7 @@ pub struct AccountRow {
     /// authorization.
     #[prost(uint64, tag = "12")]
     pub epoch: u64,
+    /// Whether public resource policies are refused. Since feature level 1.
+    #[prost(bool, tag = "13")]
+    pub block_public_access: bool,
 }
