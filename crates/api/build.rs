@@ -12,7 +12,8 @@ const PACKAGES: [&str; 3] = ["bascule/v1", "bascule/admin/v1", "bascule/iam/v1"]
 const PEER: &str = "bascule/peer/v1";
 
 /// Messages that contain secrets or user content. `src/redact.rs` implements their `Debug`.
-const REDACTED: [&str; 11] = [
+const REDACTED: [&str; 12] = [
+    ".bascule.admin.v1.AuditRecord",
     ".bascule.v1.ArchivedEvent",
     ".bascule.v1.SendMessageEntry",
     ".bascule.v1.MessageAttribute",
@@ -26,8 +27,9 @@ const REDACTED: [&str; 11] = [
     ".bascule.iam.v1.AssumeRoleResponse",
 ];
 
-/// Peer messages that contain tokens or keys.
-const REDACTED_PEER: [&str; 4] = [
+/// Peer messages that contain tokens, keys or user content.
+const REDACTED_PEER: [&str; 5] = [
+    ".bascule.peer.v1.AuditLogRecord",
     ".bascule.peer.v1.JoinRequest",
     ".bascule.peer.v1.JoinAnswer",
     ".bascule.peer.v1.KeyFileRequest",

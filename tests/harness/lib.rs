@@ -11,6 +11,7 @@ use std::path::Path;
 
 pub mod another_day;
 pub mod archives;
+pub mod audit;
 pub mod backlog;
 pub mod backup;
 pub mod binaries;

@@ -14,6 +14,7 @@ use bascule_model::ambient::Entropy;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 use tonic::{Code, Request, Response, Status};
 
+use crate::admin::v1::audit_client::AuditClient;
 use crate::admin::v1::backups_client::BackupsClient;
 use crate::admin::v1::certificates_client::CertificatesClient;
 use crate::admin::v1::cluster_client::ClusterClient;
@@ -50,6 +51,7 @@ use crate::v1::rules_client::RulesClient;
 use crate::v1::tags_client::TagsClient;
 use crate::v1::targets_client::TargetsClient;
 
+mod audit;
 mod backup;
 pub mod endpoints;
 pub mod publisher;
@@ -187,6 +189,8 @@ stubs! {
     deliveries DeliveriesClient;
     /// Tags.
     tags TagsClient;
+    /// Audit records, with a deadline. [`Session::tail_audit_records`] has none.
+    audit AuditClient;
     /// Backups, with a deadline. [`Session::create_backup`] has none.
     backups BackupsClient;
     /// Quotas, for operators.

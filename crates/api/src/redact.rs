@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use crate::admin::v1::{CreateJoinTokenResponse, DeadLetter};
+use crate::admin::v1::{AuditRecord, CreateJoinTokenResponse, DeadLetter};
 use crate::iam::v1::{AssumeRoleRequest, AssumeRoleResponse};
-use crate::peer::v1::{JoinAnswer, JoinRequest, KeyFileAnswer, KeyFileRequest};
+use crate::peer::v1::{AuditLogRecord, JoinAnswer, JoinRequest, KeyFileAnswer, KeyFileRequest};
 use crate::v1::{
     ArchivedEvent, MessageAttribute, PutEventsRequestEntry, QueueMessage, Secret, SendMessageEntry,
     TestEventPatternRequest,
@@ -26,6 +26,21 @@ impl fmt::Debug for ArchivedEvent {
             .field("event", &RedactedLength(self.event.len()))
             .field("archived_time", &self.archived_time)
             .finish()
+    }
+}
+
+impl fmt::Debug for AuditRecord {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AuditRecord")
+            .field("event_id", &self.event_id)
+            .field("node_ids", &self.node_ids)
+            .finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for AuditLogRecord {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AuditLogRecord").field("index", &self.index).finish_non_exhaustive()
     }
 }
 

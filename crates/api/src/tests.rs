@@ -113,6 +113,7 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
         ],
     ),
     ("bascule.admin.v1.DeadLetters", &[("ListDeadLetters", false), ("RedriveDeadLetters", true)]),
+    ("bascule.admin.v1.Audit", &[("LookupEvents", false), ("TailAuditRecords", false)]),
     ("bascule.admin.v1.Backups", &[("CreateBackup", false)]),
     ("bascule.admin.v1.Deliveries", &[("DescribeDelivery", false)]),
     (
@@ -257,7 +258,7 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
 const STREAMS: &[&str] = &["Subscribe", "StreamEvents"];
 
 /// All server-streaming operations.
-const FOLLOWED: &[&str] = &["CreateBackup", "TailEvents"];
+const FOLLOWED: &[&str] = &["CreateBackup", "TailAuditRecords", "TailEvents"];
 
 /// Stream messages that carry the stream's request id.
 const NAMES_OF_STREAMS: &[&str] = &[".bascule.v1.SubscribeStart"];
@@ -360,6 +361,7 @@ fn every_write_verb_is_declared_as_a_write() {
         "Get",
         "HoldUpgrade",
         "List",
+        "Lookup",
         "ReadArchive",
         "ReceiveMessage",
         "ResumeUpgrade",
@@ -367,7 +369,7 @@ fn every_write_verb_is_declared_as_a_write() {
         // The put inside each message has the fields of a write.
         "StreamEvents",
         "Subscribe",
-        "TailEvents",
+        "Tail",
         "TestEventPattern",
     ];
     for (operation, write) in OPERATIONS.iter().flat_map(|(_, operations)| *operations) {

@@ -31,6 +31,7 @@ const FAULT_NAMESPACE: &str = "http://webservices.amazon.com/AWSFault/2005-15-09
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum AwsService {
+    CloudTrail,
     Events,
     Iam,
     Kms,
@@ -39,11 +40,12 @@ enum AwsService {
 }
 
 impl AwsService {
-    const ALL: [Self; 5] = [Self::Events, Self::Iam, Self::Kms, Self::Sqs, Self::Sts];
+    const ALL: [Self; 6] = [Self::CloudTrail, Self::Events, Self::Iam, Self::Kms, Self::Sqs, Self::Sts];
 
     /// The name in a signature's scope.
     const fn name(self) -> &'static str {
         match self {
+            Self::CloudTrail => "cloudtrail",
             Self::Events => "events",
             Self::Iam => "iam",
             Self::Kms => "kms",
@@ -54,7 +56,7 @@ impl AwsService {
 
     const fn namespace(self) -> &'static str {
         match self {
-            Self::Events | Self::Kms => FAULT_NAMESPACE,
+            Self::CloudTrail | Self::Events | Self::Kms => FAULT_NAMESPACE,
             Self::Iam => "https://iam.amazonaws.com/doc/2010-05-08/",
             Self::Sqs => "http://queue.amazonaws.com/doc/2012-11-05/",
             Self::Sts => sts::NAMESPACE,
@@ -65,6 +67,9 @@ impl AwsService {
     fn addressed(request: &Request) -> Option<Self> {
         if request.is_cloudevents() || request.target("AWSEvents").is_some() {
             return Some(Self::Events);
+        }
+        if crate::cloudtrail::operation(request).is_some() {
+            return Some(Self::CloudTrail);
         }
         request.target("AmazonSQS").map(|_| Self::Sqs).or_else(|| request.target(crate::kms::TARGET).map(|_| Self::Kms))
     }
@@ -78,7 +83,7 @@ impl AwsService {
         }
         Self::ALL.into_iter().find(|service| service.name() == name).ok_or_else(|| {
             let message = format!(
-                "The service '{}' is not supported. This endpoint serves events, iam, kms, sqs and sts.",
+                "The service '{}' is not supported. This endpoint serves cloudtrail, events, iam, kms, sqs and sts.",
                 excerpt(name)
             );
             AwsError::new(400, "UnknownOperationException", message).with_query_code("InvalidAction")
@@ -88,6 +93,7 @@ impl AwsService {
 
 async fn route(service: AwsService, context: &Context, request: &Request) -> Result<Response, AwsError> {
     match service {
+        AwsService::CloudTrail => Box::pin(crate::cloudtrail::handle(context, request)).await,
         AwsService::Events if request.is_cloudevents() => Box::pin(crate::cloudevents::handle(context, request)).await,
         AwsService::Events => Box::pin(crate::events::handle(context, request)).await,
         AwsService::Iam => Box::pin(crate::iam::handle(context, request)).await,

@@ -64,7 +64,7 @@ impl AwsError {
         if is_sqs_json && let Ok(value) = HeaderValue::try_from(format!("{query_code};{fault}")) {
             response.headers_mut().insert("x-amzn-query-error", value);
         }
-        // EventBridge and KMS report these with status 400.
+        // EventBridge, KMS and CloudTrail report these with status 400.
         let forbidden = [
             "AccessDenied",
             "ExpiredToken",
@@ -72,7 +72,7 @@ impl AwsError {
             "MissingAuthenticationToken",
             "SignatureDoesNotMatch",
         ];
-        if request.target("AWSEvents").or(request.target("TrentService")).is_none() && forbidden.contains(&query_code) {
+        if (is_sqs_json || request.header("x-amz-target").is_none()) && forbidden.contains(&query_code) {
             status = 403;
         }
         *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);

@@ -5,6 +5,7 @@
 //! Never: a second implementation of an operation.
 
 mod cloudevents;
+mod cloudtrail;
 mod connection;
 mod dev;
 mod dispatch;

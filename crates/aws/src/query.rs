@@ -176,6 +176,16 @@ impl Params {
         }
     }
 
+    /// Takes an optional JSON timestamp, rounded down to whole seconds.
+    pub fn epoch_seconds(&mut self, name: &str) -> Result<Option<u64>, Refusal> {
+        const YEAR_10000: f64 = 253_402_300_800.0;
+        match self.take(name).map(|value| value.as_f64()) {
+            None => Ok(None),
+            Some(Some(seconds)) if (0.0..YEAR_10000).contains(&seconds) => Ok(Some(seconds as u64)),
+            Some(_) => Err(invalid(name, "must be a time from 1970 to 9999, in seconds since 1970")),
+        }
+    }
+
     /// Takes an optional boolean.
     pub fn flag(&mut self, name: &str) -> Result<Option<bool>, Refusal> {
         let parse = |value: Value| value.as_bool().or_else(|| value.as_str()?.to_ascii_lowercase().parse().ok());

@@ -20,6 +20,7 @@ use crate::verbs::streaming::AsyncOutput;
 
 pub mod account;
 pub mod archive;
+pub mod audit;
 pub mod authz;
 pub mod backup;
 pub mod bus;
@@ -197,6 +198,9 @@ pub enum Noun {
     /// Create, verify, restore and list backups of the cluster.
     #[command(subcommand)]
     Backup(backup::Verb),
+    /// Search, follow, export and verify the records of calls.
+    #[command(subcommand)]
+    Audit(audit::Verb),
     /// Check a single node.
     #[command(subcommand)]
     Node(node::Verb),
@@ -327,6 +331,7 @@ async fn dispatch(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error>
         Noun::Cluster(verb) => Box::pin(cluster::run(verb, ctx)).await,
         Noun::Certificate(verb) => Box::pin(certificate::run(verb, ctx)).await,
         Noun::Backup(verb) => Box::pin(backup::run(verb, ctx)).await,
+        Noun::Audit(verb) => Box::pin(audit::run(verb, ctx)).await,
         Noun::Node(verb) => Box::pin(node::run(verb, ctx)).await,
         Noun::Queue(verb) => Box::pin(queue::run(verb, ctx)).await,
         Noun::Event(verb) => Box::pin(event::run(verb, ctx)).await,

@@ -104,6 +104,8 @@ operations! {
     ResumeReplay "bascule:ResumeReplay" changes;
     CancelReplay "events:CancelReplay" changes;
     DeleteReplay "bascule:DeleteReplay" changes;
+    LookupEvents "cloudtrail:LookupEvents" reads;
+    TailAuditRecords "cloudtrail:LookupEvents" reads;
     ListDeadLetters "bascule:ListDeadLetters" reads;
     RedriveDeadLetters "bascule:RedriveDeadLetters" changes;
     DescribeDelivery "bascule:DescribeDelivery" reads;

@@ -22,6 +22,7 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::PolicyWarning;
 
+use crate::audit_logs::AuditLogs;
 use crate::backup::Backups;
 use crate::cert_expiry::ExpiryTracker;
 use crate::key_status::KeyStatus;
@@ -46,6 +47,8 @@ pub struct Services {
     pub handles: Arc<HandleKeys>,
     /// Keys that encrypt session tokens.
     pub sessions: Arc<SessionKeys>,
+    /// Reads the audit logs of all nodes.
+    pub audit_logs: Arc<AuditLogs>,
     /// Creates backups.
     pub backups: Arc<dyn Backups>,
     /// The clock.

@@ -74,7 +74,7 @@ use crate::logstore::LogStore;
 use crate::machine::{ApplyReply, GroupMachine, Machine};
 use crate::machines::{ControlMachine, ShardMachine};
 use crate::peer_table::PeerTable;
-use crate::peers::Peers;
+use crate::peers::{AuditLogHandler, Peers};
 use crate::proposer::ProposerHandle;
 use crate::raft::{Peer, Proposal};
 use crate::read_index_batch::ReadIndexBatcher;
@@ -184,6 +184,7 @@ pub struct Groups {
     /// Handles peers' queries about groups led by this node; set once all services have started. Weak, because the
     /// handler owns the groups and a cycle would keep the databases open.
     query_handler: OnceLock<Weak<dyn LeaderQueries>>,
+    audit_log_handler: OnceLock<Arc<dyn AuditLogHandler>>,
     sleep: SuspendDetector,
     upgrade: UpgradeTracker,
     spaces: Arc<DiskSpaceState>,
@@ -279,6 +280,7 @@ impl Groups {
             unanswered: UnresponsivePeers::default(),
             offers: Mutex::default(),
             query_handler: OnceLock::new(),
+            audit_log_handler: OnceLock::new(),
             sleep,
             upgrade: UpgradeTracker::new(ports.upgrade),
             spaces: Arc::default(),

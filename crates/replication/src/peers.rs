@@ -8,9 +8,9 @@ use std::pin::Pin;
 use futures_util::Stream;
 
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, BackupAnswer, BackupRequest, GreetAnswer, GreetRequest, HandOverAnswer,
-    HandOverRequest, KeyFileAnswer, KeyFileRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart,
-    TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest, GreetAnswer,
+    GreetRequest, HandOverAnswer, HandOverRequest, KeyFileAnswer, KeyFileRequest, ReadIndexAnswer, ReadIndexRequest,
+    SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::PortFuture;
 use bascule_model::uid::{GroupId, NodeId};
@@ -91,6 +91,12 @@ pub trait KeyFileHandler: Send + Sync + 'static {
     fn serve(&self, caller: NodeId, request: KeyFileRequest) -> PortFuture<'_, Result<KeyFileAnswer, String>>;
 }
 
+/// Answers other nodes' requests to read this node's audit logs.
+pub trait AuditLogHandler: Send + Sync + 'static {
+    /// `caller` is authenticated, but may have been removed from the cluster.
+    fn serve(&self, caller: NodeId, request: AuditLogRequest) -> PortFuture<'_, Result<AuditLogAnswer, String>>;
+}
+
 /// RPCs between nodes. `peer` is the recipient of an outgoing call, or the sender of an incoming one.
 ///
 /// Handlers never wait indefinitely. Callers apply their own timeouts.
@@ -133,6 +139,13 @@ pub trait Peers: Send + Sync + 'static {
         Box::pin(
             async move { Err(PeerError::Refused { peer, why: "the transport does not carry backups".to_owned() }) },
         )
+    }
+
+    /// Reads one of the receiver's audit logs.
+    fn read_audit_log(&self, peer: NodeId, _: AuditLogRequest) -> PortFuture<'_, Result<AuditLogAnswer, PeerError>> {
+        Box::pin(async move {
+            Err(PeerError::Refused { peer, why: "the transport does not carry audit records".to_owned() })
+        })
     }
 
     /// Forwards a query to a group's leader.

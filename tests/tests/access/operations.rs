@@ -92,6 +92,7 @@ const OPERATIONS: &[(&str, &[&str])] = &[
     ("bascule.admin.v1.DeadLetters", &["ListDeadLetters", "RedriveDeadLetters"]),
     ("bascule.admin.v1.Deliveries", &["DescribeDelivery"]),
     ("bascule.admin.v1.Quotas", &["DescribeQuotas", "UpdateQuotas"]),
+    ("bascule.admin.v1.Audit", &["LookupEvents", "TailAuditRecords"]),
     ("bascule.admin.v1.Backups", &["CreateBackup"]),
     ("bascule.admin.v1.Certificates", &["RevokeCertificate", "ListRevokedCertificates"]),
     ("bascule.admin.v1.Rotation", &["StartRotation", "DescribeRotation", "RetireOldKeys"]),

@@ -65,6 +65,7 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
         "where HTTP is spoken, to peers by connections of our own",
     ),
     ("hyper-util", Only(&["aws", "ingress", "targets", "replication"]), "where HTTP is spoken"),
+    ("flate2", Only(&["cli"]), "CloudTrail files are gzipped"),
     ("httpdate", Only(&["targets"]), "`Retry-After` may be a date"),
     ("percent-encoding", Only(&["aws", "targets"]), "path values and queries of endpoints"),
     ("hyper-rustls", Only(&["targets"]), "HTTPS out, with pki's configurations"),

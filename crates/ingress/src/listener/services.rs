@@ -189,6 +189,19 @@ services! {
         list_dead_letters ListDeadLettersRequest ListDeadLettersResponse;
         redrive_dead_letters RedriveDeadLettersRequest RedriveDeadLettersResponse;
     }
+    admin::audit_server::Audit AuditServer {
+        lookup_events LookupEventsRequest LookupEventsResponse;
+        + {
+            type TailAuditRecordsStream = GrpcStream<admin::TailAuditRecordsResponse>;
+
+            async fn tail_audit_records(
+                &self,
+                request: Request<admin::TailAuditRecordsRequest>,
+            ) -> Result<Response<Self::TailAuditRecordsStream>, Status> {
+                stream_response(dispatch(self, request::one(request)).await)
+            }
+        }
+    }
     admin::backups_server::Backups BackupsServer {
         + {
             type CreateBackupStream = GrpcStream<admin::CreateBackupResponse>;

@@ -15,9 +15,9 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, BackupAnswer, BackupRequest, GreetAnswer, GreetRequest, HandOverAnswer,
-    HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest,
-    VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest, GreetAnswer,
+    GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart,
+    TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::{Clock, PortFuture};
 use bascule_model::time::BootMillis;
@@ -208,6 +208,14 @@ impl Peers for GatedPeers {
         request: ReadIndexRequest,
     ) -> PortFuture<'_, Result<ReadIndexAnswer, PeerError>> {
         self.peers.read_index(peer, request)
+    }
+
+    fn read_audit_log(
+        &self,
+        peer: NodeId,
+        request: AuditLogRequest,
+    ) -> PortFuture<'_, Result<AuditLogAnswer, PeerError>> {
+        self.peers.read_audit_log(peer, request)
     }
 
     fn backup(&self, peer: NodeId, request: BackupRequest) -> PortFuture<'_, Result<BackupAnswer, PeerError>> {

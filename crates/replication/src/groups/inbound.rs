@@ -5,9 +5,9 @@ use std::sync::{Arc, Weak};
 use futures_util::{FutureExt, StreamExt, stream};
 
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, BackupAnswer, BackupRequest, GreetAnswer, GreetRequest, HandOverAnswer,
-    HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest,
-    VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest, GreetAnswer,
+    GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart,
+    TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::PortFuture;
 use bascule_model::uid::{GroupId, NodeId};
@@ -18,9 +18,24 @@ use crate::group::Inbound;
 use crate::groups::Groups;
 use crate::groups::disk_space::disk_full;
 use crate::leader_router;
-use crate::peers::{AskResult, ControlResult, PeerError, PeerStream, Peers, ShardProposal, ShardResult};
+use crate::peers::{
+    AskResult, AuditLogHandler, ControlResult, PeerError, PeerStream, Peers, ShardProposal, ShardResult,
+};
 
 impl Groups {
+    /// Sets the handler through which peers read this node's audit logs. Only the first call has an effect.
+    pub fn set_audit_log_handler(&self, handler: Arc<dyn AuditLogHandler>) {
+        let _ = self.audit_log_handler.set(handler);
+    }
+
+    /// Reads an audit log of a peer.
+    ///
+    /// # Errors
+    /// Fails if the peer cannot be reached or keeps no audit log.
+    pub async fn read_audit_log_of(&self, peer: NodeId, request: AuditLogRequest) -> Result<AuditLogAnswer, PeerError> {
+        self.peers.read_audit_log(peer, request).await
+    }
+
     fn inbound(&self, peer: NodeId, group: u32) -> Result<&dyn Inbound, PeerError> {
         if GroupId(group) == GroupId::CONTROL {
             return Ok(&self.control.group);
@@ -125,6 +140,19 @@ impl Peers for Groups {
                     ReadIndexAnswer { index: 0, leader: leader.map_or(0, |NodeId(id)| id) }
                 }
             })
+        })
+    }
+
+    fn read_audit_log(
+        &self,
+        peer: NodeId,
+        request: AuditLogRequest,
+    ) -> PortFuture<'_, Result<AuditLogAnswer, PeerError>> {
+        Box::pin(async move {
+            let refused = |why| PeerError::Refused { peer, why };
+            let handler =
+                self.audit_log_handler.get().ok_or_else(|| refused("the node is still starting".to_owned()))?;
+            handler.serve(peer, request).await.map_err(refused)
         })
     }
 

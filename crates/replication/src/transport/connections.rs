@@ -13,9 +13,9 @@ use tokio::sync::{Semaphore, oneshot};
 use tonic::{Response, Status};
 
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, BackupAnswer, BackupRequest, BackupStep, GreetAnswer, GreetRequest, HandOverAnswer,
-    HandOverRequest, KeyFileAnswer, KeyFileRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart,
-    TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest, BackupStep, GreetAnswer,
+    GreetRequest, HandOverAnswer, HandOverRequest, KeyFileAnswer, KeyFileRequest, ReadIndexAnswer, ReadIndexRequest,
+    SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::{Clock, Entropy, PortFuture, Spawn};
 use bascule_model::uid::NodeId;
@@ -230,6 +230,19 @@ impl Peers for PeerConnections {
             request,
             |wire, request| async move { wire.backbone().read_index(request).await },
         ))
+    }
+
+    fn read_audit_log(
+        &self,
+        peer: NodeId,
+        request: AuditLogRequest,
+    ) -> PortFuture<'_, Result<AuditLogAnswer, PeerError>> {
+        Box::pin(self.unary_call(peer, request, |wire, request| async move {
+            wire.backbone().read_audit_log(request).await.map_err(|status| match status.code() {
+                tonic::Code::Unimplemented => Status::failed_precondition("its version keeps no audit log; upgrade it"),
+                _ => status,
+            })
+        }))
     }
 
     fn backup(&self, peer: NodeId, request: BackupRequest) -> PortFuture<'_, Result<BackupAnswer, PeerError>> {

@@ -17,10 +17,10 @@ use bascule_api::peer::v1::backbone_server::{self, Backbone, BackboneServer};
 use bascule_api::peer::v1::join_server::{self, Join, JoinServer};
 use bascule_api::peer::v1::raft_server::{self, Raft, RaftServer};
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, AskAnswer, AskRequest, BackupAnswer, BackupRequest, GreetAnswer, GreetRequest,
-    HandOverAnswer, HandOverRequest, JoinAnswer, JoinRequest, KeyFileAnswer, KeyFileRequest, ProposeAnswer,
-    ProposeRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest,
-    VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, AskAnswer, AskRequest, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest,
+    GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, JoinAnswer, JoinRequest, KeyFileAnswer, KeyFileRequest,
+    ProposeAnswer, ProposeRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
+    TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::uid::NodeId;
 
@@ -158,6 +158,10 @@ impl Backbone for MemberHandler {
 
     async fn backup(&self, request: Request<BackupRequest>) -> PeerRpcResult<BackupAnswer> {
         to_response(self.peers.backup(self.caller, request.into_inner()).await)
+    }
+
+    async fn read_audit_log(&self, request: Request<AuditLogRequest>) -> PeerRpcResult<AuditLogAnswer> {
+        to_response(self.peers.read_audit_log(self.caller, request.into_inner()).await)
     }
 
     async fn ask(&self, request: Request<AskRequest>) -> PeerRpcResult<AskAnswer> {

@@ -2,10 +2,11 @@
 //! error.
 
 use bascule_api::admin::v1::{
-    CanStopNodeRequest, CreateBackupRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
-    DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest, HoldUpgradeRequest, ListJoinTokensRequest,
-    ListNodesRequest, ListRevokedCertificatesRequest, RemoveNodeRequest, ResumeNodeRequest, ResumeUpgradeRequest,
-    RetireOldKeysRequest, RevokeCertificateRequest, StartRotationRequest,
+    AuditCategory, AuditFilter, CanStopNodeRequest, CreateBackupRequest, CreateJoinTokenRequest,
+    DeleteJoinTokenRequest, DescribeClusterRequest, DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest,
+    HoldUpgradeRequest, ListJoinTokensRequest, ListNodesRequest, ListRevokedCertificatesRequest, LookupEventsRequest,
+    RemoveNodeRequest, ResumeNodeRequest, ResumeUpgradeRequest, RetireOldKeysRequest, RevokeCertificateRequest,
+    StartRotationRequest, TailAuditRecordsRequest,
 };
 use bascule_tests::Outcome;
 use bascule_tests::client::Client;
@@ -86,7 +87,20 @@ pub fn rows(id: &str) -> Vec<Row> {
         row("bascule.admin.v1.Cluster/HoldUpgrade", &HoldUpgradeRequest {}, &[("bascule:HoldUpgrade", cluster)]),
         row("bascule.admin.v1.Cluster/ResumeUpgrade", &ResumeUpgradeRequest {}, &[("bascule:ResumeUpgrade", cluster)]),
     ];
-    nodes.into_iter().chain(certificates(cluster)).chain(rotation(cluster)).collect()
+    nodes.into_iter().chain(certificates(cluster)).chain(rotation(cluster)).chain(audit(cluster)).collect()
+}
+
+/// Rows for reading both audit logs of all accounts.
+fn audit(cluster: &str) -> [Row; 2] {
+    let filter =
+        Some(AuditFilter { category: AuditCategory::All.into(), all_accounts: true, ..AuditFilter::default() });
+    let lookup = LookupEventsRequest { filter: filter.clone(), page_size: 1, ..LookupEventsRequest::default() };
+    let needed =
+        [("cloudtrail:LookupEvents", "*"), ("bascule:ReadAuditData", "*"), ("bascule:ReadOrganizationAudit", cluster)];
+    [
+        row("bascule.admin.v1.Audit/LookupEvents", &lookup, &needed),
+        row("bascule.admin.v1.Audit/TailAuditRecords", &TailAuditRecordsRequest { filter }, &needed),
+    ]
 }
 
 /// Rows for certificates issued by the cluster's CA.

@@ -112,6 +112,7 @@ async fn call_everything(session: &Session) {
         tags: tag_resource untag_resource list_tags_for_resource;
         dead_letters: list_dead_letters redrive_dead_letters;
         deliveries: describe_delivery;
+        audit: lookup_events tail_audit_records;
         backups: create_backup;
         quotas: describe_quotas update_quotas;
         cluster: describe_cluster list_nodes create_join_token list_join_tokens delete_join_token drain_node resume_node

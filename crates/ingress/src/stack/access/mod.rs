@@ -9,6 +9,7 @@
 //! spellings of a resource map to one ARN, so that a denial cannot be bypassed.
 
 mod archives;
+mod audit;
 mod connections;
 mod encryption_keys;
 mod events;

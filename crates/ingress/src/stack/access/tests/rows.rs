@@ -423,6 +423,8 @@ fn tags_and_operators() -> Vec<Row> {
             &[("bascule:RevokeCertificate", CLUSTER)],
         ),
         row(&bascule_api::admin::v1::CreateBackupRequest {}, &[("bascule:CreateBackup", CLUSTER)]),
+        row(&bascule_api::admin::v1::LookupEventsRequest::default(), &[("cloudtrail:LookupEvents", "*")]),
+        row(&bascule_api::admin::v1::TailAuditRecordsRequest::default(), &[("cloudtrail:LookupEvents", "*")]),
         row(&ListRevokedCertificatesRequest::default(), &[("bascule:ListRevokedCertificates", CLUSTER)]),
     ]
 }

@@ -1,0 +1,42 @@
+//! Permissions required to read audit records.
+
+use bascule_api::admin::v1::{AuditCategory, AuditFilter, LookupEventsRequest, TailAuditRecordsRequest};
+
+use crate::operation::Operation;
+use crate::stack::access::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions};
+
+/// The data log needs a permission of its own, because its records can contain events.
+fn accesses(operation: Operation, filter: Option<&AuditFilter>, scope: &RequestScope) -> Accesses {
+    let lookup = Accesses::one(Access::of(operation, scope.everything()));
+    let Some(filter) = filter else { return lookup };
+    let reads_data = matches!(filter.category(), AuditCategory::Data | AuditCategory::All);
+    let names_other = !filter.account_id.is_empty() && filter.account_id != scope.account().to_string();
+    let reads_others = filter.all_accounts || names_other;
+    lookup
+        .and(reads_data.then(|| Access::to("bascule:ReadAuditData", scope.everything())))
+        .and(reads_others.then(|| Access::to("bascule:ReadOrganizationAudit", scope.whole_cluster())))
+}
+
+impl RequiresPermissions for LookupEventsRequest {
+    const OPERATION: Operation = Operation::LookupEvents;
+
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.everything()
+    }
+
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        accesses(Self::OPERATION, self.filter.as_ref(), request_scope)
+    }
+}
+
+impl RequiresPermissions for TailAuditRecordsRequest {
+    const OPERATION: Operation = Operation::TailAuditRecords;
+
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.everything()
+    }
+
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        accesses(Self::OPERATION, self.filter.as_ref(), request_scope)
+    }
+}
