@@ -8,6 +8,7 @@ pub mod attributes;
 pub mod compact;
 pub mod json;
 pub mod proof;
+pub mod reader;
 pub mod record;
 pub mod recorder;
 

@@ -16,6 +16,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("storage", &["statemachine", "keyring", "model"]),
     ("routing", &["statemachine", "pattern", "policy", "schema", "keyring", "model"]),
     ("audit", &["statemachine", "keyring", "model"]),
+    ("audit-store", &["audit", "storage", "keyring", "model"]),
     ("console", &["api", "model"]),
     ("targets", &["routing", "api", "statemachine", "keyring", "pki", "model"]),
     (

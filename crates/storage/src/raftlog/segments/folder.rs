@@ -15,6 +15,8 @@ use crate::limits::SEGMENT_OPEN_FILES;
 /// A file of the segment log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FileName {
+    /// Tells how far an audit log is synced. It is never listed.
+    Synced,
     /// A former segment that waits to be reused. Its contents are never read.
     Spare(u64),
     /// A segment.
@@ -31,6 +33,7 @@ impl FileName {
 impl fmt::Display for FileName {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Synced => out.write_str("synced"),
             Self::Spare(number) => write!(out, "{number:012}.spare"),
             Self::Segment(number) => write!(out, "{number:012}.segment"),
         }
@@ -152,8 +155,8 @@ impl Folder for SystemFolder {
     }
 
     fn remove(&self, name: FileName) -> io::Result<()> {
-        self.close(name);
-        self.on(name, || fs::remove_file(self.path(name)))
+        // Closed last, so that no reader opens it again and keeps its space in use.
+        self.on(name, || fs::remove_file(self.path(name))).map(|()| self.close(name))
     }
 
     fn sync_names(&self) -> io::Result<()> {

@@ -171,6 +171,7 @@ impl Folder for SimulatedFolder {
 
     fn list(&self) -> io::Result<Vec<FileName>> {
         let mut names: Vec<FileName> = self.0.lock().now.0.iter().filter_map(|file| file.name).collect();
+        names.retain(|name| *name != FileName::Synced);
         names.sort();
         Ok(names)
     }

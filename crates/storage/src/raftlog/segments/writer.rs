@@ -47,7 +47,7 @@ impl SegmentWriter {
                     folder.write(name, synced.offset, &unsynced)?;
                     folder.sync(name)?;
                 }
-                FileName::Segment(_) => {}
+                FileName::Segment(_) | FileName::Synced => {}
             }
         }
         folder.sync_names()?;

@@ -1,0 +1,40 @@
+//! The sizes and intervals of the audit logs.
+
+/// A span ends after this many records or uncompressed bytes.
+pub(crate) const SPAN_RECORDS: u64 = 256;
+pub(crate) const SPAN_BYTES: usize = 512 << 10;
+
+/// A segment ends after this many records, stored bytes or milliseconds. A start reads one segment in full.
+pub(crate) const SEGMENT_RECORDS: u64 = 1 << 17;
+pub(crate) const SEGMENT_BYTES: u64 = 16 << 20;
+pub(crate) const SEGMENT_MS: u64 = 86_400_000;
+
+/// Retention deletes whole segments, so one holds at most this fraction of the log's time and size.
+pub(crate) const SEGMENTS_PER_RETENTION: u64 = 8;
+
+/// No segment is this large.
+pub(crate) const READ_LIMIT_BYTES: usize = 512 << 20;
+
+/// Between this much and twice as much is allocated after the last record.
+pub(crate) const RESERVE_BYTES: usize = 512 << 10;
+
+/// The writer is woken when this much is queued.
+pub(crate) const QUEUE_BATCH_BYTES: usize = 128 << 10;
+/// Apply waits from this size on, so that a replica that catches up does not cause calls to be refused.
+pub(crate) const QUEUE_APPLY_BYTES: usize = 8 << 20;
+/// New calls are refused from this size on.
+pub(crate) const QUEUE_CALL_BYTES: usize = 16 << 20;
+/// While writing fails, a listener's records are dropped from this size on.
+pub(crate) const QUEUE_LIMIT_BYTES: usize = 64 << 20;
+
+/// How long a record that nobody waits for stays unsynced. A failed write is retried after the same time.
+pub(crate) const SYNC_DELAY_MS: u64 = 400;
+/// How often an idle log applies its retention.
+pub(crate) const RETENTION_INTERVAL_MS: u64 = 60_000;
+
+/// A page or batch ends after this much JSON, or after reading this much uncompressed data.
+pub(crate) const PAGE_BYTES: usize = 2 << 20;
+pub(crate) const PAGE_WORK_BYTES: usize = 32 << 20;
+
+/// Further reads wait.
+pub(crate) const CONCURRENT_READS: usize = 4;

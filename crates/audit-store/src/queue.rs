@@ -1,0 +1,211 @@
+//! The queue between callers and a log's writer thread: one buffer of compact records, and those who wait for a sync.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bascule_audit::record::Record;
+use bascule_audit::recorder::{Priority, Unwritable};
+use bascule_model::uid::GroupId;
+use parking_lot::{Condvar, Mutex};
+
+use crate::block::Position;
+use crate::fields::{Fields, put_bytes, put_numbers};
+use crate::limits::{QUEUE_APPLY_BYTES, QUEUE_BATCH_BYTES, QUEUE_CALL_BYTES, QUEUE_LIMIT_BYTES};
+
+pub(crate) const STOPPING: &str = "the node is stopping";
+
+const LOCAL: u8 = 0;
+const APPLIED: u8 = 1;
+const REWIND: u8 = 2;
+
+/// Whether a log can be written. It recovers without a restart.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Health {
+    /// It can.
+    #[default]
+    Ok,
+    /// Only reserved space is left, for this reason.
+    Low(String),
+    /// Writing fails, for this reason. Records wait in memory.
+    Failed(String),
+}
+
+pub(crate) enum Item<'a> {
+    Local(&'a [u8]),
+    Applied { group: GroupId, position: Position, error: &'a [u8], record: &'a [u8] },
+    Rewind { group: GroupId, index: u64 },
+}
+
+impl<'a> Item<'a> {
+    pub(crate) fn decode(fields: &mut Fields<'a>) -> Option<Self> {
+        let [kind] = fields.array()?;
+        if kind == LOCAL {
+            return fields.bytes().map(Self::Local);
+        }
+        let (group, index) = (GroupId(fields.number()?.try_into().ok()?), fields.number()?);
+        if kind == REWIND {
+            return Some(Self::Rewind { group, index });
+        }
+        Some(Self::Applied {
+            group,
+            position: (index, fields.number()?),
+            error: fields.bytes()?,
+            record: fields.bytes()?,
+        })
+    }
+}
+
+pub(crate) type Waiter = Box<dyn FnOnce(Result<(), Unwritable>) + Send>;
+
+#[derive(Default)]
+struct State {
+    items: Vec<u8>,
+    waiters: Vec<Waiter>,
+    /// Whether any item, queued or taken, is not yet durable.
+    unsynced: bool,
+    health: Health,
+    closing: bool,
+    stopped: bool,
+}
+
+impl State {
+    const fn has_failed(&self) -> bool {
+        matches!(self.health, Health::Failed(_))
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Queue {
+    state: Mutex<State>,
+    changed: Condvar,
+    pub syncs: AtomicU64,
+    pub dropped: AtomicU64,
+}
+
+impl Queue {
+    pub(crate) fn health(&self) -> Health {
+        self.state.lock().health.clone()
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.state.lock().items.len()
+    }
+
+    pub(crate) fn is_backlogged(&self) -> bool {
+        self.bytes() >= QUEUE_APPLY_BYTES
+    }
+
+    pub(crate) fn admit(&self, priority: Priority) -> Result<(), Unwritable> {
+        let state = self.state.lock();
+        match (&state.health, priority) {
+            (Health::Failed(reason), _) | (Health::Low(reason), Priority::Normal) => Err(Unwritable(reason.clone())),
+            _ if state.items.len() >= QUEUE_CALL_BYTES => {
+                Err(Unwritable("too many records are waiting for the disk".into()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(crate) fn push_local(&self, record: &Record<'_>) {
+        self.push(|state| {
+            // Calls have been refused since long before this point.
+            if state.items.len() >= QUEUE_LIMIT_BYTES && state.has_failed() {
+                self.dropped.fetch_add(1, Ordering::Relaxed);
+                return;
+            }
+            state.items.push(LOCAL);
+            put_bytes(&mut state.items, |out| record.encode(out));
+        });
+    }
+
+    pub(crate) fn push_applied(&self, group: u32, (index, number): Position, error: &str, record: &[u8]) {
+        self.push(|state| {
+            state.items.push(APPLIED);
+            put_numbers(&mut state.items, [group.into(), index, number]);
+            for bytes in [error.as_bytes(), record] {
+                put_bytes(&mut state.items, |out| out.extend_from_slice(bytes));
+            }
+        });
+    }
+
+    pub(crate) fn push_rewind(&self, group: u32, index: u64) {
+        self.push(|state| {
+            state.items.push(REWIND);
+            put_numbers(&mut state.items, [group.into(), index]);
+        });
+    }
+
+    fn push(&self, write: impl FnOnce(&mut State)) {
+        let mut state = self.state.lock();
+        let before = state.items.len();
+        write(&mut state);
+        if !state.unsynced || (before < QUEUE_BATCH_BYTES && state.items.len() >= QUEUE_BATCH_BYTES) {
+            state.unsynced = true;
+            self.changed.notify_all();
+        }
+    }
+
+    /// Calls `waiter` when all items so far are durable, or as soon as that fails.
+    pub(crate) fn when_synced(&self, waiter: Waiter) {
+        let mut state = self.state.lock();
+        match &state.health {
+            _ if !state.unsynced => waiter(Ok(())),
+            Health::Failed(reason) => waiter(Err(Unwritable(reason.clone()))),
+            Health::Ok | Health::Low(_) => {
+                state.waiters.push(waiter);
+                self.changed.notify_all();
+            }
+        }
+    }
+
+    /// Waits until there is something to sync, or `timeout` has passed.
+    pub(crate) fn wait_for_items(&self, timeout: Duration) {
+        let is_idle = |state: &mut State| {
+            !state.unsynced && !state.closing && state.waiters.is_empty() && state.health == Health::Ok
+        };
+        self.changed.wait_while_for(&mut self.state.lock(), is_idle, timeout);
+    }
+
+    /// Waits for a full batch, a waiter or `timeout`, and moves the items into the empty `items`. Returns the waiters,
+    /// and whether the log is closing. While writing fails, items stay queued, where they count towards the limits.
+    pub(crate) fn take(&self, items: &mut Vec<u8>, timeout: Duration) -> (Vec<Waiter>, bool) {
+        let can_wait = |state: &mut State| {
+            !state.closing
+                && (state.has_failed() || (state.waiters.is_empty() && state.items.len() < QUEUE_BATCH_BYTES))
+        };
+        let mut state = self.state.lock();
+        self.changed.wait_while_for(&mut state, can_wait, timeout);
+        if state.closing || !state.has_failed() {
+            std::mem::swap(items, &mut state.items);
+        }
+        (std::mem::take(&mut state.waiters), state.closing)
+    }
+
+    /// Sets the health and returns the previous one. Unless it is `Failed`, all taken items must be durable.
+    pub(crate) fn report(&self, health: Health) -> Health {
+        let mut state = self.state.lock();
+        match &health {
+            Health::Failed(reason) => {
+                state.waiters.drain(..).for_each(|waiter| waiter(Err(Unwritable(reason.clone()))))
+            }
+            Health::Ok | Health::Low(_) => state.unsynced = !state.items.is_empty(),
+        }
+        std::mem::replace(&mut state.health, health)
+    }
+
+    /// Tells the writer to sync and stop.
+    pub(crate) fn close(&self) {
+        self.state.lock().closing = true;
+        self.changed.notify_all();
+    }
+
+    pub(crate) fn report_stopped(&self) {
+        self.report(Health::Failed(STOPPING.into()));
+        self.state.lock().stopped = true;
+        self.changed.notify_all();
+    }
+
+    pub(crate) fn wait_until_stopped(&self) {
+        self.changed.wait_while(&mut self.state.lock(), |state| !state.stopped);
+    }
+}
