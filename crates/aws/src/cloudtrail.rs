@@ -46,7 +46,7 @@ pub(crate) async fn handle(context: &Context, request: &Request) -> Result<Respo
 
 fn parse(mut params: Params) -> Result<LookupEventsRequest, AwsError> {
     if params.text("EventCategory")?.is_some() {
-        let message = "Bascule has no Insights events. Remove EventCategory.";
+        let message = "EventCategory is not supported, because Bascule has no Insights events. Remove it.";
         return Err(AwsError::new(400, "InvalidEventCategoryException", message));
     }
     let lookup_attributes = attributes(&mut params).map_err(with_code(INVALID_ATTRIBUTES))?;

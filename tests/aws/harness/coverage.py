@@ -6,7 +6,7 @@ import re
 
 import botocore.session
 
-SERVICES = {"events": "EventBridge", "sqs": "SQS", "sts": "STS", "iam": "IAM", "kms": "KMS"}
+SERVICES = {"events": "EventBridge", "sqs": "SQS", "sts": "STS", "iam": "IAM", "kms": "KMS", "cloudtrail": "CloudTrail"}
 # The names of unsupported operations are listed if there are at most this many.
 LISTED_MAX = 30
 
