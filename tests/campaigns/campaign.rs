@@ -2,7 +2,7 @@
 
 use std::env;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Context as _;
 use bascule_tests::Outcome;
@@ -15,6 +15,7 @@ use bascule_tests::producers::{ProducerPlan, Producers};
 use crate::accept_loss;
 use crate::arguments::{Arguments, CampaignName};
 use crate::arrivals::Consumer;
+use crate::audit_records;
 use crate::disk::LoopDisk;
 use crate::lanes::{ExpectedOutcome, LANES, LaneDestination, source};
 use crate::report::{self, Page};
@@ -218,6 +219,7 @@ async fn round(number: u32, world: &mut CrashEnv, setup: &CrashSetup, rng: &mut 
         [DeletionTiming::Before, DeletionTiming::AtCrash, DeletionTiming::After][usize::try_from(rng.below(3))?];
     let batch = [1, 4, 10, 10][usize::try_from(rng.below(4))?];
     let plan = ProducerPlan { producers: PRODUCERS, batch, source: source(number), ..ProducerPlan::default() };
+    let since = SystemTime::now();
     world.make_doomed(number).await?;
     setup.prepare()?;
     let source = plan.source.clone();
@@ -270,6 +272,7 @@ async fn round(number: u32, world: &mut CrashEnv, setup: &CrashSetup, rng: &mut 
         round.wrong.push(format!("it does not settle: {error:#}"));
     }
     round.settled_ms = millis(began.elapsed());
+    round.wrong.extend(audit_records::check(&world.daemon, since, &puts).await?);
     round.owed = (world.account().expected - owed_before) as u64;
     Ok(round)
 }

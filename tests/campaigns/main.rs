@@ -19,6 +19,7 @@ use crate::campaign::CampaignVerdict;
 mod accept_loss;
 mod arguments;
 mod arrivals;
+mod audit_records;
 mod campaign;
 mod disk;
 mod failover;

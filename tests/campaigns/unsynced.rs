@@ -28,7 +28,7 @@ impl UnsyncedFiles {
     pub fn read(pid: u32, data: &Path) -> Outcome<Self> {
         wait_until_stopped(pid)?;
         let mut files = BTreeMap::new();
-        for folder in ["log", "tables"].map(|name| data.join(name)) {
+        for folder in ["audit/data", "audit/management", "log", "tables"].map(|name| data.join(name)) {
             for entry in fs::read_dir(&folder).with_context(|| folder.display().to_string())? {
                 let path = entry?.path();
                 let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();

@@ -17,6 +17,8 @@ use crate::daemon::{Daemon, Options};
 
 /// The file that fills the disk. The daemon does not use this name.
 const FILLER: &str = "filler";
+/// The mount point of a separate audit disk.
+const AUDIT: &str = "audit-disk";
 
 /// Returns why a small disk cannot be mounted here, or `None` if it can.
 #[must_use]
@@ -38,7 +40,19 @@ pub fn unavailable_reason() -> Option<String> {
 /// # Errors
 /// Fails if the binary is missing or the wrapper script cannot be written.
 pub fn options(home: &Path, mebibytes: u32) -> Outcome<Options> {
-    let data = home.join("data");
+    mounted_at(home, "data", mebibytes)
+}
+
+/// Like [`options`], but only the audit logs are on the small disk.
+///
+/// # Errors
+/// Fails like [`options`].
+pub fn audit_options(home: &Path, mebibytes: u32) -> Outcome<Options> {
+    Ok(mounted_at(home, AUDIT, mebibytes)?.set(&format!("audit.dir={}", home.join(AUDIT).display())))
+}
+
+fn mounted_at(home: &Path, folder: &str, mebibytes: u32) -> Outcome<Options> {
+    let data = home.join(folder);
     fs::create_dir_all(&data)?;
     let script = home.join("basculed-on-a-small-disk");
     // Use `exec` throughout, so that the child process is the daemon itself.
@@ -52,9 +66,9 @@ pub fn options(home: &Path, mebibytes: u32) -> Outcome<Options> {
     Ok(Options::default().home(home).binary(&script))
 }
 
-/// The data folder as the daemon sees it.
+/// The small disk as the daemon sees it.
 fn data(daemon: &Daemon) -> Outcome<PathBuf> {
-    let data = daemon.data();
+    let data = Some(daemon.home().join(AUDIT)).filter(|audit| audit.exists()).unwrap_or_else(|| daemon.data());
     Ok(Path::new("/proc").join(daemon.pid()?.to_string()).join("root").join(data.strip_prefix("/")?))
 }
 

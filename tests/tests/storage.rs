@@ -197,10 +197,10 @@ async fn group_recovers_from_disk_and_stores_no_plaintext() {
         let group = start(&disks).await;
         assert_eq!(kept(&disks), usize::try_from(run - 1).unwrap() * 10, "run {run}");
         for _ in 0..10 {
-            let proposal = Proposal { bytes: Bytes::from_static(CANARY), clear: false };
+            let proposal = Proposal::new(Bytes::from_static(CANARY), false);
             group.propose(proposal, None).await.unwrap();
         }
-        let planted = Proposal { bytes: Bytes::from_static(PLAINTEXT_CONTROL), clear: true };
+        let planted = Proposal::new(Bytes::from_static(PLAINTEXT_CONTROL), true);
         group.propose(planted, None).await.unwrap();
         // Recover once from the log only, and once from flushed rows plus the later log.
         if run == 2 {

@@ -1,16 +1,20 @@
 //! The admin listener: liveness, readiness and metrics over plain HTTP, on loopback by default.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use axum::Router;
-use axum::extract::{Path, State};
+use axum::extract::{ConnectInfo, Path, Request, State};
 use axum::http::{StatusCode, header};
+use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
+use bascule_api::reasons::Reason;
+use bascule_ingress::audit::Auditor;
 use bascule_pki::revoked::parse_serial;
 
 use crate::readiness::Readiness;
@@ -26,6 +30,8 @@ pub struct Admin {
     pub metrics: Arc<MetricsRegistry>,
     /// The cluster-wide revocation status; set once the node is serving.
     pub revocations: Arc<OnceLock<Arc<RevocationStatus>>>,
+    /// Records the requests; set once the node is serving.
+    pub auditor: Arc<OnceLock<Arc<Auditor>>>,
 }
 
 /// Serves requests until `stop` becomes true.
@@ -36,7 +42,9 @@ pub async fn serve(socket: TcpListener, admin: Admin, mut stop: watch::Receiver<
     let stopping = async move {
         let _ = stop.wait_for(|stop| *stop).await;
     };
-    axum::serve(socket, router(admin)).with_graceful_shutdown(stopping).await
+    axum::serve(socket, router(admin).into_make_service_with_connect_info::<SocketAddr>())
+        .with_graceful_shutdown(stopping)
+        .await
 }
 
 fn router(admin: Admin) -> Router {
@@ -45,7 +53,34 @@ fn router(admin: Admin) -> Router {
         .route("/readyz", get(ready))
         .route("/metrics", get(metrics))
         .route("/revoked/{serial}", get(revoked))
+        .layer(middleware::from_fn_with_state(admin.clone(), count))
         .with_state(admin)
+}
+
+/// Counts a request for the audit log. It is answered even if that log is full, so that monitoring can report it.
+async fn count(
+    State(admin): State<Admin>,
+    ConnectInfo(from): ConnectInfo<SocketAddr>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let name = match request.uri().path() {
+        "/healthz" => "GetHealth",
+        "/readyz" => "GetReadiness",
+        "/metrics" => "GetMetrics",
+        path if path.starts_with("/revoked/") => "GetRevocationStatus",
+        _ => "Unknown",
+    };
+    let response = next.run(request).await;
+    let error_code = match response.status() {
+        StatusCode::NOT_FOUND => Reason::ResourceNotFound.name(),
+        StatusCode::BAD_REQUEST | StatusCode::METHOD_NOT_ALLOWED => Reason::ValidationFailed.name(),
+        _ => "",
+    };
+    if let Some(auditor) = admin.auditor.get() {
+        auditor.summarize("admin", name, Some(from.ip()), error_code);
+    }
+    response
 }
 
 async fn ready(State(admin): State<Admin>) -> Response {
@@ -87,7 +122,7 @@ mod tests {
 
     use super::*;
 
-    async fn get(address: std::net::SocketAddr, path: &str) -> String {
+    async fn get(address: SocketAddr, path: &str) -> String {
         let mut stream = TcpStream::connect(address).await.unwrap();
         stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await.unwrap();
         let mut answer = String::new();
@@ -100,7 +135,7 @@ mod tests {
         let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = socket.local_addr().unwrap();
         let metrics = Arc::new(MetricsRegistry::start().unwrap());
-        let admin = Admin { readiness: Arc::default(), metrics, revocations: Arc::default() };
+        let admin = Admin { readiness: Arc::default(), metrics, revocations: Arc::default(), auditor: Arc::default() };
         let readiness = Arc::clone(&admin.readiness);
         let (stop, stopped) = watch::channel(false);
         let serving = tokio::spawn(serve(socket, admin, stopped));

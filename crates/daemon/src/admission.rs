@@ -5,6 +5,7 @@
 //! token. The caller verifies the connection against the CA hash in that token (see [design
 //! decisions](../../../docs/design-decisions.md)).
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -12,6 +13,8 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use bascule_api::peer::v1::{JoinAnswer, JoinRequest, Member};
+use bascule_audit::record::{Identity, Record};
+use bascule_ingress::audit::Auditor;
 use bascule_keyring::node_keys;
 use bascule_keyring::root_keys::RootKeys;
 use bascule_model::ambient::{Clock, Entropy, PortFuture, Spawn, TaskKind};
@@ -29,6 +32,7 @@ use bascule_statemachine::ports::propose::{ControlChange, Propose};
 use crate::certificates::{CertIssuer, PEER_AUTHORITY, read_optional};
 use crate::data_dir::NodeIdentity;
 use crate::error::Error;
+use crate::join_record::JoinRecord;
 use crate::renewal::RenewalService;
 
 /// Handles join requests and returns credentials to admitted nodes.
@@ -43,6 +47,8 @@ pub struct JoinHandler {
     pub renewal: Arc<RenewalService>,
     /// Used to propose to the control group.
     pub groups: Arc<Groups>,
+    /// Records joins and refused connections.
+    pub auditor: Arc<Auditor>,
     /// Provides the current cluster membership.
     pub view_store: Arc<ViewStore>,
     /// Runs blocking file reads.
@@ -66,7 +72,7 @@ struct JoinCredentials {
 }
 
 impl JoinHandler {
-    async fn admit_node(&self, request: JoinRequest) -> Result<JoinAnswer, JoinRefusal> {
+    async fn admit_node(&self, request: JoinRequest, audit: &JoinRecord<'_>) -> Result<JoinAnswer, JoinRefusal> {
         let secret = self.validate(&request)?;
         let facts = NodeFacts {
             address: request.address.clone(),
@@ -83,8 +89,13 @@ impl JoinHandler {
             facts: Some(facts),
         };
         let not_now = |why: String| JoinRefusal::Unavailable { why };
-        let reply =
-            self.groups.control(self.change(admit.clone())).await.map_err(|error| not_now(error.to_string()))?;
+        // A dry run comes first, so that a caller without a valid token cannot write to every node's logs.
+        let change = self.change(admit.clone());
+        let mut reply = self.groups.dry_run(change.clone()).await.map_err(|error| not_now(error.to_string()))?;
+        if matches!(reply.outcome, Outcome::Done(_)) {
+            let change = ControlChange { record: audit.before_proposal(self.level()).await?, ..change };
+            reply = self.groups.control(change).await.map_err(|error| not_now(error.to_string()))?;
+        }
         let node = match reply.outcome {
             Outcome::Done(done) => NodeId(done.uid.0),
             Outcome::Refused(bascule_model::fault::Fault::AccessDenied { .. }) => return Err(self.denial(admit).await),
@@ -213,7 +224,23 @@ impl JoinHandler {
 }
 
 impl Admission for JoinHandler {
-    fn admit(&self, request: JoinRequest) -> PortFuture<'_, Result<JoinAnswer, JoinRefusal>> {
-        Box::pin(self.admit_node(request))
+    fn admit(&self, request: JoinRequest, from: IpAddr) -> PortFuture<'_, Result<JoinAnswer, JoinRefusal>> {
+        Box::pin(async move {
+            let audit = JoinRecord::new(&self.auditor, &request, from);
+            audit.finish(self.admit_node(request, &audit).await).await
+        })
+    }
+
+    fn connection_refused(&self, from: IpAddr, node: Option<NodeId>, error_code: &str) {
+        let name = node.map(|NodeId(id)| format!("node/{id}")).unwrap_or_default();
+        let identity = Identity { origin: &name, ..Identity::default() };
+        self.auditor.count(&Record {
+            listener: "peer",
+            name: "ConnectPeer",
+            identity,
+            address: Some(from),
+            error_code,
+            ..Record::default()
+        });
     }
 }

@@ -4,12 +4,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bascule_delivery::leadership::Leadership;
+use bascule_ingress::audit::Auditor;
 use bascule_ingress::key_status::KeyStatus;
 use bascule_pki::peering::PeerTls;
 use bascule_replication::groups::Groups;
 use bascule_routing::put::EventPublisher;
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::ports::query::LeaderQueries;
+
+use crate::node_audit::NodeAudit;
 
 /// The Raft groups and the services built directly on them.
 pub struct BaseServices {
@@ -27,6 +30,10 @@ pub struct BaseServices {
     pub key_status: Arc<KeyStatus>,
     /// The certificates for peer connections.
     pub peer_tls: Option<Arc<PeerTls>>,
+    /// The audit logs.
+    pub audit: Arc<NodeAudit>,
+    /// Records calls.
+    pub auditor: Arc<Auditor>,
     /// Which groups this node leads.
     pub leads: Arc<Leadership>,
 }

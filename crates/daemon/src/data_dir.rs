@@ -332,7 +332,8 @@ pub fn rename_staged(next: &Path, path: &Path) -> std::io::Result<()> {
     fs::rename(next, path)
 }
 
-fn sync_parent(path: &Path) -> std::io::Result<()> {
+/// Syncs the folder that contains `path`.
+pub fn sync_parent(path: &Path) -> std::io::Result<()> {
     match path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
         Some(folder) => File::open(folder)?.sync_all(),
         None => File::open(".")?.sync_all(),

@@ -1,4 +1,4 @@
-//! Opens and closes the node's two databases in the correct order.
+//! Opens and closes the node's two databases and its audit logs in the correct order.
 
 use std::cell::Cell;
 use std::path::Path;
@@ -12,6 +12,7 @@ use bascule_replication::encode;
 use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::control::{self, state};
 use bascule_statemachine::ports::tables::Tables;
+use bascule_storage::audited::AuditedTables;
 use bascule_storage::buffered::BufferedTables;
 use bascule_storage::damage::DamageTracker;
 use bascule_storage::encryption::StorageCipher;
@@ -28,6 +29,7 @@ use crate::data_dir::{self, DataDir, NodeIdentity};
 use crate::error::Error;
 use crate::limits::{CLOSE_POLL_LIMIT_COUNT, CLOSE_POLL_MS, DAMAGE_POLL_MS};
 use crate::log_format;
+use crate::node_audit::NodeAudit;
 
 /// What to do if the log lacks writes that the sync marker records as durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,6 +48,8 @@ pub struct Databases {
     pub rows: Arc<BufferedTables>,
     /// The table database below `rows`. It lacks the recent changes of shard groups.
     pub tables: Arc<Database>,
+    /// The audit logs.
+    pub audit: Arc<NodeAudit>,
     disk: Weak<dyn Disk>,
     damage: [DamageTracker; 2],
 }
@@ -76,7 +80,7 @@ pub fn open_options<'a>(
 }
 
 impl Databases {
-    /// Opens both databases.
+    /// Opens both databases and then, if they are intact, the audit logs.
     ///
     /// # Errors
     /// Fails with [`Error::Loss`], [`Error::LossOfMember`], [`Error::LossInCluster`], [`Error::Damaged`],
@@ -88,6 +92,7 @@ impl Databases {
         (loss, sync, compression, row_memory_bytes): (LossPolicy, SyncMode, Compression, usize),
         meter: Meter,
         spawn: &Arc<dyn Spawn>,
+        open_audit: impl FnOnce() -> Result<Arc<NodeAudit>, Error>,
     ) -> Result<Self, Error> {
         for path in [folder.log(), folder.tables()] {
             data_dir::create_dir(&path)?;
@@ -115,8 +120,6 @@ impl Databases {
         let damage = [log_damage, tables.damage().clone()];
         let held = Arc::downgrade(&disk);
         let tables = Arc::new(tables);
-        let rows = Arc::new(BufferedTables::new(Arc::clone(&tables), row_memory_bytes, Arc::clone(spawn)));
-        rows.register_metrics(&meter);
         let options = LogOptions {
             disk,
             marker: Box::new(MarkerFile::at(&folder.marker())),
@@ -125,10 +128,19 @@ impl Databases {
             stamp: Some(stamp),
             accept_loss,
             sync,
-            meter: Some(meter),
+            meter: Some(meter.clone()),
         };
         let log = Logs::open(options, &**spawn).map_err(refused)?;
-        Ok(Self { log: Arc::new(log), rows, tables, disk: held, damage })
+        let audit = open_audit()?;
+        if !is_multi_node(&tables) {
+            let continued = audit.continue_after(&log, identity.groups);
+            continued.map_err(|error| Error::Disk { why: error.to_string() })?;
+        }
+        let audited = AuditedTables { below: Arc::clone(&tables), audit: Arc::clone(&audit) as _ };
+        let rows = Arc::new(BufferedTables::new(Arc::new(audited), row_memory_bytes, Arc::clone(spawn)));
+        rows.register_metrics(&meter);
+        audit.store.register_metrics(&meter);
+        Ok(Self { log: Arc::new(log), rows, tables, audit, disk: held, damage })
     }
 
     /// Returns the first corruption error that either database has reported since startup.
@@ -146,11 +158,13 @@ impl Databases {
 
     /// Waits for other users to release the databases, then syncs the log, writes the marker and closes both.
     pub fn close(self) {
-        let Self { log, rows, tables, disk, .. } = self;
+        let Self { log, rows, tables, audit, disk, .. } = self;
+        audit.stopping();
         if let Err(error) = rows.write_all() {
             tracing::warn!(%error, "cannot write the rows in memory; the next start will restore them from the log");
         }
         drop(rows);
+        audit.store.close();
         let holders = || (Arc::strong_count(&log), Arc::strong_count(&tables));
         // A thread that serves a reader exits shortly after the reader is dropped.
         for _ in 0..CLOSE_POLL_LIMIT_COUNT {

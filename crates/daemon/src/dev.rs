@@ -144,6 +144,7 @@ fn sources(home: &Path, options: &DevOptions, variables: Vec<(String, String)>) 
         ("storage.warn_free", "15%,1GiB"),
         ("storage.refuse_free", "10%,512MiB"),
         ("storage.pause_free", "5%,256MiB"),
+        ("audit.data_max_mib", "128"),
         // A single node needs no votes from peers, so short timeouts just speed up the start.
         ("raft.heartbeat_ms", "100"),
         ("raft.election_min_ms", "150"),

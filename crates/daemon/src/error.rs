@@ -56,6 +56,14 @@ pub enum Error {
         /// The data folder.
         folder: PathBuf,
     },
+    /// The audit logs are damaged, or belong to another node.
+    #[error("cannot use the audit logs in `{}`: {why}", folder.display())]
+    AuditFolder {
+        /// The audit folder.
+        folder: PathBuf,
+        /// The reason.
+        why: String,
+    },
     /// Files that the command would create already exist.
     #[error("nothing was created; these paths already exist: {}", paths(present))]
     PathsExist {
@@ -334,6 +342,7 @@ impl Error {
             | Self::InjectedFault { .. }
             | Self::NotInitialised { .. }
             | Self::DataMissing { .. }
+            | Self::AuditFolder { .. }
             | Self::PathsExist { .. }
             | Self::NotAdmitted { .. }
             | Self::NotIssued { .. }

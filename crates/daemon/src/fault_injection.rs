@@ -180,12 +180,12 @@ mod skip_deletes {
             self.groups.remote_groups()
         }
 
-        fn holds(&self, group: GroupId, term: u64) -> bool {
-            self.groups.holds(group, term)
+        fn holds_lease(&self, group: GroupId, term: u64) -> bool {
+            self.groups.holds_lease(group, term)
         }
 
-        fn short(&self, group: GroupId) -> Option<DiskShortage> {
-            self.groups.short(group)
+        fn disk_shortage(&self, group: GroupId) -> Option<DiskShortage> {
+            self.groups.disk_shortage(group)
         }
 
         fn is_paused(&self) -> bool {

@@ -7,6 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bascule_audit::record::Log;
 use bascule_keyring::node_keys::NodeKeys;
 use bascule_keyring::provider::local::LocalProvider;
 use bascule_keyring::secret::Secret;
@@ -149,7 +150,13 @@ pub fn existing_paths(settings: &Settings) -> Vec<PathBuf> {
     }
     found.extend(Some(settings.root_key.clone()).filter(|path| there(path)));
     found.extend(certificates::files(&settings.tls).into_iter().filter(|path| there(path)));
+    found.extend(audit_logs(settings).into_iter().filter(|path| there(path) && !path.starts_with(&settings.node.data)));
     found
+}
+
+/// Returns the folders of the audit logs. A new node must not continue those of another.
+pub fn audit_logs(settings: &Settings) -> [PathBuf; 2] {
+    Log::ALL.map(|log| settings.audit.dir.join(log.name()))
 }
 
 #[cfg(test)]

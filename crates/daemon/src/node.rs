@@ -13,6 +13,7 @@ use tokio::sync::{oneshot, watch};
 use bascule_delivery::leader_queries::{self, LocalQueries};
 use bascule_delivery::leadership::Leadership;
 use bascule_delivery::service::{self, Service};
+use bascule_ingress::audit::Auditor;
 use bascule_ingress::key_status::KeyStatus;
 use bascule_ingress::listener::{ConnectionLimits, grpc};
 use bascule_ingress::services::Services;
@@ -28,10 +29,12 @@ use bascule_routing::freshness;
 use bascule_routing::keys::maintenance::KeyMaintenance;
 use bascule_routing::put::EventPublisher;
 use bascule_routing::view_store::ViewStore;
+use bascule_statemachine::ports::propose::Propose;
 use bascule_statemachine::ports::query::LeaderQueries;
 use bascule_targets::http::Http;
 
 use crate::admission::JoinHandler;
+use crate::audit_reader;
 use crate::backup::create::BackupService;
 use crate::base_services::BaseServices;
 use crate::bootstrap::Bootstrap;
@@ -113,6 +116,15 @@ impl BaseServices {
         let view_store = ViewStore::start(runtimes.tasks());
         let leads = Leadership::new();
         let identity = &bootstrap.identity;
+        let (recorder, region) = (Arc::clone(&databases.audit.store) as _, identity.scope.region());
+        let auditor = Auditor::new(
+            recorder,
+            identity.node,
+            region,
+            Arc::clone(&view_store),
+            Arc::clone(&air.clock),
+            &*air.entropy,
+        )?;
         let mut peer_setup = PeerSetup::prepare(settings, identity, &view_store, air, runtimes).await?;
         watch_peer_certificates(&peer_setup, air, meter, runtimes);
         let address = peer_setup.peer_address.as_ref().map(|(_, said)| said.clone()).unwrap_or_default();
@@ -121,6 +133,7 @@ impl BaseServices {
             log: Arc::clone(&databases.log) as _,
             tables: Arc::clone(&databases.rows) as _,
             snapshots: Arc::clone(&databases.rows) as _,
+            audit: Arc::clone(&databases.audit) as _,
             spawn: runtimes.groups(),
             clock: Arc::clone(&air.clock),
             views: Arc::clone(&view_store) as _,
@@ -137,15 +150,15 @@ impl BaseServices {
         let leader_queries: Arc<dyn LeaderQueries> = LocalQueries::new(leader_queries::QueryPorts {
             leadership: Arc::clone(&leads),
             tables: Arc::clone(&databases.rows) as _,
-            propose: bootstrap.injected_fault.wrap_proposer(Arc::clone(&groups) as _),
+            propose: auditor.wrap(bootstrap.injected_fault.wrap_proposer(Arc::clone(&groups) as _)),
             viewer: Arc::clone(&view_store),
             clock: Arc::clone(&air.clock),
         });
         groups.set_query_handler(&leader_queries);
         let ask: Arc<dyn LeaderQueries> = LeaderRouter::new(leader_queries, Arc::clone(&groups));
         bootstrap.key_providers.connect(&mut peer_setup, &view_store, &ask);
-        serve_peers(&mut peer_setup, settings, bootstrap, (&groups, &view_store), air, runtimes);
-        let put = put_service(&view_store, bootstrap, &groups, air, meter);
+        serve_peers(&mut peer_setup, settings, bootstrap, (&groups, &view_store, &auditor), air, runtimes);
+        let put = put_service(&view_store, bootstrap, auditor.wrap(Arc::clone(&groups) as _), air, meter);
         Ok(Self {
             groups,
             view_store,
@@ -154,6 +167,8 @@ impl BaseServices {
             peer: peer_setup.peer_address,
             key_status: KeyStatus::new(Arc::clone(&air.clock)),
             peer_tls: peer_setup.tls,
+            audit: Arc::clone(&databases.audit),
+            auditor,
             leads,
         })
     }
@@ -184,12 +199,11 @@ fn groups_settings(settings: &Settings, identity: &NodeIdentity, address: String
 fn put_service(
     view_store: &Arc<ViewStore>,
     bootstrap: &Bootstrap,
-    groups: &Arc<Groups>,
+    propose: Arc<dyn Propose>,
     env: &Env,
     meter: &Meter,
 ) -> EventPublisher {
-    let (view_store, payload_crypto, propose) =
-        (Arc::clone(view_store), Arc::clone(&bootstrap.payload_crypto), Arc::clone(groups) as _);
+    let (view_store, payload_crypto) = (Arc::clone(view_store), Arc::clone(&bootstrap.payload_crypto));
     EventPublisher::new(view_store, payload_crypto, propose, Arc::clone(&env.clock), Arc::clone(&env.entropy), meter)
 }
 
@@ -209,6 +223,8 @@ impl RunningNode {
         let services = BaseServices::start(settings, folder, (bootstrap, databases), env, meter, runtimes).await?;
         telemetry::groups::watch(meter, &services.groups);
         bootstrap.key_providers.start(meter, &*runtimes.tasks());
+        let auditor = Arc::clone(&services.auditor);
+        runtimes.tasks().spawn(TaskKind::Listener, Box::pin(async move { auditor.write_summaries().await }));
         let rotated = RotatedFiles::open(settings, bootstrap, &services, env)?;
         let enforcer = enforce_revocations(settings, bootstrap, &services, env, runtimes);
         watch_disk_space(settings, databases, &services, env, meter, runtimes);
@@ -265,6 +281,7 @@ impl RunningNode {
     pub async fn stop(self, limit: Duration) -> bool {
         let Self { services, ingress, delivery, freshness, .. } = self;
         tracing::info!("no longer accepting calls");
+        services.audit.stopping();
         let eighth = limit / 8;
         // Calls get the largest share, because a queue receive can wait for 20 s.
         let mut orderly = log_stop("calls", ingress.stop(eighth * 5).await);
@@ -274,6 +291,7 @@ impl RunningNode {
         services.groups.step_down_all().await;
         let stopped = tokio::time::timeout(eighth, services.groups.stop()).await.is_ok();
         orderly &= log_stop("groups", stopped);
+        services.auditor.flush_summaries();
         services.view_store.stop();
         orderly
     }
@@ -313,7 +331,7 @@ fn watch_disk_space(
     meter: &Meter,
     runtimes: &Runtimes,
 ) {
-    let which = (settings.node.data.clone(), settings.space);
+    let which = (settings.node.data.clone(), settings.audit.dir.clone(), settings.space);
     let watch =
         SpaceMonitor::start(which, &services.groups, databases, Arc::clone(&env.clock), runtimes.tasks(), meter);
     runtimes.tasks().spawn(TaskKind::Maintenance, Box::pin(watch.run()));
@@ -362,7 +380,7 @@ fn serve_peers(
     peer_setup: &mut PeerSetup,
     settings: &Settings,
     bootstrap: &Bootstrap,
-    (groups, view_store): (&Arc<Groups>, &Arc<ViewStore>),
+    (groups, view_store, auditor): (&Arc<Groups>, &Arc<ViewStore>, &Arc<Auditor>),
     env: &Env,
     runtimes: &Runtimes,
 ) {
@@ -372,6 +390,7 @@ fn serve_peers(
         root_key: settings.root_key.clone(),
         renewal: Arc::clone(&bootstrap.renewal),
         groups: Arc::clone(groups),
+        auditor: Arc::clone(auditor),
         view_store: Arc::clone(view_store),
         spawn: runtimes.groups(),
         clock: Arc::clone(&env.clock),
@@ -463,19 +482,22 @@ fn serve_api(
 ) -> ServiceHandle {
     let admission = stack::StackSettings {
         scope: settings.node.scope.clone(),
+        auditor: Arc::clone(&services.auditor),
         calls_limit: settings.limits.calls,
         principal_calls_per_second: settings.limits.principal_calls_per_second,
         bus_events_per_second: settings.limits.bus_events_per_second,
     };
     let view_store = Arc::clone(&services.view_store);
+    let reader = Arc::clone(&services.audit.store) as _;
     let rooms = Services {
         view_store: Arc::clone(&services.view_store),
         put: Arc::clone(&services.put),
         crypto: Arc::clone(&bootstrap.payload_crypto),
-        propose: Arc::clone(&services.groups) as _,
+        propose: services.auditor.wrap(Arc::clone(&services.groups) as _),
         ask: Arc::clone(&services.ask),
         handles: Arc::clone(&bootstrap.keys.handles),
         sessions: Arc::clone(&bootstrap.keys.sessions),
+        audit_logs: audit_reader::connect(bootstrap.identity.node, reader, services, runtimes.tasks()),
         backups: Arc::new(BackupService::new(bootstrap, &services.groups, env, meter, runtimes.tasks())),
         clock: Arc::clone(&env.clock),
         spawn: runtimes.tasks(),

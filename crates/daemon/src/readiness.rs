@@ -1,11 +1,16 @@
-//! Tracks readiness: the node must be serving, know a leader for every group, and have a current view.
+//! Tracks readiness: the node must be serving, know a leader for every group, have a current view, and be able to
+//! write its audit logs.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
+use bascule_audit::record::Log;
+use bascule_audit::recorder::{Priority, Recorder};
 use bascule_model::ambient::Clock;
 use bascule_replication::groups::Groups;
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::ports::propose::Propose;
+
+use crate::base_services::BaseServices;
 
 /// The daemon's lifecycle phase.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +29,7 @@ pub enum LifecyclePhase {
 struct ReadinessInputs {
     groups: Weak<Groups>,
     view_store: Weak<ViewStore>,
+    recorder: Arc<dyn Recorder>,
     shards: usize,
     clock: Arc<dyn Clock>,
 }
@@ -41,9 +47,10 @@ impl Default for Readiness {
 
 impl Readiness {
     /// Marks startup as complete.
-    pub fn serving(&self, groups: &Arc<Groups>, view_store: &Arc<ViewStore>, shards: usize, clock: Arc<dyn Clock>) {
+    pub fn serving(&self, services: &BaseServices, shards: usize, clock: Arc<dyn Clock>) {
+        let (groups, view_store) = (Arc::downgrade(&services.groups), Arc::downgrade(&services.view_store));
         let watched =
-            ReadinessInputs { groups: Arc::downgrade(groups), view_store: Arc::downgrade(view_store), shards, clock };
+            ReadinessInputs { groups, view_store, recorder: Arc::clone(&services.audit.store) as _, shards, clock };
         *self.inner.lock().unwrap_or_else(PoisonError::into_inner) = (LifecyclePhase::Serving, Some(watched));
     }
 
@@ -77,6 +84,9 @@ impl ReadinessInputs {
         let (Some(groups), Some(view_store)) = (self.groups.upgrade(), self.view_store.upgrade()) else {
             return Err("the groups have stopped".to_owned());
         };
+        for log in Log::ALL {
+            self.recorder.admit(log, Priority::Normal).map_err(|error| error.to_string())?;
+        }
         if groups.control_leader().is_none() {
             return Err("the control group has no known leader".to_owned());
         }

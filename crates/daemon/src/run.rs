@@ -11,6 +11,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use bascule_ingress::audit::Auditor;
 use bascule_model::ambient::TaskKind;
 use bascule_replication::groups::stop_cause::StopCauseSlot;
 
@@ -25,6 +26,7 @@ use crate::error::Error;
 use crate::fault_injection::InjectedFault;
 use crate::limits::{ADMIN_STOP_LIMIT_MS, FULL_STOP_LIMIT_MS, RELEASE_LIMIT_MS, START_ERROR_LIMIT_MS};
 use crate::node::RunningNode;
+use crate::node_audit::NodeAudit;
 use crate::notify::SystemdNotifier;
 use crate::readiness::Readiness;
 use crate::revocations::RevocationStatus;
@@ -178,6 +180,8 @@ struct ProcessContext {
     readiness: Arc<Readiness>,
     /// Set once the node is serving.
     revocations: Arc<OnceLock<Arc<RevocationStatus>>>,
+    /// Set once the node is serving.
+    auditor: Arc<OnceLock<Arc<Auditor>>>,
 }
 
 /// The reason why a node stopped serving.
@@ -203,8 +207,8 @@ impl NodeRun<'_> {
         let metrics = Arc::new(MetricsRegistry::start()?);
         metrics::watch_process(&metrics.meter(), Arc::clone(&env.clock));
         let notify = SystemdNotifier::open(std::env::var_os(crate::notify::VARIABLE).as_deref());
-        let context =
-            ProcessContext { env, levels, notify, metrics, readiness: Arc::default(), revocations: Arc::default() };
+        let (readiness, revocations, auditor) = Default::default();
+        let context = ProcessContext { env, levels, notify, metrics, readiness, revocations, auditor };
         let (admin, stop_admin) = self.start_admin(&context).await?;
         let started = {
             let mut start = pin!(self.start(&context, &mut state.databases));
@@ -225,14 +229,10 @@ impl NodeRun<'_> {
         let addresses = BoundAddresses { grpc: started.running_node.grpc, aws: started.running_node.aws, admin };
         let services = started.running_node.services();
         let _ = context.revocations.set(Arc::clone(&started.running_node.revocations));
+        let _ = context.auditor.set(Arc::clone(&services.auditor));
         (state.addresses, state.peer) = (Some(addresses), services.peer.as_ref().map(|(address, _)| *address));
         let clock = Arc::clone(&context.env.clock);
-        context.readiness.serving(
-            &services.groups,
-            &services.view_store,
-            started.bootstrap.identity.groups as usize,
-            clock,
-        );
+        context.readiness.serving(services, started.bootstrap.identity.groups as usize, clock);
         if let Some(bound) = self.options.bound.take() {
             bound(&addresses)?;
         }
@@ -278,7 +278,12 @@ impl NodeRun<'_> {
         let (stop, stopped) = watch::channel(false);
         let (done, ended) = tokio::sync::oneshot::channel();
         let (readiness, metrics) = (Arc::clone(&context.readiness), Arc::clone(&context.metrics));
-        let admin = Admin { readiness, metrics, revocations: Arc::clone(&context.revocations) };
+        let admin = Admin {
+            readiness,
+            metrics,
+            revocations: Arc::clone(&context.revocations),
+            auditor: Arc::clone(&context.auditor),
+        };
         let work = async move {
             if let Err(error) = admin::serve(socket, admin, stopped).await {
                 tracing::error!(%error, "the admin listener failed");
@@ -319,6 +324,7 @@ impl NodeRun<'_> {
             how,
             meter.clone(),
             &tasks,
+            || NodeAudit::open(&settings.audit, &bootstrap.keys.at_rest, &context.env, Arc::clone(&tasks)),
         )?);
         tracing::info!("the databases are open");
         let storage = (&bootstrap, &*databases);
@@ -428,6 +434,7 @@ fn changed_sections(now: &Settings, next: &Settings) -> Vec<&'static str> {
                 || now.key_providers != next.key_providers,
         ),
         ("storage", now.compression != next.compression || now.space != next.space),
+        ("audit", now.audit != next.audit),
         ("limits", now.limits != next.limits),
         ("delivery", now.delivery != next.delivery),
         ("log", now.log.format != next.log.format),

@@ -7,7 +7,7 @@
 pub mod wait;
 pub mod watch;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::statvfs;
 
@@ -108,6 +108,23 @@ impl SpaceThresholds {
         let seen = statvfs(data).map_err(|error| format!("cannot inspect `{}`: {error}", data.display()))?;
         let of = |blocks: u64| blocks.saturating_mul(seen.f_frsize);
         Ok(self.classify(of(seen.f_bavail), of(seen.f_blocks), before))
+    }
+
+    /// Measures the data disk and the audit disk. Returns the data disk, unless the other is in a worse stage.
+    ///
+    /// # Errors
+    /// Fails if the statistics of the data disk cannot be read.
+    pub fn measure_worse(
+        &self,
+        data: &Path,
+        audit: &Path,
+        before: DiskPressure,
+    ) -> Result<(PathBuf, DataDisk), String> {
+        let space = self.measure(data, before)?;
+        Ok(match self.measure(audit, before) {
+            Ok(other) if other.stage > space.stage => (audit.to_owned(), other),
+            _ => (data.to_owned(), space),
+        })
     }
 }
 

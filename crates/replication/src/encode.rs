@@ -95,6 +95,9 @@ struct Blank {}
 struct Entry {
     #[prost(oneof = "Payload", tags = "1, 2, 3")]
     payload: Option<Payload>,
+    /// Since feature level 1.
+    #[prost(bytes = "bytes", tag = "4")]
+    records: Bytes,
 }
 
 #[derive(Clone, PartialEq, Eq, Oneof)]
@@ -175,12 +178,12 @@ pub const fn is_clear(payload: &raft::Payload) -> bool {
 /// Encodes an entry's payload. The log stores the log id separately.
 #[must_use]
 pub fn payload(payload: &raft::Payload) -> Bytes {
-    let payload = match payload {
-        raft::Payload::Blank => Payload::Blank(Blank {}),
-        raft::Payload::Normal(proposal) => Payload::Normal(proposal.bytes.clone()),
-        raft::Payload::Membership(membership) => Payload::Membership(wire_membership(membership)),
+    let (payload, records) = match payload {
+        raft::Payload::Blank => (Payload::Blank(Blank {}), Bytes::new()),
+        raft::Payload::Normal(proposal) => (Payload::Normal(proposal.bytes.clone()), proposal.records.clone()),
+        raft::Payload::Membership(membership) => (Payload::Membership(wire_membership(membership)), Bytes::new()),
     };
-    codec::encode(&Entry { payload: Some(payload) })
+    codec::encode(&Entry { payload: Some(payload), records })
 }
 
 /// Decodes an entry's payload. `clear` is true if it was stored without further encryption.
@@ -188,9 +191,10 @@ pub fn payload(payload: &raft::Payload) -> Bytes {
 /// # Errors
 /// Fails if the bytes are not a valid encoding.
 pub fn read_payload(bytes: &Bytes, clear: bool) -> Result<raft::Payload, EncodeError> {
-    match read::<Entry>("entry", bytes)?.payload {
+    let Entry { payload, records } = read("entry", bytes)?;
+    match payload {
         Some(Payload::Blank(Blank {})) => Ok(raft::Payload::Blank),
-        Some(Payload::Normal(bytes)) => Ok(raft::Payload::Normal(raft::Proposal { bytes, clear })),
+        Some(Payload::Normal(bytes)) => Ok(raft::Payload::Normal(raft::Proposal { bytes, clear, records })),
         Some(Payload::Membership(wire)) => our_membership(wire).map(raft::Payload::Membership),
         None => Err(EncodeError::Invalid { what: "entry", why: "it has no payload".to_owned() }),
     }
@@ -250,7 +254,9 @@ mod tests {
         ] {
             assert_eq!(read_stored_membership(&stored_membership(&stored)).unwrap(), stored);
         }
-        let proposal = raft::Proposal { bytes: Bytes::from_static(b"command"), clear: true };
+        let proposal = raft::Proposal::new(Bytes::from_static(b"command"), true);
+        assert_eq!(payload(&raft::Payload::Normal(proposal.clone())), "\x01\x12\x07command", "the form at level 0");
+        let proposal = raft::Proposal { records: Bytes::from_static(b"records"), ..proposal };
         for payload_in in [raft::Payload::Blank, raft::Payload::Normal(proposal), raft::Payload::Membership(membership)]
         {
             assert_eq!(read_payload(&payload(&payload_in), true).unwrap(), payload_in);

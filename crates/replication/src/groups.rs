@@ -45,6 +45,7 @@ use bascule_statemachine::codec::shard::Command;
 use bascule_statemachine::control;
 use bascule_statemachine::control::reply::Reply as ControlReply;
 use bascule_statemachine::overlay::Overlay;
+use bascule_statemachine::ports::audit::EntryAudit;
 use bascule_statemachine::ports::disk_space::{DiskPressure, DiskShortage};
 use bascule_statemachine::ports::log::Log;
 use bascule_statemachine::ports::propose::{ControlChange, LedGroup, Propose, ProposeError};
@@ -57,6 +58,7 @@ use bascule_statemachine::shard::reply::Reply as ShardReply;
 
 use crate::counters::GroupCounters;
 use crate::encode;
+use crate::entry_records::EntryRecords;
 use crate::group::{Group, StartError, Timing};
 use crate::groups::disk_space::DiskSpaceState;
 use crate::groups::handshake_gate::{GatedPeers, HandshakeGate};
@@ -132,6 +134,8 @@ pub struct GroupsPorts {
     pub tables: Arc<dyn Tables>,
     /// Snapshot export and import.
     pub snapshots: Arc<dyn Snapshots>,
+    /// Stores the audit records in entries.
+    pub audit: Arc<dyn EntryAudit>,
     /// Spawns tasks.
     pub spawn: Arc<dyn Spawn>,
     /// The clock.
@@ -159,6 +163,7 @@ struct Control {
     time: Arc<GroupTime>,
     heard: Arc<LastHeard>,
     open: Semaphore,
+    audit: Arc<dyn EntryAudit>,
 }
 
 /// The running groups.
@@ -234,7 +239,8 @@ impl Groups {
             let machine = ShardMachine::new(*id, Arc::clone(&ports.observer));
             let group = start(settings, &ports, *id, machine).await?;
             let time = GroupTime::new(*id, Arc::clone(&times));
-            let (handle, proposer) = ProposerHandle::new(group.clone(), *id, Arc::clone(&node_waiting), time);
+            let (handle, proposer) =
+                ProposerHandle::new(group.clone(), *id, Arc::clone(&node_waiting), time, Arc::clone(&ports.audit));
             ports.spawn.spawn(TaskKind::Proposer, Box::pin(proposer.run()));
             shards.insert(*id, Shard { group, handle, heard: Arc::default() });
         }
@@ -256,6 +262,7 @@ impl Groups {
             time: GroupTime::new(GroupId::CONTROL, Arc::clone(&times)),
             heard: Arc::default(),
             open: Semaphore::new(CONTROL_OPEN_LIMIT_COMMANDS),
+            audit: ports.audit,
         };
         // The node also exits if the control group stops, because its view would no longer be updated.
         let ended =
@@ -287,11 +294,14 @@ impl Groups {
             ending: ports.ending,
             stop,
         });
-        let upkeep = log_compaction::run(Arc::clone(&groups), settings.retention, stopped.clone());
-        ports.spawn.spawn(TaskKind::Maintenance, Box::pin(upkeep));
-        ports.spawn.spawn(TaskKind::Membership, Box::pin(heartbeat_loop::run(Arc::clone(&groups), stopped.clone())));
-        ports.spawn.spawn(TaskKind::Maintenance, Box::pin(rebalancer::run(Arc::clone(&groups), stopped)));
+        groups.spawn_maintenance(&*ports.spawn, settings.retention, stopped);
         Ok(groups)
+    }
+
+    fn spawn_maintenance(self: &Arc<Self>, spawn: &dyn Spawn, retention: LogRetention, stopped: watch::Receiver<bool>) {
+        spawn.spawn(TaskKind::Maintenance, Box::pin(log_compaction::run(Arc::clone(self), retention, stopped.clone())));
+        spawn.spawn(TaskKind::Membership, Box::pin(heartbeat_loop::run(Arc::clone(self), stopped.clone())));
+        spawn.spawn(TaskKind::Maintenance, Box::pin(rebalancer::run(Arc::clone(self), stopped)));
     }
 
     /// Flushes all rows and stops all groups. Committed entries stay in their logs.
@@ -394,13 +404,16 @@ impl Groups {
             time_ms: time.0,
             only_in_term: change.only_in_term.unwrap_or_default(),
             command: Some(change.command),
-            record: change.record,
+            ..Entry::default()
         };
         let bytes = codec::encode(&entry);
-        if bytes.len() > ENTRY_LIMIT_BYTES {
-            return Err(ProposeError::TooLarge { group, bytes: bytes.len(), limit_bytes: ENTRY_LIMIT_BYTES });
+        let size = bytes.len() + change.record.len();
+        if size > ENTRY_LIMIT_BYTES {
+            return Err(ProposeError::TooLarge { group, bytes: size, limit_bytes: ENTRY_LIMIT_BYTES });
         }
-        let proposal = Proposal { bytes, clear: false };
+        let mut records = EntryRecords::default();
+        records.push(0..1, &change.record);
+        let proposal = Proposal { bytes, clear: false, records: records.finish(&*self.control.audit, group)? };
         match self.control.group.propose(proposal, change.only_in_term).await? {
             (_, ApplyReply::Control(reply)) => Ok(reply),
             _ => Err(ProposeError::Unknown { group, why: "the state machine returned no reply".to_owned() }),
@@ -417,7 +430,7 @@ impl Groups {
         let rows = self.tables.view(group).map_err(|error| broken(error.to_string()))?;
         let place = control::ControlPosition { index: index + 1, term: self.control.group.term().unwrap_or_default() };
         let time_ms = self.clock.wall().0;
-        let entry = Entry { time_ms, only_in_term: 0, command: Some(change.command), record: change.record };
+        let entry = Entry { time_ms, command: Some(change.command), ..Entry::default() };
         // The overlay is discarded, so nothing is written.
         let mut overlay = Overlay::over(&*rows);
         let applied = control::apply(&mut overlay, place, &entry).map_err(|error| broken(error.to_string()))?;
@@ -522,7 +535,7 @@ async fn start<M: Machine>(
     let log = LogStore::new(Arc::clone(&ports.log), id).with_counters(settings.node, Arc::clone(&counters));
     let (tables, snapshots) = (Arc::clone(&ports.tables), Arc::clone(&ports.snapshots));
     let machine = GroupMachine::new(tables, snapshots, Arc::clone(&ports.spawn), id, machine);
-    let machine = machine.with_counters(Arc::clone(&counters));
+    let machine = machine.with_counters(Arc::clone(&counters)).with_audit(Arc::clone(&ports.audit));
     let peers = Arc::clone(&ports.peers);
     let group = Group::start(id, settings.node, settings.timing, log, machine, peers).await?.with_counters(counters);
     if settings.formation == Formation::Initialized {

@@ -9,6 +9,7 @@ mod batch_target;
 pub mod clocks;
 pub mod counters;
 pub mod encode;
+mod entry_records;
 pub mod group;
 pub mod groups;
 pub mod leader_router;

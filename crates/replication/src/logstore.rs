@@ -86,7 +86,7 @@ impl TailCache {
 /// Returns an entry's size for cache accounting.
 fn size(entry: &Entry) -> usize {
     let payload = match &entry.payload {
-        Payload::Normal(proposal) => proposal.bytes.len(),
+        Payload::Normal(proposal) => proposal.bytes.len() + proposal.records.len(),
         Payload::Blank | Payload::Membership(_) => 0,
     };
     payload + size_of::<Entry>()
@@ -245,7 +245,7 @@ mod tests {
     use crate::raft::Proposal;
 
     fn entry(term: u64, index: u64, bytes: usize) -> Entry {
-        let payload = Payload::Normal(Proposal { bytes: vec![7; bytes].into(), clear: true });
+        let payload = Payload::Normal(Proposal::new(vec![7; bytes].into(), true));
         Entry { log_id: LogId::new_term_index(term, index), payload }
     }
 

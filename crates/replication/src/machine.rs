@@ -13,6 +13,7 @@ use bascule_model::uid::GroupId;
 use bascule_statemachine::codec::CodecError;
 use bascule_statemachine::control::reply::Reply as ControlReply;
 use bascule_statemachine::overlay::Overlay;
+use bascule_statemachine::ports::audit::EntryAudit;
 use bascule_statemachine::ports::snapshots::Snapshots;
 use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, TableError, Tables};
 use bascule_statemachine::shard::reply::Reply as ShardReply;
@@ -20,6 +21,7 @@ use bascule_statemachine::{control, shard};
 
 use crate::counters::GroupCounters;
 use crate::encode;
+use crate::entry_records;
 use crate::raft::{Entry, LogId, Payload, SnapshotMeta, StoredMembership, Types};
 use crate::snapshot::{GroupSnapshot, GroupSnapshots, SnapshotRows, applied_state};
 
@@ -118,6 +120,7 @@ pub struct GroupMachine<M: Machine> {
     group: GroupId,
     machine: M,
     counters: Arc<GroupCounters>,
+    audit: Option<Arc<dyn EntryAudit>>,
 }
 
 impl<M: Machine> GroupMachine<M> {
@@ -131,13 +134,19 @@ impl<M: Machine> GroupMachine<M> {
         machine: M,
     ) -> Self {
         let snapshots = GroupSnapshots::new(snapshots, spawn, group);
-        Self { tables, snapshots, group, machine, counters: Arc::default() }
+        Self { tables, snapshots, group, machine, counters: Arc::default(), audit: None }
     }
 
     /// Attaches the group's counters.
     #[must_use]
     pub fn with_counters(self, counters: Arc<GroupCounters>) -> Self {
         Self { counters, ..self }
+    }
+
+    /// Attaches the audit logs. Without them, an entry with audit records stops the group.
+    #[must_use]
+    pub fn with_audit(self, audit: Arc<dyn EntryAudit>) -> Self {
+        Self { audit: Some(audit), ..self }
     }
 
     /// The counters of its group.
@@ -152,7 +161,7 @@ impl<M: Machine> GroupMachine<M> {
     }
 
     /// Applies consecutive entries, writes them as one batch, then sends the replies.
-    fn apply_batch(&self, stretch: Vec<EntryResponder<Types>>) -> io::Result<()> {
+    async fn apply_batch(&self, stretch: Vec<EntryResponder<Types>>) -> io::Result<()> {
         let Some((last, _)) = stretch.last() else {
             return Ok(());
         };
@@ -160,7 +169,7 @@ impl<M: Machine> GroupMachine<M> {
         let mut applied = self.tables.applied(self.group).map_err(io::Error::other)?;
         applied.log_id = encode::log_id(&last.log_id);
         let mut answers: Vec<(Option<ApplyResponder<Types>>, ApplyReply)> = Vec::with_capacity(stretch.len());
-        let mut effects = Vec::new();
+        let (mut effects, mut has_records) = (Vec::new(), false);
         let batch = {
             let below = self.tables.view(self.group).map_err(io::Error::other)?;
             let mut rows = Overlay::over(&*below);
@@ -180,6 +189,10 @@ impl<M: Machine> GroupMachine<M> {
                         let done = self.machine.apply(&mut layer, self::entry_position(&entry), &proposal.bytes);
                         let (answer, effect) = done.map_err(io::Error::other)?;
                         effects.push(effect);
+                        if !proposal.records.is_empty() {
+                            self.append_records(entry.log_id.index(), &proposal.records, &answer)?;
+                            has_records = true;
+                        }
                         changes = layer.into_batch();
                         answer
                     }
@@ -189,6 +202,10 @@ impl<M: Machine> GroupMachine<M> {
             }
             rows.into_batch_with(changes)
         };
+        // INVARIANT AU-3: control rows go straight to the table database. Shard rows wait for the sync in memory.
+        if has_records && (self.group == GroupId::CONTROL || self.audit()?.is_backlogged()) {
+            self.audit()?.sync(self.group).await?;
+        }
         self.commit(batch, applied)?;
         self.machine.written(position, effects);
         for (responder, answer) in answers {
@@ -196,6 +213,23 @@ impl<M: Machine> GroupMachine<M> {
                 responder.send(answer);
             }
         }
+        Ok(())
+    }
+
+    fn audit(&self) -> io::Result<&dyn EntryAudit> {
+        self.audit.as_deref().ok_or_else(|| io::Error::other("an entry has audit records, but there is no audit log"))
+    }
+
+    /// Hands an entry's audit records to the audit logs, each with the outcome of its commands.
+    fn append_records(&self, index: u64, encrypted: &[u8], reply: &ApplyReply) -> io::Result<()> {
+        let audit = self.audit()?;
+        let plain = audit.decrypt(self.group, encrypted)?;
+        let records = entry_records::read(&plain, |commands| match reply {
+            ApplyReply::Nothing => None,
+            ApplyReply::Control(reply) => entry_records::control_refusal(&reply.outcome),
+            ApplyReply::Shard(replies) => replies.get(commands)?.iter().find_map(entry_records::shard_refusal),
+        })?;
+        audit.append(self.group, index, &records);
         Ok(())
     }
 
@@ -223,7 +257,7 @@ impl<M: Machine> RaftStateMachine<Types> for GroupMachine<M> {
         let mut stretches = entries.chunks(APPLY_BATCH_LIMIT_ENTRIES);
         while let Some(stretch) = stretches.next().await {
             let is_full = stretch.len() == APPLY_BATCH_LIMIT_ENTRIES;
-            self.apply_batch(stretch.into_iter().collect::<io::Result<_>>()?)?;
+            self.apply_batch(stretch.into_iter().collect::<io::Result<_>>()?).await?;
             if is_full {
                 // A long replay after a crash must not delay the heartbeats of other groups.
                 tokio::task::yield_now().await;

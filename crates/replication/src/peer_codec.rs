@@ -9,6 +9,7 @@ use bytes::Bytes;
 use bascule_api::peer::v1::{AskAnswer, AskRequest, ProposeAnswer, ProposeRequest, propose_answer};
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::codec;
+use bascule_statemachine::codec::shard::Command;
 use bascule_statemachine::codec::validate::InvalidMessage;
 use bascule_statemachine::control::reply::Reply as ControlReply;
 use bascule_statemachine::ports::propose::{ControlChange, ProposeError};
@@ -46,7 +47,7 @@ where
     F: Future<Output = Result<ProposeAnswer, PeerError>>,
 {
     let ShardProposal { group, only_in_term, commands } = proposal;
-    let count = commands.len();
+    let count = commands.len() - usize::from(commands.last().is_some_and(Command::is_audit_record));
     let commands = forward::write_commands(commands);
     let response = call(ProposeRequest { group: group.0, only_in_term: only_in_term.unwrap_or(0), commands }).await?;
     Ok(decode_response(group, response, |bytes| forward::read_replies(bytes, count)))

@@ -16,10 +16,12 @@ use bascule_model::time::Millis;
 use bascule_model::uid::GroupId;
 use bascule_statemachine::codec;
 use bascule_statemachine::codec::shard::{Command, Entry, Kind};
+use bascule_statemachine::ports::audit::EntryAudit;
 use bascule_statemachine::ports::propose::ProposeError;
 use bascule_statemachine::shard::reply::Reply;
 
 use crate::batch_target::{self, Load};
+use crate::entry_records::EntryRecords;
 use crate::group::Group;
 use crate::limits::{
     BATCH_WAIT_LIMIT_US, ENTRY_LIMIT_BYTES, ENTRY_LIMIT_COMMANDS, ENTRY_SOFT_BYTES, GROUP_OPEN_LIMIT_ENTRIES,
@@ -104,11 +106,12 @@ impl ProposerHandle {
         id: GroupId,
         node: Arc<AtomicUsize>,
         time: Arc<GroupTime>,
+        audit: Arc<dyn EntryAudit>,
     ) -> (Self, Proposer) {
         let (send, calls) = mpsc::channel(GROUP_WAITING_LIMIT_CALLS);
         let waiting = Arc::new(PendingBytes { group: AtomicUsize::new(0), node });
         let handle = Self { group: id, calls: send, waiting: Arc::clone(&waiting), time: Arc::clone(&time) };
-        (handle, Proposer { id, group, calls, held: None, waiting, time })
+        (handle, Proposer { id, group, calls, held: None, waiting, time, audit, records: EntryRecords::default() })
     }
 
     /// Returns the timestamp that an entry of `term` would get now.
@@ -156,6 +159,8 @@ pub(crate) struct Proposer {
     held: Option<ProposalCall>,
     waiting: Arc<PendingBytes>,
     time: Arc<GroupTime>,
+    audit: Arc<dyn EntryAudit>,
+    records: EntryRecords,
 }
 
 impl Proposer {
@@ -231,7 +236,12 @@ impl Proposer {
         let time = self.time.now(term);
         let mut callers = VecDeque::with_capacity(batch.len());
         let mut commands = Vec::new();
-        for call in batch {
+        for mut call in batch {
+            if let Some(Command { kind: Some(Kind::AuditRecord(record)) }) =
+                call.commands.pop_if(|last| last.is_audit_record())
+            {
+                self.records.push(commands.len()..commands.len() + call.commands.len(), &record);
+            }
             callers.push_back((call.replied, call.commands.len(), call.bytes));
             commands.extend(call.commands);
         }
@@ -239,7 +249,11 @@ impl Proposer {
         let entry = Entry { time_ms: time.0, only_in_term: only_in_term.unwrap_or_default(), commands };
         let bytes = codec::encode(&entry);
         let (id, waiting) = (self.id, Arc::clone(&self.waiting));
-        match self.group.submit(Proposal { bytes, clear }, only_in_term).await {
+        let submitted = match self.records.finish(&*self.audit, id) {
+            Ok(records) => self.group.submit(Proposal { bytes, clear, records }, only_in_term).await,
+            Err(error) => Err(error),
+        };
+        match submitted {
             Ok(answer) => Some(Box::pin(async move {
                 let answer = answer.await.map(|(_, answer)| answer);
                 send_replies(id, callers, answer, &waiting);

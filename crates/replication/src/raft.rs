@@ -14,6 +14,16 @@ pub struct Proposal {
     /// Whether the entry contains only uids, integers, MACs and encrypted frames, so that storage need not encrypt it
     /// again.
     pub clear: bool,
+    /// The encrypted audit records of the commands. Empty below feature level 1.
+    pub records: Bytes,
+}
+
+impl Proposal {
+    /// Creates a proposal without audit records.
+    #[must_use]
+    pub const fn new(bytes: Bytes, clear: bool) -> Self {
+        Self { bytes, clear, records: Bytes::new() }
+    }
 }
 
 impl fmt::Display for Proposal {

@@ -263,7 +263,7 @@ async fn openraft_storage_suite_passes() {
 }
 
 fn commands(range: std::ops::Range<u64>) -> Vec<Entry> {
-    let proposal = |index: u64| Proposal { bytes: Bytes::from(index.to_be_bytes().to_vec()), clear: true };
+    let proposal = |index: u64| Proposal::new(Bytes::from(index.to_be_bytes().to_vec()), true);
     range
         .map(|index| Entry { log_id: LogId::new_term_index(1, index), payload: Payload::Normal(proposal(index)) })
         .collect()
@@ -310,7 +310,7 @@ async fn group_over(log: &Arc<MemoryLog>, tables: &MemoryTables) -> Group<Record
 }
 
 fn proposal(number: u64) -> Proposal {
-    Proposal { bytes: Bytes::from(number.to_be_bytes().to_vec()), clear: true }
+    Proposal::new(Bytes::from(number.to_be_bytes().to_vec()), true)
 }
 
 #[tokio::test]

@@ -157,7 +157,7 @@ mod tests {
     fn entries(indexes: &[u64]) -> Vec<Entry> {
         let entry = |index: &u64| Entry {
             log_id: LogId::new_term_index(2, *index),
-            payload: Payload::Normal(Proposal { bytes: Bytes::from_static(b"\x01x"), clear: index.is_multiple_of(2) }),
+            payload: Payload::Normal(Proposal::new(Bytes::from_static(b"\x01x"), index.is_multiple_of(2))),
         };
         indexes.iter().map(entry).collect()
     }

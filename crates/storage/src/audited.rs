@@ -29,7 +29,7 @@ impl<T: Tables> Tables for AuditedTables<T> {
     }
 
     fn commit(&self, group: GroupId, batch: Batch, applied: AppliedState) -> Result<(), TableError> {
-        // INVARIANT AU-1. The control group commits on a Raft thread, so its apply has already waited without blocking.
+        // INVARIANT AU-3. The control group commits on a Raft thread, so its apply has already waited without blocking.
         if group != GroupId::CONTROL {
             let synced = self.audit.sync_blocking(group);
             synced.map_err(|error| TableError::Disk { group, verb: "written", why: error.to_string() })?;

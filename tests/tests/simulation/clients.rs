@@ -128,7 +128,8 @@ impl Client {
         let mut last = (NodeId(0), SimResult::Nothing);
         for _ in 0..self.rng.within(1, 5) {
             let Some(reached) = self.reach() else { break };
-            let change = ControlChange { command: command.clone(), record: Bytes::new(), only_in_term: None };
+            let change =
+                ControlChange { command: command.clone(), record: Bytes::from_static(b"change"), only_in_term: None };
             let answer = reached.ask(reached.groups.control(change)).await.unwrap_or(Err(unknown(GroupId::CONTROL)));
             let told = match answer {
                 Ok(reply) => match reply.outcome {
@@ -176,22 +177,22 @@ impl Client {
             let queued = rules.is_empty() || self.rng.per_mille(300);
             let (event, keyed) = (self.rng.bytes(), self.rng.per_mille(400));
             let began = self.history.tick();
-            let command = append(event, rules, queued, keyed);
-            let acked = if keyed { self.put_keyed(event, command).await } else { self.put_once(command).await };
+            let commands = [append(event, rules, queued, keyed), shard::Command::audit_record(event.to_vec().into())];
+            let acked = if keyed { self.put_keyed(event, &commands).await } else { self.put_once(&commands).await };
             let (targets, ended) = (targets_of(rules), self.history.tick());
             self.history.put(Put { event, targets, queued, keyed, began, ended, acked });
         }
     }
 
     /// Puts without an idempotency token, retrying only if nothing was written.
-    async fn put_once(&self, command: shard::Command) -> Acked {
+    async fn put_once(&self, commands: &[shard::Command]) -> Acked {
         for _ in 0..8 {
             let Some(reached) = self.reach() else { break };
             let led = reached.groups.led_groups().into_iter().map(|led| led.group);
             let groups: Vec<GroupId> = led.chain(reached.groups.remote_groups()).collect();
             if !groups.is_empty() {
                 let group = self.rng.pick(&groups);
-                let put = reached.groups.shard(group, None, vec![command.clone()]);
+                let put = reached.groups.shard(group, None, commands.to_vec());
                 match reached.ask(put).await.unwrap_or(Err(unknown(group))) {
                     Ok(replies) => return acked(group, &replies),
                     Err(error) if error.nothing_written() => {}
@@ -204,12 +205,12 @@ impl Client {
     }
 
     /// Puts with an idempotency token, retrying after any failure and always in the same group.
-    async fn put_keyed(&self, event: [u8; 16], command: shard::Command) -> Acked {
+    async fn put_keyed(&self, event: [u8; 16], commands: &[shard::Command]) -> Acked {
         let group = self.shards[usize::from(event[0]) % self.shards.len()];
         let mut worst = Acked::No;
         for _ in 0..12 {
             if let Some(reached) = self.reach() {
-                let put = reached.groups.shard(group, None, vec![command.clone()]);
+                let put = reached.groups.shard(group, None, commands.to_vec());
                 match reached.ask(put).await.unwrap_or(Err(unknown(group))) {
                     Ok(replies) => return acked(group, &replies),
                     Err(error) if error.nothing_written() => {}

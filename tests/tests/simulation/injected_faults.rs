@@ -18,16 +18,19 @@ pub(crate) enum InjectedBug {
     StaleRead,
     /// Checkpoints forget which deliveries above the watermark are done.
     DroppedException,
+    /// Rows are flushed before the audit log is synced.
+    UnsyncedAudit,
 }
 
 /// All injected faults.
-pub(crate) const INJECTED_BUGS: [InjectedBug; 6] = [
+pub(crate) const INJECTED_BUGS: [InjectedBug; 7] = [
     InjectedBug::AckBeforeSync,
     InjectedBug::AckBeforeQuorum,
     InjectedBug::LostVote,
     InjectedBug::DoubleApply,
     InjectedBug::StaleRead,
     InjectedBug::DroppedException,
+    InjectedBug::UnsyncedAudit,
 ];
 
 impl InjectedBug {
@@ -41,6 +44,7 @@ impl InjectedBug {
             Self::DoubleApply => "a restart applies entries twice",
             Self::StaleRead => "a read is answered from what is there",
             Self::DroppedException => "checkpoints forget their exceptions",
+            Self::UnsyncedAudit => "rows are flushed before their audit records",
         }
     }
 }

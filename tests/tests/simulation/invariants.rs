@@ -4,6 +4,7 @@
 //! Out: a description of each violation.
 //! Never: inspecting intermediate node state.
 
+mod audited;
 mod delivered;
 mod duplicates;
 mod fenced;
@@ -28,7 +29,7 @@ type Check = fn(&SimState) -> Vec<String>;
 
 /// Runs all checks and returns the violations.
 pub(crate) fn all(sim: &SimState) -> Vec<String> {
-    let checks: [(&str, Check); 9] = [
+    let checks: [(&str, Check); 10] = [
         ("I1", delivered::check),
         ("I2", no_spurious_delivery::check),
         ("I3", order::check),
@@ -38,6 +39,7 @@ pub(crate) fn all(sim: &SimState) -> Vec<String> {
         ("I6", linearizable::check),
         ("one leader", one_leader::check),
         ("queue", queue::check),
+        ("audit", audited::check),
     ];
     let named = |(name, check): &(&str, Check)| {
         check(sim).into_iter().map(|wrong| format!("{name}: {wrong}")).collect::<Vec<_>>()

@@ -164,7 +164,7 @@ impl Node {
             env: env.clone(),
             rng: env.rng.fork(),
             disk: NodeDisk::default(),
-            left: NodeRows::new(Arc::clone(&env.copies), up, env.bug),
+            left: NodeRows::new(Arc::clone(&env.copies), up, env.bug, Arc::default()),
             running: None,
         }
     }
@@ -201,6 +201,7 @@ impl Node {
             log: Arc::new(log) as Arc<dyn Log>,
             tables: Arc::new(rows.clone()) as Arc<dyn Tables>,
             snapshots: Arc::clone(&rows.buffered) as Arc<dyn Snapshots>,
+            audit: Arc::clone(&rows.audit) as _,
             spawn: Arc::clone(&tasks) as Arc<dyn Spawn>,
             clock: Arc::new(self.clock.clone()) as Arc<dyn Clock>,
             views: Arc::new(NoView),
@@ -241,6 +242,11 @@ impl Node {
             shards: self.env.shards.clone(),
             start_limit: Duration::from_secs(20),
         }
+    }
+
+    /// The node's rows and audit log, whether it is up or not.
+    pub(crate) fn rows(&self) -> &NodeRows {
+        self.running.as_ref().map_or(&self.left, |running| &running.rows)
     }
 
     /// Simulates a power loss.

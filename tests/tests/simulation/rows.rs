@@ -10,13 +10,16 @@ use sha2::{Digest, Sha256};
 
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_model::uid::GroupId;
+use bascule_replication::encode::read_log_id;
 use bascule_statemachine::key::{Key, Range};
 use bascule_statemachine::overlay::InMemory;
 use bascule_statemachine::ports::snapshots::{Chunk, Cursor, PinnedSnapshot, SnapshotSink, Snapshots};
 use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, TableError, Tables};
 use bascule_statemachine::table_ids::Table;
+use bascule_storage::audited::AuditedTables;
 use bascule_storage::buffered::BufferedTables;
 
+use super::audit::SimAudit;
 use super::injected_faults::InjectedBug;
 
 /// The number of chunks per snapshot. There are several, so that a connection can break during a transfer.
@@ -56,22 +59,33 @@ impl Spawn for Inline {
 #[derive(Clone)]
 pub(crate) struct NodeRows {
     pub(crate) buffered: Arc<BufferedTables>,
+    pub(crate) audit: Arc<SimAudit>,
+    /// Entries that survived a crash in the rows but not in the audit log.
+    pub(crate) lost_records: Vec<String>,
     database: Arc<SimDatabase>,
     bug: InjectedBug,
 }
 
 impl NodeRows {
-    pub(crate) fn new(copies: Copies, up: Arc<AtomicBool>, bug: InjectedBug) -> Self {
+    pub(crate) fn new(copies: Copies, up: Arc<AtomicBool>, bug: InjectedBug, audit: Arc<SimAudit>) -> Self {
         let database = Arc::new(SimDatabase { groups: Mutex::default(), copies, up });
-        let buffered = Arc::new(BufferedTables::new(Arc::clone(&database), ROW_MEMORY_BYTES, Arc::new(Inline)));
-        Self { buffered, database, bug }
+        let synced: Arc<SimAudit> = if bug == InjectedBug::UnsyncedAudit { Arc::default() } else { Arc::clone(&audit) };
+        let audited = AuditedTables { below: Arc::clone(&database), audit: synced };
+        let buffered = Arc::new(BufferedTables::new(Arc::new(audited), ROW_MEMORY_BYTES, Arc::new(Inline)));
+        Self { buffered, audit, lost_records: Vec::new(), database, bug }
     }
 
     /// Returns the rows that survive a crash.
     pub(crate) fn crash(&self, up: Arc<AtomicBool>) -> Self {
-        let left = Self::new(Arc::clone(&self.database.copies), up, self.bug);
+        let mut left = Self::new(Arc::clone(&self.database.copies), up, self.bug, Arc::new(self.audit.crash()));
+        left.lost_records.clone_from(&self.lost_records);
         let flushed: Vec<_> = self.database.groups.lock().iter().map(|(id, it)| (*id, it.flushed.clone())).collect();
         for (id, mut kept) in flushed {
+            if let Some((index, _)) = self.audit.records(id).get(left.audit.records(id).len())
+                && read_log_id(&kept.applied.log_id).is_ok_and(|applied| applied.index() >= *index)
+            {
+                left.lost_records.push(format!("entry {index} of {id}"));
+            }
             if self.bug == InjectedBug::DoubleApply {
                 // Injected fault: keep the newer rows with the older applied position.
                 kept.rows = self.rows(id);

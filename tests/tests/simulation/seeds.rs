@@ -123,3 +123,8 @@ fn stale_reads_are_found() {
 fn outcomes_dropped_by_checkpoints_are_detected() {
     found(InjectedBug::DroppedException, 40);
 }
+
+#[test]
+fn rows_flushed_before_their_audit_records_are_found() {
+    found(InjectedBug::UnsyncedAudit, 40);
+}

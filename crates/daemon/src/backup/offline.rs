@@ -21,6 +21,7 @@ use crate::databases::{Databases, LossPolicy};
 use crate::error::Error;
 use crate::fault_injection::InjectedFault;
 use crate::limits::RELEASE_LIMIT_MS;
+use crate::node_audit::NodeAudit;
 use crate::runtimes::Runtimes;
 use crate::system::{self, Env, System};
 use crate::telemetry::metrics::MetricsRegistry;
@@ -61,12 +62,13 @@ pub fn with_node<T>(
     let (env, metrics) = (Env { clock: Arc::new(System), entropy: Arc::new(System) }, MetricsRegistry::start()?);
     let keys = NodeKeys::load(folder.path(), identity.cluster, root)?;
     let at_rest = keys.cipher(identity.cluster, Arc::clone(&env.entropy))?;
-    let cipher: Arc<dyn StorageCipher> = Arc::new(KeyringCipher::new(at_rest, IndexKey::new(&keys.index)));
+    let cipher: Arc<dyn StorageCipher> = Arc::new(KeyringCipher::new(at_rest.clone(), IndexKey::new(&keys.index)));
     let node = runtime.block_on(async {
         let (fault, tasks, meter) = (InjectedFault::Nothing, runtimes.tasks(), metrics.meter());
         let how = (LossPolicy::Refuse, fault.sync(), settings.compression, settings.row_memory_bytes);
         let clock = Arc::clone(&env.clock);
-        let databases = Databases::open((folder, identity), &cipher, clock, how, meter.clone(), &tasks)?;
+        let audit = || NodeAudit::open(&settings.audit, &at_rest, &env, Arc::clone(&tasks));
+        let databases = Databases::open((folder, identity), &cipher, clock, how, meter.clone(), &tasks, audit)?;
         Ok::<_, Error>(OfflineNode { databases, env, meter, runtimes })
     })?;
     let result = runtime.block_on(Box::pin(work(&node)));

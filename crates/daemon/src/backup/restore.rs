@@ -138,7 +138,7 @@ fn check_settings(backup: &Backup, NodeConfig { groups, scope, .. }: &NodeConfig
 fn remove_created(settings: &Settings) {
     let inside = fs::read_dir(&settings.node.data).into_iter().flatten().flatten();
     // The next restore names any file that could not be removed.
-    for path in inside.map(|entry| entry.path()) {
+    for path in inside.map(|entry| entry.path()).chain(init::audit_logs(settings)) {
         let _ = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
     }
     for path in init::existing_paths(settings).into_iter().filter(|path| path.is_file()) {

@@ -68,8 +68,12 @@ pub fn verify(source: &BackupSource, parent: &Path) -> Result<BackupReport, Erro
 fn scratch_settings(source: &BackupSource, backup: &Backup, scratch: &Path) -> Result<Settings, Error> {
     let inside = |name: &str| scratch.join(name).display().to_string();
     let root_key = source.root_key.canonicalize().map_err(file("found", &source.root_key))?;
-    let paths =
-        [("node.data", inside(DATA)), ("tls.folder", inside("pki")), ("keys.root", root_key.display().to_string())];
+    let paths = [
+        ("node.data", inside(DATA)),
+        ("audit.dir", inside("audit")),
+        ("tls.folder", inside("pki")),
+        ("keys.root", root_key.display().to_string()),
+    ];
     Ok(config::read(&ConfigSources {
         defaults: vec![("keys.folder", inside("managed"))],
         flags: source.set.clone(),

@@ -18,6 +18,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("tls", "Certificates and client authentication."),
     ("keys", "The root key and the providers of customer-managed keys."),
     ("storage", "Compression, memory and disk space thresholds."),
+    ("audit", "The location and retention of the audit logs."),
     ("limits", "Connection limits, rate limits and the shutdown timeout."),
     ("delivery", "Delivery of events to targets."),
     ("log", "Log level and format."),
@@ -136,6 +137,23 @@ pub const KEYS: &[ConfigKey] = &[
         "The node keeps running but pauses all writes while free space is below this threshold. Same format \
          as `storage.warn_free`.",
     ),
+    ConfigKey::new("audit.dir", Path, Unset).about(
+        "The folder of this node's audit logs, which are encrypted. The thresholds in `[storage]` also apply to \
+         its disk. Defaults to `audit` in the data folder; any other folder must be outside the data folder.",
+    ),
+    ConfigKey::new("audit.management_retention_days", Count(1, 36_500), Value("365"))
+        .unit("days")
+        .about("How long records of management calls and of all refused calls are kept."),
+    ConfigKey::new("audit.data_retention_days", Count(1, 36_500), Value("30")).unit("days").about(
+        "How long records of allowed puts, sends, receives and acknowledgements are kept, within \
+         `audit.data_max_mib`.",
+    ),
+    ConfigKey::new("audit.data_max_mib", Count(1, 16_777_216), Value("2048")).unit("MiB").about(
+        "The maximum size of the data log. Beyond it, the oldest records are deleted before their retention ends.",
+    ),
+    ConfigKey::new("audit.anchor_interval_s", Count(1, 86_400), Value("60"))
+        .unit("seconds")
+        .about("How often the node stores the heads of its audit logs in the control group, if they have grown."),
     ConfigKey::new("limits.connections", Count(1, 1_000_000), Value(CONNECTIONS_DEFAULT_COUNT))
         .unit("connections")
         .about(

@@ -47,6 +47,8 @@ pub struct Settings {
     pub row_memory_bytes: usize,
     /// `[storage]`: the free space thresholds for warning, rejecting new events and pausing writes.
     pub space: space::SpaceThresholds,
+    /// `[audit]`.
+    pub audit: AuditConfig,
     /// `[limits]`.
     pub limits: LimitsConfig,
     /// `[delivery]`.
@@ -115,6 +117,21 @@ pub struct TlsConfig {
     pub crls: Vec<PathBuf>,
     /// SPIFFE ids of the first administrator. If empty, the default operator id is used.
     pub operators: BTreeSet<String>,
+}
+
+/// The `[audit]` section.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AuditConfig {
+    /// The folder of the audit logs.
+    pub dir: PathBuf,
+    /// How long the management log keeps records.
+    pub management_retention_ms: u64,
+    /// How long the data log keeps records.
+    pub data_retention_ms: u64,
+    /// The maximum size of the data log.
+    pub data_limit_bytes: u64,
+    /// How often the heads of the logs are stored in the control group.
+    pub anchor_interval: Duration,
 }
 
 /// The `[limits]` section.
@@ -187,6 +204,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
     };
     let row_memory_bytes = reading.size("storage.row_memory_mib").saturating_mul(1024 * 1024);
     let space = reading.space();
+    let audit = reading.audit(node.as_ref().map(|node| node.data.as_path()));
     let limits = LimitsConfig {
         connections: reading.size("limits.connections"),
         address_connections: reading.size("limits.address_connections"),
@@ -223,6 +241,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
             compression,
             row_memory_bytes,
             space,
+            audit,
             limits,
             delivery,
             log,
@@ -385,6 +404,26 @@ impl SettingsReader {
             self.values.problem(ValueSource::Default, format!("`{less}` must not be more than `{more}`"));
         }
         limits
+    }
+
+    fn audit(&mut self, data: Option<&Path>) -> AuditConfig {
+        const DAY_MS: u64 = 86_400_000;
+        let default = data.map(|data| data.join("audit")).unwrap_or_default();
+        let dir = self.maybe_path("audit.dir").filter(|dir| *dir != default);
+        if let Some((dir, data)) = dir.as_deref().zip(data) {
+            self.require_outside("audit.dir", dir, data);
+            if data != dir && data.starts_with(dir) {
+                let text = format!("`audit.dir` is `{}`, but must not contain the data folder", dir.display());
+                self.values.problem(ValueSource::Default, text);
+            }
+        }
+        AuditConfig {
+            dir: dir.unwrap_or(default),
+            management_retention_ms: self.count("audit.management_retention_days") * DAY_MS,
+            data_retention_ms: self.count("audit.data_retention_days") * DAY_MS,
+            data_limit_bytes: self.count("audit.data_max_mib") << 20,
+            anchor_interval: Duration::from_secs(self.count("audit.anchor_interval_s")),
+        }
     }
 
     fn log(&mut self) -> LoggingConfig {

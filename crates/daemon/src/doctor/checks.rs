@@ -33,6 +33,7 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
         Some(node) => {
             findings.extend(node::all(node));
             findings.extend(disk::all(&node.disk, node.election_min_ms));
+            findings.push(disk::audit(node.audit_disk.as_ref(), node.election_min_ms));
             findings.push(stored::evaluate(&node.stored));
             findings.extend(trust::all(&node.trust, readings.host.wall, options));
         }
@@ -49,13 +50,14 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
 }
 
 /// The checks that need a valid configuration.
-const NODE_CHECKS: [Check; 20] = [
+const NODE_CHECKS: [Check; 21] = [
     Check::DataFolder,
     Check::LogFolder,
     Check::FileSystem,
     Check::SyncLatency,
     Check::DiskSpace,
     Check::Inodes,
+    Check::AuditDisk,
     Check::KeyFiles,
     Check::RootKey,
     Check::StoredData,

@@ -49,6 +49,8 @@ pub enum Check {
     DiskSpace,
     /// Free inodes.
     Inodes,
+    /// The disk of the audit logs.
+    AuditDisk,
     /// The limit on open files.
     OpenFiles,
     /// Whether the system time is plausible.
@@ -93,7 +95,7 @@ pub enum Check {
 
 impl Check {
     /// All checks, in report order.
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 28] = [
         Self::Configuration,
         Self::DataFolder,
         Self::LogFolder,
@@ -101,6 +103,7 @@ impl Check {
         Self::SyncLatency,
         Self::DiskSpace,
         Self::Inodes,
+        Self::AuditDisk,
         Self::OpenFiles,
         Self::Clock,
         Self::ClockSync,
@@ -134,6 +137,7 @@ impl Check {
             Self::SyncLatency => "sync_latency",
             Self::DiskSpace => "disk_space",
             Self::Inodes => "inodes",
+            Self::AuditDisk => "audit_disk",
             Self::OpenFiles => "open_files",
             Self::Clock => "clock",
             Self::ClockSync => "clock_sync",
@@ -170,6 +174,7 @@ impl Check {
             Self::SyncLatency => "every acknowledgement and every Raft log entry waits for a disk sync",
             Self::DiskSpace => "a node with a full disk rejects events and cannot start",
             Self::Inodes => "the databases constantly create and delete files",
+            Self::AuditDisk => "a node that cannot write its audit logs refuses calls",
             Self::OpenFiles => "each connection and each database file needs a file descriptor",
             Self::Clock => "certificates, signatures, schedules and retention depend on the system time",
             Self::ClockSync => "an unsynchronized clock drifts by seconds a day, until certificates are rejected",

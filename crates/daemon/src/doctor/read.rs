@@ -39,6 +39,8 @@ fn node(settings: &Settings, env: &Env) -> NodeReadings {
     let root_key = folder::root_key(settings, &folder.state, env);
     NodeReadings {
         disk: disk::read(&settings.node.data, settings.space),
+        audit_disk: (!settings.audit.dir.starts_with(&settings.node.data))
+            .then(|| disk::read(&settings.audit.dir, settings.space)),
         log_folder: folder::log(settings),
         keys: folder::keys(settings),
         stored: stored::read(settings, &folder, &root_key, env),

@@ -64,6 +64,8 @@ pub struct NodeReadings {
     pub log_folder: Option<LogDirReadings>,
     /// The disk of the data folder.
     pub disk: DiskReadings,
+    /// The disk of `audit.dir`, if that is outside the data folder.
+    pub audit_disk: Option<DiskReadings>,
     /// The key files.
     pub keys: Vec<KeyFile>,
     /// Whether the root key decrypts the node keys.

@@ -69,6 +69,7 @@ fn node() -> NodeReadings {
             holder: LockHolder::Process(4_242),
         },
         log_folder: None,
+        audit_disk: None,
         disk: DiskReadings {
             at: "/var/lib/bascule".into(),
             kind: Ok(0xEF53),
@@ -146,6 +147,16 @@ fn check(check: Check, status: CheckStatus, words: &str, change: impl FnOnce(&mu
 
 fn of_node(change: impl FnOnce(&mut NodeReadings)) -> impl FnOnce(&mut Readings) {
     |readings| change(readings.node.as_mut().unwrap())
+}
+
+#[test]
+fn separate_audit_disk_is_checked() {
+    let on = |disk: DiskReadings| of_node(move |node| node.audit_disk = Some(disk));
+    let good = || node().disk;
+    check(Check::AuditDisk, CheckStatus::Ok, "60.0 GiB", on(good()));
+    check(Check::AuditDisk, CheckStatus::Warn, "tmpfs", on(DiskReadings { kind: Ok(0x0102_1994), ..good() }));
+    check(Check::AuditDisk, CheckStatus::Fail, "paused", on(DiskReadings { bytes: Ok((0, GIB)), ..good() }));
+    check(Check::AuditDisk, CheckStatus::Fail, "denied", on(DiskReadings { syncs_us: Err("denied".into()), ..good() }));
 }
 
 #[test]

@@ -30,6 +30,7 @@ impl Error {
             Self::IdentityMismatch { .. } => {
                 "Correct the configuration, or point `node.data` to the matching data folder"
             }
+            Self::AuditFolder { .. } => "See docs/troubleshooting.md#audit-log-unusable",
             Self::InUse { .. } => "Stop the other process first, or use another data folder",
             Self::NotLoopback { .. } => {
                 "Use 127.0.0.1 or [::1], or set up a node for remote clients with `basculed init`"

@@ -19,6 +19,7 @@ pub fn check(settings: &Settings) -> Result<(), InvalidConfig> {
         writable(path).map_err(|error| refuse(format!("`{key}`: cannot write to `{}`: {error}", path.display())))
     };
     let data = resolve("node.data", &settings.node.data)?;
+    resolve("audit.dir", &settings.audit.dir)?;
     let tls = resolve("tls.folder", &settings.tls.folder)?;
     let root_key = resolve("keys.root", &settings.root_key)?;
     for (key, path) in [("keys.root", &root_key), ("tls.folder", &tls)] {

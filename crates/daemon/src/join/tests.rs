@@ -164,7 +164,11 @@ impl FakeAdmission {
 }
 
 impl Admission for FakeAdmission {
-    fn admit(&self, request: JoinRequest) -> PortFuture<'_, Result<JoinAnswer, admission::JoinRefusal>> {
+    fn admit(
+        &self,
+        request: JoinRequest,
+        _: std::net::IpAddr,
+    ) -> PortFuture<'_, Result<JoinAnswer, admission::JoinRefusal>> {
         Box::pin(async move {
             if request.token_secret.as_ref() != [5; 32] {
                 return Err(admission::JoinRefusal::Denied);

@@ -37,7 +37,9 @@ pub enum WaitOutcome {
 pub fn for_space(settings: &Settings, why: &str) -> Result<WaitOutcome, Error> {
     let runtime = system::runtime("bascule-waits", Some(1));
     let runtime = runtime.map_err(|source| Error::System { what: "a runtime", source })?;
-    let data = settings.node.data.display();
+    let measured = settings.space.measure_worse(&settings.node.data, &settings.audit.dir, DiskPressure::Ample);
+    let folder = measured.map_or_else(|_| settings.node.data.clone(), |(folder, _)| folder);
+    let data = folder.display();
     tracing::error!(
         "stopped serving: the disk of `{data}` is full ({why}). No acknowledged data is lost. Free some space \
          or grow the disk (docs/troubleshooting.md#disk-full); the node then resumes automatically"
@@ -50,7 +52,7 @@ pub fn for_space(settings: &Settings, why: &str) -> Result<WaitOutcome, Error> {
         let answering = tokio::select! {
             name = signals.stop() => Some(name),
             () = poll_space(settings) => None,
-            () = serve_not_ready(settings, stopped) => None,
+            () = serve_not_ready(settings, &folder, stopped) => None,
         };
         stop.send_replace(true);
         Ok(answering.map_or(WaitOutcome::SpaceAvailable, WaitOutcome::Signal))
@@ -63,13 +65,10 @@ pub fn for_space(settings: &Settings, why: &str) -> Result<WaitOutcome, Error> {
 async fn poll_space(settings: &Settings) {
     tokio::time::sleep(Duration::from_millis(FULL_PAUSE_MS)).await;
     loop {
-        match settings.space.measure(&settings.node.data, DiskPressure::Ample) {
-            Ok(space) if has_space(&space) => {
+        match settings.space.measure_worse(&settings.node.data, &settings.audit.dir, DiskPressure::Ample) {
+            Ok((folder, space)) if has_space(&space) => {
                 let free = size::format(space.free_bytes);
-                tracing::info!(
-                    "the disk of `{}` has free space again ({free}); restarting",
-                    settings.node.data.display()
-                );
+                tracing::info!("the disk of `{}` has free space again ({free}); restarting", folder.display());
                 return;
             }
             Ok(_) => {}
@@ -85,11 +84,12 @@ fn has_space(space: &DataDisk) -> bool {
 }
 
 /// Serves a not-ready status on the admin listener. Never returns, even if the address cannot be bound.
-async fn serve_not_ready(settings: &Settings, stopped: watch::Receiver<bool>) {
+async fn serve_not_ready(settings: &Settings, folder: &Path, stopped: watch::Receiver<bool>) {
     if let (Ok(socket), Ok(metrics)) = (TcpListener::bind(settings.listen.admin).await, MetricsRegistry::start()) {
         let readiness = Arc::new(Readiness::default());
-        readiness.waiting(full(&settings.node.data));
-        let admin = Admin { readiness, metrics: Arc::new(metrics), revocations: Arc::default() };
+        readiness.waiting(full(folder));
+        let admin =
+            Admin { readiness, metrics: Arc::new(metrics), revocations: Arc::default(), auditor: Arc::default() };
         let served = admin::serve(socket, admin, stopped).await;
         if let Err(error) = served {
             tracing::warn!(%error, "the admin listener failed");

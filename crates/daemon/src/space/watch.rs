@@ -1,6 +1,6 @@
 //! Monitors free disk space, reports it to the groups, log and metrics, and reclaims space when it runs low.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
@@ -18,6 +18,7 @@ use bascule_storage::tables::Database;
 
 use crate::databases::Databases;
 use crate::limits::{RECLAIM_INTERVAL_MS, RECLAIM_SPARE_PART, SPACE_POLL_MS};
+use crate::node_audit::NodeAudit;
 use crate::space::SpaceThresholds;
 
 /// How often changed groups are flushed, so that deleted rows free their space even if little else is written.
@@ -41,9 +42,11 @@ impl LatestSpace {
     }
 }
 
-/// Monitors the data disk.
+/// Monitors the data disk and the audit disk.
 pub struct SpaceMonitor {
     data: PathBuf,
+    audit_dir: PathBuf,
+    audit: Arc<NodeAudit>,
     limits: SpaceThresholds,
     groups: Weak<Groups>,
     log: Weak<Logs>,
@@ -60,7 +63,7 @@ impl SpaceMonitor {
     /// Creates the monitor and measures once, so that the disk stage is known before the first call.
     #[must_use]
     pub fn start(
-        (data, limits): (PathBuf, SpaceThresholds),
+        (data, audit_dir, limits): (PathBuf, PathBuf, SpaceThresholds),
         groups: &Arc<Groups>,
         databases: &Databases,
         clock: Arc<dyn Clock>,
@@ -70,9 +73,11 @@ impl SpaceMonitor {
         let (log, tables) = (Arc::downgrade(&databases.log), Arc::downgrade(&databases.tables));
         let (groups, latest, reclaims) = (Arc::downgrade(groups), Arc::default(), Arc::default());
         let buffered = Arc::downgrade(&databases.rows);
-        let watch = Self { data, limits, groups, log, tables, buffered, clock, spawn, latest, reclaims };
+        let audit = Arc::clone(&databases.audit);
+        let watch =
+            Self { data, audit_dir, audit, limits, groups, log, tables, buffered, clock, spawn, latest, reclaims };
         register_metrics(meter, &watch.latest);
-        watch.record(watch.limits.measure(&watch.data, DiskPressure::Ample));
+        watch.record(watch.limits.measure_worse(&watch.data, &watch.audit_dir, DiskPressure::Ample));
         watch
     }
 
@@ -85,9 +90,10 @@ impl SpaceMonitor {
                 return;
             }
             let (done, looked) = oneshot::channel();
-            let (data, limits, before) = (self.data.clone(), self.limits, self.latest.stage());
+            let (data, audit_dir, limits, before) =
+                (self.data.clone(), self.audit_dir.clone(), self.limits, self.latest.stage());
             // Use a blocking thread so that a hung file system cannot stall other tasks.
-            let look = move || drop(done.send(limits.measure(&data, before)));
+            let look = move || drop(done.send(limits.measure_worse(&data, &audit_dir, before)));
             self.spawn.block(TaskKind::Maintenance, Box::new(look));
             let Ok(seen) = looked.await else { continue };
             self.record(seen);
@@ -104,11 +110,16 @@ impl SpaceMonitor {
         }
     }
 
-    fn record(&self, seen: Result<DataDisk, String>) {
-        let space = match seen {
-            Ok(space) => space,
+    fn record(&self, seen: Result<(PathBuf, DataDisk), String>) {
+        let (folder, mut space) = match seen {
+            Ok(seen) => seen,
             Err(why) => return tracing::warn!(why, "cannot determine the free disk space"),
         };
+        // A node that cannot store audit records must not lead or accept entries. The audit log reports the cause.
+        let is_unwritable = space.stage < DiskPressure::Paused && self.audit.has_failed();
+        if is_unwritable {
+            space = DataDisk { stage: DiskPressure::Paused, free_bytes: 0, ..space };
+        }
         let before = self.latest.stage();
         self.latest.set(space);
         if let Some(groups) = self.groups.upgrade() {
@@ -117,15 +128,14 @@ impl SpaceMonitor {
         if let Some(log) = self.log.upgrade() {
             log.set_space_low(space.stage >= DiskPressure::Low);
         }
-        if space.stage != before {
-            self.log_change(space, before);
+        if space.stage != before && !is_unwritable {
+            Self::log_change(&folder, space, before);
         }
     }
 
     /// Logs a stage change with its effect and advice.
-    fn log_change(&self, space: DataDisk, before: DiskPressure) {
-        let (data, free, total) =
-            (self.data.display(), size::format(space.free_bytes), size::format(space.total_bytes));
+    fn log_change(folder: &Path, space: DataDisk, before: DiskPressure) {
+        let (data, free, total) = (folder.display(), size::format(space.free_bytes), size::format(space.total_bytes));
         let refuse = size::format(space.refuse_below_bytes);
         match space.stage {
             DiskPressure::Ample => {

@@ -1,7 +1,10 @@
 //! The port that decides whether a node may join the cluster.
 
+use std::net::IpAddr;
+
 use bascule_api::peer::v1::{JoinAnswer, JoinRequest};
 use bascule_model::ambient::PortFuture;
+use bascule_model::uid::NodeId;
 
 /// Why a join request was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -26,5 +29,8 @@ pub enum JoinRefusal {
 /// Handles join requests. Callers are not yet authenticated.
 pub trait Admission: Send + Sync + 'static {
     /// Admits the node if its token is valid. A repeated request gets the same node id.
-    fn admit(&self, request: JoinRequest) -> PortFuture<'_, Result<JoinAnswer, JoinRefusal>>;
+    fn admit(&self, request: JoinRequest, from: IpAddr) -> PortFuture<'_, Result<JoinAnswer, JoinRefusal>>;
+
+    /// Reports a refused connection for the audit log. `node` is the id in its certificate. Must not block.
+    fn connection_refused(&self, _from: IpAddr, _node: Option<NodeId>, _error_code: &str) {}
 }

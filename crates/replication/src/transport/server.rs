@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -57,7 +58,7 @@ pub(super) struct MemberHandler {
 }
 
 /// Serves the join call.
-pub(super) struct JoinRpcHandler(Arc<dyn Admission>);
+pub(super) struct JoinRpcHandler(Arc<dyn Admission>, IpAddr);
 
 /// The nodes that are currently sending snapshots to this one.
 #[derive(Debug, Default)]
@@ -81,8 +82,8 @@ impl PeerRoutes {
         }
     }
 
-    pub(super) fn of_joining(admission: Arc<dyn Admission>) -> Self {
-        let join = JoinServer::new(JoinRpcHandler(admission));
+    pub(super) fn of_joining(admission: Arc<dyn Admission>, from: IpAddr) -> Self {
+        let join = JoinServer::new(JoinRpcHandler(admission, from));
         Self::Joining(
             join.max_decoding_message_size(JOIN_MESSAGE_LIMIT_BYTES).max_encoding_message_size(MESSAGE_LIMIT_BYTES),
         )
@@ -181,7 +182,7 @@ impl Backbone for MemberHandler {
 #[tonic::async_trait]
 impl Join for JoinRpcHandler {
     async fn join(&self, request: Request<JoinRequest>) -> PeerRpcResult<JoinAnswer> {
-        self.0.admit(request.into_inner()).await.map(Response::new).map_err(|refusal| {
+        self.0.admit(request.into_inner(), self.1).await.map(Response::new).map_err(|refusal| {
             let told = refusal.to_string();
             match refusal {
                 JoinRefusal::Denied => Status::permission_denied(told),

@@ -110,6 +110,7 @@ impl Service {
                     let from = from.ip();
                     let Some(slot) = acceptor.slots.reserve_handshake(from) else {
                         tracing::debug!(%from, "rejected a peer connection: the connection limit is reached");
+                        acceptor.admission.connection_refused(from, None, "TOO_MANY_CONNECTIONS");
                         continue;
                     };
                     let (acceptor, stop, alive) = (Arc::clone(&acceptor), stop.clone(), alive.clone());
@@ -144,15 +145,18 @@ impl PeerAcceptor {
             Ok(AcceptedConnection::Node { node, stream, peer }) => {
                 if !slot.assign(node) {
                     tracing::warn!(peer = node.0, %from, "rejected a peer connection: that node has too many open connections");
+                    self.admission.connection_refused(from, Some(node), "TOO_MANY_CONNECTIONS");
                 } else if (self.is_member)(node) {
                     self.serve_node(node, stream, &peer, stop).await;
                 } else {
                     tracing::info!(peer = node.0, %from, "rejecting calls from a node that is not a cluster member");
+                    self.admission.connection_refused(from, Some(node), "NOT_A_MEMBER");
                     self.serve_removed(stream, stop).await;
                 }
             }
             Ok(AcceptedConnection::Outdated { node, stream }) => {
                 tracing::info!(peer = node.0, %from, "rejecting a node whose certificate is from an earlier CA");
+                self.admission.connection_refused(from, Some(node), "CERTIFICATE_OUTDATED");
                 if !(self.is_member)(node) {
                     self.serve_removed(stream, stop).await;
                 }
@@ -160,10 +164,11 @@ impl PeerAcceptor {
             Ok(AcceptedConnection::Joining { stream, guard }) => {
                 slot.assign_joining();
                 tracing::info!(%from, "received a connection from a joining node");
-                self.serve_joining(stream, guard, stop).await;
+                self.serve_joining(stream, from, guard, stop).await;
             }
             Err(error) => {
-                tracing::info!(error = chain(&error), %from, "rejected a peer connection: the TLS handshake failed")
+                tracing::info!(error = chain(&error), %from, "rejected a peer connection: the TLS handshake failed");
+                self.admission.connection_refused(from, None, "TLS_HANDSHAKE_FAILED");
             }
         }
     }
@@ -212,14 +217,14 @@ impl PeerAcceptor {
         serve(&builder, stream, PeerRoutes::Removed, cut, stop).await;
     }
 
-    async fn serve_joining(&self, stream: TlsStream, slot: JoinSlot, stop: Stop) {
+    async fn serve_joining(&self, stream: TlsStream, from: IpAddr, slot: JoinSlot, stop: Stop) {
         let mut builder = self.builder();
         builder
             .max_concurrent_streams(1)
             .initial_connection_window_size(JOIN_WINDOW_BYTES)
             .initial_stream_window_size(JOIN_WINDOW_BYTES);
         let cut = tokio::time::sleep(Duration::from_millis(JOIN_AGE_LIMIT_MS));
-        serve(&builder, stream, PeerRoutes::of_joining(Arc::clone(&self.admission)), cut, stop).await;
+        serve(&builder, stream, PeerRoutes::of_joining(Arc::clone(&self.admission), from), cut, stop).await;
         drop(slot);
     }
 

@@ -3,7 +3,7 @@
 use bascule_statemachine::ports::disk_space::DiskPressure;
 
 use crate::doctor::checks::bytes;
-use crate::doctor::finding::{Check, CheckResult};
+use crate::doctor::finding::{Check, CheckResult, CheckStatus};
 use crate::doctor::readings::DiskReadings;
 use crate::limits::{INODES_MIN_COUNT, INODES_WANTED_COUNT, SYNC_BAD_US, SYNC_GOOD_US, SYNC_IMPLAUSIBLE_US};
 
@@ -41,6 +41,18 @@ const KINDS: [(u64, &str, FsDurability); 16] = [
 /// Runs all disk checks.
 pub fn all(disk: &DiskReadings, election_min_ms: u64) -> [CheckResult; 4] {
     [kind(disk), syncs(disk, election_min_ms), space(disk), inodes(disk)]
+}
+
+/// Runs the same checks on a separate audit disk, and reports the worst result.
+pub fn audit(disk: Option<&DiskReadings>, election_min_ms: u64) -> CheckResult {
+    const CHECK: Check = Check::AuditDisk;
+    let Some(disk) = disk else { return CheckResult::ok(CHECK, "the audit logs are in the data folder") };
+    if let Err(why) = &disk.syncs_us {
+        return CheckResult::fail(CHECK, why, "free some space, or give the daemon's user access to `audit.dir`");
+    }
+    let problems = all(disk, election_min_ms).into_iter().filter(|result| result.status >= CheckStatus::Warn);
+    let worst = problems.max_by_key(|result| result.status).unwrap_or_else(|| space(disk));
+    CheckResult { check: CHECK, advice: worst.advice.replace("node.data", "audit.dir"), ..worst }
 }
 
 fn kind(disk: &DiskReadings) -> CheckResult {

@@ -241,7 +241,7 @@ struct TestAdmission;
 const SECRET: &[u8] = b"sesame";
 
 impl Admission for TestAdmission {
-    fn admit(&self, request: JoinRequest) -> PortFuture<'_, Result<JoinAnswer, JoinRefusal>> {
+    fn admit(&self, request: JoinRequest, _: std::net::IpAddr) -> PortFuture<'_, Result<JoinAnswer, JoinRefusal>> {
         let answer = match (&request.token_secret[..], request.zone.as_str()) {
             (SECRET, "") => Err(JoinRefusal::Invalid { why: "no zone".to_owned() }),
             (SECRET, "busy") => Err(JoinRefusal::Unavailable { why: "no leader".to_owned() }),

@@ -1,0 +1,128 @@
+//! Opens the node's audit logs, and stores the records of applied Raft entries in them.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bascule_audit::record::Log;
+use bascule_audit::recorder::Recorder;
+use bascule_audit_store::{AuditStore, Health, Options};
+use bascule_ingress::audit::error_code;
+use bascule_keyring::at_rest::{AtRestCipher, RowLocation};
+use bascule_model::ambient::{PortFuture, Spawn};
+use bascule_model::uid::GroupId;
+use bascule_statemachine::ports::audit::{AppliedRecord, EntryAudit};
+use bascule_statemachine::ports::log::Log as RaftLog;
+
+use crate::config::settings::AuditConfig;
+use crate::data_dir;
+use crate::error::{Error, file};
+use crate::system::Env;
+
+/// The pause before a failed sync is tried again.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// The node's open audit logs.
+pub struct NodeAudit {
+    /// Both logs.
+    pub store: Arc<AuditStore>,
+    cipher: AtRestCipher,
+    is_stopping: AtomicBool,
+}
+
+impl NodeAudit {
+    /// Opens or creates the logs.
+    ///
+    /// # Errors
+    /// Fails with [`Error::AuditFolder`] or [`Error::File`].
+    pub fn open(
+        config: &AuditConfig,
+        cipher: &AtRestCipher,
+        env: &Env,
+        spawn: Arc<dyn Spawn>,
+    ) -> Result<Arc<Self>, Error> {
+        let AuditConfig { ref dir, management_retention_ms, data_retention_ms, data_limit_bytes, .. } = *config;
+        if !dir.exists() {
+            data_dir::create_dir(dir)?;
+            data_dir::sync_parent(dir).map_err(file("created", dir))?;
+        }
+        let options = Options { management_retention_ms, data_retention_ms, data_limit_bytes };
+        let opened = AuditStore::open(dir, options, cipher.clone(), Arc::clone(&env.clock), spawn);
+        let store = opened.map_err(|error| match error.kind() {
+            io::ErrorKind::InvalidData => Error::AuditFolder { folder: dir.clone(), why: error.to_string() },
+            _ => file("opened", dir)(error),
+        })?;
+        Ok(Arc::new(Self { store, cipher: cipher.clone(), is_stopping: AtomicBool::new(false) }))
+    }
+
+    /// Makes the audit logs accept the entries that follow the end of each Raft log. A single node reuses indexes
+    /// after `--accept-loss` or on an older copy of its data folder. A node with peers gets the same entries again.
+    ///
+    /// # Errors
+    /// Fails if a log cannot be read or written.
+    pub fn continue_after(&self, raft_log: &dyn RaftLog, shard_groups: u32) -> io::Result<()> {
+        (0..=shard_groups).try_for_each(|group| {
+            let state = raft_log.state(GroupId(group)).map_err(io::Error::other)?;
+            self.store.rewind(group, state.last.or(state.purged).map_or(0, |(index, _)| index))
+        })
+    }
+
+    /// Stops retrying failed syncs. The affected entries are applied again at the next start.
+    pub fn stopping(&self) {
+        self.is_stopping.store(true, Ordering::Release);
+    }
+
+    /// Whether a log cannot be written at all, not even into its reserved space.
+    pub fn has_failed(&self) -> bool {
+        Log::ALL.into_iter().any(|log| matches!(self.store.health(log), Health::Failed(_)))
+    }
+}
+
+/// No table has the number 0, so the records cannot be mistaken for a row.
+const fn location(group: GroupId) -> RowLocation<'static> {
+    RowLocation::Row { group, table: 0, key: b"audit records" }
+}
+
+impl EntryAudit for NodeAudit {
+    fn encrypt(&self, group: GroupId, records: &[u8]) -> io::Result<Vec<u8>> {
+        self.cipher.encrypt(&location(group), records).map_err(io::Error::other)
+    }
+
+    fn decrypt(&self, group: GroupId, encrypted: &[u8]) -> io::Result<Vec<u8>> {
+        let failed = |error| io::Error::other(format!("cannot decrypt the audit records of an entry: {error}"));
+        let mut plain = self.cipher.decrypt(&location(group), encrypted).map_err(failed)?;
+        Ok(std::mem::take(&mut *plain))
+    }
+
+    fn append(&self, group: GroupId, index: u64, records: &[AppliedRecord<'_>]) {
+        let mut records = records.iter().map(|record| (record.bytes, record.refusal.clone().map(error_code)));
+        self.store.append_applied(group.0, index, &mut records);
+    }
+
+    fn is_backlogged(&self) -> bool {
+        self.store.is_backlogged()
+    }
+
+    fn sync_blocking(&self, _: GroupId) -> io::Result<()> {
+        while let Err(error) = self.store.sync_all() {
+            if self.is_stopping.load(Ordering::Acquire) {
+                return Err(error);
+            }
+            std::thread::sleep(RETRY_PAUSE);
+        }
+        Ok(())
+    }
+
+    fn sync(&self, _: GroupId) -> PortFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            while let Err(error) = tokio::try_join!(self.store.sync(Log::Management), self.store.sync(Log::Data)) {
+                if self.is_stopping.load(Ordering::Acquire) {
+                    return Err(io::Error::other(error));
+                }
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            Ok(())
+        })
+    }
+}
