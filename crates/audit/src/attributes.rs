@@ -1,12 +1,11 @@
 //! The attributes by which records are looked up, taken from a record or from its JSON.
 
-use std::io::Write;
-
 use serde::Deserialize;
 
 use bascule_model::id::EventId;
 
-use crate::record::{Record, resource_type};
+use crate::record::{Record, resource_account, resource_type};
+use crate::short_text::ShortText;
 
 /// CloudTrail's eight look-up attributes, and four more. The numbers are stored in indexes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -76,13 +75,11 @@ impl Record<'_> {
         for account in
             self.identity.account.into_iter().chain(self.account.filter(|_| self.account != self.identity.account))
         {
-            let mut text = [0; 12];
-            let _ = write!(text.as_mut_slice(), "{account:012}");
-            visit.text(Attribute::AccountId, str::from_utf8(&text).unwrap_or_default());
+            visit.text(Attribute::AccountId, ShortText::number(account, 12).as_str());
         }
         let who = &self.identity;
         visit.rest([self.name, self.source, who.user_name, who.access_key_id, self.error_code], self.read_only);
-        self.resources().for_each(|arn| visit.resource(arn));
+        visit.resources(self.name, self.resources());
     }
 }
 
@@ -96,9 +93,7 @@ impl<F: FnMut(Attribute, &str)> Visitor<F> {
     }
 
     fn id(&mut self, attribute: Attribute, id: EventId) {
-        let mut text = [0; 36];
-        let _ = write!(text.as_mut_slice(), "{id}");
-        self.text(attribute, str::from_utf8(&text).unwrap_or_default());
+        self.text(attribute, ShortText::id(id).as_str());
     }
 
     fn rest(&mut self, [name, source, user, key, error]: [&str; 5], read_only: bool) {
@@ -109,6 +104,16 @@ impl<F: FnMut(Attribute, &str)> Visitor<F> {
         self.text(Attribute::ErrorCode, error);
         self.text(Attribute::Refused, if error.is_empty() { "" } else { "true" });
         self.text(Attribute::ReadOnly, if read_only { "true" } else { "false" });
+    }
+
+    fn resources<'a>(&mut self, operation: &str, arns: impl Iterator<Item = &'a str>) {
+        for (at, arn) in arns.enumerate() {
+            self.resource(arn);
+            // One put can reach buses of several accounts, and only the first is the record's recipient.
+            if at > 0 && operation == "PutEvents" {
+                self.text(Attribute::AccountId, resource_account(arn));
+            }
+        }
     }
 
     fn resource(&mut self, arn: &str) {
@@ -185,7 +190,7 @@ impl Parsed {
         }
         let texts = [&self.event_name, &self.event_source, &who.user_name, &who.access_key_id, &self.error_code];
         visit.rest(texts.map(String::as_str), self.read_only);
-        self.resources.iter().for_each(|resource| visit.resource(&resource.arn));
+        visit.resources(&self.event_name, self.resources.iter().map(|resource| resource.arn.as_str()));
     }
 
     /// Whether the record has this value for the attribute.

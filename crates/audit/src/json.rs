@@ -1,9 +1,10 @@
 //! Writes records as CloudTrail JSON, straight into a buffer.
 
-use std::fmt::Display;
 use std::io::Write;
+use std::net::IpAddr;
 
-use crate::record::{Decision, Identity, Record, resource_type};
+use crate::record::{Decision, Identity, Record, resource_account, resource_type};
+use crate::short_text::ShortText;
 
 impl Record<'_> {
     /// Appends the record as one line of JSON, without a line ending. Equal records give equal bytes.
@@ -11,12 +12,12 @@ impl Record<'_> {
         Object::write(out, |json| {
             json.raw("eventVersion", "\"1.10\"");
             json.object("userIdentity", |json| identity(json, &self.identity));
-            json.display("eventTime", self.time);
+            json.plain("eventTime", self.time.rfc3339_seconds().as_bytes());
             json.text("eventSource", self.source);
             json.text("eventName", self.name);
             json.text("awsRegion", self.region);
             if let Some(address) = self.address {
-                json.display("sourceIPAddress", address);
+                json.address("sourceIPAddress", address);
             }
             json.text("userAgent", self.user_agent);
             json.text("errorCode", self.error_code);
@@ -24,11 +25,11 @@ impl Record<'_> {
             json.raw("requestParameters", self.parameters);
             json.raw("responseElements", self.response);
             json.object("additionalEventData", |json| self.additional_data(json));
-            json.display("requestID", self.request_id);
-            json.display("eventID", self.event_id);
+            json.plain("requestID", ShortText::id(self.request_id).as_bytes());
+            json.plain("eventID", ShortText::id(self.event_id).as_bytes());
             json.bool("readOnly", self.read_only);
             json.objects("resources", self.resources(), |json, arn| {
-                json.text("accountId", arn.split(':').nth(4).unwrap_or_default());
+                json.text("accountId", resource_account(arn));
                 json.text("type", resource_type(arn));
                 json.text("ARN", arn);
             });
@@ -84,7 +85,7 @@ fn identity(json: &mut Object<'_>, who: &Identity<'_>) {
                 json.account("accountId", who.account);
                 json.text("userName", who.role_arn.rsplit('/').next().unwrap_or_default());
             });
-            json.object("attributes", |json| json.display("creationDate", who.session_issued));
+            json.object("attributes", |json| json.text("creationDate", &who.session_issued.rfc3339_seconds()));
             json.text("sourceIdentity", who.source_identity);
         });
     }
@@ -138,7 +139,7 @@ impl Object<'_> {
     /// Writes a number.
     #[inline]
     pub fn number(&mut self, key: &str, value: u64) {
-        digits(self.key(key), value, 1);
+        self.key(key).extend_from_slice(ShortText::number(value, 1).as_bytes());
     }
 
     /// Writes a boolean.
@@ -165,16 +166,25 @@ impl Object<'_> {
     }
 
     /// Writes a string that needs no escaping.
-    fn display(&mut self, key: &str, value: impl Display) {
-        // Writing to a vector cannot fail.
-        let _ = write!(self.key(key), "\"{value}\"");
+    #[inline]
+    fn plain(&mut self, key: &str, value: &[u8]) {
+        self.key(key).push(b'"');
+        self.0.extend_from_slice(value);
+        self.0.push(b'"');
     }
 
     fn account(&mut self, key: &str, account: Option<u64>) {
         if let Some(account) = account {
-            self.key(key).push(b'"');
-            digits(self.0, account, 12);
-            self.0.push(b'"');
+            self.plain(key, ShortText::number(account, 12).as_bytes());
+        }
+    }
+
+    fn address(&mut self, key: &str, address: IpAddr) {
+        let IpAddr::V4(four) = address else { return self.plain(key, address.to_string().as_bytes()) };
+        self.key(key).push(b'"');
+        for (octet, after) in four.octets().into_iter().zip(b"...\"") {
+            self.0.extend_from_slice(ShortText::number(octet.into(), 1).as_bytes());
+            self.0.push(*after);
         }
     }
 }
@@ -211,14 +221,4 @@ pub fn string(out: &mut Vec<u8>, text: &str) {
         out.extend_from_slice(text.as_bytes());
     }
     out.push(b'"');
-}
-
-fn digits(out: &mut Vec<u8>, mut value: u64, at_least: usize) {
-    let (mut text, mut start) = ([b'0'; 20], 20_usize);
-    while value > 0 {
-        start -= 1;
-        text[start] += (value % 10) as u8;
-        value /= 10;
-    }
-    out.extend_from_slice(&text[start.min(20 - at_least)..]);
 }

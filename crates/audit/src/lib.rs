@@ -11,6 +11,7 @@ pub mod proof;
 pub mod reader;
 pub mod record;
 pub mod recorder;
+pub mod short_text;
 
 #[cfg(test)]
 mod tests;

@@ -165,6 +165,11 @@ impl Record<'_> {
     }
 }
 
+/// Returns the account in an ARN, or empty text.
+pub(crate) fn resource_account(arn: &str) -> &str {
+    arn.split(':').nth(4).filter(|account| account.len() == 12).unwrap_or_default()
+}
+
 /// Returns CloudTrail's name for the type of resource that an ARN names.
 #[must_use]
 pub fn resource_type(arn: &str) -> &'static str {

@@ -24,7 +24,7 @@ fn example(text: &str) -> Record<'_> {
         sid: text,
     };
     Record {
-        event_id: EventId([1; 16]),
+        event_id: EventId(*b"0123456789:;<=>?"),
         request_id: EventId([2; 16]),
         time: Millis(86_400_123),
         node: 3,
@@ -72,6 +72,7 @@ fn json_of(record: &Record<'_>) -> String {
 fn json_has_cloudtrails_members() {
     let json: Value = serde_json::from_str(&json_of(&example(""))).unwrap();
     for (path, expected) in [
+        ("/eventID", json!(example("").event_id.to_string())),
         ("/eventTime", json!("1970-01-02T00:00:00Z")),
         ("/userIdentity/accountId", json!("000000000000")),
         ("/userIdentity/sessionContext/sessionIssuer/userName", json!("r")),

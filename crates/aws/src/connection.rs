@@ -15,6 +15,7 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use bascule_api::reasons::Reason;
 use bascule_ingress::stack::ClientInfo;
 use bascule_pki::stream::TlsStream;
 
@@ -67,7 +68,12 @@ pub(crate) async fn serve(endpoint: Arc<Endpoint>, mut stream: TlsStream, client
         let current = *changes.borrow_and_update();
         let current = if draining && current != Phase::Handling { Phase::Closing } else { current };
         tokio::select! {
-            _ = &mut connection => break,
+            ended = &mut connection => {
+                if ended.is_err_and(|error| error.is_parse()) {
+                    endpoint.auditor.summarize("https", "Unknown", client.address(), Reason::ValidationFailed.name());
+                }
+                break;
+            }
             () = &mut drain, if !draining => {
                 draining = true;
                 connection.as_mut().graceful_shutdown();
@@ -85,16 +91,14 @@ pub(crate) async fn serve(endpoint: Arc<Endpoint>, mut stream: TlsStream, client
 async fn exchange(endpoint: &Endpoint, client: &ClientInfo, request: http::Request<Incoming>) -> Response {
     let (head, body) = request.into_parts();
     let (path, query) = (head.uri.path().to_owned(), head.uri.query().unwrap_or_default().to_owned());
-    let request = Request { method: head.method, path, query, headers: head.headers, body: Bytes::new() };
+    let mut request = Request { method: head.method, path, query, headers: head.headers, body: Bytes::new() };
     let memory = endpoint.request_memory.reserve(client.address());
-    match timeout(Duration::from_millis(BODY_LIMIT_MS), read_body(body, memory)).await {
-        Ok(Ok(body)) => Box::pin(endpoint.handle(client, &Request { body, ..request })).await,
-        Ok(Err(error)) => endpoint.reject(client, &request, error),
-        Err(_) => {
-            let message = format!("The request body did not arrive within {} seconds.", BODY_LIMIT_MS / 1_000);
-            endpoint.reject(client, &request, AwsError::new(408, "RequestTimeoutException", message))
-        }
-    }
+    let body = timeout(Duration::from_millis(BODY_LIMIT_MS), read_body(body, memory)).await.unwrap_or_else(|_| {
+        let message = format!("The request body did not arrive within {} seconds.", BODY_LIMIT_MS / 1_000);
+        Err(AwsError::new(408, "RequestTimeoutException", message))
+    });
+    let received = body.map(|body| request.body = body);
+    Box::pin(endpoint.handle(client, &request, received)).await
 }
 
 /// Counts memory as bytes arrive, so that a declared length alone reserves nothing.

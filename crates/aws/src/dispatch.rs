@@ -10,10 +10,11 @@ use opentelemetry::KeyValue;
 use opentelemetry::metrics::Counter;
 use parking_lot::Mutex;
 
+use bascule_ingress::audit::Auditor;
 use bascule_ingress::listener::grpc::ListenerOptions;
 use bascule_ingress::signed::{SignedApi, SignedCaller};
 use bascule_ingress::stack::ClientInfo;
-use bascule_model::ambient::{Clock, Entropy};
+use bascule_model::ambient::Clock;
 
 use crate::EndpointOptions;
 use crate::dev::{DevAccess, reset};
@@ -113,14 +114,14 @@ pub(crate) struct Endpoint {
     web_identities: WebIdentities,
     replays: Mutex<ReplayCache>,
     clock: Arc<dyn Clock>,
-    entropy: Arc<dyn Entropy>,
+    pub(crate) auditor: Arc<Auditor>,
     requests: Counter<u64>,
     dropped_events: Counter<u64>,
 }
 
 impl Endpoint {
     pub(crate) fn new(listener: &ListenerOptions, options: EndpointOptions) -> Self {
-        let EndpointOptions { region, http, entropy, dev } = options;
+        let EndpointOptions { region, http, dev, .. } = options;
         let requests = listener.meter.u64_counter("bascule.aws.requests");
         let requests = requests.with_description("Requests to the AWS endpoint, by service and outcome.").build();
         for service in AwsService::ALL {
@@ -142,45 +143,70 @@ impl Endpoint {
             region,
             dev,
             clock,
-            entropy,
+            auditor: Arc::clone(listener.stack.auditor()),
             requests,
             dropped_events,
         }
     }
 
-    pub(crate) async fn handle(&self, client: &ClientInfo, request: &Request) -> Response {
-        let result = self.dispatch(client, request).await;
-        result.unwrap_or_else(|error| self.reject(client, request, error))
-    }
-
-    /// Responds to a request that was not authenticated, and closes its connection to free the slot.
-    pub(crate) fn reject(&self, client: &ClientInfo, request: &Request, error: AwsError) -> Response {
-        let (request_id, from) = (self.request_id(), client.address().map(tracing::field::display));
-        tracing::info!(request_id, from, code = error.code, "rejected a request to the AWS endpoint");
-        let mut response = self.finish(None, request, &request_id, Err(error));
-        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    /// Responds to a request and records it. `received` has the error if its body did not arrive.
+    pub(crate) async fn handle(
+        &self,
+        client: &ClientInfo,
+        request: &Request,
+        received: Result<(), AwsError>,
+    ) -> Response {
+        let audit = client.audit(&self.auditor, request.header("user-agent").unwrap_or_default());
+        crate::audit::describe(&audit, request, AwsService::addressed(request).map(AwsService::name));
+        let request_id = audit.request_id();
+        let dispatched = match received {
+            Ok(()) => audit.scope(self.dispatch(client, request, &request_id)).await,
+            Err(error) => Err(error),
+        };
+        let is_authenticated = dispatched.is_ok();
+        let (service, mut result) = dispatched.unwrap_or_else(|error| {
+            let from = client.address().map(tracing::field::display);
+            tracing::info!(request_id, from, code = error.code, "rejected a request to the AWS endpoint");
+            (None, Err(error))
+        });
+        if let Err(refusal) = audit.finish_request(crate::audit::error(&result)).await
+            && is_authenticated
+        {
+            result = Err(refusal.into());
+        }
+        let mut response = self.finish(service, request, &request_id, result);
+        if !is_authenticated {
+            // Frees the connection's slot.
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
         response
     }
 
-    async fn dispatch(&self, client: &ClientInfo, request: &Request) -> Result<Response, AwsError> {
+    /// Returns the service and its result, or fails if the request is not authenticated.
+    async fn dispatch(
+        &self,
+        client: &ClientInfo,
+        request: &Request,
+        request_id: &str,
+    ) -> Result<(Option<AwsService>, Result<Response, AwsError>), AwsError> {
         if request.method != Method::POST && !(request.method == Method::GET && request.is_query_protocol()) {
             return Err(AwsError::new(405, "MethodNotAllowed", "The HTTP method is not supported. Use POST."));
         }
-        let (base_url, request_id) = (base_url(request)?, self.request_id());
+        let base_url = base_url(request)?;
         if request.path == reset::PATH {
             let result = Box::pin(reset::handle(self.dev.as_ref(), &self.api, client, request)).await?;
-            return Ok(self.finish(None, request, &request_id, Ok(result)));
+            return Ok((None, Ok(result)));
         }
         if let Some(params) = WebIdentities::parameters(request) {
-            let result = Box::pin(self.web_identities.assume_role(&self.api, client, params, &request_id)).await?;
-            return Ok(self.finish(Some(AwsService::Sts), request, &request_id, Ok(result)));
+            let result = Box::pin(self.web_identities.assume_role(&self.api, client, params, request_id)).await?;
+            return Ok((Some(AwsService::Sts), Ok(result)));
         }
         let (service, caller) = match request.headers.contains_key(AUTHORIZATION) {
             true => self.authenticate_signature(client, request).await?,
             false => self.authenticate_certificate(client, request)?,
         };
         let context = Context {
-            request_id,
+            request_id: request_id.to_owned(),
             scope: caller.scope().clone(),
             base_url,
             caller,
@@ -190,7 +216,7 @@ impl Endpoint {
             let (head, body) = response.into_parts();
             Ok(Response::from_parts(head, self.response_memory.reserve(client.address()).attach(body)?))
         });
-        Ok(self.finish(Some(service), request, &context.request_id, result))
+        Ok((Some(service), result))
     }
 
     async fn authenticate_signature(
@@ -257,17 +283,6 @@ impl Endpoint {
             response.headers_mut().insert("x-amzn-requestid", value);
         }
         response
-    }
-
-    /// A random UUID.
-    fn request_id(&self) -> String {
-        let mut bytes = [0; 16];
-        if self.entropy.fill(&mut bytes).is_err() {
-            // The id only correlates logs, so the time is good enough.
-            bytes = u128::from(self.clock.wall().0).to_be_bytes();
-        }
-        (bytes[6], bytes[8]) = (bytes[6] & 0x0f | 0x40, bytes[8] & 0x3f | 0x80);
-        [0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex::encode(&bytes[part])).join("-")
     }
 }
 

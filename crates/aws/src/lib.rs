@@ -4,6 +4,7 @@
 //! Out: API calls as the authenticated caller; responses in AWS's formats.
 //! Never: a second implementation of an operation.
 
+mod audit;
 mod cloudevents;
 mod cloudtrail;
 mod connection;

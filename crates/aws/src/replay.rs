@@ -8,8 +8,6 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use percent_encoding::percent_decode;
-
 use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 
@@ -40,8 +38,7 @@ pub(crate) fn is_protected(request: &Request) -> bool {
     if let Some(target) = request.header("x-amz-target") {
         return !target.split_once('.').is_some_and(|(_, operation)| is_exempt(operation));
     }
-    let action = || request.form().split(|byte| *byte == b'&').find_map(|pair| pair.strip_prefix(b"Action="));
-    !request.is_cloudevents() && !action().is_some_and(|action| is_exempt(&percent_decode(action).decode_utf8_lossy()))
+    !request.is_cloudevents() && !request.form_action().is_some_and(|action| is_exempt(&action))
 }
 
 /// A signing time and a signature.

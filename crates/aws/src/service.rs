@@ -3,12 +3,14 @@
 //! A service is a module with `async fn handle(context: &Context, request: &Request) -> Result<Response, AwsError>`.
 //! The dispatcher verifies the signature first, and afterwards renders the error and adds the request id header.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Method};
 use opentelemetry::metrics::Counter;
+use percent_encoding::percent_decode;
 
 use bascule_api::status::Refusal;
 use bascule_ingress::signed::{ApiRequest, SignedCaller};
@@ -48,6 +50,12 @@ impl Request {
     /// Whether the request has form parameters and expects XML.
     pub(crate) fn is_query_protocol(&self) -> bool {
         !self.headers.contains_key("x-amz-target") && !self.is_cloudevents()
+    }
+
+    /// The `Action` of a query protocol request.
+    pub(crate) fn form_action(&self) -> Option<Cow<'_, str>> {
+        let action = self.form().split(|byte| *byte == b'&').find_map(|pair| pair.strip_prefix(b"Action="))?;
+        Some(percent_decode(action).decode_utf8_lossy())
     }
 
     /// The encoded parameters of a query protocol request.

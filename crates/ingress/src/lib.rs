@@ -6,6 +6,7 @@
 //! Never: invoking a target, accessing storage directly, proposing for an unauthorized caller, or serving a unary call
 //! without a deadline.
 
+pub mod audit;
 pub mod audit_logs;
 pub mod backup;
 pub mod cert_expiry;

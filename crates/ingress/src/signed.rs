@@ -17,11 +17,11 @@ use bascule_model::name::AccountId;
 use bascule_routing::access_keys;
 use bascule_routing::view::View;
 
-use crate::errors;
 use crate::handlers::{ApiService, RequestHandler};
 use crate::operation::Operation;
 use crate::services::Services;
 use crate::stack::{AuthenticatedPrincipal, Claims, ClientInfo, Incoming, RequiresPermissions, Signer, Stack, Subject};
+use crate::{audit, errors};
 
 pub use temporary::{RoleCredentials, TemporaryCredentials};
 
@@ -106,6 +106,7 @@ impl SignedApi {
         };
         let verified = verify(found.as_ref().map_or(DECOY_SECRET, |(_, secret)| secret.reveal()));
         let (signer, _) = found.filter(|_| verified).ok_or_else(invalid_credentials)?;
+        audit::note(|facts| facts.set_origin(&signer.origin));
         signer.check_validity(self.services.clock.wall())?;
         self.caller(&view, client, Some(signer))
     }
@@ -165,6 +166,7 @@ impl SignedApi {
             None => AuthenticatedPrincipal::of_client(client).ok_or_else(invalid_credentials)?,
         };
         let resolved = principal.resolve(&view.iam);
+        principal.note(resolved.as_ref().ok());
         let resolved = resolved.map_err(|error| Refusal::new(Reason::AccessDenied, error.to_string()))?;
         let scope = Services::cluster(view)?.scope.of_account(resolved.account().ok_or_else(invalid_credentials)?);
         Ok(SignedCaller { api: Arc::clone(self), client: ClientInfo { signer, ..client.clone() }, scope })

@@ -25,6 +25,19 @@ pub(crate) fn unbuffered(tcp: TcpStream) -> BufReader<TcpStream> {
 pub struct TlsStream(pub(crate) Box<tokio_rustls::TlsStream<BufReader<TcpStream>>>);
 
 impl TlsStream {
+    /// The negotiated cipher suite, such as `TLS13_AES_256_GCM_SHA384`.
+    pub fn cipher_suite(&self) -> Option<&'static str> {
+        self.0.get_ref().1.negotiated_cipher_suite().and_then(|suite| suite.suite().as_str())
+    }
+
+    /// The host name that the client asked for, on the server's side of a connection.
+    pub fn server_name(&self) -> Option<&str> {
+        match &*self.0 {
+            tokio_rustls::TlsStream::Server(stream) => stream.get_ref().1.server_name(),
+            tokio_rustls::TlsStream::Client(_) => None,
+        }
+    }
+
     /// The protocol agreed by ALPN, such as `h2`; none when the peer offered none.
     pub fn alpn(&self) -> Option<&[u8]> {
         self.0.get_ref().1.alpn_protocol()

@@ -17,6 +17,7 @@ use crate::truth::{self, Truth};
 #[derive(Debug, Clone)]
 pub struct Policy {
     name: Box<str>,
+    version: Box<str>,
     kind: DocumentKind,
     statements: Box<[Statement]>,
     index: StatementIndex,
@@ -40,7 +41,9 @@ impl Policy {
     pub fn parse_within(kind: DocumentKind, name: &str, text: &str, limit_chars: usize) -> Result<Self, InvalidPolicy> {
         let statements = read::document(kind, text, limit_chars)?;
         let index = StatementIndex::of(&statements);
-        Ok(Self { name: name.into(), kind, statements: statements.into(), index, readable: true })
+        let digest = u128::from_be_bytes(bascule_model::id::hash("policy", &[text.as_bytes()]));
+        let version = format!("{:012x}", digest >> 80).into();
+        Ok(Self { name: name.into(), version, kind, statements: statements.into(), index, readable: true })
     }
 
     /// Returns whether a document has an ARN with fewer than six parts, such as `arn:aws:sqs`. Builds before feature
@@ -54,13 +57,31 @@ impl Policy {
     /// original might contain any `Deny`.
     #[must_use]
     pub fn unreadable(kind: DocumentKind, name: &str) -> Self {
-        Self { name: name.into(), kind, statements: Box::default(), index: StatementIndex::of(&[]), readable: false }
+        Self {
+            name: name.into(),
+            version: Box::default(),
+            kind,
+            statements: Box::default(),
+            index: StatementIndex::of(&[]),
+            readable: false,
+        }
     }
 
     /// Returns the name used in decisions.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// Returns the version id of a managed policy, or else a digest of the document.
+    #[must_use]
+    pub fn version(&self) -> &str {
+        &self.version
+    }
+
+    /// Sets the version id of a managed policy.
+    pub fn set_version(&mut self, number: u32) {
+        self.version = format!("v{number}").into();
     }
 
     /// Returns the policy kind.

@@ -364,20 +364,41 @@ impl Caller {
 /// # Errors
 /// Fails with [`AuthzDenial`] if the request is denied.
 pub fn authorize(view: &View, caller: &Caller, question: &AuthzRequest<'_>) -> Result<(), AuthzDenial> {
+    authorize_observed(view, caller, question, |_, _| {})
+}
+
+/// Receives each permission that is checked. The decision is `None` for a denial that no policy caused.
+pub type Observer = fn(&AuthzRequest<'_>, Option<&Decision<'_>>);
+
+/// Like [`authorize`], and reports each decision for the audit log.
+///
+/// # Errors
+/// Fails with [`AuthzDenial`] if the request is denied.
+pub fn authorize_observed(
+    view: &View,
+    caller: &Caller,
+    question: &AuthzRequest<'_>,
+    observe: Observer,
+) -> Result<(), AuthzDenial> {
     if view.iam.account(question.owner).is_some_and(|owner| owner.closed) {
+        observe(question, None);
         let why = UnknownPrincipal::Closed(question.owner).to_string();
         return Err(AuthzDenial { public_reason: NOT_ADMITTED.to_owned(), why });
     }
-    with_request(view, caller, question, |request, layers| match decide(request, layers) {
-        Decision::Allowed(_) => Ok(()),
-        Decision::Denied(denial) => Err(refused(&denial, !is_foreign(caller, question) || admits(request, layers))),
+    with_request(view, caller, question, |request, layers| {
+        let decision = decide(request, layers);
+        observe(question, Some(&decision));
+        match decision {
+            Decision::Allowed(_) => Ok(()),
+            Decision::Denied(denial) => Err(refused(&denial, !is_foreign(caller, question) || admits(request, layers))),
+        }
     })?;
-    audit_bus::check(view, caller, question)?;
+    audit_bus::check(view, caller, question, observe)?;
     let Some(cluster) = &view.cluster else { return Ok(()) };
     key_use::keys_to_decrypt(view, question).into_iter().try_for_each(|key| {
         let (arn, on) = (key.arn(&cluster.scope), ResourceRef::Resource { kind: keys::KIND, name: &key.name });
         let decrypt = AuthzRequest { action: key_use::DECRYPT, arn: &arn, owner: key.account, on, ..*question };
-        authorize(view, caller, &decrypt).map_err(|denial| {
+        authorize_observed(view, caller, &decrypt, observe).map_err(|denial| {
             let explain = |why: String| format!("it also needs {} on `{arn}`: {why}", key_use::DECRYPT);
             AuthzDenial { public_reason: explain(denial.public_reason), why: explain(denial.why) }
         })

@@ -25,6 +25,8 @@ impl Kind {
             // Older builds assume that a rule's creator is the bus's account.
             Self::PutRule(rule) if rule.creator.is_some() => 1,
             Self::RevokeCertificates(_) | Self::Rotate(_) | Self::AnchorAuditLog(_) => 1,
+            Self::CreateBus(bus) if bus.audit_full_events => 1,
+            Self::UpdateBus(bus) if bus.audit_full_events.is_some() => 1,
             Self::UpdateQueue(_) => 1,
             Self::PutResource(_) | Self::DeleteResource(_) => 1,
             Self::CreateQueue(queue) if queue.has_limit() || !queue.tags.is_empty() => 1,

@@ -143,6 +143,7 @@ fn bus(bus: v1::EventBus, rules: Vec<RuleDocument>, tags: BTreeMap<String, Strin
         kms_key_identifier: bus.kms_key_identifier,
         dead_letter_config: bus.dead_letter_config.map(|it| BusDeadLetterDocument { arn: it.arn }),
         log_config: log,
+        audit_full_events: bus.audit_full_events,
         policy: None,
         tags,
         rules,

@@ -81,6 +81,9 @@ pub struct BusDocument {
     /// Logging settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_config: Option<LogDocument>,
+    /// Whether the audit log records events in full.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub audit_full_events: bool,
     /// The resource policy. Empty removes the policy; `None` leaves it unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<PatternText>,

@@ -284,6 +284,7 @@ impl StepCall<'_> {
         let request = CreateEventBusRequest {
             name: it.name.clone(),
             event_source_name: String::new(),
+            audit_full_events: it.audit_full_events,
             description: it.description.clone(),
             kms_key_identifier: it.kms_key_identifier.clone(),
             dead_letter_config: it.dead_letter_config.as_ref().map(|it| DeadLetterConfig { arn: it.arn.clone() }),
@@ -303,6 +304,7 @@ impl StepCall<'_> {
             description: Some(it.description.clone()),
             kms_key_identifier: Some(it.kms_key_identifier.clone()),
             dead_letter_config: Some(DeadLetterConfig { arn: dead_letters }),
+            audit_full_events: Some(it.audit_full_events),
             log_config: it.log_config.as_ref().map(log),
             request_id: self.request_id,
             validate_only: self.validate_only,

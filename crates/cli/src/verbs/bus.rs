@@ -82,6 +82,9 @@ pub struct BusSettingsArgs {
     /// Event content in logged steps
     #[arg(long, value_name = "DETAIL", requires = "log_level")]
     log_detail: Option<Detail>,
+    /// Record each event in the audit log, not only a hash; not possible with a customer-managed key
+    #[arg(long, value_name = "BOOL")]
+    audit_full_events: Option<bool>,
 }
 
 impl BusSettingsArgs {
@@ -145,7 +148,7 @@ pub struct Describe {
 /// The bus settings to update.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true)
-    .args(["description", "kms_key_identifier", "dead_letter_arn", "log_level"]))]
+    .args(["description", "kms_key_identifier", "dead_letter_arn", "log_level", "audit_full_events"]))]
 pub struct Update {
     /// Name or ARN
     name: String,
@@ -204,6 +207,7 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         event_source_name: create.event_source_name.unwrap_or_default(),
         dead_letter_config: create.settings.dead_letters(),
         log_config: create.settings.log(),
+        audit_full_events: create.settings.audit_full_events.unwrap_or_default(),
         description: create.settings.description.unwrap_or_default(),
         kms_key_identifier: create.settings.kms_key_identifier.unwrap_or_default(),
         tags,
@@ -225,6 +229,7 @@ async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         name: update.name.clone(),
         dead_letter_config: update.settings.dead_letters(),
         log_config: update.settings.log(),
+        audit_full_events: update.settings.audit_full_events,
         description: update.settings.description,
         kms_key_identifier: update.settings.kms_key_identifier,
         request_id: client.request_id(update.writing.request_id.as_ref())?,

@@ -74,6 +74,7 @@ fn check_create(_: &Authorized, request: CreateEventBusRequest) -> Result<BusCha
         dead_letter: request_fields::text(dead_letter.as_ref()),
         data_key: None,
         tags: tags::pairs(request.tags)?,
+        audit_full_events: request.audit_full_events,
     };
     Ok(BusChange {
         kind,
@@ -95,7 +96,14 @@ fn check_update(_: &Authorized, request: UpdateEventBusRequest) -> Result<BusCha
         given => Some(request_fields::text(request_fields::dead_letter(given.as_ref())?.as_ref())),
     };
     let name = name.as_str().to_owned();
-    let kind = UpdateBus { name, description: request.description, key_identifier: None, dead_letter, data_key: None };
+    let kind = UpdateBus {
+        name,
+        description: request.description,
+        key_identifier: None,
+        dead_letter,
+        data_key: None,
+        audit_full_events: request.audit_full_events,
+    };
     Ok(BusChange {
         kind,
         key,
@@ -135,6 +143,7 @@ fn to_api(view: &View, bus: &Bus) -> Result<EventBus, Refusal> {
         kms_key_identifier: bus.settings.key_identifier.clone().unwrap_or_default(),
         dead_letter_config: dead_letter,
         log_config: None,
+        audit_full_events: bus.audit_full_events,
         policy: bus.document.clone(),
         creation_time: Some(timestamp(bus.created)),
         last_modified_time: Some(timestamp(bus.changed)),
@@ -166,7 +175,10 @@ impl ApiService {
     }
 
     async fn update_bus(&self, validated: Validated<BusChange<UpdateBus>>) -> Result<UpdateEventBusResponse, Refusal> {
-        let (permit, BusChange { kind, key, write_options }) = validated.into_parts();
+        let (permit, BusChange { mut kind, key, write_options }) = validated.into_parts();
+        // Below feature level 1 the setting is always off, and commands cannot contain it.
+        let level = Services::cluster(&self.services.view_store.current())?.level;
+        kind.audit_full_events = kind.audit_full_events.filter(|on| *on || level > 0);
         let (name, dead_letter) = (kind.name.clone(), kind.dead_letter.clone().unwrap_or_default());
         reachability::check_dead_letters(&self.services.view_store.current(), &dead_letter)?;
         let owner = |view: &View| view.bus(permit.account(), &name).map(|bus| bus.uid);

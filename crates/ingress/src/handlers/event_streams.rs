@@ -7,6 +7,7 @@ use bascule_api::status::Refusal;
 use bascule_api::v1::stream_events_response::Result as PutResult;
 use bascule_api::v1::{PutEventsRequest, PutFailure, StreamEventsRequest, StreamEventsResponse};
 
+use crate::audit;
 use crate::handlers::{ApiService, RequestHandler};
 use crate::stack::{Incoming, RequestStream, ResponseStream};
 
@@ -31,5 +32,6 @@ async fn put(service: Arc<ApiService>, message: Incoming<StreamEventsRequest>) -
             PutResult::Failure(PutFailure { code: status.code().into(), message, details })
         }
     };
-    StreamEventsResponse { sequence, result: Some(result) }
+    let request_id = audit::required().map(|audit| audit.request_id()).unwrap_or_default();
+    StreamEventsResponse { sequence, request_id, result: Some(result) }
 }

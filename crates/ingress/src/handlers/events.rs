@@ -9,13 +9,14 @@ use bascule_api::v1::{
 };
 use bascule_model::event::{Entry, check_call};
 use bascule_model::id::EventId;
+use bascule_model::name::AccountId;
 use bascule_model::uid::ControlIndex;
 use bascule_routing::error::EntryError;
 use bascule_routing::put::PutMode;
 
-use crate::errors;
 use crate::handlers::{ApiService, RequestHandler, get_event, request_fields, tail};
 use crate::stack::{Authorized, Incoming, ResponseStream, Validated};
+use crate::{audit, errors};
 
 /// A validated PutEvents request.
 struct PutEventsInput {
@@ -91,6 +92,10 @@ impl ApiService {
         let mut control_index = 0;
         if put.mode == PutMode::Write {
             self.apply_rate_limits(&permit, &mut put, &mut entries);
+            let in_full = self.entries_to_record(&permit, &put);
+            if !in_full.is_empty() {
+                audit::record_in_full(&in_full).await?;
+            }
         }
         if !put.entries.is_empty() {
             let outcome = self.services.put.put(permit.caller_account(), &put.entries, put.at_least, put.mode).await;
@@ -108,6 +113,20 @@ impl ApiService {
 }
 
 impl ApiService {
+    /// Selects the entries whose bus has its events recorded in full.
+    fn entries_to_record<'a>(
+        &self,
+        permit: &'a Authorized,
+        put: &'a PutEventsInput,
+    ) -> Vec<(usize, &'a Entry, AccountId, &'a str)> {
+        let view = self.services.view_store.current();
+        let wanted = |(at, entry): (usize, &'a Entry)| {
+            let (owner, name) = permit.entry_bus(at)?;
+            view.bus(owner, name)?.audit_full_events.then(|| (at, entry, owner, permit.entry_arn(at)))
+        };
+        put.places.iter().copied().zip(&put.entries).filter_map(wanted).collect()
+    }
+
     /// Removes entries that exceed their bus's rate limit and marks them as failed in `results`.
     fn apply_rate_limits(&self, permit: &Authorized, put: &mut PutEventsInput, results: &mut [PutEventsResultEntry]) {
         let (entries, places) = (std::mem::take(&mut put.entries), std::mem::take(&mut put.places));

@@ -240,6 +240,10 @@ impl ApiService {
         let (permit, (queue, validate_only)) = validated.into_parts();
         let view = self.services.view_store.current();
         let queue = Self::find_queue(&view, &permit, &queue)?.uid;
+        if let Some(group) = self.services.ask.groups().first().copied().filter(|_| !validate_only) {
+            // Leaders purge without this call's record, so replicate it on its own. It is already on this node's disk.
+            let _ = self.services.propose.shard(group, None, Vec::new()).await;
+        }
         let mut deleted_message_count = 0;
         for group in self.services.ask.groups().into_iter().filter(|_| !validate_only) {
             let mut mark = None;

@@ -27,12 +27,13 @@ use bascule_routing::view::View;
 use bascule_statemachine::ports::query::LeaderQueryError;
 use bascule_statemachine::shard::reply::{LeasedMessage, SettleResult};
 
-use crate::errors;
 use crate::handlers::subscribe::flow::{FlowAction, FlowControl, PollResult};
 use crate::handlers::subscribe::requests::{SubscribeAction, SubscribeInput};
 use crate::handlers::{ApiService, queues, settlements};
 use crate::limits::{STREAM_RETRY_MS, SUBSCRIBE_LIMIT_CREDITS, SUBSCRIBE_START_LIMIT_MS};
+use crate::operation::Operation;
 use crate::stack::{OpenStream, OpeningStream, shutting_down};
+use crate::{audit, errors};
 
 /// Returns the response stream of one subscription.
 pub(super) fn responses(
@@ -212,10 +213,18 @@ impl Subscription {
                 refusal.with_metadata("limit", SUBSCRIBE_LIMIT_CREDITS.to_string())
             })?,
             SubscribeAction::Settle { handles, visible_in_ms } => {
+                let audit = self
+                    .opened
+                    .begin(visible_in_ms.map_or(Operation::DeleteMessage, |_| Operation::ChangeMessageVisibility))?;
+                audit
+                    .enter(|| audit::note(|facts| facts.parameters = format!(r#"{{"entryCount":{}}}"#, handles.len())));
                 let (mut outcomes, of_group) = self.service.group_receipts(self.queue, handles, visible_in_ms);
-                self.service.apply_settlements(&mut outcomes, of_group).await;
+                audit.scope(self.service.apply_settlements(&mut outcomes, of_group)).await;
                 let results = outcomes.into_iter().map(|outcomes| settled(outcomes, visible_in_ms)).collect();
-                self.event = Some(Event::Settled(SubscribeSettled { results }));
+                let response = SubscribeSettled { results };
+                audit.finish(Ok(&response));
+                audit.durable().await?;
+                self.event = Some(Event::Settled(response));
             }
         }
         Ok(())
@@ -231,9 +240,21 @@ impl Subscription {
         let redrive = queues::redrive(view, self.queue);
         let mut polled = PollResult::Nothing;
         for group in self.service.services.ask.groups_with_messages(self.queue).await {
+            let audit = match self.opened.begin(Operation::ReceiveMessage) {
+                Ok(audit) => audit,
+                Err(refusal) => {
+                    polled = self.failed(refusal);
+                    break;
+                }
+            };
             let asking =
                 self.service.services.ask.receive(group, self.queue, limit, self.visibility_ms, redrive.clone());
-            match asking.await {
+            let received = audit.scope(asking).await;
+            match &received {
+                Ok(_) => audit.succeed(None),
+                Err(error) => audit.refuse(&mut errors::query_error(error)),
+            }
+            match received {
                 Ok(received) if received.is_empty() => {}
                 Ok(received) => return self.send_messages(view, group, received).await,
                 Err(LeaderQueryError::NoQueue) => return self.gone(),

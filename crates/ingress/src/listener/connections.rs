@@ -19,7 +19,9 @@ use bascule_model::ambient::Clock;
 use bascule_model::time::BootMillis;
 use bascule_pki::peer::TlsPeer;
 use bascule_pki::server::ServerTls;
+use bascule_pki::stream::TlsStream;
 
+use crate::audit::Connection;
 use crate::limits::{
     ADDRESS_LIMIT_HANDSHAKES, CHECK_BATCH_LIMIT_CONNECTIONS, CONNECTION_CHECK_INTERVAL_MS, DRAIN_EARLY_LIMIT_MS,
     DRAIN_EARLY_PART, DRAIN_GRACE_MS, DRAIN_JITTER_PART, UNFINISHED_LIMIT_MS,
@@ -168,9 +170,17 @@ impl ConnectionTracker {
 }
 
 impl LiveConnection {
-    pub(super) fn client(&self, from: IpAddr) -> ClientInfo {
+    pub(super) fn client(&self, listener: &'static str, from: IpAddr, stream: &TlsStream) -> ClientInfo {
         let Self { peer, abort, drain, .. } = self;
-        ClientInfo { peer: peer.clone(), signer: None, from: Some(from), abort: abort.clone(), drain: drain.clone() }
+        let connection = Connection::new(listener, from, stream, peer.as_deref());
+        ClientInfo {
+            connection,
+            peer: peer.clone(),
+            signer: None,
+            from: Some(from),
+            abort: abort.clone(),
+            drain: drain.clone(),
+        }
     }
 
     fn next_action(&self, known: bool, now: BootMillis) -> ConnectionAction {

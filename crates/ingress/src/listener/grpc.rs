@@ -14,13 +14,16 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tonic::transport::Server;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_reflection::server::v1::{ServerReflection, ServerReflectionServer};
+use tower::layer::layer_fn;
 use tower::util::MapResponseLayer;
 
 use bascule_api::FILE_DESCRIPTOR_SET;
 use bascule_api::limits::MESSAGE_MAX_BYTES;
+use bascule_api::reasons::Reason;
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_pki::server::ServerTls;
 
+use crate::audit::Auditor;
 use crate::cert_expiry::ExpiryTracker;
 use crate::handlers::ApiService;
 use crate::key_status::KeyStatus;
@@ -29,6 +32,7 @@ use crate::limits::{
     CONNECTION_LIMIT_STREAMS, CONNECTION_WINDOW_BYTES, HANDSHAKE_LIMIT_MS, HEADERS_LIMIT_BYTES, KEEPALIVE_INTERVAL_MS,
     KEEPALIVE_LIMIT_MS, STREAM_WINDOW_BYTES,
 };
+use crate::listener::audited::Audited;
 use crate::listener::connections::{ConnectionLimits, ConnectionTracker};
 use crate::listener::drain::DrainSignal;
 use crate::listener::tls_connection::ClientTlsConnection;
@@ -77,6 +81,7 @@ type ClosedReceiver = oneshot::Receiver<()>;
 pub async fn serve(options: ListenerOptions, mut stop: watch::Receiver<bool>) -> Result<(), Error> {
     let ListenerOptions { socket, tls, stack, services, connections_limit, bounds, spawn, meter } = options;
     let connections = ConnectionTracker::new(bounds, Arc::clone(&services.clock), &meter);
+    let auditor = Arc::clone(stack.auditor());
     let router = Server::builder()
         .max_concurrent_streams(CONNECTION_LIMIT_STREAMS)
         .http2_max_header_list_size(HEADERS_LIMIT_BYTES)
@@ -87,6 +92,7 @@ pub async fn serve(options: ListenerOptions, mut stop: watch::Receiver<bool>) ->
         .http2_keepalive_interval(Some(Duration::from_millis(KEEPALIVE_INTERVAL_MS)))
         .http2_keepalive_timeout(Some(Duration::from_millis(KEEPALIVE_LIMIT_MS)))
         .timeout(Duration::from_millis(ARRIVAL_LIMIT_MS))
+        .layer(layer_fn(move |inner| Audited { inner, auditor: Arc::clone(&auditor) }))
         .layer(MapResponseLayer::new(transport_errors::add_reason))
         .add_service(health().await)
         .add_service(reflection()?);
@@ -114,6 +120,7 @@ pub async fn serve(options: ListenerOptions, mut stop: watch::Receiver<bool>) ->
             })
         };
     let acceptor = ClientAcceptor {
+        auditor: Arc::clone(stack.auditor()),
         tls: Arc::clone(&tls),
         connections: Arc::clone(&connections),
         serve_connection: Arc::new(serve_connection),
@@ -159,6 +166,7 @@ fn reflection() -> Result<ServerReflectionServer<impl ServerReflection>, Error> 
 
 /// Accepts connections and spawns a task for each.
 struct ClientAcceptor {
+    auditor: Arc<Auditor>,
     tls: Arc<ServerTls>,
     connections: Arc<ConnectionTracker>,
     serve_connection: Arc<ServeConnection>,
@@ -189,11 +197,12 @@ impl ClientAcceptor {
         let Some(slot) = self.connections.reserve_slot(from, place) else {
             tracing::debug!(%from, "connection rejected: too many connections from this address");
             self.connections.count_rejected("address");
+            self.auditor.summarize("grpc", "Connect", Some(from), Reason::Throttled.name());
             return;
         };
         let (tls, connections, serve_connection) =
             (Arc::clone(&self.tls), Arc::clone(&self.connections), Arc::clone(&self.serve_connection));
-        let key_status = Arc::clone(&self.key_status);
+        let (key_status, auditor) = (Arc::clone(&self.key_status), Arc::clone(&self.auditor));
         let (expiring_certs, mut stop) = (Arc::clone(&self.expiring_certs), self.stop.clone());
         let handshake = async move {
             // Responses are small, so send them without delay.
@@ -212,6 +221,7 @@ impl ClientAcceptor {
                 }
                 Err(error) => {
                     connections.count_rejected("handshake");
+                    auditor.summarize("grpc", "TlsHandshake", Some(from), Reason::Unauthenticated.name());
                     tracing::info!(%error, %from, "connection rejected: TLS handshake failed");
                 }
             }

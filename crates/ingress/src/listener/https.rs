@@ -11,10 +11,12 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, mpsc, watch};
 
+use bascule_api::reasons::Reason;
 use bascule_model::ambient::{PortFuture, TaskKind};
 use bascule_pki::server::ServerTls;
 use bascule_pki::stream::TlsStream;
 
+use crate::audit::Auditor;
 use crate::cert_expiry::ExpiryTracker;
 use crate::key_status::KeyStatus;
 use crate::limits::{ACCEPT_PAUSE_MS, HANDSHAKE_LIMIT_MS};
@@ -27,10 +29,11 @@ pub type HttpHandler = Box<dyn Fn(TlsStream, ClientInfo) -> PortFuture<'static, 
 
 /// Serves until `stop` is set, then returns when the last connection has closed.
 pub async fn serve(options: ListenerOptions, handler: HttpHandler, mut stop: watch::Receiver<bool>) {
-    let ListenerOptions { socket, tls, services, connections_limit, bounds, spawn, meter, .. } = options;
+    let ListenerOptions { socket, tls, services, connections_limit, bounds, spawn, meter, stack } = options;
     let connections = ConnectionTracker::new(bounds, Arc::clone(&services.clock), &meter);
     let (alive, mut all_closed) = mpsc::channel(1);
     let acceptor = Arc::new(HttpsAcceptor {
+        auditor: Arc::clone(stack.auditor()),
         tls: Arc::clone(&tls),
         connections: Arc::clone(&connections),
         expiring_certs: services.expiring_certs,
@@ -52,7 +55,10 @@ pub async fn serve(options: ListenerOptions, handler: HttpHandler, mut stop: wat
             };
             match acceptor.connections.reserve_slot(from, permit) {
                 Some(slot) => spawn.spawn(TaskKind::Call, Box::pin(Arc::clone(&acceptor).connection(tcp, from, slot))),
-                None => acceptor.connections.count_rejected("address"),
+                None => {
+                    acceptor.connections.count_rejected("address");
+                    acceptor.auditor.summarize("https", "Connect", Some(from), Reason::Throttled.name());
+                }
             }
         }
     };
@@ -70,6 +76,7 @@ pub async fn serve(options: ListenerOptions, handler: HttpHandler, mut stop: wat
 }
 
 struct HttpsAcceptor {
+    auditor: Arc<Auditor>,
     tls: Arc<ServerTls>,
     connections: Arc<ConnectionTracker>,
     expiring_certs: Arc<ExpiryTracker>,
@@ -93,6 +100,7 @@ impl HttpsAcceptor {
             Ok(accepted) => accepted,
             Err(error) => {
                 self.connections.count_rejected("handshake");
+                self.auditor.summarize("https", "TlsHandshake", Some(from), Reason::Unauthenticated.name());
                 tracing::info!(%error, %from, "TLS handshake failed on the AWS endpoint");
                 return;
             }
@@ -106,9 +114,10 @@ impl HttpsAcceptor {
             live.drain.trigger();
             std::future::pending().await
         };
+        let client = live.client("https", from, &stream);
         let aborted = poll_fn(|cx| if live.abort.check(cx).is_ok() { Poll::Pending } else { Poll::Ready(()) });
         tokio::select! {
-            () = (self.handler)(stream, live.client(from)) => {}
+            () = (self.handler)(stream, client) => {}
             () = aborted => {}
             () = drain_on_stop => {}
         }

@@ -5,6 +5,7 @@
 //! Never: authorizing or validating a request.
 
 mod abort;
+mod audited;
 mod connections;
 mod drain;
 mod frame_monitor;

@@ -24,10 +24,13 @@ const SCHEME: &str = "Bearer ";
 /// # Errors
 /// Fails with [`Reason::Internal`] if the request did not come through the listener.
 pub(super) fn one<Q>(request: Request<Q>) -> Result<Incoming<Q>, Refusal> {
-    let missing = || Refusal::new(Reason::Internal, "internal error: the request has no connection information");
-    let caller = request.extensions().get::<ClientInfo>().cloned().ok_or_else(missing)?;
+    let caller = request.extensions().get::<ClientInfo>().cloned().ok_or_else(no_connection)?;
     let (deadline, token) = (deadline(request.metadata()), token(request.metadata()));
     Ok(Incoming { caller, deadline, token, request: request.into_inner() })
+}
+
+pub(super) fn no_connection() -> Refusal {
+    Refusal::new(Reason::Internal, "internal error: the request has no connection information")
 }
 
 /// Converts a streaming request.

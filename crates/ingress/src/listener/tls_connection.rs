@@ -70,7 +70,7 @@ impl Connected for ClientTlsConnection {
     type ConnectInfo = ClientInfo;
 
     fn connect_info(&self) -> ClientInfo {
-        self.live.client(self.from)
+        self.live.client("grpc", self.from, &self.stream)
     }
 }
 

@@ -16,11 +16,11 @@ use bascule_model::time::Millis;
 use bascule_routing::access_keys;
 use bascule_routing::authorizer::web_identity::WebIdentity;
 
-use crate::errors;
 use crate::handlers::sessions::first_session;
 use crate::limits::{SESSION_LIMIT_SECONDS, SESSION_MIN_SECONDS, USER_SESSION_LIMIT_SECONDS};
 use crate::signed::{SignedApi, SignedCaller, invalid_credentials};
 use crate::stack::{Claims, ClientInfo, Signer, Subject};
+use crate::{audit, errors};
 
 /// Credentials that expire.
 pub struct TemporaryCredentials {
@@ -72,6 +72,7 @@ impl SignedApi {
         let generated = access_keys::random_key(&self.services.crypto, "ASIA");
         let (access_key_id, secret) = generated.map_err(|error| errors::crypto_error(&error))?;
         let signer = Signer { subject, origin: origin.to_owned(), expires_ms: Some(expires.0) };
+        let session_arn = signer.role_session().map(Claims::arn);
         let plain = serde_json::to_vec(&Token { signer, secret: secret.reveal().to_owned() });
         let plain = plain.map_err(|_| errors::internal("cannot serialize a session token"))?;
         let token = self.services.sessions.encrypt(&binding(&access_key_id), &plain).map_err(|error| match error {
@@ -81,6 +82,9 @@ impl SignedApi {
             ),
             other => errors::internal(&other.to_string()),
         })?;
+        let issued = serde_json::json!({"accessKeyId": access_key_id, "expiration": expires.rfc3339_seconds()});
+        let response = serde_json::json!({"credentials": issued, "sessionArn": session_arn});
+        audit::note(|facts| facts.response = response.to_string());
         Ok(TemporaryCredentials {
             access_key_id,
             secret_access_key: secret,
@@ -110,6 +114,7 @@ impl SignedApi {
     ) -> Result<RoleCredentials, Refusal> {
         let (view, now) = (self.view()?, self.services.clock.wall());
         let WebIdentity { provider, subject, .. } = identity;
+        audit::note_parameters(&request);
         let denied = |why: &str| {
             tracing::info!(provider, subject, resource = request.role_arn, why, "access denied");
             let message = "Not authorized to perform sts:AssumeRoleWithWebIdentity. Check the role's trust policy.";
@@ -118,8 +123,14 @@ impl SignedApi {
         let role = view.iam.role_of(&request.role_arn).ok_or_else(|| denied("the role does not exist"))?;
         // Each account registers its own keys for an issuer, so it must not be able to use up the limits of another account.
         let origin = format!("oidc:{}:{provider}:{subject}", role.account);
+        audit::note(|facts| {
+            facts.set_web_identity(&origin, subject);
+            (facts.account, facts.control_index) = (Some(role.account), view.index.0);
+        });
         self.stack.check_rate(&origin)?;
-        identity.authorize(&view, role, &request.role_session_name, client.from, now).map_err(|why| denied(&why))?;
+        identity
+            .authorize(&view, role, &request.role_session_name, client.from, now, audit::note_decision)
+            .map_err(|why| denied(&why))?;
         self.issue_for_role(first_session(role, request, now)?, &origin)
     }
 }

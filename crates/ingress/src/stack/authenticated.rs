@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
+use bascule_audit::record::Identity as RecordedIdentity;
 use bascule_keyring::session::SessionKeys;
 use bascule_model::identity::{Identity, IdentityKind};
 use bascule_model::time::Millis;
@@ -14,6 +15,7 @@ use bascule_pki::server::ServerTls;
 use bascule_routing::authorizer::{Caller, UnknownPrincipal};
 use bascule_routing::iam_index::IamIndex;
 
+use crate::audit;
 use crate::stack::call::Call;
 use crate::stack::incoming::ClientInfo;
 use crate::stack::session::{Claims, SessionTokenError};
@@ -49,6 +51,18 @@ impl AuthenticatedPrincipal {
             Credential::Certificate { identity, session: None } => Caller::of_identity(iam, identity),
             Credential::Signature(signer) => signer.resolve(iam),
         }
+    }
+
+    /// Names this principal in the current call's audit record.
+    pub(crate) fn note(&self, caller: Option<&Caller>) {
+        let session = self.session().map(|claims| RecordedIdentity {
+            role_arn: &claims.role,
+            user_name: &claims.name,
+            source_identity: &claims.source_identity,
+            session_issued: Millis(claims.issued_ms),
+            ..RecordedIdentity::default()
+        });
+        audit::note(|facts| facts.set_caller(caller, session));
     }
 
     /// Returns the caller's role session, if any.

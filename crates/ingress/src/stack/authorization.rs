@@ -21,6 +21,7 @@ use bascule_routing::view::View;
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::codec::control::Epochs;
 
+use crate::audit;
 use crate::operation::Operation;
 use crate::stack::access::{Access, Accesses, ConditionKeyValue, RequestScope, ResourceLookup};
 use crate::stack::authenticated::{Authenticated, AuthenticatedPrincipal};
@@ -55,7 +56,7 @@ impl RequestAuthorizer {
     pub(super) fn snapshot(&self, authenticated: &Authenticated) -> Result<AuthzSnapshot, Refusal> {
         // Operators need the status most when there is no majority, so the last known view authorizes this one call.
         if authenticated.call().operation() != Operation::DescribeCluster {
-            self.check_freshness()?;
+            self.check_freshness().inspect_err(|_| self.note_caller(authenticated))?;
         }
         Ok(AuthzSnapshot::of(
             self.view_store.current(),
@@ -64,6 +65,12 @@ impl RequestAuthorizer {
             self.clock.wall(),
             &self.scope,
         ))
+    }
+
+    /// Names the caller in the record of a call that is refused before authorization.
+    pub(super) fn note_caller(&self, authenticated: &Authenticated) {
+        let principal = authenticated.principal();
+        principal.note(principal.resolve(&self.view_store.current().iam).ok().as_ref());
     }
 
     fn check_freshness(&self) -> Result<(), Refusal> {
@@ -112,6 +119,7 @@ impl AuthzSnapshot {
         scope: &Scope,
     ) -> Self {
         let caller = principal.resolve(&view.iam);
+        principal.note(caller.as_ref().ok());
         let scope = view.cluster.as_ref().map_or(scope, |cluster| &cluster.scope);
         let account = caller.as_ref().ok().and_then(Caller::account).unwrap_or(scope.account());
         let source_identity = principal.session().map_or("", |claims| &claims.source_identity).to_owned();
@@ -150,7 +158,13 @@ impl AuthzSnapshot {
     /// # Errors
     /// Fails with [`AuthzDenial`] if the caller is unknown or not allowed.
     pub(super) fn authorize(&self, access: &Access) -> Result<(), AuthzDenial> {
-        self.decide(access, authorizer::authorize)?
+        audit::note(|facts| {
+            facts.control_index = self.view.index.0;
+            if self.caller.is_err() {
+                facts.add_decision(access.action, &access.resource.arn, access.resource.owner, None);
+            }
+        });
+        self.decide(access, |view, caller, it| authorizer::authorize_observed(view, caller, it, audit::note_decision))?
     }
 
     /// Passes one permission to a decision function. Fails if the caller is unknown.

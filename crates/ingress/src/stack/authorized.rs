@@ -12,8 +12,11 @@ use bascule_policy::Policy;
 use bascule_routing::authorizer::{self, Caller, UnknownPrincipal};
 use bascule_statemachine::codec::control::Epochs;
 
+use crate::audit;
 use crate::operation::Operation;
-use crate::stack::access::{Access, Accesses, DenialScope, NamedResource, RequiresPermissions, pass_role_access};
+use crate::stack::access::{
+    Access, Accesses, DenialScope, NamedResource, RequiresPermissions, ResourceLookup, pass_role_access,
+};
 use crate::stack::authenticated::{Authenticated, AuthenticatedPrincipal};
 use crate::stack::authorization::{AuthzSnapshot, RequestAuthorizer};
 
@@ -43,6 +46,7 @@ impl Authorized {
     ) -> Result<Self, Refusal> {
         let snapshot = authority.snapshot(&authenticated)?;
         let accesses = request.accesses(&snapshot.request_scope());
+        audit::note(|facts| facts.account = Some(accesses.first.resource.owner));
         let entries = check_all(&authenticated, &accesses, &snapshot)?;
         Ok(Self {
             account: accesses.first.resource.owner,
@@ -188,6 +192,13 @@ impl Authorized {
     #[must_use]
     pub fn entry_arn(&self, entry: usize) -> &str {
         self.accesses.iter().nth(entry).map_or("", |access| &access.resource.arn)
+    }
+
+    /// Returns the account and name of the bus of the entry at this position.
+    pub(crate) fn entry_bus(&self, entry: usize) -> Option<(AccountId, &str)> {
+        let resource = &self.accesses.iter().nth(entry)?.resource;
+        let ResourceLookup::Bus(name) = &resource.lookup else { return None };
+        Some((resource.owner, name))
     }
 
     /// Resolves when the connection starts draining, so that waiting handlers can return early.

@@ -74,7 +74,7 @@ impl Stack {
 
     async fn run_calls<Q: RequiresPermissions + Default, A, W: Future<Output = A>>(
         &self,
-        AuthenticatedStream { authenticated, end, .. }: AuthenticatedStream,
+        AuthenticatedStream { audit, authenticated, end, .. }: AuthenticatedStream,
         mut requests: RequestStream<Q>,
         responses: &Responses<A>,
         call: impl Fn(Q) -> W,
@@ -92,7 +92,9 @@ impl Stack {
             refusal = &mut stopped => return Err(refusal),
             () = tokio::time::sleep(Duration::from_millis(PUT_STREAM_IDLE_MS)) => return Err(idle()),
         };
-        let (permit, _slot) = self.authorize_first(authenticated, next.as_ref().unwrap_or(&Q::default()))?;
+        let (permit, _slot) =
+            audit.enter(|| self.authorize_first(authenticated, next.as_ref().unwrap_or(&Q::default())))?;
+        audit.succeed(None);
         if next.is_none() {
             return Ok(());
         }
@@ -111,7 +113,8 @@ impl Stack {
                 // Reserving room for the response limits running calls and unread responses together.
                 room = responses.reserve(), if next.is_some() => {
                     let (Ok(room), Some(request)) = (room, next.take()) else { break Ok(()) };
-                    running.push(call(request).map(move |response| room.send(Ok(response))));
+                    let response = audit.next_call().scope(call(request));
+                    running.push(response.map(move |response| room.send(Ok(response))));
                     idle_ms = 0;
                 }
                 request = requests.next(), if next.is_none() => match request {

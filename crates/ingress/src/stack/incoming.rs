@@ -10,6 +10,7 @@ use futures_util::{Stream, StreamExt};
 use bascule_api::status::Refusal;
 use bascule_pki::peer::TlsPeer;
 
+use crate::audit::{Auditor, CallAudit, Connection};
 use crate::listener::{AbortSignal, DrainSignal};
 use crate::stack::session::SessionTokenError;
 use crate::stack::signer::Signer;
@@ -17,6 +18,8 @@ use crate::stack::signer::Signer;
 /// The client at the other end of a connection.
 #[derive(Debug, Clone)]
 pub struct ClientInfo {
+    /// The connection, as audit records describe it.
+    pub(crate) connection: Arc<Connection>,
     /// The client certificate. Only the HTTPS listener accepts clients without one.
     pub(crate) peer: Option<Arc<TlsPeer>>,
     /// Who signed the current request. It takes precedence over the certificate.
@@ -30,6 +33,12 @@ pub struct ClientInfo {
 }
 
 impl ClientInfo {
+    /// Starts the audit state of a request from this client.
+    #[must_use]
+    pub fn audit(&self, auditor: &Arc<Auditor>, user_agent: &str) -> Arc<CallAudit> {
+        CallAudit::new(auditor, &self.connection, user_agent)
+    }
+
     /// Returns the client's IP address, if known.
     #[must_use]
     pub const fn address(&self) -> Option<IpAddr> {

@@ -1,7 +1,7 @@
 //! The middleware stack, which authenticates, authorizes and validates every request before its handler runs.
 //!
 //! In: a request with its client certificate.
-//! Out: the handler's response or the first failing stage's error; one log line and one metric update per call.
+//! Out: the handler's response or the first failing stage's error; an audit record, a log line and a metric per call.
 //! Never: skipping a stage. Each stage's constructor takes the previous stage's output, so the compiler enforces the
 //! order.
 //!
@@ -25,6 +25,7 @@ mod stream_slots;
 mod streams;
 mod validated;
 
+use std::any::Any;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +34,7 @@ use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter, UpDownCounter};
 use tokio::sync::{AcquireError, Semaphore, SemaphorePermit, watch};
 
+use bascule_api::json::ContractMessage;
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_keyring::session::SessionKeys;
@@ -42,6 +44,7 @@ use bascule_pki::server::ServerTls;
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::ports::cluster::Cluster;
 
+use crate::audit::{self, Auditor, CallAudit};
 use crate::limits::{BUSY_RETRY_MS, NODE_LIMIT_PUT_STREAMS, NODE_LIMIT_RECEIVES, SIMULATIONS_LIMIT_COUNT};
 use crate::operation::Operation;
 use crate::stack::authorization::RequestAuthorizer;
@@ -65,6 +68,8 @@ pub use validated::Validated;
 /// Admission settings of the middleware stack.
 #[derive(Debug, Clone)]
 pub struct StackSettings {
+    /// Records every call.
+    pub auditor: Arc<Auditor>,
     /// The partition, region and account to use until the cluster is initialized.
     pub scope: Scope,
     /// Maximum concurrent calls. Further calls are rejected as overloaded.
@@ -77,6 +82,7 @@ pub struct StackSettings {
 
 /// The stack of one node; all listeners share it.
 pub struct Stack {
+    auditor: Arc<Auditor>,
     authority: Arc<RequestAuthorizer>,
     majority: MajorityCheck,
     tls: Arc<ServerTls>,
@@ -126,6 +132,7 @@ impl Stack {
         }
         let open = Semaphore::new(settings.calls_limit);
         Self {
+            auditor: Arc::clone(&settings.auditor),
             majority: MajorityCheck::new(cluster, Arc::clone(&view_store)),
             authority: Arc::new(RequestAuthorizer::new(
                 settings.scope.clone(),
@@ -149,6 +156,12 @@ impl Stack {
             durations,
             streams,
         }
+    }
+
+    /// Returns the node's auditor.
+    #[must_use]
+    pub const fn auditor(&self) -> &Arc<Auditor> {
+        &self.auditor
     }
 
     /// Waits for a simulation slot. Simulations use more CPU than any other call.
@@ -184,13 +197,19 @@ impl Stack {
         handle: impl FnOnce(Validated<T>) -> W,
     ) -> Result<A, Refusal>
     where
-        Q: RequiresPermissions,
+        Q: RequiresPermissions + ContractMessage + 'static,
+        A: 'static,
         W: Future<Output = Result<A, Refusal>>,
     {
         let (operation, began) = (Q::OPERATION, self.clock.boot());
-        let mut result = self.stages(operation, incoming, check, handle).await;
+        let audit = audit::begin(operation)?;
+        let mut result = audit.scope(self.stages(&audit, operation, incoming, check, handle)).await;
         if let Err(refusal) = &mut result {
             self.majority.explain(refusal, self.clock.boot()).await;
+        }
+        audit.finish(result.as_mut().map(|response| &*response as &dyn Any));
+        if let Err(refusal) = audit.durable().await {
+            result = Err(refusal);
         }
         let took_ms = self.clock.boot().since(began);
         let outcome = result.as_ref().err().map_or("OK", |refusal| refusal.reason.name());
@@ -209,6 +228,7 @@ impl Stack {
     /// runs before authorization, because denials cost CPU too.
     fn check_caller_rate(&self, authenticated: &Authenticated) -> Result<(), Refusal> {
         self.check_rate(&authenticated.principal().to_string())
+            .inspect_err(|_| self.authority.note_caller(authenticated))
     }
 
     pub(crate) fn check_rate(&self, caller: &str) -> Result<(), Refusal> {
@@ -227,13 +247,14 @@ impl Stack {
 
     async fn stages<Q, T, A, W>(
         &self,
+        audit: &CallAudit,
         operation: Operation,
         incoming: Incoming<Q>,
         check: impl FnOnce(&Authorized, Q) -> Result<T, Refusal>,
         handle: impl FnOnce(Validated<T>) -> W,
     ) -> Result<A, Refusal>
     where
-        Q: RequiresPermissions,
+        Q: RequiresPermissions + ContractMessage + 'static,
         W: Future<Output = Result<A, Refusal>>,
     {
         let (incoming, request) = incoming.split();
@@ -250,8 +271,11 @@ impl Stack {
         let limit = call.limit();
         let authenticated = self.authenticate(call)?;
         self.check_caller_rate(&authenticated)?;
+        audit.admit(operation)?;
+        audit::note_parameters(&request);
         let permit = Authorized::authorize(authenticated, &request, &self.authority)?;
         let validated = Validated::validate(permit, request, check)?;
+        audit.before_handler(operation).await?;
         match tokio::time::timeout(limit, handle(validated)).await {
             Ok(answer) => answer,
             Err(_) => {

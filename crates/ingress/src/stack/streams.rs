@@ -4,7 +4,6 @@
 //! becomes an [`OpenStream`] once the first request, which names the resource, is authorized. Every later request is
 //! authenticated, authorized and validated like a unary call.
 
-use std::future::ready;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
@@ -14,12 +13,14 @@ use futures_util::{Stream, StreamExt, stream};
 use opentelemetry::KeyValue;
 use tokio::time::Sleep;
 
+use bascule_api::json::ContractMessage;
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 
+use crate::audit::{self, CallAudit};
 use crate::limits::BUSY_RETRY_MS;
 use crate::operation::Operation;
-use crate::stack::access::{RequiresPermissions, StreamPermissions};
+use crate::stack::access::{Access, RequiresPermissions, StreamPermissions};
 use crate::stack::authenticated::Authenticated;
 use crate::stack::authorized::Authorized;
 use crate::stack::call::Call;
@@ -72,13 +73,14 @@ pub struct OpeningStream<Q> {
 
 /// An authenticated stream.
 pub(super) struct AuthenticatedStream {
+    pub(super) audit: Arc<CallAudit>,
     pub(super) authenticated: Authenticated,
     /// The caller's deadline, or a time decades away if there is none.
     pub(super) end: Pin<Box<Sleep>>,
     connection: usize,
 }
 
-impl<Q: RequiresPermissions + Default> OpeningStream<Q> {
+impl<Q: RequiresPermissions + ContractMessage + 'static> OpeningStream<Q> {
     /// Waits for the first request and authorizes the stream. Returns `None` if no request arrives within `limit`.
     ///
     /// # Errors
@@ -96,17 +98,24 @@ impl<Q: RequiresPermissions + Default> OpeningStream<Q> {
         };
         self.admitted.authenticated.recheck(&self.stack.tls, self.stack.clock.wall())?;
         let nothing = Q::default();
-        let AuthenticatedStream { authenticated, end, connection } = self.admitted;
-        let permit = Authorized::authorize(authenticated, request.as_ref().unwrap_or(&nothing), &self.stack.authority)?;
+        let AuthenticatedStream { audit, authenticated, end, connection } = self.admitted;
+        let permit = audit.enter(|| {
+            let request = request.as_ref().unwrap_or(&nothing);
+            audit::note_parameters(request);
+            Authorized::authorize(authenticated, request, &self.stack.authority)
+        })?;
         let Some(request) = request else { return Ok(None) };
         let asked = check(&permit, request)?;
         let held = self.stack.hold(permit, end, connection)?;
-        Ok(Some((OpenStream { held, requests: self.requests }, asked)))
+        audit.succeed(None);
+        audit.durable().await?;
+        Ok(Some((OpenStream { held, audit, requests: self.requests }, asked)))
     }
 }
 
 /// An authorized bidirectional stream.
 pub struct OpenStream<Q> {
+    audit: Arc<CallAudit>,
     held: StreamPermit,
     requests: RequestStream<Q>,
 }
@@ -116,6 +125,22 @@ impl<Q: StreamPermissions> OpenStream<Q> {
     #[must_use]
     pub const fn permit(&self) -> &Authorized {
         self.held.permit()
+    }
+
+    /// Authorizes one operation on the stream's resource, and starts its audit record.
+    pub(crate) fn begin(&self, operation: Operation) -> Result<Arc<CallAudit>, Refusal> {
+        let (audit, permit) = (Arc::clone(&self.audit).begin(operation), self.permit());
+        let access = Access {
+            action: operation.action(),
+            resource: permit.opened_on().clone(),
+            tags: Vec::new(),
+            keys: Vec::new(),
+        };
+        let mut allowed = audit.admit(operation).and_then(|()| audit.enter(|| permit.authorize_next(&access)));
+        if let Err(refusal) = &mut allowed {
+            audit.refuse(refusal);
+        }
+        allowed.map(|()| audit)
     }
 
     /// See [`StreamPermit::recheck`].
@@ -142,7 +167,7 @@ impl<Q: StreamPermissions> OpenStream<Q> {
         self.recheck()?;
         let Some(request) = request else { return Ok(None) };
         let permit = self.held.permit();
-        permit.authorize_next(&request.later(permit.opened_on()))?;
+        self.audit.enter(|| permit.authorize_next(&request.later(permit.opened_on())))?;
         check(permit, request).map(Some)
     }
 }
@@ -194,16 +219,18 @@ impl Stack {
         handle: impl FnOnce(StreamPermit, T) -> Result<S, Refusal>,
     ) -> Result<ResponseStream<A>, Refusal>
     where
-        Q: RequiresPermissions,
+        Q: RequiresPermissions + ContractMessage + 'static,
         S: Stream<Item = Result<A, Refusal>> + Send + 'static,
         A: Send + 'static,
     {
         let (incoming, request) = incoming.split();
         self.monitor_stream(Q::OPERATION, incoming, |incoming| {
-            let AuthenticatedStream { authenticated, end, connection } = self.admit(Q::OPERATION, incoming)?;
+            let AuthenticatedStream { audit, authenticated, end, connection } = self.admit(Q::OPERATION, incoming)?;
+            audit::note_parameters(&request);
             let permit = Authorized::authorize(authenticated, &request, &self.authority)?;
             let asked = check(&permit, request)?;
-            handle(self.hold(permit, end, connection)?, asked)
+            // The listener waits until this record is durable.
+            handle(self.hold(permit, end, connection)?, asked).inspect(|_| audit.succeed(None))
         })
     }
 
@@ -220,9 +247,11 @@ impl Stack {
         let ClientInfo { abort, drain, .. } = incoming.caller.clone();
         // If the client just disconnects, the outcome is recorded as cancelled.
         let mut ending = StreamMetricsGuard::new(self, operation);
-        let responses = match open(incoming) {
+        let audit = audit::begin(operation)?;
+        let responses = match audit.enter(|| open(incoming)) {
             Ok(responses) => responses,
-            Err(refusal) => {
+            Err(mut refusal) => {
+                audit.refuse(&mut refusal);
                 ending.with(refusal.reason.name());
                 return Err(refusal);
             }
@@ -243,13 +272,25 @@ impl Stack {
             }
             answer
         });
-        let responses = responses.filter_map(move |answer| {
-            match &answer {
+        let responses = responses.filter_map(move |mut answer| {
+            let mut refused = None;
+            match &mut answer {
                 Some(Ok(_)) => {}
-                Some(Err(refusal)) => ending.with(refusal.reason.name()),
+                Some(Err(refusal)) => {
+                    ending.with(refusal.reason.name());
+                    audit.refuse(refusal);
+                    refused = Some(Arc::clone(&audit));
+                }
                 None => ending.with("OK"),
             }
-            ready(answer)
+            async move {
+                if let Some(audit) = refused
+                    && let Err(refusal) = audit.durable().await
+                {
+                    return Some(Err(refusal));
+                }
+                answer
+            }
         });
         Ok(Box::pin(responses))
     }
@@ -264,7 +305,9 @@ impl Stack {
         let end = Box::pin(tokio::time::sleep(call.limit()));
         let authenticated = self.authenticate(call)?;
         self.check_caller_rate(&authenticated)?;
-        Ok(AuthenticatedStream { authenticated, end, connection })
+        let audit = audit::required()?;
+        audit.admit(operation)?;
+        Ok(AuthenticatedStream { audit, authenticated, end, connection })
     }
 
     /// Reserves a stream slot. This comes last, so that unauthorized callers cannot use up slots.

@@ -3,7 +3,7 @@
 use bascule_model::bus::{AUDIT_BUS, AUDIT_TAG};
 
 use crate::authorizer::resolved_resource::ResolvedResource;
-use crate::authorizer::{AuthzDenial, AuthzRequest, Caller, ResourceRef, authorize};
+use crate::authorizer::{AuthzDenial, AuthzRequest, Caller, Observer, ResourceRef, authorize_observed};
 use crate::view::View;
 
 /// The action for reading the records of all accounts.
@@ -12,14 +12,19 @@ const READ_LOG: &str = "bascule:ReadAuditLog";
 /// Prefixes of the actions that can neither reveal nor redirect a record. Puts are refused later, for every caller.
 const EXEMPT: [&str; 4] = ["events:Describe", "events:List", "bascule:DescribeDelivery", "events:PutEvents"];
 
-pub(super) fn check(view: &View, caller: &Caller, request: &AuthzRequest<'_>) -> Result<(), AuthzDenial> {
+pub(super) fn check(
+    view: &View,
+    caller: &Caller,
+    request: &AuthzRequest<'_>,
+    observe: Observer,
+) -> Result<(), AuthzDenial> {
     let has_prefix =
         |prefix: &&str| request.action.get(..prefix.len()).is_some_and(|it| it.eq_ignore_ascii_case(prefix));
     if !concerns_audit_bus(view, request) || EXEMPT.iter().any(has_prefix) {
         return Ok(());
     }
     let read = AuthzRequest { action: READ_LOG, arn: "*", on: ResourceRef::Nothing, tags: &[], keys: &[], ..*request };
-    authorize(view, caller, &read).map_err(|mut denial| {
+    authorize_observed(view, caller, &read, observe).map_err(|mut denial| {
         for reason in [&mut denial.public_reason, &mut denial.why] {
             *reason = format!("the audit bus also needs {READ_LOG}: {reason}");
         }

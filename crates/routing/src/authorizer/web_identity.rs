@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use bascule_model::time::Millis;
 use bascule_policy::request::{Value, Values};
 
-use crate::authorizer::{AuthzRequest, Caller, CallerKind, ResourceRef, authorize};
+use crate::authorizer::{AuthzRequest, Caller, CallerKind, Observer, ResourceRef, authorize_observed};
 use crate::iam_index::Role;
 use crate::view::View;
 
@@ -34,6 +34,7 @@ impl WebIdentity {
         session_name: &str,
         from: Option<IpAddr>,
         now: Millis,
+        observe: Observer,
     ) -> Result<(), String> {
         let provider = &self.provider;
         let (subject_key, audience_key) = (format!("{provider}:sub"), format!("{provider}:aud"));
@@ -52,17 +53,17 @@ impl WebIdentity {
             from,
             now,
         };
-        let decide = |provider_arn| {
+        let decide = |provider_arn, observe: Observer| {
             let caller = Caller { who: CallerKind::Federated { provider_arn }, ..Caller::events() };
-            authorize(view, &caller, &request).map_err(|denial| denial.why)
+            authorize_observed(view, &caller, &request, observe).map_err(|denial| denial.why)
         };
         // `Principal: "*"` is written with the cluster's principals in mind, not every user of a public issuer.
-        if decide(String::new()).is_ok() {
+        if decide(String::new(), |_, _| {}).is_ok() {
             return Err(
                 "the trust policy allows any principal; name the provider in `Principal.Federated` instead".to_owned()
             );
         }
         let partition = role.arn.split(':').nth(1).unwrap_or("aws");
-        decide(format!("arn:{partition}:iam::{}:oidc-provider/{provider}", role.account))
+        decide(format!("arn:{partition}:iam::{}:oidc-provider/{provider}", role.account), observe)
     }
 }

@@ -386,10 +386,18 @@ impl ManagedPolicy {
     pub(crate) fn from_row(row: PolicyRow, account: AccountId, arn: PolicyArn, old: Option<&Self>) -> Self {
         let versions: Vec<Version> = row.versions.into_iter().map(Version::from_row).collect();
         let text = document(&versions, row.in_force);
-        let compiled = match old.filter(|old| old.document() == text && old.arn == arn) {
-            Some(old) => Arc::clone(&old.compiled),
-            None => compile_policy(builtin_policies::kind(arn.kind()), &arn.to_string(), text),
-        };
+        let compiled =
+            match old.filter(|old| old.document() == text && old.arn == arn && old.default_version == row.in_force) {
+                Some(old) => Arc::clone(&old.compiled),
+                None => {
+                    let mut compiled = compile_policy(builtin_policies::kind(arn.kind()), &arn.to_string(), text);
+                    // Control policies are updated in place, so their number does not identify the document.
+                    if !matches!(arn.kind(), PolicyKind::ServiceControl | PolicyKind::ResourceControl) {
+                        Arc::make_mut(&mut compiled).set_version(row.in_force);
+                    }
+                    compiled
+                }
+            };
         Self {
             account,
             arn,

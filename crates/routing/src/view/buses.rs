@@ -34,6 +34,8 @@ pub struct Bus {
     pub name: BusName,
     /// The bus's settings.
     pub settings: bus::Bus,
+    /// Whether the audit log records its events in full.
+    pub audit_full_events: bool,
     /// Its tags.
     pub tags: BTreeMap<String, String>,
     /// The text of its resource policy; empty if it has none.
@@ -75,6 +77,7 @@ impl Bus {
             settings,
             tags: tags(row.tags),
             document: row.policy,
+            audit_full_events: row.audit_full_events,
             policy,
             is_audit_bus: row.is_audit_bus,
             key: KeyId::from_slice(&row.key_id)?,

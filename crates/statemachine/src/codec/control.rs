@@ -185,6 +185,9 @@ pub struct Bus {
     /// Its first tags, ascending by key.
     #[prost(message, repeated, tag = "6")]
     pub tags: Vec<Pair>,
+    /// Whether the audit log records its events in full. Since feature level 1.
+    #[prost(bool, tag = "8")]
+    pub audit_full_events: bool,
 }
 
 /// Updates a bus. Absent fields are left unchanged.
@@ -205,6 +208,9 @@ pub struct UpdateBus {
     /// A new data key. Earlier keys are kept to decrypt existing data.
     #[prost(message, optional, tag = "5")]
     pub data_key: Option<DataKey>,
+    /// Whether the audit log records its events in full. Since feature level 1.
+    #[prost(bool, optional, tag = "6")]
+    pub audit_full_events: Option<bool>,
 }
 
 /// The stored form of `model::rule::RuleState`.

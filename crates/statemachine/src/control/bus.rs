@@ -33,6 +33,7 @@ pub(super) fn create(ctx: &mut CommandContext<'_, '_>, bus: &wire::Bus) -> Resul
         changed_ms: ctx.now_ms,
         changed_at: ctx.index.0,
         tags: bus.tags.clone(),
+        audit_full_events: bus.audit_full_events,
         policy: String::new(),
         // Earlier builds let anyone set this tag.
         is_audit_bus: ctx.level() >= 1 && bus.tags.iter().any(|tag| tag.name == AUDIT_TAG),
@@ -60,6 +61,8 @@ pub(super) fn update(
         }
         row.key_identifier.clone_from(key_identifier);
     }
+    row.audit_full_events = update.audit_full_events.unwrap_or(row.audit_full_events);
+    check_audit_and_key(&row, &row.key_identifier)?;
     if update.data_key.is_some() {
         row.key_id = ctx.put_data_key(update.data_key.as_ref(), row.uid, &row.key_identifier)?;
     }
@@ -68,6 +71,16 @@ pub(super) fn update(
     let uid = row.uid;
     ctx.put(row);
     Ok(CommandSuccess::for_uid(uid))
+}
+
+/// The audit log uses the cluster's key, so events in it would survive the destruction of a customer-managed key.
+pub(super) fn check_audit_and_key(bus: &BusRow, key: &str) -> Result<(), Fault> {
+    if !bus.audit_full_events || key.is_empty() {
+        return Ok(());
+    }
+    let reason = "cannot have both AuditFullEvents and a customer-managed key, because destroying the key would not \
+                  erase its events from the audit log; remove one before you set the other";
+    Err(Fault::InvalidState { kind: Kind::Bus, name: bus.name.clone(), reason: reason.to_owned() })
 }
 
 /// Deleting a bus that does not exist succeeds, as in EventBridge.

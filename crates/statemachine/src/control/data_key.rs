@@ -28,6 +28,7 @@ pub(super) fn set(ctx: &mut CommandContext<'_, '_>, set: &SetDataKey) -> Result<
         if old.uid != uid {
             return Err(Fault::ConcurrentModification { kind: Kind::Bus, name: old.name }.into());
         }
+        super::bus::check_audit_and_key(&old, &row.key_identifier)?;
         ctx.put(BusRow { key_id: row.key_id.clone(), key_identifier: row.key_identifier.clone(), ..old });
     }
     ctx.put(row);

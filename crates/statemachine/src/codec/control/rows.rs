@@ -142,6 +142,9 @@ pub struct BusRow {
     /// Whether it was created as the audit bus. Since feature level 1.
     #[prost(bool, tag = "15")]
     pub is_audit_bus: bool,
+    /// Whether the audit log records its events in full. Since feature level 1.
+    #[prost(bool, tag = "14")]
+    pub audit_full_events: bool,
 }
 
 /// Row of `Rules`.

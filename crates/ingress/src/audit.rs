@@ -1,0 +1,30 @@
+//! Records every call in the audit log.
+//!
+//! In: what the listener, the middleware stack and the handler learn about a call.
+//! Out: records, inside the call's Raft commands or in this node's logs.
+//! Never: a secret in a record, or an effect before its record.
+//!
+//! A listener creates a [`CallAudit`] and makes it the task's current one. The stack adds the caller, parameters and
+//! decisions, and the [`RecordingProposer`] attaches the record to each command, so handlers need no audit code.
+
+mod auditor;
+mod call;
+mod connection;
+mod facts;
+mod fields;
+mod operations;
+mod outcome;
+mod parameters;
+mod proposer;
+mod puts;
+mod summaries;
+
+pub use auditor::Auditor;
+pub use call::CallAudit;
+pub(crate) use call::{begin, note, note_decision, required};
+pub(crate) use connection::Connection;
+pub(crate) use outcome::Failure;
+pub use outcome::error_code;
+pub(crate) use parameters::note_parameters;
+pub use proposer::RecordingProposer;
+pub(crate) use puts::record_in_full;

@@ -1,0 +1,163 @@
+//! The audit state that a node's listeners share: ids, the limit on refusal records, and summaries.
+
+use std::hash::{DefaultHasher, Hasher};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use bascule_audit::record::{Log, Record};
+use bascule_audit::recorder::{Priority, Recorder, Unwritable};
+use bascule_model::ambient::{Clock, Entropy, NoEntropy};
+use bascule_model::id::EventId;
+use bascule_model::uid::NodeId;
+use bascule_routing::view_store::ViewStore;
+
+use crate::audit::operations::OWN_SOURCE;
+use crate::audit::summaries::{RefusalLimit, Summaries};
+
+/// How long calls are counted before their summaries are written.
+const SUMMARY_INTERVAL: Duration = Duration::from_secs(5);
+/// Successful probes never stop, so they are counted for this many intervals.
+const ROUTINE_INTERVALS: u32 = 12;
+
+/// Writes the records of one node.
+pub struct Auditor {
+    pub(super) recorder: Arc<dyn Recorder>,
+    pub(super) view_store: Arc<ViewStore>,
+    node: NodeId,
+    region: String,
+    clock: Arc<dyn Clock>,
+    /// Has absorbed a random seed, so ids need no system call and do not reveal the number of calls.
+    ids: DefaultHasher,
+    next_id: AtomicU64,
+    refusals: Mutex<RefusalLimit>,
+    summaries: Mutex<Summaries>,
+    has_summaries: Notify,
+}
+
+impl std::fmt::Debug for Auditor {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.debug_struct("Auditor").finish_non_exhaustive()
+    }
+}
+
+impl Auditor {
+    /// Creates the auditor. Spawn [`Auditor::write_summaries`] too.
+    ///
+    /// # Errors
+    /// Fails if the system has no randomness.
+    pub fn new(
+        recorder: Arc<dyn Recorder>,
+        node: NodeId,
+        region: &str,
+        view_store: Arc<ViewStore>,
+        clock: Arc<dyn Clock>,
+        entropy: &dyn Entropy,
+    ) -> Result<Arc<Self>, NoEntropy> {
+        let (mut seed, mut ids) = ([0; 32], DefaultHasher::new());
+        entropy.fill(&mut seed)?;
+        ids.write(&seed);
+        Ok(Arc::new(Self {
+            recorder,
+            view_store,
+            node,
+            region: region.to_owned(),
+            clock,
+            ids,
+            next_id: AtomicU64::new(0),
+            refusals: Mutex::default(),
+            summaries: Mutex::default(),
+            has_summaries: Notify::new(),
+        }))
+    }
+
+    pub(super) fn new_id(&self) -> EventId {
+        let mut hasher = self.ids.clone();
+        hasher.write_u64(self.next_id.fetch_add(1, Ordering::Relaxed));
+        let high = u128::from(hasher.finish()) << 64;
+        hasher.write_u8(0);
+        EventId::from_random((high | u128::from(hasher.finish())).to_be_bytes())
+    }
+
+    /// Adds a new event id, the time and the node. A record without an account belongs to the cluster's.
+    pub fn complete<'a>(&'a self, record: Record<'a>) -> Record<'a> {
+        let of_cluster = || self.view_store.current().cluster.as_ref().map(|cluster| cluster.scope.account().number());
+        Record {
+            event_id: self.new_id(),
+            request_id: if record.request_id == EventId::default() { self.new_id() } else { record.request_id },
+            time: self.clock.wall(),
+            node: self.node.0,
+            region: &self.region,
+            source: if record.source.is_empty() { OWN_SOURCE } else { record.source },
+            account: record.account.or_else(of_cluster),
+            ..record
+        }
+    }
+
+    /// Durably records a call that does not pass through the middleware stack.
+    ///
+    /// # Errors
+    /// Fails if the log cannot be written. The call must then be refused.
+    pub async fn record(&self, record: Record<'_>) -> Result<(), Unwritable> {
+        let record = self.complete(record);
+        if record.error_code.is_empty() {
+            self.recorder.admit(record.log(), Priority::Recovery)?;
+            self.recorder.append(&record);
+        } else if !self.append_refusal(&record) {
+            return Ok(());
+        }
+        self.recorder.sync(record.log()).await
+    }
+
+    /// Appends a refusal. Returns `false` if it was only counted, because there are too many or the log is full.
+    pub(super) fn append_refusal(&self, record: &Record<'_>) -> bool {
+        let has_room = self.recorder.admit(Log::Management, Priority::Normal).is_ok();
+        let appended = has_room && self.refusals.lock().allows(record, self.clock.boot());
+        if appended {
+            self.recorder.append(record)
+        } else {
+            self.count(record)
+        }
+        appended
+    }
+
+    /// Counts a call or connection for the next summary. `error_code` is empty if it succeeded.
+    pub fn summarize(&self, listener: &'static str, name: &str, address: Option<IpAddr>, error_code: &str) {
+        self.count(&Record { listener, name, address, error_code, read_only: true, ..Record::default() });
+    }
+
+    /// Like [`Auditor::summarize`], with a caller.
+    pub fn count(&self, record: &Record<'_>) {
+        self.summaries.lock().add(record);
+        self.has_summaries.notify_one();
+    }
+
+    /// Writes summaries as they accumulate. Never returns.
+    pub async fn write_summaries(&self) {
+        loop {
+            self.has_summaries.notified().await;
+            for _ in 0..ROUTINE_INTERVALS {
+                tokio::time::sleep(SUMMARY_INTERVAL).await;
+                if self.summaries.lock().records().any(|record| !record.error_code.is_empty()) {
+                    break;
+                }
+            }
+            match self.recorder.admit(Log::Management, Priority::Normal) {
+                Ok(()) => self.flush_summaries(),
+                Err(_) => self.has_summaries.notify_one(),
+            }
+        }
+    }
+
+    /// Appends all waiting summaries.
+    pub fn flush_summaries(&self) {
+        let summaries = std::mem::take(&mut *self.summaries.lock());
+        for record in summaries.records() {
+            self.recorder.append(&self.complete(record));
+        }
+    }
+}

@@ -1,0 +1,329 @@
+//! Follows one call, and decides which records it needs and when they must be durable.
+
+use std::any::Any;
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::task::futures::TaskLocalFuture;
+
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_audit::record::{Log, Record};
+use bascule_audit::recorder::{Priority, Unwritable};
+use bascule_audit::short_text::ShortText;
+use bascule_model::id::EventId;
+use bascule_policy::decision::Decision;
+use bascule_routing::authorizer::AuthzRequest;
+
+use crate::audit::auditor::Auditor;
+use crate::audit::connection::Connection;
+use crate::audit::facts::{Facts, clean};
+use crate::audit::operations;
+use crate::audit::outcome::{self, Failure};
+use crate::operation::Operation;
+
+const NAME_LIMIT_BYTES: usize = 64;
+
+tokio::task_local! {
+    static CURRENT: Arc<CallAudit>;
+}
+
+/// Returns the call that this task is serving, if any.
+pub(super) fn current() -> Option<Arc<CallAudit>> {
+    CURRENT.try_with(Arc::clone).ok()
+}
+
+/// Returns the current call. A request without one could not be recorded, so it must not run.
+pub(crate) fn required() -> Result<Arc<CallAudit>, Refusal> {
+    current().ok_or_else(|| crate::errors::internal("the request has no audit state"))
+}
+
+/// Assigns the operation to the current call; see [`CallAudit::begin`].
+pub(crate) fn begin(operation: Operation) -> Result<Arc<CallAudit>, Refusal> {
+    Ok(required()?.begin(operation))
+}
+
+/// Adds an authorization decision to the current call.
+pub(crate) fn note_decision(request: &AuthzRequest<'_>, decision: Option<&Decision<'_>>) {
+    note(|facts| facts.add_decision(request.action, request.arn, request.owner, decision));
+}
+
+/// Adds facts to the current call. The periodic checks of an open stream have no current call.
+pub(crate) fn note(add: impl FnOnce(&mut Facts)) {
+    let _ = CURRENT.try_with(|call| add(&mut call.state.lock().facts));
+}
+
+/// The audit state of one call. If it is dropped unfinished, the call is recorded as cancelled.
+pub struct CallAudit {
+    pub(super) auditor: Arc<Auditor>,
+    connection: Arc<Connection>,
+    user_agent: Arc<str>,
+    request_id: EventId,
+    /// The AWS request or stream that this call is a part of.
+    parent: Option<Arc<Self>>,
+    pub(super) state: Mutex<State>,
+}
+
+#[derive(Default)]
+pub(super) struct State {
+    pub(super) facts: Facts,
+    /// Empty until the operation is known.
+    pub(super) name: Cow<'static, str>,
+    source: &'static str,
+    data_event: bool,
+    read_only: bool,
+    finished: bool,
+    /// A committed Raft entry holds a record that reports success.
+    pub(super) replicated: bool,
+    /// The call may have had an effect, which is durably recorded. A later failure of the log must not hide its result.
+    pub(super) acted: bool,
+    /// The response must wait for a sync of the management log.
+    needs_sync: bool,
+    /// Whether the last part with the same operation name succeeded.
+    part_succeeded: Option<bool>,
+}
+
+impl CallAudit {
+    pub(crate) fn new(auditor: &Arc<Auditor>, connection: &Arc<Connection>, user_agent: &str) -> Arc<Self> {
+        Arc::new(Self {
+            auditor: Arc::clone(auditor),
+            connection: Arc::clone(connection),
+            user_agent: clean(user_agent).into(),
+            request_id: auditor.new_id(),
+            parent: None,
+            state: Mutex::default(),
+        })
+    }
+
+    fn of_same_client(&self, request_id: EventId, parent: Option<Arc<Self>>, state: State) -> Arc<Self> {
+        let (auditor, connection) = (Arc::clone(&self.auditor), Arc::clone(&self.connection));
+        Arc::new(Self {
+            auditor,
+            connection,
+            user_agent: Arc::clone(&self.user_agent),
+            request_id,
+            parent,
+            state: Mutex::new(state),
+        })
+    }
+
+    /// Starts a separate call on this stream, with its own request id.
+    pub(crate) fn next_call(&self) -> Arc<Self> {
+        self.of_same_client(self.auditor.new_id(), None, State::default())
+    }
+
+    /// Assigns the operation. If this call already has one, returns a part of it, which has its own records.
+    pub(crate) fn begin(self: Arc<Self>, operation: Operation) -> Arc<Self> {
+        let mut state = self.state.lock();
+        let read_only = !operation.changes();
+        let begun = State {
+            facts: state.facts.of_same_caller(),
+            name: operation.name().into(),
+            source: operations::source(operation.action()),
+            data_event: operations::is_data(operation.name()) || (state.data_event && read_only),
+            read_only,
+            ..State::default()
+        };
+        if !state.name.is_empty() {
+            return self.of_same_client(self.request_id, Some(Arc::clone(&self)), begun);
+        }
+        *state = begun;
+        drop(state);
+        self
+    }
+
+    /// Describes the request as the client sent it. None of the values has been verified.
+    pub fn describe(&self, service: &str, name: &str, access_key_id: &str) {
+        let is_name =
+            (1..=NAME_LIMIT_BYTES).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_alphabetic());
+        let mut state = self.state.lock();
+        state.name = if is_name { name.to_owned().into() } else { "Unknown".into() };
+        state.source = operations::source(service);
+        state.data_event = operations::is_data(name);
+        state.read_only = ["Assume", "Check", "Describe", "Get", "List", "Lookup", "Simulate", "Test"]
+            .iter()
+            .any(|verb| name.starts_with(verb));
+        state.facts.set_access_key(access_key_id);
+    }
+
+    pub(crate) fn has_operation(&self) -> bool {
+        !self.state.lock().name.is_empty()
+    }
+
+    /// The id that the client receives.
+    #[must_use]
+    pub fn request_id(&self) -> String {
+        ShortText::id(self.request_id).as_str().to_owned()
+    }
+
+    /// Makes this the current call while `work` runs.
+    pub fn scope<F: Future>(self: &Arc<Self>, work: F) -> TaskLocalFuture<Arc<Self>, F> {
+        CURRENT.scope(Arc::clone(self), work)
+    }
+
+    /// Like [`CallAudit::scope`], for a function.
+    pub(crate) fn enter<T>(self: &Arc<Self>, work: impl FnOnce() -> T) -> T {
+        CURRENT.sync_scope(Arc::clone(self), work)
+    }
+
+    /// Refuses the call if its record could not be written.
+    pub(crate) fn admit(&self, operation: Operation) -> Result<(), Refusal> {
+        let log = if self.state.lock().data_event { Log::Data } else { Log::Management };
+        self.auditor.recorder.admit(log, operations::priority(operation)).map_err(|why| self.unavailable(&why))
+    }
+
+    pub(super) fn unavailable(&self, why: &Unwritable) -> Refusal {
+        let message = format!("{why}. Nothing was changed; try another node");
+        Refusal::new(Reason::AuditUnavailable, message).with_request_id(self.request_id())
+    }
+
+    pub(super) fn record<'a>(&'a self, state: &'a State) -> Record<'a> {
+        self.auditor.complete(Record {
+            request_id: self.request_id,
+            listener: self.connection.listener,
+            source: state.source,
+            name: if state.name.is_empty() { "Unknown" } else { &state.name },
+            data_event: state.data_event,
+            read_only: state.read_only,
+            address: Some(self.connection.address),
+            user_agent: &self.user_agent,
+            tls: self.connection.tls(),
+            ..state.facts.record(&self.connection.identity)
+        })
+    }
+
+    /// Records the call before its handler runs, if the operation needs that.
+    pub(crate) async fn before_handler(&self, operation: Operation) -> Result<(), Refusal> {
+        if operations::acts_outside_raft(operation) {
+            self.record_pending().await.map_err(|why| self.unavailable(&why))?;
+        }
+        Ok(())
+    }
+
+    /// Durably records that the call is about to have an effect.
+    pub(super) async fn record_pending(&self) -> Result<(), Unwritable> {
+        let log = {
+            let state = self.state.lock();
+            if state.acted {
+                return Ok(());
+            }
+            let record = Record { pending: true, ..self.record(&state) };
+            self.auditor.recorder.append(&record);
+            record.log()
+        };
+        self.auditor.recorder.sync(log).await?;
+        self.state.lock().acted = true;
+        Ok(())
+    }
+
+    /// Records success, unless a Raft entry already says all there is to say.
+    pub(crate) fn succeed(&self, response: Option<String>) {
+        let mut state = self.state.lock();
+        state.finished = true;
+        match response {
+            Some(response) => state.facts.response = response,
+            None if state.replicated => return,
+            None => {}
+        }
+        self.auditor.recorder.append(&self.record(&state));
+        state.needs_sync |= !state.data_event;
+    }
+
+    /// Records a failure of the call or of some of its entries.
+    pub(crate) fn fail(&self, failure: &Failure) {
+        let mut state = self.state.lock();
+        let (error_code, error_message) = (failure.reason.name(), failure.message.as_str());
+        let record = Record { error_code, error_message, response: &failure.response, ..self.record(&state) };
+        // An earlier record of a change must not be left without its outcome.
+        let appended = if state.acted && !state.data_event {
+            self.auditor.recorder.append(&record);
+            true
+        } else {
+            self.auditor.append_refusal(&record)
+        };
+        state.needs_sync |= appended;
+        state.finished = true;
+    }
+
+    /// Records a refusal and gives it the request id. The routine end of a recorded stream needs no record.
+    pub(crate) fn refuse(&self, refusal: &mut Refusal) {
+        let is_routine = matches!(refusal.reason, Reason::Draining | Reason::Cancelled | Reason::DeadlineExceeded);
+        if !(is_routine && self.state.lock().finished) {
+            self.fail(&Failure::of(refusal));
+        }
+        refusal.request_id.get_or_insert_with(|| self.request_id());
+    }
+
+    /// Records a handler's response or refusal. Await [`CallAudit::durable`] before responding.
+    pub(crate) fn finish(&self, result: Result<&dyn Any, &mut Refusal>) {
+        let succeeded = result.is_ok();
+        match result.map(|response| (response, outcome::failed_entries(response))) {
+            Ok((response, None)) => self.succeed(outcome::generated_ids(response)),
+            Ok((_, Some(failure))) => {
+                if failure.is_partial {
+                    self.succeed(None);
+                }
+                self.fail(&failure);
+            }
+            Err(refusal) => self.refuse(refusal),
+        }
+        if let Some(parent) = &self.parent {
+            let (state, mut parent) = (self.state.lock(), parent.state.lock());
+            parent.acted |= state.acted;
+            if operations::without_batch(&parent.name) == state.name {
+                parent.part_succeeded = Some(succeeded);
+            }
+        }
+    }
+
+    /// Counts the call in a summary instead of recording it.
+    pub(crate) fn summarize(&self) {
+        let mut state = self.state.lock();
+        state.finished = true;
+        self.auditor.count(&Record { read_only: true, ..self.record(&state) });
+    }
+
+    /// Records an AWS request, unless one of its parts has the same name and outcome. `error` includes AWS's code.
+    ///
+    /// # Errors
+    /// Fails if the response must be withheld because the log cannot be written.
+    pub async fn finish_request(&self, error: Option<(Reason, &str)>) -> Result<(), Refusal> {
+        let acted = {
+            let mut state = self.state.lock();
+            if state.part_succeeded == Some(error.is_none()) && state.facts.response.is_empty() {
+                state.finished = true;
+                return Ok(());
+            }
+            state.acted
+        };
+        match (error, self.auditor.recorder.admit(Log::Management, Priority::Normal)) {
+            (Some((reason, code)), _) => self.fail(&Failure::new(reason, code)),
+            (None, Err(why)) if !acted => {
+                self.fail(&Failure::new(Reason::AuditUnavailable, ""));
+                return Err(self.unavailable(&why));
+            }
+            (None, _) => self.succeed(None),
+        }
+        self.durable().await
+    }
+
+    /// Waits for the records that must be on disk before the response. Fails if the response must be withheld.
+    pub(crate) async fn durable(&self) -> Result<(), Refusal> {
+        if !std::mem::take(&mut self.state.lock().needs_sync) {
+            return Ok(());
+        }
+        match self.auditor.recorder.sync(Log::Management).await {
+            Err(why) if !self.state.lock().acted => Err(self.unavailable(&why)),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Drop for CallAudit {
+    fn drop(&mut self) {
+        if !self.state.get_mut().finished {
+            self.fail(&Failure::new(Reason::Cancelled, "the call ended before its response"));
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! Decides which text fields of requests are recorded. A field that is not listed is hidden, and fails a test.
+
+/// What a record shows of a text field.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Shown {
+    /// The text, without recognizable secrets.
+    Text,
+    /// A URL's scheme and host. Its other parts often hold credentials.
+    Host,
+    /// The text, if it has the form of an access key id.
+    AccessKeyId,
+    /// Only that the field was set.
+    Nothing,
+}
+
+/// A name applies to that field in every message. Vague names are written as `Message.field`.
+const FIELDS: [(Shown, &str); 4] = [
+    (
+        Shown::Text,
+        "account_id account_name action action_names api_key_name arn assume_role_policy_document client_ids
+         connection_arn data_type dead_letter_target_arn description detail_type error_code event_bus_arn event_bus_name
+         event_id event_ids event_pattern event_source_arn event_source_name fallback_target_id filter_arns id
+         identities ids input_path input_paths_map kms_key_identifier name name_prefix organizational_unit_id parent_id
+         path path_prefix permissions_boundary policy policy_arn policy_document policy_input_list policy_name
+         policy_source_arn principal provider queue_name reason request_id resource_arn resource_arns role_arn role_name
+         role_session_name rule rule_arn schedule_expression serial_number source_identity statement_id tag_keys tags
+         target_arn target_id type user_name version_id zone action_name attribute_key attribute_value principal_arn
+         subject_arn CheckPolicyRequest.document CheckPolicyRequest.previous_document
+         ConnectionParameter.key ContextEntry.key CreateControlPolicyRequest.content DeleteJoinTokenRequest.token_id
+         PermissionCondition.key PermissionCondition.value RevokeCertificateRequest.certificate
+         UpdateControlPolicyRequest.content",
+    ),
+    (Shown::Host, "authorization_endpoint invocation_endpoint"),
+    (Shown::AccessKeyId, "access_key_id"),
+    (
+        Shown::Nothing,
+        "binary_value body client_id detail event external_id header_parameters input input_template jwks
+         message_attributes next_token page_token path_parameter_values plain query_string_parameters receipt_handle
+         receipt_handles string_value trace_header username
+         ContextEntry.values PutEventsRequestEntry.resources PutEventsRequestEntry.source Secret.value",
+    ),
+];
+
+/// Returns `None` if the field is not listed.
+pub(super) fn shown(message: &str, field: &str) -> Option<Shown> {
+    let matches = |name: &str| {
+        name.strip_suffix(field).is_some_and(|rest| rest.is_empty() || rest.strip_suffix('.') == Some(message))
+    };
+    FIELDS.iter().rev().find(|(_, names)| names.split_ascii_whitespace().any(matches)).map(|(shown, _)| *shown)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn every_text_field_of_a_request_is_listed() {
+        let pool = bascule_api::json::descriptor("bascule.v1.Secret").unwrap().parent_pool().clone();
+        let mut messages: Vec<_> =
+            pool.services().flat_map(|it| it.methods().map(|it| it.input()).collect::<Vec<_>>()).collect();
+        let (mut seen, mut missing, mut listed) = (BTreeSet::new(), Vec::new(), 0);
+        while let Some(message) = messages.pop() {
+            for field in message.fields().filter(|field| seen.insert(field.full_name().to_owned())) {
+                if !field.is_map() && !matches!(format!("{:?}", field.kind()).as_str(), "string" | "bytes") {
+                    messages.extend(field.kind().as_message().cloned());
+                } else if shown(message.name(), field.name()).is_some() {
+                    listed += 1;
+                } else {
+                    missing.push(field.full_name().to_owned());
+                }
+            }
+        }
+        assert!(missing.is_empty(), "add to FIELDS, as `Nothing` if they can hold secrets or payloads: {missing:?}");
+        assert!(listed > 300, "{listed}");
+    }
+}

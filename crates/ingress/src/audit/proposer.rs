@@ -1,0 +1,136 @@
+//! Attaches the current call's record to every command that the call proposes.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use bascule_audit::json::{array, string};
+use bascule_audit::record::Record;
+use bascule_audit::short_text::ShortText;
+use bascule_model::ambient::PortFuture;
+use bascule_model::id::EventId;
+use bascule_model::time::Millis;
+use bascule_model::uid::GroupId;
+use bascule_statemachine::codec::shard::{Command, Kind};
+use bascule_statemachine::control::reply::{Outcome, Reply as ControlReply};
+use bascule_statemachine::ports::disk_space::DiskShortage;
+use bascule_statemachine::ports::propose::{ControlChange, LedGroup, Propose, ProposeError};
+use bascule_statemachine::shard::reply::Reply as ShardReply;
+
+use crate::audit::auditor::Auditor;
+use crate::audit::call::{CallAudit, current};
+use crate::audit::puts;
+use crate::operation::Operation;
+
+/// Adds audit records to proposals. Proposals of background tasks pass unchanged.
+pub struct RecordingProposer(Arc<dyn Propose>);
+
+impl Auditor {
+    /// Wraps a proposer in a [`RecordingProposer`].
+    #[must_use]
+    pub fn wrap(&self, inner: Arc<dyn Propose>) -> Arc<dyn Propose> {
+        Arc::new(RecordingProposer(inner))
+    }
+}
+
+impl CallAudit {
+    /// Returns the record to attach. At feature level 0, entries cannot hold one, so it is written locally instead.
+    async fn before_proposal(&self, group: GroupId, pending: bool) -> Result<Option<Bytes>, ProposeError> {
+        if self.auditor.view_store.current().cluster.as_ref().is_none_or(|cluster| cluster.level == 0) {
+            // A limit of zero reports a full disk.
+            let full = ProposeError::Busy { group, waiting_bytes: 0, limit_bytes: 0 };
+            return self.record_pending().await.map(|()| None).map_err(|_| full);
+        }
+        let (mut state, mut bytes) = (self.state.lock(), Vec::with_capacity(768));
+        state.acted = true;
+        Record { pending, ..self.record(&state) }.encode(&mut bytes);
+        Ok(Some(bytes.into()))
+    }
+
+    /// Notes the ids of the events that a put stores, so that an event can be traced to its producer.
+    fn note_event_ids(&self, commands: &[Command]) {
+        let mut state = self.state.lock();
+        if let [Command { kind: Some(Kind::Append(append)) }] = commands
+            && state.name == Operation::PutEvents.name()
+        {
+            let ids = append.events.iter().filter_map(|event| EventId::from_slice(&event.event_id));
+            state.facts.response = puts::object(|json| {
+                array(json.key("eventIds"), ids, |out, id| string(out, ShortText::id(id).as_str()))
+            });
+        }
+    }
+}
+
+impl Propose for RecordingProposer {
+    fn control(&self, change: ControlChange) -> PortFuture<'_, Result<ControlReply, ProposeError>> {
+        let Some(call) = current() else { return self.0.control(change) };
+        Box::pin(async move {
+            let Some(record) = call.before_proposal(GroupId::CONTROL, false).await? else {
+                return self.0.control(change).await;
+            };
+            let reply = self.0.control(ControlChange { record, ..change }).await?;
+            call.state.lock().replicated |= matches!(reply.outcome, Outcome::Done(_));
+            Ok(reply)
+        })
+    }
+
+    /// Without commands, this replicates only a pending record.
+    fn shard(
+        &self,
+        group: GroupId,
+        only_in_term: Option<u64>,
+        mut commands: Vec<Command>,
+    ) -> PortFuture<'_, Result<Vec<ShardReply>, ProposeError>> {
+        let Some(call) = current() else { return self.0.shard(group, only_in_term, commands) };
+        Box::pin(async move {
+            call.note_event_ids(&commands);
+            let record = call.before_proposal(group, commands.is_empty()).await?;
+            let attached = record.is_some();
+            commands.reserve_exact(1);
+            commands.extend(record.map(Command::audit_record));
+            if commands.is_empty() {
+                return Ok(Vec::new());
+            }
+            let replies = self.0.shard(group, only_in_term, commands).await?;
+            call.state.lock().replicated |=
+                attached && replies.iter().any(|reply| !matches!(reply, ShardReply::Deposed));
+            Ok(replies)
+        })
+    }
+
+    fn dry_run(&self, change: ControlChange) -> PortFuture<'_, Result<ControlReply, ProposeError>> {
+        self.0.dry_run(change)
+    }
+
+    fn led_groups(&self) -> Vec<LedGroup> {
+        self.0.led_groups()
+    }
+
+    fn remote_groups(&self) -> Vec<GroupId> {
+        self.0.remote_groups()
+    }
+
+    fn holds_lease(&self, group: GroupId, term: u64) -> bool {
+        self.0.holds_lease(group, term)
+    }
+
+    fn disk_shortage(&self, group: GroupId) -> Option<DiskShortage> {
+        self.0.disk_shortage(group)
+    }
+
+    fn is_paused(&self) -> bool {
+        self.0.is_paused()
+    }
+
+    fn time(&self, group: GroupId, term: u64) -> Millis {
+        self.0.time(group, term)
+    }
+
+    fn control_term(&self) -> Option<u64> {
+        self.0.control_term()
+    }
+
+    fn control_barrier(&self) -> PortFuture<'_, Result<u64, ProposeError>> {
+        self.0.control_barrier()
+    }
+}
