@@ -15,6 +15,7 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity
 use tonic::{Code, Request, Response, Status};
 
 use crate::admin::v1::audit_client::AuditClient;
+use crate::admin::v1::audit_proofs_client::AuditProofsClient;
 use crate::admin::v1::backups_client::BackupsClient;
 use crate::admin::v1::certificates_client::CertificatesClient;
 use crate::admin::v1::cluster_client::ClusterClient;
@@ -201,6 +202,8 @@ stubs! {
     certificates CertificatesClient;
     /// Rotation of the cluster's keys, for operators.
     rotation RotationClient;
+    /// Signed heads and raw records of the audit logs.
+    audit_proofs AuditProofsClient;
     /// Users.
     users UsersClient;
     /// Access keys of users.

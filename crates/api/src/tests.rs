@@ -135,6 +135,10 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
     ),
     ("bascule.admin.v1.Certificates", &[("RevokeCertificate", true), ("ListRevokedCertificates", false)]),
     ("bascule.admin.v1.Rotation", &[("StartRotation", true), ("DescribeRotation", false), ("RetireOldKeys", true)]),
+    (
+        "bascule.admin.v1.AuditProofs",
+        &[("GetAuditPublicKey", false), ("GetAuditManifest", false), ("ReadAuditLog", false)],
+    ),
     ("bascule.admin.v1.Quotas", &[("DescribeQuotas", false), ("UpdateQuotas", true)]),
     ("bascule.v1.Tags", &[("TagResource", true), ("UntagResource", true), ("ListTagsForResource", false)]),
     (

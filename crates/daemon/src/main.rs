@@ -37,6 +37,7 @@ use crate::system::System;
 mod admin;
 mod admission;
 mod args;
+mod audit_anchors;
 mod audit_reader;
 mod backup;
 mod base_services;

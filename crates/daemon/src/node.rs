@@ -258,6 +258,13 @@ impl RunningNode {
         enforcer.apply();
         services.view_store.freshness().confirmed(confirmed);
         rotation::start(rotated, bootstrap, &services, meter, runtimes.tasks());
+        crate::audit_anchors::start(
+            bootstrap.identity.node,
+            settings.audit.anchor_interval,
+            &services,
+            meter,
+            runtimes,
+        );
         flag_first_peer(folder, &services.groups, runtimes);
         let recorder = peer_addresses::keep_current(folder.path().to_owned(), Arc::downgrade(&services.view_store));
         runtimes.tasks().spawn(TaskKind::Maintenance, Box::pin(recorder));
@@ -498,6 +505,7 @@ fn serve_api(
         handles: Arc::clone(&bootstrap.keys.handles),
         sessions: Arc::clone(&bootstrap.keys.sessions),
         audit_logs: audit_reader::connect(bootstrap.identity.node, reader, services, runtimes.tasks()),
+        root_keys: Arc::clone(&bootstrap.keys.root),
         backups: Arc::new(BackupService::new(bootstrap, &services.groups, env, meter, runtimes.tasks())),
         clock: Arc::clone(&env.clock),
         spawn: runtimes.tasks(),

@@ -126,6 +126,9 @@ operations! {
     ResumeUpgrade "bascule:ResumeUpgrade" changes;
     RevokeCertificate "bascule:RevokeCertificate" changes;
     ListRevokedCertificates "bascule:ListRevokedCertificates" reads;
+    GetAuditPublicKey "bascule:GetAuditPublicKey" reads;
+    GetAuditManifest "bascule:GetAuditManifest" reads;
+    ReadAuditLog "bascule:ReadAuditLog" reads;
     StartRotation "bascule:StartRotation" changes;
     DescribeRotation "bascule:DescribeRotation" reads;
     RetireOldKeys "bascule:RetireOldKeys" changes;

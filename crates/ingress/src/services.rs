@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bascule_keyring::mac::HandleKeys;
+use bascule_keyring::root_keys::RootKeys;
 use bascule_keyring::session::SessionKeys;
 use bascule_model::ambient::{Clock, Spawn};
 use bascule_model::fault::Fault;
@@ -49,6 +50,8 @@ pub struct Services {
     pub sessions: Arc<SessionKeys>,
     /// Reads the audit logs of all nodes.
     pub audit_logs: Arc<AuditLogs>,
+    /// The source of the keys that sign the heads of audit logs.
+    pub root_keys: Arc<RootKeys>,
     /// Creates backups.
     pub backups: Arc<dyn Backups>,
     /// The clock.

@@ -22,6 +22,8 @@ use super::{operations, raw};
 const PUT: &str = "bascule.v1.Events/PutEvents";
 /// Operations whose requests have no string field that could be invalid.
 const TEXTLESS: &[&str] = &[
+    "bascule.admin.v1.AuditProofs/GetAuditPublicKey",
+    "bascule.admin.v1.AuditProofs/GetAuditManifest",
     "bascule.admin.v1.Backups/CreateBackup",
     "bascule.admin.v1.Certificates/ListRevokedCertificates",
     "bascule.admin.v1.Cluster/DescribeCluster",

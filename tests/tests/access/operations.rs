@@ -95,6 +95,7 @@ const OPERATIONS: &[(&str, &[&str])] = &[
     ("bascule.admin.v1.Audit", &["LookupEvents", "TailAuditRecords"]),
     ("bascule.admin.v1.Backups", &["CreateBackup"]),
     ("bascule.admin.v1.Certificates", &["RevokeCertificate", "ListRevokedCertificates"]),
+    ("bascule.admin.v1.AuditProofs", &["GetAuditPublicKey", "GetAuditManifest", "ReadAuditLog"]),
     ("bascule.admin.v1.Rotation", &["StartRotation", "DescribeRotation", "RetireOldKeys"]),
     (
         "bascule.admin.v1.Cluster",

@@ -15,6 +15,7 @@ mod filter;
 mod lookup;
 mod ocsf;
 mod print;
+mod proof;
 mod search;
 mod tail;
 
@@ -27,6 +28,9 @@ pub enum Verb {
     Tail(Box<tail::TailArgs>),
     /// Write records as JSON Lines, CloudTrail files or OCSF. Exits with 1 if a node cannot be read
     Export(Box<export::ExportArgs>),
+    /// The subcommands for verification
+    #[command(flatten)]
+    Proof(proof::Verb),
 }
 
 /// Runs an audit command.
@@ -38,5 +42,6 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Lookup(args) => Box::pin(lookup::run(*args, ctx)).await,
         Verb::Tail(args) => Box::pin(tail::run(*args, ctx)).await,
         Verb::Export(args) => Box::pin(export::run(*args, ctx)).await,
+        Verb::Proof(verb) => Box::pin(proof::run(verb, ctx)).await,
     }
 }

@@ -6,6 +6,7 @@
 
 mod audit;
 mod audit_bus;
+mod audit_proofs;
 mod backups;
 mod bus_loops;
 mod certificates;

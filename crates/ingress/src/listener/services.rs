@@ -239,6 +239,11 @@ services! {
         revoke_certificate RevokeCertificateRequest RevokeCertificateResponse;
         list_revoked_certificates ListRevokedCertificatesRequest ListRevokedCertificatesResponse;
     }
+    admin::audit_proofs_server::AuditProofs AuditProofsServer {
+        get_audit_public_key GetAuditPublicKeyRequest GetAuditPublicKeyResponse;
+        get_audit_manifest GetAuditManifestRequest GetAuditManifestResponse;
+        read_audit_log ReadAuditLogRequest ReadAuditLogResponse;
+    }
     admin::rotation_server::Rotation RotationServer {
         start_rotation StartRotationRequest StartRotationResponse;
         describe_rotation DescribeRotationRequest DescribeRotationResponse;

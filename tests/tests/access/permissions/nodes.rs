@@ -4,9 +4,10 @@
 use bascule_api::admin::v1::{
     AuditCategory, AuditFilter, CanStopNodeRequest, CreateBackupRequest, CreateJoinTokenRequest,
     DeleteJoinTokenRequest, DescribeClusterRequest, DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest,
-    HoldUpgradeRequest, ListJoinTokensRequest, ListNodesRequest, ListRevokedCertificatesRequest, LookupEventsRequest,
-    RemoveNodeRequest, ResumeNodeRequest, ResumeUpgradeRequest, RetireOldKeysRequest, RevokeCertificateRequest,
-    StartRotationRequest, TailAuditRecordsRequest,
+    GetAuditManifestRequest, GetAuditPublicKeyRequest, HoldUpgradeRequest, ListJoinTokensRequest, ListNodesRequest,
+    ListRevokedCertificatesRequest, LookupEventsRequest, ReadAuditLogRequest, RemoveNodeRequest, ResumeNodeRequest,
+    ResumeUpgradeRequest, RetireOldKeysRequest, RevokeCertificateRequest, StartRotationRequest,
+    TailAuditRecordsRequest,
 };
 use bascule_tests::Outcome;
 use bascule_tests::client::Client;
@@ -87,7 +88,13 @@ pub fn rows(id: &str) -> Vec<Row> {
         row("bascule.admin.v1.Cluster/HoldUpgrade", &HoldUpgradeRequest {}, &[("bascule:HoldUpgrade", cluster)]),
         row("bascule.admin.v1.Cluster/ResumeUpgrade", &ResumeUpgradeRequest {}, &[("bascule:ResumeUpgrade", cluster)]),
     ];
-    nodes.into_iter().chain(certificates(cluster)).chain(rotation(cluster)).chain(audit(cluster)).collect()
+    nodes
+        .into_iter()
+        .chain(certificates(cluster))
+        .chain(rotation(cluster))
+        .chain(audit_proofs(cluster))
+        .chain(audit(cluster))
+        .collect()
 }
 
 /// Rows for reading both audit logs of all accounts.
@@ -128,5 +135,19 @@ fn rotation(cluster: &str) -> [Row; 3] {
         row("bascule.admin.v1.Rotation/StartRotation", &start, &[("bascule:StartRotation", cluster)]),
         row("bascule.admin.v1.Rotation/DescribeRotation", &describe, &[("bascule:DescribeRotation", cluster)]),
         row("bascule.admin.v1.Rotation/RetireOldKeys", &retire, &[("bascule:RetireOldKeys", cluster)]),
+    ]
+}
+
+fn audit_proofs(cluster: &str) -> [Row; 3] {
+    let (key, manifest) = (GetAuditPublicKeyRequest {}, GetAuditManifestRequest::default());
+    let read = ReadAuditLogRequest { node_id: 1, log: "data".to_owned(), ..ReadAuditLogRequest::default() };
+    [
+        row("bascule.admin.v1.AuditProofs/GetAuditPublicKey", &key, &[("bascule:GetAuditPublicKey", cluster)]),
+        row("bascule.admin.v1.AuditProofs/GetAuditManifest", &manifest, &[("bascule:GetAuditManifest", cluster)]),
+        row(
+            "bascule.admin.v1.AuditProofs/ReadAuditLog",
+            &read,
+            &[("bascule:ReadAuditLog", cluster), ("bascule:ReadAuditData", "*")],
+        ),
     ]
 }

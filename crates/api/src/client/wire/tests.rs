@@ -119,6 +119,7 @@ async fn call_everything(session: &Session) {
             remove_node can_stop_node finish_upgrade hold_upgrade resume_upgrade;
         certificates: revoke_certificate list_revoked_certificates;
         rotation: start_rotation describe_rotation retire_old_keys;
+        audit_proofs: get_audit_public_key get_audit_manifest read_audit_log;
         users: create_user get_user list_users update_user delete_user set_user_identities put_user_policy delete_user_policy
             attach_user_policy detach_user_policy tag_user untag_user;
         access_keys: create_access_key list_access_keys update_access_key delete_access_key;

@@ -91,7 +91,7 @@ const POLICY: &str =
     r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"events:PutEvents","Resource":"*"}]}"#;
 
 /// Commands tested elsewhere, because their output is a whole file or depends on the terminal or a temporary folder.
-const ELSEWHERE: [(&str, &str); 20] = [
+const ELSEWHERE: &[(&str, &str)] = &[
     ("replay start", "tests/replay"),
     ("replay describe", "tests/replay"),
     ("replay list", "tests/replay"),
@@ -107,6 +107,9 @@ const ELSEWHERE: [(&str, &str); 20] = [
     ("backup verify", "tests/backup"),
     ("backup restore", "tests/backup"),
     ("backup list", "tests/backup"),
+    ("audit public-key", "tests/audit_proof"),
+    ("audit export-tiles", "tests/audit_proof"),
+    ("audit verify", "tests/audit_proof"),
     ("completion", "verbs::shell::tests"),
     ("man", "verbs::shell::tests"),
     ("context add", "verbs::context::tests"),

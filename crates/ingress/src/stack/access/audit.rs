@@ -1,9 +1,12 @@
 //! Permissions required to read audit records.
 
-use bascule_api::admin::v1::{AuditCategory, AuditFilter, LookupEventsRequest, TailAuditRecordsRequest};
+use bascule_api::admin::v1::{
+    AuditCategory, AuditFilter, GetAuditManifestRequest, GetAuditPublicKeyRequest, LookupEventsRequest,
+    ReadAuditLogRequest, TailAuditRecordsRequest,
+};
 
 use crate::operation::Operation;
-use crate::stack::access::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions};
+use crate::stack::access::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions, requires_permission};
 
 /// The data log needs a permission of its own, because its records can contain events.
 fn accesses(operation: Operation, filter: Option<&AuditFilter>, scope: &RequestScope) -> Accesses {
@@ -38,5 +41,23 @@ impl RequiresPermissions for TailAuditRecordsRequest {
 
     fn accesses(&self, request_scope: &RequestScope) -> Accesses {
         accesses(Self::OPERATION, self.filter.as_ref(), request_scope)
+    }
+}
+
+requires_permission! {
+    GetAuditPublicKeyRequest GetAuditPublicKey |_request, asking| asking.whole_cluster();
+    GetAuditManifestRequest GetAuditManifest |_request, asking| asking.whole_cluster();
+}
+
+impl RequiresPermissions for ReadAuditLogRequest {
+    const OPERATION: Operation = Operation::ReadAuditLog;
+
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.whole_cluster()
+    }
+
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        Accesses::one(Access::of(Self::OPERATION, self.resource(request_scope)))
+            .and((self.log == "data").then(|| Access::to("bascule:ReadAuditData", request_scope.everything())))
     }
 }

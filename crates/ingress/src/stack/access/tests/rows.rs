@@ -13,9 +13,10 @@ use std::collections::BTreeMap;
 use bascule_api::admin::v1::{
     CanStopNodeRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
     DescribeDeliveryRequest, DescribeQuotasRequest, DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest,
-    HoldUpgradeRequest, ListDeadLettersRequest, ListJoinTokensRequest, ListNodesRequest,
-    ListRevokedCertificatesRequest, RemoveNodeRequest, ResumeNodeRequest, ResumeUpgradeRequest, RetireOldKeysRequest,
-    RevokeCertificateRequest, StartRotationRequest, UpdateQuotasRequest,
+    GetAuditManifestRequest, GetAuditPublicKeyRequest, HoldUpgradeRequest, ListDeadLettersRequest,
+    ListJoinTokensRequest, ListNodesRequest, ListRevokedCertificatesRequest, ReadAuditLogRequest, RemoveNodeRequest,
+    ResumeNodeRequest, ResumeUpgradeRequest, RetireOldKeysRequest, RevokeCertificateRequest, StartRotationRequest,
+    UpdateQuotasRequest,
 };
 use bascule_api::v1::subscribe_request::Action;
 use bascule_api::v1::{
@@ -415,6 +416,9 @@ fn tags_and_operators() -> Vec<Row> {
         row(&FinishUpgradeRequest::default(), &[("bascule:FinishUpgrade", CLUSTER)]),
         row(&HoldUpgradeRequest {}, &[("bascule:HoldUpgrade", CLUSTER)]),
         row(&StartRotationRequest::default(), &[("bascule:StartRotation", CLUSTER)]),
+        row(&GetAuditPublicKeyRequest::default(), &[("bascule:GetAuditPublicKey", CLUSTER)]),
+        row(&GetAuditManifestRequest::default(), &[("bascule:GetAuditManifest", CLUSTER)]),
+        row(&ReadAuditLogRequest::default(), &[("bascule:ReadAuditLog", CLUSTER)]),
         row(&DescribeRotationRequest::default(), &[("bascule:DescribeRotation", CLUSTER)]),
         row(&RetireOldKeysRequest::default(), &[("bascule:RetireOldKeys", CLUSTER)]),
         row(&ResumeUpgradeRequest {}, &[("bascule:ResumeUpgrade", CLUSTER)]),

@@ -1,0 +1,171 @@
+//! Signs the heads of all nodes' audit logs, and serves their records for verification.
+
+use std::collections::BTreeSet;
+
+use futures_util::future::join_all;
+
+use bascule_api::admin::v1::{
+    AuditLogHead, GetAuditManifestRequest, GetAuditManifestResponse, GetAuditPublicKeyRequest,
+    GetAuditPublicKeyResponse, ReadAuditLogRequest, ReadAuditLogResponse,
+};
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_audit::proof::manifest::{ListedLog, LogState, Manifest, TreeHead, log_name};
+use bascule_audit::proof::note::{self, SigningKey};
+use bascule_audit::reader::{Filter, ReadError};
+use bascule_audit::record::Log;
+use bascule_keyring::audit_seeds;
+use bascule_model::fault::{Fault, Kind};
+use bascule_model::id::ClusterId;
+use bascule_model::uid::NodeId;
+use bascule_routing::view::View;
+
+use crate::errors;
+use crate::handlers::{ApiService, RequestHandler};
+use crate::services::Services;
+use crate::stack::{Authorized, Incoming, Validated};
+
+const READ_LIMIT_RECORDS: u64 = 10_000;
+
+fn check_read(_: &Authorized, request: ReadAuditLogRequest) -> Result<(Log, ReadAuditLogRequest), Refusal> {
+    let log = Log::ALL.into_iter().find(|log| log.name() == request.log);
+    let log = log.ok_or_else(|| errors::field("Log", "it must be `management` or `data`", &request.log))?;
+    if request.end_index < request.start_index {
+        return Err(errors::field("EndIndex", "it must be at least StartIndex", &request.end_index.to_string()));
+    }
+    Ok((log, request))
+}
+
+impl ApiService {
+    /// Returns the permanent key and the current one.
+    fn audit_signing_keys(&self, cluster: ClusterId) -> Result<[SigningKey; 2], Refusal> {
+        let seeds = audit_seeds::derive(&self.services.root_keys, cluster);
+        match seeds.each_ref().map(|seed| SigningKey::from_seed(&format!("bascule/{cluster}"), seed.expose())) {
+            [Some(permanent), Some(current)] => Ok([permanent, current]),
+            _ => Err(errors::internal("cannot derive the audit signing key")),
+        }
+    }
+
+    async fn handle_get_audit_public_key(&self, _: Validated<()>) -> Result<GetAuditPublicKeyResponse, Refusal> {
+        let keys = self.audit_signing_keys(Services::cluster(&self.services.view_store.current())?.id)?;
+        let [public_key, current_public_key] = keys.map(|key| key.public.to_string());
+        Ok(GetAuditPublicKeyResponse { public_key, current_public_key })
+    }
+
+    async fn handle_get_audit_manifest(&self, validated: Validated<bool>) -> Result<GetAuditManifestResponse, Refusal> {
+        let (_, allow_stale) = validated.into_parts();
+        // The view comes first, so that no anchor is newer than its log's head.
+        let view = self.services.view(allow_stale).await?;
+        let nodes: BTreeSet<NodeId> =
+            view.members.nodes().map(|node| node.id).chain(self.services.audit_logs.nodes()).collect();
+        let mut asked = Vec::new();
+        for node in nodes {
+            asked.extend(Log::ALL.map(|log| self.list_audit_log(&view, node, log)));
+        }
+        let answers = join_all(asked).await;
+        let id = Services::cluster(&view)?.id;
+        let (keys, cluster) = (self.audit_signing_keys(id)?, format!("bascule/{id}/{}", view.index.incarnation()));
+        let mut manifest = Manifest { cluster, time_ms: self.services.clock.wall().0, logs: Vec::new() };
+        let mut logs = Vec::new();
+        for (listed, mut head) in answers {
+            if listed.state == LogState::Present {
+                head.checkpoint = note::sign(&manifest.checkpoint(&listed).to_string(), &keys);
+            }
+            logs.extend((listed.state != LogState::Removed).then_some(head));
+            manifest.logs.push(listed);
+        }
+        Ok(GetAuditManifestResponse { manifest: note::sign(&manifest.to_string(), &keys), logs })
+    }
+
+    async fn list_audit_log(&self, view: &View, node: NodeId, log: Log) -> (ListedLog, AuditLogHead) {
+        let mut listed = ListedLog { name: log_name(node.0, log == Log::Data), ..ListedLog::default() };
+        let mut problem = String::new();
+        if let Some(anchor) = view.audit_anchor(node, log == Log::Data)
+            && let Some(head) = &anchor.head
+        {
+            listed.anchor = TreeHead { size: head.size, root: head.root[..].try_into().unwrap_or_default() };
+            listed.mismatch_size = anchor.mismatch_size;
+        }
+        if view.members.node(node).is_some() && !view.members.is_member(node) {
+            listed.state = LogState::Removed;
+        } else {
+            match self.services.audit_logs.head(node, log).await {
+                Ok(head) => (listed.first, listed.head) = (head.first, TreeHead { size: head.size, root: head.root }),
+                Err(error) => (listed.state, problem) = (LogState::Unavailable, error.to_string()),
+            }
+        }
+        let (log, first_index, size) = (log.name().to_owned(), listed.first, listed.head.size);
+        (listed, AuditLogHead { node_id: node.0, log, first_index, size, checkpoint: String::new(), problem })
+    }
+
+    async fn handle_read_audit_log(
+        &self,
+        validated: Validated<(Log, ReadAuditLogRequest)>,
+    ) -> Result<ReadAuditLogResponse, Refusal> {
+        let (_, (log, request)) = validated.into_parts();
+        if !self.services.audit_logs.nodes().contains(&NodeId(request.node_id)) {
+            return Err(errors::fault(Fault::not_found(Kind::Node, request.node_id.to_string())));
+        }
+        self.read_audit_range(log, &request).await.or_else(|error| match error {
+            ReadError::Expired { first: next_index } | ReadError::Damaged { next: next_index, .. } => {
+                Ok(ReadAuditLogResponse { next_index, problem: error.to_string(), ..ReadAuditLogResponse::default() })
+            }
+            ReadError::PastEnd { .. } => {
+                Err(errors::field("EndIndex", error.to_string(), &request.end_index.to_string()))
+            }
+            ReadError::Unavailable(_) => {
+                Err(Refusal::new(Reason::AuditUnavailable, format!("node {}: {error}", request.node_id)))
+            }
+        })
+    }
+
+    async fn read_audit_range(
+        &self,
+        log: Log,
+        request: &ReadAuditLogRequest,
+    ) -> Result<ReadAuditLogResponse, ReadError> {
+        let (logs, node, start) = (&self.services.audit_logs, NodeId(request.node_id), request.start_index);
+        let size = logs.head(node, log).await?.size;
+        if request.end_index > size {
+            return Err(ReadError::PastEnd { size });
+        }
+        let mut response = ReadAuditLogResponse { next_index: start, ..ReadAuditLogResponse::default() };
+        if request.include_tree {
+            response.tree = logs.tree_at(node, log, start).await?.to_bytes();
+        }
+        let limit = (request.end_index - start).min(READ_LIMIT_RECORDS) as usize;
+        if limit > 0 {
+            let records = logs.read(node, log, Filter::default(), start, limit).await?.records;
+            response.next_index += records.len() as u64;
+            response.records =
+                records.iter().map(|record| String::from_utf8_lossy(&record.json).into_owned()).collect();
+        }
+        Ok(response)
+    }
+}
+
+impl RequestHandler<GetAuditPublicKeyRequest> for ApiService {
+    type Answer = GetAuditPublicKeyResponse;
+
+    async fn handle(&self, request: Incoming<GetAuditPublicKeyRequest>) -> Result<Self::Answer, Refusal> {
+        let check = |_: &Authorized, _: GetAuditPublicKeyRequest| Ok(());
+        self.stack.run(request, check, |validated| self.handle_get_audit_public_key(validated)).await
+    }
+}
+
+impl RequestHandler<GetAuditManifestRequest> for ApiService {
+    type Answer = GetAuditManifestResponse;
+
+    async fn handle(&self, request: Incoming<GetAuditManifestRequest>) -> Result<Self::Answer, Refusal> {
+        let check = |_: &Authorized, request: GetAuditManifestRequest| Ok(request.allow_stale);
+        self.stack.run(request, check, |validated| self.handle_get_audit_manifest(validated)).await
+    }
+}
+
+impl RequestHandler<ReadAuditLogRequest> for ApiService {
+    type Answer = ReadAuditLogResponse;
+
+    async fn handle(&self, request: Incoming<ReadAuditLogRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_read, |validated| self.handle_read_audit_log(validated)).await
+    }
+}
