@@ -6,6 +6,7 @@ cd "$(dirname "$0")"
 
 # Debian 12 packages that builds and tests need.
 PACKAGES="build-essential pkg-config git ca-certificates libclang1-14 libclang-common-14-dev clang-14 lld-14 xz-utils openssl python3-venv softhsm2"
+ADVISORY_DB="${BASCULE_ADVISORY_DB:-${XDG_CACHE_HOME:-$HOME/.cache}/bascule/advisory-db}"
 
 say() { printf 'x: %s\n' "$*" >&2; }
 
@@ -14,7 +15,9 @@ help() {
 ./x install [--debug] [DIR]
                      build basculed and bascule and copy them to DIR (default: cargo's bin folder); --debug builds faster, runs slower
 ./x setup            install the Debian 12 packages that a build needs (without root: print the command)
-./x check            check formatting and lints; changes no file
+./x check            check formatting, lints, licenses and, if their database is downloaded, advisories; changes no file
+./x advisories       download or update the RustSec advisory database, and check the dependencies against it
+./x sbom             print the programs' bill of materials as CycloneDX JSON
 ./x fix              fix formatting and lints where a tool can
 ./x test [-p CRATE]  set up, build and run all tests; last line: N passed, N failed, N skipped
 ./x test --long      also long fuzzing, power cuts (as root) and injected faults
@@ -203,7 +206,7 @@ create_venv() {
 
 ruff() {
     python_env
-    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache tests/aws tests/audit
+    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache tests/aws tests/audit tests/supply_chain
 }
 
 check() {
@@ -220,7 +223,32 @@ check() {
     cargo clippy --workspace --all-targets --locked -j2 -- -D warnings
     say "one crypto library"
     one_crypto_library
-    say "check passed"
+    say "licenses and advisories"
+    "$BASCULE_AWS_PYTHON" -B -m pytest -q -p no:cacheprovider tests/supply_chain
+    status=0
+    check_dependencies || status=$?
+    case "$status" in
+    0) say "check passed" ;;
+    3) say "check passed, but advisories were NOT checked: run ./x advisories" ;;
+    *) exit "$status" ;;
+    esac
+}
+
+# Returns 3 if it found no problem but the advisory database is missing or old.
+check_dependencies() {
+    python3 -B tests/supply_chain/check.py "$ADVISORY_DB"
+}
+
+download_advisories() {
+    url="${BASCULE_ADVISORY_URL:-https://github.com/RustSec/advisory-db}"
+    if [ -d "$ADVISORY_DB/.git" ]; then
+        git -C "$ADVISORY_DB" pull --quiet --ff-only "$url"
+    else
+        git clone --quiet --depth 1 "$url" "$ADVISORY_DB"
+    fi || {
+        say "advisories were NOT checked: cannot download $url. Set BASCULE_ADVISORY_URL to a mirror"
+        exit 1
+    }
 }
 
 one_crypto_library() {
@@ -587,6 +615,19 @@ check)
     setup
     build_env
     check
+    ;;
+advisories)
+    setup
+    download_advisories
+    check_dependencies
+    ;;
+sbom)
+    [ $# = 0 ] || {
+        say "usage: ./x sbom >FILE"
+        exit 2
+    }
+    setup >&2
+    python3 -B tests/supply_chain/sbom.py
     ;;
 fix)
     setup

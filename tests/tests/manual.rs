@@ -9,5 +9,6 @@ mod manual {
     mod links;
     mod names;
     mod pages;
+    mod threat_model;
     mod walkthrough;
 }

@@ -13,6 +13,7 @@ pub mod keys;
 pub mod layers;
 pub mod reference;
 pub mod registry;
+pub mod sandbox;
 pub mod schema;
 pub mod settings;
 pub mod show;

@@ -80,6 +80,7 @@ pub fn dev(options: DevOptions, variables: Vec<(String, String)>, injected_fault
     }
     let folder = open(&home.path, &settings)?;
     let secret = aws_env::secret(&home.path)?;
+    settings.dev_folder = Some(home.path.clone());
     settings.dev_access = Some(DevAccess { administrator: ADMINISTRATOR, secret, emulator: options.emulator });
     let (path, region) = (home.path.clone(), folder.identity()?.scope.region().to_owned());
     let bound = Box::new(move |addresses: &run::BoundAddresses| print_next_steps(&path, &region, addresses));

@@ -73,6 +73,7 @@ mod revocations;
 mod rotation;
 mod run;
 mod runtimes;
+mod sandbox;
 mod signals;
 mod space;
 mod system;

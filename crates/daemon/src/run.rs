@@ -31,6 +31,7 @@ use crate::notify::SystemdNotifier;
 use crate::readiness::Readiness;
 use crate::revocations::RevocationStatus;
 use crate::runtimes::Runtimes;
+use crate::sandbox;
 use crate::signals::{SignalAction, Signals, kill_self};
 use crate::space;
 use crate::space::wait::{self, WaitOutcome};
@@ -94,6 +95,7 @@ pub fn run(options: RunOptions) -> Result<(), Error> {
 
 /// Runs the node, restarting it when a full disk has space again. Returns the name of the stop signal.
 fn run_with_restarts(mut options: RunOptions, env: &Env, levels: &LogLevelHandle) -> Result<&'static str, Error> {
+    sandbox::enter(&options.settings, options.sources.file.as_deref())?;
     loop {
         let mut state = RunState::default();
         let error = match run_once(&mut options, env, levels, &mut state) {
@@ -380,6 +382,7 @@ impl NodeRun<'_> {
                 tracing::info!(from = %next.log.level, "log level set");
                 let replaced = tls.replace(bootstrap::source(&next.tls));
                 if replaced.is_ok() {
+                    sandbox::check_reload(&self.options.settings, &next);
                     started.bootstrap.renewal.replace(next.tls.clone());
                     self.options.settings.tls.clone_from(&next.tls);
                 }
@@ -437,6 +440,7 @@ fn changed_sections(now: &Settings, next: &Settings) -> Vec<&'static str> {
         ("audit", now.audit != next.audit),
         ("limits", now.limits != next.limits),
         ("delivery", now.delivery != next.delivery),
+        ("sandbox", now.sandbox != next.sandbox),
         ("log", now.log.format != next.log.format),
         ("raft", timing),
     ];

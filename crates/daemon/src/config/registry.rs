@@ -21,6 +21,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("audit", "The location and retention of the audit logs."),
     ("limits", "Connection limits, rate limits and the shutdown timeout."),
     ("delivery", "Delivery of events to targets."),
+    ("sandbox", "Restrictions that the node places on itself at startup."),
     ("log", "Log level and format."),
     ("raft", "Raft timing."),
 ];
@@ -206,6 +207,14 @@ pub const KEYS: &[ConfigKey] = &[
         "The directory for log target output, outside the data folder. Each log group has one JSON Lines \
          file, which is reopened on SIGHUP. If unset, the lines go to the daemon's log.",
     ),
+    ConfigKey::new("sandbox.mode", OneOf(&["standard", "strict", "off"]), Value("standard")).about(
+        "`standard` restricts file writes with Landlock and system calls with seccomp, if the kernel has them. \
+         `strict` also restricts reads, and refuses to start without both.",
+    ),
+    ConfigKey::new("sandbox.read_paths", Paths, Value(""))
+        .about("Further files and folders that the node may read in `strict` mode."),
+    ConfigKey::new("sandbox.write_paths", Paths, Value(""))
+        .about("Further files and folders that the node may read and write, such as those of a PKCS#11 module."),
     ConfigKey::new("log.level", OneOf(&["error", "warn", "info", "debug", "trace"]), Value("info"))
         .applies(Reload)
         .about("The log level of Bascule's own messages. Third-party libraries log only warnings and errors."),

@@ -18,6 +18,7 @@ use bascule_targets::egress::Egress;
 use tracing::Level;
 
 use crate::config::layers::{ConfigValue, LayeredValues};
+use crate::config::sandbox::{SandboxConfig, SandboxMode};
 use crate::config::{InvalidConfig, ValueSource};
 use crate::limits::ZONE_LIMIT_CHARS;
 use crate::space;
@@ -29,6 +30,10 @@ pub struct Settings {
     pub node: NodeConfig,
     /// Development credentials for the AWS endpoint. Only `basculed dev` sets them; there is no configuration key.
     pub dev_access: Option<bascule_aws::DevAccess>,
+    /// The folder of `basculed dev`.
+    pub dev_folder: Option<PathBuf>,
+    /// `[sandbox]`.
+    pub sandbox: SandboxConfig,
     /// `[listen]`.
     pub listen: ListenConfig,
     /// `[peers]`.
@@ -215,7 +220,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
         stop: Duration::from_millis(reading.count("limits.stop_ms")),
     };
     let delivery = reading.delivery();
-    let log = reading.log();
+    let (log, sandbox) = (reading.log(), reading.sandbox());
     let timing = reading.timing();
     let start_limit = Duration::from_millis(reading.count("raft.start_limit_ms"));
     if let Some(node) = &node {
@@ -231,6 +236,8 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
     match (node, reading.values.problems()) {
         (Some(node), problems) if problems.is_empty() => Ok(Settings {
             dev_access: None,
+            dev_folder: None,
+            sandbox,
             node,
             listen,
             peers,
@@ -423,6 +430,14 @@ impl SettingsReader {
             data_retention_ms: self.count("audit.data_retention_days") * DAY_MS,
             data_limit_bytes: self.count("audit.data_max_mib") << 20,
             anchor_interval: Duration::from_secs(self.count("audit.anchor_interval_s")),
+        }
+    }
+
+    fn sandbox(&mut self) -> SandboxConfig {
+        SandboxConfig {
+            mode: self.checked("sandbox.mode", |text| Ok(SandboxMode::named(text))).unwrap_or_default(),
+            read_paths: self.paths("sandbox.read_paths"),
+            write_paths: self.paths("sandbox.write_paths"),
         }
     }
 

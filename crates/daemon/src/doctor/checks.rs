@@ -9,6 +9,7 @@ mod host;
 mod node;
 mod peers;
 mod port;
+mod sandbox;
 mod stored;
 mod trust;
 
@@ -35,6 +36,7 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
             findings.extend(disk::all(&node.disk, node.election_min_ms));
             findings.push(disk::audit(node.audit_disk.as_ref(), node.election_min_ms));
             findings.push(stored::evaluate(&node.stored));
+            findings.push(sandbox::evaluate(&node.sandbox));
             findings.extend(trust::all(&node.trust, readings.host.wall, options));
         }
         None => findings.extend(NODE_CHECKS.map(|check| CheckResult::skipped(check, "the configuration is invalid"))),
@@ -50,7 +52,7 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
 }
 
 /// The checks that need a valid configuration.
-const NODE_CHECKS: [Check; 21] = [
+const NODE_CHECKS: [Check; 22] = [
     Check::DataFolder,
     Check::LogFolder,
     Check::FileSystem,
@@ -72,6 +74,7 @@ const NODE_CHECKS: [Check; 21] = [
     Check::PeerCertificate,
     Check::Peers,
     Check::PeerClocks,
+    Check::Sandbox,
 ];
 
 fn configuration(seen: &ConfigReadings) -> CheckResult {

@@ -20,7 +20,7 @@ pub enum CheckStatus {
 }
 
 impl CheckStatus {
-    const ALL: [Self; 4] = [Self::Ok, Self::Warn, Self::Fail, Self::Skipped];
+    const ALL: [Self; 5] = [Self::Ok, Self::Warn, Self::Fail, Self::Skipped];
 
     const fn word(self) -> &'static str {
         match self {
@@ -91,11 +91,13 @@ pub enum Check {
     Swap,
     /// The memory limit.
     MemoryLimit,
+    /// Landlock and seccomp.
+    Sandbox,
 }
 
 impl Check {
     /// All checks, in report order.
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 29] = [
         Self::Configuration,
         Self::DataFolder,
         Self::LogFolder,
@@ -124,6 +126,7 @@ impl Check {
         Self::CoreDumps,
         Self::Swap,
         Self::MemoryLimit,
+        Self::Sandbox,
     ];
 
     /// Returns the check's stable name.
@@ -158,6 +161,7 @@ impl Check {
             Self::CoreDumps => "core_dumps",
             Self::Swap => "swap",
             Self::MemoryLimit => "memory_limit",
+            Self::Sandbox => "sandbox",
         }
     }
 
@@ -203,6 +207,7 @@ impl Check {
             Self::CoreDumps => "a core dump writes unencrypted keys to disk",
             Self::Swap => "swapping can write unencrypted keys to disk",
             Self::MemoryLimit => "the kernel kills a node that exceeds its memory limit; acknowledged data is not lost",
+            Self::Sandbox => "the sandbox limits what an exploited bug in the node can do to the host",
         }
     }
 }

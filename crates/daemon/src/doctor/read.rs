@@ -9,6 +9,7 @@ pub mod folder;
 pub mod host;
 pub mod peers;
 pub mod ports;
+pub mod sandbox;
 pub mod stored;
 pub mod trust;
 
@@ -48,6 +49,7 @@ fn node(settings: &Settings, env: &Env) -> NodeReadings {
         trust: trust::read(settings, env),
         peers: peers::read(settings, env),
         ports,
+        sandbox: sandbox::read(settings, &folder.holder),
         connections: settings.limits.connections as u64 * (1 + u64::from(settings.listen.aws.is_some())),
         election_min_ms: settings.timing.election_min_ms,
         folder,

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use bascule_model::time::Millis;
 use bascule_pki::inventory::CertInfo;
 
+use crate::config::sandbox::SandboxMode;
 use crate::space;
 
 /// An observed value, or the reason why it is unavailable.
@@ -29,6 +30,17 @@ pub struct ConfigReadings {
     pub file: Option<PathBuf>,
     /// The configuration errors.
     pub problems: Vec<String>,
+}
+
+/// Readings about the sandbox.
+#[derive(Debug, Clone, Default)]
+pub struct SandboxReadings {
+    /// The configured mode.
+    pub mode: SandboxMode,
+    /// Why a restriction cannot be applied.
+    pub missing: Option<String>,
+    /// Whether a daemon is running without a seccomp filter.
+    pub runs_unfiltered: bool,
 }
 
 /// A resource limit; `None` means unlimited.
@@ -58,6 +70,8 @@ pub struct HostReadings {
 /// Readings that depend on the configuration.
 #[derive(Debug, Clone)]
 pub struct NodeReadings {
+    /// The sandbox.
+    pub sandbox: SandboxReadings,
     /// The data folder.
     pub folder: DataDirReadings,
     /// The log target directory, if configured.

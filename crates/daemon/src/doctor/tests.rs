@@ -62,6 +62,7 @@ fn node() -> NodeReadings {
         facts: Ok(vec![facts(-1, days)]),
     };
     NodeReadings {
+        sandbox: Default::default(),
         folder: DataDirReadings {
             path: "/var/lib/bascule".into(),
             state: DataDirState::Initialized { cluster: "0707".to_owned() },

@@ -38,12 +38,15 @@ fn add_rules(ruleset: Ruleset, plan: &Plan) -> Result<RulesetCreated, RulesetErr
         if plan.readable.is_some() { AccessFs::from_all(ABI::V3) } else { AccessFs::from_write(ABI::V3) };
     // A new link in the data folder would make its target writable at the next start.
     let write = handled & !(AccessFs::Execute | AccessFs::MakeChar | AccessFs::MakeBlock | AccessFs::MakeSym);
+    // The node opens a parent folder to sync it.
+    let parents = plan.created.iter().filter_map(|folder| folder.parent()).filter(|_| plan.readable.is_some());
     ruleset
         .handle_access(handled)?
         .scope(Scope::Signal)?
         .create()?
         .add_rules(path_beneath_rules(&plan.writable, write))?
         .add_rules(path_beneath_rules(plan.readable.iter().flatten(), AccessFs::ReadFile | AccessFs::ReadDir))?
+        .add_rules(path_beneath_rules(parents, AccessFs::ReadDir))?
         .add_rules(path_beneath_rules(&plan.dev_parent, AccessFs::RemoveDir))
 }
 

@@ -39,7 +39,7 @@ impl Plan {
         let providers = key_providers::configured(settings)?;
         let strict = settings.sandbox.mode == SandboxMode::Strict;
         let allow_programs = !strict && providers.iter().any(ProviderConfig::loads_module);
-        let mut created = vec![settings.key_folder.clone()];
+        let mut created = vec![settings.key_folder.clone(), settings.audit.dir.clone()];
         created.extend(settings.delivery.log_folder.clone());
         let mut writable = vec![settings.node.data.clone(), settings.tls.folder.clone(), "/dev/null".into()];
         // An operator may have moved a part of the data to another disk.

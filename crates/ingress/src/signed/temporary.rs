@@ -18,8 +18,9 @@ use bascule_routing::authorizer::web_identity::WebIdentity;
 
 use crate::handlers::sessions::first_session;
 use crate::limits::{SESSION_LIMIT_SECONDS, SESSION_MIN_SECONDS, USER_SESSION_LIMIT_SECONDS};
+use crate::operation::Operation;
 use crate::signed::{SignedApi, SignedCaller, invalid_credentials};
-use crate::stack::{Claims, ClientInfo, Signer, Subject};
+use crate::stack::{Claims, ClientInfo, Signer, Subject, secret_guard};
 use crate::{audit, errors};
 
 /// Credentials that expire.
@@ -131,6 +132,7 @@ impl SignedApi {
         identity
             .authorize(&view, role, &request.role_session_name, client.from, now, audit::note_decision)
             .map_err(|why| denied(&why))?;
+        secret_guard::check(Operation::AssumeRole, &request, |_| false)?;
         self.issue_for_role(first_session(role, request, now)?, &origin)
     }
 }

@@ -45,6 +45,10 @@ impl RequestAuthorizer {
         &self.tls
     }
 
+    pub(super) fn view(&self) -> Arc<View> {
+        self.view_store.current()
+    }
+
     pub(super) fn now(&self) -> Millis {
         self.clock.wall()
     }

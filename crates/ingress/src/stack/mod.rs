@@ -18,6 +18,7 @@ mod call_streams;
 mod incoming;
 mod majority;
 mod rate_limits;
+pub(crate) mod secret_guard;
 mod session;
 mod signer;
 mod stalled_streams;
@@ -274,6 +275,8 @@ impl Stack {
         audit.admit(operation)?;
         audit::note_parameters(&request);
         let permit = Authorized::authorize(authenticated, &request, &self.authority)?;
+        let is_stored = |value: &str| secret_guard::is_stored(&self.authority.view(), permit.opened_on(), value);
+        secret_guard::check(operation, &request, is_stored)?;
         let validated = Validated::validate(permit, request, check)?;
         audit.before_handler(operation).await?;
         match tokio::time::timeout(limit, handle(validated)).await {
