@@ -129,11 +129,11 @@ async fn records_cannot_be_forged() -> Outcome {
 async fn using_the_bus_needs_the_right_to_read_the_log() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;
-    let statement = json!({"Effect": "Allow", "NotAction": "bascule:ReadAuditLog", "Resource": "*"});
+    let statement = json!({"Effect": "Allow", "NotAction": "bascule:ReadOrganizationAudit", "Resource": "*"});
     let policy = json!({"Version": "2012-10-17", "Statement": [statement]}).to_string();
     let context = principals.user_by(principals.operator(), "manager", &policy).await?;
     let mut text = format!("endpoint = '{}'\n", context.endpoint);
-    for (name, pem) in [("ca", &context.ca), ("cert", &context.cert), ("key", &context.key)] {
+    for (name, pem) in [("ca", &context.ca), ("certificate", &context.cert), ("key", &context.key)] {
         let path = daemon.home().join(format!("manager.{name}"));
         File::options().write(true).create_new(true).mode(0o600).open(&path)?.write_all(pem)?;
         writeln!(text, "{name} = '{}'", path.display())?;
@@ -155,7 +155,7 @@ async fn using_the_bus_needs_the_right_to_read_the_log() -> Outcome {
         ("bus delete audit".to_owned(), false),
     ] {
         let output = as_manager(&line)?;
-        ensure!(output.errors.contains("also needs bascule:ReadAuditLog"), "{line}: {output:?}");
+        ensure!(output.errors.contains("also needs bascule:ReadOrganizationAudit"), "{line}: {output:?}");
         if then_as_operator {
             let output = run_with_context(&daemon.context_path(), &line.split(' ').collect::<Vec<_>>())?;
             ensure!(output.code == Some(0), "{line}: {output:?}");

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use opentelemetry::metrics::{Counter, Gauge, Meter};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use bascule_audit::reader::{Filter, LogReader, ReadError};
 use bascule_audit::record::Log;
@@ -49,14 +49,7 @@ pub struct AuditBusPublisher {
 
 impl AuditBusPublisher {
     /// Loads the cursor from the data folder.
-    pub fn new(
-        node: NodeId,
-        folder: PathBuf,
-        reader: Arc<dyn LogReader>,
-        services: &BaseServices,
-        spawn: Arc<dyn Spawn>,
-        meter: &Meter,
-    ) -> Self {
+    pub fn new(node: NodeId, folder: PathBuf, services: &BaseServices, spawn: Arc<dyn Spawn>, meter: &Meter) -> Self {
         let pending = meter
             .u64_gauge("bascule.audit.bus.pending")
             .with_description("Audit records that wait to be published on the audit bus.")
@@ -67,6 +60,7 @@ impl AuditBusPublisher {
             .build();
         pending.record(0, &[]);
         skipped.add(0, &[]);
+        let reader: Arc<dyn LogReader> = Arc::clone(&services.audit.store) as _;
         let (mut cursor, head) = (Cursor::load(&folder), reader.head(LOG));
         // A position past the end belongs to a log that has been replaced.
         if cursor.next == 0 || cursor.next > head.size {
@@ -76,8 +70,15 @@ impl AuditBusPublisher {
         Self { node, folder, reader, views, put, spawn, cursor, pending, skipped }
     }
 
-    /// Runs until it is dropped. The view must have been confirmed since the node started.
-    pub async fn run(mut self) {
+    /// Runs until `stop`. The view must have been confirmed since the node started.
+    pub async fn run(self, mut stop: watch::Receiver<bool>) {
+        tokio::select! {
+            () = Box::pin(self.follow()) => {}
+            _ = stop.changed() => {}
+        }
+    }
+
+    async fn follow(mut self) {
         let mut changes = self.views.changes();
         let (mut saved, mut saved_at, mut failing) = (self.cursor, ControlIndex::default(), false);
         loop {

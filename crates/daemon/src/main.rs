@@ -38,6 +38,7 @@ mod admin;
 mod admission;
 mod args;
 mod audit_anchors;
+mod audit_bus;
 mod audit_reader;
 mod backup;
 mod base_services;

@@ -34,6 +34,7 @@ use bascule_statemachine::ports::query::LeaderQueries;
 use bascule_targets::http::Http;
 
 use crate::admission::JoinHandler;
+use crate::audit_bus::AuditBusPublisher;
 use crate::audit_reader;
 use crate::backup::create::BackupService;
 use crate::base_services::BaseServices;
@@ -268,7 +269,7 @@ impl RunningNode {
         flag_first_peer(folder, &services.groups, runtimes);
         let recorder = peer_addresses::keep_current(folder.path().to_owned(), Arc::downgrade(&services.view_store));
         runtimes.tasks().spawn(TaskKind::Maintenance, Box::pin(recorder));
-        let freshness = start_view_tasks(bootstrap, &services, env, meter, runtimes);
+        let freshness = start_view_tasks(folder, bootstrap, &services, env, meter, runtimes);
         let (grpc, aws, ingress) = match early_api {
             Some(api) => api,
             None => open_api().await?,
@@ -417,8 +418,9 @@ fn log_stop(what: &'static str, orderly: bool) -> bool {
     orderly
 }
 
-/// Starts the tasks that confirm that the view is up to date, and that expire, rotate and destroy keys.
+/// Starts the tasks that confirm that the view is up to date, maintain keys, and publish audit records.
 fn start_view_tasks(
+    folder: &DataDir,
     bootstrap: &Bootstrap,
     services: &BaseServices,
     env: &Env,
@@ -435,8 +437,14 @@ fn start_view_tasks(
         clock: Arc::clone(&clock),
         meter: meter.clone(),
     };
+    let audit_bus =
+        AuditBusPublisher::new(bootstrap.identity.node, folder.path().to_owned(), services, runtimes.tasks(), meter);
     let run = |stop: watch::Receiver<bool>| async move {
-        tokio::join!(keys.run(stop.clone()), freshness::run((view_store, payload_crypto), ask, clock, stop));
+        tokio::join!(
+            keys.run(stop.clone()),
+            audit_bus.run(stop.clone()),
+            freshness::run((view_store, payload_crypto), ask, clock, stop)
+        );
     };
     ServiceHandle::start(&*runtimes.permanent_tasks(), TaskKind::Leading, run)
 }

@@ -6,8 +6,8 @@ use crate::authorizer::resolved_resource::ResolvedResource;
 use crate::authorizer::{AuthzDenial, AuthzRequest, Caller, Observer, ResourceRef, authorize_observed};
 use crate::view::View;
 
-/// The action for reading the records of all accounts.
-const READ_LOG: &str = "bascule:ReadAuditLog";
+/// The actions for reading the records of all accounts.
+const READ_LOG: [&str; 2] = ["cloudtrail:LookupEvents", "bascule:ReadOrganizationAudit"];
 
 /// Prefixes of the actions that can neither reveal nor redirect a record. Puts are refused later, for every caller.
 const EXEMPT: [&str; 4] = ["events:Describe", "events:List", "bascule:DescribeDelivery", "events:PutEvents"];
@@ -23,12 +23,18 @@ pub(super) fn check(
     if !concerns_audit_bus(view, request) || EXEMPT.iter().any(has_prefix) {
         return Ok(());
     }
-    let read = AuthzRequest { action: READ_LOG, arn: "*", on: ResourceRef::Nothing, tags: &[], keys: &[], ..*request };
-    authorize_observed(view, caller, &read, observe).map_err(|mut denial| {
-        for reason in [&mut denial.public_reason, &mut denial.why] {
-            *reason = format!("the audit bus also needs {READ_LOG}: {reason}");
-        }
-        denial
+    let cluster = view.cluster.as_ref().map_or_else(String::new, |cluster| {
+        let scope = &cluster.scope;
+        format!("arn:{}:bascule:{}:{}:cluster/{}", scope.partition(), scope.region(), scope.account(), cluster.id)
+    });
+    READ_LOG.into_iter().zip(["*", cluster.as_str()]).try_for_each(|(action, arn)| {
+        let read = AuthzRequest { action, arn, on: ResourceRef::Nothing, tags: &[], keys: &[], ..*request };
+        authorize_observed(view, caller, &read, observe).map_err(|mut denial| {
+            for reason in [&mut denial.public_reason, &mut denial.why] {
+                *reason = format!("the audit bus also needs {action}: {reason}");
+            }
+            denial
+        })
     })
 }
 
