@@ -19,6 +19,7 @@ use crate::output::{CommandOutput, OutputFormat, policy_warning, warning};
 use crate::verbs::streaming::AsyncOutput;
 
 pub mod account;
+pub mod analyze;
 pub mod archive;
 pub mod audit;
 pub mod authz;
@@ -252,6 +253,9 @@ pub enum Noun {
     /// Explain and simulate authorization decisions.
     #[command(subcommand)]
     Authz(authz::Verb),
+    /// Find out who has access, what is public, and what a policy change allows.
+    #[command(subcommand)]
+    Analyze(analyze::Verb),
     /// Show your current identity.
     #[command(after_help = whoami::AFTER_HELP)]
     Whoami,
@@ -317,6 +321,7 @@ pub async fn run(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
 async fn dispatch(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match noun {
         Noun::Whoami => Box::pin(whoami::run(ctx)).await,
+        Noun::Analyze(verb) => Box::pin(analyze::run(verb, ctx)).await,
         Noun::Authz(verb) => Box::pin(authz::run(verb, ctx)).await,
         Noun::Bus(verb) => Box::pin(bus::run(verb, ctx)).await,
         Noun::Rule(verb) => Box::pin(rule::run(verb, ctx)).await,

@@ -23,6 +23,7 @@ pub use auditor::Auditor;
 pub use call::CallAudit;
 pub(crate) use call::{begin, note, note_decision, required};
 pub(crate) use connection::Connection;
+pub(crate) use operations::is_data;
 pub(crate) use outcome::Failure;
 pub use outcome::error_code;
 pub(crate) use parameters::note_parameters;

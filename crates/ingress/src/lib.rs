@@ -6,6 +6,7 @@
 //! Never: invoking a target, accessing storage directly, proposing for an unauthorized caller, or serving a unary call
 //! without a deadline.
 
+mod analysis_threads;
 pub mod audit;
 pub mod audit_logs;
 pub mod backup;
@@ -17,6 +18,7 @@ pub mod limits;
 pub mod listener;
 pub mod operation;
 mod page;
+mod policy_review;
 pub mod services;
 pub mod signed;
 pub mod stack;

@@ -204,6 +204,12 @@ operations! {
     DeleteControlPolicy "organizations:DeletePolicy" changes;
     AttachControlPolicy "organizations:AttachPolicy" changes;
     DetachControlPolicy "organizations:DetachPolicy" changes;
+    ListAccess "bascule:AnalyzeAccess" reads;
+    ListFindings "bascule:AnalyzeAccess" reads;
+    ListUnusedAccess "bascule:ListUnusedAccess" reads;
+    CheckPolicy "bascule:AnalyzeAccess" reads;
+    DescribeAccountSettings "bascule:DescribeAccountSettings" reads;
+    UpdateAccountSettings "bascule:UpdateAccountSettings" changes;
     AssumeRole "sts:AssumeRole" reads;
     GetCallerIdentity "sts:GetCallerIdentity" reads;
     SimulatePrincipalPolicy "iam:SimulatePrincipalPolicy" reads;

@@ -8,6 +8,7 @@ use bascule_keyring::session::SessionKeys;
 use bascule_model::ambient::{Clock, Spawn};
 use bascule_model::fault::Fault;
 use bascule_model::uid::ControlIndex;
+use bascule_routing::authorizer::analysis::AccountAnalysis;
 use bascule_routing::payload_crypto::PayloadCrypto;
 use bascule_routing::put::EventPublisher;
 use bascule_routing::view::View;
@@ -26,10 +27,11 @@ use bascule_api::v1::PolicyWarning;
 use crate::audit_logs::AuditLogs;
 use crate::backup::Backups;
 use crate::cert_expiry::ExpiryTracker;
+use crate::errors;
 use crate::key_status::KeyStatus;
 use crate::limits::CONFLICTS_LIMIT_COUNT;
+use crate::policy_review::PolicyReview;
 use crate::stack::Authorized;
-use crate::{errors, warnings};
 
 /// The services and ports available to handlers.
 #[derive(Clone)]
@@ -82,7 +84,7 @@ pub(crate) struct ChangeResult {
     pub(crate) done: CommandSuccess,
     pub(crate) index: ControlIndex,
     pub(crate) view: Arc<View>,
-    /// Warnings about parts of the stored policy that have no effect.
+    /// Warnings about the stored policy.
     pub(crate) warnings: Vec<PolicyWarning>,
 }
 
@@ -125,6 +127,7 @@ impl Services {
         };
         let mut refused = 0;
         let reply = loop {
+            self.check_public_access(permit, &command).await?;
             let change = ControlChange { command: command.clone(), record: bytes::Bytes::new(), only_in_term: None };
             let reply = match write_options.validate_only {
                 true => self.propose.dry_run(change).await,
@@ -147,15 +150,30 @@ impl Services {
                 return Err(Refusal::new(Reason::NoLeader, "the leader changed: nothing was written, try again"));
             }
         };
-        let told = |view: &View| command.kind.as_ref().map_or_else(Vec::new, |kind| warnings::of_command(kind, view));
+        let warnings = match &command.kind {
+            Some(kind) => Box::pin(self.policy_review(permit, self.view_store.current())?.warnings(kind)).await,
+            None => Vec::new(),
+        };
         if write_options.validate_only {
             let view = self.view_store.current();
-            return Ok(ChangeResult { done, index: view.index, warnings: told(&view), view });
+            return Ok(ChangeResult { done, index: view.index, warnings, view });
         }
         // The change is committed even if the local view does not catch up. The caller can pass the index to later
         // reads.
         let view = self.view_store.reached(reply.index).await.unwrap_or_else(|| self.view_store.current());
-        Ok(ChangeResult { done, index: reply.index, warnings: told(&view), view })
+        Ok(ChangeResult { done, index: reply.index, warnings, view })
+    }
+
+    /// Prepares the analysis of the account that a call operates in.
+    pub(crate) fn policy_review(&self, permit: &Authorized, view: Arc<View>) -> Result<PolicyReview<'_>, Refusal> {
+        let scope = Self::cluster(&view)?.scope.of_account(permit.account());
+        Ok(PolicyReview { account: AccountAnalysis { view, scope, now: self.clock.wall() }, spawn: &*self.spawn })
+    }
+
+    /// Enforces the account's block on public access. Call it before each proposal, after taking the command's epochs.
+    pub(crate) async fn check_public_access(&self, permit: &Authorized, command: &Command) -> Result<(), Refusal> {
+        let Some(kind) = &command.kind else { return Ok(()) };
+        Box::pin(self.policy_review(permit, self.view_store.current())?.enforce(kind)).await
     }
 
     /// Fails with FEATURE_NOT_READY while the cluster is below feature level `needed`.

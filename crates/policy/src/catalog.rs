@@ -1,6 +1,6 @@
 //! The catalog of Bascule's actions, the resource types they apply to, and the available condition keys.
 //!
-//! Only the linter uses the catalog, to find statements that can never apply; decisions compare strings.
+//! Only the linter and the analyzer use the catalog; decisions compare strings.
 //! `tests/tests/tidy` checks that it matches the actions and keys that requests actually use.
 
 use crate::key;
@@ -204,6 +204,7 @@ pub const ACTIONS: &[ActionGroup] = &[
         ],
     ),
     group("bascule", &[NODE], &["DrainNode", "ResumeNode", "RemoveNode", "CanStopNode"]),
+    group("bascule", &[], &["AnalyzeAccess", "ListUnusedAccess", "DescribeAccountSettings", "UpdateAccountSettings"]),
     group("bascule", &[USER], &["SetUserIdentities"]),
     group("bascule", &[ROLE], &["RevokeRoleSessions"]),
     group("bascule", &[ACCOUNT], &["ReopenAccount"]),

@@ -17,6 +17,11 @@ impl PolicyTime {
         Self(i128::from(time.0) * 1_000_000)
     }
 
+    /// Returns the milliseconds since 1970, rounded down, or the maximum if they are out of range.
+    pub fn millis(self) -> i64 {
+        i64::try_from(self.0.div_euclid(1_000_000)).unwrap_or(i64::MAX)
+    }
+
     pub fn of_seconds(seconds: i64) -> Self {
         Self(i128::from(seconds) * NANOS_PER_SECOND)
     }

@@ -13,7 +13,7 @@ pub struct ConditionKey {
 
 /// The source of a key's value. The request's context list cannot override a built-in key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum KeySource {
+pub enum KeySource {
     CurrentTime,
     EpochTime,
     TokenIssueTime,
@@ -84,6 +84,10 @@ impl ConditionKey {
     /// Returns the key as written in the policy.
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    pub const fn source(&self) -> KeySource {
+        self.source
     }
 
     /// Looks up the key's values in `request`.

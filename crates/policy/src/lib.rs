@@ -9,6 +9,7 @@
 
 mod action;
 mod address;
+pub mod analysis;
 mod arn;
 mod binary;
 pub mod catalog;

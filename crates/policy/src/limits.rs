@@ -36,6 +36,16 @@ pub const SID_LIMIT_CHARS: usize = 128;
 pub const FINDINGS_LIMIT_COUNT: usize = 50;
 /// Maximum length of a value quoted in an error.
 pub const REPEATED_VALUE_MAX_CHARS: usize = 96;
+/// The step budget for analyzing one policy or principal.
+pub const ANALYSIS_LIMIT_STEPS: usize = 20_000_000;
+/// The part of that budget for covering the patterns of one key. Beyond it, the key is analyzed inexactly.
+pub const ANALYSIS_PATTERN_LIMIT_STEPS: usize = 2_000_000;
+/// Maximum number of unknown keys that one question depends on.
+pub const ANALYSIS_LIMIT_DEPTH: usize = 256;
+/// How many combinations of values are tried for policy variables.
+pub const ANALYSIS_LIMIT_ATTEMPTS: usize = 12;
+/// Maximum size of an analyzed policy, excluding whitespace.
+pub const ANALYSIS_LIMIT_CHARS: usize = 20_480;
 
 const _: () = assert!(WILDCARD_VALUE_LIMIT_BYTES >= 1_600, "an ARN has up to 1,600 characters");
 // The worst case is a pattern half as long as the value that almost matches at every position.

@@ -36,7 +36,6 @@ impl<'q, 'r> MeteredRequest<'q, 'r> {
     }
 
     /// Returns the number of steps used.
-    #[cfg(test)]
     pub const fn used(&self) -> usize {
         DECISION_LIMIT_STEPS - self.left.get()
     }

@@ -96,6 +96,10 @@ impl Policy {
         &self.statements
     }
 
+    pub(crate) const fn is_readable(&self) -> bool {
+        self.readable
+    }
+
     /// Returns the indexes of the statements that might match the request.
     pub(crate) fn candidates(&self, request_hashes: &RequestHashes) -> impl Iterator<Item = usize> {
         self.index.candidates(request_hashes)

@@ -100,6 +100,10 @@ impl PolicyTemplate {
         &self.pieces
     }
 
+    pub fn variable_keys(&self) -> impl Iterator<Item = &ConditionKey> {
+        self.variables.iter().map(|variable| &variable.key)
+    }
+
     pub fn has_variables(&self) -> bool {
         !self.variables.is_empty()
     }
@@ -210,7 +214,8 @@ impl PolicyTemplate {
         if equal { TemplateMatch::Yes } else { TemplateMatch::No }
     }
 
-    fn texts(&self) -> impl Iterator<Item = &str> {
+    /// Returns the literal pieces.
+    pub fn texts(&self) -> impl Iterator<Item = &str> {
         self.pieces.iter().filter_map(|piece| match piece {
             TemplatePiece::Text(text) => Some(&**text),
             _ => None,

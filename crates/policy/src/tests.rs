@@ -1,6 +1,7 @@
 //! Data-driven tests of the policy engine: documented cases, validation errors, optional recorded decisions and random
 //! policies.
 
+mod analysis;
 mod attacks;
 mod fixture;
 mod naive;

@@ -6,6 +6,7 @@
 //!
 //! Ingress uses it for API callers, and delivery for the roles of targets.
 
+pub mod analysis;
 mod audit_bus;
 pub mod cross_account;
 mod key_use;

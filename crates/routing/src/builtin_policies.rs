@@ -57,7 +57,7 @@ static ALL: &[BuiltinPolicy] = &[
         kind: PolicyKind::Identity,
         name: "BasculeAuditor",
         description: "Reads configuration, permissions and the audit records of management calls, but no events.",
-        document: r#"{"Version":"2012-10-17","Statement":[{"Sid":"Look","Effect":"Allow","Action":["events:Describe*","events:List*","events:TestEventPattern","sqs:ListQueues","sqs:GetQueueAttributes","sqs:GetQueueUrl","sqs:ListQueueTags","bascule:Describe*","bascule:ListNodes","bascule:ListJoinTokens","bascule:ListRevokedCertificates","bascule:CanStopNode","kms:DescribeKey","kms:List*","iam:Get*","iam:List*","iam:SimulatePrincipalPolicy","organizations:Describe*","organizations:List*"],"Resource":"*"},
+        document: r#"{"Version":"2012-10-17","Statement":[{"Sid":"Look","Effect":"Allow","Action":["events:Describe*","events:List*","events:TestEventPattern","sqs:ListQueues","sqs:GetQueueAttributes","sqs:GetQueueUrl","sqs:ListQueueTags","bascule:Describe*","bascule:ListNodes","bascule:ListJoinTokens","bascule:ListRevokedCertificates","bascule:CanStopNode","kms:DescribeKey","kms:List*","iam:Get*","iam:List*","iam:SimulatePrincipalPolicy","bascule:AnalyzeAccess","bascule:ListUnusedAccess","organizations:Describe*","organizations:List*"],"Resource":"*"},
             {"Sid":"AuditRecords","Effect":"Allow","Action":["cloudtrail:LookupEvents","bascule:ReadOrganizationAudit","bascule:GetAuditPublicKey","bascule:GetAuditManifest","bascule:ReadAuditLog"],"Resource":"*"},
             {"Sid":"DeadLettersWithoutEvents","Effect":"Allow","Action":"bascule:ListDeadLetters","Resource":"*","Condition":{"Bool":{"bascule:OmitEvent":"true"}}}]}"#,
     },

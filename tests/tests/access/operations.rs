@@ -214,6 +214,17 @@ const OPERATIONS: &[(&str, &[&str])] = &[
             "DetachControlPolicy",
         ],
     ),
+    (
+        "bascule.iam.v1.Analysis",
+        &[
+            "ListAccess",
+            "ListFindings",
+            "ListUnusedAccess",
+            "CheckPolicy",
+            "DescribeAccountSettings",
+            "UpdateAccountSettings",
+        ],
+    ),
     ("bascule.iam.v1.Sessions", &["AssumeRole", "GetCallerIdentity"]),
     ("bascule.iam.v1.Authorization", &["SimulatePrincipalPolicy"]),
 ];

@@ -1,8 +1,8 @@
-//! `bascule account`: create, list, show, move, close, reopen.
+//! `bascule account`: create, list, show, move, close, reopen, settings.
 
 use bascule_api::iam::v1::{
-    CloseAccountRequest, CreateAccountRequest, DescribeAccountRequest, ListAccountsRequest, MoveAccountRequest,
-    ReopenAccountRequest,
+    CloseAccountRequest, CreateAccountRequest, DescribeAccountRequest, DescribeAccountSettingsRequest,
+    ListAccountsRequest, MoveAccountRequest, ReopenAccountRequest, UpdateAccountSettingsRequest,
 };
 use clap::{Args, Subcommand};
 
@@ -27,6 +27,20 @@ pub enum Verb {
     Close(AccountArgs),
     /// Reopen a closed account
     Reopen(AccountArgs),
+    /// Show or change the settings of your own account
+    Settings(Settings),
+}
+
+/// The settings to change, if any.
+#[derive(Debug, Args)]
+pub struct Settings {
+    /// Refuse resource and trust policies that are or may be public
+    #[arg(long, value_name = "BOOL")]
+    block_public_access: Option<bool>,
+    #[command(flatten)]
+    writing: WriteArgs,
+    #[command(flatten)]
+    reading: ReadArgs,
 }
 
 /// The account to create.
@@ -135,6 +149,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Move(it) => relocate(it, &client).await,
         Verb::Close(it) => close(it, &client).await,
         Verb::Reopen(it) => reopen(it, &client).await,
+        Verb::Settings(it) => settings(it, &client).await,
     }
 }
 
@@ -174,4 +189,21 @@ async fn reopen(it: AccountArgs, client: &ApiClient) -> Result<CliOutcome, Error
     let undo = format!("bascule account close {}", it.id);
     let text = change_message(&it.writing, "account", &it.id, "reopened");
     Ok(CliOutcome::changed(text, json, response.control_index).with_undo(&it.writing, undo))
+}
+
+async fn settings(it: Settings, client: &ApiClient) -> Result<CliOutcome, Error> {
+    let record = |block| Record::new().flag("BlockPublicAccess", block);
+    let Some(block) = it.block_public_access else {
+        let request = DescribeAccountSettingsRequest { allow_stale: it.reading.allow_stale };
+        let response = read_call!(client, analysis.describe_account_settings, request).await?;
+        return Ok(CliOutcome::done(CommandOutput::one(record(response.block_public_access))));
+    };
+    let response = send_change!(
+        *client,
+        it.writing,
+        analysis.update_account_settings(UpdateAccountSettingsRequest { block_public_access: Some(block) })
+    );
+    let verb = if it.writing.validate_only { "would be" } else { "is" };
+    let text = format!("public access {verb} {}", if block { "blocked" } else { "permitted" });
+    Ok(CliOutcome::changed(text, record(block), response.control_index))
 }

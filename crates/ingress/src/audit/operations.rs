@@ -27,7 +27,7 @@ pub(super) fn without_batch(name: &str) -> &str {
 }
 
 /// Whether the operation moves events or messages.
-pub(super) fn is_data(name: &str) -> bool {
+pub(crate) fn is_data(name: &str) -> bool {
     matches!(
         without_batch(name),
         "PutEvents"

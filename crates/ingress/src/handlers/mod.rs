@@ -4,6 +4,7 @@
 //! Out: responses built from the view or from a proposal's result.
 //! Never: handling a request that has bypassed the middleware stack.
 
+mod analysis;
 mod audit;
 mod audit_bus;
 mod audit_proofs;

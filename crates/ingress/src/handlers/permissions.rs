@@ -22,11 +22,11 @@ use bascule_model::organization::OrganizationId;
 use bascule_policy::{DocumentKind as Document, Policy};
 use bascule_statemachine::codec::control::{Kind, PutResourcePolicy, ResourceKind, ResourceName};
 
+use crate::errors;
 use crate::handlers::{ApiService, request_fields};
 use crate::limits::STATEMENT_ID_LIMIT_CHARS;
 use crate::services::{ChangeResult, Services, WriteOptions};
 use crate::stack::{Authorized, Validated};
-use crate::{errors, warnings};
 
 /// The actions allowed in a bus policy. Other actions are governed only by the account's own policies
 /// (`eb-use-resource-based`).
@@ -414,7 +414,7 @@ impl ApiService {
         validated: Validated<PutPermissionInput>,
     ) -> Result<PutPermissionResponse, Refusal> {
         let (permit, PutPermissionInput { bus, what, content, write_options }) = validated.into_parts();
-        let (policy, control_index) = match what {
+        let (policy, control_index, warnings) = match what {
             PolicyInput::Whole(policy) => {
                 let view = self.services.view_store.current();
                 let scope = Services::cluster(&view)?.scope.of_account(permit.account());
@@ -422,15 +422,17 @@ impl ApiService {
                 PolicyResource::bus(&scope, name)?.check(&policy)?;
                 let kind = change(ResourceKind::Bus, name, &policy);
                 let changed = self.services.change(&permit, write_options, content, kind).await?;
-                (policy, changed.index.0)
+                (policy, changed.index.0, changed.warnings)
             }
             PolicyInput::Statement(shorthand) => {
                 let edit =
                     |stored: &mut EditablePolicy, scope: &Scope, name: &BusName| stored.put(&shorthand, scope, name);
-                self.edit_policy(&permit, &bus, content, &write_options, edit).await?
+                let (policy, index) = self.edit_policy(&permit, &bus, content, &write_options, edit).await?;
+                let review = self.services.policy_review(&permit, self.services.view_store.current())?;
+                let warnings = review.resource_warnings("event-bus", &bus.name, &policy).await;
+                (policy, index, warnings)
             }
         };
-        let warnings = warnings::of(&policy, &self.services.view_store.current());
         Ok(PutPermissionResponse { policy, control_index, warnings })
     }
 

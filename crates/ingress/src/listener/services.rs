@@ -335,6 +335,14 @@ services! {
         attach_control_policy AttachControlPolicyRequest AttachControlPolicyResponse;
         detach_control_policy DetachControlPolicyRequest DetachControlPolicyResponse;
     }
+    iam::analysis_server::Analysis AnalysisServer {
+        list_access ListAccessRequest ListAccessResponse;
+        list_findings ListFindingsRequest ListFindingsResponse;
+        list_unused_access ListUnusedAccessRequest ListUnusedAccessResponse;
+        check_policy CheckPolicyRequest CheckPolicyResponse;
+        describe_account_settings DescribeAccountSettingsRequest DescribeAccountSettingsResponse;
+        update_account_settings UpdateAccountSettingsRequest UpdateAccountSettingsResponse;
+    }
     iam::sessions_server::Sessions SessionsServer {
         assume_role AssumeRoleRequest AssumeRoleResponse;
         get_caller_identity GetCallerIdentityRequest GetCallerIdentityResponse;

@@ -27,11 +27,11 @@ fn count(all: usize) -> usize {
 }
 
 /// SplitMix64.
-struct SplitMix(u64);
+pub struct SplitMix(u64);
 
 impl SplitMix {
     /// Seeds from `BASCULE_SEED` or a fixed default, and prints the seed so that failures can be reproduced.
-    fn of(test: &str) -> Self {
+    pub fn of(test: &str) -> Self {
         let seed = std::env::var(SEED_ENV).ok().and_then(|text| text.parse().ok()).unwrap_or(20_261_123);
         eprintln!("{test}: {SEED_ENV}={seed}");
         Self(seed)
@@ -44,21 +44,21 @@ impl SplitMix {
         mixed ^ (mixed >> 31)
     }
 
-    fn below(&mut self, end: usize) -> usize {
+    pub fn below(&mut self, end: usize) -> usize {
         usize::try_from(self.next() % u64::try_from(end).unwrap()).unwrap()
     }
 
-    fn one_in(&mut self, count: usize) -> bool {
+    pub fn one_in(&mut self, count: usize) -> bool {
         self.below(count) == 0
     }
 
-    fn pick<'t, T>(&mut self, all: &'t [T]) -> &'t T {
+    pub fn pick<'t, T>(&mut self, all: &'t [T]) -> &'t T {
         let at = self.below(all.len());
         &all[at]
     }
 
     /// Picks one item, or an array of up to three.
-    fn some(&mut self, all: &[&str]) -> Json {
+    pub fn some(&mut self, all: &[&str]) -> Json {
         if self.one_in(2) {
             return json!(self.pick(all));
         }
@@ -92,7 +92,7 @@ fn globs_agree() {
 }
 
 /// Operators with values for policies and for requests.
-const KINDS: [(&[&str], &[&str], &[&str]); 7] = [
+pub const KINDS: [(&[&str], &[&str], &[&str]); 7] = [
     (
         &[
             "StringEquals",
@@ -154,7 +154,7 @@ const KINDS: [(&[&str], &[&str], &[&str]); 7] = [
     (&["Null"], &["true", "false"], &["", "x"]),
 ];
 
-fn operator(rng: &mut SplitMix, base: &str) -> String {
+pub fn operator(rng: &mut SplitMix, base: &str) -> String {
     if base == "Null" {
         return base.to_owned();
     }
@@ -232,7 +232,7 @@ const RESOURCES: &[&str] = &[
     "arn:aws:events:*:111122223333:event-bus/${x:one}",
     "arn:aws:events:us-east-1:111122223333:event-bus/other",
 ];
-const PRINCIPALS: &[&str] = &[
+pub const PRINCIPALS: &[&str] = &[
     "*",
     "111122223333",
     "arn:aws:iam::111122223333:root",
@@ -267,7 +267,7 @@ fn statement(rng: &mut SplitMix, principals: Option<&[&str]>, deny_one_in: usize
     statement
 }
 
-fn document(rng: &mut SplitMix, principals: Option<&[&str]>, full_one_in: usize, deny_one_in: usize) -> Json {
+pub fn document(rng: &mut SplitMix, principals: Option<&[&str]>, full_one_in: usize, deny_one_in: usize) -> Json {
     let count = 1 + rng.below(3);
     let mut statements: Vec<Json> = (0..count).map(|_| statement(rng, principals, deny_one_in)).collect();
     if rng.one_in(full_one_in) {

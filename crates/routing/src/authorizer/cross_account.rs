@@ -109,6 +109,15 @@ impl ForeignPrincipal {
 
 /// Whether the principal's own account allows the request, assuming that the resource does.
 fn own_account_allows(view: &View, real: &Caller, question: &AuthzRequest<'_>) -> bool {
+    let open = [open_policy()];
+    with_request(view, real, question, |request, layers| {
+        let own = Layers { rcps: &[], resource: &open, ..*layers };
+        decide(request, &own).is_allowed()
+    })
+}
+
+/// A resource policy that allows everything.
+pub(super) fn open_policy() -> Arc<Policy> {
     static OPEN: LazyLock<Arc<Policy>> = LazyLock::new(|| {
         let text =
             r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}}"#;
@@ -117,11 +126,7 @@ fn own_account_allows(view: &View, real: &Caller, question: &AuthzRequest<'_>) -
                 .unwrap_or_else(|_| Policy::unreadable(DocumentKind::Resource, "")),
         )
     });
-    let open = [Arc::clone(&OPEN)];
-    with_request(view, real, question, |request, layers| {
-        let own = Layers { rcps: &[], resource: &open, ..*layers };
-        decide(request, &own).is_allowed()
-    })
+    Arc::clone(&OPEN)
 }
 
 #[cfg(test)]

@@ -2,7 +2,11 @@
 //! `super::super::sessions`.
 
 use anyhow::ensure;
-use bascule_api::iam::v1::{AssumeRoleRequest, AssumeRoleResponse, SimulatePrincipalPolicyRequest};
+use bascule_api::iam::v1::{
+    AssumeRoleRequest, AssumeRoleResponse, CheckPolicyRequest, DescribeAccountSettingsRequest, FindingType,
+    ListAccessRequest, ListFindingsRequest, ListUnusedAccessRequest, SimulatePrincipalPolicyRequest,
+    UpdateAccountSettingsRequest,
+};
 use bascule_tests::Outcome;
 use bascule_tests::client::Client;
 use bascule_tests::principals::{allow, trust};
@@ -64,5 +68,26 @@ fn asked() -> Vec<Row> {
         let method = "bascule.iam.v1.Authorization/SimulatePrincipalPolicy";
         row(method, &request, &[("iam:SimulatePrincipalPolicy", who)])
     });
-    simulated.collect()
+    simulated.chain(analysis()).collect()
+}
+
+fn analysis() -> Vec<Row> {
+    let access = ListAccessRequest { action_name: text("sqs:ListQueues"), ..Default::default() };
+    let findings = ListFindingsRequest { finding_type: FindingType::ExternalAccess.into(), ..Default::default() };
+    let unused = ListUnusedAccessRequest { principal_arn: full("iam:user/probe"), ..Default::default() };
+    let document = text(r#"{"Statement":{"Effect":"Allow","Action":"sqs:*","Resource":"*"}}"#);
+    let check = CheckPolicyRequest { document, kind: text("identity"), ..Default::default() };
+    let update = UpdateAccountSettingsRequest { block_public_access: Some(false), ..Default::default() };
+    vec![
+        row("bascule.iam.v1.Analysis/ListAccess", &access, &[("bascule:AnalyzeAccess", "*")]),
+        row("bascule.iam.v1.Analysis/ListFindings", &findings, &[("bascule:AnalyzeAccess", "*")]),
+        row("bascule.iam.v1.Analysis/ListUnusedAccess", &unused, &[("bascule:ListUnusedAccess", "*")]),
+        row("bascule.iam.v1.Analysis/CheckPolicy", &check, &[("bascule:AnalyzeAccess", "*")]),
+        row(
+            "bascule.iam.v1.Analysis/DescribeAccountSettings",
+            &DescribeAccountSettingsRequest::default(),
+            &[("bascule:DescribeAccountSettings", "*")],
+        ),
+        row("bascule.iam.v1.Analysis/UpdateAccountSettings", &update, &[("bascule:UpdateAccountSettings", "*")]),
+    ]
 }

@@ -39,7 +39,8 @@ pub enum PolicyKindArg {
 }
 
 impl PolicyKindArg {
-    const fn kind(self) -> DocumentKind {
+    /// Returns the kind of document.
+    pub const fn kind(self) -> DocumentKind {
         match self {
             Self::Identity => DocumentKind::Identity,
             Self::Resource => DocumentKind::Resource,

@@ -19,7 +19,6 @@ use crate::errors::{self, ENCRYPTION_KEY};
 use crate::handlers::{ApiService, RequestHandler, request_fields, tags};
 use crate::services::{ChangeResult, Services, WriteOptions};
 use crate::stack::{Authorized, Incoming, Validated};
-use crate::warnings;
 
 /// Maximum keys per account, including destroyed ones.
 const ACCOUNT_KEYS_LIMIT_COUNT: u32 = 10_000;
@@ -106,10 +105,10 @@ fn about_key(refusal: Refusal, name: &str) -> Refusal {
     Refusal::new(reason, message).with_metadata("name", name).with_resource(ENCRYPTION_KEY, name)
 }
 
-fn written(permit: &Authorized, name: &str, policy: &str, changed: &ChangeResult) -> Result<Written, Refusal> {
+fn written(permit: &Authorized, name: &str, changed: &ChangeResult) -> Result<Written, Refusal> {
     let view = &changed.view;
     let key = find_key(view, permit.account(), "Name", name).ok().map(|key| details(view, key)).transpose()?;
-    let warnings = if policy.is_empty() { Vec::new() } else { warnings::of(policy, view) };
+    let warnings = changed.warnings.clone();
     Ok(Written { key, control_index: changed.index.0, warnings })
 }
 
@@ -136,7 +135,7 @@ impl ApiService {
             })
         };
         let changed = self.add_key_version(&permit, (&name, provider), (write_options, content), command).await;
-        written(&permit, &name, &new.policy, &changed.map_err(|refusal| about_key(refusal, &name))?)
+        written(&permit, &name, &changed.map_err(|refusal| about_key(refusal, &name))?)
     }
 
     async fn change_encryption_key(&self, validated: Validated<KeyWrite<KeyChange>>) -> Result<Written, Refusal> {
@@ -144,7 +143,6 @@ impl ApiService {
         let view = self.services.view(false).await?;
         let key = find_key(&view, permit.account(), "Name", &name)?;
         let command = |change| Kind::ChangeKey(ChangeKey { name: key.name.clone(), change: Some(change) });
-        let policy = if let KeyChange::Update(settings) = &change { settings.policy.clone() } else { None };
         let changed = if matches!(change, KeyChange::Rotate(_)) {
             let rotate = |reference| command(KeyChange::Rotate(reference));
             self.add_key_version(&permit, (&key.name, &key.spec.provider), (write_options, content), rotate).await
@@ -152,7 +150,7 @@ impl ApiService {
             self.services.change(&permit, write_options, content, command(change)).await
         };
         let changed = changed.map_err(|refusal| about_key(refusal, &key.name))?;
-        written(&permit, &key.name, &policy.unwrap_or_default(), &changed)
+        written(&permit, &key.name, &changed)
     }
 
     /// Creates a key at the provider, and proposes the command that stores its reference.

@@ -58,6 +58,7 @@ impl ApiService {
                 epochs: Some(epochs.clone()),
                 kind: Some(change(ResourceKind::Bus, name, &policy)),
             };
+            self.services.check_public_access(permit, &command).await?;
             match self.try_edit(command, write_options).await? {
                 EditOutcome::Applied(index) => return Ok((policy, index.0)),
                 EditOutcome::BusChanged => {}

@@ -22,13 +22,13 @@ use bascule_statemachine::limits::STAMP_ARCHIVES_LIMIT_COUNT;
 use bascule_statemachine::shard::archive_read::{ArchivePage, ArchiveQuery};
 
 use super::{ResourceChange, ResourceDefinition, arn, check_create, check_delete, check_update, missing, to_api};
+use crate::errors;
 use crate::handlers::request_fields::{self, NameOrArn};
 use crate::handlers::{ApiService, RequestHandler, permissions};
 use crate::limits::{ARCHIVE_NAME_LIMIT_CHARS, ARCHIVE_RETENTION_LIMIT_DAYS, ARCHIVES_LIMIT_COUNT};
 use crate::page::Page;
 use crate::services::Services;
 use crate::stack::{Authorized, Incoming, Validated};
-use crate::{errors, warnings};
 
 // An event can match every archive of its account.
 const _: () = assert!(ARCHIVES_LIMIT_COUNT as usize <= STAMP_ARCHIVES_LIMIT_COUNT);
@@ -130,7 +130,7 @@ impl ApiService {
     }
 
     /// Validates the policy that a change sets, if any, and returns the warnings about it.
-    fn check_archive_policy(
+    async fn check_archive_policy(
         &self,
         permit: &Authorized,
         change: &ResourceChange,
@@ -142,14 +142,14 @@ impl ApiService {
         let view = self.services.view_store.current();
         let scope = Services::cluster(&view)?.scope.of_account(permit.account());
         permissions::check_archive_policy(arn::<Archives>(&scope, &change.name), &policy)?;
-        Ok(warnings::of(&policy, &view))
+        Ok(self.services.policy_review(permit, view)?.resource_warnings(Archives::KIND, &change.name, &policy).await)
     }
 
     async fn create_archive_resource(
         &self,
         validated: Validated<ResourceChange>,
     ) -> Result<CreateArchiveResponse, Refusal> {
-        let warnings = self.check_archive_policy(validated.permit(), validated.input())?;
+        let warnings = self.check_archive_policy(validated.permit(), validated.input()).await?;
         let response: CreateArchiveResponse = self.create_resource::<Archives, _>(validated).await?;
         Ok(CreateArchiveResponse { warnings, ..response })
     }
@@ -158,7 +158,7 @@ impl ApiService {
         &self,
         validated: Validated<ResourceChange>,
     ) -> Result<UpdateArchiveResponse, Refusal> {
-        let warnings = self.check_archive_policy(validated.permit(), validated.input())?;
+        let warnings = self.check_archive_policy(validated.permit(), validated.input()).await?;
         let response: UpdateArchiveResponse = self.update_resource::<Archives, _>(validated).await?;
         Ok(UpdateArchiveResponse { warnings, ..response })
     }

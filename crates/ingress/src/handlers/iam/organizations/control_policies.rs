@@ -21,13 +21,13 @@ use bascule_routing::view::View;
 use bascule_statemachine::codec::control::{self, AttachControlPolicy, CreatePolicy, CreatePolicyVersion, Kind};
 
 use super::to_api;
+use crate::errors;
 use crate::handlers::iam::policies::{self, PolicyChange, ResolvedPolicy};
 use crate::handlers::iam::{IamChange, iam_fields};
 use crate::handlers::{ApiService, request_fields as asked};
 use crate::page::Page;
 use crate::services::{Services, WriteOptions};
 use crate::stack::{Authorized, Validated};
-use crate::{errors, warnings};
 
 pub(super) struct CreateControlPolicyInput {
     of: PolicyKind,
@@ -202,7 +202,7 @@ impl ApiService {
         let (permit, change) = validated.into_parts();
         let arn = change.arn.clone();
         let view = self.services.view(false).await?;
-        let warnings = warnings::of_command(&change.kind, &view);
+        let warnings = self.services.policy_review(&permit, view.clone())?.warnings(&change.kind).await;
         let full = view.iam.policy(&arn).and_then(|managed| oldest(&managed.versions, managed.default_version));
         let mut changed = None;
         if let Some(version) = full {

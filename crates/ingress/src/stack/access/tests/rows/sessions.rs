@@ -1,6 +1,9 @@
-//! Expected permissions of session and simulation requests.
+//! Expected permissions of session, simulation and analysis requests.
 
-use bascule_api::iam::v1::{AssumeRoleRequest, GetCallerIdentityRequest, SimulatePrincipalPolicyRequest};
+use bascule_api::iam::v1::{
+    AssumeRoleRequest, CheckPolicyRequest, DescribeAccountSettingsRequest, GetCallerIdentityRequest, ListAccessRequest,
+    ListFindingsRequest, ListUnusedAccessRequest, SimulatePrincipalPolicyRequest, UpdateAccountSettingsRequest,
+};
 
 use super::{Row, full, row, text};
 
@@ -19,6 +22,12 @@ pub fn rows() -> Vec<Row> {
             },
             &[("sts:AssumeRole", ROLE), ("sts:SetSourceIdentity", ROLE), ("sts:TagSession", ROLE)],
         ),
+        row(&ListAccessRequest::default(), &[("bascule:AnalyzeAccess", "*")]),
+        row(&ListFindingsRequest::default(), &[("bascule:AnalyzeAccess", "*")]),
+        row(&ListUnusedAccessRequest::default(), &[("bascule:ListUnusedAccess", "*")]),
+        row(&CheckPolicyRequest::default(), &[("bascule:AnalyzeAccess", "*")]),
+        row(&DescribeAccountSettingsRequest::default(), &[("bascule:DescribeAccountSettings", "*")]),
+        row(&UpdateAccountSettingsRequest::default(), &[("bascule:UpdateAccountSettings", "*")]),
         row(&GetCallerIdentityRequest {}, &[("sts:GetCallerIdentity", "*")]),
         row(
             &SimulatePrincipalPolicyRequest {

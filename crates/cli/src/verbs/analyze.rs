@@ -1,0 +1,155 @@
+//! `bascule analyze`: who-can, external, statements, escalation, unused, policy, change.
+//!
+//! In: a question about the caller's account, or policy files.
+//! Out: findings with example requests; the exit code says whether there are any.
+//! Never: changes anything, or exits with 0 for an undecided result that was not ignored.
+
+mod files;
+mod report;
+
+use bascule_api::iam::v1::{FindingType, ListAccessRequest, ListFindingsRequest, ListUnusedAccessRequest};
+use clap::{Args, Subcommand};
+
+use crate::client::{ApiClient, list_all};
+use crate::error::Error;
+use crate::explain::Exit;
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, whoami};
+use report::ReportArgs;
+
+const AFTER_HELP: &str = "Exit codes: 0 there are no findings; 1 there are findings, or a result is undecided; see `bascule --help` for \
+     the others.";
+
+/// The `bascule analyze` subcommands.
+#[derive(Debug, Subcommand)]
+pub enum Verb {
+    /// List who can perform an action on a resource
+    #[command(after_help = "Exit codes: 0 the list is complete; 1 a result is undecided.")]
+    WhoCan(WhoCan),
+    /// Find buses, queues, archives, keys and roles that are public or open to other accounts
+    #[command(after_help = AFTER_HELP)]
+    External(Selection),
+    /// Find statements that have no effect
+    #[command(after_help = AFTER_HELP)]
+    Statements(Selection),
+    /// Find principals that can do more by passing a role to a target
+    #[command(after_help = AFTER_HELP)]
+    Escalation(Selection),
+    /// Find permissions that were not used, according to the audit log
+    #[command(after_help = AFTER_HELP)]
+    Unused(Unused),
+    /// Check a policy file for outside access and statements without effect; offline unless --for is given
+    #[command(after_help = AFTER_HELP)]
+    Policy(files::PolicyFile),
+    /// Show what a policy file allows that an earlier file or the stored policy does not
+    #[command(after_help = AFTER_HELP)]
+    Change(files::Change),
+}
+
+/// The action and resource to analyze.
+#[derive(Debug, Args)]
+pub struct WhoCan {
+    /// Action, such as `events:PutEvents`
+    action: String,
+    /// ARN of a resource in your account; omit it for an action without one
+    resource: Option<String>,
+    #[command(flatten)]
+    reading: ReadArgs,
+}
+
+/// What to analyze.
+#[derive(Debug, Args)]
+pub struct Selection {
+    /// An ARN, `user/NAME`, `role/NAME` or `policy/NAME` [default: everything in your account]
+    subject: Option<String>,
+    #[command(flatten)]
+    report: ReportArgs,
+    #[command(flatten)]
+    reading: ReadArgs,
+}
+
+/// The principals and period to analyze.
+#[derive(Debug, Args)]
+pub struct Unused {
+    /// An ARN, `user/NAME` or `role/NAME` [default: all users and roles]
+    principal: Option<String>,
+    /// How many days to look back
+    #[arg(long, value_name = "COUNT", default_value_t = 90, value_parser = clap::value_parser!(u32).range(1..))]
+    days: u32,
+    #[command(flatten)]
+    reading: ReadArgs,
+}
+
+/// Runs the subcommand.
+///
+/// # Errors
+/// Fails if the input is invalid or an API call fails.
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    match verb {
+        Verb::WhoCan(it) => who_can(it, ctx).await,
+        Verb::External(it) => findings(it, FindingType::ExternalAccess, ctx).await,
+        Verb::Statements(it) => findings(it, FindingType::Statements, ctx).await,
+        Verb::Escalation(it) => findings(it, FindingType::Escalation, ctx).await,
+        Verb::Unused(it) => unused(it, ctx).await,
+        Verb::Policy(it) => files::policy(it, ctx).await,
+        Verb::Change(it) => files::change(it, ctx).await,
+    }
+}
+
+async fn who_can(it: WhoCan, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let arn = full_arn(&client, it.resource).await?;
+    let all = list_all!(
+        client,
+        analysis
+            .list_access(ListAccessRequest {
+                action_name: it.action.clone(),
+                resource_arn: arn.clone(),
+                allow_stale: it.reading.allow_stale
+            })
+            .findings
+    );
+    let exit = if all.iter().any(|finding| finding.undecided) { Exit::Negative } else { Exit::Done };
+    Ok(CliOutcome { exit, ..CliOutcome::done(report::output(&all, "nobody")) })
+}
+
+async fn findings(it: Selection, kind: FindingType, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let arn = full_arn(&client, it.subject).await?;
+    let all = list_all!(
+        client,
+        analysis
+            .list_findings(ListFindingsRequest {
+                finding_type: kind.into(),
+                subject_arn: arn.clone(),
+                allow_stale: it.reading.allow_stale
+            })
+            .findings
+    );
+    Ok(it.report.outcome(all))
+}
+
+async fn unused(it: Unused, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let arn = full_arn(&client, it.principal).await?;
+    let all = list_all!(
+        client,
+        analysis
+            .list_unused_access(ListUnusedAccessRequest {
+                principal_arn: arn.clone(),
+                days: it.days,
+                allow_stale: it.reading.allow_stale
+            })
+            .findings
+    );
+    Ok(ReportArgs::default().outcome(all))
+}
+
+/// Expands the short name of a user, role or policy.
+async fn full_arn(client: &ApiClient, text: Option<String>) -> Result<String, Error> {
+    let text = text.unwrap_or_default();
+    if matches!(text.split_once('/'), Some(("user" | "role" | "policy", _))) {
+        whoami::arn_in_own_account(client, &text).await
+    } else {
+        Ok(text)
+    }
+}

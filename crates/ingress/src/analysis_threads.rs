@@ -1,0 +1,36 @@
+//! Runs policy analysis outside the async runtime, on a bounded number of threads.
+
+use tokio::sync::{Semaphore, oneshot};
+
+use bascule_api::status::Refusal;
+use bascule_model::ambient::{Spawn, TaskKind};
+
+use crate::errors;
+
+/// A limit on the analyses that run at once in this process. Others wait in order.
+pub(crate) struct AnalysisThreads(Semaphore);
+
+/// For questions about an account.
+pub(crate) static QUERIES: AnalysisThreads = AnalysisThreads(Semaphore::const_new(1));
+/// For policies that are being stored, so that they never wait for queries.
+pub(crate) static WRITES: AnalysisThreads = AnalysisThreads(Semaphore::const_new(2));
+
+impl AnalysisThreads {
+    pub(crate) async fn run<T: Send + 'static>(
+        &'static self,
+        spawn: &dyn Spawn,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Refusal> {
+        let slot = self.0.acquire().await;
+        let (send, done) = oneshot::channel();
+        // The thread holds the slot, so cancelling calls cannot exceed the limit.
+        spawn.block(
+            TaskKind::Call,
+            Box::new(move || {
+                drop(send.send(work()));
+                drop(slot);
+            }),
+        );
+        done.await.map_err(|_| errors::internal("the policy analysis stopped unexpectedly"))
+    }
+}

@@ -1,0 +1,64 @@
+//! Describes and updates the settings of the caller's account.
+
+use bascule_api::iam::v1::{
+    DescribeAccountSettingsRequest, DescribeAccountSettingsResponse, UpdateAccountSettingsRequest,
+    UpdateAccountSettingsResponse,
+};
+use bascule_api::status::Refusal;
+use bascule_statemachine::codec::control::{AccountSettings, Kind};
+
+use crate::errors;
+use crate::handlers::{ApiService, RequestHandler, request_fields};
+use crate::services::WriteOptions;
+use crate::stack::{Authorized, Incoming, Validated};
+
+fn check_update(
+    _: &Authorized,
+    request: UpdateAccountSettingsRequest,
+) -> Result<(AccountSettings, WriteOptions), Refusal> {
+    let block_public_access =
+        request.block_public_access.ok_or_else(|| errors::field("BlockPublicAccess", "a value is required", ""))?;
+    Ok((
+        AccountSettings { block_public_access },
+        request_fields::write_options(request.request_id, request.validate_only)?,
+    ))
+}
+
+impl ApiService {
+    async fn read_account_settings(
+        &self,
+        validated: Validated<bool>,
+    ) -> Result<DescribeAccountSettingsResponse, Refusal> {
+        let (permit, allow_stale) = validated.into_parts();
+        let view = self.services.view(allow_stale).await?;
+        let block_public_access = view.iam.account(permit.account()).is_some_and(|account| account.block_public_access);
+        Ok(DescribeAccountSettingsResponse { block_public_access })
+    }
+
+    async fn write_account_settings(
+        &self,
+        validated: Validated<(AccountSettings, WriteOptions)>,
+    ) -> Result<UpdateAccountSettingsResponse, Refusal> {
+        let (permit, (settings, write_options)) = validated.into_parts();
+        let changed = self.services.change(&permit, write_options, [0; 16], Kind::SetAccountSettings(settings)).await?;
+        Ok(UpdateAccountSettingsResponse { control_index: changed.index.0 })
+    }
+}
+
+impl RequestHandler<DescribeAccountSettingsRequest> for ApiService {
+    type Answer = DescribeAccountSettingsResponse;
+
+    async fn handle(&self, request: Incoming<DescribeAccountSettingsRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack
+            .run(request, |_, request| Ok(request.allow_stale), |validated| self.read_account_settings(validated))
+            .await
+    }
+}
+
+impl RequestHandler<UpdateAccountSettingsRequest> for ApiService {
+    type Answer = UpdateAccountSettingsResponse;
+
+    async fn handle(&self, request: Incoming<UpdateAccountSettingsRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check_update, |validated| self.write_account_settings(validated)).await
+    }
+}

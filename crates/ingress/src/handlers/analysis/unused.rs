@@ -1,0 +1,115 @@
+//! Lists the actions that principals may perform but, according to the audit log, have not.
+
+use bascule_api::iam::v1::{ListUnusedAccessRequest, ListUnusedAccessResponse};
+use bascule_api::status::Refusal;
+use bascule_audit::attributes::Attribute;
+use bascule_audit::record::Log;
+use bascule_model::time::Millis;
+use bascule_policy::analysis::{Answer, Code, Finding};
+use bascule_routing::authorizer::analysis::AccountAnalysis;
+use bascule_targets::kinds;
+
+use super::listing::{self, Listing};
+use super::usage::{self, Coverage, Usage};
+use crate::audit::is_data;
+use crate::errors;
+use crate::handlers::{ApiService, RequestHandler};
+use crate::operation::Operation;
+use crate::page::Page;
+use crate::stack::{Authorized, Incoming, Validated};
+
+const DEFAULT_DAYS: u32 = 90;
+const LIMIT_DAYS: u32 = 3_650;
+const DAY_MS: u64 = 86_400_000;
+/// These need no identity policy.
+const NOT_TRACKED: [&str; 2] = ["sts:GetCallerIdentity", "sts:AssumeRoleWithWebIdentity"];
+
+fn check(permit: &Authorized, request: ListUnusedAccessRequest) -> Result<(ListUnusedAccessRequest, Page), Refusal> {
+    let days = if request.days == 0 { DEFAULT_DAYS } else { request.days };
+    if days > LIMIT_DAYS {
+        return Err(errors::field("Days", format!("it must be 1 to {LIMIT_DAYS}"), &days.to_string()));
+    }
+    let page =
+        listing::page(permit, request.page_size, &request.page_token, &[&request.principal_arn, &days.to_string()])?;
+    Ok((ListUnusedAccessRequest { days, ..request }, page))
+}
+
+/// Deliveries are not calls and have no records, so a role uses the action of every target that is set to use it.
+fn add_deliveries(account: &AccountAnalysis, usage: &mut Usage) {
+    for rule in account.view.buses(account.scope.account()).flat_map(|bus| bus.rules.values()) {
+        for lane in rule.targets.values() {
+            if let Some(role) = lane.target.role.as_ref().or(rule.settings.role.as_ref())
+                && let Ok(kind) = kinds::checked(&lane.target.arn)
+            {
+                usage.entry(role.to_string()).or_default().insert(kind.action().to_owned());
+            }
+        }
+    }
+}
+
+fn is_data_action(action: &str) -> bool {
+    action == "kms:Decrypt"
+        || Operation::ALL.iter().any(|operation| is_data(operation.name()) && operation.action() == action)
+}
+
+fn finding(unused: Vec<(String, Answer)>, coverage: Coverage) -> Option<Finding> {
+    if unused.is_empty() {
+        return None;
+    }
+    let (actions, answers): (Vec<String>, Vec<Answer>) = unused.into_iter().unzip();
+    let is_uncertain = answers.iter().any(|answer| matches!(answer, Answer::Undecided(_)));
+    let doubt = coverage.gap.or(is_uncertain.then_some("the policies may not allow all of these"));
+    let note = doubt.map(|why| format!(" ({why})")).unwrap_or_default();
+    let message = format!("no recorded use since {}{note}: {}", coverage.since.rfc3339_seconds(), actions.join(", "));
+    let examples = answers.into_iter().find_map(Answer::example).into_iter().collect();
+    Some(Finding { undecided: doubt.is_some(), ..Finding::new(Code::Unused, message, examples) })
+}
+
+impl ApiService {
+    async fn handle_list_unused(
+        &self,
+        validated: Validated<(ListUnusedAccessRequest, Page)>,
+    ) -> Result<ListUnusedAccessResponse, Refusal> {
+        let (permit, (request, page)) = validated.into_parts();
+        let account = self.account_analysis(&permit, request.allow_stale).await?;
+        let arn = listing::own_arn(&account, "PrincipalArn", &request.principal_arn)?;
+        let mut attributes = vec![(Attribute::AccountId, permit.account().to_string())];
+        match arn.splitn(6, ':').last().unwrap_or_default().split_once('/') {
+            Some(("user", path)) => {
+                attributes.push((Attribute::Username, path.rsplit('/').next().unwrap_or_default().to_owned()))
+            }
+            Some(("role", _)) => {}
+            _ if arn.is_empty() => {}
+            _ => return Err(errors::field("PrincipalArn", "it must be the ARN of a user or role", &arn)),
+        }
+        let (start, mut usage) = (Millis(account.now.0.saturating_sub(u64::from(request.days) * DAY_MS)), Usage::new());
+        let management = usage::scan(&self.services, Log::Management, &attributes, start, &mut usage).await?;
+        let data = usage::scan(&self.services, Log::Data, &attributes, start, &mut usage).await?;
+        // Management calls use data actions too, as when a target without a role is added.
+        let data = Coverage { since: data.since.max(management.since), gap: data.gap.or(management.gap) };
+        let fill = move |listing: &mut Listing| -> Result<(), Refusal> {
+            add_deliveries(&account, &mut usage);
+            let subjects = account.subjects();
+            for subject in listing::select(&subjects, &arn)?.iter().filter(|subject| subject.grants.is_some()) {
+                listing.add(&subject.arn, |budget| {
+                    let mut used = usage.remove(&subject.arn).unwrap_or_default();
+                    used.extend(NOT_TRACKED.map(str::to_owned));
+                    let unused = account.granted_actions(&subject.arn, &used, budget);
+                    let (on_data, others) = unused.into_iter().partition(|(action, _)| is_data_action(action));
+                    finding(others, management).into_iter().chain(finding(on_data, data)).collect()
+                });
+            }
+            Ok(())
+        };
+        let (findings, next_page_token) = self.findings_page(&page, fill).await?;
+        Ok(ListUnusedAccessResponse { findings, next_page_token })
+    }
+}
+
+impl RequestHandler<ListUnusedAccessRequest> for ApiService {
+    type Answer = ListUnusedAccessResponse;
+
+    async fn handle(&self, request: Incoming<ListUnusedAccessRequest>) -> Result<Self::Answer, Refusal> {
+        self.stack.run(request, check, |validated| self.handle_list_unused(validated)).await
+    }
+}
