@@ -20,7 +20,7 @@ pub enum CheckStatus {
 }
 
 impl CheckStatus {
-    const ALL: [Self; 5] = [Self::Ok, Self::Warn, Self::Fail, Self::Skipped];
+    const ALL: [Self; 4] = [Self::Ok, Self::Warn, Self::Fail, Self::Skipped];
 
     const fn word(self) -> &'static str {
         match self {
