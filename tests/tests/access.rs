@@ -11,6 +11,7 @@ mod access {
     mod attacks_names;
     mod attacks_slow_clients;
     mod attacks_tls;
+    mod audit_records;
     mod callers;
     mod escalations;
     mod garbage;

@@ -18,6 +18,7 @@ mod encryption_keys;
 mod nodes;
 mod policies;
 mod queues;
+mod recorded;
 mod replays;
 mod roles;
 mod rules;
@@ -36,14 +37,11 @@ use bascule_tests::Outcome;
 use bascule_tests::client::reason;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::principals::{ACCOUNT, TestPrincipals, document};
-use bascule_tests::wait::WAIT_TIMEOUT;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use prost::Message;
-use tonic::client::Grpc;
-use tonic::codegen::http::uri::PathAndQuery;
-use tonic::codegen::tokio_stream::{self, StreamExt as _};
 use tonic::transport::Channel;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 
 use super::{operations, raw};
 
@@ -156,31 +154,23 @@ fn statements(row: &Row, instead: Option<(usize, &str)>) -> Vec<Statement> {
     each.collect()
 }
 
-/// Opens a stream and returns its first response. Keeps the request side open, because a half-closed stream may get no
-/// response.
-async fn open(channel: &Channel, method: &str, message: Bytes) -> Result<Bytes, Status> {
-    let mut grpc = Grpc::new(channel.clone());
-    grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
-    let path = PathAndQuery::try_from(format!("/{method}")).map_err(|_| Status::invalid_argument("no path"))?;
-    let requests = Request::new(tokio_stream::once(message).chain(tokio_stream::pending()));
-    let mut answers = grpc.streaming(requests, path, raw::RawBytesCodec).await?.into_inner();
-    let first = tokio::time::timeout(WAIT_TIMEOUT, answers.message()).await;
-    first
-        .map_err(|_| Status::deadline_exceeded("no answer"))??
-        .ok_or_else(|| Status::internal("an end without an answer"))
-}
-
 /// The calling user, and the operator who sets its policy.
 struct Probe<'a> {
     principals: &'a TestPrincipals,
     channel: Channel,
     arn: String,
+    calls: Mutex<Vec<recorded::SeenCall>>,
 }
 
 impl<'a> Probe<'a> {
     async fn of(principals: &'a TestPrincipals) -> Outcome<Self> {
         let context = principals.user_by(principals.operator(), PROBE, "").await?;
-        Ok(Self { principals, channel: raw::channel(&context, true).await?, arn: full("iam:user/probe") })
+        Ok(Self {
+            principals,
+            channel: raw::channel(&context, true).await?,
+            arn: full("iam:user/probe"),
+            calls: Mutex::default(),
+        })
     }
 
     /// Runs all rows without a policy, then tests each row in turn. Each request is therefore denied both before and
@@ -192,7 +182,7 @@ impl<'a> Probe<'a> {
         for row in rows {
             self.pass(row).await.with_context(|| format!("{}, which asks for {:?}", row.method, row.asks))?;
         }
-        Ok(())
+        self.check_records().await
     }
 
     async fn without(&self, row: &Row) -> Outcome {
@@ -272,10 +262,18 @@ impl<'a> Probe<'a> {
     }
 
     async fn call(&self, row: &Row) -> Result<Bytes, Status> {
-        match row.shape {
-            DenialForm::Open => open(&self.channel, row.method, row.message.clone()).await,
-            DenialForm::Call | DenialForm::Entry => raw::call(&self.channel, row.method, row.message.clone()).await,
-        }
+        let keep_open = row.shape == DenialForm::Open;
+        let (id, result) = raw::call_with_id(&self.channel, row.method, row.message.clone(), keep_open).await;
+        let error = match &result {
+            Err(status) => Some(reason(status)),
+            Ok(answer) if row.shape == DenialForm::Entry => PutEventsResponse::decode(answer.clone())
+                .ok()
+                .and_then(|mut it| it.entries.pop())
+                .map(|it| it.error_code),
+            Ok(_) => None,
+        };
+        self.calls.lock().push(recorded::SeenCall::new(row, id, error.filter(|code| !code.is_empty())));
+        result
     }
 
     /// Sends the row's request and returns its denial.

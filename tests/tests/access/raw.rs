@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use bascule_api::client::Context;
 use bytes::{Buf, BufMut, Bytes};
+use futures_util::{StreamExt as _, stream};
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::codegen::http::uri::PathAndQuery;
+use tonic::metadata::MetadataMap;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
-use tonic::{Request, Status};
+use tonic::{Request, Response, Status, Streaming};
 
 use bascule_tests::Outcome;
 
@@ -62,14 +64,42 @@ pub async fn channel(context: &Context, identity: bool) -> Outcome<Channel> {
 /// Calls `package.Service/Method` with a raw message. Also works for streaming methods, by sending one message and
 /// returning the first response.
 pub async fn call(channel: &Channel, method: &str, message: Bytes) -> Result<Bytes, Status> {
+    call_with_id(channel, method, message, false).await.1
+}
+
+/// Returns the request id in a response's headers.
+pub fn request_id(headers: &MetadataMap) -> String {
+    headers.get("x-request-id").and_then(|id| id.to_str().ok()).unwrap_or_default().to_owned()
+}
+
+/// Like [`call`], and also returns the request id. Some streams respond only if the client keeps its side open.
+pub async fn call_with_id(
+    channel: &Channel,
+    method: &str,
+    message: Bytes,
+    keep_open: bool,
+) -> (String, Result<Bytes, Status>) {
+    let mut response = match start(channel, method, message, keep_open).await {
+        Ok(response) => response,
+        Err(status) => return (request_id(status.metadata()), Err(status)),
+    };
+    let first = response.get_mut().message().await.transpose();
+    (request_id(response.metadata()), first.unwrap_or_else(|| Err(Status::internal("an end without an answer"))))
+}
+
+async fn start(
+    channel: &Channel,
+    method: &str,
+    message: Bytes,
+    keep_open: bool,
+) -> Result<Response<Streaming<Bytes>>, Status> {
     let mut grpc = tonic::client::Grpc::new(channel.clone())
         .max_encoding_message_size(64 * 1024 * 1024)
         .max_decoding_message_size(64 * 1024 * 1024);
     grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
     let path = PathAndQuery::try_from(format!("/{method}"));
     let path = path.map_err(|_| Status::invalid_argument("no path"))?;
-    let mut request = Request::new(message);
+    let mut request = Request::new(stream::iter([message]).chain(stream::pending().take(keep_open.into())));
     request.set_timeout(Duration::from_secs(20));
-    let mut answers = grpc.server_streaming(request, path, RawBytesCodec).await?.into_inner();
-    answers.message().await?.ok_or_else(|| Status::internal("an end without an answer"))
+    grpc.streaming(request, path, RawBytesCodec).await
 }

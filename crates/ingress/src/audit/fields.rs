@@ -28,7 +28,7 @@ const FIELDS: [(Shown, &str); 4] = [
          subject_arn CheckPolicyRequest.document CheckPolicyRequest.previous_document
          ConnectionParameter.key ContextEntry.key CreateControlPolicyRequest.content DeleteJoinTokenRequest.token_id
          PermissionCondition.key PermissionCondition.value RevokeCertificateRequest.certificate
-         UpdateControlPolicyRequest.content",
+         ReadAuditLogRequest.log UpdateControlPolicyRequest.content",
     ),
     (Shown::Host, "authorization_endpoint invocation_endpoint"),
     (Shown::AccessKeyId, "access_key_id"),
