@@ -30,7 +30,6 @@ use tokio::sync::watch;
 
 use bascule_ingress::listener::grpc::ListenerOptions;
 use bascule_ingress::listener::https::{self, HttpHandler};
-use bascule_model::ambient::Entropy;
 use bascule_targets::http::Http;
 
 pub use dev::{DEV_ACCESS_KEY_ID, DevAccess};
@@ -41,8 +40,6 @@ pub struct EndpointOptions {
     pub region: String,
     /// Downloads the keys of OpenID Connect issuers.
     pub http: Http,
-    /// Generates request ids.
-    pub entropy: Arc<dyn Entropy>,
     /// Set only by `basculed dev`.
     pub dev: Option<DevAccess>,
 }

@@ -547,7 +547,6 @@ fn serve_api(
     let endpoint = || bascule_aws::EndpointOptions {
         region: bootstrap.identity.scope.region().to_owned(),
         http: Http::new(Arc::clone(&bootstrap.outbound), bootstrap.egress.clone(), runtimes.tasks()),
-        entropy: Arc::clone(&env.entropy),
         dev: settings.dev_access.clone(),
     };
     let aws = aws_socket.map(|socket| (listener(socket), endpoint()));
