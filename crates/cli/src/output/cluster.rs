@@ -255,7 +255,8 @@ pub fn find_problems(response: &DescribeClusterResponse) -> Vec<String> {
 fn expiry_warning(it: &EndingCertificate) -> String {
     let seconds = it.expiration_time.as_ref().map_or(0, |time| time.seconds);
     let until = Millis(seconds.unsigned_abs().saturating_mul(1_000)).rfc3339_seconds();
-    let identity = &it.identity;
+    // A server certificate has no SPIFFE id.
+    let identity = if it.identity.is_empty() && it.owner() == CertificateOwner::Node { "server" } else { &it.identity };
     match it.owner() {
         CertificateOwner::Authority => format!(
             "the cluster's certificate authority `{identity}` expires at {until}, and so do all certificates \
