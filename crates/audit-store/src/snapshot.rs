@@ -157,6 +157,11 @@ impl Snapshot {
                 if index < size {
                     tree.push(leaf_hash(entry.json));
                 }
+            })
+            .map_err(|error| match error {
+                // No tree is known from the damage to the end of the segment.
+                ReadError::Damaged { reason, .. } => ReadError::Damaged { reason, next: segment.bounds.end },
+                other => other,
             })?;
         }
         Ok(tree)

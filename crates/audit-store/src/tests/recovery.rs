@@ -120,6 +120,17 @@ fn any_change_to_a_closed_segment_is_reported_by_readers() {
 }
 
 #[test]
+fn records_resume_after_a_damaged_span_and_trees_after_its_segment() {
+    let (folder, log) = log_with(&[300, 302]);
+    flip(&folder, FileName::Segment(0), 200);
+    let read = |from| log.snapshot().read(&Filter::default(), from, 999, usize::MAX);
+    assert!(matches!(read(0), Err(ReadError::Damaged { next: 256, .. })));
+    assert_eq!(read(256).unwrap().records.len(), 46);
+    assert!(matches!(log.snapshot().tree_at(256), Err(ReadError::Damaged { next: 300, .. })));
+    assert_eq!(log.snapshot().tree_at(300), Ok(tree(300)));
+}
+
+#[test]
 fn a_removed_segment_is_damage_until_it_expires() {
     for first in [0, 2] {
         let (folder, _) = log_with(&[2, 4, 6, 8]);
