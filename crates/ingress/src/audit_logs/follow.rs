@@ -116,7 +116,7 @@ impl Follower {
         match result {
             Ok(records) => {
                 cursor.is_down = false;
-                let new = records.into_iter().filter(|record| self.is_new(record.key.id));
+                let new = records.into_iter().filter(|record| self.is_new(record));
                 page.records.extend(new.map(|new| MergedRecord {
                     key: new.key,
                     json: new.json,
@@ -165,7 +165,9 @@ impl Follower {
         }));
     }
 
-    fn is_new(&mut self, id: [u8; 16]) -> bool {
+    fn is_new(&mut self, record: &StoredRecord) -> bool {
+        // A copy that differs counts as new.
+        let id = bascule_model::id::hash("audit tail", &[&record.key.id, &record.json]);
         if self.recent_ids.len() == RECENT_IDS_COUNT {
             self.older_ids = mem::take(&mut self.recent_ids);
         }

@@ -1,4 +1,4 @@
-//! Merges the pages of several logs into one.
+//! Merges the pages of several logs into one. Copies that differ are all kept, so no node can hide another's.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ const PAGE_LIMIT_BYTES: usize = 2 * 1024 * 1024;
 pub struct MergedRecord {
     /// Its time and id.
     pub key: SortKey,
-    /// The first node's copy.
+    /// Its JSON.
     pub json: Vec<u8>,
     /// The nodes that have it.
     pub nodes: Vec<NodeId>,
@@ -32,27 +32,29 @@ pub struct MergedPage {
 
 pub(super) fn merge(pages: Vec<(NodeId, Result<Page, ReadError>)>, limit: usize) -> MergedPage {
     let mut merged = MergedPage::default();
-    let mut found = BTreeMap::new();
+    let mut found: BTreeMap<_, Vec<NodeId>> = BTreeMap::new();
     for (node, page) in pages {
         let page = page.unwrap_or_else(|error| Page { damage: Some(error.to_string()), ..Page::default() });
         merged.gaps.extend(page.damage.map(|reason| AuditGap { node_id: node.0, reason }));
         merged.next = merged.next.max(page.next);
         for StoredRecord { key, json, .. } in page.records {
-            found.entry(key).or_insert_with(|| MergedRecord { key, json, nodes: Vec::new() }).nodes.push(node);
+            found.entry((key, json)).or_default().push(node);
         }
     }
     merged.gaps.dedup_by_key(|gap| gap.node_id);
     // Below this key, at least one log has not been searched yet.
     let searched_to = merged.next;
     let mut bytes = 0;
-    for mut record in found.into_values().rev().take_while(|record| Some(record.key) >= searched_to) {
-        if merged.records.len() == limit || bytes >= PAGE_LIMIT_BYTES {
-            merged.next = merged.records.last().map(|last| last.key);
+    for ((key, json), mut nodes) in found.into_iter().rev().take_while(|((key, _), _)| Some(*key) >= searched_to) {
+        let last = merged.records.last().map(|last| last.key);
+        // A page cannot end between two records with the same key.
+        if (merged.records.len() >= limit || bytes >= PAGE_LIMIT_BYTES) && last != Some(key) {
+            merged.next = last;
             break;
         }
-        bytes += record.json.len();
-        record.nodes.dedup();
-        merged.records.push(record);
+        bytes += json.len();
+        nodes.dedup();
+        merged.records.push(MergedRecord { key, json, nodes });
     }
     merged
 }

@@ -131,6 +131,15 @@ async fn a_page_names_a_silent_node_and_ends_at_its_size_limit() {
     assert!(matches!(&page.gaps[..], [gap] if gap.node_id == 3 && gap.reason.contains("within 5 s")));
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_altered_copy_does_not_hide_the_others() {
+    let (cluster, logs) = Cluster::of(&[&[1], &[1], &[1]]);
+    cluster.change(1, |log| log.record_bytes = 1);
+    let page = logs.lookup(LOGS, &Filter::default(), None, 1).await;
+    let nodes: Vec<_> = page.records.into_iter().map(|record| record.nodes).collect();
+    assert_eq!(nodes, [vec![NodeId(1)], vec![NodeId(2), NodeId(3)]]);
+}
+
 /// Returns the records and the reported nodes of the next 30 seconds.
 async fn follow(follower: &mut Follower) -> (Vec<u8>, Vec<u64>) {
     let (mut numbers, mut nodes) = (Vec::new(), Vec::new());
