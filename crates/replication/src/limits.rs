@@ -30,6 +30,8 @@ pub const BATCH_WAIT_MIN_EVENTS: usize = 16;
 pub const BATCH_WAIT_LIMIT_US: u64 = 500;
 /// How long a shard leader waits for new entries before it tells a follower only of a commit.
 pub const COMMIT_DELAY_MS: u64 = 10;
+/// Pause after a failure to open an append stream.
+pub const APPEND_PAUSE_MS: u64 = 50;
 /// Maximum control commands in flight.
 pub const CONTROL_OPEN_LIMIT_COMMANDS: usize = 256;
 /// How far a leader's timestamps may run ahead of its boot clock.

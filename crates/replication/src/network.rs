@@ -27,7 +27,7 @@ use bascule_statemachine::ports::tables::TableError;
 use self::heartbeat_stream::HeartbeatStream;
 use crate::counters::GroupCounters;
 use crate::encode::{self, EncodeError};
-use crate::limits::{SNAPSHOT_LIMIT_BREAKS, SNAPSHOT_PAUSE_MS};
+use crate::limits::{APPEND_PAUSE_MS, SNAPSHOT_LIMIT_BREAKS, SNAPSHOT_PAUSE_MS};
 use crate::peers::{PeerError, PeerStream, Peers};
 use crate::raft::{Peer, Types, Vote};
 use crate::snapshot::{GroupSnapshot, PinnedRows, SnapshotRows};
@@ -232,7 +232,8 @@ impl RaftNetworkV2<Types> for RaftConnection {
             if input.size_hint() == (1, Some(1))
                 && let Some(request) = input.next().await
             {
-                let call = self.heartbeats.send(&*self.network.peers, self.target, wire::append(group, request));
+                let open = |requests| self.network.peers.append(self.target, requests);
+                let call = self.heartbeats.send(self.target, wire::append(group, request), open);
                 let answer = self.within(limit, RPCTypes::AppendEntries, call).await?;
                 return Ok(
                     stream::iter([wire::read_appended(answer).map_err(|error| invalid_response(&error))]).boxed()
@@ -249,7 +250,12 @@ impl RaftNetworkV2<Types> for RaftConnection {
                 request
             });
             let call = self.network.peers.append(self.target, Box::pin(requests));
-            let answers = self.within(limit, RPCTypes::AppendEntries, call).await?;
+            let opened = self.within(limit, RPCTypes::AppendEntries, call).await;
+            // openraft backs off only while the request stream is polled, so it would retry this failure at once.
+            if opened.is_err() {
+                tokio::time::sleep(Duration::from_millis(APPEND_PAUSE_MS)).await;
+            }
+            let answers = opened?;
             let answers: BoxStream<'s, _> =
                 Box::pin(with_response_timeout(answers, sent, (self.network.node, self.target), limit));
             Ok(answers)
@@ -333,4 +339,22 @@ fn parts(
     let broken = move |error: TableError| PeerError::Broken { peer, why: error.to_string() };
     let chunks = chunks.map(move |chunk| chunk.map(|chunk| SnapshotPart { head: None, chunk }).map_err(broken));
     Box::pin(stream::iter([Ok(head)]).chain(chunks))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::no_peers::NoPeers;
+    use crate::runtime;
+
+    #[tokio::test(start_paused = true)]
+    async fn unreachable_peer_is_not_retried_in_a_busy_loop() {
+        let limit = Duration::from_secs(1);
+        let network = RaftNetworkAdapter::new(Arc::new(NoPeers), GroupId(1), NodeId(1), limit, Arc::default());
+        let mut connection = RaftConnection { network, target: NodeId(2), heartbeats: HeartbeatStream::default() };
+        let start = runtime::now();
+        let opened = RaftNetworkV2::stream_append(&mut connection, stream::pending(), RPCOption::new(limit)).await;
+        assert!(opened.is_err());
+        assert_eq!(runtime::now() - start, Duration::from_millis(APPEND_PAUSE_MS));
+    }
 }

@@ -74,9 +74,12 @@ async fn partial_node(nodes: &Nodes) -> Outcome<u64> {
 /// Receives until the queue has shown `count` different events. Messages stay hidden, and failed calls are repeated.
 async fn marks(client: &Client, queue: &str, count: usize) -> Outcome<BTreeSet<String>> {
     let mut marks = BTreeSet::new();
+    // Messages that reappear come first, so all must be received within this time.
+    let hidden_seconds = if is_long() { 150 } else { 60 };
     until(&format!("{count} events in `{queue}`"), LIMIT, async || {
         while marks.len() < count
-            && let Some(messages) = client.receive(queue, Some(60)).await.ok().filter(|found| !found.is_empty())
+            && let Some(messages) =
+                client.receive(queue, Some(hidden_seconds)).await.ok().filter(|found| !found.is_empty())
         {
             marks.extend(messages.iter().filter_map(|message| read_event(&message.body)).map(|event| event.mark));
         }

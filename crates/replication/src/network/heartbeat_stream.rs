@@ -5,12 +5,14 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use bascule_api::peer::v1::{AppendAnswer, AppendRequest};
+use bascule_model::ambient::PortFuture;
 use bascule_model::uid::NodeId;
 
-use crate::peers::{PeerError, PeerStream, Peers};
+use crate::peers::{PeerError, PeerStream};
 use crate::wire;
 
-type OpenStream = (mpsc::Sender<AppendRequest>, PeerStream<Result<AppendAnswer, PeerError>>);
+type Answers = PeerStream<Result<AppendAnswer, PeerError>>;
+type OpenStream = (mpsc::Sender<AppendRequest>, Answers);
 
 /// A stream on which no request is outstanding, or none.
 #[derive(Default)]
@@ -19,11 +21,11 @@ pub(super) struct HeartbeatStream(Mutex<Option<OpenStream>>);
 impl HeartbeatStream {
     /// Sends a request and returns its response. A cancelled call closes the stream, so that a late response is never
     /// taken for that of a later request.
-    pub(super) async fn send(
+    pub(super) async fn send<'a>(
         &self,
-        peers: &dyn Peers,
         peer: NodeId,
         request: AppendRequest,
+        connect: impl FnOnce(PeerStream<AppendRequest>) -> PortFuture<'a, Result<Answers, PeerError>>,
     ) -> Result<AppendAnswer, PeerError> {
         let open = self.0.lock().take();
         // The stream may have ended while it was idle. Then the request is repeated on a new one.
@@ -35,7 +37,7 @@ impl HeartbeatStream {
         }
         let (sender, mut later) = mpsc::channel(1);
         let requests = stream::iter([request]).chain(stream::poll_fn(move |context| later.poll_recv(context)));
-        let answers = peers.append(peer, Box::pin(requests)).await?;
+        let answers = connect(Box::pin(requests)).await?;
         self.receive(peer, (sender, answers)).await
     }
 
@@ -47,5 +49,32 @@ impl HeartbeatStream {
             *self.0.lock() = Some((sender, answers));
         }
         Ok(answer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::time::Duration;
+
+    use tokio::time::{sleep, timeout};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn stream_is_reused_until_it_ends_or_a_call_is_cancelled() {
+        let (heartbeats, opened) = (HeartbeatStream::default(), Cell::new(0));
+        // The peer answers after 10 ms, and ends each stream after three requests.
+        let connect = |requests: PeerStream<AppendRequest>| -> PortFuture<'static, Result<Answers, PeerError>> {
+            opened.set(opened.get() + 1);
+            let answers = requests.take(3).then(|_| sleep(Duration::from_millis(10)));
+            let answers: Answers = Box::pin(answers.map(|()| Ok(wire::appended(&Ok(None)))));
+            Box::pin(std::future::ready(Ok(answers)))
+        };
+        for (limit_ms, streams) in [(20, 1), (20, 1), (20, 1), (20, 2), (5, 2), (20, 3)] {
+            let call = heartbeats.send(NodeId(2), AppendRequest::default(), connect);
+            let is_answered = matches!(timeout(Duration::from_millis(limit_ms), call).await, Ok(Ok(_)));
+            assert_eq!((is_answered, opened.get()), (limit_ms > 10, streams));
+        }
     }
 }
