@@ -18,6 +18,7 @@ use bascule_keyring::secret::Secret;
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_model::id::{ClusterId, EventId};
 use bascule_model::time::Millis;
+use bascule_model::uid::NodeId;
 use bascule_tests::Outcome;
 use bascule_tests::chance::{SystemAmbient, TestRng};
 use rustix::time::{ClockId, clock_gettime};
@@ -28,8 +29,12 @@ const USERS: u64 = 20;
 const LOOKUPS: usize = 200;
 const PAGE: usize = 50;
 const GOAL: Duration = Duration::from_millis(100);
-const OPTIONS: Options =
-    Options { management_retention_ms: u64::MAX, data_retention_ms: u64::MAX, data_limit_bytes: u64::MAX };
+const OPTIONS: Options = Options {
+    node: NodeId(1),
+    management_retention_ms: u64::MAX,
+    data_retention_ms: u64::MAX,
+    data_limit_bytes: u64::MAX,
+};
 
 /// A name, the filter for a random record's number, and the least number of matches.
 type Query = (&'static str, fn(u64) -> Filter, usize);

@@ -2,13 +2,14 @@
 //!
 //! Layout, in bytes, little-endian: `BAUD` (4), CRC-32C (4), format (1), kind (1), how much of the file was synced when
 //! the frame was made (8), ciphertext length (8), ciphertext. The checksum also covers the frame's offset. The
-//! encryption binds the frame to its offset, file and log, so that a misplaced file is never taken for a torn write.
+//! encryption binds the frame to its offset, file, log and node, so a misplaced file is never taken for a torn write.
 
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
 use bascule_keyring::at_rest::{AtRestCipher, RowLocation};
+use bascule_model::uid::NodeId;
 use bascule_storage::raftlog::segments::{FileName, Folder};
 
 use crate::fields::{Fields, put_numbers};
@@ -54,6 +55,7 @@ impl Frame<'_> {
 /// The files of one log, and their key.
 #[derive(Clone)]
 pub(crate) struct Files {
+    pub node: NodeId,
     pub log: &'static str,
     pub folder: Arc<dyn Folder>,
     pub cipher: AtRestCipher,
@@ -100,7 +102,7 @@ impl Files {
         }
         let context = self.context(frame.name, frame.offset, frame.header);
         let plain = self.cipher.decrypt(&RowLocation::Encoded(&context), frame.ciphertext);
-        let plain = plain.map_err(|_| damaged("was changed or belongs to another log or cluster"))?;
+        let plain = plain.map_err(|_| damaged("was changed or belongs to another log, node or cluster"))?;
         let value = match kind {
             Kind::Block => {
                 lz4_flex::block::decompress_size_prepended(&plain).ok().and_then(|block| read(Fields(&block)))
@@ -170,7 +172,8 @@ impl Files {
 
     fn context(&self, name: FileName, offset: usize, header: &[u8]) -> Vec<u8> {
         let segment = if let FileName::Segment(first) = name { first } else { u64::MAX };
-        [b"audit log ", self.log.as_bytes(), &segment.to_le_bytes(), &(offset as u64).to_le_bytes(), header].concat()
+        let place = [self.node.0, segment, offset as u64].map(u64::to_le_bytes);
+        [b"audit log ", self.log.as_bytes(), place.as_flattened(), header].concat()
     }
 }
 

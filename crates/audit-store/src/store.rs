@@ -12,6 +12,7 @@ use bascule_audit::record::{Log, Record};
 use bascule_audit::recorder::{Priority, Recorder, Unwritable};
 use bascule_keyring::at_rest::AtRestCipher;
 use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
+use bascule_model::uid::NodeId;
 use bascule_storage::raftlog::segments::{Folder, SystemFolder};
 use tokio::sync::{Semaphore, oneshot, watch};
 
@@ -23,9 +24,11 @@ use crate::queue::{Health, Queue, STOPPING};
 use crate::snapshot::Snapshot;
 use crate::writer::Writer;
 
-/// How long records are kept.
+/// Whose logs these are, and how long records are kept.
 #[derive(Debug, Clone, Copy)]
 pub struct Options {
+    /// This node. All nodes share a key, so its id keeps their files apart.
+    pub node: NodeId,
     /// The retention of the management log.
     pub management_retention_ms: u64,
     /// The retention of the data log.
@@ -53,7 +56,7 @@ impl AuditStore {
     /// Opens or creates the logs in `dir`, and starts a thread for each. A full disk only affects their health.
     ///
     /// # Errors
-    /// Fails if the folder is unusable, in use or from another cluster, or if a log's newest segment is damaged.
+    /// Fails if the folder is unusable, in use or from another node, or if a log's newest segment is damaged.
     pub fn open(
         dir: &Path,
         options: Options,
@@ -77,7 +80,7 @@ impl AuditStore {
         spawn: Arc<dyn Spawn>,
     ) -> io::Result<Self> {
         let open = |log: Log, folder, retention_ms, limit_bytes| {
-            let files = Files { log: log.name(), folder, cipher: cipher.clone() };
+            let files = Files { node: options.node, log: log.name(), folder, cipher: cipher.clone() };
             SegmentLog::open(files, Settings { retention_ms, limit_bytes, reserve_bytes: RESERVE_BYTES })
                 .map(|it| (log.name(), it))
         };

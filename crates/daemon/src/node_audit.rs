@@ -11,7 +11,7 @@ use bascule_audit_store::{AuditStore, Health, Options};
 use bascule_ingress::audit::error_code;
 use bascule_keyring::at_rest::{AtRestCipher, RowLocation};
 use bascule_model::ambient::{PortFuture, Spawn};
-use bascule_model::uid::GroupId;
+use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::ports::audit::{AppliedRecord, EntryAudit};
 use bascule_statemachine::ports::log::Log as RaftLog;
 
@@ -37,6 +37,7 @@ impl NodeAudit {
     /// # Errors
     /// Fails with [`Error::AuditFolder`] or [`Error::File`].
     pub fn open(
+        node: NodeId,
         config: &AuditConfig,
         cipher: &AtRestCipher,
         env: &Env,
@@ -47,7 +48,7 @@ impl NodeAudit {
             data_dir::create_dir(dir)?;
             data_dir::sync_parent(dir).map_err(file("created", dir))?;
         }
-        let options = Options { management_retention_ms, data_retention_ms, data_limit_bytes };
+        let options = Options { node, management_retention_ms, data_retention_ms, data_limit_bytes };
         let opened = AuditStore::open(dir, options, cipher.clone(), Arc::clone(&env.clock), spawn);
         let store = opened.map_err(|error| match error.kind() {
             io::ErrorKind::InvalidData => Error::AuditFolder { folder: dir.clone(), why: error.to_string() },

@@ -326,7 +326,15 @@ impl NodeRun<'_> {
             how,
             meter.clone(),
             &tasks,
-            || NodeAudit::open(&settings.audit, &bootstrap.keys.at_rest, &context.env, Arc::clone(&tasks)),
+            || {
+                NodeAudit::open(
+                    identity.node,
+                    &settings.audit,
+                    &bootstrap.keys.at_rest,
+                    &context.env,
+                    Arc::clone(&tasks),
+                )
+            },
         )?);
         tracing::info!("the databases are open");
         let storage = (&bootstrap, &*databases);

@@ -18,6 +18,7 @@ use bascule_keyring::secret::Secret;
 use bascule_model::ambient::{Clock, Entropy, NoEntropy, PortFuture, Spawn, TaskKind};
 use bascule_model::id::{ClusterId, EventId, hash};
 use bascule_model::time::{BootMillis, Millis};
+use bascule_model::uid::NodeId;
 use bascule_storage::raftlog::segments::{FileName, Folder, SimulatedFolder};
 use parking_lot::Mutex;
 
@@ -72,7 +73,7 @@ fn cipher(key: u8) -> AtRestCipher {
 }
 
 fn files(folder: &(impl Folder + Clone + 'static)) -> Files {
-    Files { log: "management", folder: Arc::new(folder.clone()), cipher: cipher(1) }
+    Files { node: NodeId(1), log: "management", folder: Arc::new(folder.clone()), cipher: cipher(1) }
 }
 
 fn open(folder: &(impl Folder + Clone + 'static)) -> io::Result<SegmentLog> {

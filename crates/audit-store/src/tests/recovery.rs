@@ -158,7 +158,11 @@ fn the_files_hold_no_plain_text_and_open_only_as_their_own_log() {
     }
     for (folder, _) in [log_with(&[1]), log_with(&[2, 4])] {
         let changes = folder.changes();
-        for other in [Files { cipher: cipher(2), ..files(&folder) }, Files { log: "data", ..files(&folder) }] {
+        for other in [
+            Files { node: NodeId(2), ..files(&folder) },
+            Files { cipher: cipher(2), ..files(&folder) },
+            Files { log: "data", ..files(&folder) },
+        ] {
             assert!(is_damage(&SegmentLog::open(other, SETTINGS).err().unwrap()));
         }
         assert_eq!(folder.changes(), changes);

@@ -12,7 +12,7 @@ use crate::limits::QUEUE_LIMIT_BYTES;
 use crate::{AuditStore, Health, Options};
 
 const OPTIONS: Options =
-    Options { management_retention_ms: 800, data_retention_ms: 1 << 40, data_limit_bytes: 1 << 30 };
+    Options { node: NodeId(1), management_retention_ms: 800, data_retention_ms: 1 << 40, data_limit_bytes: 1 << 30 };
 
 fn start(folder: &FaultyFolder) -> (AuditStore, Arc<Ambient>) {
     let ambient = Arc::new(Ambient::default());

@@ -67,7 +67,7 @@ pub fn with_node<T>(
         let (fault, tasks, meter) = (InjectedFault::Nothing, runtimes.tasks(), metrics.meter());
         let how = (LossPolicy::Refuse, fault.sync(), settings.compression, settings.row_memory_bytes);
         let clock = Arc::clone(&env.clock);
-        let audit = || NodeAudit::open(&settings.audit, &at_rest, &env, Arc::clone(&tasks));
+        let audit = || NodeAudit::open(identity.node, &settings.audit, &at_rest, &env, Arc::clone(&tasks));
         let databases = Databases::open((folder, identity), &cipher, clock, how, meter.clone(), &tasks, audit)?;
         Ok::<_, Error>(OfflineNode { databases, env, meter, runtimes })
     })?;
