@@ -11,6 +11,7 @@ use bascule_audit::record::Record;
 use bascule_audit::recorder::Unwritable;
 use bascule_ingress::audit::Auditor;
 use bascule_model::id::EventId;
+use bascule_model::secret_scan::redact;
 use bascule_replication::transport::admission::JoinRefusal;
 
 /// The caller is not authenticated, so its texts are cut to this length.
@@ -61,7 +62,7 @@ impl<'a> JoinRecord<'a> {
             Ok(_) => "",
             Err(JoinRefusal::Denied) => Reason::AccessDenied.name(),
             Err(JoinRefusal::Invalid { .. }) => Reason::ValidationFailed.name(),
-            Err(JoinRefusal::Unavailable { .. }) => "UNAVAILABLE",
+            Err(JoinRefusal::Unavailable { .. }) => Reason::NoLeader.name(),
         };
         let (response, message) = match &result {
             Ok(answer) => (json!({"nodeId": answer.node}).to_string(), String::new()),
@@ -73,9 +74,9 @@ impl<'a> JoinRecord<'a> {
     }
 }
 
-/// Shortens a text, and replaces anything but printable ASCII.
+/// Shortens a text, and replaces secrets and anything but printable ASCII.
 fn cut(text: &str) -> String {
-    text.chars().take(TEXT_LIMIT_CHARS).map(|it| if matches!(it, ' '..='~') { it } else { '?' }).collect()
+    redact(text).chars().take(TEXT_LIMIT_CHARS).map(|it| if matches!(it, ' '..='~') { it } else { '?' }).collect()
 }
 
 fn unavailable(error: Unwritable) -> JoinRefusal {

@@ -17,7 +17,8 @@ pub(crate) fn buffered(tcp: TcpStream) -> BufReader<TcpStream> {
 
 /// Prepares any other socket. There can be thousands, so they get no buffer.
 pub(crate) fn unbuffered(tcp: TcpStream) -> BufReader<TcpStream> {
-    BufReader::with_capacity(0, tcp)
+    // Zero is not allowed. Reads of at least the capacity bypass the buffer.
+    BufReader::with_capacity(1, tcp)
 }
 
 /// A connection whose handshake is done. Dropping it without `shutdown` looks like a truncation to the peer.
