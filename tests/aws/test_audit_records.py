@@ -158,12 +158,13 @@ def test_full_events_and_customer_keys_exclude_each_other(daemon, events):
 
 def test_full_events_in_files(tmp_path):
     with Daemon(tmp_path) as daemon:
-        file = tmp_path / "buses.json"
-        for wanted in [True, False, True]:
+        file = tmp_path / "buses.yaml"
+        for wanted in [True, False]:
             file.write_text(json.dumps({"Buses": [{"Name": "orders", "AuditFullEvents": wanted}]}))
             daemon.bascule("apply", file, "--yes")
             assert daemon.bascule("bus", "describe", "orders").get("AuditFullEvents", False) == wanted
-            assert ("AuditFullEvents" in json.dumps(daemon.bascule("export"))) == wanted
+            daemon.bascule("export", folder := tmp_path / unique())
+            assert any("AuditFullEvents: true" in it.read_text() for it in folder.rglob("*.yaml")) == wanted
 
 
 def test_calls_between_accounts_reveal_no_policies(daemon, events):

@@ -32,7 +32,7 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("arc-swap", Running, "lock-free reads; pure crates share no state"),
     ("immutable-chunkmap", Only(&["routing"]), "a view is copied for each change, and shares the rest"),
     ("opentelemetry", Running, "instruments; the daemon alone decides where they go"),
-    ("aws-lc-rs", Only(&["keyring"]), "one crypto library, used by one crate"),
+    ("aws-lc-rs", Only(&["keyring", "audit"]), "one crypto library; the CLI verifies audit logs without the keyring"),
     ("zeroize", Only(&["providers", "keyring", "pki"]), "keys are wiped where keys are held"),
     ("cryptoki", Only(&["providers"]), "PKCS#11 without `unsafe` of our own"),
     ("rustls", Only(&["pki"]), "pki hands out ready TLS configurations"),
@@ -91,12 +91,12 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ),
     (
         "base64",
-        Only(&["providers", "aws", "api", "ingress", "targets", "cli", "pki"]),
+        Only(&["providers", "aws", "api", "ingress", "targets", "cli", "pki", "audit"]),
         "an edge's spelling of bytes, and of join tokens",
     ),
     (
         "hex",
-        Only(&["providers", "aws", "keyring", "ingress", "cli"]),
+        Only(&["providers", "aws", "keyring", "ingress", "cli", "audit"]),
         "an edge's spelling of bytes, and names of key files",
     ),
     ("sha2", Only(&["model", "statemachine", "audit"]), "ids and state hashes need a pure hash"),

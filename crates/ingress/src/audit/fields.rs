@@ -25,7 +25,7 @@ const FIELDS: [(Shown, &str); 4] = [
          policy_source_arn principal provider queue_name reason request_id resource_arn resource_arns role_arn role_name
          role_session_name rule rule_arn schedule_expression serial_number source_identity statement_id tag_keys tags
          target_arn target_id type user_name version_id zone action_name attribute_key attribute_value principal_arn
-         subject_arn CheckPolicyRequest.document CheckPolicyRequest.previous_document
+         subject_arn CheckPolicyRequest.document CheckPolicyRequest.kind CheckPolicyRequest.previous_document
          ConnectionParameter.key ContextEntry.key CreateControlPolicyRequest.content DeleteJoinTokenRequest.token_id
          PermissionCondition.key PermissionCondition.value RevokeCertificateRequest.certificate
          ReadAuditLogRequest.log UpdateControlPolicyRequest.content",

@@ -53,6 +53,11 @@ pub(super) const fn priority(operation: Operation) -> Priority {
         | Operation::CanStopNode
         | Operation::DrainNode
         | Operation::RemoveNode
+        | Operation::ListQueues
+        | Operation::ListArchives
+        | Operation::LookupEvents
+        | Operation::GetAuditManifest
+        | Operation::ReadAuditLog
         | Operation::PurgeQueue
         | Operation::DeleteQueue
         | Operation::DeleteArchive
