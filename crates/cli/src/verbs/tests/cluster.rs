@@ -13,6 +13,7 @@ use bascule_api::admin::v1::quotas_server::{Quotas, QuotasServer};
 use bascule_api::admin::v1::rotation_server::RotationServer;
 use bascule_api::admin::v1::*;
 use bascule_api::iam::v1::access_keys_server::AccessKeysServer;
+use bascule_api::iam::v1::analysis_server::AnalysisServer;
 use bascule_api::iam::v1::authorization_server::AuthorizationServer;
 use bascule_api::iam::v1::oidc_providers_server::OidcProvidersServer;
 use bascule_api::iam::v1::organizations_server::OrganizationsServer;
@@ -75,6 +76,7 @@ pub fn served(mut server: Server, fake: &MockCluster) -> Router {
         .add_service(RolesServer::new(fake.clone()))
         .add_service(PoliciesServer::new(fake.clone()))
         .add_service(OrganizationsServer::new(fake.clone()))
+        .add_service(AnalysisServer::new(fake.clone()))
         .add_service(SessionsServer::new(fake.clone()))
         .add_service(AuthorizationServer::new(fake.clone()))
 }
@@ -100,6 +102,7 @@ macro_rules! with {
     ($tell:ident $($field:ident: $value:expr),*) => { Ok($tell { $($field: $value,)* ..Default::default() }) };
 }
 
+mod analysis;
 mod archives;
 mod encryption_keys;
 mod iam;

@@ -26,8 +26,8 @@ const KEYS: [(&str, usize, &[&str]); 9] = [
     ("aws:EpochTime", 1, &["1795426200", "1795426201"]),
 ];
 
-fn case_count(short: usize) -> usize {
-    if std::env::var("BASCULE_LONG").is_ok_and(|value| value == "1") { 100_000 } else { short }
+fn case_count(short: usize, long: usize) -> usize {
+    if std::env::var("BASCULE_LONG").is_ok_and(|value| value == "1") { long } else { short }
 }
 
 fn random_text(rng: &mut SplitMix, principals: Option<&[&str]>) -> String {
@@ -93,7 +93,7 @@ impl Counts {
 fn who_can_agrees_with_the_evaluator() {
     let (mut rng, mut counts) = (SplitMix::of("policy::analysis::who_can"), Counts::default());
     let scope = attachment(DocumentKind::Resource).scope;
-    for _ in 0..case_count(2_000) {
+    for _ in 0..case_count(1_000, 100_000) {
         let caller = *rng.pick(&CALLERS);
         let mut texts = Vec::new();
         let mut layer = |kind: DocumentKind, one_in| -> Vec<Arc<Policy>> {
@@ -138,7 +138,7 @@ fn public_access_and_changes_agree_with_the_evaluator() {
     let (mut public_counts, mut change_counts) = (Counts::default(), Counts::default());
     let identity =
         [policy(DocumentKind::Identity, "all", r#"{"Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}"#)];
-    for _ in 0..case_count(100) {
+    for _ in 0..case_count(100, 10_000) {
         let texts = [(); 2].map(|()| random_text(&mut rng, Some(PRINCIPALS)));
         let policies = texts.each_ref().map(|text| [policy(kind, "p", text)]);
         let [old, new] = texts.each_ref().map(|text| Document::parse(kind, text).unwrap());

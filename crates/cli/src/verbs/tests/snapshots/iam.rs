@@ -1,7 +1,7 @@
 //! Snapshot cases for the access control commands.
 
 /// For each command, a successful invocation and its most likely mistake.
-pub const LINES: [(&str, &str); 85] = [
+pub const LINES: [(&str, &str); 93] = [
     ("encryption-key create k", "encryption-key create k --cache-seconds 0"),
     ("encryption-key list", "encryption-key list x"),
     ("encryption-key update k --description d", "encryption-key update k"),
@@ -101,6 +101,14 @@ pub const LINES: [(&str, &str); 85] = [
     ("account move 000000000002 --parent r-root", "account move 000000000002"),
     ("account close 000000000002", "account close"),
     ("account reopen 000000000002", "account reopen"),
+    ("account settings --block-public-access true", "account settings --block-public-access"),
+    ("analyze who-can events:PutEvents arn:b", "analyze who-can"),
+    ("analyze external", "analyze external gone"),
+    ("analyze statements", "analyze statements gone"),
+    ("analyze escalation", "analyze escalation gone"),
+    ("analyze unused", "analyze unused --days 0"),
+    ("analyze policy DIR/policy.json", "analyze policy DIR/policy.json --kind resource"),
+    ("analyze change DIR/policy.json --for arn:r", "analyze change DIR/policy.json"),
     ("whoami", "whoami --session-token-file DIR/denied.token"),
     ("role assume deploy --session night --duration 45m", "role assume arn:aws:iam::000000000001:role/gone"),
     (
