@@ -161,7 +161,7 @@ def test_full_events_in_files(tmp_path):
         file = tmp_path / "buses.yaml"
         for wanted in [True, False]:
             file.write_text(json.dumps({"Buses": [{"Name": "orders", "AuditFullEvents": wanted}]}))
-            daemon.bascule("apply", file, "--yes")
+            daemon.bascule("apply", file)
             assert daemon.bascule("bus", "describe", "orders").get("AuditFullEvents", False) == wanted
             daemon.bascule("export", folder := tmp_path / unique())
             assert any("AuditFullEvents: true" in it.read_text() for it in folder.rglob("*.yaml")) == wanted

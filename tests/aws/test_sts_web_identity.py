@@ -132,6 +132,14 @@ def test_a_token_gives_the_permissions_of_the_role(daemon, iam, issuer):
     assert token not in daemon.log.read_text()
 
 
+def test_the_audit_record_has_the_subject_but_not_the_token(daemon, issuer):
+    session = issuer.assume(token := issuer.token())
+    [record] = daemon.bascule("audit", "lookup", "--request-id", session["ResponseMetadata"]["RequestId"])["Records"]
+    assert (record["userIdentity"]["type"], record["userIdentity"]["userName"]) == ("WebIdentityUser", SUBJECT)
+    assert [(it["policy"], it["allowed"]) for it in record["additionalEventData"]["decisions"]] == [(issuer.role, True)]
+    assert token[-20:] not in json.dumps(record)
+
+
 def test_all_algorithms_work_after_one_download(issuer, keys, server):
     for key in keys.values():
         assert issuer.assume(key.sign(issuer.claims()))["Provider"] == issuer.url

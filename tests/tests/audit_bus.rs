@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 const TAG: &str = "--tag bascule:audit-log=management";
 const BUS: &str = "arn:aws:events:us-east-1:000000000000:event-bus/audit";
 const EVERY_CALL: &str = r#"{"detail-type":["AWS API Call via CloudTrail"]}"#;
-const DENIED: &str = r#"{"detail":{"errorCode":[{"prefix":"AccessDenied"}]}}"#;
+const DENIED: &str = r#"{"detail":{"errorCode":["ACCESS_DENIED"]}}"#;
 const NEW_BUSES: &str = r#"{"detail":{"eventName":["CreateEventBus"],"requestParameters":{"name":[{"prefix":"b"}]}}}"#;
 
 fn cli(daemon: &Daemon, line: &str) -> Outcome<Value> {
@@ -110,7 +110,7 @@ async fn records_cannot_be_forged() -> Outcome {
     let client = Client::operator(&daemon).await?;
     cli(&daemon, &format!("bus create audit {TAG}"))?;
     watch(&client, "alarms", DENIED).await?;
-    let forged = entry("shop", "AWS API Call via CloudTrail", r#"{"errorCode":"AccessDenied"}"#);
+    let forged = entry("shop", "AWS API Call via CloudTrail", r#"{"errorCode":"ACCESS_DENIED"}"#);
     let direct = PutEventsRequestEntry { event_bus_name: BUS.to_owned(), ..forged.clone() };
     refused(client.put_one(direct).await, "only audit records");
 

@@ -333,6 +333,8 @@ fn every_write_has_request_id_validate_only_and_control_index() {
     for (message, fields) in fields() {
         assert_eq!(fields.contains_key("validate_only"), writes.contains(&message), "{message}");
         let named = writes.contains(&message) || NAMES_OF_STREAMS.contains(&message.as_str());
+        // A put in a stream has no response headers, so its response has the audit id.
+        let named = named || message == ".bascule.v1.StreamEventsResponse";
         assert_eq!(fields.contains_key("request_id"), named, "{message}");
     }
 }
@@ -367,6 +369,7 @@ fn every_write_verb_is_declared_as_a_write() {
         "List",
         "Lookup",
         "ReadArchive",
+        "ReadAuditLog",
         "ReceiveMessage",
         "ResumeUpgrade",
         "Simulate",

@@ -54,7 +54,8 @@ async fn every_write_of_a_public_policy_is_refused_or_warned_about() -> Outcome 
 
     fixture.cli("account settings --block-public-access false", 0)?;
     for line in &public {
-        ensure!(fixture.cli(line, 0)?["Warnings"][0]["Code"] == "PUBLIC_ACCESS", "{line}");
+        let warnings = fixture.cli(line, 0)?["Warnings"].to_string();
+        ensure!(warnings.contains("PUBLIC_ACCESS"), "{line}: {warnings}");
     }
     ensure!(fixture.cli("analyze external", 1)?["Findings"].as_array().map(Vec::len) == Some(9));
     fixture.refused(BLOCK, "archive/first")

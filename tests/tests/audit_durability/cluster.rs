@@ -7,7 +7,7 @@ use std::path::Path;
 
 use anyhow::ensure;
 use bascule_tests::binaries::Program;
-use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
+use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
 use bascule_tests::released::ReleasedBinaries;
 use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use bascule_tests::{Outcome, audit, command};
@@ -45,7 +45,7 @@ async fn records_survive_the_loss_of_the_serving_node() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn joins_and_refused_peers_are_recorded() -> Outcome {
-    let nodes = Nodes::first(&Plan::zones(3))?;
+    let nodes = Nodes::first(&Plan { ways: Ways::Straight, ..Plan::zones(3) })?;
     TcpStream::connect(nodes.peer_addresses()[0])?.write_all(b"this is not TLS\r\n")?;
     let token = nodes.token(nodes.zone(2)?).await?;
     ensure!(nodes.join(2, &token)?.code == Some(0));

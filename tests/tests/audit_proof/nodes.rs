@@ -157,7 +157,7 @@ async fn invalid_reads_are_refused() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_key_verifies_all_nodes_through_a_join_a_removal_and_its_rotation() -> Outcome {
     let mut nodes =
-        Nodes::begin(&Plan { ways: Ways::Straight, groups: 1, ..Plan::zones(4) }.set(ANCHOR_OFTEN), 3).await?;
+        Nodes::begin(&Plan { ways: Ways::Straight, groups: 4, ..Plan::zones(4) }.set(ANCHOR_OFTEN), 3).await?;
     let mut auditor = Auditor::new(nodes.node(1)?)?;
     nodes.client(1).await?.queue("orders").await?;
     await_metric(nodes.node(3)?, "bascule_audit_anchored_records", "management", 1.0).await?;

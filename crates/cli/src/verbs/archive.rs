@@ -158,7 +158,10 @@ fn document(ctx: &mut CliContext, flag: &'static str, argument: Option<&str>) ->
 /// Combines the warnings about the pattern and the policy into one list.
 fn warnings(event_pattern: &str, of_policy: Vec<PolicyWarning>) -> Vec<Warning> {
     let of_policy = of_policy.into_iter().map(|it| Warning {
-        warning_message: format!("policy, `{}` at {}: {}", it.value, it.place, it.message),
+        warning_message: match it.value.as_str() {
+            "" => format!("policy, {}: {}", it.place, it.message),
+            value => format!("policy, `{value}` at {}: {}", it.place, it.message),
+        },
         warning_code: it.code,
         ..Warning::default()
     });

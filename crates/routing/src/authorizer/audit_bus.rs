@@ -9,8 +9,18 @@ use crate::view::View;
 /// The actions for reading the records of all accounts.
 const READ_LOG: [&str; 2] = ["cloudtrail:LookupEvents", "bascule:ReadOrganizationAudit"];
 
-/// Prefixes of the actions that can neither reveal nor redirect a record. Puts are refused later, for every caller.
-const EXEMPT: [&str; 4] = ["events:Describe", "events:List", "bascule:DescribeDelivery", "events:PutEvents"];
+/// The actions that can neither reveal nor redirect a record. Puts are refused later, for every caller.
+const EXEMPT: [&str; 9] = [
+    "events:DescribeEventBus",
+    "events:DescribeRule",
+    "events:DescribeArchive",
+    "events:ListRules",
+    "events:ListRuleNamesByTarget",
+    "events:ListTargetsByRule",
+    "events:ListTagsForResource",
+    "bascule:DescribeDelivery",
+    "events:PutEvents",
+];
 
 pub(super) fn check(
     view: &View,
@@ -18,9 +28,7 @@ pub(super) fn check(
     request: &AuthzRequest<'_>,
     observe: Observer,
 ) -> Result<(), AuthzDenial> {
-    let has_prefix =
-        |prefix: &&str| request.action.get(..prefix.len()).is_some_and(|it| it.eq_ignore_ascii_case(prefix));
-    if !concerns_audit_bus(view, request) || EXEMPT.iter().any(has_prefix) {
+    if !concerns_audit_bus(view, request) || EXEMPT.iter().any(|action| action.eq_ignore_ascii_case(request.action)) {
         return Ok(());
     }
     let cluster = view.cluster.as_ref().map_or_else(String::new, |cluster| {
