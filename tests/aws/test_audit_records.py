@@ -158,10 +158,11 @@ def test_full_events_and_customer_keys_exclude_each_other(daemon, events):
 
 def test_full_events_in_files(tmp_path):
     with Daemon(tmp_path) as daemon:
-        file = tmp_path / "buses.yaml"
+        file = tmp_path / "settings/buses.yaml"
+        file.parent.mkdir()
         for wanted in [True, False]:
             file.write_text(json.dumps({"Buses": [{"Name": "orders", "AuditFullEvents": wanted}]}))
-            daemon.bascule("apply", file)
+            daemon.bascule("apply", file.parent)
             assert daemon.bascule("bus", "describe", "orders").get("AuditFullEvents", False) == wanted
             daemon.bascule("export", folder := tmp_path / unique())
             assert any("AuditFullEvents: true" in it.read_text() for it in folder.rglob("*.yaml")) == wanted

@@ -315,6 +315,8 @@ fn call(failed: &FailedCall) -> ErrorReport {
     };
     if report.exit == Exit::Unknown {
         report.what = format!("{}; the outcome is unknown", report.what);
+        // Scripts retry with this id, so it must be the idempotency key and not the id in the audit log.
+        report.request_id = request_id.clone().or(report.request_id);
         report.hint = match (request_id, repeat) {
             (Some(id), _) => {
                 format!("retry with `--request-id {id}` within 10 minutes, so that the change is applied at most once")
