@@ -161,7 +161,7 @@ def test_full_events_in_files(tmp_path):
         file = tmp_path / "settings/buses.yaml"
         file.parent.mkdir()
         for wanted in [True, False]:
-            file.write_text(json.dumps({"Buses": [{"Name": "orders", "AuditFullEvents": wanted}]}))
+            file.write_text(json.dumps({"EventBus": {"Name": "orders", "AuditFullEvents": wanted}}))
             daemon.bascule("apply", file.parent)
             assert daemon.bascule("bus", "describe", "orders").get("AuditFullEvents", False) == wanted
             daemon.bascule("export", folder := tmp_path / unique())

@@ -12,7 +12,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use anyhow::ensure;
 use bascule_api::v1::PutEventsRequestEntry;
 use bascule_tests::Outcome;
-use bascule_tests::client::{Client, entry, retries, target};
+use bascule_tests::client::{Client, entry, target};
 use bascule_tests::command::{run_json, run_with_context};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::nodes::{Nodes, Plan};
@@ -115,9 +115,7 @@ async fn records_cannot_be_forged() -> Outcome {
     refused(client.put_one(direct).await, "only audit records");
 
     client.rule("default", "forward", EVERY_CALL).await?;
-    let mut forward = target("audit", BUS);
-    forward.retry_policy = retries(0, 60);
-    client.targets("default", "forward", vec![forward]).await?;
+    client.targets("default", "forward", vec![target("audit", BUS)]).await?;
     client.put_one(forged).await?;
     let letter = until("a dead letter", WAIT_TIMEOUT, async || Ok(client.dead_letters("default").await?.pop())).await?;
     ensure!(letter.error_message.contains("only audit records"), "{letter:?}");

@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::calls::{created_buses, lookup, names, next, request, tail};
 
 fn plan() -> Plan {
-    Plan { groups: 1, ..Plan::zones(3) }.set("raft.election_min_ms=1500").set("raft.election_max_ms=2500")
+    Plan { groups: 2, ..Plan::zones(3) }.set("raft.election_min_ms=1500").set("raft.election_max_ms=2500")
 }
 
 /// Makes a call that only this node records, because its name is invalid.

@@ -116,6 +116,9 @@ fn to_outcome(hop: Result<(), EntryError>) -> AttemptOutcome {
     match hop {
         Ok(()) => AttemptOutcome::Accepted,
         Err(EntryError::NoBus(_)) => AttemptOutcome::missing("the bus"),
+        Err(EntryError::Refused(refusal)) => {
+            AttemptOutcome::Refused { code: DeadLetterCode::ErrorFromTarget, message: refusal.message }
+        }
         Err(EntryError::Key(_)) => {
             AttemptOutcome::NoKey { message: "the data key of the target bus is currently unavailable".to_owned() }
         }

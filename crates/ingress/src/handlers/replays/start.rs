@@ -181,8 +181,8 @@ impl ApiService {
         let is_retry = |old: &Replay| !record.request_id.is_empty() && old.record.request_id == record.request_id;
         let replaced =
             old.as_ref().filter(|old| old.record.dry_run && old.record.state().is_finished() && !is_retry(old));
-        // Apply checks the limit too, but only after the dry run has been deleted.
-        if replaced.is_some() {
+        // Apply checks the limit too, but by then the dry run is deleted and the request id is used up.
+        if old.is_none() || replaced.is_some() {
             check_active(&view, account)?;
         }
         let validate_only = write_options.validate_only;

@@ -84,6 +84,7 @@ pub fn rows() -> Vec<Row> {
     rows.extend(destinations_and_connections());
     rows.extend(queues());
     rows.extend(tags_and_operators());
+    rows.extend(audit());
     rows.extend(principals::rows());
     rows.extend(organizations::rows());
     rows.extend(archives::rows());
@@ -416,9 +417,6 @@ fn tags_and_operators() -> Vec<Row> {
         row(&FinishUpgradeRequest::default(), &[("bascule:FinishUpgrade", CLUSTER)]),
         row(&HoldUpgradeRequest {}, &[("bascule:HoldUpgrade", CLUSTER)]),
         row(&StartRotationRequest::default(), &[("bascule:StartRotation", CLUSTER)]),
-        row(&GetAuditPublicKeyRequest::default(), &[("bascule:GetAuditPublicKey", CLUSTER)]),
-        row(&GetAuditManifestRequest::default(), &[("bascule:GetAuditManifest", CLUSTER)]),
-        row(&ReadAuditLogRequest::default(), &[("bascule:ReadAuditLog", CLUSTER)]),
         row(&DescribeRotationRequest::default(), &[("bascule:DescribeRotation", CLUSTER)]),
         row(&RetireOldKeysRequest::default(), &[("bascule:RetireOldKeys", CLUSTER)]),
         row(&ResumeUpgradeRequest {}, &[("bascule:ResumeUpgrade", CLUSTER)]),
@@ -427,8 +425,16 @@ fn tags_and_operators() -> Vec<Row> {
             &[("bascule:RevokeCertificate", CLUSTER)],
         ),
         row(&bascule_api::admin::v1::CreateBackupRequest {}, &[("bascule:CreateBackup", CLUSTER)]),
+        row(&ListRevokedCertificatesRequest::default(), &[("bascule:ListRevokedCertificates", CLUSTER)]),
+    ]
+}
+
+fn audit() -> Vec<Row> {
+    vec![
+        row(&GetAuditPublicKeyRequest::default(), &[("bascule:GetAuditPublicKey", CLUSTER)]),
+        row(&GetAuditManifestRequest::default(), &[("bascule:GetAuditManifest", CLUSTER)]),
+        row(&ReadAuditLogRequest::default(), &[("bascule:ReadAuditLog", CLUSTER)]),
         row(&bascule_api::admin::v1::LookupEventsRequest::default(), &[("cloudtrail:LookupEvents", "*")]),
         row(&bascule_api::admin::v1::TailAuditRecordsRequest::default(), &[("cloudtrail:LookupEvents", "*")]),
-        row(&ListRevokedCertificatesRequest::default(), &[("bascule:ListRevokedCertificates", CLUSTER)]),
     ]
 }
