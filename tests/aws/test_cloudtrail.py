@@ -11,6 +11,7 @@ from datetime import timedelta
 import pytest
 
 from harness import eventually, refused, unique
+from harness.daemon import Daemon
 from harness.routing import Cli, entry
 
 NAMES = ["DeleteEventBus", "DescribeEventBus", "CreateEventBus"]
@@ -162,3 +163,17 @@ def test_a_tail_creates_no_further_records(daemon, cloudtrail):
     # The first record may be that of the tail itself.
     assert (tail.returncode, len(lines)) == (0, 2)
     assert json.loads(lines[1])["requestID"] in requests
+
+
+def test_a_damaged_log_is_reported(tmp_path):
+    with Daemon(tmp_path) as node:
+        cloudtrail = node.client("cloudtrail")
+        for _ in range(10):
+            cloudtrail.lookup_events()
+        with next(node.folder.glob("data/audit/management/*.segment")).open("r+b") as segment:
+            segment.seek(1500)
+            segment.write(b"x" * 600)
+        result = audit(node, "lookup")
+        assert result.returncode == 1 and "records of node 1 may be missing" in result.stderr
+        with refused("ServiceUnavailable", "node 1", 503):
+            cloudtrail.lookup_events()
