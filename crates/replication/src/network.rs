@@ -176,9 +176,10 @@ fn with_response_timeout(
         async move {
             let (mut answers, mut came) = state?;
             loop {
+                let was_idle = sent.load(Ordering::Acquire) == came;
                 let next = match tokio::time::timeout(limit, answers.next()).await {
-                    // No request is outstanding, so keep waiting.
-                    Err(_) if sent.load(Ordering::Acquire) == came => continue,
+                    // A request that was sent during this wait has not had its full time yet.
+                    Err(_) if was_idle => continue,
                     Err(_) => {
                         let action = RPCTypes::AppendEntries;
                         let late = Timeout { action, id: node.0, target: target.0, timeout: limit };
@@ -346,6 +347,19 @@ mod tests {
     use super::*;
     use crate::no_peers::NoPeers;
     use crate::runtime;
+
+    #[tokio::test(start_paused = true)]
+    async fn request_after_an_idle_time_gets_the_full_timeout() {
+        let (sent, limit) = (Arc::new(AtomicU64::new(0)), Duration::from_millis(100));
+        let answers =
+            with_response_timeout(Box::pin(stream::pending()), Arc::clone(&sent), (NodeId(1), NodeId(2)), limit);
+        let mut answers = Box::pin(answers);
+        assert!(tokio::time::timeout(Duration::from_millis(990), answers.next()).await.is_err());
+        sent.store(1, Ordering::Release);
+        let start = runtime::now();
+        assert!(matches!(answers.next().await, Some(Err(RPCError::Timeout(_)))));
+        assert!((limit..=2 * limit).contains(&(runtime::now() - start)));
+    }
 
     #[tokio::test(start_paused = true)]
     async fn unreachable_peer_is_not_retried_in_a_busy_loop() {
