@@ -32,4 +32,4 @@ def test_secrets_are_refused(daemon, service, operation, parameters):
 
 
 def test_other_errors_do_not_repeat_a_secret(daemon):
-    assert "[REDACTED]" in refusal(daemon, "events", "create_event_bus", {"Name": f"not a name: {TOKEN}"})
+    assert "[REDACTED]" in refusal(daemon, "events", "describe_event_bus", {"Name": TOKEN})
