@@ -10,13 +10,13 @@ use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt;
 
 use anyhow::ensure;
-use bascule_api::v1::PutEventsRequestEntry;
+use bascule_api::v1::{PutEventsRequestEntry, Target};
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, target};
 use bascule_tests::command::{run_json, run_with_context};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::nodes::{Nodes, Plan};
-use bascule_tests::principals::TestPrincipals;
+use bascule_tests::principals::{TestPrincipals, allow};
 use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use serde_json::{Value, json};
 
@@ -115,7 +115,11 @@ async fn records_cannot_be_forged() -> Outcome {
     refused(client.put_one(direct).await, "only audit records");
 
     client.rule("default", "forward", EVERY_CALL).await?;
-    client.targets("default", "forward", vec![target("audit", BUS)]).await?;
+    let statement =
+        json!({"Effect": "Allow", "Principal": {"Service": "events.amazonaws.com"}, "Action": "sts:AssumeRole"});
+    let trust = json!({"Version": "2012-10-17", "Statement": [statement]}).to_string();
+    let role_arn = client.role("forward", &trust, &allow("events:PutEvents", BUS)).await?;
+    client.targets("default", "forward", vec![Target { role_arn, ..target("audit", BUS) }]).await?;
     client.put_one(forged).await?;
     let letter = until("a dead letter", WAIT_TIMEOUT, async || Ok(client.dead_letters("default").await?.pop())).await?;
     ensure!(letter.error_message.contains("only audit records"), "{letter:?}");
