@@ -102,7 +102,9 @@ impl Files {
         }
         let context = self.context(frame.name, frame.offset, frame.header);
         let plain = self.cipher.decrypt(&RowLocation::Encoded(&context), frame.ciphertext);
-        let plain = plain.map_err(|_| damaged("was changed or belongs to another log, node or cluster"))?;
+        let why =
+            "cannot be decrypted: the key files are outdated, or it was changed or belongs to another log or node";
+        let plain = plain.map_err(|_| damaged(why))?;
         let value = match kind {
             Kind::Block => {
                 lz4_flex::block::decompress_size_prepended(&plain).ok().and_then(|block| read(Fields(&block)))
