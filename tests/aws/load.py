@@ -96,11 +96,10 @@ def measure(daemon, connect, options):
         durations = sorted(duration for part in running.get(options.timeout) for duration in part)
         seconds, cpu = time.monotonic() - began, cpu_seconds(daemon.process.pid) - cpu
 
-    def all_are_stored():
-        attributes = sqs.get_queue_attributes(QueueUrl=inbox.url, AttributeNames=["All"])["Attributes"]
-        return int(attributes["ApproximateNumberOfMessages"]) == options.events
-
-    eventually(all_are_stored)
+    # Only a queue with a size limit is counted exactly, from its next delivery on.
+    daemon.bascule("queue", "update", inbox.arn, "--max-messages", str(2 * options.events))
+    events.put_events(Entries=[entry("default")])
+    eventually(lambda: daemon.bascule("queue", "describe", inbox.arn).get("MessageCount") == options.events + 1)
     p50, p99 = (1000 * durations[int(len(durations) * share)] for share in (0.5, 0.99))
     return f"{options.events / seconds:,.0f} | {p50:.1f} ms | {p99:.1f} ms | {1e6 * cpu / options.events:.0f} µs"
 
