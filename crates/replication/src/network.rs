@@ -1,4 +1,8 @@
 //! Implements openraft's network on the [`Peers`] port, converting messages and applying timeouts.
+//!
+//! In: openraft's requests for one group.
+//! Out: calls to peers, and their responses.
+//! Never: connections or addresses, which belong to the transport.
 
 mod commit_delay;
 mod heartbeat_stream;
