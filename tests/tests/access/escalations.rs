@@ -266,11 +266,13 @@ async fn sessions_share_the_rate_limit_of_their_caller() -> Outcome {
     for nth in 0..4 {
         sessions.push(operator.assume(&role, &format!("session-{nth}")).await?);
     }
-    let mut refused = 0;
+    // Each call waits for its audit record, so calls made one after another could stay below the rate.
+    let mut calls = tokio::task::JoinSet::new();
     for nth in 0..200 {
         let mut session = sessions[nth % sessions.len()].session().sessions();
-        refused += usize::from(session.get_caller_identity(GetCallerIdentityRequest {}).await.is_err());
+        calls.spawn(async move { session.get_caller_identity(GetCallerIdentityRequest {}).await.is_err() });
     }
+    let refused = calls.join_all().await.into_iter().filter(|is_refused| *is_refused).count();
     ensure!(refused >= 50, "only {refused} of 200 calls were refused");
     Ok(())
 }
