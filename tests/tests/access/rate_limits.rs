@@ -10,12 +10,12 @@ use bascule_tests::principals::{TestPrincipals, document};
 
 /// Lists buses `calls` times and returns how many calls were throttled.
 async fn throttled(client: &Client, calls: usize) -> Outcome<usize> {
-    let mut refused = 0;
+    let (mut refused, mut open) = (0, tokio::task::JoinSet::new());
     for _ in 0..calls {
-        let Err(status) = client.session().event_buses().list_event_buses(ListEventBusesRequest::default()).await
-        else {
-            continue;
-        };
+        let mut buses = client.session().event_buses();
+        open.spawn(async move { buses.list_event_buses(ListEventBusesRequest::default()).await.err() });
+    }
+    for status in open.join_all().await.into_iter().flatten() {
         let refusal = Refusal::from_status(&status)?;
         ensure!(refusal.reason.name() == "THROTTLED", "{status:?}");
         ensure!(refusal.retry_after.is_some_and(|wait| !wait.is_zero()), "when to come again is not told: {status:?}");
