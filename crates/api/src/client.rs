@@ -14,6 +14,8 @@ use bascule_model::ambient::Entropy;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 use tonic::{Code, Request, Response, Status};
 
+use crate::admin::v1::audit_client::AuditClient;
+use crate::admin::v1::audit_proofs_client::AuditProofsClient;
 use crate::admin::v1::backups_client::BackupsClient;
 use crate::admin::v1::certificates_client::CertificatesClient;
 use crate::admin::v1::cluster_client::ClusterClient;
@@ -25,6 +27,7 @@ use crate::client::retry::{Repeat, Schedule};
 use crate::client::wire::{Connection, SessionToken};
 use crate::error::Error;
 use crate::iam::v1::access_keys_client::AccessKeysClient;
+use crate::iam::v1::analysis_client::AnalysisClient;
 use crate::iam::v1::authorization_client::AuthorizationClient;
 use crate::iam::v1::oidc_providers_client::OidcProvidersClient;
 use crate::iam::v1::organizations_client::OrganizationsClient;
@@ -49,6 +52,7 @@ use crate::v1::rules_client::RulesClient;
 use crate::v1::tags_client::TagsClient;
 use crate::v1::targets_client::TargetsClient;
 
+mod audit;
 mod backup;
 pub mod endpoints;
 pub mod publisher;
@@ -186,6 +190,8 @@ stubs! {
     deliveries DeliveriesClient;
     /// Tags.
     tags TagsClient;
+    /// Audit records, with a deadline. [`Session::tail_audit_records`] has none.
+    audit AuditClient;
     /// Backups, with a deadline. [`Session::create_backup`] has none.
     backups BackupsClient;
     /// Quotas, for operators.
@@ -196,6 +202,8 @@ stubs! {
     certificates CertificatesClient;
     /// Rotation of the cluster's keys, for operators.
     rotation RotationClient;
+    /// Signed heads and raw records of the audit logs.
+    audit_proofs AuditProofsClient;
     /// Users.
     users UsersClient;
     /// Access keys of users.
@@ -210,6 +218,8 @@ stubs! {
     policies PoliciesClient;
     /// The organization.
     organizations OrganizationsClient;
+    /// Policy analysis and account settings.
+    analysis AnalysisClient;
     /// Role sessions.
     sessions SessionsClient;
     /// Simulation of authorization decisions.

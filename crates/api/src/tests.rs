@@ -113,6 +113,7 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
         ],
     ),
     ("bascule.admin.v1.DeadLetters", &[("ListDeadLetters", false), ("RedriveDeadLetters", true)]),
+    ("bascule.admin.v1.Audit", &[("LookupEvents", false), ("TailAuditRecords", false)]),
     ("bascule.admin.v1.Backups", &[("CreateBackup", false)]),
     ("bascule.admin.v1.Deliveries", &[("DescribeDelivery", false)]),
     (
@@ -134,6 +135,10 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
     ),
     ("bascule.admin.v1.Certificates", &[("RevokeCertificate", true), ("ListRevokedCertificates", false)]),
     ("bascule.admin.v1.Rotation", &[("StartRotation", true), ("DescribeRotation", false), ("RetireOldKeys", true)]),
+    (
+        "bascule.admin.v1.AuditProofs",
+        &[("GetAuditPublicKey", false), ("GetAuditManifest", false), ("ReadAuditLog", false)],
+    ),
     ("bascule.admin.v1.Quotas", &[("DescribeQuotas", false), ("UpdateQuotas", true)]),
     ("bascule.v1.Tags", &[("TagResource", true), ("UntagResource", true), ("ListTagsForResource", false)]),
     (
@@ -238,6 +243,17 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("RotateDataKeys", true),
         ],
     ),
+    (
+        "bascule.iam.v1.Analysis",
+        &[
+            ("ListAccess", false),
+            ("ListFindings", false),
+            ("ListUnusedAccess", false),
+            ("CheckPolicy", false),
+            ("DescribeAccountSettings", false),
+            ("UpdateAccountSettings", true),
+        ],
+    ),
     ("bascule.iam.v1.Sessions", &[("AssumeRole", false), ("GetCallerIdentity", false)]),
     ("bascule.iam.v1.Authorization", &[("SimulatePrincipalPolicy", false)]),
 ];
@@ -246,7 +262,7 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
 const STREAMS: &[&str] = &["Subscribe", "StreamEvents"];
 
 /// All server-streaming operations.
-const FOLLOWED: &[&str] = &["CreateBackup", "TailEvents"];
+const FOLLOWED: &[&str] = &["CreateBackup", "TailAuditRecords", "TailEvents"];
 
 /// Stream messages that carry the stream's request id.
 const NAMES_OF_STREAMS: &[&str] = &[".bascule.v1.SubscribeStart"];
@@ -317,6 +333,8 @@ fn every_write_has_request_id_validate_only_and_control_index() {
     for (message, fields) in fields() {
         assert_eq!(fields.contains_key("validate_only"), writes.contains(&message), "{message}");
         let named = writes.contains(&message) || NAMES_OF_STREAMS.contains(&message.as_str());
+        // A put in a stream has no response headers, so its response has the audit id.
+        let named = named || message == ".bascule.v1.StreamEventsResponse";
         assert_eq!(fields.contains_key("request_id"), named, "{message}");
     }
 }
@@ -343,19 +361,22 @@ fn every_write_verb_is_declared_as_a_write() {
     const READS: &[&str] = &[
         "AssumeRole",
         "CanStop",
+        "CheckPolicy",
         "CreateBackup",
         "Describe",
         "Get",
         "HoldUpgrade",
         "List",
+        "Lookup",
         "ReadArchive",
+        "ReadAuditLog",
         "ReceiveMessage",
         "ResumeUpgrade",
         "Simulate",
         // The put inside each message has the fields of a write.
         "StreamEvents",
         "Subscribe",
-        "TailEvents",
+        "Tail",
         "TestEventPattern",
     ];
     for (operation, write) in OPERATIONS.iter().flat_map(|(_, operations)| *operations) {

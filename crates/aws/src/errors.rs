@@ -4,6 +4,7 @@ use http::{HeaderValue, StatusCode};
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
+use bascule_model::secret_scan;
 
 use crate::service::{Request, Response, respond};
 use crate::xml;
@@ -52,17 +53,18 @@ impl AwsError {
     pub(crate) fn render(&self, request: &Request, namespace: &str, request_id: &str) -> Response {
         let (mut status, query_code) = (self.status, self.query_code.unwrap_or(self.code));
         let is_sqs_json = request.target("AmazonSQS").is_some();
+        let message = secret_scan::redact(&self.message);
         let mut response = if request.is_query_protocol() {
-            respond(xml::CONTENT_TYPE, xml::error(namespace, status, query_code, &self.message, request_id))
+            respond(xml::CONTENT_TYPE, xml::error(namespace, status, query_code, &message, request_id))
         } else {
             let content_type = if is_sqs_json { "application/x-amz-json-1.0" } else { "application/x-amz-json-1.1" };
-            respond(content_type, serde_json::json!({"__type": self.code, "message": self.message}).to_string())
+            respond(content_type, serde_json::json!({"__type": self.code, "message": message}).to_string())
         };
         let fault = if status < 500 { "Sender" } else { "Receiver" };
         if is_sqs_json && let Ok(value) = HeaderValue::try_from(format!("{query_code};{fault}")) {
             response.headers_mut().insert("x-amzn-query-error", value);
         }
-        // EventBridge and KMS report these with status 400.
+        // EventBridge, KMS and CloudTrail report these with status 400.
         let forbidden = [
             "AccessDenied",
             "ExpiredToken",
@@ -70,7 +72,7 @@ impl AwsError {
             "MissingAuthenticationToken",
             "SignatureDoesNotMatch",
         ];
-        if request.target("AWSEvents").or(request.target("TrentService")).is_none() && forbidden.contains(&query_code) {
+        if (is_sqs_json || request.header("x-amz-target").is_none()) && forbidden.contains(&query_code) {
             status = 403;
         }
         *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);

@@ -29,7 +29,7 @@ pub struct Params {
 
 /// Shortens text from a request for use in an error message.
 pub fn excerpt(text: &str) -> String {
-    text.chars().take(EXCERPT_LIMIT_CHARS).collect()
+    bascule_model::secret_scan::excerpt(text, EXCERPT_LIMIT_CHARS)
 }
 
 /// The error for a parameter; `problem` completes the sentence "The parameter X …".
@@ -173,6 +173,16 @@ impl Params {
         match text.parse() {
             Ok(number) if (min..=max).contains(&number) => Ok(Some(number)),
             _ => Err(invalid(name, &format!("must be an integer from {min} to {max}, but is `{}`", excerpt(&text)))),
+        }
+    }
+
+    /// Takes an optional JSON timestamp, rounded down to whole seconds.
+    pub fn epoch_seconds(&mut self, name: &str) -> Result<Option<u64>, Refusal> {
+        const YEAR_10000: f64 = 253_402_300_800.0;
+        match self.take(name).map(|value| value.as_f64()) {
+            None => Ok(None),
+            Some(Some(seconds)) if (0.0..YEAR_10000).contains(&seconds) => Ok(Some(seconds as u64)),
+            Some(_) => Err(invalid(name, "must be a time from 1970 to 9999, in seconds since 1970")),
         }
     }
 

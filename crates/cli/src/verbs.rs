@@ -19,7 +19,9 @@ use crate::output::{CommandOutput, OutputFormat, policy_warning, warning};
 use crate::verbs::streaming::AsyncOutput;
 
 pub mod account;
+pub mod analyze;
 pub mod archive;
+pub mod audit;
 pub mod authz;
 pub mod backup;
 pub mod bus;
@@ -197,6 +199,9 @@ pub enum Noun {
     /// Create, verify, restore and list backups of the cluster.
     #[command(subcommand)]
     Backup(backup::Verb),
+    /// Search, follow, export and verify the records of calls.
+    #[command(subcommand)]
+    Audit(audit::Verb),
     /// Check a single node.
     #[command(subcommand)]
     Node(node::Verb),
@@ -248,6 +253,9 @@ pub enum Noun {
     /// Explain and simulate authorization decisions.
     #[command(subcommand)]
     Authz(authz::Verb),
+    /// Find out who has access, what is public, and what a policy change allows.
+    #[command(subcommand)]
+    Analyze(analyze::Verb),
     /// Show your current identity.
     #[command(after_help = whoami::AFTER_HELP)]
     Whoami,
@@ -313,6 +321,7 @@ pub async fn run(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
 async fn dispatch(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match noun {
         Noun::Whoami => Box::pin(whoami::run(ctx)).await,
+        Noun::Analyze(verb) => Box::pin(analyze::run(verb, ctx)).await,
         Noun::Authz(verb) => Box::pin(authz::run(verb, ctx)).await,
         Noun::Bus(verb) => Box::pin(bus::run(verb, ctx)).await,
         Noun::Rule(verb) => Box::pin(rule::run(verb, ctx)).await,
@@ -327,6 +336,7 @@ async fn dispatch(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error>
         Noun::Cluster(verb) => Box::pin(cluster::run(verb, ctx)).await,
         Noun::Certificate(verb) => Box::pin(certificate::run(verb, ctx)).await,
         Noun::Backup(verb) => Box::pin(backup::run(verb, ctx)).await,
+        Noun::Audit(verb) => Box::pin(audit::run(verb, ctx)).await,
         Noun::Node(verb) => Box::pin(node::run(verb, ctx)).await,
         Noun::Queue(verb) => Box::pin(queue::run(verb, ctx)).await,
         Noun::Event(verb) => Box::pin(event::run(verb, ctx)).await,

@@ -80,6 +80,7 @@ pub fn dev(options: DevOptions, variables: Vec<(String, String)>, injected_fault
     }
     let folder = open(&home.path, &settings)?;
     let secret = aws_env::secret(&home.path)?;
+    settings.dev_folder = Some(home.path.clone());
     settings.dev_access = Some(DevAccess { administrator: ADMINISTRATOR, secret, emulator: options.emulator });
     let (path, region) = (home.path.clone(), folder.identity()?.scope.region().to_owned());
     let bound = Box::new(move |addresses: &run::BoundAddresses| print_next_steps(&path, &region, addresses));
@@ -144,6 +145,7 @@ fn sources(home: &Path, options: &DevOptions, variables: Vec<(String, String)>) 
         ("storage.warn_free", "15%,1GiB"),
         ("storage.refuse_free", "10%,512MiB"),
         ("storage.pause_free", "5%,256MiB"),
+        ("audit.data_max_mib", "128"),
         // A single node needs no votes from peers, so short timeouts just speed up the start.
         ("raft.heartbeat_ms", "100"),
         ("raft.election_min_ms", "150"),

@@ -11,6 +11,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use bascule_ingress::audit::Auditor;
 use bascule_model::ambient::TaskKind;
 use bascule_replication::groups::stop_cause::StopCauseSlot;
 
@@ -25,10 +26,12 @@ use crate::error::Error;
 use crate::fault_injection::InjectedFault;
 use crate::limits::{ADMIN_STOP_LIMIT_MS, FULL_STOP_LIMIT_MS, RELEASE_LIMIT_MS, START_ERROR_LIMIT_MS};
 use crate::node::RunningNode;
+use crate::node_audit::NodeAudit;
 use crate::notify::SystemdNotifier;
 use crate::readiness::Readiness;
 use crate::revocations::RevocationStatus;
 use crate::runtimes::Runtimes;
+use crate::sandbox;
 use crate::signals::{SignalAction, Signals, kill_self};
 use crate::space;
 use crate::space::wait::{self, WaitOutcome};
@@ -92,6 +95,7 @@ pub fn run(options: RunOptions) -> Result<(), Error> {
 
 /// Runs the node, restarting it when a full disk has space again. Returns the name of the stop signal.
 fn run_with_restarts(mut options: RunOptions, env: &Env, levels: &LogLevelHandle) -> Result<&'static str, Error> {
+    sandbox::enter(&options.settings, options.sources.file.as_deref())?;
     loop {
         let mut state = RunState::default();
         let error = match run_once(&mut options, env, levels, &mut state) {
@@ -178,6 +182,8 @@ struct ProcessContext {
     readiness: Arc<Readiness>,
     /// Set once the node is serving.
     revocations: Arc<OnceLock<Arc<RevocationStatus>>>,
+    /// Set once the node is serving.
+    auditor: Arc<OnceLock<Arc<Auditor>>>,
 }
 
 /// The reason why a node stopped serving.
@@ -203,8 +209,8 @@ impl NodeRun<'_> {
         let metrics = Arc::new(MetricsRegistry::start()?);
         metrics::watch_process(&metrics.meter(), Arc::clone(&env.clock));
         let notify = SystemdNotifier::open(std::env::var_os(crate::notify::VARIABLE).as_deref());
-        let context =
-            ProcessContext { env, levels, notify, metrics, readiness: Arc::default(), revocations: Arc::default() };
+        let (readiness, revocations, auditor) = Default::default();
+        let context = ProcessContext { env, levels, notify, metrics, readiness, revocations, auditor };
         let (admin, stop_admin) = self.start_admin(&context).await?;
         let started = {
             let mut start = pin!(self.start(&context, &mut state.databases));
@@ -225,14 +231,10 @@ impl NodeRun<'_> {
         let addresses = BoundAddresses { grpc: started.running_node.grpc, aws: started.running_node.aws, admin };
         let services = started.running_node.services();
         let _ = context.revocations.set(Arc::clone(&started.running_node.revocations));
+        let _ = context.auditor.set(Arc::clone(&services.auditor));
         (state.addresses, state.peer) = (Some(addresses), services.peer.as_ref().map(|(address, _)| *address));
         let clock = Arc::clone(&context.env.clock);
-        context.readiness.serving(
-            &services.groups,
-            &services.view_store,
-            started.bootstrap.identity.groups as usize,
-            clock,
-        );
+        context.readiness.serving(services, started.bootstrap.identity.groups as usize, clock);
         if let Some(bound) = self.options.bound.take() {
             bound(&addresses)?;
         }
@@ -278,7 +280,12 @@ impl NodeRun<'_> {
         let (stop, stopped) = watch::channel(false);
         let (done, ended) = tokio::sync::oneshot::channel();
         let (readiness, metrics) = (Arc::clone(&context.readiness), Arc::clone(&context.metrics));
-        let admin = Admin { readiness, metrics, revocations: Arc::clone(&context.revocations) };
+        let admin = Admin {
+            readiness,
+            metrics,
+            revocations: Arc::clone(&context.revocations),
+            auditor: Arc::clone(&context.auditor),
+        };
         let work = async move {
             if let Err(error) = admin::serve(socket, admin, stopped).await {
                 tracing::error!(%error, "the admin listener failed");
@@ -319,6 +326,15 @@ impl NodeRun<'_> {
             how,
             meter.clone(),
             &tasks,
+            || {
+                NodeAudit::open(
+                    identity.node,
+                    &settings.audit,
+                    &bootstrap.keys.at_rest,
+                    &context.env,
+                    Arc::clone(&tasks),
+                )
+            },
         )?);
         tracing::info!("the databases are open");
         let storage = (&bootstrap, &*databases);
@@ -374,6 +390,7 @@ impl NodeRun<'_> {
                 tracing::info!(from = %next.log.level, "log level set");
                 let replaced = tls.replace(bootstrap::source(&next.tls));
                 if replaced.is_ok() {
+                    sandbox::check_reload(&self.options.settings, &next);
                     started.bootstrap.renewal.replace(next.tls.clone());
                     self.options.settings.tls.clone_from(&next.tls);
                 }
@@ -428,8 +445,10 @@ fn changed_sections(now: &Settings, next: &Settings) -> Vec<&'static str> {
                 || now.key_providers != next.key_providers,
         ),
         ("storage", now.compression != next.compression || now.space != next.space),
+        ("audit", now.audit != next.audit),
         ("limits", now.limits != next.limits),
         ("delivery", now.delivery != next.delivery),
+        ("sandbox", now.sandbox != next.sandbox),
         ("log", now.log.format != next.log.format),
         ("raft", timing),
     ];

@@ -104,6 +104,8 @@ operations! {
     ResumeReplay "bascule:ResumeReplay" changes;
     CancelReplay "events:CancelReplay" changes;
     DeleteReplay "bascule:DeleteReplay" changes;
+    LookupEvents "cloudtrail:LookupEvents" reads;
+    TailAuditRecords "cloudtrail:LookupEvents" reads;
     ListDeadLetters "bascule:ListDeadLetters" reads;
     RedriveDeadLetters "bascule:RedriveDeadLetters" changes;
     DescribeDelivery "bascule:DescribeDelivery" reads;
@@ -124,6 +126,9 @@ operations! {
     ResumeUpgrade "bascule:ResumeUpgrade" changes;
     RevokeCertificate "bascule:RevokeCertificate" changes;
     ListRevokedCertificates "bascule:ListRevokedCertificates" reads;
+    GetAuditPublicKey "bascule:GetAuditPublicKey" reads;
+    GetAuditManifest "bascule:GetAuditManifest" reads;
+    ReadAuditLog "bascule:ReadAuditLog" reads;
     StartRotation "bascule:StartRotation" changes;
     DescribeRotation "bascule:DescribeRotation" reads;
     RetireOldKeys "bascule:RetireOldKeys" changes;
@@ -199,6 +204,12 @@ operations! {
     DeleteControlPolicy "organizations:DeletePolicy" changes;
     AttachControlPolicy "organizations:AttachPolicy" changes;
     DetachControlPolicy "organizations:DetachPolicy" changes;
+    ListAccess "bascule:AnalyzeAccess" reads;
+    ListFindings "bascule:AnalyzeAccess" reads;
+    ListUnusedAccess "bascule:ListUnusedAccess" reads;
+    CheckPolicy "bascule:AnalyzeAccess" reads;
+    DescribeAccountSettings "bascule:DescribeAccountSettings" reads;
+    UpdateAccountSettings "bascule:UpdateAccountSettings" changes;
     AssumeRole "sts:AssumeRole" reads;
     GetCallerIdentity "sts:GetCallerIdentity" reads;
     SimulatePrincipalPolicy "iam:SimulatePrincipalPolicy" reads;

@@ -19,7 +19,7 @@ pub type StoreFuture<'a, T> = PortFuture<'a, Result<T, StoreError>>;
 
 /// Why a call to a key provider failed. The text has no secrets or addresses, so the key's owner may see it.
 ///
-/// None of these proves that a key is gone for good: an operator may yet repair the provider or its settings.
+/// None of these proves that a key is permanently lost: an operator may yet repair the provider or its settings.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
     /// The provider does not exist on this node, or the account may not use it.
@@ -38,6 +38,8 @@ pub enum StoreError {
 pub enum Destruction {
     /// The key can no longer be used.
     Done,
+    /// The provider does not know the key. It was destroyed earlier, or the settings point to the wrong place.
+    NotFound,
     /// These nodes have not confirmed that they erased their copy. Call again later.
     Unconfirmed(Vec<NodeId>),
 }

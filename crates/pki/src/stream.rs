@@ -4,14 +4,41 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, BufReader, ReadBuf};
 use tokio::net::TcpStream;
+
+/// The read buffer for connections that receive log entries. The TLS library reads only 4 KiB per system call.
+const BULK_READ_BYTES: usize = 65_536;
+
+/// Prepares a socket that receives large messages.
+pub(crate) fn buffered(tcp: TcpStream) -> BufReader<TcpStream> {
+    BufReader::with_capacity(BULK_READ_BYTES, tcp)
+}
+
+/// Prepares any other socket. There can be thousands, so they get no buffer.
+pub(crate) fn unbuffered(tcp: TcpStream) -> BufReader<TcpStream> {
+    // Zero is not allowed. Reads of at least the capacity bypass the buffer.
+    BufReader::with_capacity(1, tcp)
+}
 
 /// A connection whose handshake is done. Dropping it without `shutdown` looks like a truncation to the peer.
 #[derive(Debug)]
-pub struct TlsStream(pub(crate) Box<tokio_rustls::TlsStream<TcpStream>>);
+pub struct TlsStream(pub(crate) Box<tokio_rustls::TlsStream<BufReader<TcpStream>>>);
 
 impl TlsStream {
+    /// The negotiated cipher suite, such as `TLS13_AES_256_GCM_SHA384`.
+    pub fn cipher_suite(&self) -> Option<&'static str> {
+        self.0.get_ref().1.negotiated_cipher_suite().and_then(|suite| suite.suite().as_str())
+    }
+
+    /// The host name that the client asked for, on the server's side of a connection.
+    pub fn server_name(&self) -> Option<&str> {
+        match &*self.0 {
+            tokio_rustls::TlsStream::Server(stream) => stream.get_ref().1.server_name(),
+            tokio_rustls::TlsStream::Client(_) => None,
+        }
+    }
+
     /// The protocol agreed by ALPN, such as `h2`; none when the peer offered none.
     pub fn alpn(&self) -> Option<&[u8]> {
         self.0.get_ref().1.alpn_protocol()
@@ -34,7 +61,7 @@ impl TlsStream {
 
     /// The TCP stream underneath, for addresses and socket options.
     pub fn tcp(&self) -> &TcpStream {
-        self.0.get_ref().0
+        self.0.get_ref().0.get_ref()
     }
 }
 

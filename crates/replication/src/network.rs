@@ -1,4 +1,11 @@
 //! Implements openraft's network on the [`Peers`] port, converting messages and applying timeouts.
+//!
+//! In: openraft's requests for one group.
+//! Out: calls to peers, and their responses.
+//! Never: connections or addresses, which belong to the transport.
+
+mod commit_delay;
+mod heartbeat_stream;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -21,9 +28,10 @@ use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::ports::snapshots::{Chunk, Cursor};
 use bascule_statemachine::ports::tables::TableError;
 
+use self::heartbeat_stream::HeartbeatStream;
 use crate::counters::GroupCounters;
 use crate::encode::{self, EncodeError};
-use crate::limits::{SNAPSHOT_LIMIT_BREAKS, SNAPSHOT_PAUSE_MS};
+use crate::limits::{APPEND_PAUSE_MS, SNAPSHOT_LIMIT_BREAKS, SNAPSHOT_PAUSE_MS};
 use crate::peers::{PeerError, PeerStream, Peers};
 use crate::raft::{Peer, Types, Vote};
 use crate::snapshot::{GroupSnapshot, PinnedRows, SnapshotRows};
@@ -62,7 +70,7 @@ impl RaftNetworkFactory<Types> for RaftNetworkAdapter {
 
     // Ignore the membership's address, which may be stale. The transport knows the current one.
     async fn new_client(&mut self, target: u64, _: &Peer) -> RaftConnection {
-        RaftConnection { network: self.clone(), target: NodeId(target) }
+        RaftConnection { network: self.clone(), target: NodeId(target), heartbeats: HeartbeatStream::default() }
     }
 }
 
@@ -70,6 +78,7 @@ impl RaftNetworkFactory<Types> for RaftNetworkAdapter {
 pub struct RaftConnection {
     network: RaftNetworkAdapter,
     target: NodeId,
+    heartbeats: HeartbeatStream,
 }
 
 impl RaftConnection {
@@ -171,9 +180,10 @@ fn with_response_timeout(
         async move {
             let (mut answers, mut came) = state?;
             loop {
+                let was_idle = sent.load(Ordering::Acquire) == came;
                 let next = match tokio::time::timeout(limit, answers.next()).await {
-                    // No request is outstanding, so keep waiting.
-                    Err(_) if sent.load(Ordering::Acquire) == came => continue,
+                    // A request that was sent during this wait has not had its full time yet.
+                    Err(_) if was_idle => continue,
                     Err(_) => {
                         let action = RPCTypes::AppendEntries;
                         let late = Timeout { action, id: node.0, target: target.0, timeout: limit };
@@ -215,7 +225,7 @@ impl RaftNetworkV2<Types> for RaftConnection {
 
     fn stream_append<'s, S>(
         &'s mut self,
-        input: S,
+        mut input: S,
         _: RPCOption,
     ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>, RPCError<Types>>>
     where
@@ -223,14 +233,34 @@ impl RaftNetworkV2<Types> for RaftConnection {
     {
         Box::pin(async move {
             let (group, limit) = (self.network.group, self.network.append_limit);
+            // openraft passes each heartbeat as a stream of one request.
+            if input.size_hint() == (1, Some(1))
+                && let Some(request) = input.next().await
+            {
+                let open = |requests| self.network.peers.append(self.target, requests);
+                let call = self.heartbeats.send(self.target, wire::append(group, request), open);
+                let answer = self.within(limit, RPCTypes::AppendEntries, call).await?;
+                return Ok(
+                    stream::iter([wire::read_appended(answer).map_err(|error| invalid_response(&error))]).boxed()
+                );
+            }
+            let requests = input.map(move |request| wire::append(group, request));
+            // Followers of the control group serve reads, so they must learn of a commit at once.
+            let requests =
+                if group == GroupId::CONTROL { requests.boxed() } else { commit_delay::merged(requests).boxed() };
             let sent = Arc::new(AtomicU64::new(0));
             let counting = Arc::clone(&sent);
-            let requests = input.map(move |request| {
+            let requests = requests.map(move |request| {
                 counting.fetch_add(1, Ordering::AcqRel);
-                wire::append(group, request)
+                request
             });
             let call = self.network.peers.append(self.target, Box::pin(requests));
-            let answers = self.within(limit, RPCTypes::AppendEntries, call).await?;
+            let opened = self.within(limit, RPCTypes::AppendEntries, call).await;
+            // openraft backs off only while the request stream is polled, so it would retry this failure at once.
+            if opened.is_err() {
+                tokio::time::sleep(Duration::from_millis(APPEND_PAUSE_MS)).await;
+            }
+            let answers = opened?;
             let answers: BoxStream<'s, _> =
                 Box::pin(with_response_timeout(answers, sent, (self.network.node, self.target), limit));
             Ok(answers)
@@ -314,4 +344,35 @@ fn parts(
     let broken = move |error: TableError| PeerError::Broken { peer, why: error.to_string() };
     let chunks = chunks.map(move |chunk| chunk.map(|chunk| SnapshotPart { head: None, chunk }).map_err(broken));
     Box::pin(stream::iter([Ok(head)]).chain(chunks))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::no_peers::NoPeers;
+    use crate::runtime;
+
+    #[tokio::test(start_paused = true)]
+    async fn request_after_an_idle_time_gets_the_full_timeout() {
+        let (sent, limit) = (Arc::new(AtomicU64::new(0)), Duration::from_millis(100));
+        let answers =
+            with_response_timeout(Box::pin(stream::pending()), Arc::clone(&sent), (NodeId(1), NodeId(2)), limit);
+        let mut answers = Box::pin(answers);
+        assert!(tokio::time::timeout(Duration::from_millis(990), answers.next()).await.is_err());
+        sent.store(1, Ordering::Release);
+        let start = runtime::now();
+        assert!(matches!(answers.next().await, Some(Err(RPCError::Timeout(_)))));
+        assert!((limit..=2 * limit).contains(&(runtime::now() - start)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn unreachable_peer_is_not_retried_in_a_busy_loop() {
+        let limit = Duration::from_secs(1);
+        let network = RaftNetworkAdapter::new(Arc::new(NoPeers), GroupId(1), NodeId(1), limit, Arc::default());
+        let mut connection = RaftConnection { network, target: NodeId(2), heartbeats: HeartbeatStream::default() };
+        let start = runtime::now();
+        let opened = RaftNetworkV2::stream_append(&mut connection, stream::pending(), RPCOption::new(limit)).await;
+        assert!(opened.is_err());
+        assert_eq!(runtime::now() - start, Duration::from_millis(APPEND_PAUSE_MS));
+    }
 }

@@ -92,8 +92,10 @@ const OPERATIONS: &[(&str, &[&str])] = &[
     ("bascule.admin.v1.DeadLetters", &["ListDeadLetters", "RedriveDeadLetters"]),
     ("bascule.admin.v1.Deliveries", &["DescribeDelivery"]),
     ("bascule.admin.v1.Quotas", &["DescribeQuotas", "UpdateQuotas"]),
+    ("bascule.admin.v1.Audit", &["LookupEvents", "TailAuditRecords"]),
     ("bascule.admin.v1.Backups", &["CreateBackup"]),
     ("bascule.admin.v1.Certificates", &["RevokeCertificate", "ListRevokedCertificates"]),
+    ("bascule.admin.v1.AuditProofs", &["GetAuditPublicKey", "GetAuditManifest", "ReadAuditLog"]),
     ("bascule.admin.v1.Rotation", &["StartRotation", "DescribeRotation", "RetireOldKeys"]),
     (
         "bascule.admin.v1.Cluster",
@@ -210,6 +212,17 @@ const OPERATIONS: &[(&str, &[&str])] = &[
             "DeleteControlPolicy",
             "AttachControlPolicy",
             "DetachControlPolicy",
+        ],
+    ),
+    (
+        "bascule.iam.v1.Analysis",
+        &[
+            "ListAccess",
+            "ListFindings",
+            "ListUnusedAccess",
+            "CheckPolicy",
+            "DescribeAccountSettings",
+            "UpdateAccountSettings",
         ],
     ),
     ("bascule.iam.v1.Sessions", &["AssumeRole", "GetCallerIdentity"]),

@@ -18,8 +18,10 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("tls", "Certificates and client authentication."),
     ("keys", "The root key and the providers of customer-managed keys."),
     ("storage", "Compression, memory and disk space thresholds."),
+    ("audit", "The location and retention of the audit logs."),
     ("limits", "Connection limits, rate limits and the shutdown timeout."),
     ("delivery", "Delivery of events to targets."),
+    ("sandbox", "Restrictions that the node places on itself at startup."),
     ("log", "Log level and format."),
     ("raft", "Raft timing."),
 ];
@@ -136,6 +138,23 @@ pub const KEYS: &[ConfigKey] = &[
         "The node keeps running but pauses all writes while free space is below this threshold. Same format \
          as `storage.warn_free`.",
     ),
+    ConfigKey::new("audit.dir", Path, Unset).about(
+        "The folder of this node's audit logs, which are encrypted. The thresholds in `[storage]` also apply to \
+         its disk. Defaults to `audit` in the data folder; any other folder must be outside the data folder.",
+    ),
+    ConfigKey::new("audit.management_retention_days", Count(1, 36_500), Value("365"))
+        .unit("days")
+        .about("How long records of management calls and of all refused calls are kept."),
+    ConfigKey::new("audit.data_retention_days", Count(1, 36_500), Value("30")).unit("days").about(
+        "How long records of allowed puts, sends, receives and acknowledgements are kept, within \
+         `audit.data_max_mib`.",
+    ),
+    ConfigKey::new("audit.data_max_mib", Count(1, 16_777_216), Value("2048")).unit("MiB").about(
+        "The maximum size of the data log. Beyond it, the oldest records are deleted before their retention ends.",
+    ),
+    ConfigKey::new("audit.anchor_interval_s", Count(1, 86_400), Value("60"))
+        .unit("seconds")
+        .about("How often the node stores the heads of its audit logs in the control group, if they have grown."),
     ConfigKey::new("limits.connections", Count(1, 1_000_000), Value(CONNECTIONS_DEFAULT_COUNT))
         .unit("connections")
         .about(
@@ -188,6 +207,14 @@ pub const KEYS: &[ConfigKey] = &[
         "The directory for log target output, outside the data folder. Each log group has one JSON Lines \
          file, which is reopened on SIGHUP. If unset, the lines go to the daemon's log.",
     ),
+    ConfigKey::new("sandbox.mode", OneOf(&["standard", "strict", "off"]), Value("standard")).about(
+        "`standard` restricts file writes with Landlock and system calls with seccomp, if the kernel has them. \
+         `strict` also restricts reads, and refuses to start without both.",
+    ),
+    ConfigKey::new("sandbox.read_paths", Paths, Value(""))
+        .about("Further files and folders that the node may read in `strict` mode."),
+    ConfigKey::new("sandbox.write_paths", Paths, Value(""))
+        .about("Further files and folders that the node may read and write, such as those of a PKCS#11 module."),
     ConfigKey::new("log.level", OneOf(&["error", "warn", "info", "debug", "trace"]), Value("info"))
         .applies(Reload)
         .about("The log level of Bascule's own messages. Third-party libraries log only warnings and errors."),

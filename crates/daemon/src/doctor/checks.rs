@@ -9,6 +9,7 @@ mod host;
 mod node;
 mod peers;
 mod port;
+mod sandbox;
 mod stored;
 mod trust;
 
@@ -33,7 +34,9 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
         Some(node) => {
             findings.extend(node::all(node));
             findings.extend(disk::all(&node.disk, node.election_min_ms));
+            findings.push(disk::audit(node.audit_disk.as_ref(), node.election_min_ms));
             findings.push(stored::evaluate(&node.stored));
+            findings.push(sandbox::evaluate(&node.sandbox));
             findings.extend(trust::all(&node.trust, readings.host.wall, options));
         }
         None => findings.extend(NODE_CHECKS.map(|check| CheckResult::skipped(check, "the configuration is invalid"))),
@@ -49,13 +52,14 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
 }
 
 /// The checks that need a valid configuration.
-const NODE_CHECKS: [Check; 20] = [
+const NODE_CHECKS: [Check; 22] = [
     Check::DataFolder,
     Check::LogFolder,
     Check::FileSystem,
     Check::SyncLatency,
     Check::DiskSpace,
     Check::Inodes,
+    Check::AuditDisk,
     Check::KeyFiles,
     Check::RootKey,
     Check::StoredData,
@@ -70,6 +74,7 @@ const NODE_CHECKS: [Check; 20] = [
     Check::PeerCertificate,
     Check::Peers,
     Check::PeerClocks,
+    Check::Sandbox,
 ];
 
 fn configuration(seen: &ConfigReadings) -> CheckResult {

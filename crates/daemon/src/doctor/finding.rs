@@ -49,6 +49,8 @@ pub enum Check {
     DiskSpace,
     /// Free inodes.
     Inodes,
+    /// The disk of the audit logs.
+    AuditDisk,
     /// The limit on open files.
     OpenFiles,
     /// Whether the system time is plausible.
@@ -89,11 +91,13 @@ pub enum Check {
     Swap,
     /// The memory limit.
     MemoryLimit,
+    /// Landlock and seccomp.
+    Sandbox,
 }
 
 impl Check {
     /// All checks, in report order.
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 29] = [
         Self::Configuration,
         Self::DataFolder,
         Self::LogFolder,
@@ -101,6 +105,7 @@ impl Check {
         Self::SyncLatency,
         Self::DiskSpace,
         Self::Inodes,
+        Self::AuditDisk,
         Self::OpenFiles,
         Self::Clock,
         Self::ClockSync,
@@ -121,6 +126,7 @@ impl Check {
         Self::CoreDumps,
         Self::Swap,
         Self::MemoryLimit,
+        Self::Sandbox,
     ];
 
     /// Returns the check's stable name.
@@ -134,6 +140,7 @@ impl Check {
             Self::SyncLatency => "sync_latency",
             Self::DiskSpace => "disk_space",
             Self::Inodes => "inodes",
+            Self::AuditDisk => "audit_disk",
             Self::OpenFiles => "open_files",
             Self::Clock => "clock",
             Self::ClockSync => "clock_sync",
@@ -154,6 +161,7 @@ impl Check {
             Self::CoreDumps => "core_dumps",
             Self::Swap => "swap",
             Self::MemoryLimit => "memory_limit",
+            Self::Sandbox => "sandbox",
         }
     }
 
@@ -170,6 +178,7 @@ impl Check {
             Self::SyncLatency => "every acknowledgement and every Raft log entry waits for a disk sync",
             Self::DiskSpace => "a node with a full disk rejects events and cannot start",
             Self::Inodes => "the databases constantly create and delete files",
+            Self::AuditDisk => "a node that cannot write its audit logs refuses calls",
             Self::OpenFiles => "each connection and each database file needs a file descriptor",
             Self::Clock => "certificates, signatures, schedules and retention depend on the system time",
             Self::ClockSync => "an unsynchronized clock drifts by seconds a day, until certificates are rejected",
@@ -198,6 +207,7 @@ impl Check {
             Self::CoreDumps => "a core dump writes unencrypted keys to disk",
             Self::Swap => "swapping can write unencrypted keys to disk",
             Self::MemoryLimit => "the kernel kills a node that exceeds its memory limit; acknowledged data is not lost",
+            Self::Sandbox => "the sandbox limits what an exploited bug in the node can do to the host",
         }
     }
 }

@@ -189,6 +189,19 @@ services! {
         list_dead_letters ListDeadLettersRequest ListDeadLettersResponse;
         redrive_dead_letters RedriveDeadLettersRequest RedriveDeadLettersResponse;
     }
+    admin::audit_server::Audit AuditServer {
+        lookup_events LookupEventsRequest LookupEventsResponse;
+        + {
+            type TailAuditRecordsStream = GrpcStream<admin::TailAuditRecordsResponse>;
+
+            async fn tail_audit_records(
+                &self,
+                request: Request<admin::TailAuditRecordsRequest>,
+            ) -> Result<Response<Self::TailAuditRecordsStream>, Status> {
+                stream_response(dispatch(self, request::one(request)).await)
+            }
+        }
+    }
     admin::backups_server::Backups BackupsServer {
         + {
             type CreateBackupStream = GrpcStream<admin::CreateBackupResponse>;
@@ -225,6 +238,11 @@ services! {
     admin::certificates_server::Certificates CertificatesServer {
         revoke_certificate RevokeCertificateRequest RevokeCertificateResponse;
         list_revoked_certificates ListRevokedCertificatesRequest ListRevokedCertificatesResponse;
+    }
+    admin::audit_proofs_server::AuditProofs AuditProofsServer {
+        get_audit_public_key GetAuditPublicKeyRequest GetAuditPublicKeyResponse;
+        get_audit_manifest GetAuditManifestRequest GetAuditManifestResponse;
+        read_audit_log ReadAuditLogRequest ReadAuditLogResponse;
     }
     admin::rotation_server::Rotation RotationServer {
         start_rotation StartRotationRequest StartRotationResponse;
@@ -316,6 +334,14 @@ services! {
         delete_control_policy DeleteControlPolicyRequest DeleteControlPolicyResponse;
         attach_control_policy AttachControlPolicyRequest AttachControlPolicyResponse;
         detach_control_policy DetachControlPolicyRequest DetachControlPolicyResponse;
+    }
+    iam::analysis_server::Analysis AnalysisServer {
+        list_access ListAccessRequest ListAccessResponse;
+        list_findings ListFindingsRequest ListFindingsResponse;
+        list_unused_access ListUnusedAccessRequest ListUnusedAccessResponse;
+        check_policy CheckPolicyRequest CheckPolicyResponse;
+        describe_account_settings DescribeAccountSettingsRequest DescribeAccountSettingsResponse;
+        update_account_settings UpdateAccountSettingsRequest UpdateAccountSettingsResponse;
     }
     iam::sessions_server::Sessions SessionsServer {
         assume_role AssumeRoleRequest AssumeRoleResponse;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -17,10 +18,10 @@ use bascule_api::peer::v1::backbone_server::{self, Backbone, BackboneServer};
 use bascule_api::peer::v1::join_server::{self, Join, JoinServer};
 use bascule_api::peer::v1::raft_server::{self, Raft, RaftServer};
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, AskAnswer, AskRequest, BackupAnswer, BackupRequest, GreetAnswer, GreetRequest,
-    HandOverAnswer, HandOverRequest, JoinAnswer, JoinRequest, KeyFileAnswer, KeyFileRequest, ProposeAnswer,
-    ProposeRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest,
-    VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, AskAnswer, AskRequest, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest,
+    GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, JoinAnswer, JoinRequest, KeyFileAnswer, KeyFileRequest,
+    ProposeAnswer, ProposeRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
+    TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::uid::NodeId;
 
@@ -57,7 +58,7 @@ pub(super) struct MemberHandler {
 }
 
 /// Serves the join call.
-pub(super) struct JoinRpcHandler(Arc<dyn Admission>);
+pub(super) struct JoinRpcHandler(Arc<dyn Admission>, IpAddr);
 
 /// The nodes that are currently sending snapshots to this one.
 #[derive(Debug, Default)]
@@ -81,8 +82,8 @@ impl PeerRoutes {
         }
     }
 
-    pub(super) fn of_joining(admission: Arc<dyn Admission>) -> Self {
-        let join = JoinServer::new(JoinRpcHandler(admission));
+    pub(super) fn of_joining(admission: Arc<dyn Admission>, from: IpAddr) -> Self {
+        let join = JoinServer::new(JoinRpcHandler(admission, from));
         Self::Joining(
             join.max_decoding_message_size(JOIN_MESSAGE_LIMIT_BYTES).max_encoding_message_size(MESSAGE_LIMIT_BYTES),
         )
@@ -160,6 +161,10 @@ impl Backbone for MemberHandler {
         to_response(self.peers.backup(self.caller, request.into_inner()).await)
     }
 
+    async fn read_audit_log(&self, request: Request<AuditLogRequest>) -> PeerRpcResult<AuditLogAnswer> {
+        to_response(self.peers.read_audit_log(self.caller, request.into_inner()).await)
+    }
+
     async fn ask(&self, request: Request<AskRequest>) -> PeerRpcResult<AskAnswer> {
         to_response(peer_codec::serve_question(&*self.peers, self.caller, request.into_inner()).await)
     }
@@ -177,7 +182,7 @@ impl Backbone for MemberHandler {
 #[tonic::async_trait]
 impl Join for JoinRpcHandler {
     async fn join(&self, request: Request<JoinRequest>) -> PeerRpcResult<JoinAnswer> {
-        self.0.admit(request.into_inner()).await.map(Response::new).map_err(|refusal| {
+        self.0.admit(request.into_inner(), self.1).await.map(Response::new).map_err(|refusal| {
             let told = refusal.to_string();
             match refusal {
                 JoinRefusal::Denied => Status::permission_denied(told),

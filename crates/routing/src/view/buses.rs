@@ -34,12 +34,16 @@ pub struct Bus {
     pub name: BusName,
     /// The bus's settings.
     pub settings: bus::Bus,
+    /// Whether the audit log records its events in full.
+    pub audit_full_events: bool,
     /// Its tags.
     pub tags: BTreeMap<String, String>,
     /// The text of its resource policy; empty if it has none.
     pub document: String,
     /// Its compiled resource policy.
     pub policy: Option<Arc<Policy>>,
+    /// Whether it receives audit records, and no other events.
+    pub is_audit_bus: bool,
     /// The data key that encrypts new events.
     pub key: KeyId,
     /// Its rules, by name.
@@ -73,7 +77,9 @@ impl Bus {
             settings,
             tags: tags(row.tags),
             document: row.policy,
+            audit_full_events: row.audit_full_events,
             policy,
+            is_audit_bus: row.is_audit_bus,
             key: KeyId::from_slice(&row.key_id)?,
             rules: old.map(|old| old.rules.clone()).unwrap_or_default(),
             wanted: old.map(|old| Arc::clone(&old.wanted)).unwrap_or_default(),

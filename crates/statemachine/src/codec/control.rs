@@ -4,6 +4,7 @@
 //! Out: command and reply messages; row messages are in `rows`.
 //! Never: maps, floats, or reused field numbers.
 
+pub mod audit_anchors;
 mod certificates;
 mod command;
 pub mod credentials;
@@ -28,7 +29,9 @@ pub use destinations::{Destination, Queue, UpdateDestination, UpdateQueue};
 pub use membership::{
     AdmitFirst, AdmitNode, AnnounceNode, Assign, Assignment, ChangeNode, CreateJoinToken, NodeFacts, NodeState,
 };
-pub use organization::{AccountNumber, CreateAccount, CreateUnit, MoveAccount, Organize, RenameUnit, UnitId};
+pub use organization::{
+    AccountNumber, AccountSettings, CreateAccount, CreateUnit, MoveAccount, Organize, RenameUnit, UnitId,
+};
 pub use policies::{
     AttachControlPolicy, CreatePolicy, CreatePolicyVersion, PolicyKind, PolicyName, PolicyVersion, PutResourcePolicy,
     ResourceKind, ResourceName, TagPolicy,
@@ -182,6 +185,9 @@ pub struct Bus {
     /// Its first tags, ascending by key.
     #[prost(message, repeated, tag = "6")]
     pub tags: Vec<Pair>,
+    /// Whether the audit log records its events in full. Since feature level 1.
+    #[prost(bool, tag = "8")]
+    pub audit_full_events: bool,
 }
 
 /// Updates a bus. Absent fields are left unchanged.
@@ -202,6 +208,9 @@ pub struct UpdateBus {
     /// A new data key. Earlier keys are kept to decrypt existing data.
     #[prost(message, optional, tag = "5")]
     pub data_key: Option<DataKey>,
+    /// Whether the audit log records its events in full. Since feature level 1.
+    #[prost(bool, optional, tag = "6")]
+    pub audit_full_events: Option<bool>,
 }
 
 /// The stored form of `model::rule::RuleState`.

@@ -4,6 +4,11 @@ use prost::{Enumeration, Message};
 
 use crate::codec::shard::replay::ReplayCounts;
 
+/// The resource kind, as in a replay's ARN.
+pub const KIND: &str = "replay";
+/// The most unfinished replays per account, as in EventBridge.
+pub const ACTIVE_LIMIT_REPLAYS: u32 = 10;
+
 /// The state of a replay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 #[repr(i32)]
@@ -18,11 +23,11 @@ pub enum ReplayState {
     Paused = 3,
     /// Some shard groups have not confirmed the cancellation.
     Cancelling = 4,
-    /// Stopped for good by a caller.
+    /// Stopped permanently by a caller.
     Cancelled = 5,
     /// All events were examined. Deliveries may still be pending.
     Completed = 6,
-    /// Stopped for good, because something that the replay needs was deleted.
+    /// Stopped permanently, because something that the replay needs was deleted.
     Failed = 7,
 }
 

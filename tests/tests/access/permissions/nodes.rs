@@ -2,10 +2,12 @@
 //! error.
 
 use bascule_api::admin::v1::{
-    CanStopNodeRequest, CreateBackupRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
-    DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest, HoldUpgradeRequest, ListJoinTokensRequest,
-    ListNodesRequest, ListRevokedCertificatesRequest, RemoveNodeRequest, ResumeNodeRequest, ResumeUpgradeRequest,
-    RetireOldKeysRequest, RevokeCertificateRequest, StartRotationRequest,
+    AuditCategory, AuditFilter, CanStopNodeRequest, CreateBackupRequest, CreateJoinTokenRequest,
+    DeleteJoinTokenRequest, DescribeClusterRequest, DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest,
+    GetAuditManifestRequest, GetAuditPublicKeyRequest, HoldUpgradeRequest, ListJoinTokensRequest, ListNodesRequest,
+    ListRevokedCertificatesRequest, LookupEventsRequest, ReadAuditLogRequest, RemoveNodeRequest, ResumeNodeRequest,
+    ResumeUpgradeRequest, RetireOldKeysRequest, RevokeCertificateRequest, StartRotationRequest,
+    TailAuditRecordsRequest,
 };
 use bascule_tests::Outcome;
 use bascule_tests::client::Client;
@@ -86,7 +88,26 @@ pub fn rows(id: &str) -> Vec<Row> {
         row("bascule.admin.v1.Cluster/HoldUpgrade", &HoldUpgradeRequest {}, &[("bascule:HoldUpgrade", cluster)]),
         row("bascule.admin.v1.Cluster/ResumeUpgrade", &ResumeUpgradeRequest {}, &[("bascule:ResumeUpgrade", cluster)]),
     ];
-    nodes.into_iter().chain(certificates(cluster)).chain(rotation(cluster)).collect()
+    nodes
+        .into_iter()
+        .chain(certificates(cluster))
+        .chain(rotation(cluster))
+        .chain(audit_proofs(cluster))
+        .chain(audit(cluster))
+        .collect()
+}
+
+/// Rows for reading both audit logs of all accounts.
+fn audit(cluster: &str) -> [Row; 2] {
+    let filter =
+        Some(AuditFilter { category: AuditCategory::All.into(), all_accounts: true, ..AuditFilter::default() });
+    let lookup = LookupEventsRequest { filter: filter.clone(), page_size: 1, ..LookupEventsRequest::default() };
+    let needed =
+        [("cloudtrail:LookupEvents", "*"), ("bascule:ReadAuditData", "*"), ("bascule:ReadOrganizationAudit", cluster)];
+    [
+        row("bascule.admin.v1.Audit/LookupEvents", &lookup, &needed),
+        row("bascule.admin.v1.Audit/TailAuditRecords", &TailAuditRecordsRequest { filter }, &needed),
+    ]
 }
 
 /// Rows for certificates issued by the cluster's CA.
@@ -114,5 +135,19 @@ fn rotation(cluster: &str) -> [Row; 3] {
         row("bascule.admin.v1.Rotation/StartRotation", &start, &[("bascule:StartRotation", cluster)]),
         row("bascule.admin.v1.Rotation/DescribeRotation", &describe, &[("bascule:DescribeRotation", cluster)]),
         row("bascule.admin.v1.Rotation/RetireOldKeys", &retire, &[("bascule:RetireOldKeys", cluster)]),
+    ]
+}
+
+fn audit_proofs(cluster: &str) -> [Row; 3] {
+    let (key, manifest) = (GetAuditPublicKeyRequest {}, GetAuditManifestRequest::default());
+    let read = ReadAuditLogRequest { node_id: 1, log: "data".to_owned(), ..ReadAuditLogRequest::default() };
+    [
+        row("bascule.admin.v1.AuditProofs/GetAuditPublicKey", &key, &[("bascule:GetAuditPublicKey", cluster)]),
+        row("bascule.admin.v1.AuditProofs/GetAuditManifest", &manifest, &[("bascule:GetAuditManifest", cluster)]),
+        row(
+            "bascule.admin.v1.AuditProofs/ReadAuditLog",
+            &read,
+            &[("bascule:ReadAuditLog", cluster), ("bascule:ReadAuditData", "*")],
+        ),
     ]
 }

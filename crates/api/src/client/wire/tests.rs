@@ -112,12 +112,14 @@ async fn call_everything(session: &Session) {
         tags: tag_resource untag_resource list_tags_for_resource;
         dead_letters: list_dead_letters redrive_dead_letters;
         deliveries: describe_delivery;
+        audit: lookup_events tail_audit_records;
         backups: create_backup;
         quotas: describe_quotas update_quotas;
         cluster: describe_cluster list_nodes create_join_token list_join_tokens delete_join_token drain_node resume_node
             remove_node can_stop_node finish_upgrade hold_upgrade resume_upgrade;
         certificates: revoke_certificate list_revoked_certificates;
         rotation: start_rotation describe_rotation retire_old_keys;
+        audit_proofs: get_audit_public_key get_audit_manifest read_audit_log;
         users: create_user get_user list_users update_user delete_user set_user_identities put_user_policy delete_user_policy
             attach_user_policy detach_user_policy tag_user untag_user;
         access_keys: create_access_key list_access_keys update_access_key delete_access_key;
@@ -129,6 +131,8 @@ async fn call_everything(session: &Session) {
             list_organizational_units create_account describe_account list_accounts move_account close_account reopen_account
             create_control_policy update_control_policy describe_control_policy list_control_policies delete_control_policy
             attach_control_policy detach_control_policy;
+        analysis: list_access list_findings list_unused_access check_policy describe_account_settings
+            update_account_settings;
         sessions: assume_role get_caller_identity;
         authorization: simulate_principal_policy;
     }

@@ -13,9 +13,10 @@ use std::collections::BTreeMap;
 use bascule_api::admin::v1::{
     CanStopNodeRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
     DescribeDeliveryRequest, DescribeQuotasRequest, DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest,
-    HoldUpgradeRequest, ListDeadLettersRequest, ListJoinTokensRequest, ListNodesRequest,
-    ListRevokedCertificatesRequest, RemoveNodeRequest, ResumeNodeRequest, ResumeUpgradeRequest, RetireOldKeysRequest,
-    RevokeCertificateRequest, StartRotationRequest, UpdateQuotasRequest,
+    GetAuditManifestRequest, GetAuditPublicKeyRequest, HoldUpgradeRequest, ListDeadLettersRequest,
+    ListJoinTokensRequest, ListNodesRequest, ListRevokedCertificatesRequest, ReadAuditLogRequest, RemoveNodeRequest,
+    ResumeNodeRequest, ResumeUpgradeRequest, RetireOldKeysRequest, RevokeCertificateRequest, StartRotationRequest,
+    UpdateQuotasRequest,
 };
 use bascule_api::v1::subscribe_request::Action;
 use bascule_api::v1::{
@@ -83,6 +84,7 @@ pub fn rows() -> Vec<Row> {
     rows.extend(destinations_and_connections());
     rows.extend(queues());
     rows.extend(tags_and_operators());
+    rows.extend(audit());
     rows.extend(principals::rows());
     rows.extend(organizations::rows());
     rows.extend(archives::rows());
@@ -424,5 +426,15 @@ fn tags_and_operators() -> Vec<Row> {
         ),
         row(&bascule_api::admin::v1::CreateBackupRequest {}, &[("bascule:CreateBackup", CLUSTER)]),
         row(&ListRevokedCertificatesRequest::default(), &[("bascule:ListRevokedCertificates", CLUSTER)]),
+    ]
+}
+
+fn audit() -> Vec<Row> {
+    vec![
+        row(&GetAuditPublicKeyRequest::default(), &[("bascule:GetAuditPublicKey", CLUSTER)]),
+        row(&GetAuditManifestRequest::default(), &[("bascule:GetAuditManifest", CLUSTER)]),
+        row(&ReadAuditLogRequest::default(), &[("bascule:ReadAuditLog", CLUSTER)]),
+        row(&bascule_api::admin::v1::LookupEventsRequest::default(), &[("cloudtrail:LookupEvents", "*")]),
+        row(&bascule_api::admin::v1::TailAuditRecordsRequest::default(), &[("cloudtrail:LookupEvents", "*")]),
     ]
 }
