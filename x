@@ -219,6 +219,14 @@ check() {
     ruff check
     say "formatting"
     cargo fmt --all --check
+    say "lock files of the separate workspaces"
+    # They use our crates, so a changed dependency outdates them. Nothing else here builds them.
+    for workspace in benches/cluster benches/pattern benches/policy tests/fuzz; do
+        cargo update --quiet --workspace --locked --manifest-path "$workspace/Cargo.toml" || {
+            say "if $workspace/Cargo.lock is outdated, run: ./x cargo update --workspace --manifest-path $workspace/Cargo.toml"
+            exit 1
+        }
+    done
     say "lints (the first build takes minutes: RocksDB is compiled once)"
     cargo clippy --workspace --all-targets --locked -j2 -- -D warnings
     say "one crypto library"
@@ -442,7 +450,7 @@ bench() {
 bench_cluster() {
     peer
     say "building for release (the first build takes minutes)"
-    cargo build --release --locked -j2 --bins -p bascule-daemon -p bascule-cli -p bascule-tests
+    cargo build --release --locked -j2 --bin basculed -p bascule-daemon -p bascule-cli -p bascule-tests
     export BASCULED="$CARGO_TARGET_DIR/release/basculed"
     cargo bench --manifest-path benches/cluster/Cargo.toml --locked -j2 -- --evidence "$CARGO_TARGET_DIR/reports" "$@"
 }
