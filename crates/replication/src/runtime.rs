@@ -4,6 +4,7 @@
 //! Out: their Tokio equivalents.
 //! Never: seeded randomness in production.
 
+mod ticks;
 mod watch;
 
 use std::cell::Cell;
@@ -16,6 +17,8 @@ use openraft::async_runtime::AsyncRuntime;
 use openraft::impls::TokioRuntime;
 use rand::TryRng;
 
+use crate::group::Timing;
+
 thread_local! {
     /// Thread-local, because openraft obtains its generator through a function without arguments.
     static SEED: Cell<Option<u64>> = const { Cell::new(None) };
@@ -24,6 +27,13 @@ thread_local! {
 /// Seeds openraft's randomness on this thread, for simulations. Without a seed, system randomness is used.
 pub fn seed_thread(seed: u64) {
     SEED.set(Some(seed));
+}
+
+/// Makes the timers of all groups in this process expire together. Only the first call has an effect.
+///
+/// Do not call it in a process with several nodes: if their ticks coincided, they would split votes more often.
+pub fn align_ticks(timing: Timing) {
+    ticks::align(timing, openraft::Instant::now());
 }
 
 /// Reads the clock that openraft uses for leases. It stops while the machine is suspended.
@@ -91,7 +101,7 @@ impl AsyncRuntime for Runtime {
     }
 
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        TokioRuntime::sleep_until(deadline)
+        TokioRuntime::sleep_until(ticks::aligned(deadline, openraft::Instant::now()))
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {
