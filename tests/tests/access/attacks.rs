@@ -66,6 +66,20 @@ async fn row_02_star_in_a_variable_value_is_literal() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn each_entry_of_a_batch_is_checked_against_conditions() -> Outcome {
+    let daemon = Daemon::start(&Options::default())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    let own = on_condition(r#"{"StringEquals":{"events:source":"shop","events:detail-type":"sold"}}"#);
+    let user = principals.user("user", &own).await?;
+    let (allowed, source, kind) = (("shop", "sold"), ("bank", "sold"), ("shop", "paid"));
+    let batch = [allowed, allowed, source, source, allowed, kind, kind, allowed, allowed];
+    let answer = user.try_put(batch.map(|(source, kind)| entry(source, kind, "{}")).to_vec()).await?;
+    let codes: Vec<_> = answer.entries.iter().map(|entry| entry.error_code.as_str()).collect();
+    assert_eq!(codes, batch.map(|fields| if fields == allowed { "" } else { "ACCESS_DENIED" }));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn row_03_negated_operator_is_true_for_a_missing_key() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let principals = TestPrincipals::of(&daemon).await?;

@@ -142,7 +142,7 @@ impl Authorized {
     }
 
     /// Returns the resource that the stream was opened for.
-    pub(super) const fn opened_on(&self) -> &NamedResource {
+    pub(super) fn opened_on(&self) -> &NamedResource {
         &self.accesses.first.resource
     }
 
@@ -218,7 +218,14 @@ fn check_all(
     accesses: &Accesses,
     snapshot: &AuthzSnapshot,
 ) -> Result<Vec<Option<Refusal>>, Refusal> {
-    let mut each = accesses.iter().map(|access| check_access(authenticated, access, snapshot));
+    let mut allowed: Option<&Access> = None;
+    let mut each = accesses.iter().map(|access| {
+        if !allowed.is_some_and(|allowed| std::ptr::eq(allowed, access)) {
+            check_access(authenticated, access, snapshot)?;
+            allowed = Some(access);
+        }
+        Ok(())
+    });
     match accesses.denial_scope {
         DenialScope::WholeRequest => each.try_for_each(|allowed| allowed).map(|()| Vec::new()),
         DenialScope::PerEntry => Ok(each.map(Result::err).collect()),

@@ -61,14 +61,33 @@ fn put_all(request: &PutEventsRequest, request_scope: &RequestScope) -> Accesses
         return Accesses::one(Access::of(Operation::PutEvents, request.resource(request_scope)));
     };
     // A larger request is rejected entirely, so further entries need no authorization.
-    let asked = more.iter().take(PUT_EVENTS_LIMIT_ENTRIES - 1);
-    Accesses::one(put(first, request_scope)).and(asked.map(|entry| put(entry, request_scope)))
+    let mut previous = PutFields::of(first);
+    let mut accesses = Accesses::one(put(previous, request_scope));
+    for fields in more.iter().take(PUT_EVENTS_LIMIT_ENTRIES - 1).map(PutFields::of) {
+        accesses = if fields == previous { accesses.and_again() } else { accesses.and([put(fields, request_scope)]) };
+        previous = fields;
+    }
+    accesses
 }
 
-fn put(entry: &PutEventsRequestEntry, request_scope: &RequestScope) -> Access {
-    Access::of(Operation::PutEvents, request_scope.bus(&entry.event_bus_name))
-        .with_text("events:source", &entry.source)
-        .with_text("events:detail-type", &entry.detail_type)
+/// The fields of an entry on which its permission depends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct PutFields<'a> {
+    bus: &'a str,
+    source: &'a str,
+    detail_type: &'a str,
+}
+
+impl<'a> PutFields<'a> {
+    fn of(entry: &'a PutEventsRequestEntry) -> Self {
+        Self { bus: &entry.event_bus_name, source: &entry.source, detail_type: &entry.detail_type }
+    }
+}
+
+fn put(fields: PutFields<'_>, request_scope: &RequestScope) -> Access {
+    Access::of(Operation::PutEvents, request_scope.bus(fields.bus))
+        .with_text("events:source", fields.source)
+        .with_text("events:detail-type", fields.detail_type)
         // False for API callers; true when a rule forwards the event.
         .with("events:eventBusInvocation", ConditionKeyValue::Bool(false))
 }

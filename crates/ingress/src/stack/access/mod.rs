@@ -29,6 +29,7 @@ mod tags;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bascule_model::limits::TAGS_LIMIT_COUNT;
 
@@ -74,8 +75,9 @@ pub(in crate::stack::access) use requires_permission;
 #[derive(Debug, Clone)]
 pub struct Accesses {
     /// Always present, so that an empty list can never allow a request.
-    pub(in crate::stack) first: Access,
-    pub(in crate::stack) more: Vec<Access>,
+    pub(in crate::stack) first: Arc<Access>,
+    /// Entries of a batch that need the same permission share it.
+    more: Vec<Arc<Access>>,
     pub(in crate::stack) denial_scope: DenialScope,
 }
 
@@ -92,11 +94,17 @@ pub enum DenialScope {
 
 impl Accesses {
     fn one(first: Access) -> Self {
-        Self { first, more: Vec::new(), denial_scope: DenialScope::WholeRequest }
+        Self { first: Arc::new(first), more: Vec::new(), denial_scope: DenialScope::WholeRequest }
     }
 
     fn and(mut self, more: impl IntoIterator<Item = Access>) -> Self {
-        self.more.extend(more);
+        self.more.extend(more.into_iter().map(Arc::new));
+        self
+    }
+
+    /// Adds the last permission once more.
+    fn and_again(mut self) -> Self {
+        self.more.push(Arc::clone(self.more.last().unwrap_or(&self.first)));
         self
     }
 
@@ -113,7 +121,7 @@ impl Accesses {
 
     /// Iterates over all permissions in order.
     pub(in crate::stack) fn iter(&self) -> impl Iterator<Item = &Access> {
-        std::iter::once(&self.first).chain(&self.more)
+        std::iter::once(&self.first).chain(&self.more).map(Arc::as_ref)
     }
 }
 

@@ -2,8 +2,8 @@
 
 use bascule_api::v1::{
     CreateApiDestinationRequest, CreateEventBusRequest, DeleteQueueRequest, DescribeConnectionRequest,
-    DescribeEventBusRequest, DescribeRuleRequest, PutEventsRequest, PutRuleRequest, PutTargetsRequest,
-    TagResourceRequest, Target,
+    DescribeEventBusRequest, DescribeRuleRequest, PutEventsRequest, PutEventsRequestEntry, PutRuleRequest,
+    PutTargetsRequest, TagResourceRequest, Target,
 };
 use serde_json::json;
 
@@ -201,4 +201,20 @@ fn entries_are_authorized_individually() {
     let accesses = PutEventsRequest { entries, ..Default::default() }.accesses(&asking());
     let each: Vec<bool> = accesses.iter().map(|access| ask_one(&own, access).is_ok()).collect();
     assert_eq!(each, [true, false, true, false]);
+}
+
+#[test]
+fn only_entries_that_need_the_same_permission_share_it() {
+    let first = entry("orders");
+    for (case, second, is_shared) in [
+        ("another detail", PutEventsRequestEntry { detail: "other".to_owned(), ..first.clone() }, true),
+        ("another bus", entry("shop"), false),
+        ("another source", PutEventsRequestEntry { source: "other".to_owned(), ..first.clone() }, false),
+        ("another type", PutEventsRequestEntry { detail_type: "other".to_owned(), ..first.clone() }, false),
+    ] {
+        let entries = vec![first.clone(), second.clone(), second];
+        let accesses = PutEventsRequest { entries, ..Default::default() }.accesses(&asking());
+        let each: Vec<_> = accesses.iter().collect();
+        assert_eq!((std::ptr::eq(each[0], each[1]), std::ptr::eq(each[1], each[2])), (is_shared, true), "{case}");
+    }
 }

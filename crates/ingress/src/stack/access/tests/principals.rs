@@ -65,7 +65,7 @@ fn existing_principals_are_looked_up_by_name() {
 fn access_key_user_defaults_to_the_caller() {
     let of = |user: &str, calling: &str| {
         let request = CreateAccessKeyRequest { user_name: text(user), ..Default::default() };
-        request.accesses(&asking().of_user(calling)).first.resource
+        request.accesses(&asking().of_user(calling)).first.resource.clone()
     };
     for (user, calling, arn) in [
         ("", "orders", full("iam:user/orders")),
