@@ -60,6 +60,12 @@ impl Key {
     #[must_use]
     pub fn canonical(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(1 + 17 * self.parts.len());
+        self.write_canonical(&mut bytes);
+        bytes
+    }
+
+    /// Appends what [`Key::canonical`] returns.
+    pub fn write_canonical(&self, bytes: &mut Vec<u8>) {
         bytes.push(self.table as u8);
         for part in &self.parts {
             match part {
@@ -78,7 +84,6 @@ impl Key {
                 }
             }
         }
-        bytes
     }
 
     /// Returns the key's numeric parts in order.

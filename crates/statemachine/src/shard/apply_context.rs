@@ -47,6 +47,16 @@ struct FinishedTargets {
     changed: bool,
 }
 
+impl FinishedTargets {
+    /// Adds a target, and returns whether it is new.
+    fn insert(&mut self, target: u64) -> bool {
+        let Err(position) = self.targets.binary_search(&target) else { return false };
+        self.targets.insert(position, target);
+        self.changed = true;
+        true
+    }
+}
+
 /// Wraps the overlay, and caches rows that are read once per entry and written back at its end.
 pub(super) struct ShardApplyContext<'entry, 'rows> {
     overlay: &'entry mut Overlay<'rows>,
@@ -233,7 +243,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
                 let owners = event.owners.checked_sub(1);
                 event.owners = owners.ok_or(Error::Inconsistent { table: Table::Events, invariant: "SH-2" })?;
                 if event.owners == 0 && sequence < self.meta.watermark {
-                    event_rows::delete(self, sequence, &event);
+                    event_rows::delete(self, sequence, event_rows::index(sequence, &event));
                 } else {
                     self.put(rows::event(sequence), &event);
                 }
@@ -241,14 +251,20 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             }
         };
         if sequence >= self.meta.watermark {
-            let done = self.done(sequence)?;
-            if let Err(position) = done.targets.binary_search(&target) {
-                done.targets.insert(position, target);
-                done.changed = true;
-            }
+            self.done(sequence)?.insert(target);
         }
         self.count_outcome(sequence, target, end)?;
         Ok(Some(event))
+    }
+
+    /// Like [`Self::end`], for an event that is known to be stored at or above the watermark, without references or
+    /// direct targets. Returns whether the delivery was pending.
+    pub(super) fn end_unreferenced(&mut self, sequence: u64, target: u64, end: &OutcomeRow) -> Result<bool, Error> {
+        let was_pending = self.done(sequence)?.insert(target);
+        if was_pending {
+            self.count_outcome(sequence, target, end)?;
+        }
+        Ok(was_pending)
     }
 
     /// Counts an outcome, and stores it as a row unless the delivery succeeded.
@@ -337,7 +353,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
     }
 
     fn done(&mut self, sequence: u64) -> Result<&mut FinishedTargets, Error> {
-        if !self.done.contains_key(&sequence) && !self.done_read.contains(&sequence) {
+        if !self.done_read.contains(&sequence) && !self.done.contains_key(&sequence) {
             let row: ExceptionRow = self.fetch(&rows::exception(sequence))?.unwrap_or_default();
             self.done.insert(sequence, FinishedTargets { targets: row.done, changed: false });
         }

@@ -3,13 +3,22 @@
 use bascule_model::uid::Sequence;
 
 use crate::codec;
-use crate::codec::shard::{Checkpoint, EventRow};
-use crate::key::Range;
+use crate::codec::shard::{Checkpoint, EventRow, Outcome};
+use crate::key::{Key, Range};
 use crate::limits::{CHECKPOINT_STEP_LIMIT_ROWS, SCAN_CHUNK_ROWS};
-use crate::shard::apply_context::ShardApplyContext;
+use crate::shard::apply_context::{ShardApplyContext, stamp};
 use crate::shard::reply::Reply;
 use crate::shard::{Error, event_rows, rows};
 use crate::table_ids::Table;
+
+/// What a checkpoint needs of an event that the watermark is about to pass. It holds no payload.
+struct PassedEvent {
+    sequence: u64,
+    owners: u32,
+    /// Whether the stamp shows that none of its targets is direct.
+    has_only_rules: bool,
+    index: Option<Key>,
+}
 
 /// Records the outcomes before moving the watermark. Below the watermark, they could not be distinguished from
 /// duplicates.
@@ -21,45 +30,65 @@ pub(super) fn checkpoint(ctx: &mut ShardApplyContext<'_, '_>, checkpoint: &Check
     if let (Some(first), Some(last)) = (above.min(), followed().max()) {
         ctx.read_done(first..last.saturating_add(1), CHECKPOINT_STEP_LIMIT_ROWS + SCAN_CHUNK_ROWS)?;
     }
+    // INVARIANT SH-3: the watermark never goes back and never passes the next sequence.
+    let before = ctx.meta.watermark;
+    let (mut passed, reached) = read_passed(ctx, before, checkpoint.watermark.clamp(before, ctx.meta.next_sequence))?;
     let mut ended = 0;
     for outcome in &checkpoint.outcomes {
-        let end = ctx.outcome(outcome.terminal(), &outcome.reason);
-        if ctx.end(outcome.sequence, outcome.target, &end)?.is_some() {
+        let position = passed.binary_search_by_key(&outcome.sequence, |event| event.sequence).ok();
+        if record(ctx, outcome, position.and_then(|position| passed.get_mut(position)))? {
             ended += 1;
         }
     }
-    // INVARIANT SH-3: the watermark never goes back and never passes the next sequence.
-    let before = ctx.meta.watermark;
-    let asked = checkpoint.watermark.clamp(before, ctx.meta.next_sequence);
-    ctx.meta.watermark = drop_unowned(ctx, before, asked)?;
+    // INVARIANT SH-2: an event row is deleted only when it is below the watermark and has no references.
+    for event in passed.into_iter().filter(|event| event.owners == 0) {
+        event_rows::delete(ctx, event.sequence, event.index);
+    }
+    ctx.meta.watermark = reached;
     // Each such row belongs to an event that was just scanned, so this limit is sufficient.
     ctx.drop_done(before, CHECKPOINT_STEP_LIMIT_ROWS + SCAN_CHUNK_ROWS)?;
     Ok(Reply::Checkpointed { watermark: Sequence(ctx.meta.watermark), ended })
 }
 
-/// Deletes the unreferenced events in `from..to` and returns how far the watermark can advance.
-fn drop_unowned(ctx: &mut ShardApplyContext<'_, '_>, mut from: u64, to: u64) -> Result<u64, Error> {
-    let mut walked = 0;
+/// Finishes a delivery, and returns whether it was pending. `passed` is its event if the watermark is about to pass
+/// that, in which case it is usually not read again.
+fn record(
+    ctx: &mut ShardApplyContext<'_, '_>,
+    outcome: &Outcome,
+    passed: Option<&mut PassedEvent>,
+) -> Result<bool, Error> {
+    let end = ctx.outcome(outcome.terminal(), &outcome.reason);
+    if passed.as_ref().is_some_and(|event| event.owners == 0 && event.has_only_rules) {
+        return ctx.end_unreferenced(outcome.sequence, outcome.target, &end);
+    }
+    let Some(row) = ctx.end(outcome.sequence, outcome.target, &end)? else { return Ok(false) };
+    if let Some(event) = passed {
+        event.owners = row.owners;
+    }
+    Ok(true)
+}
+
+/// Reads the events in `from..to`, up to the limit of one step, and returns how far the watermark can advance.
+fn read_passed(ctx: &ShardApplyContext<'_, '_>, mut from: u64, to: u64) -> Result<(Vec<PassedEvent>, u64), Error> {
+    let mut passed = Vec::new();
     while from < to {
-        if walked >= CHECKPOINT_STEP_LIMIT_ROWS {
-            return Ok(from);
+        if passed.len() >= CHECKPOINT_STEP_LIMIT_ROWS {
+            return Ok((passed, from));
         }
         let chunk = Range { from: Some(from), to: Some(to), ..Range::all(Table::Events, []) };
         let events = ctx.scan(&chunk, SCAN_CHUNK_ROWS)?;
-        walked += events.len();
         let full = events.len() == SCAN_CHUNK_ROWS;
         for (key, bytes) in events {
             let sequence = rows::number(&key, 0)?;
             let row: EventRow = codec::decode(&bytes)?;
-            // INVARIANT SH-2: an event row is deleted only when it is below the watermark and has no references.
-            if row.owners == 0 {
-                event_rows::delete(ctx, sequence, &row);
-            }
+            let has_only_rules = stamp(&row).is_ok_and(|stamp| stamp.direct.is_empty());
+            let index = event_rows::index(sequence, &row);
+            passed.push(PassedEvent { sequence, owners: row.owners, has_only_rules, index });
             from = sequence + 1;
         }
         if !full {
-            return Ok(to);
+            break;
         }
     }
-    Ok(to)
+    Ok((passed, to))
 }

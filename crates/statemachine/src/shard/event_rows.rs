@@ -21,15 +21,15 @@ pub(super) fn insert(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, row: Ev
 }
 
 /// Deletes an event's row and index entry. Events written before the index existed have no entry, which is harmless.
-pub(super) fn delete(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, row: &EventRow) {
+pub(super) fn delete(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, index: Option<Key>) {
     ctx.delete(rows::event(sequence));
-    if let Some(key) = index(sequence, row) {
+    if let Some(key) = index {
         ctx.delete(key);
     }
 }
 
 /// Returns an event's index key, or `None` for a malformed id, which no put produces.
-fn index(sequence: u64, row: &EventRow) -> Option<Key> {
+pub(super) fn index(sequence: u64, row: &EventRow) -> Option<Key> {
     let event = row.event.as_ref()?;
     Some(rows::event_id(event.bus, EventId::from_slice(&event.event_id)?, sequence))
 }

@@ -14,18 +14,35 @@ const CHUNK_ROWS: usize = 32;
 /// An estimate of a value's reference count and allocator overhead.
 const VALUE_OVERHEAD_BYTES: usize = 64;
 
-/// The table and first two numbers of a key. They decide most comparisons without following a pointer.
-type Prefix = (Table, u64, u64);
+/// The start of a key, which sorts like it. It decides most comparisons without following a pointer.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Prefix {
+    table: Table,
+    first: u64,
+    second: u64,
+    /// The number of parts if this is the whole key, and otherwise [`PARTIAL`].
+    parts: u8,
+}
 
-fn prefix(key: &Key) -> Prefix {
-    let (first, second) = match key.parts[..] {
-        [] => (0, 0),
-        [Part::Number(first)] => (first, 0),
-        [Part::Number(first), Part::Number(second), ..] => (first, second),
-        [Part::Number(first), ..] => (first, u64::MAX),
-        _ => (u64::MAX, u64::MAX),
-    };
-    (key.table, first, second)
+const PARTIAL: u8 = u8::MAX;
+
+impl Prefix {
+    fn of(key: &Key) -> Self {
+        let (first, second, parts) = match key.parts[..] {
+            [] => (0, 0, 0),
+            [Part::Number(first)] => (first, 0, 1),
+            [Part::Number(first), Part::Number(second)] => (first, second, 2),
+            [Part::Number(first), Part::Number(second), ..] => (first, second, PARTIAL),
+            [Part::Number(first), ..] => (first, u64::MAX, PARTIAL),
+            _ => (u64::MAX, u64::MAX, PARTIAL),
+        };
+        Self { table: key.table, first, second, parts }
+    }
+
+    /// Compares two keys by their prefixes, and with `whole_keys` if those do not decide.
+    fn order(&self, other: &Self, whole_keys: impl FnOnce() -> Ordering) -> Ordering {
+        self.cmp(other).then_with(|| if self.parts == PARTIAL { whole_keys() } else { Ordering::Equal })
+    }
 }
 
 /// Estimates the memory of one change, in a chunk that is half full.
@@ -64,12 +81,11 @@ impl ChangeMap {
 
     /// Returns the chunk for `key`, and where the key is or belongs in it.
     fn find(&self, key: &Key) -> (usize, Result<usize, usize>) {
-        let wanted = prefix(key);
-        let after = self.chunks.partition_point(|chunk| {
-            chunk.prefix.cmp(&wanted).then_with(|| chunk.changes[0].key.cmp(key)) != Ordering::Greater
-        });
+        let wanted = Prefix::of(key);
+        let after =
+            self.chunks.partition_point(|chunk| chunk.prefix.order(&wanted, || chunk.changes[0].key.cmp(key)).is_le());
         let Some(nth) = after.checked_sub(1) else { return (0, Err(0)) };
-        let order = |change: &Change| change.prefix.cmp(&wanted).then_with(|| change.key.cmp(key));
+        let order = |change: &Change| change.prefix.order(&wanted, || change.key.cmp(key));
         (nth, self.chunks[nth].changes.binary_search_by(order))
     }
 
@@ -82,7 +98,7 @@ impl ChangeMap {
     pub(super) fn insert(&mut self, key: Key, row: Option<Bytes>) {
         let (nth, position) = self.find(&key);
         self.bytes += size(&key, row.as_ref());
-        let change = Change { prefix: prefix(&key), key, row };
+        let change = Change { prefix: Prefix::of(&key), key, row };
         let Some(chunk) = self.chunks.get_mut(nth) else {
             return self.chunks.push(Chunk { prefix: change.prefix, changes: Arc::new(vec![change]) });
         };
@@ -131,5 +147,26 @@ impl ChangeMap {
     fn iter_at(&self, nth: usize, position: usize) -> impl Iterator<Item = (&Key, Option<&Bytes>)> {
         let changes = self.chunks[nth..].iter().flat_map(|chunk| chunk.changes.iter());
         changes.skip(position).map(|change| (&change.key, change.row.as_ref()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prefixes_sort_like_their_keys() {
+        let parts = [Part::Number(0), Part::Number(1), Part::Number(u64::MAX), Part::Bytes([0; 16])];
+        let mut keys = vec![Key::new(Table::Events, []), Key::new(Table::Refs, [])];
+        for _ in 0..3 {
+            let longer = |key: &Key| parts.clone().map(|part| Key::new(key.table, [&key.parts[..], &[part]].concat()));
+            keys = keys.iter().flat_map(longer).chain(keys.clone()).collect();
+        }
+        for one in &keys {
+            for other in &keys {
+                let order = Prefix::of(one).order(&Prefix::of(other), || one.cmp(other));
+                assert_eq!(order, one.cmp(other), "{one:?} and {other:?}");
+            }
+        }
     }
 }
