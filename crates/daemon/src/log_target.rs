@@ -15,13 +15,14 @@ use bascule_model::ambient::Clock;
 use bascule_model::id;
 use bascule_targets::log::{Line, Sink};
 use rustix::fs::OFlags;
-use serde_json::Value;
 use serde_json::value::RawValue;
 
 use crate::data_dir;
 use crate::error::{Error, file};
 use crate::limits::{LOG_TARGET_LIMIT_FILES, LOG_TARGET_NAME_LIMIT_CHARS};
 use crate::telemetry::line::stamp;
+
+const SUFFIX: &str = ".jsonl";
 
 /// One file for each log group.
 pub struct FileSink {
@@ -114,27 +115,32 @@ impl Sink for StderrSink {
 
 /// Renders one JSON line. With `message`, it also gets the standard fields of the daemon's log.
 fn render(line: &Line<'_>, ts: &str, message: Option<&str>) -> String {
-    let text = |text: &str| Value::String(text.to_owned());
+    let quoted = |text: &str| serde_json::to_string(text).unwrap_or_default();
     // Keep the output one object on one line: quote non-JSON input, and replace line breaks in JSON, where they are
     // only whitespace.
     let event = match serde_json::from_str::<&RawValue>(line.event) {
-        Ok(raw) if raw.get().contains('\n') || raw.get().contains('\r') => raw.get().replace(['\n', '\r'], " ").into(),
+        Ok(raw) if has_line_break(raw.get()) => raw.get().replace(['\n', '\r'], " ").into(),
         Ok(raw) => Cow::Borrowed(raw.get()),
-        Err(_) => text(line.event).to_string().into(),
+        Err(_) => quoted(line.event).into(),
     };
-    let (group, id) = (text(line.group).to_string(), line.delivery_id.to_string());
+    let (group, id) = (quoted(line.group), line.delivery_id.to_string());
     let head = message.map_or_else(String::new, |message| {
-        format!("\"level\":\"INFO\",\"target\":\"basculed::log_target\",\"msg\":{},", text(message))
+        format!("\"level\":\"INFO\",\"target\":\"basculed::log_target\",\"msg\":{},", quoted(message))
     });
     // The time and the id need no escaping.
     ["{\"ts\":\"", ts, "\",", &head, "\"group\":", &group, ",\"delivery_id\":\"", &id, "\",\"event\":", &event, "}\n"]
         .concat()
 }
 
+fn has_line_break(text: &str) -> bool {
+    // Without an early exit, the compiler vectorizes this loop.
+    text.bytes().fold(false, |found, byte| found | (byte == b'\n') | (byte == b'\r'))
+}
+
 /// Returns a log group's file name. Unsafe bytes are percent-encoded, and long names are truncated and get a hash
 /// suffix.
 fn file_name(group: &str) -> String {
-    let mut name = String::new();
+    let mut name = String::with_capacity(group.len() + SUFFIX.len());
     for (at, byte) in group.bytes().enumerate() {
         let plain = byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_') || byte == b'.' && at > 0;
         if plain {
@@ -152,7 +158,7 @@ fn file_name(group: &str) -> String {
             let _ = write!(name, "{byte:02x}");
         }
     }
-    name + ".jsonl"
+    name + SUFFIX
 }
 
 #[cfg(test)]

@@ -210,8 +210,10 @@ impl Arn {
     /// Returns the text after `kind/` or `kind:`, if the service and resource type match.
     #[must_use]
     pub fn resource_of(&self, service: &str, kind: &str) -> Option<&str> {
-        let (found, name) = self.resource.split_once(['/', ':'])?;
-        (self.service == service && found == kind).then_some(name)
+        if self.service != service {
+            return None;
+        }
+        self.resource.strip_prefix(kind)?.strip_prefix(['/', ':'])
     }
 
     fn scoped_name<T>(&self, name: &str, parse: impl FnOnce(&str) -> Result<T, Fault>) -> Result<Option<T>, Fault> {

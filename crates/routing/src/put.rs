@@ -184,8 +184,12 @@ impl EventPublisher {
         }
         let mut results = Vec::with_capacity(entries.len());
         let (mut wanted, mut seen) = (Vec::new(), Vec::new());
-        for (at, entry) in entries.iter().enumerate() {
-            match self.prepare(&view, account, entry, mode).await {
+        // One system call serves all entries.
+        let mut random = vec![[0; 16]; entries.len()];
+        let drawn = self.fill_random(random.as_flattened_mut());
+        for (at, (entry, random)) in entries.iter().zip(random).enumerate() {
+            let id = drawn.clone().map(|()| EventId::from_random(random));
+            match self.prepare(&view, account, (entry, id), mode).await {
                 Ok(prepared) => {
                     let id = prepared.id;
                     wanted.extend(prepared.event.map(|event| MatchedEntry { at, id, event }));
@@ -215,7 +219,7 @@ impl EventPublisher {
         &self,
         view: &View,
         account: AccountId,
-        entry: &Entry,
+        (entry, id): (&Entry, Result<EventId, EntryError>),
         mode: PutMode,
     ) -> Result<PreparedEntry, EntryError> {
         entry.check()?;
@@ -226,7 +230,7 @@ impl EventPublisher {
             Some(cluster) => cluster.scope.of_account(account),
             None => return Err(EntryError::NoLeader),
         };
-        let id = self.new_event_id()?;
+        let id = id?;
         let envelope = Envelope::of(entry, id, &scope, self.clock.wall())?;
         let stamp = stamp::stamp(view, bus, MatchInput::Entry(&envelope), &self.scratches, self.target_check(view))?;
         let archives = MatchedArchives::find(view, bus.uid, MatchInput::Entry(&envelope), &self.scratches)?;
@@ -294,8 +298,12 @@ impl EventPublisher {
 
     fn new_event_id(&self) -> Result<EventId, EntryError> {
         let mut random = [0; 16];
-        self.entropy.fill(&mut random).map_err(|error| EntryError::Internal(error.to_string()))?;
+        self.fill_random(&mut random)?;
         Ok(EventId::from_random(random))
+    }
+
+    fn fill_random(&self, bytes: &mut [u8]) -> Result<(), EntryError> {
+        self.entropy.fill(bytes).map_err(|error| EntryError::Internal(error.to_string()))
     }
 
     /// Writes all of a call's events in one command, so that they cost one append.

@@ -64,7 +64,11 @@ where
 
 /// RFC 3339 with milliseconds.
 pub fn stamp(at: Millis) -> String {
-    at.rfc3339_seconds().replace('Z', &format!(".{:03}Z", at.0 % 1_000))
+    let digit = |unit: u64| char::from(b'0' + (at.0 / unit % 10) as u8);
+    let mut text = at.rfc3339_seconds();
+    text.pop();
+    text.extend(['.', digit(100), digit(10), digit(1), 'Z']);
+    text
 }
 
 fn quoted(text: &str) -> Value {
