@@ -4,7 +4,10 @@ use bascule_model::uid::GroupId;
 use bascule_statemachine::table_ids::Table;
 use rocksdb::{BlockBasedOptions, Cache, DBCompressionType, Options};
 
-use crate::limits::{ARCHIVE_BLOCK_BYTES, ARCHIVE_DELETIONS_ROWS, TABLE_CACHE_BYTES, TABLE_MEMTABLE_BYTES};
+use crate::limits::{
+    ARCHIVE_BLOCK_BYTES, ARCHIVE_DELETIONS_ROWS, TABLE_CACHE_BYTES, TABLE_MEMTABLE_BYTES, TABLE_SLOWDOWN_FILES,
+    TABLE_STOP_FILES,
+};
 
 /// Whether SST files are compressed, with zstd in the last level and lz4 in the others.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -68,6 +71,8 @@ impl FamilySettings {
         let (mut options, mut blocks) = (Options::default(), BlockBasedOptions::default());
         options.set_write_buffer_size(TABLE_MEMTABLE_BYTES);
         options.set_max_write_buffer_number(2);
+        options.set_level_zero_slowdown_writes_trigger(TABLE_SLOWDOWN_FILES);
+        options.set_level_zero_stop_writes_trigger(TABLE_STOP_FILES);
         blocks.set_block_cache(&self.cache);
         if family == Family::Archive {
             blocks.set_block_size(ARCHIVE_BLOCK_BYTES);

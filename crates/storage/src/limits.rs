@@ -41,6 +41,11 @@ pub const LOG_WAL_BYTES: u64 = 512 * 1024 * 1024;
 pub const TABLE_MEMTABLE_BYTES: usize = 8 * 1024 * 1024;
 /// Total size of all memtables in the table database.
 pub const TABLE_MEMTABLES_BYTES: usize = 128 * 1024 * 1024;
+/// Writes slow down, and flushes wait, while a column family has this many files in level 0. Each compaction of a growing
+/// backlog rewrites the whole next level, so it keeps up only if it takes many files at once. RocksDB's default is 20.
+pub const TABLE_SLOWDOWN_FILES: i32 = 128;
+/// Writes stop while a column family has this many files in level 0.
+pub const TABLE_STOP_FILES: i32 = 192;
 /// Size of the block cache that all column families of the table database share.
 pub const TABLE_CACHE_BYTES: usize = 64 * 1024 * 1024;
 /// Block size for archived events. They are read in order, and large blocks keep the index in memory small.

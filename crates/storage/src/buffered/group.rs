@@ -65,11 +65,13 @@ pub(super) struct GroupBuffer {
     state: Mutex<State>,
     /// Held while the group's rows in the store change. Taken before `state`.
     writer: Mutex<()>,
+    /// Held during a flush, and while a snapshot replaces the rows. Taken before `writer`.
+    flusher: Mutex<()>,
 }
 
 impl GroupBuffer {
     pub(super) fn open(group: GroupId, store: &Store) -> Result<Self, TableError> {
-        let buffer = Self { group, state: Mutex::default(), writer: Mutex::default() };
+        let buffer = Self { group, state: Mutex::default(), writer: Mutex::default(), flusher: Mutex::default() };
         buffer.read_stored_keys(store)?;
         Ok(buffer)
     }
@@ -117,11 +119,12 @@ impl GroupBuffer {
         self.write_locked(store, &self.writer.lock())
     }
 
-    /// Makes the changes committed so far durable.
+    /// Makes the changes committed so far durable. The store may first wait for a long compaction, so later changes can
+    /// be written meanwhile. Otherwise they would fill the memory and stop apply.
     pub(super) fn flush(&self, store: &Store) -> Result<AppliedState, TableError> {
-        let writer = self.writer.lock();
+        let _flusher = self.flusher.lock();
         self.state.lock().is_unflushed = false;
-        self.write_locked(store, &writer)?;
+        self.write(store)?;
         store.snapshots.flush(self.group).map_err(|error| store.fail(error))
     }
 
@@ -131,6 +134,7 @@ impl GroupBuffer {
         store: &Store,
         switch: impl FnOnce() -> Result<(), TableError>,
     ) -> Result<(), TableError> {
+        let _flusher = self.flusher.lock();
         let writer = self.writer.lock();
         // With an empty buffer, views show either the old rows or the new ones, and a failed switch loses nothing.
         self.write_locked(store, &writer)?;

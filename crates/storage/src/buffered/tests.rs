@@ -70,6 +70,29 @@ fn backlog_stays_within_the_limit_and_stalls_only_without_background_writes() {
 }
 
 #[test]
+fn backlog_goes_to_disk_while_a_flush_waits() {
+    let node = TestNode::new(MIB);
+    node.tables.commit(GROUP, events(0..10, Some(b"row")), applied(1)).unwrap();
+    let tables = Arc::clone(&node.tables);
+    let backlog = move || {
+        let (done, written) = std::sync::mpsc::channel();
+        std::thread::spawn(move || {
+            // Three times the limit.
+            for nth in 1..=300 {
+                tables.commit(GROUP, events(nth * 10..nth * 10 + 10, Some(&[7; 500])), applied(nth + 1)).unwrap();
+            }
+            done.send(()).unwrap();
+        });
+        written.recv_timeout(std::time::Duration::from_secs(60)).expect("commits wait for the flush");
+    };
+    node.disk.during_flush.block(TaskKind::Maintenance, Box::new(backlog));
+    assert_eq!(node.tables.flush(GROUP).unwrap(), applied(1), "later commits may not be on disk");
+    assert_eq!(count_events(&*node.tables.view(GROUP).unwrap(), 0), 3_010);
+    node.tables.flush_changed().unwrap();
+    assert_eq!(node.crash().tables.applied(GROUP).unwrap(), applied(301));
+}
+
+#[test]
 fn views_are_consistent_while_other_threads_commit_and_write() {
     let node = TestNode::new(MIB / 8);
     let tables = &node.tables;

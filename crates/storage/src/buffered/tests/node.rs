@@ -62,6 +62,8 @@ pub(super) struct ObservedDisk {
     pub(super) is_full: AtomicBool,
     /// Work that runs just before and just after the next batch reaches the database.
     pub(super) around_write: [Jobs; 2],
+    /// Work that runs before the next flush returns.
+    pub(super) during_flush: Jobs,
 }
 
 struct ObservedView<'a>(Box<dyn Read + 'a>, &'a AtomicUsize);
@@ -111,7 +113,7 @@ impl Tables for ObservedDisk {
 
 impl Snapshots for ObservedDisk {
     fn flush(&self, group: GroupId) -> Result<AppliedState, TableError> {
-        self.database.flush(group)
+        self.database.flush(group).inspect(|_| self.during_flush.run())
     }
 
     fn pin(self: Arc<Self>, group: GroupId, spawn: &dyn Spawn) -> Result<Box<dyn PinnedSnapshot>, TableError> {
@@ -139,8 +141,9 @@ impl TestNode {
 
     fn open(folder: TempDir, switch: SimulatedDisk, limit_bytes: usize) -> Self {
         let database = Database::open(folder.path(), Arc::new(switch.clone()), Arc::new(FakeCipher), Compression::Off);
-        let (reads, is_full, around_write) = Default::default();
-        let disk = Arc::new(ObservedDisk { database: Arc::new(database.unwrap()), reads, is_full, around_write });
+        let (reads, is_full, around_write, during_flush) = Default::default();
+        let database = Arc::new(database.unwrap());
+        let disk = Arc::new(ObservedDisk { database, reads, is_full, around_write, during_flush });
         let jobs = Arc::new(Jobs::default());
         let tables = Arc::new(BufferedTables::new(Arc::clone(&disk), limit_bytes, Arc::clone(&jobs) as _));
         Self { tables, disk, jobs, switch, folder }
