@@ -15,7 +15,7 @@ help() {
 ./x install [--debug] [DIR]
                      build basculed and bascule and copy them to DIR (default: cargo's bin folder); --debug builds faster, runs slower
 ./x setup            install the Debian 12 packages that a build needs (without root: print the command)
-./x check            check formatting, lints, licenses and, if their database is downloaded, advisories; changes no file
+./x check            check formatting, lints, lock files, licenses and, if their database is downloaded, advisories; changes no file
 ./x advisories       download or update the RustSec advisory database, and check the dependencies against it
 ./x sbom             print the programs' bill of materials as CycloneDX JSON
 ./x fix              fix formatting and lints where a tool can
