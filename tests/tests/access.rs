@@ -4,26 +4,24 @@
 //! Out: consistent rejections for every API operation, and a daemon that keeps running.
 //! Never: a list of operations that is not checked for completeness against the API descriptors.
 
-mod access {
-    mod accounts;
-    mod attacks;
-    mod attacks_http2;
-    mod attacks_names;
-    mod attacks_slow_clients;
-    mod attacks_tls;
-    mod audit_records;
-    mod callers;
-    mod escalations;
-    mod garbage;
-    mod handshakes;
-    mod issued;
-    mod operations;
-    mod permissions;
-    mod rate_limits;
-    mod raw;
-    mod services;
-    mod session_streams;
-    mod sessions;
-    mod warnings;
-    mod wire;
-}
+mod accounts;
+mod attacks;
+mod attacks_http2;
+mod attacks_names;
+mod attacks_slow_clients;
+mod attacks_tls;
+mod audit_records;
+mod callers;
+mod escalations;
+mod garbage;
+mod handshakes;
+mod issued;
+mod operations;
+mod permissions;
+mod rate_limits;
+mod raw;
+mod services;
+mod session_streams;
+mod sessions;
+mod warnings;
+mod wire;

@@ -4,8 +4,6 @@
 //! Out: proof that findings match what the daemon allows, and that a blocked account stores no public policy.
 //! Never: an assertion on speed.
 
-mod analysis {
-    mod blocking;
-    mod fixture;
-    mod questions;
-}
+mod blocking;
+mod fixture;
+mod questions;

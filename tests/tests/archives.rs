@@ -6,15 +6,11 @@
 
 #[path = "../../benches/archive_figures.rs"]
 mod archive_figures;
-#[path = "operator/shell.rs"]
-mod shell;
 
-mod archives {
-    mod cluster;
-    mod commands;
-    mod events;
-    mod rights;
-}
+mod cluster;
+mod commands;
+mod events;
+mod rights;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn exactly_the_older_half_of_an_archive_expires() -> bascule_tests::Outcome {

@@ -4,10 +4,8 @@
 //! Out: a failure if a record is missing or stored twice.
 //! Never: reads the audit files itself.
 
-mod audit_durability {
-    mod cluster;
-    mod folder;
-    mod full_disk;
-    mod one_node;
-    mod records;
-}
+mod cluster;
+mod folder;
+mod full_disk;
+mod one_node;
+mod records;

@@ -4,10 +4,8 @@
 //! Out: the findings of both verifiers.
 //! Never: takes an expected finding from a verifier.
 
-mod audit_proof {
-    mod changes;
-    mod exports;
-    mod generated;
-    mod nodes;
-    mod python;
-}
+mod changes;
+mod exports;
+mod generated;
+mod nodes;
+mod python;

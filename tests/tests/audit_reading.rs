@@ -4,8 +4,6 @@
 //! Out: which records each caller gets, and which nodes are reported as missing.
 //! Never: reads the files of a log.
 
-mod audit_reading {
-    mod calls;
-    mod nodes;
-    mod requests;
-}
+mod calls;
+mod nodes;
+mod requests;

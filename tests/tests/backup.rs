@@ -4,22 +4,20 @@
 //! Out: what restored clusters hold, and how damaged backups and interrupted calls fail.
 //! Never: takes a backup's own report as proof of what it holds.
 
-mod backup {
-    mod customer_keys;
-    mod damage;
-    mod restored;
-    mod streaming;
-    mod under_load;
+mod customer_keys;
+mod damage;
+mod restored;
+mod streaming;
+mod under_load;
 
-    /// Matches every event of these tests.
-    const PATTERN: &str = r#"{"source":["test.backup"]}"#;
+/// Matches every event of these tests.
+const PATTERN: &str = r#"{"source":["test.backup"]}"#;
 
-    fn is_long() -> bool {
-        std::env::var_os("BASCULE_LONG").is_some()
-    }
+fn is_long() -> bool {
+    std::env::var_os("BASCULE_LONG").is_some()
+}
 
-    fn event(mark: &str, padding_bytes: usize) -> bascule_api::v1::PutEventsRequestEntry {
-        let detail = format!(r#"{{"mark":"{mark}","padding":"{}"}}"#, "p".repeat(padding_bytes));
-        bascule_tests::client::entry("test.backup", "t", &detail)
-    }
+fn event(mark: &str, padding_bytes: usize) -> bascule_api::v1::PutEventsRequestEntry {
+    let detail = format!(r#"{{"mark":"{mark}","padding":"{}"}}"#, "p".repeat(padding_bytes));
+    bascule_tests::client::entry("test.backup", "t", &detail)
 }

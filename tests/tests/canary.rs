@@ -6,9 +6,7 @@
 //! Never: trusts an empty search result by itself. As a control, the search must find every stored canary when
 //! encryption is disabled.
 
-mod canary {
-    mod canaries;
-    mod crash_dumps;
-    mod plaintext;
-    mod search;
-}
+mod canaries;
+mod crash_dumps;
+mod plaintext;
+mod search;

@@ -4,12 +4,10 @@
 //! Out: the command's output and exit code.
 //! Never: the developer's own CLI configuration.
 
-mod cli {
-    mod cases;
-    mod contexts;
-    mod folders;
-    mod full_export;
-    mod patterns;
-    mod subscribe;
-    mod terminal;
-}
+mod cases;
+mod contexts;
+mod folders;
+mod full_export;
+mod patterns;
+mod subscribe;
+mod terminal;

@@ -4,24 +4,22 @@
 //! Out: acknowledgements, rejections and deliveries, compared with the puts.
 //! Never: inspecting a node's internals, or waiting for anything but an observable condition.
 
-mod cluster {
-    mod address_change;
-    mod failover;
-    mod fast_rejection;
-    mod forming;
-    mod full_node;
-    mod linearizability;
-    mod membership;
-    mod metrics;
-    mod partition;
-    mod paused;
-    mod queues;
-    mod removed;
-    mod revoked;
-    mod rolling;
-    mod snapshot_resume;
-    mod stale_restore;
-    mod tokens;
-    mod wiped;
-    mod zones;
-}
+mod address_change;
+mod failover;
+mod fast_rejection;
+mod forming;
+mod full_node;
+mod linearizability;
+mod membership;
+mod metrics;
+mod partition;
+mod paused;
+mod queues;
+mod removed;
+mod revoked;
+mod rolling;
+mod snapshot_resume;
+mod stale_restore;
+mod tokens;
+mod wiped;
+mod zones;

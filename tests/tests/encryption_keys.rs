@@ -4,12 +4,10 @@
 //! Out: what callers can read in each state of a key, and what someone with the files can read.
 //! Never: taking the daemon's word that data is gone.
 
-mod encryption_keys {
-    mod destruction;
-    mod lifecycle;
-    mod policies;
-    mod reader;
-    mod rotation;
-    mod setup;
-    mod usage;
-}
+mod destruction;
+mod lifecycle;
+mod policies;
+mod reader;
+mod rotation;
+mod setup;
+mod usage;

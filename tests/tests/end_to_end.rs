@@ -4,32 +4,30 @@
 //! Out: the delivered events, compared with the puts.
 //! Never: inspecting the daemon's internals; only observable behaviour is guaranteed.
 
-mod end_to_end {
-    mod access_keys;
-    mod admin;
-    mod batches;
-    mod corruption;
-    mod dead_letters;
-    mod events;
-    mod exit_messages;
-    mod full_disk;
-    mod hops;
-    mod inputs;
-    mod organizations;
-    mod permissions;
-    mod principals;
-    mod queue_limits;
-    mod queues;
-    mod redrive;
-    mod removal;
-    mod restart;
-    mod roles;
-    mod rules;
-    mod schedules;
-    mod send_message;
-    mod subscribe;
-    mod tags;
-    mod tail;
-    mod unreachable;
-    mod webhooks;
-}
+mod access_keys;
+mod admin;
+mod batches;
+mod corruption;
+mod dead_letters;
+mod events;
+mod exit_messages;
+mod full_disk;
+mod hops;
+mod inputs;
+mod organizations;
+mod permissions;
+mod principals;
+mod queue_limits;
+mod queues;
+mod redrive;
+mod removal;
+mod restart;
+mod roles;
+mod rules;
+mod schedules;
+mod send_message;
+mod subscribe;
+mod tags;
+mod tail;
+mod unreachable;
+mod webhooks;

@@ -4,16 +4,14 @@
 //! Out: the seed and the failing input.
 //! Never: an input that cannot be reproduced from its seed.
 
-mod fuzz {
-    mod certificates;
-    mod configuration;
-    mod entries;
-    mod frames;
-    mod iam_corpus;
-    mod inputs;
-    mod mutate;
-    mod patterns;
-    mod records;
-    mod run;
-    mod wire;
-}
+mod certificates;
+mod configuration;
+mod entries;
+mod frames;
+mod iam_corpus;
+mod inputs;
+mod mutate;
+mod patterns;
+mod records;
+mod run;
+mod wire;

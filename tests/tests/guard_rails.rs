@@ -4,11 +4,6 @@
 //! Out: a failure if a secret is stored or repeated, a loop is missed, or the sandbox is absent or in the way.
 //! Never: a file or process that the test did not create.
 
-#[path = "operator/shell.rs"]
-mod shell;
-
-mod guard_rails {
-    mod loops;
-    mod sandbox;
-    mod secrets;
-}
+mod loops;
+mod sandbox;
+mod secrets;

@@ -4,11 +4,9 @@
 //! Out: a failure for each command, setting, metric, log line or link that does not exist.
 //! Never: a changed file, unless `BASCULE_BLESS` asks to regenerate a page.
 
-mod manual {
-    mod commands;
-    mod links;
-    mod names;
-    mod pages;
-    mod threat_model;
-    mod walkthrough;
-}
+mod commands;
+mod links;
+mod names;
+mod pages;
+mod threat_model;
+mod walkthrough;

@@ -4,10 +4,8 @@
 //! Out: the programs' output, logs and metrics, checked against the scenario that the test set up.
 //! Never: a change to the machine outside temporary folders.
 
-mod operator {
-    mod certificates;
-    mod deliveries;
-    mod install;
-    mod nodes;
-    mod shell;
-}
+mod certificates;
+mod deliveries;
+mod install;
+mod nodes;
+pub(crate) mod shell;

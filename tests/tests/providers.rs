@@ -4,11 +4,9 @@
 //! Out: test results, and the figures of the outage test.
 //! Never: contacts anything but its own processes on loopback.
 
-mod providers {
-    mod cluster;
-    mod contract;
-    mod missing;
-    mod outage;
-    mod peers;
-    mod setup;
-}
+mod cluster;
+mod contract;
+mod missing;
+mod outage;
+mod peers;
+mod setup;

@@ -4,10 +4,8 @@
 //! Out: the current build's results, compared with the earlier release's.
 //! Never: hand-written expectations; all expected values come from the earlier release.
 
-mod releases {
-    mod commands;
-    mod format_1;
-    mod replay;
-    mod rolling;
-    mod rust_client;
-}
+mod commands;
+mod format_1;
+mod replay;
+mod rolling;
+mod rust_client;

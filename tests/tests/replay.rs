@@ -4,11 +4,9 @@
 //! Out: the events that targets get, and the states and counts of replays.
 //! Never: asserts a minimum speed.
 
-mod replay {
-    mod failover;
-    mod fixture;
-    mod lifecycle;
-    mod refusals;
-    mod selection;
-    mod targets;
-}
+mod failover;
+mod fixture;
+mod lifecycle;
+mod refusals;
+mod selection;
+mod targets;

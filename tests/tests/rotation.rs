@@ -4,8 +4,6 @@
 //! Out: which clients, peers and keys work afterwards, and whether any event was lost.
 //! Never: asserts how long a rotation takes.
 
-mod rotation {
-    mod commands;
-    mod one_node;
-    mod three_nodes;
-}
+mod commands;
+mod one_node;
+mod three_nodes;

@@ -5,9 +5,7 @@
 //! Out: the deliveries and their times, and the attributes of dead letters.
 //! Never: guesses about timing; only ordering and absence are asserted.
 
-mod targets {
-    mod connections;
-    mod dead_letters;
-    mod isolation;
-    mod parameters;
-}
+mod connections;
+mod dead_letters;
+mod isolation;
+mod parameters;

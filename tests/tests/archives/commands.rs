@@ -6,7 +6,7 @@ use bascule_tests::client::Client;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::wait::{WAIT_TIMEOUT, until};
 
-use crate::shell::{contains, sh};
+use crate::operator::shell::{contains, sh};
 
 const FILE: &str = "\u{feff}EventBus: {Name: orders}\r
 Archives:\r

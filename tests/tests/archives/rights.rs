@@ -9,7 +9,7 @@ use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::principals::{TestPrincipals, allow};
 use serde_json::{Value, json};
 
-use crate::shell::{contains, sh};
+use crate::operator::shell::{contains, sh};
 
 const ARN: &str = "arn:aws:events:us-east-1:000000000000:archive/kept";
 const PARTNER: &str = "111111111111";

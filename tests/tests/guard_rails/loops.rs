@@ -7,7 +7,7 @@ use bascule_tests::client::{Client, target};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::principals::{ACCOUNT, TestPrincipals, allow, trust};
 
-use crate::shell::{contains, sh};
+use crate::operator::shell::{contains, sh};
 
 const SHOP: &str = r#"{"source":["shop"]}"#;
 const BANK: &str = r#"{"source":["bank"]}"#;

@@ -9,7 +9,7 @@ use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use bascule_tests::{Outcome, skip};
 
-use crate::shell::sh;
+use crate::operator::shell::sh;
 
 async fn wait_for_log(node: &Daemon, text: &str) -> Outcome {
     until(text, WAIT_TIMEOUT, async || Ok(fs::read_to_string(node.log_path())?.contains(text).then_some(()))).await

@@ -14,7 +14,7 @@ use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::principals::{TestPrincipals, allow, trust};
 use bascule_tests::released::ReleasedBinaries;
 
-use crate::shell::{contains, sh};
+use crate::operator::shell::{contains, sh};
 
 const PART: &str = "q7XkZ2mWv";
 const PATTERN: &str = r#"{"source":["shop"]}"#;

@@ -11,7 +11,7 @@ use bascule_tests::binaries::Program;
 use super::pages::{self, root};
 
 /// The part of docs/cli.md after this line is generated.
-const MARKER: &str = "<!-- Generated: BASCULE_BLESS=1 ./x cargo nextest run --test manual -->\n";
+const MARKER: &str = "<!-- Generated: BASCULE_BLESS=1 ./x cargo test --test daemons manual:: -->\n";
 
 /// The help text of each command, such as `bascule rule put`.
 type Help = BTreeMap<String, String>;

@@ -1,0 +1,37 @@
+//! The tests of the whole product. They are one test program, because each one takes seconds to link.
+//!
+//! In: the built programs.
+//! Out: a failure for each promise of the manual that the programs do not keep.
+//! Never: state that tests share, since they run at the same time.
+
+mod access;
+mod analysis;
+mod archives;
+mod audit_bus;
+mod audit_durability;
+mod audit_proof;
+mod audit_reading;
+mod aws;
+mod backlog;
+mod backup;
+mod canary;
+mod cli;
+mod cluster;
+mod crash;
+mod deploy;
+mod encryption_keys;
+mod end_to_end;
+mod examples;
+mod fuzz;
+mod guard_rails;
+mod manual;
+mod operator;
+mod providers;
+mod put_streams;
+mod releases;
+mod replay;
+mod rotation;
+mod segment_log;
+mod storage;
+mod targets;
+mod vectors;
