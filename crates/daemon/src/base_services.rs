@@ -21,7 +21,7 @@ pub struct BaseServices {
     /// The view.
     pub view_store: Arc<ViewStore>,
     /// Routes queries to the group's leader, on this node or a peer.
-    pub ask: Arc<dyn LeaderQueries>,
+    pub leaders: Arc<dyn LeaderQueries>,
     /// Accepts and routes events.
     pub put: Arc<EventPublisher>,
     /// The bound and advertised peer addresses, or `None` without a peer listener.

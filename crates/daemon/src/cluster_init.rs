@@ -98,7 +98,7 @@ async fn wait_for_view(services: &BaseServices, env: &Env) -> (BootMillis, Contr
     let mut said = env.clock.boot();
     loop {
         let began = env.clock.boot();
-        let why = match services.ask.barrier().await {
+        let why = match services.leaders.barrier().await {
             Ok(index) if services.view_store.reached_within(index, VIEW_LIMIT_MS).await.is_some() => {
                 return (began, index);
             }

@@ -74,9 +74,9 @@ impl KeyProviders {
     }
 
     /// Lets key files travel to and from peers. Call it before the peer listener starts.
-    pub fn connect(&self, peers: &mut PeerSetup, view_store: &Arc<ViewStore>, ask: &Arc<dyn LeaderQueries>) {
-        let (view_store, ask) = (Arc::clone(view_store), Arc::downgrade(ask));
-        self.transfer.connect(Arc::new(ClusterPeers { view_store, ask, connections: peers.connections.clone() }));
+    pub fn connect(&self, peers: &mut PeerSetup, view_store: &Arc<ViewStore>, leaders: &Arc<dyn LeaderQueries>) {
+        let (view_store, leaders) = (Arc::clone(view_store), Arc::downgrade(leaders));
+        self.transfer.connect(Arc::new(ClusterPeers { view_store, leaders, connections: peers.connections.clone() }));
         peers.key_files = Some(Arc::new(Handler(Arc::clone(&self.transfer))));
     }
 
@@ -98,7 +98,7 @@ impl KeyFileHandler for Handler {
 struct ClusterPeers {
     view_store: Arc<ViewStore>,
     /// Weak, so that the databases can close while key files are still in use.
-    ask: Weak<dyn LeaderQueries>,
+    leaders: Weak<dyn LeaderQueries>,
     connections: Option<Arc<PeerConnections>>,
 }
 
@@ -119,7 +119,7 @@ impl KeyPeers for ClusterPeers {
 
     fn confirmed_members(&self) -> PortFuture<'_, Option<Members>> {
         Box::pin(async move {
-            let index = self.ask.upgrade()?.barrier().await.ok()?;
+            let index = self.leaders.upgrade()?.barrier().await.ok()?;
             members(&*self.view_store.reached(index).await?)
         })
     }

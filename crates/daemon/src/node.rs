@@ -152,18 +152,18 @@ impl BaseServices {
             leadership: Arc::clone(&leads),
             tables: Arc::clone(&databases.rows) as _,
             propose: auditor.wrap(bootstrap.injected_fault.wrap_proposer(Arc::clone(&groups) as _)),
-            viewer: Arc::clone(&view_store),
+            view_store: Arc::clone(&view_store),
             clock: Arc::clone(&air.clock),
         });
         groups.set_query_handler(&leader_queries);
-        let ask: Arc<dyn LeaderQueries> = LeaderRouter::new(leader_queries, Arc::clone(&groups));
-        bootstrap.key_providers.connect(&mut peer_setup, &view_store, &ask);
+        let leaders: Arc<dyn LeaderQueries> = LeaderRouter::new(leader_queries, Arc::clone(&groups));
+        bootstrap.key_providers.connect(&mut peer_setup, &view_store, &leaders);
         serve_peers(&mut peer_setup, settings, bootstrap, (&groups, &view_store, &auditor), air, runtimes);
         let put = put_service(&view_store, bootstrap, auditor.wrap(Arc::clone(&groups) as _), air, meter);
         Ok(Self {
             groups,
             view_store,
-            ask,
+            leaders,
             put: Arc::new(put),
             peer: peer_setup.peer_address,
             key_status: KeyStatus::new(Arc::clone(&air.clock)),
@@ -428,7 +428,7 @@ fn start_view_tasks(
     runtimes: &Runtimes,
 ) -> ServiceHandle {
     let (view_store, payload_crypto) = (Arc::clone(&services.view_store), Arc::clone(&bootstrap.payload_crypto));
-    let (ask, clock) = (Arc::clone(&services.ask), Arc::clone(&env.clock));
+    let (leaders, clock) = (Arc::clone(&services.leaders), Arc::clone(&env.clock));
     payload_crypto.connect(Arc::clone(&view_store), Arc::clone(&bootstrap.key_providers.stores));
     let keys = KeyMaintenance {
         views: Arc::clone(&view_store),
@@ -443,7 +443,7 @@ fn start_view_tasks(
         tokio::join!(
             keys.run(stop.clone()),
             audit_bus.run(stop.clone()),
-            freshness::run((view_store, payload_crypto), ask, clock, stop)
+            freshness::run((view_store, payload_crypto), leaders, clock, stop)
         );
     };
     ServiceHandle::start(&*runtimes.permanent_tasks(), TaskKind::Leading, run)
@@ -464,8 +464,8 @@ fn start_delivery(
         leadership: Arc::clone(&services.leads),
         tables: Arc::clone(&databases.rows) as _,
         propose: Arc::clone(&services.groups) as _,
-        ask: Arc::clone(&services.ask),
-        viewer: Arc::clone(&services.view_store),
+        leaders: Arc::clone(&services.leaders),
+        view_store: Arc::clone(&services.view_store),
         crypto: Arc::clone(&bootstrap.payload_crypto),
         put: Arc::clone(&services.put),
         clock: Arc::clone(&env.clock),
@@ -504,12 +504,12 @@ fn serve_api(
     };
     let view_store = Arc::clone(&services.view_store);
     let reader = Arc::clone(&services.audit.store) as _;
-    let rooms = Services {
+    let api_services = Services {
         view_store: Arc::clone(&services.view_store),
         put: Arc::clone(&services.put),
         crypto: Arc::clone(&bootstrap.payload_crypto),
         propose: services.auditor.wrap(Arc::clone(&services.groups) as _),
-        ask: Arc::clone(&services.ask),
+        leaders: Arc::clone(&services.leaders),
         handles: Arc::clone(&bootstrap.keys.handles),
         sessions: Arc::clone(&bootstrap.keys.sessions),
         audit_logs: audit_reader::connect(bootstrap.identity.node, reader, services, runtimes.tasks()),
@@ -527,7 +527,7 @@ fn serve_api(
         tls,
         sessions,
         view_store,
-        Arc::clone(&rooms.nodes),
+        Arc::clone(&api_services.nodes),
         Arc::clone(&env.clock),
         meter,
     ));
@@ -535,7 +535,7 @@ fn serve_api(
         socket,
         tls: Arc::clone(&bootstrap.tls),
         stack: Arc::clone(&stack),
-        services: rooms.clone(),
+        services: api_services.clone(),
         connections_limit: settings.limits.connections,
         bounds: ConnectionLimits {
             address_limit_connections: settings.limits.address_connections,

@@ -139,7 +139,7 @@ fn run_once(
     state: &mut RunState,
 ) -> Result<&'static str, Error> {
     let refused = |source| Error::System { what: "a runtime", source };
-    let main = system::runtime("bascule-rooms", None).map_err(refused)?;
+    let main = system::runtime("bascule-main", None).map_err(refused)?;
     let raft = system::runtime("bascule-raft", Some(system::raft_threads())).map_err(refused)?;
     bascule_replication::runtime::align_ticks(options.settings.timing);
     let (monitor, ending) = (TaskMonitor::default(), StopCauseSlot::default());

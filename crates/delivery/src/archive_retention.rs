@@ -57,7 +57,7 @@ impl ArchiveRetention {
     /// Takes one step for each archive and group, so that a large deletion does not delay the others. Returns whether
     /// anything was deleted.
     async fn round(&self, context: &DeliveryContext) -> bool {
-        let archives: Vec<Uid> = context.viewer.current().every_archive().map(|archive| archive.uid).collect();
+        let archives: Vec<Uid> = context.view_store.current().every_archive().map(|archive| archive.uid).collect();
         let (mut deleted, mut events, mut bytes) = (false, 0, 0);
         for led in context.propose.led_groups() {
             let group = led.group;
@@ -82,13 +82,13 @@ impl ArchiveRetention {
 
     async fn expire(&self, context: &DeliveryContext, group: GroupId, term: u64, uid: Uid) -> Result<bool, Failure> {
         let retention_ms = |view: &View| view.archive(uid).map_or(0, |archive| archive.retention_ms());
-        let (now, kept_ms) = (context.propose.time(group, term), retention_ms(&context.viewer.current()));
+        let (now, kept_ms) = (context.propose.time(group, term), retention_ms(&context.view_store.current()));
         if !archive_read::has_expired_rows(&*context.tables.view(group)?, uid, now, kept_ms)? {
             return Ok(false);
         }
         // The owner may have extended the period without this node knowing yet, and a deletion cannot be undone.
         let index = self.queries.barrier().await?;
-        let view = context.viewer.reached(index).await.ok_or("this node's view is behind")?;
+        let view = context.view_store.reached(index).await.ok_or("this node's view is behind")?;
         let kind = Some(Kind::ExpireArchive(ExpireArchive { archive: uid.0, kept_ms: retention_ms(&view) }));
         let replies = context.propose.shard(group, Some(term), vec![Command { kind }]).await?;
         Ok(matches!(replies.as_slice(), [Reply::Expired(1..)]))

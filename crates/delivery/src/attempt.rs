@@ -53,7 +53,7 @@ async fn deliver(
         Ok(loaded) => loaded,
         Err(outcome) => return ("none", outcome),
     };
-    let Some(view) = context.viewer.reached_within(event.stamped_at(), VIEW_LIMIT_MS).await else {
+    let Some(view) = context.view_store.reached_within(event.stamped_at(), VIEW_LIMIT_MS).await else {
         return ("none", AttemptOutcome::internal("this node's view has not caught up with the event's match stamp"));
     };
     let Some(lane) = view.lane(start.target).cloned() else {
@@ -106,7 +106,7 @@ async fn deliver(
     }
     let (target, sequence) = (start.target, start.sequence);
     let order = Invocation { group, term, target, sequence, view, delivery, binding, hops, payload, http: &http };
-    recorded(context.callers.call(&lane.target, order).await)
+    recorded(context.invokers.call(&lane.target, order).await)
 }
 
 fn decryption_failed(error: &PayloadCryptoError) -> AttemptOutcome {
@@ -128,7 +128,7 @@ fn reauthorize(
     permission: &DeliveryPermission,
     payload: &Payload,
 ) -> Result<Arc<View>, AttemptOutcome> {
-    let view = context.viewer.current();
+    let view = context.view_store.current();
     if view.lane(lane.uid).is_none() {
         return Err(AttemptOutcome::Cancelled);
     }

@@ -99,7 +99,7 @@ fn sample(
     leadership: &Leadership,
     stop: &watch::Receiver<bool>,
 ) -> Result<Option<Backlog>, Error> {
-    let (view, mut backlog) = (context.viewer.current(), Backlog::default());
+    let (view, mut backlog) = (context.view_store.current(), Backlog::default());
     for group in leadership.led() {
         let Some(term) = leadership.term(group) else { continue };
         let (rows, now) = (context.tables.view(group)?, context.propose.time(group, term));

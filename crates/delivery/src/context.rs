@@ -26,13 +26,13 @@ use crate::metrics::DeliveryMetrics;
 pub(crate) struct DeliveryContext {
     pub(crate) tables: Arc<dyn Tables>,
     pub(crate) propose: Arc<dyn Propose>,
-    pub(crate) viewer: Arc<ViewStore>,
+    pub(crate) view_store: Arc<ViewStore>,
     pub(crate) crypto: Arc<PayloadCrypto>,
     pub(crate) put: Arc<EventPublisher>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) spawn: Arc<dyn Spawn>,
-    pub(crate) callers: Invokers,
+    pub(crate) invokers: Invokers,
     /// Rate limits of targets, shared by all lanes and groups on this node.
     pub(crate) rates: Mutex<Buckets<Uid>>,
     pub(crate) allowed: AllowedTargets,
@@ -52,7 +52,7 @@ impl DeliveryContext {
     pub(crate) fn may_attempt(&self, group: GroupId, term: u64) -> bool {
         !self.propose.is_paused()
             && self.propose.holds_lease(group, term)
-            && self.viewer.freshness().check(self.clock.boot()).is_ok()
+            && self.view_store.freshness().check(self.clock.boot()).is_ok()
     }
 
     /// Takes one token from the target's rate limit, if it has one.

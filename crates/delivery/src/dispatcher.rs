@@ -146,7 +146,8 @@ impl Dispatcher {
         // Bring the view up to date first, or a new target would be mistaken for a deleted one.
         let index = self.context.propose.control_barrier().await?;
         let index = control::index_of(&*self.context.tables.view(GroupId::CONTROL)?, index)?;
-        let view = self.context.viewer.reached_within(index, VIEW_LIMIT_MS).await.ok_or(DispatchError::View(index))?;
+        let view =
+            self.context.view_store.reached_within(index, VIEW_LIMIT_MS).await.ok_or(DispatchError::View(index))?;
         let lookup = TargetLookup(view);
         let now = self.now();
         // The rows have everything that was reported so far, and an earlier run may have delivered some of it.
@@ -169,7 +170,7 @@ impl Dispatcher {
 
     async fn run_once(&mut self) -> Result<DispatchExit, DispatchError> {
         let mut state = self.begin().await?;
-        let mut changes = self.context.viewer.changes();
+        let mut changes = self.context.view_store.changes();
         let (mut leadership, mut stop) = (self.leadership.clone(), self.stop.clone());
         let mut timer = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
         loop {
@@ -250,7 +251,7 @@ impl Dispatcher {
 
     /// Switches to the latest view and updates the lanes' targets.
     fn refresh_view(&self, state: &mut DispatchState) {
-        let view = self.context.viewer.current();
+        let view = self.context.view_store.current();
         if view.index <= state.lookup.0.index {
             return;
         }

@@ -39,7 +39,7 @@ pub struct QueryPorts {
     /// Proposes commands to the groups.
     pub propose: Arc<dyn Propose>,
     /// Provides the view, which lists the groups.
-    pub viewer: Arc<ViewStore>,
+    pub view_store: Arc<ViewStore>,
     /// Measures wait times.
     pub clock: Arc<dyn Clock>,
 }
@@ -221,7 +221,7 @@ impl LeaderQueries for LocalQueries {
     }
 
     fn groups(&self) -> Vec<GroupId> {
-        self.0.viewer.current().cluster.as_ref().map(|cluster| cluster.groups.clone()).unwrap_or_default()
+        self.0.view_store.current().cluster.as_ref().map(|cluster| cluster.groups.clone()).unwrap_or_default()
     }
 
     fn depth(&self, group: GroupId, queue: Uid) -> PortFuture<'_, Result<Depth, LeaderQueryError>> {
@@ -257,13 +257,13 @@ impl LeaderQueries for LocalQueries {
         group: GroupId,
         target: Uid,
         rule: Uid,
-        minted: ControlIndex,
+        created_at: ControlIndex,
     ) -> PortFuture<'_, Result<TargetBacklog, LeaderQueryError>> {
         Box::pin(async move {
             let rows = self.rows(group)?;
-            let stored = target_backlog(&*rows, target, rule, minted).map_err(corrupt_row(group))?;
+            let stored = target_backlog(&*rows, target, rule, created_at).map_err(corrupt_row(group))?;
             // Older nodes reject a response with a field that they do not know.
-            let is_supported = self.0.viewer.current().cluster.as_ref().is_some_and(|cluster| cluster.level >= 1);
+            let is_supported = self.0.view_store.current().cluster.as_ref().is_some_and(|cluster| cluster.level >= 1);
             let last_attempts =
                 self.0.leadership.attempts.get(target).or(stored.last_attempts).filter(|_| is_supported);
             Ok(TargetBacklog { last_attempts, ..stored })
@@ -286,7 +286,7 @@ fn target_backlog(
     rows: &dyn Read,
     target: Uid,
     rule: Uid,
-    minted: ControlIndex,
+    created_at: ControlIndex,
 ) -> Result<TargetBacklog, shard::Error> {
     let detached = read::lane(rows, target)?.map(|lane| lane.why());
     let mut standing = TargetBacklog { counts: read::counts(rows, target)?, detached, ..TargetBacklog::default() };
@@ -311,7 +311,7 @@ fn target_backlog(
         for event in events {
             let is_done = event.done.binary_search(&target).is_ok();
             if is_done
-                || !is_pending_for(&event.stored, rule, minted)
+                || !is_pending_for(&event.stored, rule, created_at)
                 || read::reference(rows, target, event.sequence)?.is_some()
             {
                 continue;
@@ -332,8 +332,8 @@ fn target_backlog(
     Ok(standing)
 }
 
-fn is_pending_for(event: &StoredEvent, rule: Uid, minted: ControlIndex) -> bool {
-    event.stamped_at() >= minted && event.stamp.rules.binary_search(&rule.0).is_ok()
+fn is_pending_for(event: &StoredEvent, rule: Uid, created_at: ControlIndex) -> bool {
+    event.stamped_at() >= created_at && event.stamp.rules.binary_search(&rule.0).is_ok()
 }
 
 /// Returns a queue's message counts in one group at group time `now`.

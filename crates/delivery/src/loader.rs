@@ -159,7 +159,7 @@ fn load_event(
         };
         for target in targets {
             // Deliver only to targets that existed when the event was stamped.
-            if target.minted > index || is_done(target.uid) {
+            if target.created_at > index || is_done(target.uid) {
                 continue;
             }
             if !is_referenced(target.uid)? {

@@ -42,6 +42,6 @@ impl TargetLookup {
             retries: lane.target.retry.attempts(),
             age_ms: u64::from(lane.target.retry.age_s()) * 1_000,
         };
-        LaneTarget { uid: lane.uid, rule: lane.rule, minted: lane.minted, limits }
+        LaneTarget { uid: lane.uid, rule: lane.rule, created_at: lane.created_at, limits }
     }
 }

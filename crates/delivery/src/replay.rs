@@ -59,7 +59,7 @@ impl ReplayService {
                 () = tokio::time::sleep(INTERVAL) => {}
                 _ = stop.wait_for(|stop| *stop) => return,
             }
-            let view = self.context.viewer.current();
+            let view = self.context.view_store.current();
             if index.replace(view.index) != Some(view.index) {
                 replays = decode_changed(&view, replays);
             }

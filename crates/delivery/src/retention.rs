@@ -28,8 +28,8 @@ pub(crate) async fn run(context: &DeliveryContext, leadership: &Leadership, mut 
             _ = ticks.tick() => {}
             _ = stop.wait_for(|stop| *stop) => return,
         }
-        let view = context.viewer.current();
-        context.callers.forget_deleted(&view);
+        let view = context.view_store.current();
+        context.invokers.forget_deleted(&view);
         context.attempts.forget_deleted(&view);
         let kept = retention_periods(&view);
         for group in leadership.led() {

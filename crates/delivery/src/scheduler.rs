@@ -112,7 +112,7 @@ pub(crate) async fn run(context: &DeliveryContext, mut stop: watch::Receiver<boo
             }
             sure_of = Some(term);
         }
-        let view = context.viewer.current();
+        let view = context.view_store.current();
         let boot = context.clock.boot();
         // Use group time, so that a briefly wrong clock cannot fire rules far in advance.
         let now = context.propose.time(GroupId::CONTROL, term);
@@ -143,7 +143,7 @@ async fn catch_up(context: &DeliveryContext) -> Result<(), String> {
     let index = context.propose.control_barrier().await.map_err(|error| error.to_string())?;
     let rows = context.tables.view(GroupId::CONTROL).map_err(|error| error.to_string())?;
     let index: ControlIndex = index_of(&*rows, index).map_err(|error| error.to_string())?;
-    let reached = context.viewer.reached_within(index, VIEW_LIMIT_MS).await;
+    let reached = context.view_store.reached_within(index, VIEW_LIMIT_MS).await;
     reached.map(drop).ok_or_else(|| format!("the view did not reach control index `{index}` in time"))
 }
 
@@ -163,7 +163,7 @@ async fn fire(context: &DeliveryContext, term: u64, view: &View, due: &DueRule) 
     let change = ControlChange { command, record: Bytes::new(), only_in_term: Some(term) };
     let reply = context.propose.control(change).await.map_err(|error| error.to_string())?;
     // Wait for the view, or the next round would fire the rule again.
-    context.viewer.reached_within(reply.index, VIEW_LIMIT_MS).await;
+    context.view_store.reached_within(reply.index, VIEW_LIMIT_MS).await;
     Ok(())
 }
 

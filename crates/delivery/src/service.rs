@@ -52,9 +52,9 @@ pub struct DeliveryPorts {
     /// Proposes commands to the groups.
     pub propose: Arc<dyn Propose>,
     /// Queries group leaders, local or remote.
-    pub ask: Arc<dyn LeaderQueries>,
+    pub leaders: Arc<dyn LeaderQueries>,
     /// The view.
-    pub viewer: Arc<ViewStore>,
+    pub view_store: Arc<ViewStore>,
     /// Decrypts events for their targets.
     pub crypto: Arc<PayloadCrypto>,
     /// Puts events on other buses.
@@ -91,12 +91,12 @@ impl Service {
     /// Creates the service without starting it.
     #[must_use]
     pub fn new(settings: DeliverySettings, ports: DeliveryPorts) -> Self {
-        let archives = ArchiveRetention::new(Arc::clone(&ports.ask), &ports.meter);
+        let archives = ArchiveRetention::new(Arc::clone(&ports.leaders), &ports.meter);
         let http = Http::new(ports.outbound, settings.egress, Arc::clone(&ports.spawn));
-        let callers = Invokers::new(&Arc::new(kind::TargetPorts {
+        let invokers = Invokers::new(&Arc::new(kind::TargetPorts {
             tables: Arc::clone(&ports.tables),
             propose: Arc::clone(&ports.propose),
-            ask: ports.ask,
+            leaders: ports.leaders,
             crypto: Arc::clone(&ports.crypto),
             put: Arc::clone(&ports.put),
             clock: Arc::clone(&ports.clock),
@@ -106,13 +106,13 @@ impl Service {
         let context = Arc::new(DeliveryContext {
             tables: ports.tables,
             propose: ports.propose,
-            viewer: ports.viewer,
+            view_store: ports.view_store,
             crypto: ports.crypto,
             put: ports.put,
             clock: ports.clock,
             entropy: ports.entropy,
             spawn: ports.spawn,
-            callers,
+            invokers,
             rates: Mutex::new(Buckets::new(RATES_LIMIT_TARGETS)),
             allowed: AllowedTargets::default(),
             meters: DeliveryMetrics::new(&ports.meter),

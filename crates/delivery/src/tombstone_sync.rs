@@ -25,7 +25,7 @@ pub(crate) async fn run(context: &DeliveryContext, mut stop: watch::Receiver<boo
             _ = stop.wait_for(|stop| *stop) => return,
         }
         let Some(term) = context.propose.control_term() else { continue };
-        let view = context.viewer.current();
+        let view = context.view_store.current();
         for tombstone in view.unconfirmed() {
             for group in &tombstone.waiting {
                 if let Err(error) =

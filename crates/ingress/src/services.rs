@@ -45,7 +45,7 @@ pub struct Services {
     /// Proposes commands to the Raft groups.
     pub propose: Arc<dyn Propose>,
     /// Sends queries to group leaders.
-    pub ask: Arc<dyn LeaderQueries>,
+    pub leaders: Arc<dyn LeaderQueries>,
     /// Keys that sign receipt handles and page tokens.
     pub handles: Arc<HandleKeys>,
     /// Keys that encrypt session tokens.
@@ -94,7 +94,7 @@ impl Services {
         if allow_stale {
             return Ok(self.view_store.current());
         }
-        let index = self.ask.barrier().await.map_err(|error| errors::query_error(&error))?;
+        let index = self.leaders.barrier().await.map_err(|error| errors::query_error(&error))?;
         self.view_store.reached(index).await.ok_or_else(errors::stale)
     }
 

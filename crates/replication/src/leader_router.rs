@@ -42,8 +42,8 @@ pub(crate) async fn answer(
         ForwardedQuery::Letters { group, bus, after, limit_rows } => {
             query_handler.dead_letters(group, bus, after, limit_rows).await.map(QueryResponse::letters)
         }
-        ForwardedQuery::TargetStatus { group, target, rule, minted } => {
-            query_handler.target_status(group, target, rule, minted).await.map(QueryResponse::TargetStatus)
+        ForwardedQuery::TargetStatus { group, target, rule, created_at } => {
+            query_handler.target_status(group, target, rule, created_at).await.map(QueryResponse::TargetStatus)
         }
         ForwardedQuery::Event { group, bus, id } => query_handler.event(group, bus, id).await.map(QueryResponse::Event),
         ForwardedQuery::Purge { group, queue, mark } => {
@@ -216,12 +216,12 @@ impl LeaderRouter {
         group: GroupId,
         target: Uid,
         rule: Uid,
-        minted: ControlIndex,
+        created_at: ControlIndex,
     ) -> Result<TargetBacklog, LeaderQueryError> {
         let Some(leader) = self.remote_leader(group) else {
-            return self.query_handler.target_status(group, target, rule, minted).await;
+            return self.query_handler.target_status(group, target, rule, created_at).await;
         };
-        match self.send(leader, group, ForwardedQuery::TargetStatus { group, target, rule, minted }).await? {
+        match self.send(leader, group, ForwardedQuery::TargetStatus { group, target, rule, created_at }).await? {
             QueryResponse::TargetStatus(standing) => Ok(standing),
             _ => unexpected_reply(group),
         }
@@ -325,9 +325,9 @@ impl LeaderQueries for LeaderRouter {
         group: GroupId,
         target: Uid,
         rule: Uid,
-        minted: ControlIndex,
+        created_at: ControlIndex,
     ) -> PortFuture<'_, Result<TargetBacklog, LeaderQueryError>> {
-        Box::pin(self.retry_until_leader(move || Box::pin(self.target_status_once(group, target, rule, minted))))
+        Box::pin(self.retry_until_leader(move || Box::pin(self.target_status_once(group, target, rule, created_at))))
     }
 
     fn event(

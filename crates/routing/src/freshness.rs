@@ -59,7 +59,7 @@ impl Freshness {
 /// Confirms the view periodically until `stop`. Drops cached data keys when the view becomes stale.
 pub async fn run(
     (view_store, crypto): (Arc<ViewStore>, Arc<PayloadCrypto>),
-    ask: Arc<dyn LeaderQueries>,
+    leaders: Arc<dyn LeaderQueries>,
     clock: Arc<dyn Clock>,
     mut stop: watch::Receiver<bool>,
 ) {
@@ -72,7 +72,7 @@ pub async fn run(
             _ = stop.changed() => return,
         }
         let began = clock.boot();
-        match ask.barrier().await {
+        match leaders.barrier().await {
             Ok(index) if view_store.reached(index).await.is_some() => view_store.freshness().confirmed(began),
             Ok(index) => {
                 tracing::warn!(%index, "this node's view has not caught up with the control group's commit index")

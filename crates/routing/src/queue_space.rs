@@ -29,7 +29,7 @@ pub struct SizeSources<'a> {
     /// The local tables. Without them, every group's leader is queried.
     pub tables: Option<&'a dyn Tables>,
     /// Queries leaders.
-    pub ask: &'a dyn LeaderQueries,
+    pub leaders: &'a dyn LeaderQueries,
     /// Starts the first count.
     pub propose: &'a dyn Propose,
     /// Decides when a count is too old.
@@ -153,7 +153,7 @@ fn full(queue: &Queue) -> ReserveError {
 /// Returns the queue's total size across all groups.
 async fn size(ports: &SizeSources<'_>, queue: Uid) -> Result<QueueSize, String> {
     let mut all = QueueSize::default();
-    for group in ports.ask.groups() {
+    for group in ports.leaders.groups() {
         // Local rows may be stale unless this node leads the group, for example if its replica has moved away.
         let is_led = ports.propose.led_groups().iter().any(|led| led.group == group);
         let own = if is_led { local_size(ports, group, queue)? } else { None };
@@ -180,7 +180,7 @@ fn local_size(ports: &SizeSources<'_>, group: GroupId, queue: Uid) -> Result<Opt
 
 /// Gets the size from the group's leader, starting a count if needed.
 async fn leader_size(ports: &SizeSources<'_>, group: GroupId, queue: Uid) -> Result<QueueSize, String> {
-    let depth = async || ports.ask.depth(group, queue).await.map_err(|error| error.to_string());
+    let depth = async || ports.leaders.depth(group, queue).await.map_err(|error| error.to_string());
     if let Some(size) = depth().await?.size {
         return Ok(size);
     }

@@ -46,13 +46,13 @@ pub(crate) fn stamp(
     scratches: &ScratchPool,
     may: impl Fn(&Rule, &Arc<Lane>) -> bool,
 ) -> Result<Option<Stamp>, EntryError> {
-    if bus.wanted.matcher().is_empty() {
+    if bus.rule_matcher.matcher().is_empty() {
         return Ok(None);
     }
     scratches.with(|scratch, found| {
-        event.find(bus.wanted.matcher(), scratch, found)?;
+        event.find(bus.rule_matcher.matcher(), scratch, found)?;
         let mut stamp = Stamp { control_index: view.index.0, ..Stamp::default() };
-        for rule in found.iter().filter_map(|number| bus.rules.get(bus.wanted.name(*number)?)) {
+        for rule in found.iter().filter_map(|number| bus.rules.get(bus.rule_matcher.name(*number)?)) {
             add(&mut stamp, view, rule, &may);
         }
         stamp.rules.sort_unstable();

@@ -145,7 +145,7 @@ impl View {
             let picks =
                 |name: &str| rules.get(name).filter(|rule| rule.settings.state.is_on() && !rule.targets.is_empty());
             let changed = same.iter().map(|(_, name)| (name, picks(name).and_then(|rule| rule.pattern.clone())));
-            Arc::make_mut(&mut bus.wanted).change(changed);
+            Arc::make_mut(&mut bus.rule_matcher).change(changed);
             self.unsettled.insert(*uid);
         }
     }
@@ -155,10 +155,10 @@ impl View {
     pub fn merges(&mut self) -> Vec<(Uid, Merge)> {
         let mut merges = Vec::new();
         for uid in std::mem::take(&mut self.unsettled) {
-            let Some(bus) = self.buses.get_mut(&uid).filter(|bus| bus.wanted.matcher().needs_merge()) else {
+            let Some(bus) = self.buses.get_mut(&uid).filter(|bus| bus.rule_matcher.matcher().needs_merge()) else {
                 continue;
             };
-            let merge = Arc::make_mut(&mut Arc::make_mut(bus).wanted).merge();
+            let merge = Arc::make_mut(&mut Arc::make_mut(bus).rule_matcher).merge();
             merges.extend(merge.map(|merge| (uid, merge)));
         }
         merges
@@ -167,7 +167,7 @@ impl View {
     /// Installs a merged matcher. It gives the same results, but faster.
     pub fn merged(&mut self, uid: Uid, merged: MergeResult) {
         if let Some(bus) = self.buses.get_mut(&uid) {
-            Arc::make_mut(&mut Arc::make_mut(bus).wanted).merged(merged);
+            Arc::make_mut(&mut Arc::make_mut(bus).rule_matcher).merged(merged);
             self.unsettled.insert(uid);
         }
     }
@@ -274,8 +274,8 @@ impl View {
             }
         };
         let id = target.id.as_str().to_owned();
-        let minted = ControlIndex(row.minted_at);
-        let lane = Arc::new(Lane { uid, rule: rule_uid, bus: *bus_uid, minted, target, transform });
+        let created_at = ControlIndex(row.created_at);
+        let lane = Arc::new(Lane { uid, rule: rule_uid, bus: *bus_uid, created_at, target, transform });
         if let Some(rule) = self.buses.get_mut(bus_uid).and_then(|bus| Arc::make_mut(bus).rules.get_mut(rule_name)) {
             Arc::make_mut(rule).targets.insert(id, Arc::clone(&lane));
             self.lanes.insert(uid, lane);

@@ -167,7 +167,7 @@ pub struct TargetPorts {
     /// Proposes commands to the Raft groups.
     pub propose: Arc<dyn Propose>,
     /// Sends queries to group leaders.
-    pub ask: Arc<dyn LeaderQueries>,
+    pub leaders: Arc<dyn LeaderQueries>,
     /// Encrypts payloads for storage.
     pub crypto: Arc<PayloadCrypto>,
     /// Puts events on buses.

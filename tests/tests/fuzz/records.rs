@@ -48,7 +48,7 @@ fn shard_corpus() -> Vec<Vec<u8>> {
             followed: 10,
             lane: true,
             why: 1,
-            minted: 70,
+            created_at: 70,
         }),
         shard::Kind::Attach(shard::Attach { target: 12 }),
         shard::Kind::DeadLetter(shard::DeadLetter {

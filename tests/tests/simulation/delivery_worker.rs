@@ -47,7 +47,7 @@ struct Rules;
 fn target(rule: u64, uid: u64) -> LaneTarget {
     let limits =
         LaneLimits { held: LANE_HELD_LIMIT_DELIVERIES, open: 64, rate_per_s: None, retries: 185, age_ms: 86_400_000 };
-    LaneTarget { uid: Uid(uid), rule: Uid(rule), minted: ControlIndex(1), limits }
+    LaneTarget { uid: Uid(uid), rule: Uid(rule), created_at: ControlIndex(1), limits }
 }
 
 impl Lookup for Rules {

@@ -91,7 +91,7 @@ async fn read_back(
     node: &OfflineNode,
     (bootstrap, services): (&Bootstrap, &BaseServices),
 ) -> Result<BackupReport, Error> {
-    let index = services.ask.barrier().await.map_err(|error| source.error(error))?;
+    let index = services.leaders.barrier().await.map_err(|error| source.error(error))?;
     let view = services.view_store.reached_within(index, VIEW_LIMIT_MS).await;
     let view = view.ok_or_else(|| source.error("the temporary node did not load the configuration in time"))?;
     let mut check = PayloadCheck { bootstrap, view: &view, decrypted: 0, without_key: 0 };

@@ -14,7 +14,7 @@ pub struct LaneTarget {
     /// The uid of the target's rule.
     pub rule: Uid,
     /// The control index at which the target was created.
-    pub minted: ControlIndex,
+    pub created_at: ControlIndex,
     /// The lane's limits.
     pub limits: LaneLimits,
 }
@@ -29,7 +29,7 @@ impl LaneTarget {
             retries: 0,
             age_ms: u64::MAX - 1,
         };
-        Self { uid, rule: Uid(0), minted: ControlIndex(0), limits }
+        Self { uid, rule: Uid(0), created_at: ControlIndex(0), limits }
     }
 }
 

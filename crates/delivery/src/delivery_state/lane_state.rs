@@ -295,7 +295,7 @@ impl LaneState {
             followed: followed.0,
             lane: scope == DeliveryScope::Lane,
             why: why.into(),
-            minted: self.target.minted.0,
+            created_at: self.target.created_at.0,
         }
     }
 }

@@ -116,7 +116,7 @@ fn poison_events_do_not_crowd_out_others() {
 fn only_in_flight_attempts_limit_the_share_of_a_lane() {
     let lane = |uid, open| {
         let limits = LaneLimits { held: 4_096, open, rate_per_s: None, retries: 0, age_ms: 24 * 3_600 * SECOND_MS };
-        LaneTarget { uid: Uid(uid), rule: Uid(1), minted: ControlIndex(1), limits }
+        LaneTarget { uid: Uid(uid), rule: Uid(1), created_at: ControlIndex(1), limits }
     };
     let lanes = [lane(11, 64), lane(12, 64), lane(13, 64)];
     let mut delivery_state = GroupDeliveryState::new(256, Sequence(1), Millis(0));

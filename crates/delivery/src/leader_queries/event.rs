@@ -22,7 +22,7 @@ impl LocalQueries {
     ) -> Result<Option<TrackedEvent>, LeaderQueryError> {
         for (sequence, index) in self.arrivals(group, bus, id)? {
             // An older view could miss some of the event's targets.
-            let view = self.0.viewer.reached(index).await.ok_or(LeaderQueryError::Behind { group, index })?;
+            let view = self.0.view_store.reached(index).await.ok_or(LeaderQueryError::Behind { group, index })?;
             let rows = self.rows(group)?;
             if let Some(tracked) = tracked(&*rows, &view, sequence).map_err(corrupt_row(group))? {
                 return Ok(Some(tracked));
@@ -73,7 +73,7 @@ fn matched_targets(view: &View, event: &StoredEvent) -> Vec<Uid> {
     let is_direct = |stamp: &Stamp, target: Uid| stamp.direct.iter().any(|direct| direct.target == target.0);
     let rules = stamp.rules.iter().filter_map(|rule| view.rule(Uid(*rule)));
     let lanes = rules.flat_map(|rule| rule.targets.values());
-    let lanes = lanes.filter(|lane| lane.minted <= event.stamped_at() && !is_direct(stamp, lane.uid));
+    let lanes = lanes.filter(|lane| lane.created_at <= event.stamped_at() && !is_direct(stamp, lane.uid));
     lanes.map(|lane| lane.uid).collect()
 }
 
@@ -101,10 +101,10 @@ mod tests {
         let bus = rows::BusRow { uid: 1, name: "b".to_owned(), key_id, ..Default::default() };
         let rule = Rule { bus: "b".to_owned(), name: "r".to_owned(), ..Rule::default() };
         let rule = rows::RuleRow { uid: 10, bus_uid: 1, rule: Some(rule), ..Default::default() };
-        let target = |uid: u64, minted_at| {
+        let target = |uid: u64, created_at| {
             let arn = "arn:aws:sqs:us-east-1:000000000000:q".to_owned();
             let target = Target { id: uid.to_string(), arn, retry_age_s: 60, ..Target::default() };
-            (Uid(uid), rows::TargetRow { uid, rule_uid: 10, minted_at, target: Some(target) })
+            (Uid(uid), rows::TargetRow { uid, rule_uid: 10, created_at, target: Some(target) })
         };
         let state = State {
             buses: BTreeMap::from([(Uid(1), bus)]),
@@ -156,7 +156,7 @@ mod tests {
         assert_eq!(found(&rows, 2), Some(vec![(Uid(11), DeliveryProgress::Pending)]));
         let owed = vec![ParkedDelivery { sequence: 2, attempts: 3, due_ms: 9, fault: "f".to_owned() }];
         let why = DetachReason::Failing as i32;
-        let detach = Detach { target: 11, rule: 10, pending: owed, followed: 2, lane: false, why, minted: 5 };
+        let detach = Detach { target: 11, rule: 10, pending: owed, followed: 2, lane: false, why, created_at: 5 };
         run(&mut rows, Kind::Detach(detach));
         run(&mut rows, Kind::Checkpoint(Checkpoint { watermark: 3, outcomes: Vec::new() }));
         let parked = RefRow { attempts: 3, due_ms: 9, fault: "f".to_owned() };

@@ -42,7 +42,7 @@ pub(super) async fn run(context: Arc<DeliveryContext>) {
 
 async fn delete_expired(context: &DeliveryContext) {
     let Some(term) = context.propose.control_term() else { return };
-    let (view, now) = (context.viewer.current(), context.propose.time(GroupId::CONTROL, term));
+    let (view, now) = (context.view_store.current(), context.propose.time(GroupId::CONTROL, term));
     let expired: Vec<Replay> = replay::all(&view)
         .filter_map(|resource| Replay::of(resource).ok())
         .filter(|replay| replay.expires().is_some_and(|time| time <= now))
@@ -53,7 +53,7 @@ async fn delete_expired(context: &DeliveryContext) {
 }
 
 fn unused_positions(context: &DeliveryContext) -> Result<BTreeSet<(GroupId, u64)>, shard::Error> {
-    let view = context.viewer.current();
+    let view = context.view_store.current();
     let existing: BTreeSet<u64> = replay::all(&view).map(|resource| resource.uid.0).collect();
     let mut unused = BTreeSet::new();
     for led in context.propose.led_groups() {

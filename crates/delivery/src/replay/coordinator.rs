@@ -26,7 +26,7 @@ pub(super) async fn run(context: Arc<DeliveryContext>, started: Arc<Resource>, t
     let mut known: BTreeMap<GroupId, ReplayProgress> = BTreeMap::new();
     let mut estimator = Estimator::default();
     loop {
-        let view = context.viewer.current();
+        let view = context.view_store.current();
         let resource = view.resource(KIND, started.account, &started.name).filter(|it| it.uid == started.uid);
         let replay = resource.and_then(|it| Replay::of(it).ok()).filter(|it| !it.record.state().is_finished());
         let (Some(replay), Some(cluster)) = (replay, &view.cluster) else { return };
@@ -43,7 +43,7 @@ pub(super) async fn run(context: Arc<DeliveryContext>, started: Arc<Resource>, t
         let replies = join_all(calls).await;
         known.extend(cluster.groups.iter().zip(&replies).filter_map(|(group, reply)| Some((*group, reply.clone()?))));
         // A group also reports that it is done if the archive was deleted in the meantime.
-        if replay.failure(&context.viewer.current()) == failure {
+        if replay.failure(&context.view_store.current()) == failure {
             let now = context.propose.time(GroupId::CONTROL, term);
             let progress: Option<Vec<ReplayProgress>> = replies.into_iter().collect();
             let mut record = status::updated(&replay.record, progress.as_deref(), failure, now);
@@ -76,7 +76,7 @@ pub(super) async fn write(context: &DeliveryContext, term: u64, seen: &Resource,
     };
     let change = ControlChange { command, record: bytes::Bytes::new(), only_in_term: Some(term) };
     match context.propose.control(change).await {
-        Ok(reply) => drop(context.viewer.reached_within(reply.index, VIEW_LIMIT_MS).await),
+        Ok(reply) => drop(context.view_store.reached_within(reply.index, VIEW_LIMIT_MS).await),
         Err(error) => tracing::info!(replay = seen.uid.0, %error, "could not update a replay; will retry"),
     }
 }

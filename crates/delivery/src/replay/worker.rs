@@ -127,7 +127,7 @@ impl Worker {
             self.commit(before, Step { events: Vec::new(), progress }).await?;
             return Ok(Duration::ZERO);
         }
-        if let Some(what) = self.obstacle(&context.viewer.current())? {
+        if let Some(what) = self.obstacle(&context.view_store.current())? {
             self.wait_for(before, &what).await?;
             return Ok(IDLE_PAUSE);
         }
@@ -136,7 +136,7 @@ impl Worker {
             return Ok(IDLE_PAUSE);
         }
         let _permit = pool.steps.acquire().await;
-        let view = context.viewer.current();
+        let view = context.view_store.current();
         let bus = view.bus_by_uid(Uid(self.replay.record.bus)).filter(|_| self.replay.failure(&view).is_none());
         let Some(bus) = bus else { return Ok(IDLE_PAUSE) };
         let page = source::page(&*self.rows()?, &self.replay.record, before, self.page_rows)?;

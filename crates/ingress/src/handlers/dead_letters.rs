@@ -87,13 +87,13 @@ impl ApiService {
         let rule = rule.map(|arn| arn.to_string());
         let (mut letters, mut bytes) = (Vec::new(), 0);
         let first = behind.group;
-        for group in self.services.ask.groups().into_iter().filter(|group| *group >= first) {
+        for group in self.services.leaders.groups().into_iter().filter(|group| *group >= first) {
             if group > behind.group {
                 behind = DeadLetterCursor { group, ..DeadLetterCursor::START };
             }
             loop {
                 let place = (behind.sequence, behind.target);
-                let found = self.services.ask.dead_letters(group, bus.uid, place, page.size()).await;
+                let found = self.services.leaders.dead_letters(group, bus.uid, place, page.size()).await;
                 let found = found.map_err(|error| errors::query_error(&error))?;
                 let full = found.len() == page.size();
                 for letter in found {

@@ -69,8 +69,8 @@ impl ApiService {
         let mut state = DeliveryState::Flowing;
         let mut oldest_ms = u64::MAX;
         let mut attempts = Vec::new();
-        for group in self.services.ask.groups() {
-            let standing = self.services.ask.target_status(group, lane.uid, lane.rule, lane.minted).await;
+        for group in self.services.leaders.groups() {
+            let standing = self.services.leaders.target_status(group, lane.uid, lane.rule, lane.created_at).await;
             let standing = standing.map_err(|error| errors::query_error(&error))?;
             shown.delivered += standing.counts.delivered;
             shown.dead_lettered += standing.counts.dead_lettered;

@@ -69,8 +69,8 @@ impl ApiService {
     /// hop may also store it in another.
     async fn find_event(&self, bus: Uid, id: EventId) -> Result<Option<TrackedEvent>, Refusal> {
         let mut silent = None;
-        for group in self.services.ask.groups() {
-            match self.services.ask.event(group, bus, id).await {
+        for group in self.services.leaders.groups() {
+            match self.services.leaders.event(group, bus, id).await {
                 Ok(Some(tracked)) => return Ok(Some(tracked)),
                 Ok(None) => {}
                 Err(error) => silent = Some(errors::query_error(&error)),

@@ -240,15 +240,15 @@ impl ApiService {
         let (permit, (queue, validate_only)) = validated.into_parts();
         let view = self.services.view_store.current();
         let queue = Self::find_queue(&view, &permit, &queue)?.uid;
-        if let Some(group) = self.services.ask.groups().first().copied().filter(|_| !validate_only) {
+        if let Some(group) = self.services.leaders.groups().first().copied().filter(|_| !validate_only) {
             // Leaders purge without this call's record, so replicate it on its own. It is already on this node's disk.
             let _ = self.services.propose.shard(group, None, Vec::new()).await;
         }
         let mut deleted_message_count = 0;
-        for group in self.services.ask.groups().into_iter().filter(|_| !validate_only) {
+        for group in self.services.leaders.groups().into_iter().filter(|_| !validate_only) {
             let mut mark = None;
             loop {
-                let purged = self.services.ask.purge(group, queue, mark).await;
+                let purged = self.services.leaders.purge(group, queue, mark).await;
                 let (deleted, more) = purged.map_err(|error| errors::query_error(&error))?;
                 deleted_message_count += deleted;
                 if more.is_none() {
@@ -270,8 +270,9 @@ impl ApiService {
         let mut answer =
             DescribeQueueResponse { queue: Some(to_api(&view, &queue)?), ..DescribeQueueResponse::default() };
         let (mut oldest_ms, mut sizes) = (u64::MAX, Vec::new());
-        for group in self.services.ask.groups() {
-            let depth = self.services.ask.depth(group, queue.uid).await.map_err(|error| errors::query_error(&error))?;
+        for group in self.services.leaders.groups() {
+            let depth =
+                self.services.leaders.depth(group, queue.uid).await.map_err(|error| errors::query_error(&error))?;
             answer.visible_message_count += depth.visible;
             answer.in_flight_message_count += depth.in_flight.saturating_sub(depth.delayed);
             answer.delayed_message_count += depth.delayed;
@@ -330,7 +331,7 @@ impl ApiService {
                     // Another consumer was faster, or the leader's clock is behind. Pause to avoid a busy loop.
                     tokio::time::sleep(Duration::from_millis(RECEIVE_PAUSE_MS)).await;
                 }
-                self.services.ask.visible(uid, left_ms()).await;
+                self.services.leaders.visible(uid, left_ms()).await;
             };
             tokio::select! {
                 _ = tokio::time::timeout(Duration::from_millis(left_ms()), visible) => {}
@@ -357,13 +358,13 @@ impl ApiService {
         let (mut messages, mut failure) = (Vec::new(), None);
         let mut bytes = 0;
         let redrive = redrive(view, queue);
-        for group in self.services.ask.groups_with_messages(queue).await {
+        for group in self.services.leaders.groups_with_messages(queue).await {
             let left = limit - u32::try_from(messages.len()).unwrap_or(limit).min(limit);
             // Each group applies its own byte limit, so query another only while the response is still small.
             if left == 0 || bytes > RECEIVE_LIMIT_BYTES / 3 {
                 break;
             }
-            let received = self.services.ask.receive(group, queue, left, visibility_ms, redrive.clone()).await;
+            let received = self.services.leaders.receive(group, queue, left, visibility_ms, redrive.clone()).await;
             let received = match received {
                 Ok(received) => received,
                 // Return the messages already received. The rest stay in the queue.
@@ -410,7 +411,7 @@ impl ApiService {
             visible_in_ms: Some(visible_in_ms),
             unseen: true,
         });
-        if let Err(error) = self.services.ask.settle(group, settlements.collect()).await {
+        if let Err(error) = self.services.leaders.settle(group, settlements.collect()).await {
             tracing::warn!(%group, %error, "cannot return undecrypted messages to the queue; they will reappear after their visibility timeout");
         }
     }

@@ -57,7 +57,7 @@ impl ApiService {
         let mut merge = match input.page.after(&self.services.handles)?.as_str() {
             "" => {
                 let until = self.archive_totals(uid).await?.iter().map(|totals| totals.reached).max();
-                Merge::new(uid, until.unwrap_or_default(), &self.services.ask.groups())
+                Merge::new(uid, until.unwrap_or_default(), &self.services.leaders.groups())
             }
             cursor => Merge::resume(uid, cursor).ok_or_else(page::refused)?,
         };
@@ -93,7 +93,7 @@ impl ApiService {
         let leaders_count = input.count_only && input.pattern.is_none();
         let (limit_rows, limit_bytes) = (ARCHIVE_FETCH_ROWS.min(input.page.size()), ARCHIVE_FETCH_BYTES);
         // No event can be returned before every group has been asked once.
-        let mut fetches_left = self.services.ask.groups().len() + ARCHIVE_FETCHES_LIMIT_COUNT;
+        let mut fetches_left = self.services.leaders.groups().len() + ARCHIVE_FETCHES_LIMIT_COUNT;
         let (mut events, mut bytes) = (Vec::new(), 0);
         while events.len() < input.page.size() && bytes < ARCHIVE_PAGE_LIMIT_BYTES {
             match merge.step() {
@@ -105,7 +105,7 @@ impl ApiService {
                     fetches_left -= 1;
                     let scan = ArchiveScan { archive, window: input.window, from, limit_rows, limit_bytes };
                     let query = if leaders_count { ArchiveQuery::Count(scan) } else { ArchiveQuery::Events(scan) };
-                    let page = self.services.ask.archive(group, query).await;
+                    let page = self.services.leaders.archive(group, query).await;
                     let page = page.map_err(|error| errors::query_error(&error))?;
                     if leaders_count {
                         response.event_count += page.count;

@@ -124,11 +124,11 @@ impl ApiService {
     /// Returns the next dead letters, all from one group, and moves the cursor past them.
     async fn next_dead_letters(&self, bus: Uid, cursor: &mut RedriveCursor) -> Result<Vec<StoredDeadLetter>, Refusal> {
         let first = cursor.group;
-        for group in self.services.ask.groups().into_iter().filter(|group| *group >= first) {
+        for group in self.services.leaders.groups().into_iter().filter(|group| *group >= first) {
             if group > first {
                 *cursor = RedriveCursor::start(group);
             }
-            let letters = self.services.ask.dead_letters(group, bus, cursor.after, REDRIVE_LIMIT_LETTERS).await;
+            let letters = self.services.leaders.dead_letters(group, bus, cursor.after, REDRIVE_LIMIT_LETTERS).await;
             let mut letters = letters.map_err(|error| errors::query_error(&error))?;
             let mut bytes = 0;
             letters.retain(|letter| {

@@ -147,9 +147,9 @@ impl ApiService {
     }
 
     async fn store_messages(&self, view: &View, queue: &Queue, messages: Vec<NewMessage>) -> Result<(), Refusal> {
-        let Services { put, ask, propose, clock, .. } = &self.services;
+        let Services { put, leaders, propose, clock, .. } = &self.services;
         let _reservation = if queue.has_limit() {
-            let sources = SizeSources { tables: None, ask: &**ask, propose: &**propose, clock: &**clock };
+            let sources = SizeSources { tables: None, leaders: &**leaders, propose: &**propose, clock: &**clock };
             let bytes = messages.iter().map(|message| message.frame.len() as u64).sum();
             let needed = QueueSize { messages: messages.len() as u64, bytes };
             let reserved = put.queue_spaces().reserve(&sources, (queue.uid, &queue.settings), view, needed).await;

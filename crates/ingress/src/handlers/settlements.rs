@@ -108,7 +108,7 @@ impl ApiService {
     pub(super) async fn apply_settlements(&self, results: &mut [ReceiptResult], of_group: Settlements) {
         for (group, settlements) in of_group {
             let (places, settlements): (Vec<_>, Vec<_>) = settlements.into_iter().unzip();
-            let settled = self.services.ask.settle(group, settlements).await;
+            let settled = self.services.leaders.settle(group, settlements).await;
             for (nth, at) in places.into_iter().enumerate() {
                 let result = match &settled {
                     Ok(settled) => settled.get(nth).copied().ok_or_else(|| {

@@ -184,7 +184,7 @@ impl Subscription {
         let Self { service, opened, changes, queue, .. } = self;
         let passed = async {
             match for_queue {
-                true => service.services.ask.visible(*queue, ms).await,
+                true => service.services.leaders.visible(*queue, ms).await,
                 false => tokio::time::sleep(Duration::from_millis(ms)).await,
             }
         };
@@ -239,7 +239,7 @@ impl Subscription {
         }
         let redrive = queues::redrive(view, self.queue);
         let mut polled = PollResult::Nothing;
-        for group in self.service.services.ask.groups_with_messages(self.queue).await {
+        for group in self.service.services.leaders.groups_with_messages(self.queue).await {
             let audit = match self.opened.begin(Operation::ReceiveMessage) {
                 Ok(audit) => audit,
                 Err(refusal) => {
@@ -248,7 +248,7 @@ impl Subscription {
                 }
             };
             let asking =
-                self.service.services.ask.receive(group, self.queue, limit, self.visibility_ms, redrive.clone());
+                self.service.services.leaders.receive(group, self.queue, limit, self.visibility_ms, redrive.clone());
             let received = audit.scope(asking).await;
             match &received {
                 Ok(_) => audit.succeed(None),

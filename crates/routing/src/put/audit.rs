@@ -48,7 +48,7 @@ pub fn find_bus(view: &View) -> Option<&Bus> {
 /// Whether a rule or an archive could receive an event.
 #[must_use]
 pub fn has_receivers(view: &View, bus: &Bus) -> bool {
-    !bus.wanted.matcher().is_empty() || view.archives_of(bus.uid).is_some()
+    !bus.rule_matcher.matcher().is_empty() || view.archives_of(bus.uid).is_some()
 }
 
 /// Refuses an event for the audit bus that comes from a caller or from another bus.

@@ -49,7 +49,7 @@ pub struct Bus {
     /// Its rules, by name.
     pub rules: Map<Arc<str>, Arc<Rule>>,
     /// Finds the rules that match an event.
-    pub wanted: Arc<RuleMatcher>,
+    pub rule_matcher: Arc<RuleMatcher>,
     /// When it was created.
     pub created: Millis,
     /// When it last changed.
@@ -82,7 +82,7 @@ impl Bus {
             is_audit_bus: row.is_audit_bus,
             key: KeyId::from_slice(&row.key_id)?,
             rules: old.map(|old| old.rules.clone()).unwrap_or_default(),
-            wanted: old.map(|old| Arc::clone(&old.wanted)).unwrap_or_default(),
+            rule_matcher: old.map(|old| Arc::clone(&old.rule_matcher)).unwrap_or_default(),
             created: Millis(row.created_ms),
             changed: Millis(row.changed_ms),
             changed_at: ControlIndex(row.changed_at),
@@ -174,7 +174,7 @@ pub struct Lane {
     /// Its rule's bus's.
     pub bus: Uid,
     /// Control index at which the target was created.
-    pub minted: ControlIndex,
+    pub created_at: ControlIndex,
     /// The target.
     pub target: Target,
     /// Its input, read.

@@ -110,7 +110,7 @@ pub struct TargetStatusQuery {
     pub rule: u64,
     /// The control index at which the target was created.
     #[prost(uint64, tag = "4")]
-    pub minted: u64,
+    pub created_at: u64,
 }
 
 /// Asks for an event by id.

@@ -309,7 +309,7 @@ pub struct Detach {
     pub why: i32,
     /// Control index at which the target was created. Events stamped earlier are not delivered to it.
     #[prost(uint64, tag = "7")]
-    pub minted: u64,
+    pub created_at: u64,
 }
 
 /// Attaches a lane again.
@@ -334,7 +334,7 @@ pub struct LaneRow {
     pub since_ms: u64,
     /// Control index at which the target was created. Events stamped earlier are not delivered to it.
     #[prost(uint64, tag = "4")]
-    pub minted: u64,
+    pub created_at: u64,
 }
 
 /// Row of `Refs`.

@@ -73,15 +73,15 @@ fn store(
     target: wire::Target,
 ) -> Result<(), CommandAbort> {
     let same = |old: &TargetRow| old.target.as_ref().is_some_and(|before| before.arn == target.arn);
-    let (uid, minted_at) = match old {
-        Some(old) if same(&old) => (old.uid, old.minted_at),
+    let (uid, created_at) = match old {
+        Some(old) if same(&old) => (old.uid, old.created_at),
         Some(old) => {
             ctx.delete(&old, Kind::Target, old.uid);
             (ctx.new_uid()?, ctx.index.0)
         }
         None => (ctx.new_uid()?, ctx.index.0),
     };
-    ctx.put(TargetRow { uid, rule_uid, minted_at, target: Some(target) });
+    ctx.put(TargetRow { uid, rule_uid, created_at, target: Some(target) });
     Ok(())
 }
 

@@ -309,7 +309,7 @@ fn buses() {
     assert_eq!(world.run(Kind::DeleteBus(named("b"))), done(3));
     let before = world.rows.clone();
     assert!(invalid(&world.run(Kind::CreateBus(wire::Bus { name: "k".to_owned(), ..wire::Bus::default() }))));
-    assert_eq!(world.rows, before, "the uid minted before the refusal is not spent");
+    assert_eq!(world.rows, before, "the uid assigned before the refusal is not spent");
     assert_eq!(world.state.data_keys.len(), 5);
     assert_eq!(world.state.deleted[&Uid(uid(2))].waiting, [1, 2]);
 }
@@ -397,8 +397,8 @@ fn target_keeps_its_uid_while_its_arn_is_unchanged() {
     ]);
     let uids: Vec<u64> = world.state.targets.keys().map(|uid| uid.counter()).collect();
     assert_eq!(uids, [7, 8]);
-    let minted: Vec<u64> = world.state.targets.values().map(|row| ControlIndex(row.minted_at).counter()).collect();
-    assert_eq!(minted, [12, 14]);
+    let created_at: Vec<u64> = world.state.targets.values().map(|row| ControlIndex(row.created_at).counter()).collect();
+    assert_eq!(created_at, [12, 14]);
     for kind in [
         put(&[]),
         put(&vec![("a", queue_arn("q")); 11]),

@@ -207,13 +207,13 @@ pub trait LeaderQueries: Send + Sync {
         limit_rows: usize,
     ) -> PortFuture<'_, Result<Vec<StoredDeadLetter>, LeaderQueryError>>;
 
-    /// Returns a target's delivery status in a group. `rule` and `minted` determine which events apply to it.
+    /// Returns a target's delivery status in a group. `rule` and `created_at` determine which events apply to it.
     fn target_status(
         &self,
         group: GroupId,
         target: Uid,
         rule: Uid,
-        minted: ControlIndex,
+        created_at: ControlIndex,
     ) -> PortFuture<'_, Result<TargetBacklog, LeaderQueryError>>;
 
     /// Returns the first event with this id on the bus that has pending deliveries in the group.

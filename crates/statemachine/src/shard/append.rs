@@ -47,7 +47,7 @@ fn reference(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, stamp: &Stamp, 
     let mut targets = Vec::new();
     for rule in &stamp.rules {
         let lanes = ctx.lanes_of(*rule)?.iter();
-        let pending = lanes.filter(|lane| lane.minted <= stamp.control_index && !is_direct(stamp, lane.target));
+        let pending = lanes.filter(|lane| lane.created_at <= stamp.control_index && !is_direct(stamp, lane.target));
         targets.extend(pending.map(|lane| lane.target).filter(|target| !skip.contains(target)));
     }
     let mut owners = 0;

@@ -39,7 +39,7 @@ pub(super) enum StoredDelivery {
 pub(super) struct DetachedTarget {
     pub(super) target: u64,
     /// Control index at which the target was created.
-    pub(super) minted: u64,
+    pub(super) created_at: u64,
 }
 
 struct FinishedTargets {
@@ -203,7 +203,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
                 lanes
                     .entry(row.rule)
                     .or_default()
-                    .push(DetachedTarget { target: rows::number(&key, 0)?, minted: row.minted });
+                    .push(DetachedTarget { target: rows::number(&key, 0)?, created_at: row.created_at });
             }
             self.lanes = Some(lanes);
         }

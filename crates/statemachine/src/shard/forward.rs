@@ -79,7 +79,7 @@ pub(crate) mod tests {
         let kinds = [
             Kind::Append(Append { events: vec![event], token }),
             Kind::Checkpoint(Checkpoint { watermark: 1, outcomes }),
-            Kind::Detach(Detach { target: 12, rule: 4, pending: owed, followed: 1, lane: true, why, minted: 5 }),
+            Kind::Detach(Detach { target: 12, rule: 4, pending: owed, followed: 1, lane: true, why, created_at: 5 }),
             Kind::Attach(Attach { target: 12 }),
             Kind::DeadLetter(DeadLetter { sequence: 1, target: 12, ..DeadLetter::default() }),
             Kind::Enqueue(Enqueue {

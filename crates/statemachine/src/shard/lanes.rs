@@ -68,7 +68,7 @@ fn write_lane(ctx: &mut ShardApplyContext<'_, '_>, detach: &Detach) -> Result<()
         ctx.meta.lanes += 1;
     }
     let since_ms = before.map_or(ctx.meta.time_ms, |row| row.since_ms);
-    ctx.put(key, &LaneRow { rule: detach.rule, why: detach.why, since_ms, minted: detach.minted });
+    ctx.put(key, &LaneRow { rule: detach.rule, why: detach.why, since_ms, created_at: detach.created_at });
     ctx.forget_lanes();
     ctx.effect(Effect::LaneChanged { target: Uid(detach.target), detached: Some(detach.why()) });
     Ok(())
@@ -101,7 +101,7 @@ fn park(
 
 /// Whether the event applies to the lane: its rule matched and the target already existed.
 fn applies_to(stamp: &Stamp, detach: &Detach) -> bool {
-    stamp.control_index >= detach.minted && stamp.rules.binary_search(&detach.rule).is_ok()
+    stamp.control_index >= detach.created_at && stamp.rules.binary_search(&detach.rule).is_ok()
 }
 
 /// Writes references for events that the leader has not read. Returns the last sequence number covered.

@@ -122,8 +122,9 @@ impl QueueInvoker {
         queue: (Uid, &Settings),
         bytes: u64,
     ) -> Result<QueueReservation, AttemptOutcome> {
-        let TargetPorts { tables, ask, propose, clock, put, .. } = &*self.ports;
-        let sources = SizeSources { tables: Some(&**tables), ask: &**ask, propose: &**propose, clock: &**clock };
+        let TargetPorts { tables, leaders, propose, clock, put, .. } = &*self.ports;
+        let sources =
+            SizeSources { tables: Some(&**tables), leaders: &**leaders, propose: &**propose, clock: &**clock };
         let reserved = put.queue_spaces().reserve(&sources, queue, view, QueueSize { messages: 1, bytes });
         // The first count of a large queue is slow. Time out to release the event's memory; the count resumes on the
         // next attempt.

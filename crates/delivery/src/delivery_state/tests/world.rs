@@ -49,7 +49,7 @@ impl Rules {
             retries: 185,
             age_ms: 24 * 3_600_000,
         };
-        LaneTarget { uid: Uid(target), rule: Uid(rule), minted: ControlIndex(1), limits }
+        LaneTarget { uid: Uid(target), rule: Uid(rule), created_at: ControlIndex(1), limits }
     }
 }
 

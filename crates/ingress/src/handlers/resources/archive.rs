@@ -165,7 +165,7 @@ impl ApiService {
 
     /// Asks the leader of each group for its totals.
     pub(in crate::handlers) async fn archive_totals(&self, archive: Uid) -> Result<Vec<ArchivePage>, Refusal> {
-        let (leaders, query) = (&self.services.ask, ArchiveQuery::Totals(archive));
+        let (leaders, query) = (&self.services.leaders, ArchiveQuery::Totals(archive));
         let queries: Vec<_> = leaders.groups().into_iter().map(|group| leaders.archive(group, query)).collect();
         try_join_all(queries).await.map_err(|error| errors::query_error(&error))
     }

@@ -193,7 +193,7 @@ pub struct TargetRow {
     pub rule_uid: u64,
     /// Control index at which the target was created. Events stamped earlier are not delivered to it.
     #[prost(uint64, tag = "3")]
-    pub minted_at: u64,
+    pub created_at: u64,
     /// The target's definition.
     #[prost(message, optional, tag = "4")]
     pub target: Option<Target>,

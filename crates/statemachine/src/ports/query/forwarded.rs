@@ -59,7 +59,7 @@ pub enum ForwardedQuery {
         /// Its rule.
         rule: Uid,
         /// The control index at which the target was created.
-        minted: ControlIndex,
+        created_at: ControlIndex,
     },
     /// [`LeaderQueries::event`](super::Ask::event).
     Event {

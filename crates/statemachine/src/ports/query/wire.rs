@@ -39,12 +39,14 @@ impl ForwardedQuery {
                 after_target: after.1.0,
                 limit_rows: u32::try_from(limit_rows).unwrap_or(u32::MAX),
             }),
-            Self::TargetStatus { group, target, rule, minted } => QueryKind::TargetStatus(message::TargetStatusQuery {
-                group: group.0,
-                target: target.0,
-                rule: rule.0,
-                minted: minted.0,
-            }),
+            Self::TargetStatus { group, target, rule, created_at } => {
+                QueryKind::TargetStatus(message::TargetStatusQuery {
+                    group: group.0,
+                    target: target.0,
+                    rule: rule.0,
+                    created_at: created_at.0,
+                })
+            }
             Self::Event { group, bus, id } => {
                 QueryKind::Event(message::EventQuery { group: group.0, bus: bus.0, id: Bytes::copy_from_slice(&id.0) })
             }
@@ -87,7 +89,7 @@ impl ForwardedQuery {
                 group: validate::shard_group(query.group)?,
                 target: validate::uid("the target of a query", query.target)?,
                 rule: validate::uid("the rule of a query", query.rule)?,
-                minted: ControlIndex(query.minted),
+                created_at: ControlIndex(query.created_at),
             },
             QueryKind::Event(query) => Self::Event {
                 group: validate::shard_group(query.group)?,

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::naive::{Naive, State, minted, rule_of};
+use super::naive::{Naive, State, created_at, rule_of};
 use super::{append, entry, event, run};
 use crate::codec;
 use crate::codec::shard::{
@@ -155,7 +155,8 @@ fn resolve_lane(naive: &mut Naive, op: &Op) -> (Kind, String) {
             let taken = u32::try_from(owed.len()).unwrap();
             let reply = Reply::Detached { taken, refs, reached: Sequence(reached), more: false };
             let (rule, why) = (rule_of(target), DetachReason::Failing as i32);
-            let detach = Detach { target, rule, pending: owed, followed, lane: *lane, why, minted: minted(target) };
+            let detach =
+                Detach { target, rule, pending: owed, followed, lane: *lane, why, created_at: created_at(target) };
             (Kind::Detach(detach), format!("{reply:?}"))
         }
         Op::Attach { target } => {
@@ -378,7 +379,7 @@ fn conservation(rows: &InMemory, naive: &Naive) -> Result<(), TestCaseError> {
         let open = owed_above.iter().filter(|event| {
             let stamp = &event.stored.stamp;
             stamp.rules.contains(&rule_of(target))
-                && stamp.control_index >= minted(target)
+                && stamp.control_index >= created_at(target)
                 && !event.done.contains(&Uid(target))
                 && !referenced.contains(&event.sequence.0)
         });

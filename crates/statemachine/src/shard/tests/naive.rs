@@ -12,7 +12,7 @@ pub(super) fn rule_of(target: u64) -> u64 {
     RULES.iter().find(|(_, targets)| targets.contains(&target)).map_or(99, |(rule, _)| *rule)
 }
 
-pub(super) fn minted(target: u64) -> u64 {
+pub(super) fn created_at(target: u64) -> u64 {
     if target == 21 { LATE } else { 0 }
 }
 
@@ -59,7 +59,7 @@ impl Naive {
             self.has_rules.insert(sequence);
         }
         for (rule, targets) in RULES {
-            for target in targets.iter().filter(|target| rules.contains(&rule) && minted(**target) <= control) {
+            for target in targets.iter().filter(|target| rules.contains(&rule) && created_at(**target) <= control) {
                 let state = if self.lanes.contains(target) { State::Parked(0) } else { State::Pending };
                 self.states.insert((sequence, *target), state);
             }

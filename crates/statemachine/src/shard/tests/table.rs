@@ -26,7 +26,7 @@ fn only_pending_deliveries_are_parked() {
         run(&mut rows, 1, &entry(1, [append([event(1, control_index, rules, &[])])]));
         let owed = vec![ParkedDelivery { sequence: 1, attempts: 1, due_ms: 9, fault: "f".to_owned() }];
         let (why, lane) = (DetachReason::Failing as i32, false);
-        let detach = Detach { target: 21, rule: 20, pending: owed, followed: 1, lane, why, minted: 5 };
+        let detach = Detach { target: 21, rule: 20, pending: owed, followed: 1, lane, why, created_at: 5 };
         let applied = run(&mut rows, 1, &entry(2, [Kind::Detach(detach)]));
         let reply = Reply::Detached { taken: 1, refs, reached: Sequence(1), more: false };
         assert_eq!(applied.replies, [reply], "{control_index} {rules:?}");
@@ -54,7 +54,7 @@ fn each_copy_of_an_event_id_is_found_until_it_finishes() {
         followed: 3,
         lane: false,
         why: DetachReason::Failing as i32,
-        minted: 5,
+        created_at: 5,
     };
     let checkpoint = Checkpoint { watermark: 4, outcomes: vec![ended(2), ended(3)] };
     run(&mut rows, 1, &entry(2, [Kind::Detach(detach), Kind::Checkpoint(checkpoint)]));

@@ -40,8 +40,8 @@ pub(crate) fn questions() -> Vec<ForwardedQuery> {
             after: (Sequence(MOST), target),
             limit_rows: DEAD_LETTER_PAGE_LIMIT_ROWS,
         },
-        ForwardedQuery::TargetStatus { group: GroupId(1), target: Uid(1), rule: Uid(1), minted: ControlIndex(0) },
-        ForwardedQuery::TargetStatus { group, target, rule, minted: ControlIndex(MOST) },
+        ForwardedQuery::TargetStatus { group: GroupId(1), target: Uid(1), rule: Uid(1), created_at: ControlIndex(0) },
+        ForwardedQuery::TargetStatus { group, target, rule, created_at: ControlIndex(MOST) },
         event_question(),
         ForwardedQuery::Event { group, bus: queue, id: EventId([0; 16]) },
         ForwardedQuery::Purge { group, queue, mark: None },
@@ -76,7 +76,8 @@ fn tracked() -> TrackedEvent {
 pub(crate) fn answers() -> Vec<(ForwardedQuery, QueryResponse)> {
     let hinted = ForwardedQuery::Hinted { queue: Uid(1) };
     let depth = ForwardedQuery::Depth { group: GROUP, queue: Uid(1) };
-    let standing = ForwardedQuery::TargetStatus { group: GROUP, target: Uid(1), rule: Uid(1), minted: ControlIndex(1) };
+    let standing =
+        ForwardedQuery::TargetStatus { group: GROUP, target: Uid(1), rule: Uid(1), created_at: ControlIndex(1) };
     let purge = ForwardedQuery::Purge { group: GROUP, queue: Uid(1), mark: None };
     let counts = CountRow {
         delivered: MOST,
@@ -217,7 +218,7 @@ fn invalid_queries_are_rejected() {
     let event =
         |id: &'static [u8]| Some(QueryKind::Event(message::EventQuery { group, bus, id: Bytes::from_static(id) }));
     let standing =
-        |target, rule| Some(QueryKind::TargetStatus(message::TargetStatusQuery { group, target, rule, minted: 0 }));
+        |target, rule| Some(QueryKind::TargetStatus(message::TargetStatusQuery { group, target, rule, created_at: 0 }));
     check(None, "the message is missing the query");
     check(Some(QueryKind::Hinted(message::HintQuery { queue: 0 })), "the message is missing the queue of a query");
     check(
@@ -303,7 +304,8 @@ fn mismatched_responses_are_rejected() {
 fn invalid_responses_are_rejected() {
     use message::QueryFailureReason;
     let hinted = ForwardedQuery::Hinted { queue: Uid(1) };
-    let standing = ForwardedQuery::TargetStatus { group: GROUP, target: Uid(1), rule: Uid(1), minted: ControlIndex(1) };
+    let standing =
+        ForwardedQuery::TargetStatus { group: GROUP, target: Uid(1), rule: Uid(1), created_at: ControlIndex(1) };
     let groups = |groups| Some(QueryResponseKind::Groups(message::GroupList { groups }));
     let letters = |letters, more| Some(QueryResponseKind::Letters(message::DeadLetterPage { letters, more }));
     let letter = |row| letters(vec![message::DeadLetterMessage { sequence: 9, row }], false);
