@@ -46,6 +46,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     // Keep source information, so that reflection includes comments and a test can require one on every field. Encoding
     // directly also keeps the `json.proto` options, which prost's types would drop.
     std::fs::write(out.join("bascule.bin"), compiler.encode_file_descriptor_set())?;
+    std::fs::write(out.join("methods.rs"), method_list(&compiler))?;
     let mut named = Config::new();
     named.enable_type_names();
     let builder = tonic_prost_build::configure().btree_map(".").skip_debug(REDACTED);
@@ -53,6 +54,32 @@ fn main() -> Result<(), Box<dyn Error>> {
     let peer = protox::compile(contract(&root, &[PEER])?, [&root])?;
     tonic_prost_build::configure().bytes(".").skip_debug(REDACTED_PEER).compile_fds(peer)?;
     Ok(())
+}
+
+/// Writes the macro `with_methods!`, from which a server builds its routes.
+fn method_list(compiler: &protox::Compiler) -> String {
+    let path = |message: &str| message.replacen(".bascule.", "$crate.", 1).replace('.', "::");
+    let mut rows = Vec::new();
+    for file in compiler.file_descriptor_set().file {
+        for service in &file.service {
+            rows.extend(service.method.iter().map(|method| {
+                let form = match (method.client_streaming(), method.server_streaming()) {
+                    (false, false) => "unary",
+                    (false, true) => "server_stream",
+                    (true, false) => "client_stream",
+                    (true, true) => "two_way_stream",
+                };
+                let (request, response) = (path(method.input_type()), path(method.output_type()));
+                format!("\"{}.{}\" {} {form} {request}, {response};", file.package(), service.name(), method.name())
+            }));
+        }
+    }
+    format!(
+        "/// Calls the macro `$then` with a row `\"package.Service\" Method form Request, Response;` for every method.\n\
+         #[macro_export]\n\
+         macro_rules! with_methods {{ ($then:ident) => {{ $then! {{\n{}\n}} }}; }}\n",
+        rows.join("\n")
+    )
 }
 
 /// Lists the `.proto` files in sorted order, so that the descriptors are reproducible.

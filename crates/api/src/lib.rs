@@ -53,5 +53,7 @@ pub mod peer {
     }
 }
 
+include!(concat!(env!("OUT_DIR"), "/methods.rs"));
+
 /// An encoded `google.protobuf.FileDescriptorSet` of the public API with its imports and comments, for reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] = tonic::include_file_descriptor_set!("bascule");

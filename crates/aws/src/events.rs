@@ -59,11 +59,7 @@ fn count_values(text: &[u8]) -> usize {
 }
 
 /// Runs the API request `Q`, whose JSON form has the same member names as EventBridge's request.
-async fn forward<Q>(context: &Context, input: Value) -> Result<Value, AwsError>
-where
-    Q: ApiRequest + ContractMessage,
-    Q::Response: ContractMessage,
-{
+async fn forward<Q: ApiRequest>(context: &Context, input: Value) -> Result<Value, AwsError> {
     encode(&call(context, decode::<Q>(&input)?, &input).await?)
 }
 

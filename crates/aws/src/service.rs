@@ -12,8 +12,8 @@ use http::{HeaderMap, HeaderValue, Method};
 use opentelemetry::metrics::Counter;
 use percent_encoding::percent_decode;
 
-use bascule_api::status::Refusal;
 use bascule_ingress::signed::{ApiRequest, SignedCaller};
+use bascule_ingress::stack::Answer;
 use bascule_model::arn::Scope;
 
 use crate::limits::CALL_LIMIT_MS;
@@ -90,7 +90,7 @@ impl Context {
     }
 
     /// Runs any unary request of the gRPC API through the same authorization, validation and handler.
-    pub(crate) async fn call<Q: ApiRequest>(&self, request: Q) -> Result<Q::Response, Refusal> {
-        self.caller.call(request, Duration::from_millis(CALL_LIMIT_MS)).await
+    pub(crate) fn call<Q: ApiRequest>(&self, request: Q) -> Answer<'_, Q> {
+        self.caller.call(request, Duration::from_millis(CALL_LIMIT_MS))
     }
 }

@@ -11,16 +11,15 @@ use std::time::Duration;
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
-use bascule_model::ambient::PortFuture;
 use bascule_model::arn::Scope;
 use bascule_model::name::AccountId;
 use bascule_routing::access_keys;
 use bascule_routing::view::View;
 
 use crate::handlers::{ApiService, RequestHandler};
-use crate::operation::Operation;
+use crate::operation::{Operation, OperationRequest};
 use crate::services::Services;
-use crate::stack::{AuthenticatedPrincipal, Claims, ClientInfo, Incoming, RequiresPermissions, Signer, Stack, Subject};
+use crate::stack::{Answer, AuthenticatedPrincipal, Claims, ClientInfo, Incoming, Signer, Stack, Subject};
 use crate::{audit, errors};
 
 pub use temporary::{RoleCredentials, TemporaryCredentials};
@@ -29,26 +28,17 @@ pub use temporary::{RoleCredentials, TemporaryCredentials};
 const DECOY_SECRET: &str = "0000000000000000000000000000000000000000";
 
 /// A unary request of the API.
-pub trait ApiRequest: Sized + Send + 'static {
-    /// Its response.
-    type Response: Send;
-    /// Its operation.
-    const OPERATION: Operation;
-
+pub trait ApiRequest: OperationRequest {
     /// Runs the handler. Use [`SignedCaller::call`].
-    fn run(api: &SignedApi, request: Incoming<Self>) -> PortFuture<'_, Result<Self::Response, Refusal>>;
+    fn run(api: &SignedApi, request: Incoming<Self>) -> Answer<'_, Self>;
 }
 
-impl<Q> ApiRequest for Q
+impl<Q: OperationRequest> ApiRequest for Q
 where
-    Q: RequiresPermissions + Send + 'static,
-    ApiService: RequestHandler<Q, Answer: Send>,
+    ApiService: RequestHandler<Q>,
 {
-    type Response = <ApiService as RequestHandler<Q>>::Answer;
-    const OPERATION: Operation = <Q as RequiresPermissions>::OPERATION;
-
-    fn run(api: &SignedApi, request: Incoming<Self>) -> PortFuture<'_, Result<Self::Response, Refusal>> {
-        Box::pin(api.handlers.handle(request))
+    fn run(api: &SignedApi, request: Incoming<Self>) -> Answer<'_, Self> {
+        api.handlers.handle(request)
     }
 }
 
@@ -201,12 +191,16 @@ impl SignedCaller {
         self.client.signer.as_ref().map_or("", |signer| &signer.origin)
     }
 
-    /// Authorizes, validates and runs a request.
-    ///
-    /// # Errors
-    /// The same as over gRPC.
-    pub async fn call<Q: ApiRequest>(&self, request: Q, deadline: Duration) -> Result<Q::Response, Refusal> {
-        let action = Q::OPERATION.action();
+    /// Authorizes, validates and runs a request. It fails as it would over gRPC.
+    pub fn call<Q: ApiRequest>(&self, request: Q, deadline: Duration) -> Answer<'_, Q> {
+        match self.admit(Q::OPERATION, deadline) {
+            Ok(incoming) => Q::run(&self.api, incoming.carrying(request)),
+            Err(refusal) => Answer::refused(refusal),
+        }
+    }
+
+    fn admit(&self, operation: Operation, deadline: Duration) -> Result<Incoming<()>, Refusal> {
+        let action = operation.action();
         let is_user_session = |signer: &Signer| signer.expires_ms.is_some() && signer.role_session().is_none();
         // Otherwise a stolen session could create an access key that outlives it.
         if action.starts_with("iam:") && self.client.signer.as_deref().is_some_and(is_user_session) {
@@ -214,7 +208,7 @@ impl SignedCaller {
                 format!("Credentials from GetSessionToken cannot call {action}. Use the access key or a role.");
             return Err(Refusal::new(Reason::AccessDenied, message));
         }
-        Q::run(&self.api, self.incoming(request, deadline)).await
+        Ok(self.incoming((), deadline))
     }
 
     /// Waits until this node's view includes every committed change, and returns its control index.

@@ -1,9 +1,16 @@
 //! The catalog of Bascule's actions, the resource types they apply to, and the available condition keys.
 //!
-//! Only the linter and the analyzer use the catalog; decisions compare strings.
-//! `tests/tests/tidy` checks that it matches the actions and keys that requests actually use.
+//! In: the table of operations, and the other actions and keys that `tests/tests/tidy` finds in the code.
+//! Out: lists for the linter and the analyzer.
+//! Never: a part in a decision, which only compares strings.
+
+mod operations;
+
+use std::sync::LazyLock;
 
 use crate::key;
+
+pub use operations::Operation;
 
 /// A resource type, described by its ARN format. Upper-case words are placeholders; see `lint::shape`.
 #[derive(Debug, PartialEq, Eq)]
@@ -63,6 +70,30 @@ pub const RESOURCES: &[&ResourceType] = &[
     TARGET,
 ];
 
+/// Actions that are not the main action of any operation. Targets need them, or requests with certain fields.
+const OTHER_ACTIONS: &[(&str, &[&ResourceType])] = &[
+    ("bascule:PutArchivePolicy", &[ARCHIVE]),
+    ("events:InvokeApiDestination", &[DESTINATION]),
+    ("kms:PutKeyPolicy", &[ENCRYPTION_KEY]),
+    ("kms:GenerateDataKey", &[ENCRYPTION_KEY]),
+    ("kms:Decrypt", &[ENCRYPTION_KEY]),
+    ("kms:TagResource", &[ENCRYPTION_KEY]),
+    ("kms:UntagResource", &[ENCRYPTION_KEY]),
+    ("kms:ListResourceTags", &[ENCRYPTION_KEY]),
+    ("bascule:ReadAuditData", &[]),
+    ("bascule:ReadOrganizationAudit", &[CLUSTER]),
+    ("logs:PutLogEvents", &[LOG_GROUP]),
+    ("bascule:InvokeTarget", &[TARGET]),
+    ("iam:PutUserPermissionsBoundary", &[USER]),
+    ("iam:DeleteUserPermissionsBoundary", &[USER]),
+    ("iam:PutRolePermissionsBoundary", &[ROLE]),
+    ("iam:DeleteRolePermissionsBoundary", &[ROLE]),
+    ("iam:PassRole", &[ROLE]),
+    ("sts:AssumeRoleWithWebIdentity", &[ROLE]),
+    ("sts:TagSession", &[ROLE]),
+    ("sts:SetSourceIdentity", &[ROLE]),
+];
+
 /// Actions of one service that apply to the same resource types. Actions without a resource type are authorized against
 /// `*`.
 pub struct ActionGroup {
@@ -71,226 +102,23 @@ pub struct ActionGroup {
     /// The resource types that the actions apply to.
     pub on: &'static [&'static ResourceType],
     /// The action names.
-    pub names: &'static [&'static str],
-}
-
-const fn group(
-    service: &'static str,
-    on: &'static [&'static ResourceType],
-    names: &'static [&'static str],
-) -> ActionGroup {
-    ActionGroup { service, on, names }
+    pub names: Vec<&'static str>,
 }
 
 /// Every action.
-pub const ACTIONS: &[ActionGroup] = &[
-    group(
-        "events",
-        &[BUS],
-        &[
-            "PutEvents",
-            "CreateEventBus",
-            "DescribeEventBus",
-            "UpdateEventBus",
-            "DeleteEventBus",
-            "PutPermission",
-            "RemovePermission",
-        ],
-    ),
-    group(
-        "events",
-        &[RULE],
-        &[
-            "PutRule",
-            "DescribeRule",
-            "ListRules",
-            "EnableRule",
-            "DisableRule",
-            "DeleteRule",
-            "PutTargets",
-            "RemoveTargets",
-            "ListTargetsByRule",
-            "ListRuleNamesByTarget",
-        ],
-    ),
-    group("events", &[BUS, RULE, ARCHIVE, DESTINATION], &["TagResource", "UntagResource", "ListTagsForResource"]),
-    group("events", &[ARCHIVE, BUS], &["CreateArchive"]),
-    group("events", &[ARCHIVE], &["DescribeArchive", "UpdateArchive", "DeleteArchive"]),
-    group("events", &[], &["ListArchives", "ListReplays"]),
-    group("events", &[REPLAY, ARCHIVE, BUS], &["StartReplay"]),
-    group("events", &[REPLAY], &["DescribeReplay", "CancelReplay"]),
-    group("bascule", &[REPLAY], &["PauseReplay", "ResumeReplay", "DeleteReplay"]),
-    group("bascule", &[ARCHIVE], &["ReadArchive", "PutArchivePolicy"]),
-    group("events", &[DESTINATION, CONNECTION], &["CreateApiDestination", "UpdateApiDestination"]),
-    group("events", &[DESTINATION], &["DescribeApiDestination", "DeleteApiDestination", "InvokeApiDestination"]),
-    group(
-        "events",
-        &[CONNECTION],
-        &["CreateConnection", "DescribeConnection", "UpdateConnection", "DeleteConnection", "DeauthorizeConnection"],
-    ),
-    group("events", &[], &["ListEventBuses", "TestEventPattern", "ListApiDestinations", "ListConnections"]),
-    group(
-        "sqs",
-        &[QUEUE],
-        &[
-            "CreateQueue",
-            "DeleteQueue",
-            "PurgeQueue",
-            "GetQueueAttributes",
-            "SetQueueAttributes",
-            "SendMessage",
-            "GetQueueUrl",
-            "TagQueue",
-            "UntagQueue",
-            "ListQueueTags",
-            "ReceiveMessage",
-            "DeleteMessage",
-            "ChangeMessageVisibility",
-        ],
-    ),
-    group("sqs", &[], &["ListQueues"]),
-    group(
-        "kms",
-        &[ENCRYPTION_KEY],
-        &[
-            "CreateKey",
-            "DescribeKey",
-            "UpdateKeyDescription",
-            "RotateKeyOnDemand",
-            "DisableKey",
-            "EnableKey",
-            "ScheduleKeyDeletion",
-            "CancelKeyDeletion",
-            "PutKeyPolicy",
-            "GenerateDataKey",
-            "Decrypt",
-            "TagResource",
-            "UntagResource",
-            "ListResourceTags",
-        ],
-    ),
-    group("kms", &[], &["ListKeys"]),
-    group("bascule", &[ENCRYPTION_KEY], &["DestroyKey"]),
-    group("bascule", &[BUS, QUEUE, ARCHIVE, CLUSTER], &["RotateDataKeys"]),
-    group("cloudtrail", &[], &["LookupEvents"]),
-    group("bascule", &[], &["ReadAuditData"]),
-    group("bascule", &[CLUSTER], &["ReadOrganizationAudit"]),
-    group("logs", &[LOG_GROUP], &["PutLogEvents"]),
-    group("bascule", &[BUS], &["TailEvents", "GetEvent", "ListDeadLetters", "RedriveDeadLetters"]),
-    group("bascule", &[RULE], &["DescribeDelivery"]),
-    group("bascule", &[TARGET], &["InvokeTarget"]),
-    group("bascule", &[], &["DescribeQuotas", "UpdateQuotas"]),
-    group(
-        "bascule",
-        &[CLUSTER],
-        &[
-            "DescribeCluster",
-            "CreateBackup",
-            "ListNodes",
-            "CreateJoinToken",
-            "ListJoinTokens",
-            "DeleteJoinToken",
-            "FinishUpgrade",
-            "HoldUpgrade",
-            "ResumeUpgrade",
-            "RevokeCertificate",
-            "ListRevokedCertificates",
-            "StartRotation",
-            "DescribeRotation",
-            "RetireOldKeys",
-            "GetAuditPublicKey",
-            "GetAuditManifest",
-            "ReadAuditLog",
-        ],
-    ),
-    group("bascule", &[NODE], &["DrainNode", "ResumeNode", "RemoveNode", "CanStopNode"]),
-    group("bascule", &[], &["AnalyzeAccess", "ListUnusedAccess", "DescribeAccountSettings", "UpdateAccountSettings"]),
-    group("bascule", &[USER], &["SetUserIdentities"]),
-    group("bascule", &[ROLE], &["RevokeRoleSessions"]),
-    group("bascule", &[ACCOUNT], &["ReopenAccount"]),
-    group(
-        "iam",
-        &[OIDC_PROVIDER],
-        &[
-            "CreateOpenIDConnectProvider",
-            "GetOpenIDConnectProvider",
-            "UpdateOpenIDConnectProvider",
-            "DeleteOpenIDConnectProvider",
-        ],
-    ),
-    group("iam", &[], &["ListOpenIDConnectProviders"]),
-    group(
-        "iam",
-        &[USER],
-        &[
-            "CreateUser",
-            "GetUser",
-            "UpdateUser",
-            "DeleteUser",
-            "PutUserPolicy",
-            "DeleteUserPolicy",
-            "AttachUserPolicy",
-            "DetachUserPolicy",
-            "TagUser",
-            "UntagUser",
-            "PutUserPermissionsBoundary",
-            "DeleteUserPermissionsBoundary",
-            "CreateAccessKey",
-            "ListAccessKeys",
-            "UpdateAccessKey",
-            "DeleteAccessKey",
-        ],
-    ),
-    group(
-        "iam",
-        &[ROLE],
-        &[
-            "CreateRole",
-            "GetRole",
-            "UpdateRole",
-            "UpdateAssumeRolePolicy",
-            "DeleteRole",
-            "PutRolePolicy",
-            "DeleteRolePolicy",
-            "AttachRolePolicy",
-            "DetachRolePolicy",
-            "TagRole",
-            "UntagRole",
-            "PutRolePermissionsBoundary",
-            "DeleteRolePermissionsBoundary",
-            "PassRole",
-        ],
-    ),
-    group(
-        "iam",
-        &[POLICY],
-        &[
-            "CreatePolicy",
-            "GetPolicy",
-            "DeletePolicy",
-            "CreatePolicyVersion",
-            "DeletePolicyVersion",
-            "TagPolicy",
-            "UntagPolicy",
-            "SetDefaultPolicyVersion",
-        ],
-    ),
-    group("iam", &[USER, ROLE], &["SimulatePrincipalPolicy"]),
-    group("iam", &[], &["ListUsers", "ListRoles", "ListPolicies"]),
-    group("organizations", &[ROOT, UNIT], &["CreateOrganizationalUnit"]),
-    group("organizations", &[UNIT], &["UpdateOrganizationalUnit", "DeleteOrganizationalUnit"]),
-    group("organizations", &[ROOT, UNIT, ACCOUNT], &["CreateAccount", "MoveAccount"]),
-    group("organizations", &[ACCOUNT], &["DescribeAccount", "CloseAccount"]),
-    group("organizations", &[CONTROL_POLICY], &["UpdatePolicy", "DescribePolicy", "DeletePolicy"]),
-    group("organizations", &[ROOT, UNIT, ACCOUNT, CONTROL_POLICY], &["AttachPolicy", "DetachPolicy"]),
-    group(
-        "organizations",
-        &[],
-        &["DescribeOrganization", "ListOrganizationalUnits", "ListAccounts", "CreatePolicy", "ListPolicies"],
-    ),
-    group("sts", &[ROLE], &["AssumeRole", "AssumeRoleWithWebIdentity", "TagSession", "SetSourceIdentity"]),
-    group("sts", &[], &["GetCallerIdentity"]),
-];
+pub static ACTIONS: LazyLock<Vec<ActionGroup>> = LazyLock::new(|| {
+    let of_operations = Operation::ALL.iter().map(|operation| (operation.action(), operation.resource_types()));
+    let mut groups: Vec<ActionGroup> = Vec::new();
+    for (action, on) in of_operations.chain(OTHER_ACTIONS.iter().copied()) {
+        let (service, name) = action.split_once(':').unwrap_or_default();
+        match groups.iter_mut().find(|group| group.service == service && group.on == on) {
+            Some(group) if group.names.contains(&name) => {}
+            Some(group) => group.names.push(name),
+            None => groups.push(ActionGroup { service, on, names: vec![name] }),
+        }
+    }
+    groups
+});
 
 /// Condition keys that only some requests have. The `key` module lists those common to all requests.
 pub const KEYS: &[&str] = &[
@@ -327,4 +155,19 @@ pub fn keys_of_every_request() -> impl Iterator<Item = &'static str> {
 /// Returns every action as `service:Name`.
 pub fn actions() -> impl Iterator<Item = String> {
     ACTIONS.iter().flat_map(|group| group.names.iter().map(|name| format!("{}:{name}", group.service)))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn operations_that_share_an_action_agree_on_its_resource_types() {
+        let mut seen = BTreeSet::new();
+        for action in actions() {
+            assert!(seen.insert(action.clone()), "{action} is declared with two different lists of resource types");
+        }
+    }
 }

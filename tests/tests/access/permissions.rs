@@ -2,7 +2,7 @@
 //!
 //! In: a daemon, an operator who creates the fixtures, and a user `probe` whose only policy changes for each check.
 //! Out: proof that each request succeeds with exactly its permissions. It must be denied with no policy, with a policy
-//! for a similar resource, and with an explicit deny. Each denial names the action and resource.
+//! for a similar resource or another action, and with an explicit deny. Each denial names the action and resource.
 //! Never: an operation without a row; `the_table_has_a_row_for_every_operation` checks this against the API.
 //!
 //! Rows are ordered so that each can succeed. A denied call must have no effect: the control index must not advance,
@@ -33,6 +33,10 @@ use anyhow::{Context as _, bail, ensure};
 use bascule_api::iam::v1::{DeleteUserPolicyRequest, PutUserPolicyRequest, TagUserRequest};
 use bascule_api::status::Refusal;
 use bascule_api::v1::PutEventsResponse;
+use bascule_model::arn::Scope;
+use bascule_model::name::AccountId;
+use bascule_policy::catalog::Operation;
+use bascule_policy::lint;
 use bascule_tests::Outcome;
 use bascule_tests::client::reason;
 use bascule_tests::daemon::{Daemon, Options};
@@ -199,6 +203,11 @@ impl<'a> Probe<'a> {
             self.allow(&statements(row, Some((at, &beside)))).await?;
             let told = self.refused(row).await.with_context(about)?;
             self.names(&told, ask, NOTHING).with_context(about)?;
+            let mut other_action = statements(row, None);
+            other_action[at].1 = "bascule:Other";
+            self.allow(&other_action).await?;
+            let about = || format!("with another action instead of {}", ask.0);
+            self.names(&self.refused(row).await.with_context(about)?, ask, NOTHING).with_context(about)?;
         }
         for ask in &row.asks {
             let mut denied = statements(row, None);
@@ -442,4 +451,22 @@ fn permission_rows_name_specific_actions_and_resources() {
             assert!(arn == "*" || !arn.contains('*') || lists && arn.ends_with("/*"), "{}: {arn}", row.method);
         }
     }
+}
+
+#[test]
+fn each_row_begins_with_the_declared_action() {
+    for row in table() {
+        let operation = Operation::ALL.iter().find(|operation| row.method.ends_with(&format!("/{}", operation.name())));
+        assert_eq!(Some(row.asks[0].0), operation.map(|operation| operation.action()), "{}", row.method);
+    }
+}
+
+#[test]
+fn the_linter_accepts_every_required_permission() -> Outcome {
+    let scope = Scope::new("aws", "us-east-1", AccountId::parse(ACCOUNT)?)?;
+    for (action, arn) in table().iter().flat_map(|row| &row.asks) {
+        let policy = document(&[("Deny", action, &literally(arn))]);
+        assert_eq!(lint::findings(&policy, Some(&scope)), [], "{policy}");
+    }
+    Ok(())
 }

@@ -9,7 +9,7 @@ use super::project::{self, Finding, Source};
 
 /// The paths where requests declare their required permissions.
 const ASKED: [&str; 5] = [
-    "crates/ingress/src/operation.rs",
+    "crates/policy/src/catalog/operations.rs",
     "crates/ingress/src/stack/access/",
     "crates/routing/src/authorizer.rs",
     "crates/routing/src/authorizer/",

@@ -6,7 +6,6 @@ use std::pin::Pin;
 
 use serde_json::{Value, json};
 
-use bascule_api::json::ContractMessage;
 use bascule_api::v1;
 use bascule_ingress::signed::ApiRequest;
 
@@ -96,7 +95,7 @@ async fn create_bus(context: &Context, input: Value) -> Result<Value, AwsError> 
 }
 
 /// EventBridge accepts an empty list of tags or keys. The API refuses it, after it has checked the permission.
-async fn change_tags<Q: ApiRequest + ContractMessage>(context: &Context, input: Value) -> Result<Value, AwsError> {
+async fn change_tags<Q: ApiRequest>(context: &Context, input: Value) -> Result<Value, AwsError> {
     let is_empty = |field: &String| input[field].as_array().is_some_and(Vec::is_empty);
     match context.call(decode::<Q>(&input)?).await {
         Err(refusal) if !refusal.metadata.get("field").is_some_and(is_empty) => Err(errors::translate(refusal, &input)),

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::borrow::Cow;
 
-use bascule_api::json::{ContractMessage, DynamicMessage, descriptor};
+use bascule_api::json::{DynamicMessage, descriptor};
 use bascule_api::v1;
 use bascule_audit::json::{Object, array, string};
 use bascule_model::secret_scan;
@@ -12,6 +12,7 @@ use crate::audit::call::note;
 use crate::audit::facts::{clean, is_access_key_id};
 use crate::audit::fields::{self, Shown};
 use crate::audit::puts;
+use crate::operation::AnyMessage;
 
 /// CloudTrail's placeholder.
 const HIDDEN: &str = "HIDDEN_DUE_TO_SECURITY_REASONS";
@@ -33,15 +34,15 @@ const LIMITS: [Limits; 3] = [
 ];
 
 /// Adds a request's parameters to the current call.
-pub(crate) fn note_parameters<Q: ContractMessage + 'static>(request: &Q) {
+pub(crate) fn note_parameters(request: &dyn AnyMessage) {
     let parameters = of_request(request);
     note(|facts| facts.parameters = parameters);
 }
 
-fn of_request<Q: ContractMessage + 'static>(request: &Q) -> String {
+fn of_request(request: &dyn AnyMessage) -> String {
     let by_descriptor = || {
-        let encoded = (request.encoded_len() <= REQUEST_LIMIT_BYTES).then(|| request.encode_to_vec())?;
-        of_encoded(&Q::full_name(), &encoded)
+        let encoded = (request.size_bytes() <= REQUEST_LIMIT_BYTES).then(|| request.to_bytes())?;
+        of_encoded(&request.message_name(), &encoded)
     };
     of_data_request(request).or_else(by_descriptor).unwrap_or_else(|| r#"{"truncated":true}"#.to_owned())
 }
@@ -151,7 +152,7 @@ mod tests {
 
     use super::*;
 
-    fn parsed<Q: ContractMessage + 'static>(request: &Q) -> Value {
+    fn parsed(request: &dyn AnyMessage) -> Value {
         let text = of_request(request);
         assert!(text.len() <= PARAMETERS_LIMIT_BYTES);
         serde_json::from_str(&text).unwrap()

@@ -21,9 +21,9 @@ use bascule_model::uid::NodeId;
 use bascule_routing::view::View;
 
 use crate::errors;
-use crate::handlers::{ApiService, RequestHandler};
+use crate::handlers::{ApiService, handlers};
 use crate::services::Services;
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Authorized, Validated};
 
 const READ_LIMIT_RECORDS: u64 = 10_000;
 
@@ -144,28 +144,8 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<GetAuditPublicKeyRequest> for ApiService {
-    type Answer = GetAuditPublicKeyResponse;
-
-    async fn handle(&self, request: Incoming<GetAuditPublicKeyRequest>) -> Result<Self::Answer, Refusal> {
-        let check = |_: &Authorized, _: GetAuditPublicKeyRequest| Ok(());
-        self.stack.run(request, check, |validated| self.handle_get_audit_public_key(validated)).await
-    }
-}
-
-impl RequestHandler<GetAuditManifestRequest> for ApiService {
-    type Answer = GetAuditManifestResponse;
-
-    async fn handle(&self, request: Incoming<GetAuditManifestRequest>) -> Result<Self::Answer, Refusal> {
-        let check = |_: &Authorized, request: GetAuditManifestRequest| Ok(request.allow_stale);
-        self.stack.run(request, check, |validated| self.handle_get_audit_manifest(validated)).await
-    }
-}
-
-impl RequestHandler<ReadAuditLogRequest> for ApiService {
-    type Answer = ReadAuditLogResponse;
-
-    async fn handle(&self, request: Incoming<ReadAuditLogRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_read, |validated| self.handle_read_audit_log(validated)).await
-    }
+handlers! {
+    GetAuditPublicKeyRequest: |_, _| Ok(()) => handle_get_audit_public_key;
+    GetAuditManifestRequest: |_, request| Ok(request.allow_stale) => handle_get_audit_manifest;
+    ReadAuditLogRequest: check_read => handle_read_audit_log;
 }

@@ -6,7 +6,7 @@ use bascule_api::admin::v1::{CreateBackupRequest, CreateBackupResponse};
 use bascule_api::status::Refusal;
 
 use crate::backup::RunningBackup;
-use crate::handlers::{ApiService, RequestHandler};
+use crate::handlers::{ApiService, StreamHandler};
 use crate::services::Services;
 use crate::stack::{Incoming, ResponseStream, StreamPermit, shutting_down};
 
@@ -42,10 +42,8 @@ async fn next_part(
     backup.insert(started).next_part().await
 }
 
-impl RequestHandler<CreateBackupRequest> for ApiService {
-    type Answer = ResponseStream<CreateBackupResponse>;
-
-    async fn handle(&self, request: Incoming<CreateBackupRequest>) -> Result<Self::Answer, Refusal> {
+impl StreamHandler<CreateBackupRequest> for ApiService {
+    fn open(&self, request: Incoming<CreateBackupRequest>) -> Result<ResponseStream<CreateBackupResponse>, Refusal> {
         let handle = |permit, ()| {
             Ok(stream::try_unfold(Download { service: self.clone(), permit, backup: None }, Download::next))
         };

@@ -17,11 +17,11 @@ use bascule_statemachine::control::limits::REVOKED_TEXT_LIMIT_CHARS;
 use bytes::Bytes;
 
 use crate::errors;
-use crate::handlers::{ApiService, RequestHandler, request_fields};
+use crate::handlers::{ApiService, handlers, request_fields};
 use crate::limits::CERTIFICATE_LIMIT_BYTES;
 use crate::page::Page;
 use crate::services::{Services, WriteOptions};
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Authorized, Validated};
 
 /// The first feature level at which a revocation applies to all nodes.
 const LEVEL: u32 = 1;
@@ -134,18 +134,7 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<RevokeCertificateRequest> for ApiService {
-    type Answer = RevokeCertificateResponse;
-
-    async fn handle(&self, request: Incoming<RevokeCertificateRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_revoke, |validated| self.handle_revoke_certificate(validated)).await
-    }
-}
-
-impl RequestHandler<ListRevokedCertificatesRequest> for ApiService {
-    type Answer = ListRevokedCertificatesResponse;
-
-    async fn handle(&self, request: Incoming<ListRevokedCertificatesRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_list, |validated| self.handle_list_revoked(validated)).await
-    }
+handlers! {
+    RevokeCertificateRequest: check_revoke => handle_revoke_certificate;
+    ListRevokedCertificatesRequest: check_list => handle_list_revoked;
 }

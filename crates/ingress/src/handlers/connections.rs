@@ -24,10 +24,10 @@ use bascule_statemachine::codec::control::credentials::{Parameter as Held, Store
 use bascule_statemachine::codec::control::{self, ByName, Kind, UpdateConnection};
 
 use crate::errors;
-use crate::handlers::{ApiService, RequestHandler, request_fields};
+use crate::handlers::{ApiService, RequestHandler, handlers, request_fields};
 use crate::page::Page;
 use crate::services::{Services, WriteOptions};
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Answer, Authorized, Incoming, Validated};
 
 struct ConnectionChange<T> {
     kind: T,
@@ -260,43 +260,34 @@ impl ApiService {
 }
 
 impl RequestHandler<CreateConnectionRequest> for ApiService {
-    type Answer = CreateConnectionResponse;
-
-    async fn handle(&self, request: Incoming<CreateConnectionRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<CreateConnectionRequest>) -> Answer<'_, CreateConnectionRequest> {
         let handle = |validated| async {
             let change = self.change_connection(validated, |kind| kind.name.clone(), Kind::CreateConnection);
             let (connection, control_index) = change.await?;
             Ok(CreateConnectionResponse { connection, control_index })
         };
-        self.stack.run(request, check_create, handle).await
+        self.stack.run(request, check_create, handle)
     }
 }
 
-impl RequestHandler<DescribeConnectionRequest> for ApiService {
-    type Answer = DescribeConnectionResponse;
-
-    async fn handle(&self, request: Incoming<DescribeConnectionRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_describe, |validated| self.handle_describe_connection(validated)).await
-    }
+handlers! {
+    DescribeConnectionRequest: check_describe => handle_describe_connection;
+    ListConnectionsRequest: check_list => handle_list_connections;
 }
 
 impl RequestHandler<UpdateConnectionRequest> for ApiService {
-    type Answer = UpdateConnectionResponse;
-
-    async fn handle(&self, request: Incoming<UpdateConnectionRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<UpdateConnectionRequest>) -> Answer<'_, UpdateConnectionRequest> {
         let handle = |validated| async {
             let change = self.change_connection(validated, |kind| kind.name.clone(), Kind::UpdateConnection);
             let (connection, control_index) = change.await?;
             Ok(UpdateConnectionResponse { connection, control_index })
         };
-        self.stack.run(request, check_update, handle).await
+        self.stack.run(request, check_update, handle)
     }
 }
 
 impl RequestHandler<DeleteConnectionRequest> for ApiService {
-    type Answer = DeleteConnectionResponse;
-
-    async fn handle(&self, request: Incoming<DeleteConnectionRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<DeleteConnectionRequest>) -> Answer<'_, DeleteConnectionRequest> {
         let check = |_: &Authorized, request: DeleteConnectionRequest| {
             change_by_name(&request.name, request.request_id, request.validate_only)
         };
@@ -306,22 +297,12 @@ impl RequestHandler<DeleteConnectionRequest> for ApiService {
             let (_, control_index) = change.await?;
             Ok(DeleteConnectionResponse { control_index })
         };
-        self.stack.run(request, check, handle).await
-    }
-}
-
-impl RequestHandler<ListConnectionsRequest> for ApiService {
-    type Answer = ListConnectionsResponse;
-
-    async fn handle(&self, request: Incoming<ListConnectionsRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_list, |validated| self.handle_list_connections(validated)).await
+        self.stack.run(request, check, handle)
     }
 }
 
 impl RequestHandler<DeauthorizeConnectionRequest> for ApiService {
-    type Answer = DeauthorizeConnectionResponse;
-
-    async fn handle(&self, request: Incoming<DeauthorizeConnectionRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<DeauthorizeConnectionRequest>) -> Answer<'_, DeauthorizeConnectionRequest> {
         let check = |_: &Authorized, request: DeauthorizeConnectionRequest| {
             change_by_name(&request.name, request.request_id, request.validate_only)
         };
@@ -330,6 +311,6 @@ impl RequestHandler<DeauthorizeConnectionRequest> for ApiService {
             let (connection, control_index) = change.await?;
             Ok(DeauthorizeConnectionResponse { connection, control_index })
         };
-        self.stack.run(request, check, handle).await
+        self.stack.run(request, check, handle)
     }
 }

@@ -13,11 +13,11 @@ use bascule_statemachine::ports::query::StoredDeadLetter;
 use bascule_statemachine::shard::stored::StoredMessage;
 
 use crate::errors;
-use crate::handlers::{ApiService, RequestHandler, request_fields};
+use crate::handlers::{ApiService, handlers, request_fields};
 use crate::limits::DEAD_LETTERS_LIMIT_BYTES;
 use crate::page::Page;
 use crate::services::Services;
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Authorized, Validated};
 
 struct ListDeadLettersInput {
     page: Page,
@@ -154,10 +154,6 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<ListDeadLettersRequest> for ApiService {
-    type Answer = ListDeadLettersResponse;
-
-    async fn handle(&self, request: Incoming<ListDeadLettersRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check, |validated| self.handle_list_dead_letters(validated)).await
-    }
+handlers! {
+    ListDeadLettersRequest: check => handle_list_dead_letters;
 }

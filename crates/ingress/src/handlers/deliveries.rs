@@ -13,10 +13,10 @@ use bascule_statemachine::ports::query::LastAttempts;
 use bascule_targets::authorization;
 
 use crate::errors;
-use crate::handlers::{ApiService, RequestHandler, request_fields};
+use crate::handlers::{ApiService, handlers, request_fields};
 use crate::limits::FAILING_TARGET_WINDOW_MS;
 use crate::services::Services;
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Authorized, Validated};
 
 struct DescribeDeliveryInput {
     bus: request_fields::NameOrArn,
@@ -122,10 +122,6 @@ const fn state_of(why: DetachReason) -> DeliveryState {
     }
 }
 
-impl RequestHandler<DescribeDeliveryRequest> for ApiService {
-    type Answer = DescribeDeliveryResponse;
-
-    async fn handle(&self, request: Incoming<DescribeDeliveryRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check, |validated| self.describe_deliveries(validated)).await
-    }
+handlers! {
+    DescribeDeliveryRequest: check => describe_deliveries;
 }

@@ -7,8 +7,8 @@ use bascule_api::time::timestamp;
 use bascule_api::v1::{
     CreateEventBusRequest, CreateEventBusResponse, DeadLetterConfig, DeleteEventBusRequest, DeleteEventBusResponse,
     DescribeEventBusRequest, DescribeEventBusResponse, EventBus, ListEventBusesRequest, ListEventBusesResponse,
-    LogConfig, LogLevel, PutPermissionRequest, PutPermissionResponse, RemovePermissionRequest,
-    RemovePermissionResponse, UpdateEventBusRequest, UpdateEventBusResponse, Warning,
+    LogConfig, LogLevel, PutPermissionRequest, RemovePermissionRequest, UpdateEventBusRequest, UpdateEventBusResponse,
+    Warning,
 };
 use bascule_model::arn::Arn;
 use bascule_model::fault::{Fault, Kind as Noun};
@@ -22,10 +22,10 @@ use bascule_statemachine::codec::control::{self, ByName, Kind, UpdateBus};
 use crate::errors;
 use crate::handlers::in_use::DeletedResource;
 use crate::handlers::reachability::{self, SendingRule};
-use crate::handlers::{ApiService, RequestHandler, audit_bus, permissions, request_fields, tags};
+use crate::handlers::{ApiService, audit_bus, handlers, permissions, request_fields, tags};
 use crate::page::Page;
 use crate::services::{Services, WriteOptions};
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Authorized, Validated};
 
 struct BusChange<T> {
     kind: T,
@@ -239,58 +239,12 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<CreateEventBusRequest> for ApiService {
-    type Answer = CreateEventBusResponse;
-
-    async fn handle(&self, request: Incoming<CreateEventBusRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_create, |validated| self.create_bus(validated)).await
-    }
-}
-
-impl RequestHandler<DescribeEventBusRequest> for ApiService {
-    type Answer = DescribeEventBusResponse;
-
-    async fn handle(&self, request: Incoming<DescribeEventBusRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_describe, |validated| self.describe_bus(validated)).await
-    }
-}
-
-impl RequestHandler<UpdateEventBusRequest> for ApiService {
-    type Answer = UpdateEventBusResponse;
-
-    async fn handle(&self, request: Incoming<UpdateEventBusRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_update, |validated| self.update_bus(validated)).await
-    }
-}
-
-impl RequestHandler<DeleteEventBusRequest> for ApiService {
-    type Answer = DeleteEventBusResponse;
-
-    async fn handle(&self, request: Incoming<DeleteEventBusRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_delete, |validated| self.delete_bus(validated)).await
-    }
-}
-
-impl RequestHandler<ListEventBusesRequest> for ApiService {
-    type Answer = ListEventBusesResponse;
-
-    async fn handle(&self, request: Incoming<ListEventBusesRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_list, |validated| self.list_buses(validated)).await
-    }
-}
-
-impl RequestHandler<PutPermissionRequest> for ApiService {
-    type Answer = PutPermissionResponse;
-
-    async fn handle(&self, request: Incoming<PutPermissionRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, permissions::check_put, |validated| self.handle_put_permission(validated)).await
-    }
-}
-
-impl RequestHandler<RemovePermissionRequest> for ApiService {
-    type Answer = RemovePermissionResponse;
-
-    async fn handle(&self, request: Incoming<RemovePermissionRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, permissions::check_remove, |validated| self.handle_remove_permission(validated)).await
-    }
+handlers! {
+    CreateEventBusRequest: check_create => create_bus;
+    DescribeEventBusRequest: check_describe => describe_bus;
+    UpdateEventBusRequest: check_update => update_bus;
+    DeleteEventBusRequest: check_delete => delete_bus;
+    ListEventBusesRequest: check_list => list_buses;
+    PutPermissionRequest: permissions::check_put => handle_put_permission;
+    RemovePermissionRequest: permissions::check_remove => handle_remove_permission;
 }

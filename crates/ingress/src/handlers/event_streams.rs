@@ -8,13 +8,14 @@ use bascule_api::v1::stream_events_response::Result as PutResult;
 use bascule_api::v1::{PutEventsRequest, PutFailure, StreamEventsRequest, StreamEventsResponse};
 
 use crate::audit;
-use crate::handlers::{ApiService, RequestHandler};
+use crate::handlers::{ApiService, RequestHandler, StreamHandler};
 use crate::stack::{Incoming, RequestStream, ResponseStream};
 
-impl RequestHandler<RequestStream<StreamEventsRequest>> for ApiService {
-    type Answer = ResponseStream<StreamEventsResponse>;
-
-    async fn handle(&self, request: Incoming<RequestStream<StreamEventsRequest>>) -> Result<Self::Answer, Refusal> {
+impl StreamHandler<StreamEventsRequest, RequestStream<StreamEventsRequest>> for ApiService {
+    fn open(
+        &self,
+        request: Incoming<RequestStream<StreamEventsRequest>>,
+    ) -> Result<ResponseStream<StreamEventsResponse>, Refusal> {
         let service = Arc::new(self.clone());
         self.stack.call_stream(request, &*self.services.spawn, move |message| put(Arc::clone(&service), message))
     }

@@ -4,8 +4,8 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::time;
 use bascule_api::v1::{
-    GetEventRequest, GetEventResponse, PutEventsRequest, PutEventsRequestEntry, PutEventsResponse,
-    PutEventsResultEntry, TailEventsRequest, TailEventsResponse,
+    GetEventRequest, PutEventsRequest, PutEventsRequestEntry, PutEventsResponse, PutEventsResultEntry,
+    TailEventsRequest, TailEventsResponse,
 };
 use bascule_model::event::{Entry, check_call};
 use bascule_model::id::EventId;
@@ -14,7 +14,7 @@ use bascule_model::uid::ControlIndex;
 use bascule_routing::error::EntryError;
 use bascule_routing::put::PutMode;
 
-use crate::handlers::{ApiService, RequestHandler, get_event, request_fields, tail};
+use crate::handlers::{ApiService, StreamHandler, get_event, handlers, request_fields, tail};
 use crate::stack::{Authorized, Incoming, ResponseStream, Validated};
 use crate::{audit, errors};
 
@@ -158,27 +158,14 @@ fn to_api(result: Result<EventId, EntryError>, mode: PutMode) -> PutEventsResult
     }
 }
 
-impl RequestHandler<PutEventsRequest> for ApiService {
-    type Answer = PutEventsResponse;
-
-    async fn handle(&self, request: Incoming<PutEventsRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check, |validated| self.put_events(validated)).await
-    }
+handlers! {
+    PutEventsRequest: check => put_events;
+    GetEventRequest: get_event::check => get_event;
 }
 
-impl RequestHandler<TailEventsRequest> for ApiService {
-    type Answer = ResponseStream<TailEventsResponse>;
-
-    async fn handle(&self, request: Incoming<TailEventsRequest>) -> Result<Self::Answer, Refusal> {
+impl StreamHandler<TailEventsRequest> for ApiService {
+    fn open(&self, request: Incoming<TailEventsRequest>) -> Result<ResponseStream<TailEventsResponse>, Refusal> {
         let handle = |held, asked| tail::responses(self.clone(), held, asked);
         self.stack.server_stream(request, tail::check, handle)
-    }
-}
-
-impl RequestHandler<GetEventRequest> for ApiService {
-    type Answer = GetEventResponse;
-
-    async fn handle(&self, request: Incoming<GetEventRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, get_event::check, |validated| self.get_event(validated)).await
     }
 }

@@ -49,8 +49,9 @@ use std::sync::Arc;
 
 use bascule_api::status::Refusal;
 
+use crate::operation::OperationRequest;
 use crate::services::Services;
-use crate::stack::{Incoming, Stack};
+use crate::stack::{Answer, Incoming, ResponseStream, Stack};
 
 /// The state shared by all request handlers.
 #[derive(Clone)]
@@ -60,14 +61,29 @@ pub struct ApiService {
     long_polls: Arc<long_polls::LongPolls>,
 }
 
-/// Handles one request type, independently of the transport.
+/// Handles a request that has one response, independently of the transport.
 pub trait RequestHandler<Q> {
-    /// The response type.
-    type Answer;
-
     /// Passes the request through the middleware stack and executes it.
-    fn handle(&self, request: Incoming<Q>) -> impl Future<Output = Result<Self::Answer, Refusal>> + Send;
+    fn handle(&self, request: Incoming<Q>) -> Answer<'_, Q>;
 }
+
+/// Handles an operation that responds with a stream. `I` is its request, or a stream of requests.
+pub(crate) trait StreamHandler<Q: OperationRequest, I = Q> {
+    /// Passes the request through the middleware stack and starts the responses.
+    fn open(&self, request: Incoming<I>) -> Result<ResponseStream<Q::Response>, Refusal>;
+}
+
+/// Implements [`RequestHandler`] from rows `Request: validation => method of ApiService;`.
+macro_rules! handlers {
+    ($($request:ty: $check:expr => $method:ident;)+) => {
+        $(impl $crate::handlers::RequestHandler<$request> for $crate::handlers::ApiService {
+            fn handle(&self, request: $crate::stack::Incoming<$request>) -> $crate::stack::Answer<'_, $request> {
+                self.stack.run(request, $check, |validated| self.$method(validated))
+            }
+        })+
+    };
+}
+pub(crate) use handlers;
 
 impl ApiService {
     pub(crate) fn new(stack: &Arc<Stack>, services: &Services) -> Self {

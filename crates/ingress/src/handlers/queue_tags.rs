@@ -9,7 +9,7 @@ use bascule_statemachine::codec::control::UpdateQueue;
 
 use crate::handlers::queue_settings::UpdateQueueInput;
 use crate::handlers::{ApiService, RequestHandler, request_fields, tags};
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Answer, Authorized, Incoming, Validated};
 
 fn check_tag(_: &Authorized, request: TagQueueRequest) -> Result<UpdateQueueInput, Refusal> {
     Ok(UpdateQueueInput {
@@ -21,11 +21,12 @@ fn check_tag(_: &Authorized, request: TagQueueRequest) -> Result<UpdateQueueInpu
 }
 
 impl RequestHandler<TagQueueRequest> for ApiService {
-    type Answer = TagQueueResponse;
-
-    async fn handle(&self, request: Incoming<TagQueueRequest>) -> Result<Self::Answer, Refusal> {
-        let updated = self.stack.run(request, check_tag, |validated| self.handle_update_queue(validated)).await?;
-        Ok(TagQueueResponse { control_index: updated.control_index })
+    fn handle(&self, request: Incoming<TagQueueRequest>) -> Answer<'_, TagQueueRequest> {
+        let work = async |validated| {
+            let updated = self.handle_update_queue(validated).await?;
+            Ok(TagQueueResponse { control_index: updated.control_index })
+        };
+        self.stack.run(request, check_tag, work)
     }
 }
 
@@ -40,18 +41,17 @@ fn check_untag(_: &Authorized, request: UntagQueueRequest) -> Result<UpdateQueue
 }
 
 impl RequestHandler<UntagQueueRequest> for ApiService {
-    type Answer = UntagQueueResponse;
-
-    async fn handle(&self, request: Incoming<UntagQueueRequest>) -> Result<Self::Answer, Refusal> {
-        let updated = self.stack.run(request, check_untag, |validated| self.handle_update_queue(validated)).await?;
-        Ok(UntagQueueResponse { control_index: updated.control_index })
+    fn handle(&self, request: Incoming<UntagQueueRequest>) -> Answer<'_, UntagQueueRequest> {
+        let work = async |validated| {
+            let updated = self.handle_update_queue(validated).await?;
+            Ok(UntagQueueResponse { control_index: updated.control_index })
+        };
+        self.stack.run(request, check_untag, work)
     }
 }
 
 impl RequestHandler<ListQueueTagsRequest> for ApiService {
-    type Answer = ListQueueTagsResponse;
-
-    async fn handle(&self, request: Incoming<ListQueueTagsRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<ListQueueTagsRequest>) -> Answer<'_, ListQueueTagsRequest> {
         let check = |_: &Authorized, request: ListQueueTagsRequest| {
             Ok((request_fields::queue("QueueName", &request.queue_name)?, request.allow_stale))
         };
@@ -61,6 +61,6 @@ impl RequestHandler<ListQueueTagsRequest> for ApiService {
             let queue = Self::find_queue(&view, &permit, &queue)?;
             Ok(ListQueueTagsResponse { tags: queue.tags.clone() })
         };
-        self.stack.run(request, check, work).await
+        self.stack.run(request, check, work)
     }
 }

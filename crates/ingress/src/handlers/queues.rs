@@ -10,7 +10,7 @@ use bascule_api::v1::{
     DeleteQueueResponse, DescribeQueueRequest, DescribeQueueResponse, GetQueueArnRequest, GetQueueArnResponse,
     ListQueuesRequest, ListQueuesResponse, PurgeQueueRequest, PurgeQueueResponse, PutQueuePolicyRequest,
     PutQueuePolicyResponse, Queue, QueueMessage, ReceiveMessageRequest, ReceiveMessageResponse, RedrivePolicy,
-    SubscribeRequest, SubscribeResponse, UpdateQueueRequest, UpdateQueueResponse,
+    SubscribeRequest, SubscribeResponse, UpdateQueueRequest,
 };
 use bascule_model::arn::Arn;
 use bascule_model::fault::{Fault, Kind as Noun};
@@ -30,15 +30,15 @@ use bascule_statemachine::shard::reply::LeasedMessage;
 use crate::errors;
 use crate::handlers::in_use::DeletedResource;
 use crate::handlers::{
-    ApiService, RequestHandler, encryption_keys, permissions, queue_settings, receipts, request_fields, send_message,
-    subscribe, tags,
+    ApiService, RequestHandler, StreamHandler, encryption_keys, handlers, permissions, queue_settings, receipts,
+    request_fields, send_message, subscribe, tags,
 };
 use crate::limits::{
     RECEIVE_LIMIT_BYTES, RECEIVE_LIMIT_MESSAGES, RECEIVE_PAUSE_MS, RECEIVE_WAIT_LIMIT_SECONDS, SUBSCRIBE_REDELIVERY_MS,
 };
 use crate::page::Page;
 use crate::services::{Services, WriteOptions};
-use crate::stack::{Authorized, Incoming, RequestStream, ResponseStream, Validated};
+use crate::stack::{Answer, Authorized, Incoming, RequestStream, ResponseStream, Validated};
 
 /// The SQS message attribute that carries an event's trace header
 /// (<https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/API_ReceiveMessage.html>).
@@ -460,98 +460,47 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<CreateQueueRequest> for ApiService {
-    type Answer = CreateQueueResponse;
-
-    async fn handle(&self, request: Incoming<CreateQueueRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_create, |validated| self.handle_create_queue(validated)).await
-    }
-}
-
-impl RequestHandler<UpdateQueueRequest> for ApiService {
-    type Answer = UpdateQueueResponse;
-
-    async fn handle(&self, request: Incoming<UpdateQueueRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, queue_settings::check, |validated| self.handle_update_queue(validated)).await
-    }
-}
-
-impl RequestHandler<DeleteQueueRequest> for ApiService {
-    type Answer = DeleteQueueResponse;
-
-    async fn handle(&self, request: Incoming<DeleteQueueRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_delete, |validated| self.handle_delete_queue(validated)).await
-    }
-}
-
-impl RequestHandler<PurgeQueueRequest> for ApiService {
-    type Answer = PurgeQueueResponse;
-
-    async fn handle(&self, request: Incoming<PurgeQueueRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_purge, |validated| self.handle_purge_queue(validated)).await
-    }
-}
-
-impl RequestHandler<DescribeQueueRequest> for ApiService {
-    type Answer = DescribeQueueResponse;
-
-    async fn handle(&self, request: Incoming<DescribeQueueRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_describe, |validated| self.handle_describe_queue(validated)).await
-    }
-}
-
-impl RequestHandler<ListQueuesRequest> for ApiService {
-    type Answer = ListQueuesResponse;
-
-    async fn handle(&self, request: Incoming<ListQueuesRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_list, |validated| self.handle_list_queues(validated)).await
-    }
+handlers! {
+    CreateQueueRequest: check_create => handle_create_queue;
+    UpdateQueueRequest: queue_settings::check => handle_update_queue;
+    DeleteQueueRequest: check_delete => handle_delete_queue;
+    PurgeQueueRequest: check_purge => handle_purge_queue;
+    DescribeQueueRequest: check_describe => handle_describe_queue;
+    ListQueuesRequest: check_list => handle_list_queues;
+    ReceiveMessageRequest: check_receive => receive;
 }
 
 impl RequestHandler<PutQueuePolicyRequest> for ApiService {
-    type Answer = PutQueuePolicyResponse;
-
-    async fn handle(&self, request: Incoming<PutQueuePolicyRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<PutQueuePolicyRequest>) -> Answer<'_, PutQueuePolicyRequest> {
         let work = async |validated| {
             let (queue, changed) = self.change_queue_policy(validated).await?;
             Ok(PutQueuePolicyResponse { queue, control_index: changed.index.0, warnings: changed.warnings })
         };
-        self.stack.run(request, permissions::check_put_queue, work).await
+        self.stack.run(request, permissions::check_put_queue, work)
     }
 }
 
 impl RequestHandler<DeleteQueuePolicyRequest> for ApiService {
-    type Answer = DeleteQueuePolicyResponse;
-
-    async fn handle(&self, request: Incoming<DeleteQueuePolicyRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<DeleteQueuePolicyRequest>) -> Answer<'_, DeleteQueuePolicyRequest> {
         let work = async |validated| {
             let (queue, changed) = self.change_queue_policy(validated).await?;
             Ok(DeleteQueuePolicyResponse { queue, control_index: changed.index.0 })
         };
-        self.stack.run(request, permissions::check_delete_queue, work).await
+        self.stack.run(request, permissions::check_delete_queue, work)
     }
 }
 
-impl RequestHandler<ReceiveMessageRequest> for ApiService {
-    type Answer = ReceiveMessageResponse;
-
-    async fn handle(&self, request: Incoming<ReceiveMessageRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_receive, |validated| self.receive(validated)).await
-    }
-}
-
-impl RequestHandler<RequestStream<SubscribeRequest>> for ApiService {
-    type Answer = ResponseStream<SubscribeResponse>;
-
-    async fn handle(&self, request: Incoming<RequestStream<SubscribeRequest>>) -> Result<Self::Answer, Refusal> {
+impl StreamHandler<SubscribeRequest, RequestStream<SubscribeRequest>> for ApiService {
+    fn open(
+        &self,
+        request: Incoming<RequestStream<SubscribeRequest>>,
+    ) -> Result<ResponseStream<SubscribeResponse>, Refusal> {
         self.stack.stream(request, |opening| subscribe::responses(self.clone(), opening))
     }
 }
 
 impl RequestHandler<GetQueueArnRequest> for ApiService {
-    type Answer = GetQueueArnResponse;
-
-    async fn handle(&self, request: Incoming<GetQueueArnRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<GetQueueArnRequest>) -> Answer<'_, GetQueueArnRequest> {
         let check = |_: &Authorized, request: GetQueueArnRequest| {
             Ok((request_fields::queue("QueueName", &request.queue_name)?, request.allow_stale))
         };
@@ -561,6 +510,6 @@ impl RequestHandler<GetQueueArnRequest> for ApiService {
             let queue = Self::find_queue(&view, &permit, &queue)?;
             Ok(GetQueueArnResponse { arn: to_api(&view, &queue)?.arn })
         };
-        self.stack.run(request, check, work).await
+        self.stack.run(request, check, work)
     }
 }

@@ -9,9 +9,9 @@ use bascule_statemachine::codec::control::{self, Kind};
 use bascule_statemachine::control::updated;
 
 use crate::errors;
-use crate::handlers::{ApiService, RequestHandler, request_fields};
+use crate::handlers::{ApiService, handlers, request_fields};
 use crate::services::{Services, WriteOptions};
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Authorized, Validated};
 
 /// A validated UpdateQuotas request.
 struct UpdateQuotasInput {
@@ -69,19 +69,7 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<DescribeQuotasRequest> for ApiService {
-    type Answer = DescribeQuotasResponse;
-
-    async fn handle(&self, request: Incoming<DescribeQuotasRequest>) -> Result<Self::Answer, Refusal> {
-        let check = |_: &Authorized, request: DescribeQuotasRequest| Ok(request.allow_stale);
-        self.stack.run(request, check, |validated| self.handle_describe_quotas(validated)).await
-    }
-}
-
-impl RequestHandler<UpdateQuotasRequest> for ApiService {
-    type Answer = UpdateQuotasResponse;
-
-    async fn handle(&self, request: Incoming<UpdateQuotasRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_update, |validated| self.handle_update_quotas(validated)).await
-    }
+handlers! {
+    DescribeQuotasRequest: |_, request| Ok(request.allow_stale) => handle_describe_quotas;
+    UpdateQuotasRequest: check_update => handle_update_quotas;
 }

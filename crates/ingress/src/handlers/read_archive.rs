@@ -17,13 +17,13 @@ use bascule_statemachine::shard::archive_read::{ArchiveQuery, ArchiveScan, Archi
 use crate::errors;
 use crate::handlers::read_archive::merge::{Merge, Step};
 use crate::handlers::resources::archive;
-use crate::handlers::{ApiService, RequestHandler};
+use crate::handlers::{ApiService, handlers};
 use crate::limits::{
     ARCHIVE_FETCH_BYTES, ARCHIVE_FETCH_ROWS, ARCHIVE_FETCHES_LIMIT_COUNT, ARCHIVE_PAGE_LIMIT_BYTES,
     ARCHIVE_PAGE_LIMIT_EVENTS, ARCHIVE_TOKEN_LIMIT_CHARS,
 };
 use crate::page::{self, Page};
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Authorized, Validated};
 
 struct ReadInput {
     name: String,
@@ -139,10 +139,6 @@ fn add_if_matching(response: &mut ReadArchiveResponse, input: &ReadInput, event:
     }
 }
 
-impl RequestHandler<ReadArchiveRequest> for ApiService {
-    type Answer = ReadArchiveResponse;
-
-    async fn handle(&self, request: Incoming<ReadArchiveRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check, |validated| self.handle_read_archive(validated)).await
-    }
+handlers! {
+    ReadArchiveRequest: check => handle_read_archive;
 }

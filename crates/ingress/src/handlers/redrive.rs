@@ -14,11 +14,11 @@ use bascule_statemachine::ports::query::StoredDeadLetter;
 
 use crate::errors;
 use crate::handlers::dead_letters::attribute;
-use crate::handlers::{ApiService, RequestHandler, request_fields};
+use crate::handlers::{ApiService, handlers, request_fields};
 use crate::limits::{DEAD_LETTERS_LIMIT_BYTES, REDRIVE_LIMIT_IDS, REDRIVE_LIMIT_LETTERS};
 use crate::page::Page;
 use crate::services::Services;
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Authorized, Validated};
 
 struct RedriveInput {
     page: Page,
@@ -171,10 +171,6 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<RedriveDeadLettersRequest> for ApiService {
-    type Answer = RedriveDeadLettersResponse;
-
-    async fn handle(&self, request: Incoming<RedriveDeadLettersRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check, |validated| self.handle_redrive(validated)).await
-    }
+handlers! {
+    RedriveDeadLettersRequest: check => handle_redrive;
 }

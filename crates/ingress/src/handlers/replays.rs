@@ -8,30 +8,16 @@ mod change;
 mod read;
 mod start;
 
-use bascule_api::status::Refusal;
 use bascule_api::v1;
 
-use crate::handlers::{ApiService, RequestHandler};
-use crate::stack::Incoming;
-
-macro_rules! handlers {
-    ($($request:ident $answer:ident $check:path, $work:ident;)+) => {
-        $(impl RequestHandler<v1::$request> for ApiService {
-            type Answer = v1::$answer;
-
-            async fn handle(&self, request: Incoming<v1::$request>) -> Result<Self::Answer, Refusal> {
-                self.stack.run(request, $check, |validated| Box::pin(self.$work(validated))).await
-            }
-        })+
-    };
-}
+use crate::handlers::handlers;
 
 handlers! {
-    StartReplayRequest StartReplayResponse start::check, handle_start_replay;
-    DescribeReplayRequest DescribeReplayResponse read::check_describe, handle_describe_replay;
-    ListReplaysRequest ListReplaysResponse read::check_list, handle_list_replays;
-    PauseReplayRequest PauseReplayResponse change::check_pause, handle_change_replay;
-    ResumeReplayRequest ResumeReplayResponse change::check_resume, handle_change_replay;
-    CancelReplayRequest CancelReplayResponse change::check_cancel, handle_change_replay;
-    DeleteReplayRequest DeleteReplayResponse change::check_delete, handle_change_replay;
+    v1::StartReplayRequest: start::check => handle_start_replay;
+    v1::DescribeReplayRequest: read::check_describe => handle_describe_replay;
+    v1::ListReplaysRequest: read::check_list => handle_list_replays;
+    v1::PauseReplayRequest: change::check_pause => handle_change_replay;
+    v1::ResumeReplayRequest: change::check_resume => handle_change_replay;
+    v1::CancelReplayRequest: change::check_cancel => handle_change_replay;
+    v1::DeleteReplayRequest: change::check_delete => handle_change_replay;
 }

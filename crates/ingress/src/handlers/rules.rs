@@ -22,11 +22,11 @@ use bascule_statemachine::codec::control::{self, Kind};
 
 use crate::errors;
 use crate::handlers::bus_loops::LoopSearch;
-use crate::handlers::{ApiService, RequestHandler, request_fields, tags, targets};
+use crate::handlers::{ApiService, RequestHandler, handlers, request_fields, tags, targets};
 use crate::limits::{NEXT_RUNS_COUNT, PATTERN_LIMIT_BYTES, TEST_EVENT_LIMIT_BYTES};
 use crate::page::Page;
 use crate::services::{ChangeResult, Services, WriteOptions};
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Answer, Authorized, Incoming, Validated};
 
 /// A validated PutRule request, not yet checked against the cluster's quotas.
 struct PutRuleInput {
@@ -250,45 +250,23 @@ async fn test(validated: Validated<(Pattern, String)>) -> Result<TestEventPatter
     }
 }
 
-impl RequestHandler<PutRuleRequest> for ApiService {
-    type Answer = PutRuleResponse;
-
-    async fn handle(&self, request: Incoming<PutRuleRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_put, |validated| self.handle_put_rule(validated)).await
-    }
-}
-
-impl RequestHandler<DescribeRuleRequest> for ApiService {
-    type Answer = DescribeRuleResponse;
-
-    async fn handle(&self, request: Incoming<DescribeRuleRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_describe, |validated| self.describe(validated)).await
-    }
-}
-
-impl RequestHandler<ListRulesRequest> for ApiService {
-    type Answer = ListRulesResponse;
-
-    async fn handle(&self, request: Incoming<ListRulesRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_list, |validated| self.list(validated)).await
-    }
+handlers! {
+    PutRuleRequest: check_put => handle_put_rule;
+    DescribeRuleRequest: check_describe => describe;
+    ListRulesRequest: check_list => list;
 }
 
 impl RequestHandler<EnableRuleRequest> for ApiService {
-    type Answer = EnableRuleResponse;
-
-    async fn handle(&self, request: Incoming<EnableRuleRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<EnableRuleRequest>) -> Answer<'_, EnableRuleRequest> {
         let check = |_: &Authorized, request: EnableRuleRequest| {
             rule_change(&request.name, &request.event_bus_name, request.request_id, request.validate_only)
         };
-        self.stack.run(request, check, |validated| self.handle_enable_rule(validated)).await
+        self.stack.run(request, check, |validated| self.handle_enable_rule(validated))
     }
 }
 
 impl RequestHandler<DisableRuleRequest> for ApiService {
-    type Answer = DisableRuleResponse;
-
-    async fn handle(&self, request: Incoming<DisableRuleRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<DisableRuleRequest>) -> Answer<'_, DisableRuleRequest> {
         let check = |_: &Authorized, request: DisableRuleRequest| {
             rule_change(&request.name, &request.event_bus_name, request.request_id, request.validate_only)
         };
@@ -296,14 +274,12 @@ impl RequestHandler<DisableRuleRequest> for ApiService {
             let control_index = self.change_rule(validated, Kind::DisableRule).await?;
             Ok(DisableRuleResponse { control_index })
         };
-        self.stack.run(request, check, handle).await
+        self.stack.run(request, check, handle)
     }
 }
 
 impl RequestHandler<DeleteRuleRequest> for ApiService {
-    type Answer = DeleteRuleResponse;
-
-    async fn handle(&self, request: Incoming<DeleteRuleRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<DeleteRuleRequest>) -> Answer<'_, DeleteRuleRequest> {
         let check = |_: &Authorized, request: DeleteRuleRequest| {
             rule_change(&request.name, &request.event_bus_name, request.request_id, request.validate_only)
         };
@@ -311,14 +287,12 @@ impl RequestHandler<DeleteRuleRequest> for ApiService {
             let control_index = self.change_rule(validated, Kind::DeleteRule).await?;
             Ok(DeleteRuleResponse { control_index })
         };
-        self.stack.run(request, check, handle).await
+        self.stack.run(request, check, handle)
     }
 }
 
 impl RequestHandler<TestEventPatternRequest> for ApiService {
-    type Answer = TestEventPatternResponse;
-
-    async fn handle(&self, request: Incoming<TestEventPatternRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_test, test).await
+    fn handle(&self, request: Incoming<TestEventPatternRequest>) -> Answer<'_, TestEventPatternRequest> {
+        self.stack.run(request, check_test, test)
     }
 }

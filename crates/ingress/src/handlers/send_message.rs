@@ -16,10 +16,10 @@ use bascule_statemachine::limits::SEND_LIMIT_ROWS;
 use bascule_statemachine::ports::query::QueueSize;
 
 use crate::errors;
-use crate::handlers::{ApiService, RequestHandler, queue_settings, request_fields};
+use crate::handlers::{ApiService, handlers, queue_settings, request_fields};
 use crate::limits::{MESSAGE_ATTRIBUTE_NAME_LIMIT_BYTES, MESSAGE_ATTRIBUTES_LIMIT_COUNT, MESSAGE_LIMIT_BYTES};
 use crate::services::Services;
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Authorized, Validated};
 
 struct SendInput {
     queue: request_fields::NameOrArn,
@@ -167,10 +167,6 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<SendMessageRequest> for ApiService {
-    type Answer = SendMessageResponse;
-
-    async fn handle(&self, request: Incoming<SendMessageRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check, |validated| self.handle_send_message(validated)).await
-    }
+handlers! {
+    SendMessageRequest: check => handle_send_message;
 }

@@ -17,7 +17,7 @@ use bascule_model::time::Millis;
 use bascule_policy::{DocumentKind, Policy};
 use bascule_routing::iam_index::Role;
 
-use crate::handlers::{ApiService, RequestHandler};
+use crate::handlers::{ApiService, handlers};
 use crate::limits::{
     EXTERNAL_ID_LIMIT_CHARS, SESSION_CHAINED_LIMIT_SECONDS, SESSION_DEFAULT_SECONDS, SESSION_LIMIT_SECONDS,
     SESSION_MIN_SECONDS, SESSION_NAME_LIMIT_CHARS,
@@ -179,18 +179,7 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<AssumeRoleRequest> for ApiService {
-    type Answer = AssumeRoleResponse;
-
-    async fn handle(&self, request: Incoming<AssumeRoleRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check, |validated| self.assume(validated)).await
-    }
-}
-
-impl RequestHandler<GetCallerIdentityRequest> for ApiService {
-    type Answer = GetCallerIdentityResponse;
-
-    async fn handle(&self, request: Incoming<GetCallerIdentityRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, |_, _| Ok(()), |validated| self.handle_get_caller_identity(validated)).await
-    }
+handlers! {
+    AssumeRoleRequest: check => assume;
+    GetCallerIdentityRequest: |_, _| Ok(()) => handle_get_caller_identity;
 }

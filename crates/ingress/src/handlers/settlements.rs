@@ -15,9 +15,9 @@ use bascule_statemachine::shard::reply::SettleResult;
 
 use crate::errors;
 use crate::handlers::queues::at_most;
-use crate::handlers::{ApiService, RequestHandler, receipts, request_fields};
+use crate::handlers::{ApiService, handlers, receipts, request_fields};
 use crate::limits::DELETE_LIMIT_RECEIPTS;
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Authorized, Validated};
 
 struct SettleInput {
     queue: request_fields::NameOrArn,
@@ -163,18 +163,7 @@ pub(super) fn stale() -> Refusal {
     )
 }
 
-impl RequestHandler<DeleteMessageRequest> for ApiService {
-    type Answer = DeleteMessageResponse;
-
-    async fn handle(&self, request: Incoming<DeleteMessageRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_delete_message, |validated| self.delete_messages(validated)).await
-    }
-}
-
-impl RequestHandler<ChangeMessageVisibilityRequest> for ApiService {
-    type Answer = ChangeMessageVisibilityResponse;
-
-    async fn handle(&self, request: Incoming<ChangeMessageVisibilityRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_change, |validated| self.change_visibility(validated)).await
-    }
+handlers! {
+    DeleteMessageRequest: check_delete_message => delete_messages;
+    ChangeMessageVisibilityRequest: check_change => change_visibility;
 }

@@ -23,12 +23,12 @@ use bascule_routing::authorizer::{AuthzDenial, Caller};
 use bascule_routing::view::View;
 
 use crate::errors;
-use crate::handlers::{ApiService, RequestHandler};
+use crate::handlers::{ApiService, handlers};
 use crate::limits::{
     SIMULATION_LIMIT_ACTIONS, SIMULATION_LIMIT_DECISIONS, SIMULATION_LIMIT_KEYS, SIMULATION_LIMIT_POLICIES,
     SIMULATION_LIMIT_RESOURCES, SIMULATION_LIMIT_STATEMENTS, SIMULATION_LIMIT_VALUES,
 };
-use crate::stack::{Authorized, Incoming, PolicySimulation, SimulatedPrincipal, Validated, shutting_down};
+use crate::stack::{Authorized, PolicySimulation, SimulatedPrincipal, Validated, shutting_down};
 
 /// A validated simulation request.
 struct SimulationInput {
@@ -236,10 +236,6 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<SimulatePrincipalPolicyRequest> for ApiService {
-    type Answer = SimulatePrincipalPolicyResponse;
-
-    async fn handle(&self, request: Incoming<SimulatePrincipalPolicyRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check, |validated| self.simulate(validated)).await
-    }
+handlers! {
+    SimulatePrincipalPolicyRequest: check => simulate;
 }

@@ -15,9 +15,9 @@ use bascule_model::tag;
 use bascule_statemachine::codec::control::{self, Kind, Pair, ResourceKey};
 
 use crate::errors;
-use crate::handlers::{ApiService, RequestHandler, audit_bus, encryption_keys, request_fields, resources};
+use crate::handlers::{ApiService, RequestHandler, audit_bus, encryption_keys, handlers, request_fields, resources};
 use crate::services::{Services, WriteOptions};
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Answer, Authorized, Incoming, Validated};
 
 /// A taggable resource, parsed from its ARN.
 struct TaggedResource {
@@ -163,27 +163,19 @@ impl ApiService {
 }
 
 impl RequestHandler<TagResourceRequest> for ApiService {
-    type Answer = TagResourceResponse;
-
-    async fn handle(&self, request: Incoming<TagResourceRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<TagResourceRequest>) -> Answer<'_, TagResourceRequest> {
         let work = async |validated| Ok(TagResourceResponse { control_index: self.change_tags(validated).await? });
-        self.stack.run(request, check_tag, work).await
+        self.stack.run(request, check_tag, work)
     }
 }
 
 impl RequestHandler<UntagResourceRequest> for ApiService {
-    type Answer = UntagResourceResponse;
-
-    async fn handle(&self, request: Incoming<UntagResourceRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<UntagResourceRequest>) -> Answer<'_, UntagResourceRequest> {
         let work = async |validated| Ok(UntagResourceResponse { control_index: self.change_tags(validated).await? });
-        self.stack.run(request, check_untag, work).await
+        self.stack.run(request, check_untag, work)
     }
 }
 
-impl RequestHandler<ListTagsForResourceRequest> for ApiService {
-    type Answer = ListTagsForResourceResponse;
-
-    async fn handle(&self, request: Incoming<ListTagsForResourceRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_list, |validated| self.handle_list_tags(validated)).await
-    }
+handlers! {
+    ListTagsForResourceRequest: check_list => handle_list_tags;
 }

@@ -22,10 +22,10 @@ use bascule_targets::kinds;
 use crate::errors;
 use crate::handlers::bus_loops::LoopSearch;
 use crate::handlers::reachability::{self, SendingRule};
-use crate::handlers::{ApiService, RequestHandler, request_fields};
+use crate::handlers::{ApiService, handlers, request_fields};
 use crate::page::Page;
 use crate::services::{Services, WriteOptions};
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Authorized, Validated};
 
 struct PutTargetsInput {
     rule: RuleName,
@@ -357,34 +357,9 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<PutTargetsRequest> for ApiService {
-    type Answer = PutTargetsResponse;
-
-    async fn handle(&self, request: Incoming<PutTargetsRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_put, |validated| self.handle_put_targets(validated)).await
-    }
-}
-
-impl RequestHandler<RemoveTargetsRequest> for ApiService {
-    type Answer = RemoveTargetsResponse;
-
-    async fn handle(&self, request: Incoming<RemoveTargetsRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_remove, |validated| self.remove(validated)).await
-    }
-}
-
-impl RequestHandler<ListTargetsByRuleRequest> for ApiService {
-    type Answer = ListTargetsByRuleResponse;
-
-    async fn handle(&self, request: Incoming<ListTargetsByRuleRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_list, |validated| self.list_targets(validated)).await
-    }
-}
-
-impl RequestHandler<ListRuleNamesByTargetRequest> for ApiService {
-    type Answer = ListRuleNamesByTargetResponse;
-
-    async fn handle(&self, request: Incoming<ListRuleNamesByTargetRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_by_target, |validated| self.list_by_target(validated)).await
-    }
+handlers! {
+    PutTargetsRequest: check_put => handle_put_targets;
+    RemoveTargetsRequest: check_remove => remove;
+    ListTargetsByRuleRequest: check_list => list_targets;
+    ListRuleNamesByTargetRequest: check_by_target => list_by_target;
 }

@@ -11,6 +11,7 @@ use futures_util::{StreamExt, stream};
 use opentelemetry::metrics::Meter;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
+use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_reflection::server::v1::{ServerReflection, ServerReflectionServer};
@@ -18,7 +19,6 @@ use tower::layer::layer_fn;
 use tower::util::MapResponseLayer;
 
 use bascule_api::FILE_DESCRIPTOR_SET;
-use bascule_api::limits::MESSAGE_MAX_BYTES;
 use bascule_api::reasons::Reason;
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_pki::server::ServerTls;
@@ -35,8 +35,9 @@ use crate::limits::{
 use crate::listener::audited::Audited;
 use crate::listener::connections::{ConnectionLimits, ConnectionTracker};
 use crate::listener::drain::DrainSignal;
+use crate::listener::routes::{self, ApiRoutes};
 use crate::listener::tls_connection::ClientTlsConnection;
-use crate::listener::{services, transport_errors};
+use crate::listener::transport_errors;
 use crate::services::Services;
 use crate::stack::Stack;
 
@@ -82,6 +83,7 @@ pub async fn serve(options: ListenerOptions, mut stop: watch::Receiver<bool>) ->
     let ListenerOptions { socket, tls, stack, services, connections_limit, bounds, spawn, meter } = options;
     let connections = ConnectionTracker::new(bounds, Arc::clone(&services.clock), &meter);
     let auditor = Arc::clone(stack.auditor());
+    let standard_services = Routes::new(health().await).add_service(reflection()?).into_axum_router();
     let router = Server::builder()
         .max_concurrent_streams(CONNECTION_LIMIT_STREAMS)
         .http2_max_header_list_size(HEADERS_LIMIT_BYTES)
@@ -94,9 +96,7 @@ pub async fn serve(options: ListenerOptions, mut stop: watch::Receiver<bool>) ->
         .timeout(Duration::from_millis(ARRIVAL_LIMIT_MS))
         .layer(layer_fn(move |inner| Audited { inner, auditor: Arc::clone(&auditor) }))
         .layer(MapResponseLayer::new(transport_errors::add_reason))
-        .add_service(health().await)
-        .add_service(reflection()?);
-    let router = services::add(router, &ApiService::new(&stack, &services), MESSAGE_MAX_BYTES);
+        .add_routes(standard_services.fallback_service(ApiRoutes::new(ApiService::new(&stack, &services))).into());
     let (alive, mut ended) = mpsc::channel::<Infallible>(1);
     let stopping = stop.clone();
     // Use one server per connection, because tonic can only drain all of a server's connections together.
@@ -150,8 +150,8 @@ pub async fn serve(options: ListenerOptions, mut stop: watch::Receiver<bool>) ->
 async fn health() -> HealthServer<impl Health> {
     let (health, service) = tonic_health::server::health_reporter();
     health.set_service_status("", tonic_health::ServingStatus::Serving).await;
-    for service in services::NAMES {
-        health.set_service_status(*service, tonic_health::ServingStatus::Serving).await;
+    for service in routes::service_names() {
+        health.set_service_status(service, tonic_health::ServingStatus::Serving).await;
     }
     service
 }

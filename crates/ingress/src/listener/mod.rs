@@ -6,13 +6,14 @@
 
 mod abort;
 mod audited;
+mod codec;
 mod connections;
 mod drain;
 mod frame_monitor;
 pub mod grpc;
 pub mod https;
 mod request;
-mod services;
+mod routes;
 mod tls_connection;
 mod transport_errors;
 

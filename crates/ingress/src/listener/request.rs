@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use bytes::Bytes;
 use futures_util::stream;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Status, Streaming};
@@ -11,6 +12,8 @@ use tonic::{Code, Request, Status, Streaming};
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 
+use crate::listener::codec::decode;
+use crate::operation::OperationRequest;
 use crate::stack::{ClientInfo, Incoming, RequestStream, SessionTokenError};
 
 /// The gRPC deadline header.
@@ -19,35 +22,29 @@ const TIMEOUT: &str = "grpc-timeout";
 const AUTHORIZATION: &str = "authorization";
 const SCHEME: &str = "Bearer ";
 
-/// Converts a unary request.
+/// Separates a request's caller, deadline and token from its content.
 ///
 /// # Errors
 /// Fails with [`Reason::Internal`] if the request did not come through the listener.
-pub(super) fn one<Q>(request: Request<Q>) -> Result<Incoming<Q>, Refusal> {
-    let caller = request.extensions().get::<ClientInfo>().cloned().ok_or_else(no_connection)?;
+pub(super) fn split<T>(request: Request<T>) -> Result<(Incoming<()>, T), Status> {
+    let caller = request.extensions().get::<ClientInfo>().cloned().ok_or_else(|| no_connection().to_status())?;
     let (deadline, token) = (deadline(request.metadata()), token(request.metadata()));
-    Ok(Incoming { caller, deadline, token, request: request.into_inner() })
+    Ok((Incoming { caller, deadline, token, request: () }, request.into_inner()))
 }
 
 pub(super) fn no_connection() -> Refusal {
     Refusal::new(Reason::Internal, "internal error: the request has no connection information")
 }
 
-/// Converts a streaming request.
-///
-/// # Errors
-/// Fails like [`one`].
-pub(super) fn many<Q: Send + 'static>(request: Request<Streaming<Q>>) -> Result<Incoming<RequestStream<Q>>, Refusal> {
-    let Incoming { caller, deadline, token, request } = one(request)?;
-    // Stop reading after the first malformed message.
-    let requests = stream::unfold(Some(request), |requests| async {
+/// Decodes a stream of requests, and stops reading after the first malformed one.
+pub(super) fn stream<Q: OperationRequest>(requests: Streaming<Bytes>) -> RequestStream<Q> {
+    RequestStream::new(stream::unfold(Some(requests), |requests| async {
         let mut requests = requests?;
-        match requests.message().await {
-            Ok(request) => Some((Ok(request?), Some(requests))),
+        match requests.message().await.transpose()?.and_then(|bytes| decode(&bytes)) {
+            Ok(request) => Some((Ok(request), Some(requests))),
             Err(status) => Some((Err(decode_error(&status)), None)),
         }
-    });
-    Ok(Incoming { caller, deadline, token, request: RequestStream::new(requests) })
+    }))
 }
 
 /// Converts tonic's error for a malformed or truncated message.

@@ -15,7 +15,7 @@ use bascule_statemachine::codec::control::Epochs;
 use crate::audit;
 use crate::operation::Operation;
 use crate::stack::access::{
-    Access, Accesses, DenialScope, NamedResource, RequiresPermissions, ResourceLookup, pass_role_access,
+    Access, Accesses, AnyRequest, DenialScope, NamedResource, ResourceLookup, pass_role_access,
 };
 use crate::stack::authenticated::{Authenticated, AuthenticatedPrincipal};
 use crate::stack::authorization::{AuthzSnapshot, RequestAuthorizer};
@@ -39,13 +39,13 @@ impl Authorized {
     ///
     /// # Errors
     /// Fails with [`Reason::AccessDenied`] if the request is denied as a whole.
-    pub(super) fn authorize<Q: RequiresPermissions>(
+    pub(super) fn authorize(
         authenticated: Authenticated,
-        request: &Q,
+        request: &dyn AnyRequest,
         authority: &Arc<RequestAuthorizer>,
     ) -> Result<Self, Refusal> {
         let snapshot = authority.snapshot(&authenticated)?;
-        let accesses = request.accesses(&snapshot.request_scope());
+        let accesses = request.required_accesses(&snapshot.request_scope());
         audit::note(|facts| facts.account = Some(accesses.first.resource.owner));
         let entries = check_all(&authenticated, &accesses, &snapshot)?;
         Ok(Self {

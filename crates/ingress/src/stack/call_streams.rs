@@ -41,7 +41,7 @@ impl Stack {
         call: impl Fn(Incoming<Q>) -> W + Send + Sync + 'static,
     ) -> Result<ResponseStream<A>, Refusal>
     where
-        Q: RequiresPermissions + Default + Send + Sync + 'static,
+        Q: RequiresPermissions,
         A: Send + 'static,
         W: Future<Output = A> + Send + 'static,
     {
@@ -72,7 +72,7 @@ impl Stack {
         })
     }
 
-    async fn run_calls<Q: RequiresPermissions + Default, A, W: Future<Output = A>>(
+    async fn run_calls<Q: RequiresPermissions, A, W: Future<Output = A>>(
         &self,
         AuthenticatedStream { audit, authenticated, end, .. }: AuthenticatedStream,
         mut requests: RequestStream<Q>,

@@ -73,6 +73,11 @@ impl<Q> Incoming<Q> {
         Incoming { caller: self.caller.clone(), deadline: self.deadline.clone(), token: self.token.clone(), request }
     }
 
+    /// Replaces the request message.
+    pub(crate) fn carrying<R>(self, request: R) -> Incoming<R> {
+        Incoming { caller: self.caller, deadline: self.deadline, token: self.token, request }
+    }
+
     /// Separates the request message from its metadata.
     pub(super) fn split(self) -> (Incoming<()>, Q) {
         let Self { caller, deadline, token, request } = self;

@@ -7,7 +7,8 @@
 //!
 //! The deadline and authentication come first, so that no work is unbounded or done for unknown clients. Authorization
 //! precedes validation, so that errors reveal nothing to unauthorized callers: [`access`] lists the required
-//! permissions and [`authorization`] checks them. Streams pass through the same stages in [`streams`].
+//! permissions and [`authorization`] checks them. [`unary`] runs the stages for single calls, and
+//! [`streams`] for streams.
 
 mod access;
 mod authenticated;
@@ -24,10 +25,9 @@ mod signer;
 mod stalled_streams;
 mod stream_slots;
 mod streams;
+mod unary;
 mod validated;
 
-use std::any::Any;
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,7 +35,6 @@ use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter, UpDownCounter};
 use tokio::sync::{AcquireError, Semaphore, SemaphorePermit, watch};
 
-use bascule_api::json::ContractMessage;
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_keyring::session::SessionKeys;
@@ -45,8 +44,8 @@ use bascule_pki::server::ServerTls;
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::ports::cluster::Cluster;
 
-use crate::audit::{self, Auditor, CallAudit};
-use crate::limits::{BUSY_RETRY_MS, NODE_LIMIT_PUT_STREAMS, NODE_LIMIT_RECEIVES, SIMULATIONS_LIMIT_COUNT};
+use crate::audit::Auditor;
+use crate::limits::{NODE_LIMIT_PUT_STREAMS, NODE_LIMIT_RECEIVES, SIMULATIONS_LIMIT_COUNT};
 use crate::operation::Operation;
 use crate::stack::authorization::RequestAuthorizer;
 use crate::stack::majority::MajorityCheck;
@@ -64,6 +63,8 @@ pub use incoming::{ClientInfo, Incoming, RequestStream, ResponseStream};
 pub use session::{Claims, SessionTokenError};
 pub(crate) use signer::{Signer, Subject};
 pub use streams::{OpenStream, OpeningStream, StreamPermit};
+pub use unary::Answer;
+pub(crate) use unary::AnyAnswer;
 pub use validated::Validated;
 
 /// Admission settings of the middleware stack.
@@ -187,40 +188,6 @@ impl Stack {
         *self.draining.borrow()
     }
 
-    /// Runs a call through all stages. `check` validates the request and `handle` executes it.
-    ///
-    /// # Errors
-    /// Fails if a stage or the handler rejects the call.
-    pub async fn run<Q, T, A, W>(
-        &self,
-        incoming: Incoming<Q>,
-        check: impl FnOnce(&Authorized, Q) -> Result<T, Refusal>,
-        handle: impl FnOnce(Validated<T>) -> W,
-    ) -> Result<A, Refusal>
-    where
-        Q: RequiresPermissions + ContractMessage + 'static,
-        A: 'static,
-        W: Future<Output = Result<A, Refusal>>,
-    {
-        let (operation, began) = (Q::OPERATION, self.clock.boot());
-        let audit = audit::begin(operation)?;
-        let mut result = audit.scope(self.stages(&audit, operation, incoming, check, handle)).await;
-        if let Err(refusal) = &mut result {
-            self.majority.explain(refusal, self.clock.boot()).await;
-        }
-        audit.finish(result.as_mut().map(|response| &*response as &dyn Any));
-        if let Err(refusal) = audit.durable().await {
-            result = Err(refusal);
-        }
-        let took_ms = self.clock.boot().since(began);
-        let outcome = result.as_ref().err().map_or("OK", |refusal| refusal.reason.name());
-        let labels = [KeyValue::new("operation", operation.name()), KeyValue::new("outcome", outcome)];
-        self.calls.add(1, &labels);
-        self.durations.record(took_ms as f64 / 1_000.0, &labels[..1]);
-        tracing::debug!(operation = operation.name(), outcome, took_ms, "call");
-        result
-    }
-
     fn authenticate(&self, call: Call) -> Result<Authenticated, Refusal> {
         Authenticated::authenticate(call, &self.tls, &self.sessions, self.clock.wall())
     }
@@ -244,48 +211,6 @@ impl Stack {
     pub(crate) fn check_bus_rate(&self, bus: &str, events: u32) -> Result<(), Refusal> {
         let taken = self.buses.take(bus.to_owned(), events, self.clock.boot());
         taken.map_err(|wait| throttled("events of one bus in a second", bus, wait))
-    }
-
-    async fn stages<Q, T, A, W>(
-        &self,
-        audit: &CallAudit,
-        operation: Operation,
-        incoming: Incoming<Q>,
-        check: impl FnOnce(&Authorized, Q) -> Result<T, Refusal>,
-        handle: impl FnOnce(Validated<T>) -> W,
-    ) -> Result<A, Refusal>
-    where
-        Q: RequiresPermissions + ContractMessage + 'static,
-        W: Future<Output = Result<A, Refusal>>,
-    {
-        let (incoming, request) = incoming.split();
-        let call = Call::accept(operation, incoming)?;
-        if *self.draining.borrow() {
-            return Err(shutting_down());
-        }
-        let slots = if operation == Operation::ReceiveMessage { &self.receives } else { &self.open };
-        let Ok(_open) = slots.try_acquire() else {
-            let retry = Duration::from_millis(BUSY_RETRY_MS);
-            return Err(Refusal::new(Reason::Overloaded, "this node is handling too many calls; try again shortly")
-                .with_retry_after(retry));
-        };
-        let limit = call.limit();
-        let authenticated = self.authenticate(call)?;
-        self.check_caller_rate(&authenticated)?;
-        audit.admit(operation)?;
-        audit::note_parameters(&request);
-        let permit = Authorized::authorize(authenticated, &request, &self.authority)?;
-        let is_stored = |value: &str| secret_guard::is_stored(&self.authority.view(), permit.opened_on(), value);
-        secret_guard::check(operation, &request, is_stored)?;
-        let validated = Validated::validate(permit, request, check)?;
-        audit.before_handler(operation).await?;
-        match tokio::time::timeout(limit, handle(validated)).await {
-            Ok(answer) => answer,
-            Err(_) => {
-                let message = format!("the call's deadline of {} ms passed", limit.as_millis());
-                Err(Refusal::new(Reason::DeadlineExceeded, message))
-            }
-        }
     }
 }
 

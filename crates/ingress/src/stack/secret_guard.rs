@@ -5,15 +5,13 @@
 
 use std::collections::BTreeMap;
 
-use bascule_api::fields::Fields;
-use bascule_api::json::ContractMessage;
 use bascule_api::status::Refusal;
 use bascule_api::v1::PutTargetsRequest;
 use bascule_model::secret_scan;
 use bascule_routing::view::View;
 
 use crate::errors;
-use crate::operation::Operation;
+use crate::operation::{AnyMessage, Operation};
 use crate::stack::access::{NamedResource, ResourceLookup};
 
 /// A field's name in the API, and in errors.
@@ -33,13 +31,13 @@ const NAMES: &[Field] = &[
 ];
 
 /// Refuses the first value with a secret, unless `is_stored` accepts it. The error never contains the value.
-pub(crate) fn check<Q: ContractMessage>(
+pub(crate) fn check(
     operation: Operation,
-    request: &Q,
+    request: &dyn AnyMessage,
     is_stored: impl Fn(&str) -> bool,
 ) -> Result<(), Refusal> {
     let Some(names) = new_names(operation) else { return Ok(()) };
-    let fields = Fields::of(request);
+    let fields = request.fields();
     let mut values: Vec<_> = names.iter().chain(FREE_TEXT).map(|(name, shown)| (*shown, fields.text(name))).collect();
     values.extend(fields.texts("tags").into_iter().flat_map(|(key, value)| [("Tags.Key", key), ("Tags.Value", value)]));
     if operation == Operation::PutTargets {

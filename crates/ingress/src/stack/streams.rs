@@ -13,7 +13,6 @@ use futures_util::{Stream, StreamExt, stream};
 use opentelemetry::KeyValue;
 use tokio::time::Sleep;
 
-use bascule_api::json::ContractMessage;
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 
@@ -80,7 +79,7 @@ pub(super) struct AuthenticatedStream {
     connection: usize,
 }
 
-impl<Q: RequiresPermissions + ContractMessage + 'static> OpeningStream<Q> {
+impl<Q: RequiresPermissions> OpeningStream<Q> {
     /// Waits for the first request and authorizes the stream. Returns `None` if no request arrives within `limit`.
     ///
     /// # Errors
@@ -219,7 +218,7 @@ impl Stack {
         handle: impl FnOnce(StreamPermit, T) -> Result<S, Refusal>,
     ) -> Result<ResponseStream<A>, Refusal>
     where
-        Q: RequiresPermissions + ContractMessage + 'static,
+        Q: RequiresPermissions,
         S: Stream<Item = Result<A, Refusal>> + Send + 'static,
         A: Send + 'static,
     {

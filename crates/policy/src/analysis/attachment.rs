@@ -100,7 +100,7 @@ impl Attachment {
         budget: &mut Budget,
     ) -> Result<Vec<Case>, Undecided> {
         let mut cases: Vec<Case> = Vec::new();
-        for group in ACTIONS {
+        for group in ACTIONS.iter() {
             let spaces = self.spaces(kind, group);
             let Some(mut probe) = spaces.first().cloned() else { continue };
             let mut known = BTreeMap::new();

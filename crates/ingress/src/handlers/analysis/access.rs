@@ -12,9 +12,9 @@ use bascule_routing::authorizer::analysis::escalation::escalations;
 
 use super::listing::{self, Listing};
 use crate::errors;
-use crate::handlers::{ApiService, RequestHandler};
+use crate::handlers::{ApiService, handlers};
 use crate::page::Page;
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Authorized, Validated};
 
 fn check_access(permit: &Authorized, mut request: ListAccessRequest) -> Result<(ListAccessRequest, Page), Refusal> {
     let Some(action) = catalog::actions().find(|action| action.eq_ignore_ascii_case(&request.action_name)) else {
@@ -98,18 +98,7 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<ListAccessRequest> for ApiService {
-    type Answer = ListAccessResponse;
-
-    async fn handle(&self, request: Incoming<ListAccessRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_access, |validated| self.handle_list_access(validated)).await
-    }
-}
-
-impl RequestHandler<ListFindingsRequest> for ApiService {
-    type Answer = ListFindingsResponse;
-
-    async fn handle(&self, request: Incoming<ListFindingsRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_findings, |validated| self.handle_list_findings(validated)).await
-    }
+handlers! {
+    ListAccessRequest: check_access => handle_list_access;
+    ListFindingsRequest: check_findings => handle_list_findings;
 }

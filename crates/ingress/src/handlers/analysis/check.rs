@@ -9,8 +9,8 @@ use bascule_routing::authorizer::analysis::AccountAnalysis;
 use super::listing;
 use crate::analysis_threads::QUERIES;
 use crate::errors;
-use crate::handlers::{ApiService, RequestHandler};
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::handlers::{ApiService, handlers};
+use crate::stack::{Authorized, Validated};
 
 const KINDS: [(&str, DocumentKind); 7] = [
     ("identity", DocumentKind::Identity),
@@ -81,10 +81,6 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<CheckPolicyRequest> for ApiService {
-    type Answer = CheckPolicyResponse;
-
-    async fn handle(&self, request: Incoming<CheckPolicyRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check, |validated| self.handle_check_policy(validated)).await
-    }
+handlers! {
+    CheckPolicyRequest: check => handle_check_policy;
 }

@@ -8,9 +8,9 @@ use bascule_api::status::Refusal;
 use bascule_statemachine::codec::control::{AccountSettings, Kind};
 
 use crate::errors;
-use crate::handlers::{ApiService, RequestHandler, request_fields};
+use crate::handlers::{ApiService, handlers, request_fields};
 use crate::services::WriteOptions;
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Authorized, Validated};
 
 fn check_update(
     _: &Authorized,
@@ -45,20 +45,7 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<DescribeAccountSettingsRequest> for ApiService {
-    type Answer = DescribeAccountSettingsResponse;
-
-    async fn handle(&self, request: Incoming<DescribeAccountSettingsRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack
-            .run(request, |_, request| Ok(request.allow_stale), |validated| self.read_account_settings(validated))
-            .await
-    }
-}
-
-impl RequestHandler<UpdateAccountSettingsRequest> for ApiService {
-    type Answer = UpdateAccountSettingsResponse;
-
-    async fn handle(&self, request: Incoming<UpdateAccountSettingsRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_update, |validated| self.write_account_settings(validated)).await
-    }
+handlers! {
+    DescribeAccountSettingsRequest: |_, request| Ok(request.allow_stale) => read_account_settings;
+    UpdateAccountSettingsRequest: check_update => write_account_settings;
 }

@@ -13,10 +13,10 @@ use super::listing::{self, Listing};
 use super::usage::{self, Coverage, Usage};
 use crate::audit::is_data;
 use crate::errors;
-use crate::handlers::{ApiService, RequestHandler};
+use crate::handlers::{ApiService, handlers};
 use crate::operation::Operation;
 use crate::page::Page;
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Answer, Authorized, Validated};
 
 const DEFAULT_DAYS: u32 = 90;
 const LIMIT_DAYS: u32 = 3_650;
@@ -106,10 +106,6 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<ListUnusedAccessRequest> for ApiService {
-    type Answer = ListUnusedAccessResponse;
-
-    async fn handle(&self, request: Incoming<ListUnusedAccessRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check, |validated| self.handle_list_unused(validated)).await
-    }
+handlers! {
+    ListUnusedAccessRequest: check => handle_list_unused;
 }

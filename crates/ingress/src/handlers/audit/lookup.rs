@@ -10,10 +10,10 @@ use bascule_model::time::Millis;
 use crate::audit_logs::PAGE_LIMIT_RECORDS;
 use crate::errors;
 use crate::handlers::audit::selection::{self, Selection};
-use crate::handlers::{ApiService, RequestHandler};
+use crate::handlers::{ApiService, handlers};
 use crate::limits::PAGE_TOKEN_LIMIT_CHARS;
 use crate::page::{self, Page};
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Authorized, Validated};
 
 /// How long a call goes on searching before it returns an empty page.
 const SEARCH_LIMIT_MS: u64 = 1_000;
@@ -68,10 +68,6 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<LookupEventsRequest> for ApiService {
-    type Answer = LookupEventsResponse;
-
-    async fn handle(&self, request: Incoming<LookupEventsRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check, |validated| self.handle_lookup_events(validated)).await
-    }
+handlers! {
+    LookupEventsRequest: check => handle_lookup_events;
 }

@@ -12,7 +12,7 @@ use bascule_model::time::Millis;
 use crate::audit_logs::TAILS_LIMIT_COUNT;
 use crate::audit_logs::follow::Follower;
 use crate::handlers::audit::selection::{self, Selection};
-use crate::handlers::{ApiService, RequestHandler};
+use crate::handlers::{ApiService, StreamHandler};
 use crate::limits::STREAM_RETRY_MS;
 use crate::stack::{Incoming, ResponseStream, StreamPermit, shutting_down};
 
@@ -51,10 +51,11 @@ fn too_many_tails() -> Refusal {
     Refusal::new(Reason::Overloaded, message).with_retry_after(Duration::from_millis(STREAM_RETRY_MS))
 }
 
-impl RequestHandler<TailAuditRecordsRequest> for ApiService {
-    type Answer = ResponseStream<TailAuditRecordsResponse>;
-
-    async fn handle(&self, request: Incoming<TailAuditRecordsRequest>) -> Result<Self::Answer, Refusal> {
+impl StreamHandler<TailAuditRecordsRequest> for ApiService {
+    fn open(
+        &self,
+        request: Incoming<TailAuditRecordsRequest>,
+    ) -> Result<ResponseStream<TailAuditRecordsResponse>, Refusal> {
         let handle = |permit, Selection { logs, mut filter }| {
             filter.start = Some(Millis(self.services.clock.wall().0.saturating_sub(MARGIN_MS)));
             let follower = Follower::open(&self.services.audit_logs, logs, filter).ok_or_else(too_many_tails)?;

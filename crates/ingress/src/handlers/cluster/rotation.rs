@@ -16,9 +16,9 @@ use bascule_statemachine::codec::control::Kind;
 use bascule_statemachine::codec::control::rotation::{Rotate, RotationAction, RotationScope, RotationState};
 
 use crate::errors;
-use crate::handlers::{ApiService, RequestHandler, request_fields};
+use crate::handlers::{ApiService, handlers, request_fields};
 use crate::services::{Services, WriteOptions};
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Authorized, Validated};
 
 fn check_start(_: &Authorized, request: StartRotationRequest) -> Result<(RotationScope, WriteOptions), Refusal> {
     let StartRotationRequest { root_key, authority, node_certificates, request_id, validate_only } = request;
@@ -119,27 +119,8 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<StartRotationRequest> for ApiService {
-    type Answer = StartRotationResponse;
-
-    async fn handle(&self, request: Incoming<StartRotationRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_start, |validated| self.handle_start_rotation(validated)).await
-    }
-}
-
-impl RequestHandler<DescribeRotationRequest> for ApiService {
-    type Answer = DescribeRotationResponse;
-
-    async fn handle(&self, request: Incoming<DescribeRotationRequest>) -> Result<Self::Answer, Refusal> {
-        let check = |_: &Authorized, request: DescribeRotationRequest| Ok(request.allow_stale);
-        self.stack.run(request, check, |validated| self.handle_describe_rotation(validated)).await
-    }
-}
-
-impl RequestHandler<RetireOldKeysRequest> for ApiService {
-    type Answer = RetireOldKeysResponse;
-
-    async fn handle(&self, request: Incoming<RetireOldKeysRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_retire, |validated| self.handle_retire_old_keys(validated)).await
-    }
+handlers! {
+    StartRotationRequest: check_start => handle_start_rotation;
+    DescribeRotationRequest: |_, request| Ok(request.allow_stale) => handle_describe_rotation;
+    RetireOldKeysRequest: check_retire => handle_retire_old_keys;
 }

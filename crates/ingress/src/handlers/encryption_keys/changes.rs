@@ -18,7 +18,7 @@ use super::lookup::{check_name, details, find_key};
 use crate::errors::{self, ENCRYPTION_KEY};
 use crate::handlers::{ApiService, RequestHandler, request_fields, tags};
 use crate::services::{ChangeResult, Services, WriteOptions};
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Answer, Authorized, Incoming, Validated};
 
 /// Maximum keys per account, including destroyed ones.
 const ACCOUNT_KEYS_LIMIT_COUNT: u32 = 10_000;
@@ -191,9 +191,7 @@ impl ApiService {
 macro_rules! write_handlers {
     ($($request:ident $response:ident $($more:ident)?: $check:expr => $work:ident;)+) => {$(
         impl RequestHandler<v1::$request> for ApiService {
-            type Answer = v1::$response;
-
-            async fn handle(&self, request: Incoming<v1::$request>) -> Result<Self::Answer, Refusal> {
+            fn handle(&self, request: Incoming<v1::$request>) -> Answer<'_, v1::$request> {
                 let check = |permit: &Authorized, request: v1::$request| {
                     let check_change: fn(&Authorized, &v1::$request) -> Result<_, Refusal> = $check;
                     let change = check_change(permit, &request)?;
@@ -201,8 +199,10 @@ macro_rules! write_handlers {
                     let write_options = request_fields::write_options(request.request_id, request.validate_only)?;
                     Ok(KeyWrite { name: request.name, change, write_options, content })
                 };
-                let it = self.stack.run(request, check, |validated| Box::pin(self.$work(validated))).await?;
-                Ok(v1::$response { encryption_key: it.key, control_index: it.control_index, $($more: it.$more)? })
+                self.stack.run(request, check, async |validated| {
+                    let it = Box::pin(self.$work(validated)).await?;
+                    Ok(v1::$response { encryption_key: it.key, control_index: it.control_index, $($more: it.$more)? })
+                })
             }
         }
     )+};

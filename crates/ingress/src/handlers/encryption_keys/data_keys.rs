@@ -15,9 +15,9 @@ use bascule_statemachine::codec::control::{Command, Kind};
 
 use super::lookup::find_key;
 use crate::errors;
-use crate::handlers::{ApiService, RequestHandler, request_fields};
+use crate::handlers::{ApiService, handlers, request_fields};
 use crate::services::{Services, WriteOptions};
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Authorized, Validated};
 
 /// Hashes a request that names a key. The command cannot be used to recognize retries, since its data key is random.
 pub(in crate::handlers) fn request_hash(kind: &Kind, identifier: &str) -> [u8; 16] {
@@ -130,10 +130,6 @@ fn check_rotate(_: &Authorized, request: RotateDataKeysRequest) -> Result<(Strin
     Ok((arn, request_fields::write_options(request.request_id, request.validate_only)?))
 }
 
-impl RequestHandler<RotateDataKeysRequest> for ApiService {
-    type Answer = RotateDataKeysResponse;
-
-    async fn handle(&self, request: Incoming<RotateDataKeysRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_rotate, |validated| Box::pin(self.handle_rotate_data_keys(validated))).await
-    }
+handlers! {
+    RotateDataKeysRequest: check_rotate => handle_rotate_data_keys;
 }

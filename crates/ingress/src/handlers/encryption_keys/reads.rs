@@ -12,19 +12,17 @@ use super::lookup::{details, find_key, summary};
 use crate::errors;
 use crate::handlers::{ApiService, RequestHandler};
 use crate::page::Page;
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Answer, Authorized, Incoming, Validated};
 
 impl RequestHandler<DescribeEncryptionKeyRequest> for ApiService {
-    type Answer = DescribeEncryptionKeyResponse;
-
-    async fn handle(&self, request: Incoming<DescribeEncryptionKeyRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<DescribeEncryptionKeyRequest>) -> Answer<'_, DescribeEncryptionKeyRequest> {
         let work = async |validated: Validated<DescribeEncryptionKeyRequest>| {
             let (permit, request) = validated.into_parts();
             let view = self.services.view(request.allow_stale).await?;
             let key = find_key(&view, permit.account(), "Name", &request.name)?;
             Ok(DescribeEncryptionKeyResponse { encryption_key: Some(details(&view, key)?) })
         };
-        self.stack.run(request, |_, request| Ok(request), work).await
+        self.stack.run(request, |_, request| Ok(request), work)
     }
 }
 
@@ -36,9 +34,7 @@ fn check_list(permit: &Authorized, request: ListEncryptionKeysRequest) -> Result
 }
 
 impl RequestHandler<ListEncryptionKeysRequest> for ApiService {
-    type Answer = ListEncryptionKeysResponse;
-
-    async fn handle(&self, request: Incoming<ListEncryptionKeysRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<ListEncryptionKeysRequest>) -> Answer<'_, ListEncryptionKeysRequest> {
         let work = async |validated: Validated<(Page, String, bool)>| {
             let (permit, (page, prefix, allow_stale)) = validated.into_parts();
             let view = self.services.view(allow_stale).await?;
@@ -48,6 +44,6 @@ impl RequestHandler<ListEncryptionKeysRequest> for ApiService {
             let encryption_keys = keys.into_iter().map(|key| summary(&view, key)).collect::<Result<_, _>>()?;
             Ok(ListEncryptionKeysResponse { encryption_keys, next_page_token })
         };
-        self.stack.run(request, check_list, work).await
+        self.stack.run(request, check_list, work)
     }
 }

@@ -22,11 +22,11 @@ use bascule_statemachine::codec::control::{AccessKeyName, CreateAccessKey, Kind,
 
 use crate::errors;
 use crate::handlers::iam::{IamChange, IamChangeResult};
-use crate::handlers::{ApiService, RequestHandler, request_fields as asked};
+use crate::handlers::{ApiService, RequestHandler, handlers, request_fields as asked};
 use crate::limits::SECRET_SHOWN_AGAIN_LIMIT_MS;
 use crate::page::Page;
 use crate::services::{ChangeResult, WriteOptions};
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Answer, Authorized, Incoming, Validated};
 
 struct CreateAccessKeyInput {
     user: String,
@@ -207,41 +207,26 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<CreateAccessKeyRequest> for ApiService {
-    type Answer = CreateAccessKeyResponse;
-
-    async fn handle(&self, request: Incoming<CreateAccessKeyRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_create, |validated| self.handle_create_access_key(validated)).await
-    }
-}
-
-impl RequestHandler<ListAccessKeysRequest> for ApiService {
-    type Answer = ListAccessKeysResponse;
-
-    async fn handle(&self, request: Incoming<ListAccessKeysRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_list, |validated| self.handle_list_access_keys(validated)).await
-    }
+handlers! {
+    CreateAccessKeyRequest: check_create => handle_create_access_key;
+    ListAccessKeysRequest: check_list => handle_list_access_keys;
 }
 
 impl RequestHandler<UpdateAccessKeyRequest> for ApiService {
-    type Answer = UpdateAccessKeyResponse;
-
-    async fn handle(&self, request: Incoming<UpdateAccessKeyRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<UpdateAccessKeyRequest>) -> Answer<'_, UpdateAccessKeyRequest> {
         let work = async |validated| {
             let applied = self.apply_iam_change(validated).await?;
             Ok(UpdateAccessKeyResponse { access_key: updated_key(&applied), control_index: applied.index() })
         };
-        self.stack.run(request, check_update, work).await
+        self.stack.run(request, check_update, work)
     }
 }
 
 impl RequestHandler<DeleteAccessKeyRequest> for ApiService {
-    type Answer = DeleteAccessKeyResponse;
-
-    async fn handle(&self, request: Incoming<DeleteAccessKeyRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<DeleteAccessKeyRequest>) -> Answer<'_, DeleteAccessKeyRequest> {
         let work = async |validated| {
             Ok(DeleteAccessKeyResponse { control_index: self.apply_iam_change(validated).await?.index() })
         };
-        self.stack.run(request, check_delete, work).await
+        self.stack.run(request, check_delete, work)
     }
 }

@@ -23,10 +23,10 @@ use bascule_statemachine::codec::control::{self, CreatePolicy, CreatePolicyVersi
 
 use crate::errors;
 use crate::handlers::iam::{IamChange, iam_fields};
-use crate::handlers::{ApiService, RequestHandler, request_fields as asked, tags};
+use crate::handlers::{ApiService, RequestHandler, handlers, request_fields as asked, tags};
 use crate::page::Page;
 use crate::services::{ChangeResult, Services, WriteOptions};
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Answer, Authorized, Incoming, Validated};
 
 /// The only version of a built-in policy.
 const BUILTIN_VERSION: &str = "v1";
@@ -318,87 +318,56 @@ impl ApiService {
     }
 }
 
-impl RequestHandler<CreatePolicyRequest> for ApiService {
-    type Answer = CreatePolicyResponse;
-
-    async fn handle(&self, request: Incoming<CreatePolicyRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_create, |validated| self.handle_create_policy(validated)).await
-    }
-}
-
-impl RequestHandler<GetPolicyRequest> for ApiService {
-    type Answer = GetPolicyResponse;
-
-    async fn handle(&self, request: Incoming<GetPolicyRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_get, |validated| self.handle_get_policy(validated)).await
-    }
-}
-
-impl RequestHandler<ListPoliciesRequest> for ApiService {
-    type Answer = ListPoliciesResponse;
-
-    async fn handle(&self, request: Incoming<ListPoliciesRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_list, |validated| self.handle_list_policies(validated)).await
-    }
+handlers! {
+    CreatePolicyRequest: check_create => handle_create_policy;
+    GetPolicyRequest: check_get => handle_get_policy;
+    ListPoliciesRequest: check_list => handle_list_policies;
+    CreatePolicyVersionRequest: check_create_version => handle_create_version;
 }
 
 impl RequestHandler<DeletePolicyRequest> for ApiService {
-    type Answer = DeletePolicyResponse;
-
-    async fn handle(&self, request: Incoming<DeletePolicyRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<DeletePolicyRequest>) -> Answer<'_, DeletePolicyRequest> {
         let work =
             async |validated| Ok(DeletePolicyResponse { control_index: self.handle_change_policy(validated).await? });
-        self.stack.run(request, check_delete, work).await
-    }
-}
-
-impl RequestHandler<CreatePolicyVersionRequest> for ApiService {
-    type Answer = CreatePolicyVersionResponse;
-
-    async fn handle(&self, request: Incoming<CreatePolicyVersionRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_create_version, |validated| self.handle_create_version(validated)).await
+        self.stack.run(request, check_delete, work)
     }
 }
 
 impl RequestHandler<DeletePolicyVersionRequest> for ApiService {
-    type Answer = DeletePolicyVersionResponse;
-
-    async fn handle(&self, request: Incoming<DeletePolicyVersionRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<DeletePolicyVersionRequest>) -> Answer<'_, DeletePolicyVersionRequest> {
         let work = async |validated| {
             Ok(DeletePolicyVersionResponse { control_index: self.handle_change_policy(validated).await? })
         };
-        self.stack.run(request, check_delete_version, work).await
+        self.stack.run(request, check_delete_version, work)
     }
 }
 
 impl RequestHandler<SetDefaultPolicyVersionRequest> for ApiService {
-    type Answer = SetDefaultPolicyVersionResponse;
-
-    async fn handle(&self, request: Incoming<SetDefaultPolicyVersionRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<SetDefaultPolicyVersionRequest>) -> Answer<'_, SetDefaultPolicyVersionRequest> {
         let work = async |validated| {
             Ok(SetDefaultPolicyVersionResponse { control_index: self.handle_change_policy(validated).await? })
         };
-        self.stack.run(request, check_set_default, work).await
+        self.stack.run(request, check_set_default, work)
     }
 }
 
 impl RequestHandler<TagPolicyRequest> for ApiService {
-    type Answer = TagPolicyResponse;
-
-    async fn handle(&self, request: Incoming<TagPolicyRequest>) -> Result<Self::Answer, Refusal> {
-        let control_index =
-            self.stack.run(request, check_tag, |validated| self.handle_change_policy(validated)).await?;
-        Ok(TagPolicyResponse { control_index })
+    fn handle(&self, request: Incoming<TagPolicyRequest>) -> Answer<'_, TagPolicyRequest> {
+        let work = async |validated| {
+            let control_index = self.handle_change_policy(validated).await?;
+            Ok(TagPolicyResponse { control_index })
+        };
+        self.stack.run(request, check_tag, work)
     }
 }
 
 impl RequestHandler<UntagPolicyRequest> for ApiService {
-    type Answer = UntagPolicyResponse;
-
-    async fn handle(&self, request: Incoming<UntagPolicyRequest>) -> Result<Self::Answer, Refusal> {
-        let control_index =
-            self.stack.run(request, check_untag, |validated| self.handle_change_policy(validated)).await?;
-        Ok(UntagPolicyResponse { control_index })
+    fn handle(&self, request: Incoming<UntagPolicyRequest>) -> Answer<'_, UntagPolicyRequest> {
+        let work = async |validated| {
+            let control_index = self.handle_change_policy(validated).await?;
+            Ok(UntagPolicyResponse { control_index })
+        };
+        self.stack.run(request, check_untag, work)
     }
 }
 

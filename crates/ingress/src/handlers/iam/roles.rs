@@ -26,10 +26,10 @@ use crate::errors;
 use crate::handlers::iam::grants::{self, GrantHolder};
 use crate::handlers::iam::{IamChange, IamChangeResult, iam_fields};
 use crate::handlers::in_use::DeletedResource;
-use crate::handlers::{ApiService, RequestHandler, request_fields as asked, tags};
+use crate::handlers::{ApiService, RequestHandler, handlers, request_fields as asked, tags};
 use crate::page::Page;
 use crate::services::WriteOptions;
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Answer, Authorized, Incoming, Validated};
 
 /// The name of the request field that holds a trust policy.
 const TRUST: &str = "AssumeRolePolicyDocument";
@@ -227,136 +227,93 @@ impl ApiService {
 }
 
 impl RequestHandler<CreateRoleRequest> for ApiService {
-    type Answer = CreateRoleResponse;
-
-    async fn handle(&self, request: Incoming<CreateRoleRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<CreateRoleRequest>) -> Answer<'_, CreateRoleRequest> {
         let work = async |validated| {
             let applied = self.apply_iam_change(validated).await?;
             let (role, control_index) = (updated_role(&applied), applied.index());
             Ok(CreateRoleResponse { role, control_index, warnings: applied.changed.warnings })
         };
-        self.stack.run(request, check_create, work).await
+        self.stack.run(request, check_create, work)
     }
 }
 
-impl RequestHandler<GetRoleRequest> for ApiService {
-    type Answer = GetRoleResponse;
-
-    async fn handle(&self, request: Incoming<GetRoleRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_get, |validated| self.handle_get_role(validated)).await
-    }
-}
-
-impl RequestHandler<ListRolesRequest> for ApiService {
-    type Answer = ListRolesResponse;
-
-    async fn handle(&self, request: Incoming<ListRolesRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_list, |validated| self.handle_list_roles(validated)).await
-    }
+handlers! {
+    GetRoleRequest: check_get => handle_get_role;
+    ListRolesRequest: check_list => handle_list_roles;
+    RevokeRoleSessionsRequest: check_revoke => revoke_sessions;
+    DeleteRoleRequest: check_delete => handle_delete_role;
 }
 
 impl RequestHandler<UpdateRoleRequest> for ApiService {
-    type Answer = UpdateRoleResponse;
-
-    async fn handle(&self, request: Incoming<UpdateRoleRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<UpdateRoleRequest>) -> Answer<'_, UpdateRoleRequest> {
         let work = async |validated| {
             let applied = self.apply_iam_change(validated).await?;
             Ok(UpdateRoleResponse { role: updated_role(&applied), control_index: applied.index() })
         };
-        self.stack.run(request, check_update, work).await
+        self.stack.run(request, check_update, work)
     }
 }
 
 impl RequestHandler<UpdateAssumeRolePolicyRequest> for ApiService {
-    type Answer = UpdateAssumeRolePolicyResponse;
-
-    async fn handle(&self, request: Incoming<UpdateAssumeRolePolicyRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<UpdateAssumeRolePolicyRequest>) -> Answer<'_, UpdateAssumeRolePolicyRequest> {
         let work = async |validated| {
             let applied = self.apply_iam_change(validated).await?;
             let (role, control_index) = (updated_role(&applied), applied.index());
             Ok(UpdateAssumeRolePolicyResponse { role, control_index, warnings: applied.changed.warnings })
         };
-        self.stack.run(request, check_trust, work).await
-    }
-}
-
-impl RequestHandler<RevokeRoleSessionsRequest> for ApiService {
-    type Answer = RevokeRoleSessionsResponse;
-
-    async fn handle(&self, request: Incoming<RevokeRoleSessionsRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_revoke, |validated| self.revoke_sessions(validated)).await
-    }
-}
-
-impl RequestHandler<DeleteRoleRequest> for ApiService {
-    type Answer = DeleteRoleResponse;
-
-    async fn handle(&self, request: Incoming<DeleteRoleRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_delete, |validated| self.handle_delete_role(validated)).await
+        self.stack.run(request, check_trust, work)
     }
 }
 
 impl RequestHandler<PutRolePolicyRequest> for ApiService {
-    type Answer = PutRolePolicyResponse;
-
-    async fn handle(&self, request: Incoming<PutRolePolicyRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<PutRolePolicyRequest>) -> Answer<'_, PutRolePolicyRequest> {
         let work = async |validated| {
             let applied = self.apply_iam_change(validated).await?;
             Ok(PutRolePolicyResponse { control_index: applied.index(), warnings: applied.changed.warnings })
         };
-        self.stack.run(request, check_put_policy, work).await
+        self.stack.run(request, check_put_policy, work)
     }
 }
 
 impl RequestHandler<DeleteRolePolicyRequest> for ApiService {
-    type Answer = DeleteRolePolicyResponse;
-
-    async fn handle(&self, request: Incoming<DeleteRolePolicyRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<DeleteRolePolicyRequest>) -> Answer<'_, DeleteRolePolicyRequest> {
         let work = async |validated| {
             Ok(DeleteRolePolicyResponse { control_index: self.apply_iam_change(validated).await?.index() })
         };
-        self.stack.run(request, check_delete_policy, work).await
+        self.stack.run(request, check_delete_policy, work)
     }
 }
 
 impl RequestHandler<AttachRolePolicyRequest> for ApiService {
-    type Answer = AttachRolePolicyResponse;
-
-    async fn handle(&self, request: Incoming<AttachRolePolicyRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<AttachRolePolicyRequest>) -> Answer<'_, AttachRolePolicyRequest> {
         let work = async |validated| {
             Ok(AttachRolePolicyResponse { control_index: self.apply_iam_change(validated).await?.index() })
         };
-        self.stack.run(request, check_attach, work).await
+        self.stack.run(request, check_attach, work)
     }
 }
 
 impl RequestHandler<DetachRolePolicyRequest> for ApiService {
-    type Answer = DetachRolePolicyResponse;
-
-    async fn handle(&self, request: Incoming<DetachRolePolicyRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<DetachRolePolicyRequest>) -> Answer<'_, DetachRolePolicyRequest> {
         let work = async |validated| {
             Ok(DetachRolePolicyResponse { control_index: self.apply_iam_change(validated).await?.index() })
         };
-        self.stack.run(request, check_detach, work).await
+        self.stack.run(request, check_detach, work)
     }
 }
 
 impl RequestHandler<TagRoleRequest> for ApiService {
-    type Answer = TagRoleResponse;
-
-    async fn handle(&self, request: Incoming<TagRoleRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<TagRoleRequest>) -> Answer<'_, TagRoleRequest> {
         let work =
             async |validated| Ok(TagRoleResponse { control_index: self.apply_iam_change(validated).await?.index() });
-        self.stack.run(request, check_tag, work).await
+        self.stack.run(request, check_tag, work)
     }
 }
 
 impl RequestHandler<UntagRoleRequest> for ApiService {
-    type Answer = UntagRoleResponse;
-
-    async fn handle(&self, request: Incoming<UntagRoleRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<UntagRoleRequest>) -> Answer<'_, UntagRoleRequest> {
         let work =
             async |validated| Ok(UntagRoleResponse { control_index: self.apply_iam_change(validated).await?.index() });
-        self.stack.run(request, check_untag, work).await
+        self.stack.run(request, check_untag, work)
     }
 }

@@ -21,9 +21,9 @@ use bascule_statemachine::codec::control::{ByName, CreateUser, Kind, SetIdentiti
 use crate::errors;
 use crate::handlers::iam::grants::{self, GrantHolder};
 use crate::handlers::iam::{IamChange, IamChangeResult, iam_fields};
-use crate::handlers::{ApiService, RequestHandler, request_fields as asked, tags};
+use crate::handlers::{ApiService, RequestHandler, handlers, request_fields as asked, tags};
 use crate::page::Page;
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Answer, Authorized, Incoming, Validated};
 
 struct ListUsersInput {
     page: Page,
@@ -165,128 +165,97 @@ impl ApiService {
 }
 
 impl RequestHandler<CreateUserRequest> for ApiService {
-    type Answer = CreateUserResponse;
-
-    async fn handle(&self, request: Incoming<CreateUserRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<CreateUserRequest>) -> Answer<'_, CreateUserRequest> {
         let work = async |validated| {
             let applied = self.apply_iam_change(validated).await?;
             Ok(CreateUserResponse { user: updated_user(&applied), control_index: applied.index() })
         };
-        self.stack.run(request, check_create, work).await
+        self.stack.run(request, check_create, work)
     }
 }
 
-impl RequestHandler<GetUserRequest> for ApiService {
-    type Answer = GetUserResponse;
-
-    async fn handle(&self, request: Incoming<GetUserRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_get, |validated| self.handle_get_user(validated)).await
-    }
-}
-
-impl RequestHandler<ListUsersRequest> for ApiService {
-    type Answer = ListUsersResponse;
-
-    async fn handle(&self, request: Incoming<ListUsersRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_list, |validated| self.handle_list_users(validated)).await
-    }
+handlers! {
+    GetUserRequest: check_get => handle_get_user;
+    ListUsersRequest: check_list => handle_list_users;
 }
 
 impl RequestHandler<UpdateUserRequest> for ApiService {
-    type Answer = UpdateUserResponse;
-
-    async fn handle(&self, request: Incoming<UpdateUserRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<UpdateUserRequest>) -> Answer<'_, UpdateUserRequest> {
         let work = async |validated| {
             let applied = self.apply_iam_change(validated).await?;
             Ok(UpdateUserResponse { user: updated_user(&applied), control_index: applied.index() })
         };
-        self.stack.run(request, check_update, work).await
+        self.stack.run(request, check_update, work)
     }
 }
 
 impl RequestHandler<DeleteUserRequest> for ApiService {
-    type Answer = DeleteUserResponse;
-
-    async fn handle(&self, request: Incoming<DeleteUserRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<DeleteUserRequest>) -> Answer<'_, DeleteUserRequest> {
         let work =
             async |validated| Ok(DeleteUserResponse { control_index: self.apply_iam_change(validated).await?.index() });
-        self.stack.run(request, check_delete, work).await
+        self.stack.run(request, check_delete, work)
     }
 }
 
 impl RequestHandler<SetUserIdentitiesRequest> for ApiService {
-    type Answer = SetUserIdentitiesResponse;
-
-    async fn handle(&self, request: Incoming<SetUserIdentitiesRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<SetUserIdentitiesRequest>) -> Answer<'_, SetUserIdentitiesRequest> {
         let work = async |validated| {
             let applied = self.apply_iam_change(validated).await?;
             Ok(SetUserIdentitiesResponse { user: updated_user(&applied), control_index: applied.index() })
         };
-        self.stack.run(request, check_identities, work).await
+        self.stack.run(request, check_identities, work)
     }
 }
 
 impl RequestHandler<PutUserPolicyRequest> for ApiService {
-    type Answer = PutUserPolicyResponse;
-
-    async fn handle(&self, request: Incoming<PutUserPolicyRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<PutUserPolicyRequest>) -> Answer<'_, PutUserPolicyRequest> {
         let work = async |validated| {
             let applied = self.apply_iam_change(validated).await?;
             Ok(PutUserPolicyResponse { control_index: applied.index(), warnings: applied.changed.warnings })
         };
-        self.stack.run(request, check_put_policy, work).await
+        self.stack.run(request, check_put_policy, work)
     }
 }
 
 impl RequestHandler<DeleteUserPolicyRequest> for ApiService {
-    type Answer = DeleteUserPolicyResponse;
-
-    async fn handle(&self, request: Incoming<DeleteUserPolicyRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<DeleteUserPolicyRequest>) -> Answer<'_, DeleteUserPolicyRequest> {
         let work = async |validated| {
             Ok(DeleteUserPolicyResponse { control_index: self.apply_iam_change(validated).await?.index() })
         };
-        self.stack.run(request, check_delete_policy, work).await
+        self.stack.run(request, check_delete_policy, work)
     }
 }
 
 impl RequestHandler<AttachUserPolicyRequest> for ApiService {
-    type Answer = AttachUserPolicyResponse;
-
-    async fn handle(&self, request: Incoming<AttachUserPolicyRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<AttachUserPolicyRequest>) -> Answer<'_, AttachUserPolicyRequest> {
         let work = async |validated| {
             Ok(AttachUserPolicyResponse { control_index: self.apply_iam_change(validated).await?.index() })
         };
-        self.stack.run(request, check_attach, work).await
+        self.stack.run(request, check_attach, work)
     }
 }
 
 impl RequestHandler<DetachUserPolicyRequest> for ApiService {
-    type Answer = DetachUserPolicyResponse;
-
-    async fn handle(&self, request: Incoming<DetachUserPolicyRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<DetachUserPolicyRequest>) -> Answer<'_, DetachUserPolicyRequest> {
         let work = async |validated| {
             Ok(DetachUserPolicyResponse { control_index: self.apply_iam_change(validated).await?.index() })
         };
-        self.stack.run(request, check_detach, work).await
+        self.stack.run(request, check_detach, work)
     }
 }
 
 impl RequestHandler<TagUserRequest> for ApiService {
-    type Answer = TagUserResponse;
-
-    async fn handle(&self, request: Incoming<TagUserRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<TagUserRequest>) -> Answer<'_, TagUserRequest> {
         let work =
             async |validated| Ok(TagUserResponse { control_index: self.apply_iam_change(validated).await?.index() });
-        self.stack.run(request, check_tag, work).await
+        self.stack.run(request, check_tag, work)
     }
 }
 
 impl RequestHandler<UntagUserRequest> for ApiService {
-    type Answer = UntagUserResponse;
-
-    async fn handle(&self, request: Incoming<UntagUserRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<UntagUserRequest>) -> Answer<'_, UntagUserRequest> {
         let work =
             async |validated| Ok(UntagUserResponse { control_index: self.apply_iam_change(validated).await?.index() });
-        self.stack.run(request, check_untag, work).await
+        self.stack.run(request, check_untag, work)
     }
 }

@@ -3,10 +3,8 @@
 use bascule_api::fields::Fields;
 use bascule_api::status::Refusal;
 use bascule_api::v1::{
-    ApiDestination, ApiDestinationState, CreateApiDestinationRequest, CreateApiDestinationResponse,
-    DeleteApiDestinationRequest, DeleteApiDestinationResponse, DescribeApiDestinationRequest,
-    DescribeApiDestinationResponse, HttpMethod, ListApiDestinationsRequest, ListApiDestinationsResponse,
-    UpdateApiDestinationRequest, UpdateApiDestinationResponse, Warning,
+    ApiDestination, ApiDestinationState, CreateApiDestinationRequest, DeleteApiDestinationRequest,
+    DescribeApiDestinationRequest, HttpMethod, ListApiDestinationsRequest, UpdateApiDestinationRequest, Warning,
 };
 use bascule_model::arn::Arn;
 use bascule_model::destination;
@@ -17,7 +15,7 @@ use bascule_routing::view::{Resource, View};
 
 use crate::errors;
 use crate::handlers::in_use::DeletedResource;
-use crate::handlers::resources::{ResourceDefinition, handlers};
+use crate::handlers::resources::{ResourceDefinition, resource_handlers};
 
 /// The resource kind for API destinations.
 pub(crate) struct ApiDestinations;
@@ -68,11 +66,11 @@ impl ResourceDefinition for ApiDestinations {
     }
 }
 
-handlers! {
+resource_handlers! {
     ApiDestinations:
-        CreateApiDestination CreateApiDestinationRequest CreateApiDestinationResponse,
-        DescribeApiDestination DescribeApiDestinationRequest DescribeApiDestinationResponse,
-        UpdateApiDestination UpdateApiDestinationRequest UpdateApiDestinationResponse,
-        DeleteApiDestination DeleteApiDestinationRequest DeleteApiDestinationResponse,
-        ListApiDestinations ListApiDestinationsRequest ListApiDestinationsResponse
+        CreateApiDestinationRequest,
+        DescribeApiDestinationRequest,
+        UpdateApiDestinationRequest,
+        DeleteApiDestinationRequest,
+        ListApiDestinationsRequest,
 }

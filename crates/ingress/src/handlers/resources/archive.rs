@@ -6,9 +6,9 @@ use futures_util::future::try_join_all;
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::{
-    Archive, ArchiveState, CreateArchiveRequest, CreateArchiveResponse, DeleteArchiveRequest, DeleteArchiveResponse,
-    DescribeArchiveRequest, DescribeArchiveResponse, ListArchivesRequest, ListArchivesResponse, PolicyWarning,
-    UpdateArchiveRequest, UpdateArchiveResponse,
+    Archive, ArchiveState, CreateArchiveRequest, CreateArchiveResponse, DeleteArchiveRequest, DescribeArchiveRequest,
+    DescribeArchiveResponse, ListArchivesRequest, ListArchivesResponse, PolicyWarning, UpdateArchiveRequest,
+    UpdateArchiveResponse,
 };
 use bascule_model::arn::Arn;
 use bascule_model::fault::{Fault, Kind as Noun};
@@ -24,11 +24,11 @@ use bascule_statemachine::shard::archive_read::{ArchivePage, ArchiveQuery};
 use super::{ResourceChange, ResourceDefinition, arn, check_create, check_delete, check_update, missing, to_api};
 use crate::errors;
 use crate::handlers::request_fields::{self, NameOrArn};
-use crate::handlers::{ApiService, RequestHandler, permissions};
+use crate::handlers::{ApiService, RequestHandler, handlers, permissions};
 use crate::limits::{ARCHIVE_NAME_LIMIT_CHARS, ARCHIVE_RETENTION_LIMIT_DAYS, ARCHIVES_LIMIT_COUNT};
 use crate::page::Page;
 use crate::services::Services;
-use crate::stack::{Authorized, Incoming, Validated};
+use crate::stack::{Answer, Authorized, Incoming, Validated};
 
 // An event can match every archive of its account.
 const _: () = assert!(ARCHIVES_LIMIT_COUNT as usize <= STAMP_ARCHIVES_LIMIT_COUNT);
@@ -231,46 +231,29 @@ impl ApiService {
 }
 
 impl RequestHandler<CreateArchiveRequest> for ApiService {
-    type Answer = CreateArchiveResponse;
-
-    async fn handle(&self, request: Incoming<CreateArchiveRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<CreateArchiveRequest>) -> Answer<'_, CreateArchiveRequest> {
         let check = |permit: &Authorized, request| self.check_new_archive(permit, request);
-        self.stack.run(request, check, |validated| self.create_archive_resource(validated)).await
+        self.stack.run(request, check, |validated| self.create_archive_resource(validated))
     }
 }
 
-impl RequestHandler<UpdateArchiveRequest> for ApiService {
-    type Answer = UpdateArchiveResponse;
-
-    async fn handle(&self, request: Incoming<UpdateArchiveRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_update::<Archives, _>, |validated| self.update_archive_resource(validated)).await
-    }
+handlers! {
+    UpdateArchiveRequest: check_update::<Archives, _> => update_archive_resource;
+    ListArchivesRequest: check_list => handle_list_archives;
 }
 
 impl RequestHandler<DeleteArchiveRequest> for ApiService {
-    type Answer = DeleteArchiveResponse;
-
-    async fn handle(&self, request: Incoming<DeleteArchiveRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<DeleteArchiveRequest>) -> Answer<'_, DeleteArchiveRequest> {
         let work = |validated| self.delete_resource::<Archives, _>(validated);
-        self.stack.run(request, check_delete::<Archives, _>, work).await
+        self.stack.run(request, check_delete::<Archives, _>, work)
     }
 }
 
 impl RequestHandler<DescribeArchiveRequest> for ApiService {
-    type Answer = DescribeArchiveResponse;
-
-    async fn handle(&self, request: Incoming<DescribeArchiveRequest>) -> Result<Self::Answer, Refusal> {
+    fn handle(&self, request: Incoming<DescribeArchiveRequest>) -> Answer<'_, DescribeArchiveRequest> {
         // `find` validates the name.
         let check = |_: &Authorized, request| Ok(request);
-        self.stack.run(request, check, |validated| self.handle_describe_archive(validated)).await
-    }
-}
-
-impl RequestHandler<ListArchivesRequest> for ApiService {
-    type Answer = ListArchivesResponse;
-
-    async fn handle(&self, request: Incoming<ListArchivesRequest>) -> Result<Self::Answer, Refusal> {
-        self.stack.run(request, check_list, |validated| self.handle_list_archives(validated)).await
+        self.stack.run(request, check, |validated| self.handle_describe_archive(validated))
     }
 }
 

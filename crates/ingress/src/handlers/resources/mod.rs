@@ -468,49 +468,38 @@ impl ApiService {
     }
 }
 
-/// Generates the handlers and permission requirements of a resource kind from its operations, request types and
-/// response types.
-macro_rules! handlers {
-    ($kind:ident:
-        $create:ident $creates:ident $created:ident,
-        $describe:ident $describes:ident $described:ident,
-        $update:ident $updates:ident $updated:ident,
-        $delete:ident $deletes:ident $deleted:ident,
-        $list:ident $lists:ident $listed:ident
-    ) => {
-        $crate::handlers::resources::handlers!(@one $kind $create $creates $created check_create::<$kind> create_resource);
-        $crate::handlers::resources::handlers!(@one $kind $describe $describes $described check_describe::<$kind, _> describe_resource);
-        $crate::handlers::resources::handlers!(@one $kind $update $updates $updated check_update::<$kind, _> update_resource);
-        $crate::handlers::resources::handlers!(@one $kind $delete $deletes $deleted check_delete::<$kind, _> delete_resource);
-        $crate::handlers::resources::handlers!(@one $kind $list $lists $listed check_list::<$kind, _> list_resources);
+/// Generates the handlers and permission requirements of a resource kind from its five request types.
+macro_rules! resource_handlers {
+    ($kind:ident: $create:ident, $describe:ident, $update:ident, $delete:ident, $list:ident $(,)?) => {
+        $crate::handlers::resources::resource_handlers!(@each $kind:
+            $create check_create::<$kind> => create_resource;
+            $describe check_describe::<$kind, _> => describe_resource;
+            $update check_update::<$kind, _> => update_resource;
+            $delete check_delete::<$kind, _> => delete_resource;
+            $list check_list::<$kind, _> => list_resources;
+        );
     };
-    (@one $kind:ident $operation:ident $request:ident $answer:ident $check:ident$(::<$($of:tt),+>)? $work:ident) => {
+    (@each $kind:ident: $($request:ident $check:ident::<$($of:tt),+> => $work:ident;)+) => {$(
         impl $crate::stack::RequiresPermissions for $request {
-            const OPERATION: $crate::operation::Operation = $crate::operation::Operation::$operation;
-
             fn resource(&self, asking: &$crate::stack::RequestScope) -> $crate::stack::NamedResource {
                 $crate::stack::resources::resource::<$kind, _>(self, asking)
             }
 
             fn accesses(&self, asking: &$crate::stack::RequestScope) -> $crate::stack::Accesses {
-                $crate::stack::resources::accesses::<$kind, _>(self, Self::OPERATION, asking)
+                let operation = <Self as $crate::operation::OperationRequest>::OPERATION;
+                $crate::stack::resources::accesses::<$kind, _>(self, operation, asking)
             }
         }
 
         impl $crate::handlers::RequestHandler<$request> for $crate::handlers::ApiService {
-            type Answer = $answer;
-
-            async fn handle(
-                &self,
-                request: $crate::stack::Incoming<$request>,
-            ) -> Result<Self::Answer, bascule_api::status::Refusal> {
+            fn handle(&self, request: $crate::stack::Incoming<$request>) -> $crate::stack::Answer<'_, $request> {
                 let work = |validated| self.$work::<$kind, _>(validated);
-                self.stack.run(request, $crate::handlers::resources::$check$(::<$($of),+>)?, work).await
+                self.stack.run(request, $crate::handlers::resources::$check::<$($of),+>, work)
             }
         }
-    };
+    )+};
 }
-pub(crate) use handlers;
+pub(crate) use resource_handlers;
 
 #[cfg(test)]
 mod tests {

@@ -3,15 +3,14 @@
 use serde_json::Value;
 
 use bascule_api::iam::v1::{
-    CreateOidcProviderRequest, CreateOidcProviderResponse, DeleteOidcProviderRequest, DeleteOidcProviderResponse,
-    DescribeOidcProviderRequest, DescribeOidcProviderResponse, ListOidcProvidersRequest, ListOidcProvidersResponse,
-    OidcProvider, UpdateOidcProviderRequest, UpdateOidcProviderResponse,
+    CreateOidcProviderRequest, DeleteOidcProviderRequest, DescribeOidcProviderRequest, ListOidcProvidersRequest,
+    OidcProvider, UpdateOidcProviderRequest,
 };
 use bascule_api::status::Refusal;
 use bascule_model::limits::Quotas;
 
 use crate::errors;
-use crate::handlers::resources::{ResourceDefinition, handlers};
+use crate::handlers::resources::{ResourceDefinition, resource_handlers};
 use crate::limits::{
     OIDC_CLIENT_IDS_LIMIT_COUNT, OIDC_NAME_LIMIT_BYTES, OIDC_PROVIDERS_LIMIT_COUNT, OIDC_STORED_KEYS_LIMIT_BYTES,
 };
@@ -73,11 +72,11 @@ fn check_keys(jwks: &str) -> Result<(), Refusal> {
     }
 }
 
-handlers! {
+resource_handlers! {
     OidcProviders:
-        CreateOidcProvider CreateOidcProviderRequest CreateOidcProviderResponse,
-        DescribeOidcProvider DescribeOidcProviderRequest DescribeOidcProviderResponse,
-        UpdateOidcProvider UpdateOidcProviderRequest UpdateOidcProviderResponse,
-        DeleteOidcProvider DeleteOidcProviderRequest DeleteOidcProviderResponse,
-        ListOidcProviders ListOidcProvidersRequest ListOidcProvidersResponse
+        CreateOidcProviderRequest,
+        DescribeOidcProviderRequest,
+        UpdateOidcProviderRequest,
+        DeleteOidcProviderRequest,
+        ListOidcProvidersRequest,
 }

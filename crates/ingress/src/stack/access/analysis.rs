@@ -8,10 +8,10 @@ use bascule_api::iam::v1::{
 use crate::stack::access::requires_permission;
 
 requires_permission! {
-    ListAccessRequest ListAccess |_request, scope| scope.everything();
-    ListFindingsRequest ListFindings |_request, scope| scope.everything();
-    ListUnusedAccessRequest ListUnusedAccess |_request, scope| scope.everything();
-    CheckPolicyRequest CheckPolicy |_request, scope| scope.everything();
-    DescribeAccountSettingsRequest DescribeAccountSettings |_request, scope| scope.everything();
-    UpdateAccountSettingsRequest UpdateAccountSettings |_request, scope| scope.everything();
+    ListAccessRequest |_request, scope| scope.everything();
+    ListFindingsRequest |_request, scope| scope.everything();
+    ListUnusedAccessRequest |_request, scope| scope.everything();
+    CheckPolicyRequest |_request, scope| scope.everything();
+    DescribeAccountSettingsRequest |_request, scope| scope.everything();
+    UpdateAccountSettingsRequest |_request, scope| scope.everything();
 }

@@ -7,7 +7,7 @@ use bascule_api::v1::{
 use bascule_statemachine::control::archive::KIND;
 
 use crate::handlers::resources::archive::Archives;
-use crate::operation::Operation;
+use crate::operation::OperationRequest;
 use crate::stack::access::{
     Access, Accesses, NamedResource, RequestScope, RequiresPermissions, requires_permission, resources,
 };
@@ -20,15 +20,13 @@ fn by_name_or_arn(scope: &RequestScope, text: &str) -> NamedResource {
 }
 
 requires_permission! {
-    DescribeArchiveRequest DescribeArchive |request, scope| by_name_or_arn(scope, &request.name);
-    ReadArchiveRequest ReadArchive |request, scope| by_name_or_arn(scope, &request.name);
-    DeleteArchiveRequest DeleteArchive |request, scope| scope.resource(KIND, &request.name);
-    ListArchivesRequest ListArchives |_request, scope| scope.everything();
+    DescribeArchiveRequest |request, scope| by_name_or_arn(scope, &request.name);
+    ReadArchiveRequest |request, scope| by_name_or_arn(scope, &request.name);
+    DeleteArchiveRequest |request, scope| scope.resource(KIND, &request.name);
+    ListArchivesRequest |_request, scope| scope.everything();
 }
 
 impl RequiresPermissions for CreateArchiveRequest {
-    const OPERATION: Operation = Operation::CreateArchive;
-
     fn resource(&self, scope: &RequestScope) -> NamedResource {
         scope.resource(KIND, &self.name)
     }
@@ -41,8 +39,6 @@ impl RequiresPermissions for CreateArchiveRequest {
 }
 
 impl RequiresPermissions for UpdateArchiveRequest {
-    const OPERATION: Operation = Operation::UpdateArchive;
-
     fn resource(&self, scope: &RequestScope) -> NamedResource {
         scope.resource(KIND, &self.name)
     }

@@ -5,7 +5,7 @@ use bascule_api::admin::v1::{
     ReadAuditLogRequest, TailAuditRecordsRequest,
 };
 
-use crate::operation::Operation;
+use crate::operation::{Operation, OperationRequest};
 use crate::stack::access::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions, requires_permission};
 
 /// The data log needs a permission of its own, because its records can contain events.
@@ -21,8 +21,6 @@ fn accesses(operation: Operation, filter: Option<&AuditFilter>, scope: &RequestS
 }
 
 impl RequiresPermissions for LookupEventsRequest {
-    const OPERATION: Operation = Operation::LookupEvents;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.everything()
     }
@@ -33,8 +31,6 @@ impl RequiresPermissions for LookupEventsRequest {
 }
 
 impl RequiresPermissions for TailAuditRecordsRequest {
-    const OPERATION: Operation = Operation::TailAuditRecords;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.everything()
     }
@@ -45,13 +41,11 @@ impl RequiresPermissions for TailAuditRecordsRequest {
 }
 
 requires_permission! {
-    GetAuditPublicKeyRequest GetAuditPublicKey |_request, asking| asking.whole_cluster();
-    GetAuditManifestRequest GetAuditManifest |_request, asking| asking.whole_cluster();
+    GetAuditPublicKeyRequest |_request, asking| asking.whole_cluster();
+    GetAuditManifestRequest |_request, asking| asking.whole_cluster();
 }
 
 impl RequiresPermissions for ReadAuditLogRequest {
-    const OPERATION: Operation = Operation::ReadAuditLog;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.whole_cluster()
     }

@@ -8,10 +8,10 @@ use bascule_api::v1::{
 use crate::stack::access::requires_permission;
 
 requires_permission! {
-    CreateConnectionRequest CreateConnection |request, asking| asking.connection(&request.name);
-    DescribeConnectionRequest DescribeConnection |request, asking| asking.connection(&request.name);
-    UpdateConnectionRequest UpdateConnection |request, asking| asking.connection(&request.name);
-    DeleteConnectionRequest DeleteConnection |request, asking| asking.connection(&request.name);
-    DeauthorizeConnectionRequest DeauthorizeConnection |request, asking| asking.connection(&request.name);
-    ListConnectionsRequest ListConnections |_request, asking| asking.everything();
+    CreateConnectionRequest |request, asking| asking.connection(&request.name);
+    DescribeConnectionRequest |request, asking| asking.connection(&request.name);
+    UpdateConnectionRequest |request, asking| asking.connection(&request.name);
+    DeleteConnectionRequest |request, asking| asking.connection(&request.name);
+    DeauthorizeConnectionRequest |request, asking| asking.connection(&request.name);
+    ListConnectionsRequest |_request, asking| asking.everything();
 }

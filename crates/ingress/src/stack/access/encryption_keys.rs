@@ -6,18 +6,18 @@ use bascule_api::v1::{
     RotateEncryptionKeyRequest, ScheduleKeyDeletionRequest, UpdateEncryptionKeyRequest,
 };
 
-use crate::operation::Operation;
+use crate::operation::{Operation, OperationRequest};
 use crate::stack::access::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions, requires_permission};
 
 requires_permission! {
-    DescribeEncryptionKeyRequest DescribeEncryptionKey |request, scope| key(&request.name, scope);
-    ListEncryptionKeysRequest ListEncryptionKeys |_request, scope| scope.everything();
-    RotateEncryptionKeyRequest RotateEncryptionKey |request, scope| key(&request.name, scope);
-    DisableEncryptionKeyRequest DisableEncryptionKey |request, scope| key(&request.name, scope);
-    EnableEncryptionKeyRequest EnableEncryptionKey |request, scope| key(&request.name, scope);
-    ScheduleKeyDeletionRequest ScheduleKeyDeletion |request, scope| key(&request.name, scope);
-    CancelKeyDeletionRequest CancelKeyDeletion |request, scope| key(&request.name, scope);
-    RotateDataKeysRequest RotateDataKeys |request, scope| match request.all {
+    DescribeEncryptionKeyRequest |request, scope| key(&request.name, scope);
+    ListEncryptionKeysRequest |_request, scope| scope.everything();
+    RotateEncryptionKeyRequest |request, scope| key(&request.name, scope);
+    DisableEncryptionKeyRequest |request, scope| key(&request.name, scope);
+    EnableEncryptionKeyRequest |request, scope| key(&request.name, scope);
+    ScheduleKeyDeletionRequest |request, scope| key(&request.name, scope);
+    CancelKeyDeletionRequest |request, scope| key(&request.name, scope);
+    RotateDataKeysRequest |request, scope| match request.all {
         true => scope.whole_cluster(),
         false => scope.by_arn(&request.resource_arn),
     };
@@ -45,8 +45,6 @@ pub(super) fn tag_access(operation: Operation, resource: NamedResource) -> Acces
 }
 
 impl RequiresPermissions for CreateEncryptionKeyRequest {
-    const OPERATION: Operation = Operation::CreateEncryptionKey;
-
     fn resource(&self, scope: &RequestScope) -> NamedResource {
         if self.name.starts_with("arn:") { scope.everything() } else { key(&self.name, scope) }
     }
@@ -60,8 +58,6 @@ impl RequiresPermissions for CreateEncryptionKeyRequest {
 }
 
 impl RequiresPermissions for UpdateEncryptionKeyRequest {
-    const OPERATION: Operation = Operation::UpdateEncryptionKey;
-
     fn resource(&self, scope: &RequestScope) -> NamedResource {
         key(&self.name, scope)
     }
@@ -78,8 +74,6 @@ impl RequiresPermissions for UpdateEncryptionKeyRequest {
 }
 
 impl RequiresPermissions for DestroyEncryptionKeyRequest {
-    const OPERATION: Operation = Operation::DestroyEncryptionKey;
-
     fn resource(&self, scope: &RequestScope) -> NamedResource {
         key(&self.name, scope)
     }

@@ -8,25 +8,23 @@ use bascule_api::v1::{
 use bascule_model::limits::PUT_EVENTS_LIMIT_ENTRIES;
 use bascule_model::name::BusName;
 
-use crate::operation::Operation;
+use crate::operation::{Operation, OperationRequest};
 use crate::stack::access::encryption_keys::use_key;
 use crate::stack::access::{
     Access, Accesses, ConditionKeyValue, NamedResource, RequestScope, RequiresPermissions, requires_permission,
 };
 
 requires_permission! {
-    TailEventsRequest TailEvents |request, asking| asking.bus(&request.event_bus_name);
-    GetEventRequest GetEvent |request, asking| asking.bus(&request.event_bus_name);
-    DescribeEventBusRequest DescribeEventBus |request, asking| asking.bus(&request.name);
-    DeleteEventBusRequest DeleteEventBus |request, asking| asking.bus_named(&request.name);
-    ListEventBusesRequest ListEventBuses |_request, asking| asking.everything();
-    PutPermissionRequest PutPermission |request, asking| asking.bus(&request.event_bus_name);
-    RemovePermissionRequest RemovePermission |request, asking| asking.bus(&request.event_bus_name);
+    TailEventsRequest |request, asking| asking.bus(&request.event_bus_name);
+    GetEventRequest |request, asking| asking.bus(&request.event_bus_name);
+    DescribeEventBusRequest |request, asking| asking.bus(&request.name);
+    DeleteEventBusRequest |request, asking| asking.bus_named(&request.name);
+    ListEventBusesRequest |_request, asking| asking.everything();
+    PutPermissionRequest |request, asking| asking.bus(&request.event_bus_name);
+    RemovePermissionRequest |request, asking| asking.bus(&request.event_bus_name);
 }
 
 impl RequiresPermissions for PutEventsRequest {
-    const OPERATION: Operation = Operation::PutEvents;
-
     /// Returns the first entry's bus. An empty request uses the default bus, so that an unauthorized caller is still
     /// denied.
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
@@ -45,8 +43,6 @@ impl RequiresPermissions for PutEventsRequest {
 
 /// Applies to the message that opens the stream. Every message is also authorized as a PutEvents call.
 impl RequiresPermissions for StreamEventsRequest {
-    const OPERATION: Operation = Operation::StreamEvents;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         self.put.as_ref().unwrap_or(&PutEventsRequest::default()).resource(request_scope)
     }
@@ -93,8 +89,6 @@ fn put(fields: PutFields<'_>, request_scope: &RequestScope) -> Access {
 }
 
 impl RequiresPermissions for CreateEventBusRequest {
-    const OPERATION: Operation = Operation::CreateEventBus;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.bus_named(&self.name)
     }
@@ -110,8 +104,6 @@ impl RequiresPermissions for CreateEventBusRequest {
 }
 
 impl RequiresPermissions for UpdateEventBusRequest {
-    const OPERATION: Operation = Operation::UpdateEventBus;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         let name = if self.name.is_empty() { BusName::DEFAULT } else { &self.name };
         request_scope.bus_named(name)

@@ -17,7 +17,7 @@ use bascule_api::iam::v1::{
 use bascule_model::limits::{ARN_LIMIT_CHARS, TAGS_LIMIT_COUNT};
 use bascule_model::policy::PolicyArn;
 
-use crate::operation::Operation;
+use crate::operation::{Operation, OperationRequest};
 use crate::stack::access::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions, requires_permission};
 
 /// Condition key for the managed policy being attached or detached.
@@ -26,37 +26,35 @@ const POLICY: &str = "iam:PolicyARN";
 const BOUNDARY: &str = "iam:PermissionsBoundary";
 
 requires_permission! {
-    GetUserRequest GetUser |request, asking| asking.user(&request.user_name);
-    ListUsersRequest ListUsers |_request, asking| asking.everything();
-    DeleteUserRequest DeleteUser |request, asking| asking.user(&request.user_name);
-    SetUserIdentitiesRequest SetUserIdentities |request, asking| asking.user(&request.user_name);
-    PutUserPolicyRequest PutUserPolicy |request, asking| asking.user(&request.user_name);
-    DeleteUserPolicyRequest DeleteUserPolicy |request, asking| asking.user(&request.user_name);
-    CreateAccessKeyRequest CreateAccessKey |request, asking| asking.user_or_caller(&request.user_name);
-    ListAccessKeysRequest ListAccessKeys |request, asking| asking.user_or_caller(&request.user_name);
-    UpdateAccessKeyRequest UpdateAccessKey |request, asking| asking.user_or_caller(&request.user_name);
-    DeleteAccessKeyRequest DeleteAccessKey |request, asking| asking.user_or_caller(&request.user_name);
-    GetRoleRequest GetRole |request, asking| asking.role(&request.role_name);
-    ListRolesRequest ListRoles |_request, asking| asking.everything();
-    UpdateAssumeRolePolicyRequest UpdateAssumeRolePolicy |request, asking| asking.role(&request.role_name);
-    RevokeRoleSessionsRequest RevokeRoleSessions |request, asking| asking.role(&request.role_name);
-    DeleteRoleRequest DeleteRole |request, asking| asking.role(&request.role_name);
-    PutRolePolicyRequest PutRolePolicy |request, asking| asking.role(&request.role_name);
-    DeleteRolePolicyRequest DeleteRolePolicy |request, asking| asking.role(&request.role_name);
-    GetPolicyRequest GetPolicy |request, asking| asking.policy(&request.policy_arn);
-    ListPoliciesRequest ListPolicies |_request, asking| asking.everything();
-    DeletePolicyRequest DeletePolicy |request, asking| asking.policy(&request.policy_arn);
-    CreatePolicyVersionRequest CreatePolicyVersion |request, asking| asking.policy(&request.policy_arn);
-    DeletePolicyVersionRequest DeletePolicyVersion |request, asking| asking.policy(&request.policy_arn);
-    SetDefaultPolicyVersionRequest SetDefaultPolicyVersion |request, asking| asking.policy(&request.policy_arn);
+    GetUserRequest |request, asking| asking.user(&request.user_name);
+    ListUsersRequest |_request, asking| asking.everything();
+    DeleteUserRequest |request, asking| asking.user(&request.user_name);
+    SetUserIdentitiesRequest |request, asking| asking.user(&request.user_name);
+    PutUserPolicyRequest |request, asking| asking.user(&request.user_name);
+    DeleteUserPolicyRequest |request, asking| asking.user(&request.user_name);
+    CreateAccessKeyRequest |request, asking| asking.user_or_caller(&request.user_name);
+    ListAccessKeysRequest |request, asking| asking.user_or_caller(&request.user_name);
+    UpdateAccessKeyRequest |request, asking| asking.user_or_caller(&request.user_name);
+    DeleteAccessKeyRequest |request, asking| asking.user_or_caller(&request.user_name);
+    GetRoleRequest |request, asking| asking.role(&request.role_name);
+    ListRolesRequest |_request, asking| asking.everything();
+    UpdateAssumeRolePolicyRequest |request, asking| asking.role(&request.role_name);
+    RevokeRoleSessionsRequest |request, asking| asking.role(&request.role_name);
+    DeleteRoleRequest |request, asking| asking.role(&request.role_name);
+    PutRolePolicyRequest |request, asking| asking.role(&request.role_name);
+    DeleteRolePolicyRequest |request, asking| asking.role(&request.role_name);
+    GetPolicyRequest |request, asking| asking.policy(&request.policy_arn);
+    ListPoliciesRequest |_request, asking| asking.everything();
+    DeletePolicyRequest |request, asking| asking.policy(&request.policy_arn);
+    CreatePolicyVersionRequest |request, asking| asking.policy(&request.policy_arn);
+    DeletePolicyVersionRequest |request, asking| asking.policy(&request.policy_arn);
+    SetDefaultPolicyVersionRequest |request, asking| asking.policy(&request.policy_arn);
 }
 
 /// Implements `RequiresPermissions` for requests that supply condition keys.
 macro_rules! keyed {
-    ($($message:ident $operation:ident |$request:ident, $asking:ident| $resource:expr, |$access:ident| $keyed:expr;)+) => {
+    ($($message:ident |$request:ident, $asking:ident| $resource:expr, |$access:ident| $keyed:expr;)+) => {
         $(impl RequiresPermissions for $message {
-            const OPERATION: Operation = Operation::$operation;
-
             fn resource(&self, $asking: &RequestScope) -> NamedResource {
                 let $request = self;
                 $resource
@@ -72,7 +70,7 @@ macro_rules! keyed {
 }
 
 keyed! {
-    CreateUserRequest CreateUser
+    CreateUserRequest
         |request, asking| asking.new_principal("user", &request.path, &request.user_name),
         |access| {
             let tagging = Access::tagging("iam:TagUser", &access.resource, &request.tags);
@@ -82,55 +80,55 @@ keyed! {
             let access = with_boundary(access.with_tags(&request.tags), &request.permissions_boundary);
             Accesses::one(access).and(tagging).and(named)
         };
-    CreateRoleRequest CreateRole
+    CreateRoleRequest
         |request, asking| asking.new_principal("role", &request.path, &request.role_name),
         |access| {
             let tagging = Access::tagging("iam:TagRole", &access.resource, &request.tags);
             Accesses::one(with_boundary(access.with_tags(&request.tags), &request.permissions_boundary)).and(tagging)
         };
-    UpdateUserRequest UpdateUser
+    UpdateUserRequest
         |request, asking| asking.user(&request.user_name),
         |access| updated(access, request.permissions_boundary.as_deref(), [
             "iam:PutUserPermissionsBoundary", "iam:DeleteUserPermissionsBoundary",
         ]);
-    UpdateRoleRequest UpdateRole
+    UpdateRoleRequest
         |request, asking| asking.role(&request.role_name),
         |access| updated(access, request.permissions_boundary.as_deref(), [
             "iam:PutRolePermissionsBoundary", "iam:DeleteRolePermissionsBoundary",
         ]);
-    AttachUserPolicyRequest AttachUserPolicy
+    AttachUserPolicyRequest
         |request, asking| asking.user(&request.user_name),
         |access| Accesses::one(access.with_text(POLICY, &canonical_policy_arn(&request.policy_arn)));
-    DetachUserPolicyRequest DetachUserPolicy
+    DetachUserPolicyRequest
         |request, asking| asking.user(&request.user_name),
         |access| Accesses::one(access.with_text(POLICY, &canonical_policy_arn(&request.policy_arn)));
-    AttachRolePolicyRequest AttachRolePolicy
+    AttachRolePolicyRequest
         |request, asking| asking.role(&request.role_name),
         |access| Accesses::one(access.with_text(POLICY, &canonical_policy_arn(&request.policy_arn)));
-    DetachRolePolicyRequest DetachRolePolicy
+    DetachRolePolicyRequest
         |request, asking| asking.role(&request.role_name),
         |access| Accesses::one(access.with_text(POLICY, &canonical_policy_arn(&request.policy_arn)));
-    TagUserRequest TagUser
+    TagUserRequest
         |request, asking| asking.user(&request.user_name),
         |access| Accesses::one(access.with_tags(&request.tags));
-    TagRoleRequest TagRole
+    TagRoleRequest
         |request, asking| asking.role(&request.role_name),
         |access| Accesses::one(access.with_tags(&request.tags));
-    UntagUserRequest UntagUser
+    UntagUserRequest
         |request, asking| asking.user(&request.user_name),
         |access| Accesses::one(access.with_tags(&keys(&request.tag_keys)));
-    UntagRoleRequest UntagRole
+    UntagRoleRequest
         |request, asking| asking.role(&request.role_name),
         |access| Accesses::one(access.with_tags(&keys(&request.tag_keys)));
-    CreatePolicyRequest CreatePolicy
+    CreatePolicyRequest
         |request, asking| asking.new_principal("policy", &request.path, &request.policy_name),
         |access| {
             let tagging = Access::tagging("iam:TagPolicy", &access.resource, &request.tags);
             Accesses::one(access.with_tags(&request.tags)).and(tagging)
         };
-    TagPolicyRequest TagPolicy |request, asking| asking.policy(&request.policy_arn),
+    TagPolicyRequest |request, asking| asking.policy(&request.policy_arn),
         |access| Accesses::one(access.with_tags(&request.tags));
-    UntagPolicyRequest UntagPolicy |request, asking| asking.policy(&request.policy_arn),
+    UntagPolicyRequest |request, asking| asking.policy(&request.policy_arn),
         |access| Accesses::one(access.with_tags(&keys(&request.tag_keys)));
 }
 

@@ -33,17 +33,14 @@ use std::sync::Arc;
 
 use bascule_model::limits::TAGS_LIMIT_COUNT;
 
-use crate::operation::Operation;
+use crate::operation::{AnyMessage, Operation, OperationRequest};
 
 pub use queues::StreamPermissions;
 pub use request_scope::{NamedResource, RequestScope, ResourceLookup};
 pub(in crate::stack) use rules::pass_role_access;
 
 /// A request that declares the permissions it needs. The middleware stack accepts no other requests.
-pub trait RequiresPermissions {
-    /// The request's operation.
-    const OPERATION: Operation;
-
+pub trait RequiresPermissions: OperationRequest {
     /// Returns the request's main resource.
     fn resource(&self, request_scope: &RequestScope) -> NamedResource;
 
@@ -53,12 +50,22 @@ pub trait RequiresPermissions {
     }
 }
 
+/// A request of any operation.
+pub(in crate::stack) trait AnyRequest: AnyMessage {
+    /// See [`RequiresPermissions::accesses`].
+    fn required_accesses(&self, request_scope: &RequestScope) -> Accesses;
+}
+
+impl<Q: RequiresPermissions> AnyRequest for Q {
+    fn required_accesses(&self, request_scope: &RequestScope) -> Accesses {
+        self.accesses(request_scope)
+    }
+}
+
 /// Implements `RequiresPermissions` for requests that need one action on one resource and supply no condition keys.
 macro_rules! requires_permission {
-    ($($message:ident $operation:ident |$request:ident, $asking:ident| $resource:expr;)+) => {
+    ($($message:ident |$request:ident, $asking:ident| $resource:expr;)+) => {
         $(impl $crate::stack::access::RequiresPermissions for $message {
-            const OPERATION: $crate::operation::Operation = $crate::operation::Operation::$operation;
-
             fn resource(
                 &self,
                 $asking: &$crate::stack::access::RequestScope,

@@ -9,7 +9,7 @@ use bascule_api::iam::v1::{
 };
 use bascule_model::policy::{PolicyArn, PolicyKind};
 
-use crate::operation::Operation;
+use crate::operation::{Operation, OperationRequest};
 use crate::stack::access::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions, requires_permission};
 
 /// AWS's condition key for the type of a control policy.
@@ -17,27 +17,25 @@ const TYPE: &str = "organizations:PolicyType";
 
 requires_permission! {
     // Any member account can be allowed to describe the organization.
-    DescribeOrganizationRequest DescribeOrganization |_request, asking| asking.everything();
-    CreateOrganizationalUnitRequest CreateOrganizationalUnit |request, asking| asking.node(&request.parent_id);
-    UpdateOrganizationalUnitRequest UpdateOrganizationalUnit |request, asking| {
+    DescribeOrganizationRequest |_request, asking| asking.everything();
+    CreateOrganizationalUnitRequest |request, asking| asking.node(&request.parent_id);
+    UpdateOrganizationalUnitRequest |request, asking| {
         asking.node(&request.organizational_unit_id)
     };
-    DeleteOrganizationalUnitRequest DeleteOrganizationalUnit |request, asking| {
+    DeleteOrganizationalUnitRequest |request, asking| {
         asking.node(&request.organizational_unit_id)
     };
-    ListOrganizationalUnitsRequest ListOrganizationalUnits |_request, asking| asking.cluster();
-    DescribeAccountRequest DescribeAccount |request, asking| asking.node(&request.account_id);
-    ListAccountsRequest ListAccounts |_request, asking| asking.cluster();
-    CloseAccountRequest CloseAccount |request, asking| asking.node(&request.account_id);
-    ReopenAccountRequest ReopenAccount |request, asking| asking.node(&request.account_id);
-    UpdateControlPolicyRequest UpdateControlPolicy |request, asking| asking.policy(&request.policy_arn);
-    DescribeControlPolicyRequest DescribeControlPolicy |request, asking| asking.policy(&request.policy_arn);
-    DeleteControlPolicyRequest DeleteControlPolicy |request, asking| asking.policy(&request.policy_arn);
+    ListOrganizationalUnitsRequest |_request, asking| asking.cluster();
+    DescribeAccountRequest |request, asking| asking.node(&request.account_id);
+    ListAccountsRequest |_request, asking| asking.cluster();
+    CloseAccountRequest |request, asking| asking.node(&request.account_id);
+    ReopenAccountRequest |request, asking| asking.node(&request.account_id);
+    UpdateControlPolicyRequest |request, asking| asking.policy(&request.policy_arn);
+    DescribeControlPolicyRequest |request, asking| asking.policy(&request.policy_arn);
+    DeleteControlPolicyRequest |request, asking| asking.policy(&request.policy_arn);
 }
 
 impl RequiresPermissions for CreateAccountRequest {
-    const OPERATION: Operation = Operation::CreateAccount;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.node(&self.account_id)
     }
@@ -51,8 +49,6 @@ impl RequiresPermissions for CreateAccountRequest {
 }
 
 impl RequiresPermissions for MoveAccountRequest {
-    const OPERATION: Operation = Operation::MoveAccount;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.node(&self.account_id)
     }
@@ -64,8 +60,6 @@ impl RequiresPermissions for MoveAccountRequest {
 }
 
 impl RequiresPermissions for CreateControlPolicyRequest {
-    const OPERATION: Operation = Operation::CreateControlPolicy;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.cluster()
     }
@@ -76,8 +70,6 @@ impl RequiresPermissions for CreateControlPolicyRequest {
 }
 
 impl RequiresPermissions for ListControlPoliciesRequest {
-    const OPERATION: Operation = Operation::ListControlPolicies;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.cluster()
     }
@@ -88,8 +80,6 @@ impl RequiresPermissions for ListControlPoliciesRequest {
 }
 
 impl RequiresPermissions for AttachControlPolicyRequest {
-    const OPERATION: Operation = Operation::AttachControlPolicy;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.node(&self.target_id)
     }
@@ -100,8 +90,6 @@ impl RequiresPermissions for AttachControlPolicyRequest {
 }
 
 impl RequiresPermissions for DetachControlPolicyRequest {
-    const OPERATION: Operation = Operation::DetachControlPolicy;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.node(&self.target_id)
     }

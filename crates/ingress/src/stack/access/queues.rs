@@ -8,26 +8,26 @@ use bascule_api::v1::{
     TagQueueRequest, UntagQueueRequest, UpdateQueueRequest,
 };
 
-use crate::operation::Operation;
+use crate::operation::{Operation, OperationRequest};
 use crate::stack::access::encryption_keys::use_key;
 use crate::stack::access::{
     Access, Accesses, NamedResource, RequestScope, RequiresPermissions, iam, requires_permission,
 };
 
 requires_permission! {
-    SendMessageRequest SendMessage |request, asking| asking.queue(&request.queue_name);
-    GetQueueArnRequest GetQueueArn |request, asking| asking.queue(&request.queue_name);
-    ListQueueTagsRequest ListQueueTags |request, asking| asking.queue(&request.queue_name);
-    DeleteQueueRequest DeleteQueue |request, asking| asking.queue(&request.queue_name);
-    PurgeQueueRequest PurgeQueue |request, asking| asking.queue(&request.queue_name);
-    DescribeQueueRequest DescribeQueue |request, asking| asking.queue(&request.queue_name);
-    ListQueuesRequest ListQueues |_request, asking| asking.everything();
-    PutQueuePolicyRequest PutQueuePolicy |request, asking| asking.queue(&request.queue_name);
-    DeleteQueuePolicyRequest DeleteQueuePolicy |request, asking| asking.queue(&request.queue_name);
-    ReceiveMessageRequest ReceiveMessage |request, asking| asking.queue(&request.queue_name);
-    DeleteMessageRequest DeleteMessage |request, asking| asking.queue(&request.queue_name);
-    ChangeMessageVisibilityRequest ChangeMessageVisibility |request, asking| asking.queue(&request.queue_name);
-    SubscribeRequest Subscribe |request, asking| match &request.action {
+    SendMessageRequest |request, asking| asking.queue(&request.queue_name);
+    GetQueueArnRequest |request, asking| asking.queue(&request.queue_name);
+    ListQueueTagsRequest |request, asking| asking.queue(&request.queue_name);
+    DeleteQueueRequest |request, asking| asking.queue(&request.queue_name);
+    PurgeQueueRequest |request, asking| asking.queue(&request.queue_name);
+    DescribeQueueRequest |request, asking| asking.queue(&request.queue_name);
+    ListQueuesRequest |_request, asking| asking.everything();
+    PutQueuePolicyRequest |request, asking| asking.queue(&request.queue_name);
+    DeleteQueuePolicyRequest |request, asking| asking.queue(&request.queue_name);
+    ReceiveMessageRequest |request, asking| asking.queue(&request.queue_name);
+    DeleteMessageRequest |request, asking| asking.queue(&request.queue_name);
+    ChangeMessageVisibilityRequest |request, asking| asking.queue(&request.queue_name);
+    SubscribeRequest |request, asking| match &request.action {
         Some(Action::Start(start)) => asking.queue(&start.queue_name),
         // A stream that does not begin with `start` fails validation.
         _ => asking.everything(),
@@ -35,8 +35,6 @@ requires_permission! {
 }
 
 impl RequiresPermissions for CreateQueueRequest {
-    const OPERATION: Operation = Operation::CreateQueue;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.queue_named(&self.name)
     }
@@ -72,8 +70,6 @@ impl StreamPermissions for SubscribeRequest {
 }
 
 impl RequiresPermissions for UpdateQueueRequest {
-    const OPERATION: Operation = Operation::UpdateQueue;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.queue(&self.queue_name)
     }
@@ -89,8 +85,6 @@ impl RequiresPermissions for UpdateQueueRequest {
 }
 
 impl RequiresPermissions for TagQueueRequest {
-    const OPERATION: Operation = Operation::TagQueue;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.queue(&self.queue_name)
     }
@@ -102,8 +96,6 @@ impl RequiresPermissions for TagQueueRequest {
 }
 
 impl RequiresPermissions for UntagQueueRequest {
-    const OPERATION: Operation = Operation::UntagQueue;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.queue(&self.queue_name)
     }

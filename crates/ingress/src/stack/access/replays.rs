@@ -7,23 +7,21 @@ use bascule_api::v1::{
 use bascule_model::arn::Arn;
 use bascule_routing::replay::KIND;
 
-use crate::operation::Operation;
+use crate::operation::{Operation, OperationRequest};
 use crate::stack::access::{
     Access, Accesses, ConditionKeyValue, NamedResource, RequestScope, RequiresPermissions, requires_permission,
 };
 
 requires_permission! {
-    DescribeReplayRequest DescribeReplay |request, asking| asking.resource(KIND, &request.name);
-    ListReplaysRequest ListReplays |_request, asking| asking.everything();
-    PauseReplayRequest PauseReplay |request, asking| asking.resource(KIND, &request.name);
-    ResumeReplayRequest ResumeReplay |request, asking| asking.resource(KIND, &request.name);
-    CancelReplayRequest CancelReplay |request, asking| asking.resource(KIND, &request.name);
-    DeleteReplayRequest DeleteReplay |request, asking| asking.resource(KIND, &request.name);
+    DescribeReplayRequest |request, asking| asking.resource(KIND, &request.name);
+    ListReplaysRequest |_request, asking| asking.everything();
+    PauseReplayRequest |request, asking| asking.resource(KIND, &request.name);
+    ResumeReplayRequest |request, asking| asking.resource(KIND, &request.name);
+    CancelReplayRequest |request, asking| asking.resource(KIND, &request.name);
+    DeleteReplayRequest |request, asking| asking.resource(KIND, &request.name);
 }
 
 impl RequiresPermissions for StartReplayRequest {
-    const OPERATION: Operation = Operation::StartReplay;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.resource(KIND, &self.name)
     }

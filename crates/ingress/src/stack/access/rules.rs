@@ -13,7 +13,7 @@ use bascule_routing::authorizer::CREATOR;
 use bascule_routing::authorizer::target_authz::PUT_EVENTS;
 use bascule_targets::kinds;
 
-use crate::operation::Operation;
+use crate::operation::OperationRequest;
 use crate::stack::access::{
     Access, Accesses, ConditionKeyValue, NamedResource, RequestScope, RequiresPermissions, literals,
     requires_permission,
@@ -23,20 +23,18 @@ use crate::stack::access::{
 const PASSED_TO: &str = "events.amazonaws.com";
 
 requires_permission! {
-    DescribeRuleRequest DescribeRule |request, asking| asking.rule(&request.event_bus_name, &request.name);
-    EnableRuleRequest EnableRule |request, asking| asking.rule(&request.event_bus_name, &request.name);
-    DisableRuleRequest DisableRule |request, asking| asking.rule(&request.event_bus_name, &request.name);
-    DeleteRuleRequest DeleteRule |request, asking| asking.rule(&request.event_bus_name, &request.name);
-    ListRulesRequest ListRules |request, asking| asking.rules(&request.event_bus_name);
-    TestEventPatternRequest TestEventPattern |_request, asking| asking.everything();
-    RemoveTargetsRequest RemoveTargets |request, asking| asking.rule(&request.event_bus_name, &request.rule);
-    ListTargetsByRuleRequest ListTargetsByRule |request, asking| asking.rule(&request.event_bus_name, &request.rule);
-    ListRuleNamesByTargetRequest ListRuleNamesByTarget |request, asking| asking.rules(&request.event_bus_name);
+    DescribeRuleRequest |request, asking| asking.rule(&request.event_bus_name, &request.name);
+    EnableRuleRequest |request, asking| asking.rule(&request.event_bus_name, &request.name);
+    DisableRuleRequest |request, asking| asking.rule(&request.event_bus_name, &request.name);
+    DeleteRuleRequest |request, asking| asking.rule(&request.event_bus_name, &request.name);
+    ListRulesRequest |request, asking| asking.rules(&request.event_bus_name);
+    TestEventPatternRequest |_request, asking| asking.everything();
+    RemoveTargetsRequest |request, asking| asking.rule(&request.event_bus_name, &request.rule);
+    ListTargetsByRuleRequest |request, asking| asking.rule(&request.event_bus_name, &request.rule);
+    ListRuleNamesByTargetRequest |request, asking| asking.rules(&request.event_bus_name);
 }
 
 impl RequiresPermissions for PutRuleRequest {
-    const OPERATION: Operation = Operation::PutRule;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.rule(&self.event_bus_name, &self.name)
     }
@@ -53,8 +51,6 @@ impl RequiresPermissions for PutRuleRequest {
 }
 
 impl RequiresPermissions for PutTargetsRequest {
-    const OPERATION: Operation = Operation::PutTargets;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.rule(&self.event_bus_name, &self.rule)
     }

@@ -3,11 +3,11 @@
 use bascule_api::iam::v1::{AssumeRoleRequest, GetCallerIdentityRequest, SimulatePrincipalPolicyRequest};
 
 use crate::limits::SIMULATION_LIMIT_RESOURCES;
-use crate::operation::Operation;
+use crate::operation::OperationRequest;
 use crate::stack::access::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions, requires_permission};
 
 requires_permission! {
-    SimulatePrincipalPolicyRequest SimulatePrincipalPolicy |request, asking| {
+    SimulatePrincipalPolicyRequest |request, asking| {
         let principal = asking.by_arn(&request.policy_source_arn);
         let resources = &request.resource_arns;
         // A resource owner may simulate another account's principal, but sees only the owner's side of the decision.
@@ -20,8 +20,6 @@ requires_permission! {
 /// Needs no permission and cannot be denied, as in AWS (`API_GetCallerIdentity`): callers must always be able to find
 /// out who they are.
 impl RequiresPermissions for GetCallerIdentityRequest {
-    const OPERATION: Operation = Operation::GetCallerIdentity;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.everything()
     }
@@ -32,8 +30,6 @@ impl RequiresPermissions for GetCallerIdentityRequest {
 }
 
 impl RequiresPermissions for AssumeRoleRequest {
-    const OPERATION: Operation = Operation::AssumeRole;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.role_by_arn(&self.role_arn)
     }

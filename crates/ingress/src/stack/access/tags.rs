@@ -3,13 +3,11 @@
 use bascule_api::v1::{ListTagsForResourceRequest, TagResourceRequest, UntagResourceRequest};
 use bascule_model::limits::TAGS_LIMIT_COUNT;
 
-use crate::operation::Operation;
+use crate::operation::OperationRequest;
 use crate::stack::access::encryption_keys::tag_access;
 use crate::stack::access::{Accesses, NamedResource, RequestScope, RequiresPermissions};
 
 impl RequiresPermissions for ListTagsForResourceRequest {
-    const OPERATION: Operation = Operation::ListTagsForResource;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.by_arn(&self.resource_arn)
     }
@@ -20,8 +18,6 @@ impl RequiresPermissions for ListTagsForResourceRequest {
 }
 
 impl RequiresPermissions for TagResourceRequest {
-    const OPERATION: Operation = Operation::TagResource;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.by_arn(&self.resource_arn)
     }
@@ -32,8 +28,6 @@ impl RequiresPermissions for TagResourceRequest {
 }
 
 impl RequiresPermissions for UntagResourceRequest {
-    const OPERATION: Operation = Operation::UntagResource;
-
     fn resource(&self, request_scope: &RequestScope) -> NamedResource {
         request_scope.by_arn(&self.resource_arn)
     }

@@ -1,4 +1,4 @@
-//! Tests the permissions that each operation requires, and that granting exactly those allows it.
+//! Tests the permissions that requests require, and that granting exactly those allows them.
 
 mod hostile;
 mod keys;
@@ -165,7 +165,7 @@ fn skip(name: &str, reason: &str) {
 }
 
 #[test]
-fn every_operation_requires_the_expected_permissions() {
+fn requests_require_the_expected_permissions() {
     for row in rows() {
         let asked: Vec<_> = row.accesses.iter().map(|one| (one.action, one.resource.arn.clone())).collect();
         assert_eq!(asked, row.expected, "{:?}", row.operation);
@@ -179,15 +179,6 @@ fn policies_for_required_permissions_cause_no_warnings() {
         let text = json!({"Version": "2012-10-17", "Statement": [statement("", "Deny", action, arn)]}).to_string();
         assert_eq!(findings(&text, Some(&scope())), [], "{text}");
     }
-}
-
-#[test]
-fn the_table_is_complete() {
-    let mut listed: Vec<Operation> = rows().iter().map(|row| row.operation).collect();
-    listed.sort_unstable();
-    let mut all = Operation::ALL.to_vec();
-    all.sort_unstable();
-    assert_eq!(listed, all);
 }
 
 #[test]

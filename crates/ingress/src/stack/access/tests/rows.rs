@@ -1,7 +1,8 @@
-//! A sample request and its expected permissions for each operation.
+//! Requests that need several permissions, or that name their resource in an unusual way.
+//!
+//! The table with a row for every operation is in `tests/tests/access/permissions/`.
 
 mod archives;
-mod aws_parity;
 mod encryption_keys;
 mod organizations;
 mod principals;
@@ -10,37 +11,19 @@ mod sessions;
 
 use std::collections::BTreeMap;
 
-use bascule_api::admin::v1::{
-    CanStopNodeRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
-    DescribeDeliveryRequest, DescribeQuotasRequest, DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest,
-    GetAuditManifestRequest, GetAuditPublicKeyRequest, HoldUpgradeRequest, ListDeadLettersRequest,
-    ListJoinTokensRequest, ListNodesRequest, ListRevokedCertificatesRequest, ReadAuditLogRequest, RemoveNodeRequest,
-    ResumeNodeRequest, ResumeUpgradeRequest, RetireOldKeysRequest, RevokeCertificateRequest, StartRotationRequest,
-    UpdateQuotasRequest,
-};
 use bascule_api::v1::subscribe_request::Action;
 use bascule_api::v1::{
-    ChangeMessageVisibilityRequest, CreateApiDestinationRequest, CreateConnectionRequest, CreateEventBusRequest,
-    CreateQueueRequest, DeadLetterConfig, DeauthorizeConnectionRequest, DeleteApiDestinationRequest,
-    DeleteConnectionRequest, DeleteEventBusRequest, DeleteMessageRequest, DeleteQueuePolicyRequest, DeleteQueueRequest,
-    DeleteRuleRequest, DescribeApiDestinationRequest, DescribeConnectionRequest, DescribeEventBusRequest,
-    DescribeQueueRequest, DescribeRuleRequest, DisableRuleRequest, EnableRuleRequest, GetEventRequest,
-    ListApiDestinationsRequest, ListConnectionsRequest, ListEventBusesRequest, ListQueuesRequest,
-    ListRuleNamesByTargetRequest, ListRulesRequest, ListTagsForResourceRequest, ListTargetsByRuleRequest,
-    PurgeQueueRequest, PutEventsRequest, PutEventsRequestEntry, PutPermissionRequest, PutQueuePolicyRequest,
-    PutRuleRequest, PutTargetsRequest, ReceiveMessageRequest, RedrivePolicy, RemovePermissionRequest,
-    RemoveTargetsRequest, SubscribeRequest, SubscribeStart, TagResourceRequest, TailEventsRequest, Target,
-    TestEventPatternRequest, UntagResourceRequest, UpdateApiDestinationRequest, UpdateConnectionRequest,
-    UpdateEventBusRequest, UpdateQueueRequest,
+    ChangeMessageVisibilityRequest, CreateApiDestinationRequest, CreateEventBusRequest, CreateQueueRequest,
+    DeadLetterConfig, DeleteQueuePolicyRequest, DescribeRuleRequest, DisableRuleRequest, EnableRuleRequest,
+    GetEventRequest, ListRuleNamesByTargetRequest, ListTagsForResourceRequest, PurgeQueueRequest, PutEventsRequest,
+    PutEventsRequestEntry, PutRuleRequest, PutTargetsRequest, RedrivePolicy, RemovePermissionRequest,
+    RemoveTargetsRequest, SubscribeRequest, SubscribeStart, TagResourceRequest, Target, UntagResourceRequest,
+    UpdateApiDestinationRequest, UpdateEventBusRequest,
 };
 
 use super::asking;
 use crate::operation::Operation;
 use crate::stack::access::{Accesses, RequiresPermissions};
-
-/// The test cluster and one of its nodes.
-const CLUSTER: &str = "bascule:cluster/07070707-0707-0707-0707-070707070707";
-const NODE: &str = "bascule:node/3";
 
 /// The actual and expected permissions of one operation.
 pub struct Row {
@@ -76,7 +59,6 @@ pub fn entry(bus: &str) -> PutEventsRequestEntry {
     }
 }
 
-/// One row for each operation.
 pub fn rows() -> Vec<Row> {
     let mut rows = events_and_buses();
     rows.extend(rules());
@@ -84,13 +66,11 @@ pub fn rows() -> Vec<Row> {
     rows.extend(destinations_and_connections());
     rows.extend(queues());
     rows.extend(tags_and_operators());
-    rows.extend(audit());
     rows.extend(principals::rows());
     rows.extend(organizations::rows());
     rows.extend(archives::rows());
     rows.extend(sessions::rows());
     rows.extend(encryption_keys::rows());
-    rows.extend(aws_parity::rows());
     rows.extend(replays::rows());
     rows
 }
@@ -111,10 +91,6 @@ fn events_and_buses() -> Vec<Row> {
             &[("events:PutEvents", bus), ("events:PutEvents", "events:event-bus/default"), ("events:PutEvents", bus)],
         ),
         row(&bascule_api::v1::StreamEventsRequest::default(), &[("events:PutEvents", "events:event-bus/default")]),
-        row(
-            &TailEventsRequest { event_bus_name: event_bus_name(), ..TailEventsRequest::default() },
-            &[("bascule:TailEvents", bus)],
-        ),
         row(&GetEventRequest { event_bus_name: full(bus), ..GetEventRequest::default() }, &[("bascule:GetEvent", bus)]),
         row(
             &CreateEventBusRequest {
@@ -126,24 +102,11 @@ fn events_and_buses() -> Vec<Row> {
             &[("events:CreateEventBus", bus), ("events:TagResource", bus), ("sqs:SendMessage", "sqs:letters")],
         ),
         row(
-            &DescribeEventBusRequest { name: name(), ..DescribeEventBusRequest::default() },
-            &[("events:DescribeEventBus", bus)],
-        ),
-        row(
             &UpdateEventBusRequest {
                 dead_letter_config: Some(DeadLetterConfig { arn: full("sqs:letters") }),
                 ..UpdateEventBusRequest::default()
             },
             &[("events:UpdateEventBus", "events:event-bus/default"), ("sqs:SendMessage", "sqs:letters")],
-        ),
-        row(
-            &DeleteEventBusRequest { name: name(), ..DeleteEventBusRequest::default() },
-            &[("events:DeleteEventBus", bus)],
-        ),
-        row(&ListEventBusesRequest::default(), &[("events:ListEventBuses", "*")]),
-        row(
-            &PutPermissionRequest { event_bus_name: event_bus_name(), ..PutPermissionRequest::default() },
-            &[("events:PutPermission", bus)],
         ),
         row(
             &RemovePermissionRequest { event_bus_name: full(bus), ..RemovePermissionRequest::default() },
@@ -171,10 +134,6 @@ fn rules() -> Vec<Row> {
             &DescribeRuleRequest { name: name(), event_bus_name: text("default"), ..DescribeRuleRequest::default() },
             &[("events:DescribeRule", on_default)],
         ),
-        row(
-            &ListRulesRequest { event_bus_name: event_bus_name(), ..ListRulesRequest::default() },
-            &[("events:ListRules", "events:rule/orders/*")],
-        ),
         row(&EnableRuleRequest { name: name(), ..EnableRuleRequest::default() }, &[("events:EnableRule", on_default)]),
         row(
             &DisableRuleRequest {
@@ -184,11 +143,6 @@ fn rules() -> Vec<Row> {
             },
             &[("events:DisableRule", on_bus)],
         ),
-        row(
-            &DeleteRuleRequest { name: name(), event_bus_name: event_bus_name(), ..DeleteRuleRequest::default() },
-            &[("events:DeleteRule", on_bus)],
-        ),
-        row(&TestEventPatternRequest::default(), &[("events:TestEventPattern", "*")]),
     ]
 }
 
@@ -236,14 +190,6 @@ fn targets() -> Vec<Row> {
             &[("events:RemoveTargets", on_default)],
         ),
         row(
-            &ListTargetsByRuleRequest {
-                rule: rule(),
-                event_bus_name: event_bus_name(),
-                ..ListTargetsByRuleRequest::default()
-            },
-            &[("events:ListTargetsByRule", on_bus)],
-        ),
-        row(
             &ListRuleNamesByTargetRequest { target_arn: full("sqs:inbox"), ..ListRuleNamesByTargetRequest::default() },
             &[("events:ListRuleNamesByTarget", "events:rule/*")],
         ),
@@ -264,42 +210,12 @@ fn destinations_and_connections() -> Vec<Row> {
             &[("events:CreateApiDestination", destination), ("events:CreateApiDestination", connection)],
         ),
         row(
-            &DescribeApiDestinationRequest { name: name(), ..DescribeApiDestinationRequest::default() },
-            &[("events:DescribeApiDestination", destination)],
-        ),
-        row(
             &UpdateApiDestinationRequest {
                 name: name(),
                 connection_arn: Some(full(connection)),
                 ..UpdateApiDestinationRequest::default()
             },
             &[("events:UpdateApiDestination", destination), ("events:UpdateApiDestination", connection)],
-        ),
-        row(
-            &DeleteApiDestinationRequest { name: name(), ..DeleteApiDestinationRequest::default() },
-            &[("events:DeleteApiDestination", destination)],
-        ),
-        row(&ListApiDestinationsRequest::default(), &[("events:ListApiDestinations", "*")]),
-        row(
-            &CreateConnectionRequest { name: name(), ..CreateConnectionRequest::default() },
-            &[("events:CreateConnection", connection)],
-        ),
-        row(
-            &DescribeConnectionRequest { name: name(), ..DescribeConnectionRequest::default() },
-            &[("events:DescribeConnection", connection)],
-        ),
-        row(
-            &UpdateConnectionRequest { name: name(), ..UpdateConnectionRequest::default() },
-            &[("events:UpdateConnection", connection)],
-        ),
-        row(
-            &DeleteConnectionRequest { name: name(), ..DeleteConnectionRequest::default() },
-            &[("events:DeleteConnection", connection)],
-        ),
-        row(&ListConnectionsRequest::default(), &[("events:ListConnections", "*")]),
-        row(
-            &DeauthorizeConnectionRequest { name: name(), ..DeauthorizeConnectionRequest::default() },
-            &[("events:DeauthorizeConnection", connection)],
         ),
     ]
 }
@@ -321,37 +237,12 @@ fn queues() -> Vec<Row> {
             &[("sqs:CreateQueue", queue), ("sqs:SendMessage", "sqs:letters")],
         ),
         row(
-            &UpdateQueueRequest { queue_name: queue_name(), ..UpdateQueueRequest::default() },
-            &[("sqs:SetQueueAttributes", queue)],
-        ),
-        row(
-            &DeleteQueueRequest { queue_name: queue_name(), ..DeleteQueueRequest::default() },
-            &[("sqs:DeleteQueue", queue)],
-        ),
-        row(
             &PurgeQueueRequest { queue_name: full(queue), ..PurgeQueueRequest::default() },
             &[("sqs:PurgeQueue", queue)],
         ),
         row(
-            &DescribeQueueRequest { queue_name: queue_name(), ..DescribeQueueRequest::default() },
-            &[("sqs:GetQueueAttributes", queue)],
-        ),
-        row(&ListQueuesRequest::default(), &[("sqs:ListQueues", "*")]),
-        row(
-            &PutQueuePolicyRequest { queue_name: queue_name(), ..PutQueuePolicyRequest::default() },
-            &[("sqs:SetQueueAttributes", queue)],
-        ),
-        row(
             &DeleteQueuePolicyRequest { queue_name: full(queue), ..DeleteQueuePolicyRequest::default() },
             &[("sqs:SetQueueAttributes", queue)],
-        ),
-        row(
-            &ReceiveMessageRequest { queue_name: queue_name(), ..ReceiveMessageRequest::default() },
-            &[("sqs:ReceiveMessage", queue)],
-        ),
-        row(
-            &DeleteMessageRequest { queue_name: queue_name(), ..DeleteMessageRequest::default() },
-            &[("sqs:DeleteMessage", queue)],
         ),
         row(
             &ChangeMessageVisibilityRequest { queue_name: full(queue), ..ChangeMessageVisibilityRequest::default() },
@@ -364,6 +255,10 @@ fn queues() -> Vec<Row> {
 fn tags_and_operators() -> Vec<Row> {
     let (bus, rule) = ("events:event-bus/orders", "events:rule/orders/ship");
     vec![
+        row(
+            &bascule_api::admin::v1::RedriveDeadLettersRequest { all: true, ..Default::default() },
+            &[("bascule:RedriveDeadLetters", "events:event-bus/default")],
+        ),
         row(
             &TagResourceRequest {
                 resource_arn: full(bus),
@@ -388,53 +283,5 @@ fn tags_and_operators() -> Vec<Row> {
             },
             &[("events:ListTagsForResource", "events:rule/ship")],
         ),
-        row(
-            &ListDeadLettersRequest { event_bus_name: text("orders"), ..ListDeadLettersRequest::default() },
-            &[("bascule:ListDeadLetters", bus)],
-        ),
-        row(
-            &DescribeDeliveryRequest {
-                event_bus_name: text("orders"),
-                rule: text("ship"),
-                ..DescribeDeliveryRequest::default()
-            },
-            &[("bascule:DescribeDelivery", rule)],
-        ),
-        row(&DescribeQuotasRequest::default(), &[("bascule:DescribeQuotas", "*")]),
-        row(&UpdateQuotasRequest::default(), &[("bascule:UpdateQuotas", "*")]),
-        row(&DescribeClusterRequest::default(), &[("bascule:DescribeCluster", CLUSTER)]),
-        row(&ListNodesRequest::default(), &[("bascule:ListNodes", CLUSTER)]),
-        row(&CreateJoinTokenRequest::default(), &[("bascule:CreateJoinToken", CLUSTER)]),
-        row(&ListJoinTokensRequest::default(), &[("bascule:ListJoinTokens", CLUSTER)]),
-        row(
-            &DeleteJoinTokenRequest { token_id: text("t"), ..DeleteJoinTokenRequest::default() },
-            &[("bascule:DeleteJoinToken", CLUSTER)],
-        ),
-        row(&DrainNodeRequest { node_id: 3, ..DrainNodeRequest::default() }, &[("bascule:DrainNode", NODE)]),
-        row(&ResumeNodeRequest { node_id: 3, ..ResumeNodeRequest::default() }, &[("bascule:ResumeNode", NODE)]),
-        row(&RemoveNodeRequest { node_id: 3, ..RemoveNodeRequest::default() }, &[("bascule:RemoveNode", NODE)]),
-        row(&CanStopNodeRequest { node_id: 3 }, &[("bascule:CanStopNode", NODE)]),
-        row(&FinishUpgradeRequest::default(), &[("bascule:FinishUpgrade", CLUSTER)]),
-        row(&HoldUpgradeRequest {}, &[("bascule:HoldUpgrade", CLUSTER)]),
-        row(&StartRotationRequest::default(), &[("bascule:StartRotation", CLUSTER)]),
-        row(&DescribeRotationRequest::default(), &[("bascule:DescribeRotation", CLUSTER)]),
-        row(&RetireOldKeysRequest::default(), &[("bascule:RetireOldKeys", CLUSTER)]),
-        row(&ResumeUpgradeRequest {}, &[("bascule:ResumeUpgrade", CLUSTER)]),
-        row(
-            &RevokeCertificateRequest { serial_number: text("4a"), ..RevokeCertificateRequest::default() },
-            &[("bascule:RevokeCertificate", CLUSTER)],
-        ),
-        row(&bascule_api::admin::v1::CreateBackupRequest {}, &[("bascule:CreateBackup", CLUSTER)]),
-        row(&ListRevokedCertificatesRequest::default(), &[("bascule:ListRevokedCertificates", CLUSTER)]),
-    ]
-}
-
-fn audit() -> Vec<Row> {
-    vec![
-        row(&GetAuditPublicKeyRequest::default(), &[("bascule:GetAuditPublicKey", CLUSTER)]),
-        row(&GetAuditManifestRequest::default(), &[("bascule:GetAuditManifest", CLUSTER)]),
-        row(&ReadAuditLogRequest::default(), &[("bascule:ReadAuditLog", CLUSTER)]),
-        row(&bascule_api::admin::v1::LookupEventsRequest::default(), &[("cloudtrail:LookupEvents", "*")]),
-        row(&bascule_api::admin::v1::TailAuditRecordsRequest::default(), &[("cloudtrail:LookupEvents", "*")]),
     ]
 }

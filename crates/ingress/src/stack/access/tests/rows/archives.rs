@@ -1,15 +1,11 @@
 //! Expected permissions of archive requests.
 
-use bascule_api::v1::{
-    CreateArchiveRequest, DeleteArchiveRequest, DescribeArchiveRequest, ListArchivesRequest, ReadArchiveRequest,
-    UpdateArchiveRequest,
-};
+use bascule_api::v1::{CreateArchiveRequest, ReadArchiveRequest, UpdateArchiveRequest};
 
 use super::{Row, full, row, text};
 
 const ARCHIVE: &str = "events:archive/kept";
 
-/// The rows of all archive operations.
 pub fn rows() -> Vec<Row> {
     vec![
         row(
@@ -30,12 +26,6 @@ pub fn rows() -> Vec<Row> {
             &UpdateArchiveRequest { name: text("kept"), policy: Some(String::new()), ..Default::default() },
             &[("events:UpdateArchive", ARCHIVE), ("bascule:PutArchivePolicy", ARCHIVE)],
         ),
-        row(
-            &DescribeArchiveRequest { name: text("kept"), ..Default::default() },
-            &[("events:DescribeArchive", ARCHIVE)],
-        ),
-        row(&ListArchivesRequest::default(), &[("events:ListArchives", "*")]),
         row(&ReadArchiveRequest { name: full(ARCHIVE), ..Default::default() }, &[("bascule:ReadArchive", ARCHIVE)]),
-        row(&DeleteArchiveRequest { name: text("kept"), ..Default::default() }, &[("events:DeleteArchive", ARCHIVE)]),
     ]
 }

@@ -1,11 +1,7 @@
 //! Expected permissions of Organizations requests.
 
 use bascule_api::iam::v1::{
-    AttachControlPolicyRequest, CloseAccountRequest, CreateAccountRequest, CreateControlPolicyRequest,
-    CreateOrganizationalUnitRequest, DeleteControlPolicyRequest, DeleteOrganizationalUnitRequest,
-    DescribeAccountRequest, DescribeControlPolicyRequest, DescribeOrganizationRequest, DetachControlPolicyRequest,
-    ListAccountsRequest, ListControlPoliciesRequest, ListOrganizationalUnitsRequest, MoveAccountRequest,
-    ReopenAccountRequest, UpdateControlPolicyRequest, UpdateOrganizationalUnitRequest,
+    AttachControlPolicyRequest, CreateAccountRequest, DetachControlPolicyRequest, MoveAccountRequest,
 };
 
 use super::{Row, full, row, text};
@@ -15,7 +11,6 @@ const UNIT: &str = "organizations:ou/ou-abcd-12345678";
 const ACCOUNT: &str = "organizations:account/444455556666";
 const CONTROL: &str = "organizations:policy/o-abcdefghij/service_control_policy/Only";
 
-/// One row for each operation.
 pub fn rows() -> Vec<Row> {
     let mut rows = tree();
     rows.extend(control_policies());
@@ -24,32 +19,6 @@ pub fn rows() -> Vec<Row> {
 
 fn tree() -> Vec<Row> {
     vec![
-        row(&DescribeOrganizationRequest::default(), &[("organizations:DescribeOrganization", "*")]),
-        row(
-            &CreateOrganizationalUnitRequest {
-                parent_id: text("r-abcd"),
-                ..CreateOrganizationalUnitRequest::default()
-            },
-            &[("organizations:CreateOrganizationalUnit", ROOT)],
-        ),
-        row(
-            &UpdateOrganizationalUnitRequest {
-                organizational_unit_id: text("ou-abcd-12345678"),
-                ..UpdateOrganizationalUnitRequest::default()
-            },
-            &[("organizations:UpdateOrganizationalUnit", UNIT)],
-        ),
-        row(
-            &DeleteOrganizationalUnitRequest {
-                organizational_unit_id: text("ou-abcd-12345678"),
-                ..DeleteOrganizationalUnitRequest::default()
-            },
-            &[("organizations:DeleteOrganizationalUnit", UNIT)],
-        ),
-        row(
-            &ListOrganizationalUnitsRequest { parent_id: text("r-abcd"), ..ListOrganizationalUnitsRequest::default() },
-            &[("organizations:ListOrganizationalUnits", "*")],
-        ),
         row(
             &CreateAccountRequest {
                 account_id: text("444455556666"),
@@ -62,11 +31,6 @@ fn tree() -> Vec<Row> {
             ],
         ),
         row(
-            &DescribeAccountRequest { account_id: text("444455556666"), ..DescribeAccountRequest::default() },
-            &[("organizations:DescribeAccount", ACCOUNT)],
-        ),
-        row(&ListAccountsRequest::default(), &[("organizations:ListAccounts", "*")]),
-        row(
             &MoveAccountRequest {
                 account_id: text("444455556666"),
                 parent_id: text("ou-abcd-12345678"),
@@ -74,33 +38,11 @@ fn tree() -> Vec<Row> {
             },
             &[("organizations:MoveAccount", ACCOUNT), ("organizations:MoveAccount", UNIT)],
         ),
-        row(
-            &CloseAccountRequest { account_id: text("444455556666"), ..CloseAccountRequest::default() },
-            &[("organizations:CloseAccount", ACCOUNT)],
-        ),
-        row(
-            &ReopenAccountRequest { account_id: text("444455556666"), ..ReopenAccountRequest::default() },
-            &[("bascule:ReopenAccount", ACCOUNT)],
-        ),
     ]
 }
 
 fn control_policies() -> Vec<Row> {
     vec![
-        row(&CreateControlPolicyRequest::default(), &[("organizations:CreatePolicy", "*")]),
-        row(
-            &UpdateControlPolicyRequest { policy_arn: full(CONTROL), ..UpdateControlPolicyRequest::default() },
-            &[("organizations:UpdatePolicy", CONTROL)],
-        ),
-        row(
-            &DescribeControlPolicyRequest { policy_arn: full(CONTROL), ..DescribeControlPolicyRequest::default() },
-            &[("organizations:DescribePolicy", CONTROL)],
-        ),
-        row(&ListControlPoliciesRequest::default(), &[("organizations:ListPolicies", "*")]),
-        row(
-            &DeleteControlPolicyRequest { policy_arn: full(CONTROL), ..DeleteControlPolicyRequest::default() },
-            &[("organizations:DeletePolicy", CONTROL)],
-        ),
         row(
             &AttachControlPolicyRequest {
                 policy_arn: full(CONTROL),

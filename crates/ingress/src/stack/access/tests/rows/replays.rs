@@ -20,31 +20,8 @@ fn start(source: &str) -> v1::StartReplayRequest {
 }
 
 pub fn rows() -> Vec<Row> {
-    vec![
-        row(
-            &start(ARCHIVE),
-            &[
-                (START, REPLAY),
-                (START, BUS),
-                (START, ARCHIVE),
-                ("bascule:ReadArchive", ARCHIVE),
-                ("events:PutEvents", BUS),
-            ],
-        ),
-        row(&v1::ListReplaysRequest::default(), &[("events:ListReplays", "*")]),
-        row(
-            &v1::DescribeReplayRequest { name: text("again"), ..Default::default() },
-            &[("events:DescribeReplay", REPLAY)],
-        ),
-        row(&v1::PauseReplayRequest { name: text("again"), ..Default::default() }, &[("bascule:PauseReplay", REPLAY)]),
-        row(
-            &v1::ResumeReplayRequest { name: text("again"), ..Default::default() },
-            &[("bascule:ResumeReplay", REPLAY)],
-        ),
-        row(&v1::CancelReplayRequest { name: text("again"), ..Default::default() }, &[("events:CancelReplay", REPLAY)]),
-        row(
-            &v1::DeleteReplayRequest { name: text("again"), ..Default::default() },
-            &[("bascule:DeleteReplay", REPLAY)],
-        ),
-    ]
+    vec![row(
+        &start(ARCHIVE),
+        &[(START, REPLAY), (START, BUS), (START, ARCHIVE), ("bascule:ReadArchive", ARCHIVE), ("events:PutEvents", BUS)],
+    )]
 }

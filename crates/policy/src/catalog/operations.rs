@@ -1,0 +1,226 @@
+//! Declares every API operation: its policy action, whether it changes state, and the action's resource types.
+//!
+//! The gRPC routes, the audit log, the linter and the analyzer all read this table. An `rpc` in `proto/` without a row
+//! does not compile. Actions that exist in AWS keep their names; the others have the prefix `bascule:`.
+
+use super::{
+    ACCOUNT, ARCHIVE, BUS, CLUSTER, CONNECTION, CONTROL_POLICY, DESTINATION, ENCRYPTION_KEY, NODE, OIDC_PROVIDER,
+    POLICY, QUEUE, REPLAY, ROLE, ROOT, RULE, ResourceType, UNIT, USER,
+};
+
+macro_rules! operations {
+    ($($name:ident $action:literal $effect:ident [$($resource:ident),*];)+) => {
+        /// An API operation.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[expect(missing_docs, reason = "operations are documented in the .proto files")]
+        pub enum Operation { $($name,)+ }
+
+        impl Operation {
+            /// Every operation.
+            pub const ALL: &'static [Self] = &[$(Self::$name,)+];
+
+            /// Returns the gRPC method name.
+            #[must_use]
+            pub const fn name(self) -> &'static str {
+                match self { $(Self::$name => stringify!($name),)+ }
+            }
+
+            /// Returns the policy action that the operation requires.
+            #[must_use]
+            pub const fn action(self) -> &'static str {
+                match self { $(Self::$name => $action,)+ }
+            }
+
+            /// Whether the operation modifies state.
+            #[must_use]
+            pub const fn changes(self) -> bool {
+                match self { $(Self::$name => operations!(@$effect),)+ }
+            }
+
+            /// Returns the resource types of the action. Without any, it is authorized against `*`.
+            pub(super) const fn resource_types(self) -> &'static [&'static ResourceType] {
+                match self { $(Self::$name => &[$($resource),*],)+ }
+            }
+        }
+    };
+    (@changes) => { true };
+    (@reads) => { false };
+}
+
+operations! {
+    PutEvents "events:PutEvents" changes [BUS];
+    StreamEvents "events:PutEvents" changes [BUS];
+    CreateEventBus "events:CreateEventBus" changes [BUS];
+    DescribeEventBus "events:DescribeEventBus" reads [BUS];
+    UpdateEventBus "events:UpdateEventBus" changes [BUS];
+    DeleteEventBus "events:DeleteEventBus" changes [BUS];
+    PutPermission "events:PutPermission" changes [BUS];
+    RemovePermission "events:RemovePermission" changes [BUS];
+    PutRule "events:PutRule" changes [RULE];
+    DescribeRule "events:DescribeRule" reads [RULE];
+    ListRules "events:ListRules" reads [RULE];
+    EnableRule "events:EnableRule" changes [RULE];
+    DisableRule "events:DisableRule" changes [RULE];
+    DeleteRule "events:DeleteRule" changes [RULE];
+    PutTargets "events:PutTargets" changes [RULE];
+    RemoveTargets "events:RemoveTargets" changes [RULE];
+    ListTargetsByRule "events:ListTargetsByRule" reads [RULE];
+    ListRuleNamesByTarget "events:ListRuleNamesByTarget" reads [RULE];
+    TagResource "events:TagResource" changes [BUS, RULE, ARCHIVE, DESTINATION];
+    UntagResource "events:UntagResource" changes [BUS, RULE, ARCHIVE, DESTINATION];
+    ListTagsForResource "events:ListTagsForResource" reads [BUS, RULE, ARCHIVE, DESTINATION];
+    CreateArchive "events:CreateArchive" changes [ARCHIVE, BUS];
+    DescribeArchive "events:DescribeArchive" reads [ARCHIVE];
+    UpdateArchive "events:UpdateArchive" changes [ARCHIVE];
+    DeleteArchive "events:DeleteArchive" changes [ARCHIVE];
+    ListArchives "events:ListArchives" reads [];
+    ListReplays "events:ListReplays" reads [];
+    StartReplay "events:StartReplay" changes [REPLAY, ARCHIVE, BUS];
+    DescribeReplay "events:DescribeReplay" reads [REPLAY];
+    CancelReplay "events:CancelReplay" changes [REPLAY];
+    PauseReplay "bascule:PauseReplay" changes [REPLAY];
+    ResumeReplay "bascule:ResumeReplay" changes [REPLAY];
+    DeleteReplay "bascule:DeleteReplay" changes [REPLAY];
+    ReadArchive "bascule:ReadArchive" reads [ARCHIVE];
+    CreateApiDestination "events:CreateApiDestination" changes [DESTINATION, CONNECTION];
+    UpdateApiDestination "events:UpdateApiDestination" changes [DESTINATION, CONNECTION];
+    DescribeApiDestination "events:DescribeApiDestination" reads [DESTINATION];
+    DeleteApiDestination "events:DeleteApiDestination" changes [DESTINATION];
+    CreateConnection "events:CreateConnection" changes [CONNECTION];
+    DescribeConnection "events:DescribeConnection" reads [CONNECTION];
+    UpdateConnection "events:UpdateConnection" changes [CONNECTION];
+    DeleteConnection "events:DeleteConnection" changes [CONNECTION];
+    DeauthorizeConnection "events:DeauthorizeConnection" changes [CONNECTION];
+    ListEventBuses "events:ListEventBuses" reads [];
+    TestEventPattern "events:TestEventPattern" reads [];
+    ListApiDestinations "events:ListApiDestinations" reads [];
+    ListConnections "events:ListConnections" reads [];
+    CreateQueue "sqs:CreateQueue" changes [QUEUE];
+    DeleteQueue "sqs:DeleteQueue" changes [QUEUE];
+    PurgeQueue "sqs:PurgeQueue" changes [QUEUE];
+    DescribeQueue "sqs:GetQueueAttributes" reads [QUEUE];
+    UpdateQueue "sqs:SetQueueAttributes" changes [QUEUE];
+    PutQueuePolicy "sqs:SetQueueAttributes" changes [QUEUE];
+    DeleteQueuePolicy "sqs:SetQueueAttributes" changes [QUEUE];
+    SendMessage "sqs:SendMessage" changes [QUEUE];
+    GetQueueArn "sqs:GetQueueUrl" reads [QUEUE];
+    TagQueue "sqs:TagQueue" changes [QUEUE];
+    UntagQueue "sqs:UntagQueue" changes [QUEUE];
+    ListQueueTags "sqs:ListQueueTags" reads [QUEUE];
+    ReceiveMessage "sqs:ReceiveMessage" changes [QUEUE];
+    Subscribe "sqs:ReceiveMessage" changes [QUEUE];
+    DeleteMessage "sqs:DeleteMessage" changes [QUEUE];
+    ChangeMessageVisibility "sqs:ChangeMessageVisibility" changes [QUEUE];
+    ListQueues "sqs:ListQueues" reads [];
+    CreateEncryptionKey "kms:CreateKey" changes [ENCRYPTION_KEY];
+    DescribeEncryptionKey "kms:DescribeKey" reads [ENCRYPTION_KEY];
+    UpdateEncryptionKey "kms:UpdateKeyDescription" changes [ENCRYPTION_KEY];
+    RotateEncryptionKey "kms:RotateKeyOnDemand" changes [ENCRYPTION_KEY];
+    DisableEncryptionKey "kms:DisableKey" changes [ENCRYPTION_KEY];
+    EnableEncryptionKey "kms:EnableKey" changes [ENCRYPTION_KEY];
+    ScheduleKeyDeletion "kms:ScheduleKeyDeletion" changes [ENCRYPTION_KEY];
+    CancelKeyDeletion "kms:CancelKeyDeletion" changes [ENCRYPTION_KEY];
+    ListEncryptionKeys "kms:ListKeys" reads [];
+    DestroyEncryptionKey "bascule:DestroyKey" changes [ENCRYPTION_KEY];
+    RotateDataKeys "bascule:RotateDataKeys" changes [BUS, QUEUE, ARCHIVE, CLUSTER];
+    LookupEvents "cloudtrail:LookupEvents" reads [];
+    TailAuditRecords "cloudtrail:LookupEvents" reads [];
+    TailEvents "bascule:TailEvents" reads [BUS];
+    GetEvent "bascule:GetEvent" reads [BUS];
+    ListDeadLetters "bascule:ListDeadLetters" reads [BUS];
+    RedriveDeadLetters "bascule:RedriveDeadLetters" changes [BUS];
+    DescribeDelivery "bascule:DescribeDelivery" reads [RULE];
+    DescribeQuotas "bascule:DescribeQuotas" reads [];
+    UpdateQuotas "bascule:UpdateQuotas" changes [];
+    DescribeCluster "bascule:DescribeCluster" reads [CLUSTER];
+    CreateBackup "bascule:CreateBackup" reads [CLUSTER];
+    ListNodes "bascule:ListNodes" reads [CLUSTER];
+    CreateJoinToken "bascule:CreateJoinToken" changes [CLUSTER];
+    ListJoinTokens "bascule:ListJoinTokens" reads [CLUSTER];
+    DeleteJoinToken "bascule:DeleteJoinToken" changes [CLUSTER];
+    FinishUpgrade "bascule:FinishUpgrade" changes [CLUSTER];
+    HoldUpgrade "bascule:HoldUpgrade" changes [CLUSTER];
+    ResumeUpgrade "bascule:ResumeUpgrade" changes [CLUSTER];
+    RevokeCertificate "bascule:RevokeCertificate" changes [CLUSTER];
+    ListRevokedCertificates "bascule:ListRevokedCertificates" reads [CLUSTER];
+    StartRotation "bascule:StartRotation" changes [CLUSTER];
+    DescribeRotation "bascule:DescribeRotation" reads [CLUSTER];
+    RetireOldKeys "bascule:RetireOldKeys" changes [CLUSTER];
+    GetAuditPublicKey "bascule:GetAuditPublicKey" reads [CLUSTER];
+    GetAuditManifest "bascule:GetAuditManifest" reads [CLUSTER];
+    ReadAuditLog "bascule:ReadAuditLog" reads [CLUSTER];
+    DrainNode "bascule:DrainNode" changes [NODE];
+    ResumeNode "bascule:ResumeNode" changes [NODE];
+    RemoveNode "bascule:RemoveNode" changes [NODE];
+    CanStopNode "bascule:CanStopNode" reads [NODE];
+    ListAccess "bascule:AnalyzeAccess" reads [];
+    ListFindings "bascule:AnalyzeAccess" reads [];
+    CheckPolicy "bascule:AnalyzeAccess" reads [];
+    ListUnusedAccess "bascule:ListUnusedAccess" reads [];
+    DescribeAccountSettings "bascule:DescribeAccountSettings" reads [];
+    UpdateAccountSettings "bascule:UpdateAccountSettings" changes [];
+    SetUserIdentities "bascule:SetUserIdentities" changes [USER];
+    RevokeRoleSessions "bascule:RevokeRoleSessions" changes [ROLE];
+    ReopenAccount "bascule:ReopenAccount" changes [ACCOUNT];
+    CreateOidcProvider "iam:CreateOpenIDConnectProvider" changes [OIDC_PROVIDER];
+    DescribeOidcProvider "iam:GetOpenIDConnectProvider" reads [OIDC_PROVIDER];
+    UpdateOidcProvider "iam:UpdateOpenIDConnectProvider" changes [OIDC_PROVIDER];
+    DeleteOidcProvider "iam:DeleteOpenIDConnectProvider" changes [OIDC_PROVIDER];
+    ListOidcProviders "iam:ListOpenIDConnectProviders" reads [];
+    CreateUser "iam:CreateUser" changes [USER];
+    GetUser "iam:GetUser" reads [USER];
+    UpdateUser "iam:UpdateUser" changes [USER];
+    DeleteUser "iam:DeleteUser" changes [USER];
+    PutUserPolicy "iam:PutUserPolicy" changes [USER];
+    DeleteUserPolicy "iam:DeleteUserPolicy" changes [USER];
+    AttachUserPolicy "iam:AttachUserPolicy" changes [USER];
+    DetachUserPolicy "iam:DetachUserPolicy" changes [USER];
+    TagUser "iam:TagUser" changes [USER];
+    UntagUser "iam:UntagUser" changes [USER];
+    CreateAccessKey "iam:CreateAccessKey" changes [USER];
+    ListAccessKeys "iam:ListAccessKeys" reads [USER];
+    UpdateAccessKey "iam:UpdateAccessKey" changes [USER];
+    DeleteAccessKey "iam:DeleteAccessKey" changes [USER];
+    CreateRole "iam:CreateRole" changes [ROLE];
+    GetRole "iam:GetRole" reads [ROLE];
+    UpdateRole "iam:UpdateRole" changes [ROLE];
+    UpdateAssumeRolePolicy "iam:UpdateAssumeRolePolicy" changes [ROLE];
+    DeleteRole "iam:DeleteRole" changes [ROLE];
+    PutRolePolicy "iam:PutRolePolicy" changes [ROLE];
+    DeleteRolePolicy "iam:DeleteRolePolicy" changes [ROLE];
+    AttachRolePolicy "iam:AttachRolePolicy" changes [ROLE];
+    DetachRolePolicy "iam:DetachRolePolicy" changes [ROLE];
+    TagRole "iam:TagRole" changes [ROLE];
+    UntagRole "iam:UntagRole" changes [ROLE];
+    CreatePolicy "iam:CreatePolicy" changes [POLICY];
+    GetPolicy "iam:GetPolicy" reads [POLICY];
+    DeletePolicy "iam:DeletePolicy" changes [POLICY];
+    CreatePolicyVersion "iam:CreatePolicyVersion" changes [POLICY];
+    DeletePolicyVersion "iam:DeletePolicyVersion" changes [POLICY];
+    TagPolicy "iam:TagPolicy" changes [POLICY];
+    UntagPolicy "iam:UntagPolicy" changes [POLICY];
+    SetDefaultPolicyVersion "iam:SetDefaultPolicyVersion" changes [POLICY];
+    SimulatePrincipalPolicy "iam:SimulatePrincipalPolicy" reads [USER, ROLE];
+    ListUsers "iam:ListUsers" reads [];
+    ListRoles "iam:ListRoles" reads [];
+    ListPolicies "iam:ListPolicies" reads [];
+    CreateOrganizationalUnit "organizations:CreateOrganizationalUnit" changes [ROOT, UNIT];
+    UpdateOrganizationalUnit "organizations:UpdateOrganizationalUnit" changes [UNIT];
+    DeleteOrganizationalUnit "organizations:DeleteOrganizationalUnit" changes [UNIT];
+    CreateAccount "organizations:CreateAccount" changes [ROOT, UNIT, ACCOUNT];
+    MoveAccount "organizations:MoveAccount" changes [ROOT, UNIT, ACCOUNT];
+    DescribeAccount "organizations:DescribeAccount" reads [ACCOUNT];
+    CloseAccount "organizations:CloseAccount" changes [ACCOUNT];
+    UpdateControlPolicy "organizations:UpdatePolicy" changes [CONTROL_POLICY];
+    DescribeControlPolicy "organizations:DescribePolicy" reads [CONTROL_POLICY];
+    DeleteControlPolicy "organizations:DeletePolicy" changes [CONTROL_POLICY];
+    AttachControlPolicy "organizations:AttachPolicy" changes [ROOT, UNIT, ACCOUNT, CONTROL_POLICY];
+    DetachControlPolicy "organizations:DetachPolicy" changes [ROOT, UNIT, ACCOUNT, CONTROL_POLICY];
+    DescribeOrganization "organizations:DescribeOrganization" reads [];
+    ListOrganizationalUnits "organizations:ListOrganizationalUnits" reads [];
+    ListAccounts "organizations:ListAccounts" reads [];
+    CreateControlPolicy "organizations:CreatePolicy" changes [];
+    ListControlPolicies "organizations:ListPolicies" reads [];
+    AssumeRole "sts:AssumeRole" reads [ROLE];
+    GetCallerIdentity "sts:GetCallerIdentity" reads [];
+}
