@@ -31,7 +31,7 @@ pub fn files(folder: &str, suffix: &str) -> Outcome<Files> {
 
 pub fn pages() -> Outcome<Files> {
     let mut pages = files("docs", ".md")?;
-    for name in ["README.md", "CHANGELOG.md", "SECURITY.md"] {
+    for name in ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"] {
         pages.insert(name.to_owned(), fs::read_to_string(root().join(name))?);
     }
     Ok(pages)

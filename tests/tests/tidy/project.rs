@@ -99,7 +99,9 @@ pub fn written() -> Vec<Source> {
     let mut all = read(&["crates", "tests", "benches", "proto", "config", "deploy", "docs"], |name| {
         ends.iter().any(|end| name.ends_with(end))
     });
-    for name in ["Cargo.toml", "README.md", "CHANGELOG.md", "x", ".ci/run", "clippy.toml", "rustfmt.toml"] {
+    for name in
+        ["Cargo.toml", "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "x", ".ci/run", "clippy.toml", "rustfmt.toml"]
+    {
         if let Ok(text) = fs::read_to_string(root().join(name)) {
             all.push(Source { path: name.to_owned(), text });
         }

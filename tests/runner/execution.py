@@ -1,0 +1,95 @@
+"""Starts each test as a process with a time limit, several at once, and collects the results."""
+
+import contextlib
+import os
+import signal
+import subprocess
+import time
+from collections import deque
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from programs import Test
+
+POLL_SECONDS = 0.005
+OUTPUT_LIMIT_BYTES = 64 * 1024
+
+
+@dataclass(frozen=True)
+class Result:
+    test: Test
+    seconds: float
+    processor_seconds: float
+    # Why the test failed, with its output. Empty if it passed.
+    failure: str
+    # What the test could not check on this machine, one `name: reason` each.
+    skips: tuple[str, ...]
+
+
+class Running:
+    def __init__(self, test: Test, files: Path) -> None:
+        self.test, self.began = test, time.monotonic()
+        self.output, self.skips = files.with_suffix(".out"), files.with_suffix(".skips")
+        environment = os.environ | {"CARGO_MANIFEST_DIR": str(test.folder), "BASCULE_SKIPS": str(self.skips)}
+        with self.output.open("wb") as output:
+            # In a process group of its own, the test can be stopped together with its daemons.
+            self.process = subprocess.Popen(
+                [test.executable, "--exact", test.name, "--nocapture"],
+                cwd=test.folder,
+                env=environment,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+                process_group=0,
+            )
+
+    def poll(self, limit_seconds: float) -> Result | None:
+        seconds = time.monotonic() - self.began
+        # The process is not reaped yet, so that no other process can get its id before `stop`.
+        has_ended = os.waitid(os.P_PID, self.process.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
+        if not has_ended and seconds < limit_seconds:
+            return None
+        processor_seconds = self.stop()
+        with self.output.open("rb") as file:
+            file.seek(max(0, self.output.stat().st_size - OUTPUT_LIMIT_BYTES))
+            output = file.read().decode(errors="replace")
+        failure = ""
+        if not has_ended:
+            failure = f"it was stopped after its limit of {limit_seconds} s\n{output}"
+        elif self.process.returncode != 0:
+            failure = f"it ended with status {self.process.returncode}\n{output}"
+        elif "test result: ok. 1 passed" not in output:
+            failure = f"it ended without a result\n{output}"
+        skips = self.skips.read_text().splitlines() if self.skips.exists() else []
+        return Result(self.test, seconds, processor_seconds, failure, tuple(skips))
+
+    def stop(self) -> float:
+        """Kills what is left of the test, and returns the processor time of the processes that it waited for."""
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(self.process.pid, signal.SIGKILL)
+        _, status, usage = os.wait4(self.process.pid, 0)
+        self.process.returncode = os.waitstatus_to_exitcode(status)
+        return usage.ru_utime + usage.ru_stime
+
+
+def longest_first(tests: list[Test], times: dict[str, float]) -> list[Test]:
+    """Orders the tests so that no long one runs alone at the end. Without a known time, a daemon test counts as long."""
+    return sorted(tests, key=lambda test: -times.get(test.label, 10 if test.package == "bascule-tests" else 0))
+
+
+def run_all(tests: list[Test], jobs: int, limit_seconds: float, folder: Path) -> Iterator[Result]:
+    waiting = deque(tests)
+    running: list[Running] = []
+    try:
+        while waiting or running:
+            while waiting and len(running) < jobs:
+                running.append(Running(waiting.popleft(), folder / f"test-{len(waiting)}"))
+            time.sleep(POLL_SECONDS)
+            for one in list(running):
+                if result := one.poll(limit_seconds):
+                    running.remove(one)
+                    yield result
+    finally:
+        for one in running:
+            one.stop()

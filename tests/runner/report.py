@@ -1,0 +1,43 @@
+"""Writes the results of tests as text, and keeps their times for the order of the next run."""
+
+import json
+import os
+from pathlib import Path
+
+from execution import Result
+
+SLOWEST_COUNT = 10
+
+
+def verdict(result: Result) -> str:
+    return "FAIL" if result.failure else "SKIP" if result.skips else "PASS"
+
+
+def progress(result: Result, done: int, total: int) -> str:
+    times = f"{result.seconds:6.1f} s, processor {result.processor_seconds:5.1f} s"
+    line = f"{verdict(result)} [{done}/{total}] {times}  {result.test.label}"
+    return f"{line}: {result.failure}" if result.failure else line
+
+
+def summary(results: list[Result], steps: dict[str, float]) -> str:
+    slowest = sorted(results, key=lambda result: -result.seconds)[:SLOWEST_COUNT]
+    lines = ["", "Slowest tests:", *(f"{result.seconds:7.1f} s  {result.test.label}" for result in slowest)]
+    lines += ["Steps:", *(f"{seconds:7.0f} s  {name}" for name, seconds in steps.items())]
+    lines += sorted({f"SKIPPED {skip}" for result in results for skip in result.skips})
+    lines += [f"FAILED {result.test.label}" for result in results if result.failure]
+    count = [verdict(result) for result in results].count
+    return "\n".join([*lines, f"{count('PASS')} passed, {count('FAIL')} failed, {count('SKIP')} skipped"])
+
+
+def read_times(path: Path) -> dict[str, float]:
+    """The times only decide the order, so a missing or damaged file counts as empty."""
+    try:
+        return {str(label): float(seconds) for label, seconds in json.loads(path.read_text()).items()}
+    except (OSError, ValueError, TypeError, AttributeError):
+        return {}
+
+
+def write_times(path: Path, times: dict[str, float]) -> None:
+    new = path.with_suffix(f".{os.getpid()}")
+    new.write_text(json.dumps(times))
+    new.replace(path)
