@@ -115,7 +115,7 @@ async fn run(folder: &Path) -> Outcome {
     }
     let goal = 1.5 * sync.0 + 500.0;
     let one = over(&put[0], |stretch| stretch.at(0.5)).0;
-    writeln!(out, "PD3 (one node): {one:.0} µs, the goal is 1.5 × fdatasync p50 + 500 µs = {goal:.0} µs")?;
+    writeln!(out, "latency (one node): {one:.0} µs, the goal is 1.5 × fdatasync p50 + 500 µs = {goal:.0} µs")?;
     let mib = |bytes: u64| bytes / 1_048_576;
     writeln!(out, "memory: {} MiB at rest, {} MiB now", mib(at_rest), mib(daemon.rss_bytes()?))?;
     daemon.end()

@@ -7,22 +7,44 @@ use anyhow::{Context as _, bail};
 use bascule_tests::Outcome;
 
 const HELP: &str = "\
-./x bench cluster [--rounds N] [--only PD1,PD3] [--seconds S] [--kills N] [--pauses N] [--no-counts] [--evidence FOLDER]
-    --rounds N      interleaved rounds, 5 unless said
-    --only IDS      only what these goals need, of PD1 PD2 PD3 PD5 PD7a PD7b PD8
-    --seconds S     length of each stretch, 3 unless said
-    --kills N       leaders that are killed on each side for PD7a and PD7b, 20 unless said
-    --pauses N      leaders that stand still for PD8, 10 unless said
-    --no-counts     syncs are not counted
-    --evidence F    where cluster-bench.md is written; nowhere with --only
+./x bench cluster [--rounds N] [--only NAMES] [--seconds S] [--kills N] [--pauses N] [--no-counts] [--evidence FOLDER]
+    --rounds N      interleaved rounds (default 5)
+    --only NAMES    run only these benchmarks, separated by commas:
+                    throughput, batches, latency, unmatched, failover-puts, failover-control, paused-leader
+    --seconds S     length of each measurement (default 3)
+    --kills N       leaders to kill on each side for failover-puts and failover-control (default 20)
+    --pauses N      leaders to pause for paused-leader (default 10)
+    --no-counts     do not count syncs
+    --evidence F    the folder for cluster-bench.md, which is not written with --only
 ";
+
+/// Each benchmark's name, and its former id. `--only` accepts both, so that existing scripts keep working.
+const BENCHMARKS: [(&str, &str); 7] = [
+    ("throughput", "PD1"),
+    ("batches", "PD2"),
+    ("latency", "PD3"),
+    ("unmatched", "PD5"),
+    ("failover-puts", "PD7a"),
+    ("failover-control", "PD7b"),
+    ("paused-leader", "PD8"),
+];
+
+/// Returns the name of the benchmark that `word` selects. A typo is refused, because the run would measure nothing.
+fn benchmark_name(word: &str) -> Outcome<String> {
+    for (name, id) in BENCHMARKS {
+        if word == name || word == id {
+            return Ok(name.to_owned());
+        }
+    }
+    bail!("there is no benchmark `{word}`\n{HELP}")
+}
 
 /// The arguments.
 #[derive(Debug, Clone)]
 pub struct Arguments {
     /// Rounds of load.
     pub rounds: usize,
-    /// The goals to measure. Empty means all.
+    /// The names of the benchmarks to run. Empty means all.
     pub only: Vec<String>,
     /// The duration of one measurement.
     pub span: Duration,
@@ -53,7 +75,12 @@ impl Arguments {
                 "--seconds" => read.span = Duration::from_secs_f64(value()?.parse()?),
                 "--kills" => read.kills = value()?.parse()?,
                 "--pauses" => read.pauses = value()?.parse()?,
-                "--only" => read.only = value()?.split(',').map(|goal| goal.trim().to_owned()).collect(),
+                "--only" => {
+                    read.only.clear();
+                    for name in value()?.split(',') {
+                        read.only.push(benchmark_name(name.trim())?);
+                    }
+                }
                 "--no-counts" => read.counts = false,
                 "--evidence" => read.evidence = Some(PathBuf::from(value()?)),
                 "--help" | "-h" => {
@@ -75,16 +102,16 @@ impl Arguments {
 
     /// Whether any load measurement is selected.
     pub fn wants_load(&self) -> bool {
-        self.rounds > 0 && self.wants(&["PD1", "PD2", "PD3", "PD5"])
+        self.rounds > 0 && self.wants(&["throughput", "batches", "latency", "unmatched"])
     }
 
     /// Whether leaders are to be killed.
     pub fn wants_kills(&self) -> bool {
-        self.wants(&["PD7a", "PD7b"])
+        self.wants(&["failover-puts", "failover-control"])
     }
 
     /// Whether leaders are to be paused.
     pub fn wants_pauses(&self) -> bool {
-        self.wants(&["PD8"])
+        self.wants(&["paused-leader"])
     }
 }

@@ -41,7 +41,7 @@ impl Spread {
 /// A performance goal, its measured value, and whether the goal is met.
 #[derive(Debug, Clone)]
 pub struct Verdict {
-    /// The goal's id.
+    /// The benchmark's name.
     pub goal: &'static str,
     /// What is measured.
     pub what: &'static str,
@@ -130,17 +130,17 @@ impl Figures {
     pub fn verdicts(&self) -> Vec<Verdict> {
         let rate = |sample: &Sample| sample.calls.rate();
         let p99 = |sample: &Sample| sample.calls.at(0.99);
-        let batches = ("PD2", "events/s, batches of 10, 16 open; NATS' batches", "≥ 1.5");
-        let singles = ("PD2", "the same; NATS with 160 single messages open", "≥ 1.5");
+        let batches = ("batches", "events/s, batches of 10, 16 open; NATS' batches", "≥ 1.5");
+        let singles = ("batches", "the same; NATS with 160 single messages open", "≥ 1.5");
         let mut all = vec![
             self.against_peer(
-                ("PD1", "events/s, 128 open, gathered by the client", "≥ 1.3 (stretch 2)"),
+                ("throughput", "events/s, 128 open, gathered by the client", "≥ 1.3 (stretch 2)"),
                 ("publish, 128 open", "NATS, 128 open"),
                 rate,
                 |ratio| ratio >= 1.3,
             ),
             self.against_peer(
-                ("PD1", "the same, a call for each", "≥ 1.3 (stretch 2)"),
+                ("throughput", "the same, a call for each", "≥ 1.3 (stretch 2)"),
                 ("put, 128 open", "NATS, 128 open"),
                 rate,
                 |ratio| ratio >= 1.3,
@@ -150,14 +150,14 @@ impl Figures {
             }),
             self.against_peer(singles, ("put of 10, 16 open", "NATS, 160 open"), rate, |ratio| ratio >= 1.5),
             self.against_peer(
-                ("PD3", "p50 in µs, 1 open", "≤ 1"),
+                ("latency", "p50 in µs, 1 open", "≤ 1"),
                 ("put, 1 open", "NATS, 1 open"),
                 |sample| sample.calls.at(0.5),
                 |ratio| ratio <= 1.0,
             ),
             self.one_in_flight(),
             self.against_peer(
-                ("PD3", "p99 in µs, 1 open", "≤ 1 (stretch 0.6)"),
+                ("latency", "p99 in µs, 1 open", "≤ 1 (stretch 0.6)"),
                 ("put, 1 open", "NATS, 1 open"),
                 p99,
                 |ratio| ratio <= 1.0,
@@ -175,7 +175,7 @@ impl Figures {
         let goals: Vec<f64> = self.bare(0.5).map(|bare| 1.5 * bare + 500.0).collect();
         let figure = Spread::of(self.each("put, 1 open", p50).zip(&goals).map(|(ours, goal)| ours / goal));
         Verdict {
-            goal: "PD3",
+            goal: "latency",
             what: "p50 in µs, 1 open, against 1.5 × fdatasync p50 + 500",
             ours: self.over("put, 1 open", p50),
             beside: Spread::of(goals),
@@ -190,7 +190,7 @@ impl Figures {
         let (ours, beside) = ("unmatched of 10, 16 open", "put of 10, 16 open");
         let figure = self.ratio(ours, beside, cpu);
         Verdict {
-            goal: "PD5",
+            goal: "unmatched",
             what: "servers' µs of processor per unmatched event, against a matched one's",
             ours: self.over(ours, cpu),
             beside: self.over(beside, cpu),
@@ -217,18 +217,32 @@ impl Figures {
         let (kills, pauses) = (&self.kills, &self.pauses);
         let (free, bound_to_one) = ("p50 < 500, max < 1,500 ms", "max ≤ 2,300 ms");
         vec![
-            of("PD7a", "leader killed: puts, ms", &kills.puts, &kills.peer, free, bound(&kills.puts, 500.0, 1_500.0)),
             of(
-                "PD7b",
+                "failover-puts",
+                "leader killed: puts, ms",
+                &kills.puts,
+                &kills.peer,
+                free,
+                bound(&kills.puts, 500.0, 1_500.0),
+            ),
+            of(
+                "failover-control",
                 "leader killed: control, ms",
                 &kills.control,
                 &kills.peer,
                 bound_to_one,
                 bound(&kills.control, 0.0, 2_300.0),
             ),
-            of("PD8", "leader still: puts, ms", &pauses.puts, &pauses.peer, free, bound(&pauses.puts, 500.0, 1_500.0)),
             of(
-                "PD8",
+                "paused-leader",
+                "leader still: puts, ms",
+                &pauses.puts,
+                &pauses.peer,
+                free,
+                bound(&pauses.puts, 500.0, 1_500.0),
+            ),
+            of(
+                "paused-leader",
                 "leader still: control, ms",
                 &pauses.control,
                 &pauses.peer,

@@ -52,7 +52,7 @@ fn tables(figures: &Figures) -> String {
 }
 
 fn goals(out: &mut String, figures: &Figures) -> std::fmt::Result {
-    writeln!(out, "| goal | what | ours | beside | ratio | goal | |\n|---|---|---|---|---|---|---|")?;
+    writeln!(out, "| benchmark | what | ours | beside | ratio | goal | |\n|---|---|---|---|---|---|---|")?;
     for verdict in figures.verdicts() {
         let Verdict { goal, what, ours, beside, figure, limit, is_reached } = verdict;
         let word = match is_reached {

@@ -34,7 +34,7 @@ pub enum Work {
 pub struct Row {
     /// The name under which its results are reported.
     pub name: &'static str,
-    /// The performance goals that use this workload.
+    /// The names of the benchmarks that use this workload.
     pub goals: &'static [&'static str],
     work: Work,
     in_flight: usize,
@@ -42,15 +42,15 @@ pub struct Row {
 
 /// All rows, in the order of each round.
 pub const ROWS: [Row; 9] = [
-    row("publish, 128 open", &["PD1"], Work::Hand, 128),
-    row("NATS, 128 open", &["PD1"], Work::Publish, 128),
-    row("put, 128 open", &["PD1"], Work::Put { batch: 1, wanted: Wanted::ByOne }, 128),
-    row("put of 10, 16 open", &["PD2", "PD5"], Work::Put { batch: 10, wanted: Wanted::ByOne }, 16),
-    row("NATS, batches of 10, 16 open", &["PD2"], Work::PublishBatch { batch: 10 }, 16),
-    row("NATS, 160 open", &["PD2"], Work::Publish, 160),
-    row("put, 1 open", &["PD3"], Work::Put { batch: 1, wanted: Wanted::ByOne }, 1),
-    row("NATS, 1 open", &["PD3"], Work::Publish, 1),
-    row("unmatched of 10, 16 open", &["PD5"], Work::Put { batch: 10, wanted: Wanted::ByNone }, 16),
+    row("publish, 128 open", &["throughput"], Work::Hand, 128),
+    row("NATS, 128 open", &["throughput"], Work::Publish, 128),
+    row("put, 128 open", &["throughput"], Work::Put { batch: 1, wanted: Wanted::ByOne }, 128),
+    row("put of 10, 16 open", &["batches", "unmatched"], Work::Put { batch: 10, wanted: Wanted::ByOne }, 16),
+    row("NATS, batches of 10, 16 open", &["batches"], Work::PublishBatch { batch: 10 }, 16),
+    row("NATS, 160 open", &["batches"], Work::Publish, 160),
+    row("put, 1 open", &["latency"], Work::Put { batch: 1, wanted: Wanted::ByOne }, 1),
+    row("NATS, 1 open", &["latency"], Work::Publish, 1),
+    row("unmatched of 10, 16 open", &["unmatched"], Work::Put { batch: 10, wanted: Wanted::ByNone }, 16),
 ];
 
 const fn row(name: &'static str, goals: &'static [&'static str], work: Work, in_flight: usize) -> Row {

@@ -1,4 +1,4 @@
-//! Formats a table that compares the results with the matcher's performance goals PM1 to PM12.
+//! Formats a table that compares the results with the matcher's performance goals.
 
 use std::fmt::Write as _;
 
@@ -39,13 +39,13 @@ pub struct Figures<'c> {
 impl<'c> Figures<'c> {
     /// The goals' table.
     pub fn table(cases: &'c [Case], worst: Option<Spread>, changes: Option<[f64; 2]>) -> String {
-        let out = "| goal | what | figure | goal | |\n|---|---|---|---|---|\n".to_owned();
+        let out = "| benchmark | what | figure | goal | |\n|---|---|---|---|---|\n".to_owned();
         let mut figures = Self { cases, out };
         figures.lazy();
         figures.strict();
         figures.large();
         figures.memory(changes);
-        figures.add("PM12", "worst hostile event beside a usual one, per byte", worst, Limit::AtMost(20.0));
+        figures.add("worst-case", "worst hostile event beside a usual one, per byte", worst, Limit::AtMost(20.0));
         figures.out
     }
 
@@ -81,14 +81,14 @@ impl<'c> Figures<'c> {
 
     fn lazy(&mut self) {
         for (goal, name, limit) in [
-            ("PM1", "exact", 2.5),
-            ("PM1", "prefix", 2.5),
-            ("PM1", "suffix", 2.5),
-            ("PM1", "wildcard", 2.5),
-            ("PM1", "ignore-case", 2.5),
-            ("PM2", "numeric", 3.0),
-            ("PM2", "anything-but", 3.0),
-            ("PM2", "arrays", 4.0),
+            ("strings", "exact", 2.5),
+            ("strings", "prefix", 2.5),
+            ("strings", "suffix", 2.5),
+            ("strings", "wildcard", 2.5),
+            ("strings", "ignore-case", 2.5),
+            ("other-operators", "numeric", 3.0),
+            ("other-operators", "anything-but", 3.0),
+            ("other-operators", "arrays", 4.0),
         ] {
             let figure = self.ratio((name, Side::Quamina), (name, Side::Early));
             self.add(goal, &format!("early exit, five {name}: quamina's time by ours"), figure, Limit::AtLeast(limit));
@@ -101,7 +101,7 @@ impl<'c> Figures<'c> {
                 }
                 for (how, side) in [("early exit", Side::Early), ("validating", Side::Validating)] {
                     let what = format!("{how}, {name}: event-ruler's time (*) by ours");
-                    self.add("PM3", &what, self.by_ruler((&name, side), recorded), Limit::AtLeast(15.0));
+                    self.add("combinations", &what, self.by_ruler((&name, side), recorded), Limit::AtLeast(15.0));
                 }
             }
         }
@@ -119,46 +119,51 @@ impl<'c> Figures<'c> {
             ["exact", "prefix", "suffix", "wildcard", "ignore-case", "numeric", "anything-but", "small", "trails"]
         {
             let figure = self.ratio((name, Side::Validating), (name, Side::Sonic));
-            self.add("PM4", &format!("validating, five {name}: our time by sonic-rs'"), figure, Limit::AtMost(0.9));
+            self.add(
+                "validation",
+                &format!("validating, five {name}: our time by sonic-rs'"),
+                figure,
+                Limit::AtMost(0.9),
+            );
         }
         let figure = self.by_ruler(("exact", Side::Validating), 345_000.0);
-        self.add("PM4", "validating, five exact: event-ruler's time (*) by ours", figure, Limit::AtLeast(5.0));
+        self.add("validation", "validating, five exact: event-ruler's time (*) by ours", figure, Limit::AtLeast(5.0));
         let figure = self.ratio(("last field", Side::Early), ("last field", Side::Bare));
-        self.add("PM5", "the last field: our time by a bare structural scan's", figure, Limit::AtMost(1.8));
+        self.add("scan", "the last field: our time by a bare structural scan's", figure, Limit::AtMost(1.8));
     }
 
     fn large(&mut self) {
         for (name, limit) in [("exact 10000", 1.1), ("exact 100000", 1.3), ("exact 1000000", 1.6)] {
             let figure = self.ratio((name, Side::Early), ("exact 1", Side::Early));
-            self.add("PM6", &format!("{name} by exact 1"), figure, Limit::AtMost(limit));
+            self.add("many-exact", &format!("{name} by exact 1"), figure, Limit::AtMost(limit));
         }
         let many = "mixed 100000";
         let figure = self.ratio((many, Side::Quamina), (many, Side::Early));
-        self.add("PM7", "100,000 mixed: quamina's time by ours", figure, Limit::AtLeast(10.0));
+        self.add("many-mixed", "100,000 mixed: quamina's time by ours", figure, Limit::AtLeast(10.0));
         let figure = self.by_ruler((many, Side::Validating), 37_000.0);
-        self.add("PM7", "100,000 mixed: event-ruler's time (*) by ours", figure, Limit::AtLeast(30.0));
+        self.add("many-mixed", "100,000 mixed: event-ruler's time (*) by ours", figure, Limit::AtLeast(30.0));
         let figure = self.ratio((many, Side::Early), ("mixed 10", Side::Early));
-        self.add("PM7", "100,000 mixed by 10 mixed", figure, Limit::AtMost(1.6));
+        self.add("many-mixed", "100,000 mixed by 10 mixed", figure, Limit::AtMost(1.6));
         let figure = self.ratio(("wild 10000", Side::Quamina), ("wild 10000", Side::Early));
-        self.add("PM8", "10,000 wildcards: quamina's time by ours", figure, Limit::AtLeast(9.0));
+        self.add("many-wildcards", "10,000 wildcards: quamina's time by ours", figure, Limit::AtLeast(9.0));
         let build = self.case("wild 10000").and_then(|case| Spread::of([case.build.as_secs_f64()]));
-        self.add("PM8", "built in so many seconds", build, Limit::AtMost(0.1));
+        self.add("many-wildcards", "built in so many seconds", build, Limit::AtMost(0.1));
     }
 
     fn memory(&mut self, changes: Option<[f64; 2]>) {
         for (name, limit) in [("exact 1000000", 120.0), ("mixed 100000", 300.0)] {
             let figure = self.case(name).and_then(|case| Spread::of([case.bytes_a_rule]));
-            self.add("PM9", &format!("{name}: bytes a rule"), figure, Limit::AtMost(limit));
+            self.add("memory", &format!("{name}: bytes a rule"), figure, Limit::AtMost(limit));
         }
         for name in ["exact 1000000", "mixed 100000"] {
             let rate = |case: &Case| case.rules as f64 / case.build.as_secs_f64();
             let figure = self.case(name).and_then(|case| Spread::of([rate(case)]));
-            self.add("PM10", &format!("{name}: rules built a second"), figure, Limit::AtLeast(500_000.0));
+            self.add("rule-changes", &format!("{name}: rules built a second"), figure, Limit::AtLeast(500_000.0));
         }
         let [added, removed] = changes.map_or([None, None], |changes| changes.map(|change| Spread::of([change])));
-        self.add("PM10", "one more beside 100,000 mixed: µs, p99", added, Limit::AtMost(50.0));
-        self.add("PM10", "one less: µs, p99", removed, Limit::AtMost(5.0));
+        self.add("rule-changes", "one more beside 100,000 mixed: µs, p99", added, Limit::AtMost(50.0));
+        self.add("rule-changes", "one less: µs, p99", removed, Limit::AtMost(5.0));
         let most = Spread::of(self.cases.iter().map(|case| case.allocations as f64));
-        self.add("PM11", "allocations of any case", most, Limit::AtMost(0.0));
+        self.add("allocations", "allocations of any case", most, Limit::AtMost(0.0));
     }
 }

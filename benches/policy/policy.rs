@@ -356,7 +356,7 @@ fn report(rows: &[Row<'_>]) -> Result<()> {
     let (ten, rich) = (found(rows, OWN[0])?, found(rows, OWN[1])?);
     writeln!(
         out,
-        "PP1: p50 {:.2} and {:.2} µs, p99 {:.2} and {:.2} µs, {:.0} and {:.0} allocations; the goal is p50 < 1 µs, none",
+        "decision: p50 {:.2} and {:.2} µs, p99 {:.2} and {:.2} µs, {:.0} and {:.0} allocations; the goal is p50 < 1 µs, none",
         micro(ten.over(0.5).0),
         micro(rich.over(0.5).0),
         micro(ten.over(0.99).0),
@@ -366,16 +366,16 @@ fn report(rows: &[Row<'_>]) -> Result<()> {
     )?;
     let thousand = found(rows, OWN[3])?;
     let (own, more) = (micro(thousand.over(0.5).0), ratio(thousand.against(ten)));
-    writeln!(out, "PP2: {own:.2} µs, {more} × ten statements; the goal is < 20 µs and < 3 ×")?;
+    writeln!(out, "many-statements: {own:.2} µs, {more} × ten statements; the goal is < 20 µs and < 3 ×")?;
     let pairs = rows.windows(2).filter(|pair| pair[1].name == "  iam-rs");
     let times: Vec<String> =
         pairs.map(|pair| format!("{} × on {}", ratio(pair[1].against(&pair[0])), pair[0].name)).collect();
-    writeln!(out, "PP3: iam-rs takes {}; the goal is ≥ 5 ×", times.join(", "))?;
+    writeln!(out, "comparison: iam-rs takes {}; the goal is ≥ 5 ×", times.join(", "))?;
     let (glob, worst) = (found(rows, "worst glob")?, found(rows, "worst decision")?);
     let milli = |row: &Row<'_>, share| row.over(share).0 / 1e6;
     writeln!(
         out,
-        "PP4: a glob p50 {:.2} ms, p99 {:.2} ms; a decision p50 {:.2} ms, p99 {:.2} ms; the goal is < 10 ms, and busy cores are in p99",
+        "worst-case: a glob p50 {:.2} ms, p99 {:.2} ms; a decision p50 {:.2} ms, p99 {:.2} ms; the goal is < 10 ms, and busy cores are in p99",
         milli(glob, 0.5),
         milli(glob, 0.99),
         milli(worst, 0.5),

@@ -72,17 +72,21 @@ fn goals(strikes: &[FaultRecord]) -> String {
         );
     };
     let (median, most) = (Some(PUT_MEDIAN_GOAL_MS), PUT_MOST_GOAL_MS);
-    row("PD7a: a leader of shards killed, puts", puts, median, most, &|strike| {
+    row("failover-puts: a leader of shards killed, puts", puts, median, most, &|strike| {
         is_killed(strike) && leads_shards(strike)
     });
-    row("PD7b: the leader of control killed, control plane", control, None, CONTROL_MOST_GOAL_MS, &|strike| {
-        is_killed(strike) && leads_control(strike)
-    });
-    row("PD8: a leader of shards paused or cut off, puts", puts, median, most, &|strike| {
+    row(
+        "failover-control: the leader of control killed, control plane",
+        control,
+        None,
+        CONTROL_MOST_GOAL_MS,
+        &|strike| is_killed(strike) && leads_control(strike),
+    );
+    row("paused-leader: a leader of shards paused or cut off, puts", puts, median, most, &|strike| {
         is_cut(strike) && leads_shards(strike)
     });
     row(
-        "PD8: the leader of control paused or cut off, control plane",
+        "paused-leader: the leader of control paused or cut off, control plane",
         control,
         None,
         CONTROL_MOST_GOAL_MS,
@@ -127,10 +131,10 @@ mod tests {
         strikes.push(strike(Fault::CutOff, Role::Control, 50));
         let text = tables(&strikes);
         for row in [
-            "| PD7a: a leader of shards killed, puts | 101 | 51 | 100 | 1400 | p50 < 500, max < 1500 | reached |",
-            "| PD7b: the leader of control killed, control plane | 2 | 2800 | 3200 | 3200 | max < 2300 | missed |",
-            "| PD8: a leader of shards paused or cut off, puts | 1 | 1600 | 1600 | 1600 | p50 < 500, max < 1500 | missed |",
-            "| PD8: the leader of control paused or cut off, control plane | 1 | 100 | 100 | 100 | max < 2300 | reached |",
+            "| failover-puts: a leader of shards killed, puts | 101 | 51 | 100 | 1400 | p50 < 500, max < 1500 | reached |",
+            "| failover-control: the leader of control killed, control plane | 2 | 2800 | 3200 | 3200 | max < 2300 | missed |",
+            "| paused-leader: a leader of shards paused or cut off, puts | 1 | 1600 | 1600 | 1600 | p50 < 500, max < 1500 | missed |",
+            "| paused-leader: the leader of control paused or cut off, control plane | 1 | 100 | 100 | 100 | max < 2300 | reached |",
             "| kill, leader of shards | 100 | 50 / 99 / 100 | 51 / 100 / 101 | 100 / 198 / 200 |",
         ] {
             assert!(text.contains(row), "{row}: {text}");
