@@ -31,6 +31,9 @@ use crate::limits::{CLOSE_POLL_LIMIT_COUNT, CLOSE_POLL_MS, DAMAGE_POLL_MS};
 use crate::log_format;
 use crate::node_audit::NodeAudit;
 
+/// The first feature level at which events are archived.
+const ARCHIVES_LEVEL: u32 = 1;
+
 /// What to do if the log lacks writes that the sync marker records as durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LossPolicy {
@@ -117,6 +120,10 @@ impl Databases {
         let OpenDatabases { log: disk, log_damage, tables, stamp } =
             log_format::open(&storage_paths(folder.path()), &terms, identity.begun).map_err(refused)?;
         check_feature_level(&tables, folder)?;
+        tables.expect_archives_when(|tables| {
+            tables.groups().contains(&GroupId::CONTROL)
+                && log_format::stored_level(tables).is_some_and(|level| level >= ARCHIVES_LEVEL)
+        });
         let damage = [log_damage, tables.damage().clone()];
         let held = Arc::downgrade(&disk);
         let tables = Arc::new(tables);

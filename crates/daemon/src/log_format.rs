@@ -55,7 +55,7 @@ pub fn open(paths: &StoragePaths, options: &RecoveryOptions<'_>, begun: InitStat
 }
 
 /// Returns the stored feature level if it is readable and supported. Later startup checks report the other cases.
-fn stored_level(tables: &dyn Tables) -> Option<u32> {
+pub fn stored_level(tables: &dyn Tables) -> Option<u32> {
     let rows = tables.view(GroupId::CONTROL).ok()?;
     Some(topology::cluster(&*rows).ok()??.level).filter(|stored| *stored <= level::HIGHEST)
 }

@@ -25,7 +25,7 @@ pub(crate) enum Family {
     /// The applied state and all other tables.
     Main,
     /// Archived events, which compactions of the other tables would otherwise rewrite. It is created with its first
-    /// row, because a build of feature level 0 cannot open a database that has one.
+    /// row, or by a flush from feature level 1 on, because a build of level 0 cannot open a database that has one.
     Archive,
 }
 

@@ -11,6 +11,7 @@ pub mod encryption;
 pub mod error;
 mod families;
 pub mod files;
+mod flush;
 pub mod keys;
 pub mod limits;
 pub mod marker;

@@ -9,15 +9,13 @@ use bascule_model::uid::GroupId;
 use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, TableError, Tables};
 use bytes::Bytes;
 use parking_lot::RwLock;
-use rocksdb::properties::TOTAL_SST_FILES_SIZE;
-use rocksdb::{
-    BoundColumnFamily, ColumnFamilyDescriptor, DBRecoveryMode, FlushOptions, Options, WriteBatch, WriteOptions,
-};
+use rocksdb::{BoundColumnFamily, ColumnFamilyDescriptor, DBRecoveryMode, Options, WriteBatch, WriteOptions};
 
 use crate::damage::{DamageTracker, open_error};
 use crate::encryption::StorageCipher;
 use crate::error::Error;
 use crate::families::{Family, FamilySettings};
+use crate::flush::Flushes;
 use crate::limits::TABLE_MEMTABLES_BYTES;
 use crate::raftlog::{Disk, generation_key};
 use crate::reader::{FIRST_ROW, GroupReader, Rocks};
@@ -33,6 +31,7 @@ pub struct Database {
     pub(crate) switch: Arc<dyn Disk>,
     pub(crate) generations: RwLock<BTreeMap<GroupId, u64>>,
     pub(crate) damage: DamageTracker,
+    pub(crate) flushes: Flushes,
     settings: FamilySettings,
     /// The first write that failed.
     failure: OnceLock<String>,
@@ -104,7 +103,7 @@ impl Database {
         };
         let (db, generations) = (db.map_err(open_error("table database"))?, RwLock::new(current));
         let (damage, failure) = (DamageTracker::default(), OnceLock::new());
-        Ok(Self { db, cipher, switch, generations, damage, settings, failure, stale })
+        Ok(Self { db, cipher, switch, generations, damage, flushes: Flushes::default(), settings, failure, stale })
     }
 
     pub(crate) fn drop_stale(&mut self) -> Result<(), Error> {
@@ -180,6 +179,15 @@ impl Database {
         self.db.create_cf(Family::Main.name(group, generation), &options).map_err(self.damage.written(group))
     }
 
+    /// Creates a generation's archive family unless it exists. No flush of the generation may be running.
+    pub(crate) fn create_archive(&self, group: GroupId, generation: u64) -> Result<(), TableError> {
+        let name = Family::Archive.name(group, generation);
+        if self.db.cf_handle(&name).is_some() {
+            return Ok(());
+        }
+        self.db.create_cf(&name, &self.settings.options(Family::Archive)).map_err(self.failed(group))
+    }
+
     /// Returns the families to write a generation's rows to, indexed by [`Family`]. The archive family is created if
     /// it is among the `needed` ones; otherwise the main family takes its place.
     pub(crate) fn writable(
@@ -194,7 +202,7 @@ impl Database {
         }
         let name = Family::Archive.name(group, generation);
         if self.db.cf_handle(&name).is_none() {
-            self.db.create_cf(&name, &self.settings.options(Family::Archive)).map_err(self.failed(group))?;
+            self.create_archive_between_flushes(group, generation)?;
         }
         Ok([main, self.db.cf_handle(&name).ok_or_else(|| no_generation(group, generation))?])
     }
@@ -207,13 +215,6 @@ impl Database {
     ) -> Result<Vec<Arc<BoundColumnFamily<'_>>>, TableError> {
         let archive = self.db.cf_handle(&Family::Archive.name(group, generation));
         Ok(std::iter::once(self.handle(group, generation)?).chain(archive).collect())
-    }
-
-    /// Flushes a generation's families together. The group's first archived event must not be written meanwhile.
-    pub(crate) fn flush_generation(&self, group: GroupId, generation: u64) -> Result<(), TableError> {
-        let families = self.families(group, generation)?;
-        let families: Vec<_> = families.iter().collect();
-        self.db.flush_cfs_opt(&families, &FlushOptions::default()).map_err(self.failed(group))
     }
 
     pub(crate) fn drop_generation(&self, group: GroupId, generation: u64) -> Result<(), rocksdb::Error> {
@@ -236,25 +237,6 @@ impl Database {
             let _ = self.failure.set(error.to_string());
             error
         }
-    }
-
-    /// Compacts each group that needs at most `spare_bytes` of temporary space, to free the space of deleted rows. This
-    /// may take minutes.
-    ///
-    /// # Errors
-    /// Fails on a disk error.
-    pub fn reclaim(&self, spare_bytes: u64) -> Result<(), TableError> {
-        let groups: Vec<GroupId> = self.generations.read().keys().copied().collect();
-        for group in groups {
-            for family in self.families(group, self.generation(group)?)? {
-                let sorted_bytes =
-                    self.db.property_int_value_cf(&family, TOTAL_SST_FILES_SIZE).map_err(self.damage.read(group))?;
-                if (1..=spare_bytes).contains(&sorted_bytes.unwrap_or_default()) {
-                    self.db.compact_range_cf::<&[u8], &[u8]>(&family, None, None);
-                }
-            }
-        }
-        Ok(())
     }
 
     /// Returns the group's active generation, creating it for a new group.

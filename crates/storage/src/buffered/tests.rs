@@ -2,6 +2,7 @@
 
 mod model;
 mod node;
+mod waiting_flush;
 
 use std::sync::atomic::Ordering::Relaxed;
 
