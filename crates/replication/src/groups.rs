@@ -534,7 +534,7 @@ async fn start<M: Machine>(
     let counters = Arc::new(GroupCounters::default());
     let log = LogStore::new(Arc::clone(&ports.log), id).with_counters(settings.node, Arc::clone(&counters));
     let (tables, snapshots) = (Arc::clone(&ports.tables), Arc::clone(&ports.snapshots));
-    let machine = GroupMachine::new(tables, snapshots, Arc::clone(&ports.spawn), id, machine);
+    let machine = GroupMachine::new(tables, snapshots, Arc::clone(&ports.spawn), id, machine).with_log(&log);
     let machine = machine.with_counters(Arc::clone(&counters)).with_audit(Arc::clone(&ports.audit));
     let peers = Arc::clone(&ports.peers);
     let group = Group::start(id, settings.node, settings.timing, log, machine, peers).await?.with_counters(counters);

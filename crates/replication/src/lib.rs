@@ -14,6 +14,7 @@ pub mod group;
 pub mod groups;
 pub mod leader_router;
 pub mod limits;
+mod log_sync;
 pub mod logstore;
 pub mod machine;
 pub mod machines;

@@ -17,6 +17,7 @@ use bascule_statemachine::ports::log::{Log, LogError, Record};
 use crate::counters::GroupCounters;
 use crate::encode;
 use crate::limits::RECENT_LIMIT_BYTES;
+use crate::log_sync::LogSync;
 use crate::raft::{Entry, LogId, Payload, Types, Vote};
 
 /// Maximum bytes returned by one read of the log.
@@ -31,6 +32,8 @@ pub struct LogStore {
     /// This node, used to count the elections that it starts.
     node: NodeId,
     counters: Arc<GroupCounters>,
+    /// Only the control group has one. The rows of shard groups wait for the sync in memory.
+    sync: Option<LogSync>,
 }
 
 /// A cache of the newest log entries. The state machine and each follower's replication task read them right away.
@@ -96,7 +99,13 @@ impl LogStore {
     /// The log of `group`.
     #[must_use]
     pub fn new(log: Arc<dyn Log>, group: GroupId) -> Self {
-        Self { log, group, recent: Arc::default(), node: NodeId(0), counters: Arc::default() }
+        let sync = (group == GroupId::CONTROL).then(LogSync::default);
+        Self { log, group, recent: Arc::default(), node: NodeId(0), counters: Arc::default(), sync }
+    }
+
+    /// Returns the sync for which the group's apply must wait, if any.
+    pub(crate) fn sync(&self) -> Option<LogSync> {
+        self.sync.clone()
     }
 
     /// Attaches this node's id and the group's counters.
@@ -219,8 +228,14 @@ impl RaftLogStorage<Types> for LogStore {
         let records: Vec<Record> = entries.iter().map(record).collect();
         let bytes: usize = records.iter().map(|record| record.payload.len()).sum();
         self.counters.appended(records.len() as u64, bytes as u64);
-        let synced =
-            Box::new(move |result: Result<(), LogError>| callback.io_completed(result.map_err(io::Error::other)));
+        let apply = self.sync.as_ref().map(LogSync::begin_append);
+        let synced = Box::new(move |result: Result<(), LogError>| {
+            if let Some(apply) = apply.filter(|_| result.is_ok()) {
+                // A later append may have replaced the receiver.
+                let _ = apply.send(());
+            }
+            callback.io_completed(result.map_err(io::Error::other));
+        });
         self.log.append(self.group, records, synced).map_err(io::Error::other)?;
         let mut recent = self.recent.lock();
         entries.into_iter().for_each(|entry| recent.push(entry));

@@ -22,6 +22,8 @@ use bascule_statemachine::{control, shard};
 use crate::counters::GroupCounters;
 use crate::encode;
 use crate::entry_records;
+use crate::log_sync::LogSync;
+use crate::logstore::LogStore;
 use crate::raft::{Entry, LogId, Payload, SnapshotMeta, StoredMembership, Types};
 use crate::snapshot::{GroupSnapshot, GroupSnapshots, SnapshotRows, applied_state};
 
@@ -121,6 +123,7 @@ pub struct GroupMachine<M: Machine> {
     machine: M,
     counters: Arc<GroupCounters>,
     audit: Option<Arc<dyn EntryAudit>>,
+    log_sync: Option<LogSync>,
 }
 
 impl<M: Machine> GroupMachine<M> {
@@ -134,7 +137,13 @@ impl<M: Machine> GroupMachine<M> {
         machine: M,
     ) -> Self {
         let snapshots = GroupSnapshots::new(snapshots, spawn, group);
-        Self { tables, snapshots, group, machine, counters: Arc::default(), audit: None }
+        Self { tables, snapshots, group, machine, counters: Arc::default(), audit: None, log_sync: None }
+    }
+
+    /// Attaches the group's log, so that no applied state becomes durable before its entry.
+    #[must_use]
+    pub(crate) fn with_log(self, log: &LogStore) -> Self {
+        Self { log_sync: log.sync(), ..self }
     }
 
     /// Attaches the group's counters.
@@ -205,6 +214,10 @@ impl<M: Machine> GroupMachine<M> {
         // INVARIANT AU-3: control rows go straight to the table database. Shard rows wait for the sync in memory.
         if has_records && (self.group == GroupId::CONTROL || self.audit()?.is_backlogged()) {
             self.audit()?.sync(self.group).await?;
+        }
+        // INVARIANT ST-6
+        if let Some(log_sync) = &self.log_sync {
+            log_sync.wait().await?;
         }
         self.commit(batch, applied)?;
         self.machine.written(position, effects);

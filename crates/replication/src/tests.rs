@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::stream;
+use futures_util::{FutureExt, stream};
 use openraft::StorageError;
-use openraft::storage::{RaftSnapshotBuilder, RaftStateMachine};
+use openraft::storage::{IOFlushed, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::testing::log::{StoreBuilder, Suite};
 
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
@@ -35,6 +35,8 @@ const GROUP: GroupId = GroupId(1);
 #[derive(Default)]
 struct MemoryLog {
     state: Mutex<(BTreeMap<u64, Record>, State)>,
+    /// If set, appends are not synced, and their callbacks are collected here.
+    unsynced: Option<Mutex<Vec<SyncCallback>>>,
 }
 
 impl Log for MemoryLog {
@@ -60,7 +62,10 @@ impl Log for MemoryLog {
 
     fn append(&self, _: GroupId, new: Vec<Record>, synced: SyncCallback) -> Result<(), LogError> {
         self.state.lock().unwrap().0.extend(new.into_iter().map(|record| (record.index, record)));
-        synced(Ok(()));
+        match &self.unsynced {
+            Some(unsynced) => unsynced.lock().unwrap().push(synced),
+            None => synced(Ok(())),
+        }
         Ok(())
     }
 
@@ -280,6 +285,27 @@ async fn long_log_range_is_applied_in_ordered_batches() {
     assert_eq!(applied, Some(LogId::new_term_index(1, 150)));
     let rows = tables.view(GROUP).unwrap();
     assert_eq!(rows.get(&row(77)).unwrap(), Some(Bytes::from(77_u64.to_be_bytes().to_vec())));
+}
+
+#[tokio::test]
+async fn control_rows_are_written_only_after_their_entries_are_synced() {
+    let failed = LogError::Poisoned { why: "the disk failed".to_owned() };
+    for synced in [Ok(()), Err(failed)] {
+        let log = Arc::new(MemoryLog { unsynced: Some(Mutex::default()), ..MemoryLog::default() });
+        let (mut store, tables) = (LogStore::new(Arc::clone(&log) as _, GroupId::CONTROL), MemoryTables::default());
+        let mut machine = machine(&tables, Recorder::default()).with_log(&store);
+        store.append(commands(1..2), IOFlushed::noop()).await.unwrap();
+        store.append(commands(2..3), IOFlushed::noop()).await.unwrap();
+        let mut callbacks = std::mem::take(&mut *log.unsynced.as_ref().unwrap().lock().unwrap());
+        callbacks.remove(0)(Ok(()));
+        let mut apply = Box::pin(machine.apply(stream::iter(commands(1..3).into_iter().map(|it| Ok((it, None))))));
+        assert!(apply.as_mut().now_or_never().is_none(), "apply does not wait");
+        assert_eq!(tables.applied(GROUP).unwrap(), AppliedState::default());
+        let is_synced = synced.is_ok();
+        callbacks.remove(0)(synced);
+        assert_eq!(apply.await.is_ok(), is_synced);
+        assert_eq!(tables.view(GROUP).unwrap().get(&row(2)).unwrap().is_some(), is_synced);
+    }
 }
 
 #[tokio::test]

@@ -239,6 +239,16 @@ impl Database {
         }
     }
 
+    /// Syncs the Raft log. An entry can be applied before this node has synced it. If a power failure then brought back
+    /// the entries that it replaced, openraft would refuse to start on the newer applied state.
+    fn sync_log(&self, group: GroupId) -> Result<(), TableError> {
+        self.switch.sync().map_err(|error| {
+            let error = TableError::Disk { group, verb: "written", why: format!("cannot sync the Raft log: {error}") };
+            let _ = self.failure.set(error.to_string());
+            error
+        })
+    }
+
     /// Returns the group's active generation, creating it for a new group.
     pub(crate) fn generation(&self, group: GroupId) -> Result<u64, TableError> {
         if let Some(generation) = self.generations.read().get(&group) {
@@ -333,6 +343,11 @@ impl Tables for Database {
     }
 
     fn commit(&self, group: GroupId, batch: Batch, applied: AppliedState) -> Result<(), TableError> {
+        // INVARIANT ST-6: RocksDB may flush at any time. The control group commits on a Raft thread, so its apply has
+        // already waited for the log without blocking.
+        if group != GroupId::CONTROL {
+            self.sync_log(group)?;
+        }
         let needed = batch.changes.iter().map(|(key, _)| Family::of(key.table));
         let families = self.writable(group, self.generation(group)?, needed)?;
         let mut changes = WriteBatch::default();

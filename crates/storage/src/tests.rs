@@ -17,6 +17,7 @@ use crate::encryption::toy::FakeCipher;
 use crate::keys;
 use crate::limits::CHUNK_BYTES;
 use crate::raftlog::simulated::SimulatedDisk;
+use crate::raftlog::{Disk, DiskOp};
 use crate::tables::{Compression, Database, no_log};
 
 const ONE: GroupId = GroupId(1);
@@ -192,4 +193,22 @@ fn names_are_not_stored_in_plain_text() {
     };
     assert_eq!(has(b"recognisable"), 0);
     assert!(has(b"visible-frame") > 0, "the search itself finds what is there");
+}
+
+#[test]
+fn log_is_synced_before_an_applied_index_reaches_the_database() {
+    let (folder, log) = (tempfile::tempdir().unwrap(), SimulatedDisk::default());
+    let database = open(folder.path(), &log);
+    let entry = |term: u8| vec![DiskOp::Put(b"entry".to_vec(), vec![term])];
+    log.write(entry(1)).unwrap();
+    log.sync().unwrap();
+    // A follower replaces an entry, and applies the new one before its own sync.
+    log.write(entry(2)).unwrap();
+    put(&database, event(1), b"row", 2);
+    // From now on, RocksDB may flush by itself.
+    assert_eq!(log.cut(0).get(b"entry").unwrap(), Some(Bytes::from_static(&[2])));
+    log.fail_sync();
+    assert!(database.commit(ONE, Batch::default(), applied(3)).is_err());
+    assert_eq!(database.applied(ONE).unwrap(), applied(2));
+    assert!(database.failure().is_some());
 }
