@@ -33,6 +33,7 @@ use crate::peers::Peers;
 use crate::raft::{LogId, Peer, Proposal, Types};
 use crate::row_digest::{DigestMismatch, RowDigest};
 use crate::snapshot::GroupSnapshots;
+use crate::stop_gate::StopGate;
 
 pub(crate) use inbound::Inbound;
 pub use members::{LogProgress, Members, RaftRole, ReplicaProgress};
@@ -85,6 +86,7 @@ pub struct Group<M: Machine> {
     offered: Arc<AtomicU64>,
     counters: Arc<GroupCounters>,
     backups: Arc<backup::BackupPins>,
+    stop_gate: Arc<StopGate>,
 }
 
 impl<M: Machine> Clone for Group<M> {
@@ -99,6 +101,7 @@ impl<M: Machine> Clone for Group<M> {
             offered,
             counters,
             backups: Arc::clone(&self.backups),
+            stop_gate: Arc::clone(&self.stop_gate),
         }
     }
 }
@@ -119,7 +122,7 @@ impl<M: Machine> Group<M> {
         let config = config(id, timing)?;
         let network =
             RaftNetworkAdapter::new(peers, id, node, Duration::from_millis(timing.election_max_ms), machine.tally());
-        let snapshots = machine.snapshots();
+        let (snapshots, stop_gate) = (machine.snapshots(), network.stop_gate());
         let started = Raft::new(node.0, Arc::new(config), network, log, machine).await;
         let raft = started.map_err(|fatal| stopped(id, &fatal))?;
         Ok(Self {
@@ -130,6 +133,7 @@ impl<M: Machine> Group<M> {
             offered: Arc::default(),
             counters: Arc::default(),
             backups: Arc::default(),
+            stop_gate,
         })
     }
 
@@ -414,8 +418,9 @@ impl<M: Machine> Group<M> {
         while metrics.changed().await.is_ok() {}
     }
 
-    /// Stops the group. Committed entries stay in its log.
+    /// Ends the group's peer RPCs, then stops it. Committed entries stay in its log.
     pub async fn stop(&self) {
+        self.stop_gate.close().await;
         // This fails only if the task has already exited.
         let _ = self.raft.shutdown().await;
         self.snapshots.stop().await;

@@ -31,6 +31,7 @@ pub mod restore;
 pub mod row_digest;
 pub mod runtime;
 pub mod snapshot;
+mod stop_gate;
 mod time;
 mod timestamp;
 pub mod transport;

@@ -32,6 +32,8 @@ pub const BATCH_WAIT_LIMIT_US: u64 = 500;
 pub const COMMIT_DELAY_MS: u64 = 10;
 /// Pause after a failure to open an append stream.
 pub const APPEND_PAUSE_MS: u64 = 50;
+/// How long a stopping group waits for interrupted peer RPCs to release its Raft core.
+pub const STOP_GATE_LIMIT_MS: u64 = 100;
 /// Maximum control commands in flight.
 pub const CONTROL_OPEN_LIMIT_COMMANDS: usize = 256;
 /// How far a leader's timestamps may run ahead of its boot clock.

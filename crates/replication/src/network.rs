@@ -6,10 +6,10 @@
 
 mod commit_delay;
 mod heartbeat_stream;
+mod request_activity;
 
 use std::future::Future;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt, stream};
@@ -29,12 +29,14 @@ use bascule_statemachine::ports::snapshots::{Chunk, Cursor};
 use bascule_statemachine::ports::tables::TableError;
 
 use self::heartbeat_stream::HeartbeatStream;
+use self::request_activity::RequestActivity;
 use crate::counters::GroupCounters;
 use crate::encode::{self, EncodeError};
 use crate::limits::{APPEND_PAUSE_MS, SNAPSHOT_LIMIT_BREAKS, SNAPSHOT_PAUSE_MS};
 use crate::peers::{PeerError, PeerStream, Peers};
 use crate::raft::{Peer, Types, Vote};
 use crate::snapshot::{GroupSnapshot, PinnedRows, SnapshotRows};
+use crate::stop_gate::StopGate;
 use crate::wire::{self, VoteKind};
 
 /// Creates one group's connections to its peers.
@@ -48,6 +50,7 @@ pub struct RaftNetworkAdapter {
     /// Timeout for a vote request. Generous, because responses across zones can be slow.
     vote_limit: Duration,
     counters: Arc<GroupCounters>,
+    stop_gate: Arc<StopGate>,
 }
 
 impl RaftNetworkAdapter {
@@ -61,7 +64,20 @@ impl RaftNetworkAdapter {
         election_max: Duration,
         counters: Arc<GroupCounters>,
     ) -> Self {
-        Self { peers, group, node, append_limit: election_max, vote_limit: election_max / 2, counters }
+        Self {
+            peers,
+            group,
+            node,
+            append_limit: election_max,
+            vote_limit: election_max / 2,
+            counters,
+            stop_gate: Arc::default(),
+        }
+    }
+
+    /// Returns the gate that the group must close before it stops its Raft core.
+    pub(crate) fn stop_gate(&self) -> Arc<StopGate> {
+        Arc::clone(&self.stop_gate)
     }
 }
 
@@ -167,23 +183,24 @@ fn streaming(error: RPCError<Types>) -> StreamingError<Types> {
     error.into()
 }
 
-/// Streams append responses, and ends with an error if an outstanding request times out.
+/// Streams append responses, and ends with an error if an outstanding request times out or the transport no longer reads
+/// requests. Only an error or the end of this stream makes openraft open a new one.
 fn with_response_timeout(
     answers: PeerStream<Result<bascule_api::peer::v1::AppendAnswer, PeerError>>,
-    sent: Arc<AtomicU64>,
+    requests: Arc<RequestActivity>,
     connection: (NodeId, NodeId),
     limit: Duration,
 ) -> impl Stream<Item = Result<StreamAppendResult<Types>, RPCError<Types>>> {
     let (node, target) = connection;
     stream::unfold(Some((answers, 0_u64)), move |state| {
-        let sent = Arc::clone(&sent);
+        let requests = Arc::clone(&requests);
         async move {
             let (mut answers, mut came) = state?;
             loop {
-                let was_idle = sent.load(Ordering::Acquire) == came;
+                let was_idle = requests.sent() == came;
                 let next = match tokio::time::timeout(limit, answers.next()).await {
                     // A request that was sent during this wait has not had its full time yet.
-                    Err(_) if was_idle => continue,
+                    Err(_) if was_idle && requests.probe() => continue,
                     Err(_) => {
                         let action = RPCTypes::AppendEntries;
                         let late = Timeout { action, id: node.0, target: target.0, timeout: limit };
@@ -239,6 +256,8 @@ impl RaftNetworkV2<Types> for RaftConnection {
             {
                 let open = |requests| self.network.peers.append(self.target, requests);
                 let call = self.heartbeats.send(self.target, wire::append(group, request), open);
+                // openraft logs an error if a heartbeat succeeds after the core has stopped.
+                let call = self.network.stop_gate.call(self.target, call);
                 let answer = self.within(limit, RPCTypes::AppendEntries, call).await?;
                 return Ok(
                     stream::iter([wire::read_appended(answer).map_err(|error| invalid_response(&error))]).boxed()
@@ -248,13 +267,8 @@ impl RaftNetworkV2<Types> for RaftConnection {
             // Followers of the control group serve reads, so they must learn of a commit at once.
             let requests =
                 if group == GroupId::CONTROL { requests.boxed() } else { commit_delay::merged(requests).boxed() };
-            let sent = Arc::new(AtomicU64::new(0));
-            let counting = Arc::clone(&sent);
-            let requests = requests.map(move |request| {
-                counting.fetch_add(1, Ordering::AcqRel);
-                request
-            });
-            let call = self.network.peers.append(self.target, Box::pin(requests));
+            let (requests, activity) = RequestActivity::observe(requests);
+            let call = self.network.peers.append(self.target, requests);
             let opened = self.within(limit, RPCTypes::AppendEntries, call).await;
             // openraft backs off only while the request stream is polled, so it would retry this failure at once.
             if opened.is_err() {
@@ -262,7 +276,7 @@ impl RaftNetworkV2<Types> for RaftConnection {
             }
             let answers = opened?;
             let answers: BoxStream<'s, _> =
-                Box::pin(with_response_timeout(answers, sent, (self.network.node, self.target), limit));
+                Box::pin(with_response_timeout(answers, activity, (self.network.node, self.target), limit));
             Ok(answers)
         })
     }
@@ -354,15 +368,44 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn request_after_an_idle_time_gets_the_full_timeout() {
-        let (sent, limit) = (Arc::new(AtomicU64::new(0)), Duration::from_millis(100));
-        let answers =
-            with_response_timeout(Box::pin(stream::pending()), Arc::clone(&sent), (NodeId(1), NodeId(2)), limit);
+        let limit = Duration::from_millis(100);
+        let late = stream::once(tokio::time::sleep(Duration::from_millis(990))).chain(stream::pending());
+        let (requests, activity) = RequestActivity::observe(Box::pin(late));
+        tokio::spawn(requests.count());
+        let answers = with_response_timeout(Box::pin(stream::pending()), activity, (NodeId(1), NodeId(2)), limit);
         let mut answers = Box::pin(answers);
         assert!(tokio::time::timeout(Duration::from_millis(990), answers.next()).await.is_err());
-        sent.store(1, Ordering::Release);
         let start = runtime::now();
         assert!(matches!(answers.next().await, Some(Err(RPCError::Timeout(_)))));
         assert!((limit..=2 * limit).contains(&(runtime::now() - start)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn idle_stream_fails_unless_the_transport_waits_for_a_request() {
+        type Transport = fn(PeerStream<()>) -> BoxFuture<'static, ()>;
+        let reads: Transport = |requests| Box::pin(requests.for_each(|()| async {}));
+        let drops: Transport = |requests| Box::pin(requests.take(1).for_each(|()| async {}));
+        let blocks: Transport = |requests| Box::pin(requests.for_each(|()| std::future::pending()));
+        let limit = Duration::from_millis(100);
+        // One request is sent and answered, and the responses never end.
+        for (case, transport, requests_end, fails) in [
+            ("it waits", reads, false, false),
+            ("it drops the requests", drops, false, true),
+            ("it keeps the requests without reading them", blocks, false, true),
+            ("the requests end", reads, true, true),
+        ] {
+            let rest = if requests_end { stream::empty().boxed() } else { stream::pending().boxed() };
+            let (requests, activity) = RequestActivity::observe(Box::pin(stream::iter([()]).chain(rest)));
+            tokio::spawn(transport(requests));
+            tokio::task::yield_now().await;
+            let answers = Box::pin(stream::iter([Ok(wire::appended(&Ok(None)))]).chain(stream::pending()));
+            let mut answers = Box::pin(with_response_timeout(answers, activity, (NodeId(1), NodeId(2)), limit));
+            assert!(matches!(answers.next().await, Some(Ok(Ok(None)))), "{case}");
+            let start = runtime::now();
+            let next = tokio::time::timeout(100 * limit, answers.next()).await;
+            assert_eq!(matches!(next, Ok(Some(Err(RPCError::Timeout(_))))), fails, "{case}");
+            assert_eq!(runtime::now() - start, if fails { 2 * limit } else { 100 * limit }, "{case}");
+        }
     }
 
     #[tokio::test(start_paused = true)]

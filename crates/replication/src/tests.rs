@@ -29,6 +29,7 @@ use crate::no_peers::NoPeers;
 use crate::raft::{Entry, LogId, Payload, Peer, Proposal, Types};
 
 mod peers;
+mod stop;
 
 const GROUP: GroupId = GroupId(1);
 

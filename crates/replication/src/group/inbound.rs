@@ -16,7 +16,8 @@ use crate::encode::{self, EncodeError};
 use crate::group::Group;
 use crate::machine::Machine;
 use crate::peers::{PeerError, PeerStream};
-use crate::snapshot::{ReceiveProgress, SnapshotOrigin, SnapshotRows};
+use crate::raft::Vote;
+use crate::snapshot::{GroupSnapshot, ReceiveProgress, SnapshotOrigin, SnapshotRows};
 use crate::wire::{self, VoteKind};
 
 /// The Raft RPCs of a group, independent of its state machine type.
@@ -44,6 +45,19 @@ fn stopped<E: ToString>(peer: NodeId) -> impl Fn(E) -> PeerError {
     move |error| PeerError::Broken { peer, why: error.to_string() }
 }
 
+impl<M: Machine> Group<M> {
+    async fn install_snapshot(
+        &self,
+        from: NodeId,
+        vote: Vote,
+        snapshot: GroupSnapshot,
+    ) -> Result<SnapshotAnswer, PeerError> {
+        let install = async { self.raft.install_full_snapshot(vote, snapshot).await.map_err(stopped(from)) };
+        let installed = self.stop_gate.call(from, install).await?;
+        Ok(SnapshotAnswer { vote: Some(wire::vote(&installed.vote)), missing: None })
+    }
+}
+
 impl<M: Machine> Inbound for Group<M> {
     fn append(&self, from: NodeId, requests: PeerStream<AppendRequest>) -> PeerStream<Result<AppendAnswer, PeerError>> {
         let group = self.id;
@@ -60,9 +74,11 @@ impl<M: Machine> Inbound for Group<M> {
             let kept = read.map_err(|error| drop(invalid.try_send(error))).ok();
             future::ready(kept)
         });
-        let answers = self.raft.stream_append(requests).map(move |answer| match answer {
-            Ok(result) => Ok(wire::appended(&result)),
-            Err(fatal) => Err(stopped(from)(fatal)),
+        let answers = self.stop_gate.stream(from, requests, |requests| {
+            Box::pin(self.raft.stream_append(requests).map(move |answer| match answer {
+                Ok(result) => Ok(wire::appended(&result)),
+                Err(fatal) => Err(stopped(from)(fatal)),
+            }))
         });
         let refusal = stream::unfold(Some(error_rx), move |error_rx| async move {
             let error = error_rx?.recv().await?;
@@ -72,14 +88,14 @@ impl<M: Machine> Inbound for Group<M> {
     }
 
     fn vote(&self, from: NodeId, request: VoteRequest) -> PortFuture<'_, Result<VoteAnswer, PeerError>> {
-        Box::pin(async move {
+        Box::pin(self.stop_gate.call(from, async move {
             let (request, campaign) = wire::read_campaign(request).map_err(refused(from))?;
             let answer = match campaign {
                 VoteKind::Vote => self.raft.vote(request).await,
                 VoteKind::PreVote => self.raft.pre_vote(request).await,
             };
             answer.map(|answer| wire::voted(&answer)).map_err(stopped(from))
-        })
+        }))
     }
 
     fn install(
@@ -104,8 +120,7 @@ impl<M: Machine> Inbound for Group<M> {
             // process the vote.
             if meta.last_log_id.is_some_and(|last| self.has_applied(&last)) {
                 let snapshot = Snapshot { meta, snapshot: SnapshotRows::Present };
-                let heard = self.raft.install_full_snapshot(vote, snapshot).await.map_err(stopped(from))?;
-                return Ok(SnapshotAnswer { vote: Some(wire::vote(&heard.vote)), missing: None });
+                return self.install_snapshot(from, vote, snapshot).await;
             }
             let damaged = move |why: String| TableError::Damaged { group, table: 0, why };
             let chunks = parts.map(move |part| match part {
@@ -128,16 +143,15 @@ impl<M: Machine> Inbound for Group<M> {
                 }
             };
             let snapshot = Snapshot { meta, snapshot: SnapshotRows::Received(received) };
-            let installed = self.raft.install_full_snapshot(vote, snapshot).await.map_err(stopped(from))?;
-            Ok(SnapshotAnswer { vote: Some(wire::vote(&installed.vote)), missing: None })
+            self.install_snapshot(from, vote, snapshot).await
         })
     }
 
     fn transfer(&self, from: NodeId, request: TransferRequest) -> PortFuture<'_, Result<TransferAnswer, PeerError>> {
-        Box::pin(async move {
+        Box::pin(self.stop_gate.call(from, async move {
             let request = wire::read_transfer(request).map_err(refused(from))?;
             let heard = self.raft.handle_transfer_leader(request).await.map_err(stopped(from))?;
             Ok(TransferAnswer { refused: heard.err().map(|error| error.to_string()).unwrap_or_default() })
-        })
+        }))
     }
 }

@@ -20,6 +20,7 @@ use bascule_statemachine::ports::snapshots::{Cursor, Snapshots};
 use bascule_statemachine::ports::tables::Tables;
 use futures_util::{StreamExt, stream};
 
+use super::stop::ErrorLog;
 use super::{CHUNKS, GROUP, LIMIT, MemoryLog, MemoryTables, Recorder, Threads, echo, machine, proposal, row};
 use crate::encode;
 use crate::group::{Group, Inbound, RaftRole, Timing};
@@ -31,9 +32,16 @@ use crate::wire;
 
 const TIMING: Timing = Timing { heartbeat_ms: 50, election_min_ms: 200, election_max_ms: 400 };
 
-/// The reachable nodes, and the number of snapshot transfers to interrupt after two chunks.
+/// The reachable nodes, the number of snapshot transfers to interrupt after two chunks, and a hook that delays responses.
 #[derive(Default)]
-struct MemoryNetwork(Mutex<BTreeMap<NodeId, Group<Recorder>>>, AtomicUsize);
+struct MemoryNetwork(Mutex<BTreeMap<NodeId, Group<Recorder>>>, AtomicUsize, ResponseHold);
+
+/// Holds back append responses while a test has the write lock.
+#[derive(Default)]
+struct ResponseHold {
+    lock: tokio::sync::RwLock<()>,
+    arrived: tokio::sync::Notify,
+}
 
 /// One node's connection to the in-memory network.
 struct MemoryEndpoint {
@@ -70,6 +78,15 @@ impl Peers for MemoryEndpoint {
                 let nodes = wire.0.lock().unwrap();
                 let joined = nodes.contains_key(&node) && nodes.contains_key(&peer);
                 if joined { answer } else { Err(PeerError::Broken { peer, why: "the wire was cut".to_owned() }) }
+            });
+            let wire = Arc::clone(&self.wire);
+            let answers = answers.then(move |answer| {
+                let wire = Arc::clone(&wire);
+                async move {
+                    wire.2.arrived.notify_waiters();
+                    drop(wire.2.lock.read().await);
+                    answer
+                }
             });
             let answers: PeerStream<Result<AppendAnswer, PeerError>> = Box::pin(answers);
             Ok(answers)
@@ -214,6 +231,24 @@ async fn three_node_group_survives_leader_failure() {
     for node in nodes {
         node.group.stop().await;
     }
+}
+
+#[tokio::test]
+async fn leader_that_stops_during_a_heartbeat_logs_no_error() {
+    let wire = Arc::new(MemoryNetwork::default());
+    let nodes = three(&wire).await;
+    // Once the group is idle, only heartbeats are sent.
+    tokio::time::sleep(Duration::from_millis(2 * TIMING.heartbeat_ms)).await;
+    let held = wire.2.lock.write().await;
+    wire.2.arrived.notified().await;
+    let (errors, _recording) = ErrorLog::record();
+    nodes[0].group.stop().await;
+    drop(held);
+    tokio::time::sleep(Duration::from_millis(TIMING.heartbeat_ms)).await;
+    for node in &nodes[1..] {
+        node.group.stop().await;
+    }
+    assert_eq!(errors.sources(), [""; 0]);
 }
 
 #[tokio::test]
