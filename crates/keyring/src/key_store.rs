@@ -38,7 +38,7 @@ pub enum StoreError {
 pub enum Destruction {
     /// The key can no longer be used.
     Done,
-    /// The provider does not know the key. It was destroyed earlier, or the settings point to the wrong place.
+    /// The provider does not know the key. It was deleted without a marker, or the settings point to the wrong place.
     NotFound,
     /// These nodes have not confirmed that they erased their copy. Call again later.
     Unconfirmed(Vec<NodeId>),
@@ -65,8 +65,12 @@ pub trait KeyStore: Send + Sync {
         wrapped: &'a WrappedKey,
     ) -> StoreFuture<'a, Secret>;
 
-    /// Destroys a key. The call can be repeated.
+    /// Destroys a key. It may leave a marker at the provider, so that a repeated call from any node also returns
+    /// [`Destruction::Done`].
     fn destroy<'a>(&'a self, reference: &'a str) -> StoreFuture<'a, Destruction>;
+
+    /// Removes that marker, if there is one. Call it only after the destruction is recorded.
+    fn remove_marker<'a>(&'a self, reference: &'a str) -> StoreFuture<'a, ()>;
 }
 
 /// The providers that the operator has configured.

@@ -13,6 +13,10 @@ pub(crate) trait Backend: Send + Sync {
     fn wrap<'a>(&'a self, key: &'a str, context: &'a KeyContext, secret: &'a Secret) -> StoreFuture<'a, WrappedKey>;
     fn unwrap<'a>(&'a self, key: &'a str, context: &'a KeyContext, wrapped: &'a WrappedKey) -> StoreFuture<'a, Secret>;
     fn destroy<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Destruction>;
+    /// Removes what `destroy` left behind. Providers that can repeat it without a marker leave nothing.
+    fn remove_marker<'a>(&'a self, _key: &'a str) -> StoreFuture<'a, ()> {
+        Box::pin(std::future::ready(Ok(())))
+    }
 }
 
 pub(crate) fn unavailable(why: impl Display) -> StoreError {

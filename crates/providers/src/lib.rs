@@ -14,6 +14,7 @@ pub mod folder;
 mod https;
 mod limits;
 mod local;
+mod marker;
 mod pkcs11;
 pub mod registry;
 pub mod transfer;

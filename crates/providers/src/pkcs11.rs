@@ -20,6 +20,7 @@ use crate::backend::{Backend, logged, malformed_response, refused, unavailable};
 use crate::config::Pkcs11Config;
 use crate::credentials;
 use crate::env::{ProviderEnv, blocking};
+use crate::marker::{self, NamedKeys};
 
 const NONCE_BYTES: usize = 12;
 
@@ -144,12 +145,17 @@ fn gcm<'a>(nonce: &'a mut [u8], context: &'a [u8]) -> Result<Mechanism<'a>, Stor
     GcmParams::new(nonce, context, Ulong::from(128)).map(Mechanism::AesGcm).map_err(failure)
 }
 
-impl Backend for Hsm {
-    fn create<'a>(&'a self, name: &'a str) -> StoreFuture<'a, String> {
+impl NamedKeys for Hsm {
+    fn exists<'a>(&'a self, name: &'a str) -> StoreFuture<'a, bool> {
+        let label = name.to_owned();
+        self.with_session(move |session| Ok(!find_all(session, label)?.is_empty()))
+    }
+
+    fn add<'a>(&'a self, name: &'a str) -> StoreFuture<'a, ()> {
         let label = name.to_owned();
         self.with_session(move |session| {
             let template = [
-                Attribute::Label(label.clone().into_bytes()),
+                Attribute::Label(label.into_bytes()),
                 Attribute::ValueLen(Ulong::from(32)),
                 Attribute::Token(true),
                 Attribute::Private(true),
@@ -161,9 +167,21 @@ impl Backend for Hsm {
                 Attribute::Unwrap(false),
                 Attribute::Derive(false),
             ];
-            session.generate_key(&Mechanism::AesKeyGen, &template).map_err(failure)?;
-            Ok(label)
+            session.generate_key(&Mechanism::AesKeyGen, &template).map(drop).map_err(failure)
         })
+    }
+
+    fn delete<'a>(&'a self, name: &'a str) -> StoreFuture<'a, ()> {
+        let label = name.to_owned();
+        self.with_session(move |session| {
+            find_all(session, label)?.into_iter().try_for_each(|key| session.destroy_object(key)).map_err(failure)
+        })
+    }
+}
+
+impl Backend for Hsm {
+    fn create<'a>(&'a self, name: &'a str) -> StoreFuture<'a, String> {
+        Box::pin(async move { self.add(name).await.map(|()| name.to_owned()) })
     }
 
     fn wrap<'a>(&'a self, key: &'a str, context: &'a KeyContext, secret: &'a Secret) -> StoreFuture<'a, WrappedKey> {
@@ -191,14 +209,10 @@ impl Backend for Hsm {
     }
 
     fn destroy<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Destruction> {
-        let label = key.to_owned();
-        self.with_session(move |session| {
-            let keys = find_all(session, label)?;
-            if keys.is_empty() {
-                return Ok(Destruction::NotFound);
-            }
-            keys.into_iter().try_for_each(|key| session.destroy_object(key)).map_err(failure)?;
-            Ok(Destruction::Done)
-        })
+        Box::pin(marker::destroy(self, key))
+    }
+
+    fn remove_marker<'a>(&'a self, key: &'a str) -> StoreFuture<'a, ()> {
+        Box::pin(marker::remove(self, key))
     }
 }

@@ -181,4 +181,11 @@ impl KeyStore for AccountStore {
             self.provider.call("destroy", self.provider.backend.destroy(key)).await
         })
     }
+
+    fn remove_marker<'a>(&'a self, reference: &'a str) -> StoreFuture<'a, ()> {
+        Box::pin(async move {
+            let key = self.identifier(reference)?;
+            self.provider.call("remove_marker", self.provider.backend.remove_marker(key)).await
+        })
+    }
 }

@@ -15,6 +15,7 @@ use crate::config::VaultConfig;
 use crate::credentials;
 use crate::env::{ProviderEnv, blocking};
 use crate::https::{Document, JsonClient};
+use crate::marker::{self, NamedKeys};
 
 pub(crate) struct Vault {
     config: VaultConfig,
@@ -49,15 +50,6 @@ impl Vault {
             (status, _) => Err(failure(status)),
         }
     }
-
-    async fn exists(&self, key: &str) -> Result<bool, StoreError> {
-        match self.send(Method::GET, format!("keys/{key}"), Value::Null).await? {
-            (200, _) => Ok(true),
-            // A wrong mount path gives 404 too, but with an error message.
-            (404, output) if output.0["errors"].as_array().is_some_and(Vec::is_empty) => Ok(false),
-            (status, _) => Err(failure(status)),
-        }
-    }
 }
 
 fn failure(status: u16) -> StoreError {
@@ -69,14 +61,37 @@ fn failure(status: u16) -> StoreError {
     refused(format!("{why} (HTTP status {status})"))
 }
 
-impl Backend for Vault {
-    fn create<'a>(&'a self, name: &'a str) -> StoreFuture<'a, String> {
+impl NamedKeys for Vault {
+    fn exists<'a>(&'a self, name: &'a str) -> StoreFuture<'a, bool> {
+        Box::pin(async move {
+            match self.send(Method::GET, format!("keys/{name}"), Value::Null).await? {
+                (200, _) => Ok(true),
+                // A wrong mount path gives 404 too, but with an error message.
+                (404, output) if output.0["errors"].as_array().is_some_and(Vec::is_empty) => Ok(false),
+                (status, _) => Err(failure(status)),
+            }
+        })
+    }
+
+    fn add<'a>(&'a self, name: &'a str) -> StoreFuture<'a, ()> {
         Box::pin(async move {
             // Derivation binds each ciphertext to its context.
             let input = json!({ "type": "aes256-gcm96", "derived": true, "exportable": false });
-            self.call(Method::POST, format!("keys/{name}"), input).await?;
-            Ok(name.to_owned())
+            self.call(Method::POST, format!("keys/{name}"), input).await.map(drop)
         })
+    }
+
+    fn delete<'a>(&'a self, name: &'a str) -> StoreFuture<'a, ()> {
+        Box::pin(async move {
+            self.call(Method::POST, format!("keys/{name}/config"), json!({ "deletion_allowed": true })).await?;
+            self.call(Method::DELETE, format!("keys/{name}"), Value::Null).await.map(drop)
+        })
+    }
+}
+
+impl Backend for Vault {
+    fn create<'a>(&'a self, name: &'a str) -> StoreFuture<'a, String> {
+        Box::pin(async move { self.add(name).await.map(|()| name.to_owned()) })
     }
 
     fn wrap<'a>(&'a self, key: &'a str, context: &'a KeyContext, secret: &'a Secret) -> StoreFuture<'a, WrappedKey> {
@@ -101,13 +116,10 @@ impl Backend for Vault {
     }
 
     fn destroy<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Destruction> {
-        Box::pin(async move {
-            if !self.exists(key).await? {
-                return Ok(Destruction::NotFound);
-            }
-            self.call(Method::POST, format!("keys/{key}/config"), json!({ "deletion_allowed": true })).await?;
-            self.call(Method::DELETE, format!("keys/{key}"), Value::Null).await?;
-            Ok(Destruction::Done)
-        })
+        Box::pin(marker::destroy(self, key))
+    }
+
+    fn remove_marker<'a>(&'a self, key: &'a str) -> StoreFuture<'a, ()> {
+        Box::pin(marker::remove(self, key))
     }
 }

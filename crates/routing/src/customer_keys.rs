@@ -57,6 +57,20 @@ impl CustomerKeys {
         self.store(provider, account)?.destroy(reference).await
     }
 
+    /// Removes what [`Self::destroy_version`] left at the provider, once no node needs to repeat that call. Logs a
+    /// failure and returns `false`.
+    pub async fn remove_marker(&self, provider: &str, account: AccountId, reference: &str) -> bool {
+        let removed = async { self.store(provider, account)?.remove_marker(reference).await };
+        let Err(error) = removed.await else { return true };
+        tracing::warn!(
+            %provider,
+            %reference,
+            %error,
+            "cannot remove the marker of a destroyed key; it protects no data, and can be deleted at the provider"
+        );
+        false
+    }
+
     /// Generates a data key and wraps it with the key's current version.
     ///
     /// It is not cached, so nothing is encrypted with it before the provider has shown that it can unwrap it.

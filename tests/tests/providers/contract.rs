@@ -66,6 +66,13 @@ async fn check(home: &Path, kind: Kind) -> Outcome<(Arc<dyn KeyStore>, String)> 
     ensure!(misconfigured.destroy(&key).await.is_err(), "a key that still exists was reported as destroyed");
     ensure!(store.unwrap(&key, &context(1), &wrapped).await?.expose() == secret.expose());
     ensure!(store.destroy(&key).await? == Destruction::Done);
+    // The next leader repeats the call if this one could not record the result.
+    let next_leader = registry(&home.join("providers.toml"))?.get(NAME, 1)?;
+    ensure!(next_leader.destroy(&key).await? == Destruction::Done, "a repeated destruction was not confirmed");
+    ensure!(other_account.remove_marker(&key).await.is_err());
+    for reference in [&key, &key, &second] {
+        store.remove_marker(reference).await?;
+    }
     // KMS still knows a key that is pending deletion.
     let repeated = if kind == Kind::Kms { Destruction::Done } else { Destruction::NotFound };
     ensure!(store.destroy(&key).await? == repeated);

@@ -42,6 +42,20 @@ pub(super) async fn advance(
     }
 }
 
+/// Removes the markers of the versions that `change` reports as destroyed. Until `change` is committed, the next leader
+/// needs them to tell a destroyed version from one at another provider.
+pub(super) async fn remove_markers(keys: &CustomerKeys, key: &EncryptionKey, change: &KeyChange) {
+    let KeyChange::Progress(progress) = change else { return };
+    let earlier = key.spec.progress.as_ref().map_or(&[][..], |earlier| &earlier.destroyed);
+    for (version, reference) in (1..).zip(&key.spec.versions) {
+        let is_new = progress.destroyed.contains(&version) && !earlier.contains(&version);
+        // After a failure, each further call could wait for its timeout and delay other keys.
+        if is_new && !keys.remove_marker(&key.spec.provider, key.account, reference).await {
+            return;
+        }
+    }
+}
+
 async fn destroy_versions(keys: &CustomerKeys, key: &EncryptionKey, outages: &mut u32) -> DestructionProgress {
     let (mut unconfirmed, mut error) = (BTreeSet::new(), String::new());
     let mut destroyed: BTreeSet<u32> = key.spec.progress.iter().flat_map(|it| &it.destroyed).copied().collect();

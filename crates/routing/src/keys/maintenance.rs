@@ -121,11 +121,15 @@ impl KeyMaintenance {
             let keys: Vec<_> = view.keys.all().filter(|key| key.spec.deletion_ms != 0).collect();
             let (mut succeeded, mut outages) = (true, destruction::Outages::new());
             for key in keys {
-                let change =
-                    destruction::advance(self.crypto.customer_keys(), key, self.clock.wall(), &mut outages).await;
-                if change.is_some() {
-                    let command = Kind::ChangeKey(ChangeKey { name: key.name.clone(), change });
-                    succeeded &= self.commit(key.account, Ok(command)).await;
+                let providers = self.crypto.customer_keys();
+                let Some(change) = destruction::advance(providers, key, self.clock.wall(), &mut outages).await else {
+                    continue;
+                };
+                let command = Kind::ChangeKey(ChangeKey { name: key.name.clone(), change: Some(change.clone()) });
+                if self.commit(key.account, Ok(command)).await {
+                    destruction::remove_markers(providers, key, &change).await;
+                } else {
+                    succeeded = false;
                 }
             }
             if !succeeded {

@@ -180,8 +180,12 @@ impl ApiService {
                 matches!(refusal.reason, Reason::ResourceAlreadyExists | Reason::LimitExceeded | Reason::ResourceInUse)
             }
         };
-        if unused && let Err(error) = keys.destroy_version(provider, account, &reference).await {
-            tracing::warn!(%provider, %reference, %error, "cannot remove an unused key from its provider");
+        if unused {
+            if let Err(error) = keys.destroy_version(provider, account, &reference).await {
+                tracing::warn!(%provider, %reference, %error, "cannot remove an unused key from its provider");
+            } else {
+                keys.remove_marker(provider, account, &reference).await;
+            }
         }
         changed
     }
