@@ -87,7 +87,7 @@ pub fn load(
         Arc::clone(&live.root) as _,
         Arc::clone(&env.clock),
         Arc::clone(&env.entropy),
-        spawn,
+        Arc::clone(&spawn),
     );
     // Renew before loading, because the certificates may have expired while the node was down.
     let renewal = RenewalService::new(settings.tls.clone(), identity.clone(), env.clone());
@@ -101,7 +101,7 @@ pub fn load(
     let egress = Egress::new(settings.delivery.allow_private.clone())?;
     let (sink, files): (Arc<dyn Sink>, _) = match &settings.delivery.log_folder {
         Some(logs) => {
-            let files = Arc::new(FileSink::new(logs, folder.path(), Arc::clone(&env.clock))?);
+            let files = Arc::new(FileSink::new(logs, folder.path(), Arc::clone(&env.clock), spawn)?);
             (Arc::clone(&files) as Arc<dyn Sink>, Some(files))
         }
         None => (Arc::new(StderrSink::new(Arc::clone(&env.clock))), None),

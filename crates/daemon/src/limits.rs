@@ -61,7 +61,7 @@ pub const REVOCATION_WAIT_LIMIT_MS: u64 = 10_000;
 pub const REVOCATION_POLL_MS: u64 = 200;
 /// Lifetime of the cluster CA's revocation list.
 pub const LIST_VALID_SECONDS: i64 = 30 * 86_400;
-/// Maximum number of files that the log target keeps open.
+/// Maximum number of files that the log target keeps open for writing, and that wait for the next sync.
 pub const LOG_TARGET_LIMIT_FILES: usize = 64;
 /// Maximum length of a log group's file name. Longer names are truncated and get a hash suffix.
 pub const LOG_TARGET_NAME_LIMIT_CHARS: usize = 160;

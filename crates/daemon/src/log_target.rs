@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use bascule_model::ambient::Clock;
+use bascule_model::ambient::{Clock, PortFuture, Spawn};
 use bascule_model::id;
 use bascule_targets::log::{Line, Sink};
 use rustix::fs::OFlags;
@@ -20,6 +20,7 @@ use serde_json::value::RawValue;
 use crate::data_dir;
 use crate::error::{Error, file};
 use crate::limits::{LOG_TARGET_LIMIT_FILES, LOG_TARGET_NAME_LIMIT_CHARS};
+use crate::log_target_sync::{FolderSyncer, LogFile};
 use crate::telemetry::line::stamp;
 
 const SUFFIX: &str = ".jsonl";
@@ -29,12 +30,13 @@ pub struct FileSink {
     folder: PathBuf,
     clock: Arc<dyn Clock>,
     open: Mutex<OpenLogFiles>,
+    syncer: Arc<FolderSyncer>,
 }
 
 /// The open files by name, each with the sequence number of its last write for LRU eviction.
 #[derive(Default)]
 struct OpenLogFiles {
-    files: BTreeMap<String, (File, u64)>,
+    files: BTreeMap<String, (Arc<LogFile>, u64)>,
     writes: u64,
 }
 
@@ -43,14 +45,20 @@ impl FileSink {
     ///
     /// # Errors
     /// Fails with [`Error::LogFolderInside`] or [`Error::File`].
-    pub fn new(folder: &Path, data: &Path, clock: Arc<dyn Clock>) -> Result<Self, Error> {
+    pub fn new(folder: &Path, data: &Path, clock: Arc<dyn Clock>, spawn: Arc<dyn Spawn>) -> Result<Self, Error> {
         data_dir::create_dir(folder)?;
         let real = folder.canonicalize().map_err(file("found", folder))?;
         let data = data.canonicalize().map_err(file("found", data))?;
         if real.starts_with(&data) {
             return Err(Error::LogFolderInside { folder: real, data });
         }
-        Ok(Self { folder: real, clock, open: Mutex::default() })
+        // The folder may be new. If this user may not read its parent, somebody else created it.
+        match data_dir::sync_parent(&real) {
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
+            synced => synced.map_err(file("synced", &real))?,
+        }
+        let syncer = FolderSyncer::new(real.clone(), spawn, Box::new(File::sync_all));
+        Ok(Self { folder: real, clock, open: Mutex::default(), syncer })
     }
 
     /// Closes all files so that the next writes reopen them, for log rotation.
@@ -58,38 +66,57 @@ impl FileSink {
         self.open.lock().unwrap_or_else(PoisonError::into_inner).files.clear();
     }
 
-    fn append(&self, name: String, line: &[u8]) -> io::Result<()> {
+    /// Appends a line, and returns the file that must be synced for it.
+    fn append(&self, name: String, line: &[u8]) -> io::Result<Arc<LogFile>> {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         open.writes += 1;
         let now = open.writes;
-        if !open.files.contains_key(&name) {
-            let path = self.folder.join(&name);
-            let no_links = i32::try_from(OFlags::NOFOLLOW.bits()).unwrap_or_default();
-            let file = OpenOptions::new().append(true).create(true).mode(0o600).custom_flags(no_links).open(path)?;
+        if open.files.get(&name).is_none_or(|(file, _)| file.has_failed()) {
+            open.files.remove(&name);
+            let file = open_file(&self.folder.join(&name))?;
             if open.files.len() >= LOG_TARGET_LIMIT_FILES {
                 let idle = open.files.iter().min_by_key(|(_, (_, last))| *last).map(|(name, _)| name.clone());
                 idle.map(|idle| open.files.remove(&idle));
             }
-            open.files.insert(name.clone(), (file, now));
+            open.files.insert(name.clone(), (Arc::new(LogFile::new(file)), now));
         }
         let Some((file, last)) = open.files.get_mut(&name) else {
             return Err(io::Error::other("the file is not open"));
         };
         *last = now;
-        let written = file.write_all(line);
+        let written = (&file.file).write_all(line).map(|()| Arc::clone(file));
         if written.is_err() {
             // Terminate any partial line so that it does not corrupt the next one.
-            let _ = file.write_all(b"\n");
+            let _ = (&file.file).write_all(b"\n");
             open.files.remove(&name);
         }
         written
     }
 }
 
+/// Opens or creates a file for appending. Terminates a line that a power failure has cut short, which would otherwise
+/// corrupt the next one.
+fn open_file(path: &Path) -> io::Result<File> {
+    let no_links = i32::try_from(OFlags::NOFOLLOW.bits()).unwrap_or_default();
+    let mut file = OpenOptions::new().append(true).create(true).mode(0o600).custom_flags(no_links).open(path)?;
+    if let Some(end) = file.metadata()?.len().checked_sub(1) {
+        let mut last = [0];
+        let reader = OpenOptions::new().read(true).custom_flags(no_links).open(path);
+        // An operator may allow only writing.
+        if reader.and_then(|reader| reader.read_exact_at(&mut last, end)).is_ok() && last != *b"\n" {
+            file.write_all(b"\n")?;
+        }
+    }
+    Ok(file)
+}
+
 impl Sink for FileSink {
-    fn write(&self, line: Line<'_>) -> io::Result<()> {
-        let text = render(&line, &stamp(self.clock.wall()), None);
-        self.append(file_name(line.group), text.as_bytes())
+    fn write<'a>(&'a self, line: Line<'a>) -> PortFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            self.syncer.wait_for_room().await;
+            let file = self.append(file_name(line.group), render(&line, &stamp(self.clock.wall()), None).as_bytes())?;
+            self.syncer.sync(file).await
+        })
     }
 }
 
@@ -107,9 +134,9 @@ impl StderrSink {
 }
 
 impl Sink for StderrSink {
-    fn write(&self, line: Line<'_>) -> io::Result<()> {
+    fn write<'a>(&'a self, line: Line<'a>) -> PortFuture<'a, io::Result<()>> {
         let text = render(&line, &stamp(self.clock.wall()), Some("log target"));
-        io::stderr().lock().write_all(text.as_bytes())
+        Box::pin(std::future::ready(io::stderr().lock().write_all(text.as_bytes())))
     }
 }
 
@@ -163,6 +190,10 @@ fn file_name(group: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::task::{Context, Poll, Waker};
+
+    use bascule_model::ambient::TaskKind;
     use bascule_model::id::DeliveryId;
 
     use super::*;
@@ -170,6 +201,125 @@ mod tests {
 
     fn line<'a>(group: &'a str, event: &'a str) -> Line<'a> {
         Line { group, event, delivery_id: DeliveryId([5; 16]) }
+    }
+
+    /// Blocking work that runs when the test says so.
+    #[derive(Default)]
+    struct Jobs(Mutex<Vec<Box<dyn FnOnce() + Send>>>);
+
+    impl Spawn for Jobs {
+        fn spawn(&self, _: TaskKind, _: PortFuture<'static, ()>) {}
+
+        fn block(&self, _: TaskKind, work: Box<dyn FnOnce() + Send>) {
+            self.0.lock().unwrap().push(work);
+        }
+    }
+
+    /// A sink whose syncs are recorded.
+    struct Fixture {
+        files: FileSink,
+        jobs: Arc<Jobs>,
+        /// For each sync, the size of the file, or `None` for the folder.
+        syncs: Arc<Mutex<Vec<Option<u64>>>>,
+        fail_next_sync: Arc<AtomicBool>,
+        outer: tempfile::TempDir,
+    }
+
+    type Delivery<'a> = PortFuture<'a, io::Result<()>>;
+
+    fn poll(delivery: &mut Delivery<'_>) -> Poll<bool> {
+        delivery.as_mut().poll(&mut Context::from_waker(Waker::noop())).map(|written| written.is_ok())
+    }
+
+    impl Fixture {
+        fn new() -> Self {
+            let (outer, jobs) = (tempfile::tempdir().unwrap(), Arc::new(Jobs::default()));
+            let (folder, data) = (outer.path().join("logs"), outer.path().join("data"));
+            std::fs::create_dir(&data).unwrap();
+            let mut files = FileSink::new(&folder, &data, Arc::new(System), Arc::clone(&jobs) as _).unwrap();
+            let (syncs, fail_next_sync) = (Arc::new(Mutex::new(Vec::new())), Arc::new(AtomicBool::new(false)));
+            let (seen, fail) = (Arc::clone(&syncs), Arc::clone(&fail_next_sync));
+            let sync = move |file: &File| {
+                let metadata = file.metadata()?;
+                seen.lock().unwrap().push(metadata.is_file().then_some(metadata.len()));
+                if fail.swap(false, Ordering::Relaxed) { Err(io::Error::other("the disk failed")) } else { Ok(()) }
+            };
+            files.syncer = FolderSyncer::new(folder, Arc::clone(&jobs) as _, Box::new(sync));
+            Self { files, jobs, syncs, fail_next_sync, outer }
+        }
+
+        /// Runs the syncs that are due, and returns them.
+        fn sync(&self) -> Vec<Option<u64>> {
+            let jobs = std::mem::take(&mut *self.jobs.0.lock().unwrap());
+            jobs.into_iter().for_each(|job| job());
+            std::mem::take(&mut *self.syncs.lock().unwrap())
+        }
+
+        /// Starts a delivery, which must not end before a sync.
+        fn start<'a>(&'a self, group: &'a str) -> Delivery<'a> {
+            let mut delivery = self.files.write(line(group, "{}"));
+            assert_eq!(poll(&mut delivery), Poll::Pending);
+            delivery
+        }
+
+        fn deliver(&self, group: &str) {
+            let mut delivery = self.start(group);
+            self.sync();
+            assert_eq!(poll(&mut delivery), Poll::Ready(true));
+        }
+
+        fn text(&self, name: &str) -> String {
+            std::fs::read_to_string(self.files.folder.join(name)).unwrap()
+        }
+    }
+
+    #[test]
+    fn concurrent_deliveries_wait_for_one_sync_and_a_new_file_also_syncs_the_folder() {
+        let sink = Fixture::new();
+        for is_new in [true, false] {
+            let mut deliveries: Vec<_> = (0..20).map(|_| sink.start("g")).collect();
+            let mut expected = vec![Some(sink.text("g.jsonl").len() as u64)];
+            expected.extend(is_new.then_some(None));
+            assert_eq!(sink.sync(), expected);
+            assert!(deliveries.iter_mut().all(|delivery| poll(delivery) == Poll::Ready(true)));
+        }
+        // A rotation does not let a line skip its sync.
+        let mut delivery = sink.start("g");
+        sink.files.reopen();
+        assert_eq!(sink.sync(), [Some(sink.text("g.jsonl").len() as u64)]);
+        assert_eq!(poll(&mut delivery), Poll::Ready(true));
+    }
+
+    #[test]
+    fn failed_sync_fails_only_the_deliveries_to_that_file_and_a_retry_succeeds() {
+        let sink = Fixture::new();
+        let mut deliveries = [sink.start("a"), sink.start("a"), sink.start("b")];
+        sink.fail_next_sync.store(true, Ordering::Relaxed);
+        sink.sync();
+        assert_eq!(deliveries.each_mut().map(poll), [false, false, true].map(Poll::Ready));
+        sink.deliver("a");
+    }
+
+    #[test]
+    fn files_that_wait_for_a_sync_are_limited() {
+        let sink = Fixture::new();
+        let groups: Vec<_> = (0..LOG_TARGET_LIMIT_FILES).map(|group| format!("g{group}")).collect();
+        let _deliveries: Vec<_> = groups.iter().map(|group| sink.start(group)).collect();
+        let mut late = sink.start("late");
+        assert!(!sink.files.folder.join("late.jsonl").exists());
+        sink.sync();
+        assert_eq!(poll(&mut late), Poll::Pending);
+        sink.sync();
+        assert_eq!(poll(&mut late), Poll::Ready(true));
+    }
+
+    #[test]
+    fn torn_last_line_does_not_corrupt_the_next() {
+        let sink = Fixture::new();
+        std::fs::write(sink.files.folder.join("g.jsonl"), "{\"ts\":").unwrap();
+        sink.deliver("g");
+        let text = sink.text("g.jsonl");
+        assert!(serde_json::from_str::<&RawValue>(text.lines().nth(1).unwrap()).is_ok(), "{text}");
     }
 
     #[test]
@@ -211,23 +361,21 @@ mod tests {
 
     #[test]
     fn each_log_group_has_a_file_and_open_files_are_limited() {
-        let outer = tempfile::tempdir().unwrap();
-        let (folder, data) = (outer.path().join("logs"), outer.path().join("data"));
-        std::fs::create_dir(&data).unwrap();
-        let files = FileSink::new(&folder, &data, Arc::new(System)).unwrap();
+        let sink = Fixture::new();
+        let (files, folder, data) = (&sink.files, &sink.files.folder, sink.outer.path().join("data"));
         for round in 0..2 {
             for group in 0..LOG_TARGET_LIMIT_FILES + 9 {
-                files.write(line(&format!("g{group}"), "{}")).unwrap();
+                sink.deliver(&format!("g{group}"));
             }
             assert_eq!(files.open.lock().unwrap().files.len(), LOG_TARGET_LIMIT_FILES, "round {round}");
         }
         assert_eq!(std::fs::read_to_string(folder.join("g3.jsonl")).unwrap().lines().count(), 2);
         files.reopen();
         std::fs::rename(folder.join("g3.jsonl"), folder.join("old")).unwrap();
-        files.write(line("g3", "{}")).unwrap();
+        sink.deliver("g3");
         assert_eq!(std::fs::read_to_string(folder.join("g3.jsonl")).unwrap().lines().count(), 1);
         std::os::unix::fs::symlink(data.join("x"), folder.join("link.jsonl")).unwrap();
-        assert!(files.write(line("link", "{}")).is_err(), "a link was followed");
+        assert_eq!(poll(&mut files.write(line("link", "{}"))), Poll::Ready(false), "a link was followed");
     }
 
     #[test]
@@ -237,7 +385,7 @@ mod tests {
         std::fs::create_dir(&data).unwrap();
         std::os::unix::fs::symlink(&data, outer.path().join("logs")).unwrap();
         for folder in [data.join("logs"), outer.path().join("logs/deep")] {
-            let made = FileSink::new(&folder, &data, Arc::new(System));
+            let made = FileSink::new(&folder, &data, Arc::new(System), Arc::new(Jobs::default()));
             assert!(matches!(made, Err(Error::LogFolderInside { .. })), "{}", folder.display());
         }
     }

@@ -62,6 +62,7 @@ mod key_providers;
 mod limits;
 mod log_format;
 mod log_target;
+mod log_target_sync;
 mod node;
 mod node_audit;
 mod node_settings;

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use bascule_model::ambient::PortFuture;
 use bascule_model::id::DeliveryId;
 
 /// One delivery to a log group.
@@ -15,11 +16,11 @@ pub struct Line<'a> {
     pub delivery_id: DeliveryId,
 }
 
-/// A destination for log lines. An accepted line has at least been passed to the operating system.
+/// A destination for log lines.
 pub trait Sink: Send + Sync {
-    /// Writes one line.
+    /// Writes one line. If it goes to a file of its log group, it is durable when the future ends.
     ///
     /// # Errors
     /// Fails on an I/O error. The delivery is then retried.
-    fn write(&self, line: Line<'_>) -> io::Result<()>;
+    fn write<'a>(&'a self, line: Line<'a>) -> PortFuture<'a, io::Result<()>>;
 }

@@ -66,7 +66,7 @@ impl Invoker for LogInvoker {
                     message: "the event is not valid UTF-8".to_owned(),
                 };
             };
-            match self.0.write(Line { group: group(&target.arn), event, delivery_id: invocation.delivery }) {
+            match self.0.write(Line { group: group(&target.arn), event, delivery_id: invocation.delivery }).await {
                 Ok(()) => AttemptOutcome::Accepted,
                 Err(error) => AttemptOutcome::internal(format!("the log could not be written: {error}")),
             }
