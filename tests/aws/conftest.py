@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import coverage
+from harness import coverage, parts
 from harness.daemon import Daemon, isolate
 
 pytest_plugins = ["harness.routing"]
@@ -51,11 +51,31 @@ def nobody(daemon):
 def pytest_addoption(parser):
     parser.addoption("--check-docs", action="store_true", help="fail if docs/compatibility.md differs from this run")
     parser.addoption("--update-docs", action="store_true", help="write docs/compatibility.md from this run")
+    parser.addoption("--part", help="run only this one of --parts")
+    parser.addoption("--parts", type=str.split, help="the names of all parts, separated by spaces")
+    parser.addoption("--records", type=Path, help="the folder in which the parts leave their records")
+
+
+def pytest_configure(config):
+    if part := config.getoption("--part"):
+        if not {part, parts.OTHERS} <= set(config.getoption("--parts") or ()) or not config.getoption("--records"):
+            raise pytest.UsageError(f"--part needs --records, and --parts with `{part}` and `{parts.OTHERS}`")
+
+
+def pytest_ignore_collect(collection_path, config):
+    part = config.getoption("--part")
+    if part and collection_path.match("test_*.py") and parts.of(collection_path, config.getoption("--parts")) != part:
+        return True
+    return None
 
 
 def pytest_sessionfinish(session, exitstatus):
     if exitstatus != pytest.ExitCode.OK:
         return
+    if part := session.config.getoption("--part"):
+        folder = session.config.getoption("--records") / parts.version()
+        if not parts.join(folder, part, session.config.getoption("--parts")):
+            return
     if session.config.getoption("--update-docs"):
         PAGE.write_text(coverage.page())
     elif session.config.getoption("--check-docs"):

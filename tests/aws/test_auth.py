@@ -8,6 +8,7 @@ import re
 import socket
 import ssl
 import subprocess
+import threading
 import time
 import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
@@ -226,9 +227,12 @@ def test_oversized_and_malformed_requests_are_refused(daemon, case):
 
 
 def test_slow_clients_are_disconnected_and_delay_nobody(daemon, sts):
+    connected = threading.Barrier(4, timeout=30)
+
     def trickle(start, step):
         with connect(daemon) as connection:
             connection.sendall(start)
+            connected.wait()
             connection.settimeout(0.5)
             deadline = time.monotonic() + 20
             while time.monotonic() < deadline:
@@ -244,7 +248,7 @@ def test_slow_clients_are_disconnected_and_delay_nobody(daemon, sts):
     with ThreadPoolExecutor(3) as pool:
         cases = [(b"", b""), (HEAD + b"X: ", b"x"), (HEAD + b"Content-Length: 1000\r\n\r\n", b"x")]
         slow = [pool.submit(trickle, *case) for case in cases]
-        time.sleep(1)
+        connected.wait()
         sts.get_caller_identity()
         assert not any(client.done() for client in slow)
         assert [client.result() for client in slow] == [b"", b"", b"HTTP/1.1 408"]
@@ -270,7 +274,8 @@ def test_a_stop_completes_long_polls_and_closes_idle_connections(tmp_path):
         sqs = daemon.client("sqs")
         url = sqs.create_queue(QueueName="idle")["QueueUrl"]
         poll = pool.submit(sqs.receive_message, QueueUrl=url, WaitTimeSeconds=20)
-        time.sleep(1)
+        # When a later and shorter poll has ended, the first one is waiting.
+        assert "Messages" not in sqs.receive_message(QueueUrl=url, WaitTimeSeconds=1)
         daemon.process.terminate()
         assert not poll.result(10).get("Messages")
         assert daemon.process.wait(10) == 0

@@ -5,12 +5,11 @@ import json
 import os
 import re
 import subprocess
-import time
 from datetime import timedelta
 
 import pytest
 
-from harness import eventually, refused, unique
+from harness import eventually, let_pass, refused, unique
 from harness.daemon import Daemon
 from harness.routing import Cli, entry
 
@@ -155,7 +154,7 @@ def test_a_tail_creates_no_further_records(daemon, cloudtrail):
     with subprocess.Popen(arguments, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env={}) as tail:
         try:
             assert "showing new audit records" in tail.stderr.readline()
-            time.sleep(1)
+            let_pass(1, "the tail reads the log four times a second")
             requests = [cloudtrail.lookup_events(MaxResults=1)["ResponseMetadata"]["RequestId"] for _ in range(2)]
             lines = tail.communicate(timeout=30)[0].splitlines()
         finally:

@@ -8,9 +8,27 @@ use anyhow::{Context as _, ensure};
 use bascule_tests::binaries::Program;
 use bascule_tests::{Outcome, skip};
 
-#[test]
-fn boto3_and_the_aws_cli_work() -> Outcome {
-    pytest("boto3_and_the_aws_cli_work", &[], &["--check-docs", "-m", "not vectors and not terraform"])
+/// Declares a test for each part of the Python tests. The part `sqs` is `test_sqs.py` and `test_sqs_*.py`.
+macro_rules! parts {
+    ($($part:ident),+) => {
+        const PARTS: &[&str] = &[$(stringify!($part)),+];
+        $(
+            #[test]
+            fn $part() -> Outcome {
+                run_part(stringify!($part))
+            }
+        )+
+    };
+}
+
+parts!(audit, auth, events, iam, kms, sqs, sts, others);
+
+/// The part that ends last also checks that `docs/compatibility.md` is current: see `tests/aws/harness/parts.py`.
+fn run_part(part: &str) -> Outcome {
+    // With `=`, pytest does not take a value for the path of a test.
+    let (own, all) = (format!("--part={part}"), format!("--parts={}", PARTS.join(" ")));
+    let records = concat!("--records=", env!("CARGO_TARGET_TMPDIR"), "/aws-records");
+    pytest(part, &[], &[&own, &all, records, "--check-docs", "-m", "not vectors and not terraform"])
 }
 
 #[test]

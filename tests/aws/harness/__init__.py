@@ -28,6 +28,11 @@ def eventually(probe, seconds=30):
     return value
 
 
+def let_pass(seconds, reason):
+    """Lets time pass, where time itself is the subject. To wait for something to happen, use `eventually`."""
+    time.sleep(seconds)
+
+
 @contextlib.contextmanager
 def refused(code, message="", status=None):
     """Expects an AWS error with this code, whose message contains `message`."""

@@ -2,6 +2,7 @@
 
 import collections
 import dataclasses
+import json
 import re
 
 import botocore.session
@@ -53,6 +54,20 @@ def record(operation, sent, error):
     elif re.search("not support", message := error.get("Message") or ""):
         named = {path for path in sent if re.search(rf"\b{path[-1]}\b", message)}
         usage.refused.update(named)
+
+
+def dumps():
+    """Returns the record as JSON."""
+    return json.dumps([[*key, *map(sorted, dataclasses.astuple(usage))] for key, usage in RECORD.items()])
+
+
+def merge(text):
+    """Adds the record of another process, which comes from `dumps`."""
+    for service, operation, clients, accepted, refused in json.loads(text):
+        usage = RECORD[service, operation]
+        usage.clients.update(clients)
+        usage.accepted.update(map(tuple, accepted))
+        usage.refused.update(map(tuple, refused))
 
 
 def classify(shape, usage, path=()):
