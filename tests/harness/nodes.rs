@@ -5,25 +5,25 @@
 //! Never: a fixed port, a wait without a deadline, or killing a process that the test did not start.
 
 mod changes;
+mod ports;
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use bascule_api::admin::v1::{
     CreateJoinTokenRequest, CreateJoinTokenResponse, DescribeClusterRequest, DescribeClusterResponse,
 };
 use bascule_api::client::Context;
-use bascule_model::ambient::Entropy;
 use tempfile::TempDir;
 
+use self::ports::ReservedPorts;
 use crate::Outcome;
 use crate::binaries::Program;
 use crate::certificates::TestCertificates;
-use crate::chance::SystemAmbient;
 use crate::client::Client;
 use crate::command::CliOutput;
 use crate::daemon::{Daemon, Options, command_in};
@@ -39,10 +39,6 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 const REPLICAS: usize = 3;
 /// Replicas of the control group, given enough nodes.
 const CONTROL_REPLICAS: usize = 5;
-/// The ports to choose from, all below the ephemeral range.
-const PORTS: std::ops::Range<u16> = 12_000..32_000;
-/// Maximum attempts to find a free port.
-const PORT_TRIES: usize = 1_000;
 
 /// How nodes connect to each other.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -122,6 +118,7 @@ pub struct Nodes {
     /// How often the whole cluster has changed addresses.
     move_count: u8,
     links: Links,
+    ports: ReservedPorts,
     _temp_dir: Option<TempDir>,
 }
 
@@ -165,11 +162,13 @@ impl Nodes {
         let home = plan.home.clone().or_else(|| passing.as_ref().map(|folder| folder.path().to_owned()));
         let home = home.context("nodes need a folder")?;
         let wires = if plan.ways == Ways::Wired { LinkKind::possible() } else { LinkKind::Relays };
-        let places = places(&home, &plan.zones, wires)?;
+        let mut ports = ReservedPorts::default();
+        let places = places(&home, &plan.zones, wires, &mut ports)?;
         let links = create_links(&places, wires)?;
         let plan = plan.clone();
         let daemons = Vec::new();
-        let mut nodes = Self { plan, binary, home, places, daemons, wires, move_count: 0, links, _temp_dir: passing };
+        let mut nodes =
+            Self { plan, binary, home, places, daemons, wires, move_count: 0, links, ports, _temp_dir: passing };
         for place in &nodes.places {
             nodes.configure(place)?;
         }
@@ -365,7 +364,7 @@ impl Nodes {
     /// As [`Nodes::whole`].
     pub async fn whole_among(&self, asked: &[u64], limit: Duration) -> Outcome {
         let mut amiss = String::new();
-        let seen = wait::until("the cluster is whole", limit, async || {
+        let seen = wait::until_every(wait::LONG_PAUSE, "the cluster is whole", limit, async || {
             for number in asked {
                 amiss = match self.status(*number).await {
                     Ok(status) => health_problem(&status, asked.len()).unwrap_or_default(),
@@ -520,13 +519,8 @@ fn create_links(places: &[NodeLayout], wires: LinkKind) -> Outcome<Links> {
     Ok(links)
 }
 
-fn places(home: &Path, zones: &[String], wires: LinkKind) -> Outcome<Vec<NodeLayout>> {
-    // Keep all listeners open until the end, so that the ports are distinct.
-    let held = (0..zones.len() * 3).map(|_| free_port()).collect::<Outcome<Vec<TcpListener>>>()?;
-    let mut addresses = Vec::new();
-    for listener in &held {
-        addresses.push(listener.local_addr()?);
-    }
+fn places(home: &Path, zones: &[String], wires: LinkKind, ports: &mut ReservedPorts) -> Outcome<Vec<NodeLayout>> {
+    let addresses = (0..zones.len() * 3).map(|_| ports.reserve()).collect::<Outcome<Vec<SocketAddr>>>()?;
     let places = zones.iter().zip(addresses.chunks_exact(3)).zip(1..).map(|((zone, addresses), number)| NodeLayout {
         number,
         zone: zone.clone(),
@@ -536,16 +530,4 @@ fn places(home: &Path, zones: &[String], wires: LinkKind) -> Outcome<Vec<NodeLay
         admin: addresses[2],
     });
     Ok(places.collect())
-}
-
-fn free_port() -> Outcome<TcpListener> {
-    for _ in 0..PORT_TRIES {
-        let mut bytes = [0; 2];
-        SystemAmbient.fill(&mut bytes)?;
-        let port = PORTS.start + u16::from_le_bytes(bytes) % (PORTS.end - PORTS.start);
-        if let Ok(listener) = TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
-            return Ok(listener);
-        }
-    }
-    bail!("no port is free")
 }

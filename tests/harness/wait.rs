@@ -12,11 +12,27 @@ pub const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Polling interval.
 const PAUSE: Duration = Duration::from_millis(20);
 
+/// The polling interval for probes that start a process or open connections, and so take processor time from the daemons.
+pub const LONG_PAUSE: Duration = Duration::from_millis(100);
+
 /// Polls `probe` until it returns a value.
 ///
 /// # Errors
 /// Fails on timeout, naming `what`, or if the probe fails.
-pub async fn until<T>(what: &str, limit: Duration, mut probe: impl AsyncFnMut() -> Outcome<Option<T>>) -> Outcome<T> {
+pub async fn until<T>(what: &str, limit: Duration, probe: impl AsyncFnMut() -> Outcome<Option<T>>) -> Outcome<T> {
+    until_every(PAUSE, what, limit, probe).await
+}
+
+/// Like [`until`], with `pause` between two probes.
+///
+/// # Errors
+/// As [`until`].
+pub async fn until_every<T>(
+    pause: Duration,
+    what: &str,
+    limit: Duration,
+    mut probe: impl AsyncFnMut() -> Outcome<Option<T>>,
+) -> Outcome<T> {
     let began = Instant::now();
     loop {
         if let Some(found) = probe().await? {
@@ -25,7 +41,7 @@ pub async fn until<T>(what: &str, limit: Duration, mut probe: impl AsyncFnMut() 
         if began.elapsed() > limit {
             bail!("{what}: not within {limit:?}");
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(pause).await;
     }
 }
 
@@ -42,4 +58,12 @@ pub async fn stays(what: &str, span: Duration, mut probe: impl AsyncFnMut() -> O
         tokio::time::sleep(PAUSE).await;
     }
     Ok(())
+}
+
+/// Lets `span` pass, where time itself is the subject: the length of a fault, a rate, or a time limit of the product.
+/// The reason is for the reader.
+///
+/// Never use it to give something time to happen, because no span is long enough on a busy machine. Use [`until`].
+pub async fn let_pass(span: Duration, _reason: &'static str) {
+    tokio::time::sleep(span).await;
 }

@@ -6,7 +6,7 @@ use std::thread;
 use anyhow::ensure;
 use bascule_api::client::Context;
 
-use super::{FORM_LIMIT, Nodes, Plan, create_links, free_port};
+use super::{FORM_LIMIT, Nodes, Plan, create_links};
 use crate::Outcome;
 use crate::links::{LinkKind, Links};
 
@@ -91,18 +91,9 @@ impl Nodes {
     /// # Errors
     /// Fails if no port is free or a file cannot be written.
     pub fn move_all(&mut self) -> Outcome {
-        // Keep the listeners open so that the new ports are distinct, and skip the old ports.
-        let mut held = Vec::new();
-        let old: Vec<u16> = self.peer_addresses().iter().map(SocketAddr::port).collect();
-        while held.len() < self.places.len() {
-            let listener = free_port()?;
-            if !old.contains(&listener.local_addr()?.port()) {
-                held.push(listener);
-            }
-        }
         self.move_count += 1;
-        for (place, listener) in self.places.iter_mut().zip(&held) {
-            place.peer = self.wires.address(place.number, self.move_count, listener.local_addr()?.port());
+        for place in &mut self.places {
+            place.peer = self.wires.address(place.number, self.move_count, self.ports.reserve()?.port());
         }
         // Drop the old links first, because they occupy the client ports.
         self.links = Links::between(LinkKind::Relays, &[])?;
@@ -118,7 +109,7 @@ impl Nodes {
     /// # Errors
     /// Fails if there is no such node, no port is free, or a file cannot be written.
     pub fn move_one(&mut self, number: u64) -> Outcome {
-        let port = free_port()?.local_addr()?.port();
+        let port = self.ports.reserve()?.port();
         for place in self.places.iter_mut().filter(|place| place.number == number) {
             place.peer.set_port(port);
         }

@@ -1,0 +1,59 @@
+//! Chooses ports for nodes, and keeps other tests from choosing them while a node is stopped.
+
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::ops::Range;
+
+use anyhow::bail;
+use bascule_model::ambient::Entropy;
+
+use crate::Outcome;
+use crate::chance::SystemAmbient;
+
+/// The ports to choose from, all below the ephemeral range.
+const PORTS: Range<u16> = 12_000..32_000;
+/// Maximum attempts to find a free port.
+const TRIES: usize = 1_000;
+
+/// TCP ports that stay reserved until this is dropped.
+///
+/// A reservation is the UDP port of the same number. Other test processes see it, and it leaves the TCP port free.
+#[derive(Debug, Default)]
+pub(super) struct ReservedPorts(Vec<UdpSocket>);
+
+impl ReservedPorts {
+    /// Returns a loopback address that is neither in use nor reserved.
+    pub(super) fn reserve(&mut self) -> Outcome<SocketAddr> {
+        for _ in 0..TRIES {
+            let mut bytes = [0; 2];
+            SystemAmbient.fill(&mut bytes)?;
+            let port = PORTS.start + u16::from_le_bytes(bytes) % (PORTS.end - PORTS.start);
+            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+            if self.try_reserve(address) {
+                return Ok(address);
+            }
+        }
+        bail!("no port is free")
+    }
+
+    fn try_reserve(&mut self, address: SocketAddr) -> bool {
+        let Ok(reservation) = UdpSocket::bind(address) else { return false };
+        let is_free = TcpListener::bind(address).is_ok();
+        if is_free {
+            self.0.push(reservation);
+        }
+        is_free
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reserved_port_can_be_used_but_not_reserved_again() {
+        let mut ports = ReservedPorts::default();
+        let address = ports.reserve().unwrap();
+        assert!(!ReservedPorts::default().try_reserve(address));
+        TcpListener::bind(address).unwrap();
+    }
+}
