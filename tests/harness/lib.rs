@@ -42,6 +42,12 @@ pub type Outcome<T = ()> = anyhow::Result<T>;
 /// The environment variable that names the file of skipped tests for `./x test`.
 pub const SKIPS_ENV: &str = "BASCULE_SKIPS";
 
+/// Whether tests run at their full size, as in `./x test --long`.
+#[must_use]
+pub fn is_long() -> bool {
+    env::var_os("BASCULE_LONG").is_some()
+}
+
 /// Records that the test `name` cannot run here, and why; the test then returns.
 ///
 /// Appends `name: reason` to the file named by `BASCULE_SKIPS` in a single write, which is safe across processes. If

@@ -96,7 +96,7 @@ async fn an_existing_bus_named_audit_stays_ordinary() -> Outcome {
     client.bus("audit").await?;
     watch(&client, "all", r#"{"source":[{"prefix":""}]}"#).await?;
     refused(cli(&daemon, &format!("tag set {BUS} {TAG}")), "fixed when a bus is created");
-    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    ensure!(client.drain("all").await?.is_empty(), "an ordinary bus got audit records");
     client
         .put_one(PutEventsRequestEntry { event_bus_name: "audit".to_owned(), ..entry("shop", "order", "{}") })
         .await?;

@@ -36,6 +36,7 @@ use bascule_storage::limits::SEGMENT_BYTES;
 use bascule_storage::raftlog::segments::{SegmentDisk, SystemFolder};
 use bascule_storage::raftlog::{Disk, LogOptions, Logs, SyncMode};
 use bascule_storage::tables::{Compression, Database};
+use bascule_tests::wait::{WAIT_TIMEOUT, until_every};
 
 const GROUP: GroupId = GroupId(1);
 const NODE: NodeId = NodeId(1);
@@ -116,12 +117,8 @@ struct Disks {
 async fn close(disks: Disks) {
     let (disk, tables) = (Weak::clone(&disks.disk), Arc::downgrade(&disks.tables));
     drop(disks);
-    let released = async {
-        while disk.strong_count() > 0 || tables.strong_count() > 0 {
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(20), released).await.unwrap();
+    let released = async || Ok((disk.strong_count() == 0 && tables.strong_count() == 0).then_some(()));
+    until_every(Duration::from_millis(2), "the databases are closed", WAIT_TIMEOUT, released).await.unwrap();
 }
 
 /// Opens the databases. `run` gives each opening of a folder different entropy for encryption.

@@ -17,5 +17,6 @@ mod tidy {
     mod names;
     mod paths;
     mod project;
+    mod sleeps;
     mod stored_rows;
 }

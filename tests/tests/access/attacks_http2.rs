@@ -6,6 +6,7 @@ use anyhow::{Context as _, ensure};
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::wait::let_pass;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -166,7 +167,7 @@ async fn row_17_frame_floods_are_stopped() -> Outcome {
                     .await
                     .context("it takes too long")??;
                 slowest = slowest.max(began.elapsed());
-                tokio::time::sleep(Duration::from_millis(50)).await;
+                let_pass(Duration::from_millis(50), "the rate of puts").await;
                 if slowest > SERVED {
                     return anyhow::Ok(slowest);
                 }

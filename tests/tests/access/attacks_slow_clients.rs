@@ -8,7 +8,7 @@ use bascule_api::v1::PutEventsRequest;
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::wait::{WAIT_TIMEOUT, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, let_pass, until};
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -34,7 +34,7 @@ async fn dribble(mut to: impl AsyncWrite + Unpin, bytes: Vec<u8>) -> Instant {
         if written.await.is_err() || began.elapsed() > ATTACK {
             break;
         }
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        let_pass(Duration::from_millis(200), "the client is slow").await;
     }
     Instant::now()
 }
@@ -67,7 +67,7 @@ async fn row_18_slow_clients_are_disconnected() -> Outcome {
     let _writing = tokio::spawn(async move {
         let mut write = write;
         for byte in [wire::PREFACE, &[0; 9]].concat() {
-            tokio::time::sleep(Duration::from_millis(700)).await;
+            let_pass(Duration::from_millis(700), "the client is slow").await;
             if write.write_all(&[byte]).await.is_err() || write.flush().await.is_err() {
                 return;
             }

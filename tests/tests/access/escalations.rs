@@ -196,15 +196,17 @@ async fn long_poll_ends_when_permission_is_revoked() -> Outcome {
     operator.queued("inbox", r#"{"source":["shop"]}"#).await?;
     let own = allow("sqs:ReceiveMessage", &format!("arn:aws:sqs:us-east-1:{ACCOUNT}:inbox"));
     let leaver = principals.user("leaver", &own).await?;
+    let session = leaver.session().clone();
     let waiting = tokio::spawn(async move {
         let request = ReceiveMessageRequest {
             queue_name: "inbox".to_owned(),
             wait_seconds: 20,
             ..ReceiveMessageRequest::default()
         };
-        leaver.session().queues().receive_message(request).await
+        session.queues().receive_message(request).await
     });
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    // When a later and shorter poll on the same connection has ended, the first one is waiting.
+    ensure!(leaver.receive("inbox", None).await?.is_empty());
     let delete = DeleteUserRequest { user_name: "leaver".to_owned(), ..DeleteUserRequest::default() };
     operator.session().users().delete_user(delete).await?;
     operator.put_one(entry("shop", "sold", "{}")).await?;
@@ -224,6 +226,8 @@ async fn waiting_put_is_authorized_against_the_awaited_state() -> Outcome {
     let operator = principals.operator();
     let bus = format!("arn:aws:events:us-east-1:{ACCOUNT}:event-bus/default");
     let leaver = principals.user("leaver", &allow("events:PutEvents", &bus)).await?;
+    // Whatever a first put changes in the control group must come before the index is read.
+    leaver.put_one(entry("shop", "sold", "{}")).await?;
     operator.queue("any").await?;
     let policy = PutQueuePolicyRequest {
         queue_name: "any".to_owned(),
@@ -233,15 +237,17 @@ async fn waiting_put_is_authorized_against_the_awaited_state() -> Outcome {
         ..PutQueuePolicyRequest::default()
     };
     let now = operator.session().queues().put_queue_policy(policy).await?.into_inner().control_index;
+    let session = leaver.session().clone();
     let waiting = tokio::spawn(async move {
         let request = PutEventsRequest {
             entries: vec![entry("shop", "sold", "{}")],
             min_control_index: now + 1,
             ..PutEventsRequest::default()
         };
-        leaver.session().events().put_events(request).await
+        session.events().put_events(request).await
     });
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    // When a later put on the same connection has been answered, the first one is waiting.
+    leaver.put_one(entry("shop", "sold", "{}")).await?;
     operator.allow("leaver", &allow("events:PutEvents", &format!("{bus}x"))).await?;
     let answer = waiting.await??.into_inner();
     ensure!(answer.entries.iter().all(|entry| entry.error_code == "ACCESS_DENIED"), "{answer:?}");

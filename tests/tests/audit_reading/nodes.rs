@@ -7,7 +7,7 @@ use bascule_api::admin::v1::LookupEventsRequest;
 use bascule_tests::binaries::Program;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::released::ReleasedBinaries;
-use bascule_tests::wait::{WAIT_TIMEOUT, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, let_pass, until};
 use bascule_tests::{Outcome, command};
 use serde_json::Value;
 
@@ -19,7 +19,7 @@ fn plan() -> Plan {
 
 /// Makes a call that only this node records, because its name is invalid.
 async fn record_locally(nodes: &Nodes, number: u64, name: &str) -> Outcome {
-    tokio::time::sleep(Duration::from_millis(2)).await;
+    let_pass(Duration::from_millis(2), "records are ordered by their millisecond").await;
     ensure!(nodes.client(number).await?.bus(name).await.is_err());
     Ok(())
 }

@@ -13,7 +13,8 @@ use bascule_tests::Outcome;
 use bascule_tests::binaries::Program;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::wait::{WAIT_TIMEOUT, until};
+use bascule_tests::wait::{LONG_PAUSE, WAIT_TIMEOUT, until, until_every};
+use rustix::io::ioctl_fionread;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
@@ -145,12 +146,17 @@ async fn viewed_messages_are_not_deleted() -> Outcome {
     Ok(())
 }
 
-/// Puts large events and gives the subscriber time to fill its pipe.
-async fn put_large(client: &Client, count: usize) -> Outcome {
+/// Puts large events, and waits until the command has filled its pipe with them.
+async fn fill_pipe(client: &Client, command: &StreamingCommand) -> Outcome {
     let detail = format!("{{\"filler\":\"{}\"}}", "x".repeat(LARGE_BYTES));
-    client.put((0..count).map(|_| entry("test.queue", "t", &detail)).collect()).await?;
-    tokio::time::sleep(Duration::from_millis(500)).await;
-    Ok(())
+    client.put((0..10).map(|_| entry("test.queue", "t", &detail)).collect()).await?;
+    let (pipe, mut previous) = (command.lines.as_ref().context("nobody reads")?.get_ref(), 0);
+    until_every(LONG_PAUSE, "the pipe is full", WAIT_TIMEOUT, async || {
+        // The fourth event does not fit.
+        let unread = usize::try_from(ioctl_fionread(pipe)?)?;
+        Ok((std::mem::replace(&mut previous, unread) == unread && unread >= 3 * LARGE_BYTES).then_some(()))
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -158,7 +164,7 @@ async fn signal_stops_subscribe_while_its_output_is_blocked() -> Outcome {
     let (daemon, client) = inbox(&Options::default()).await?;
     for signal in [Signal::TERM, Signal::INT] {
         let mut following = StreamingCommand::start(&daemon, &["--delete", "--visibility-timeout", "600"])?;
-        put_large(&client, 10).await?;
+        fill_pipe(&client, &following).await?;
         let hides = async || Ok((queue_depth(&client).await?.1 > 0).then_some(()));
         until("a message that is hidden", WAIT_TIMEOUT, hides).await?;
         following.signal(signal)?;
@@ -179,7 +185,7 @@ async fn signal_stops_tail_while_its_output_is_blocked() -> Outcome {
     let mut started = String::new();
     BufReader::new(told).read_line(&mut started)?;
     ensure!(started.contains("showing new events"), "{started}");
-    put_large(&client, 10).await?;
+    fill_pipe(&client, &following).await?;
     following.signal(Signal::TERM)?;
     assert_eq!(following.ends_soon().await?, Some(0));
     Ok(())
@@ -214,7 +220,8 @@ async fn viewing_shows_each_message_once_and_keeps_it_queued() -> Outcome {
     client.session().queues().create_queue(request).await?;
     let words = ["queue", "subscribe", "tried", "--count", "1", "--visibility-timeout", "600"];
     let following = StreamingCommand::run(&daemon, &words, Stdio::piped())?;
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    let errors = following.child.stderr.as_ref().context("its errors are not piped")?;
+    until("a warning", WAIT_TIMEOUT, async || Ok((ioctl_fionread(errors)? > 0).then_some(()))).await?;
     following.signal(Signal::TERM)?;
     let (code, told) = following.end()?;
     assert_eq!(code, Some(0), "{told}");

@@ -28,7 +28,7 @@ async fn await_progress(recorder: &Recorder) -> Outcome {
 
 /// Waits while the clients keep calling during a fault.
 async fn through(span: Duration) {
-    tokio::time::sleep(span).await;
+    wait::let_pass(span, "the length of the fault").await;
 }
 
 async fn faults(nodes: &mut Nodes, recorder: &Recorder) -> Outcome {

@@ -156,9 +156,9 @@ async fn demand_back(nodes: &Nodes, cast: &PartitionClients) -> Outcome {
 async fn flap(nodes: &Nodes, victim: u64) -> Outcome {
     loop {
         nodes.links().cut_off(victim)?;
-        tokio::time::sleep(FLAP_SPAN).await;
+        wait::let_pass(FLAP_SPAN, "the link is down").await;
         nodes.links().heal()?;
-        tokio::time::sleep(FLAP_SPAN).await;
+        wait::let_pass(FLAP_SPAN, "the link is up").await;
     }
 }
 

@@ -9,6 +9,7 @@ use bascule_tests::ledger::PutStatus;
 use bascule_tests::load::Load;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::traffic::SentEvent;
+use bascule_tests::wait::let_pass;
 
 /// How long the old leader stays paused after the election. Longer than its lease.
 const HANG_SPAN: Duration = Duration::from_secs(2);
@@ -26,7 +27,7 @@ async fn a_leader_that_hangs_acknowledges_and_delivers_nothing_past_its_lease() 
     nodes.leader(0, &others).await?;
     let from = load.begun();
     load.await_progress("while it hangs").await?;
-    tokio::time::sleep(HANG_SPAN).await;
+    let_pass(HANG_SPAN, "the lease of the paused leader ends").await;
     let until = load.begun();
     nodes.node(victim)?.go_on()?;
     nodes.whole(FORM_LIMIT).await?;

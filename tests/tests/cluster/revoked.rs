@@ -40,7 +40,7 @@ async fn refused(nodes: &Nodes, number: u64, whose: &Context) -> Outcome<JoinSet
         let mut last = Instant::now();
         while client.try_put(vec![entry("test.nothing", "put", "{}")]).await.is_ok() {
             last = Instant::now();
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            wait::let_pass(Duration::from_millis(20), "the rate of calls").await;
         }
         (number, "an open connection", last)
     });
@@ -48,7 +48,7 @@ async fn refused(nodes: &Nodes, number: u64, whose: &Context) -> Outcome<JoinSet
         let mut last = Instant::now();
         while answered(&context).await {
             last = Instant::now();
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            wait::let_pass(Duration::from_millis(20), "the rate of calls").await;
         }
         (number, "a new connection", last)
     });

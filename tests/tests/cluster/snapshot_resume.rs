@@ -67,7 +67,7 @@ async fn interrupted_snapshot_transfer_resumes() -> Outcome {
     let come = async || Ok((nodes.node(4)?.rss_bytes()? > empty + RECEIVED_BYTES).then_some(()));
     wait::until("some rows have come", WAIT_TIMEOUT, come).await?;
     nodes.links().cut_off(4)?;
-    tokio::time::sleep(CUT_SPAN).await;
+    wait::let_pass(CUT_SPAN, "the connection times out").await;
     nodes.links().heal()?;
     let said = waiting.await??;
     ensure!(said.code == Some(0), "{said:?}");

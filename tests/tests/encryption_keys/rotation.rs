@@ -9,7 +9,7 @@ use bascule_tests::binaries::Program;
 use bascule_tests::client::Client;
 use bascule_tests::daemon::Daemon;
 use bascule_tests::released::ReleasedBinaries;
-use bascule_tests::wait::{WAIT_TIMEOUT, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, let_pass, until};
 use tokio::sync::watch;
 
 use super::reader::{DiskCopy, key_files};
@@ -35,7 +35,7 @@ async fn keys_change_under_load_and_nothing_fails() -> Outcome {
             let label = labels.len().to_string();
             producer.put_one(event("default", &label)).await?;
             labels.push(label);
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            let_pass(Duration::from_millis(10), "the rate of puts").await;
         }
         Outcome::Ok(labels)
     });

@@ -1,14 +1,13 @@
 //! Commands and fixtures that the tests of keys share.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use anyhow::ensure;
 use bascule_api::v1::PutEventsRequestEntry;
 use bascule_tests::client::{Client, entry, target};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::principals::ACCOUNT;
-use bascule_tests::wait::{WAIT_TIMEOUT, until};
+use bascule_tests::wait::{LONG_PAUSE, WAIT_TIMEOUT, until, until_every};
 use bascule_tests::{Outcome, command};
 use serde_json::Value;
 
@@ -68,9 +67,7 @@ pub async fn receives(client: &Client, queue: &str, expected: &[&str]) -> Outcom
 /// Repeats a command until a field of its output has this value.
 pub async fn wait_for(daemon: &Daemon, line: &str, field: &str, value: impl Into<Value>) -> Outcome<Value> {
     let value = value.into();
-    until(&format!("{line}: {field} is {value}"), WAIT_TIMEOUT * 2, async || {
-        // Each attempt starts a process.
-        tokio::time::sleep(Duration::from_millis(100)).await;
+    until_every(LONG_PAUSE, &format!("{line}: {field} is {value}"), WAIT_TIMEOUT * 2, async || {
         Ok(cli(daemon, line).ok().filter(|output| output[field] == value))
     })
     .await

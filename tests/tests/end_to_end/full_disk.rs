@@ -2,7 +2,7 @@
 //! and needs no restart.
 
 use std::fs;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use bascule_tests::client::{Client, entry, reason};
@@ -11,7 +11,7 @@ use bascule_tests::daemon::Daemon;
 use bascule_tests::ledger::{Ledger, ReceivedEvent};
 use bascule_tests::producers::{ProducerPlan, Producers};
 use bascule_tests::receiver::Receiver;
-use bascule_tests::wait::{WAIT_TIMEOUT, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, let_pass, until};
 use bascule_tests::{Outcome, skip, small_disk};
 
 const MIB: u64 = 1 << 20;
@@ -30,6 +30,19 @@ async fn becomes(client: &Client, code: &str) -> Outcome {
         .await
 }
 
+/// Fills the disk until `left_bytes` are free. The daemon frees what it can, so this goes on until it frees no more.
+async fn keep_filled(daemon: &Daemon, left_bytes: u64) -> Outcome {
+    let mut filled = Instant::now();
+    until("the daemon frees no more space", WAIT_TIMEOUT, async || {
+        if small_disk::free_bytes(daemon)? > left_bytes + MIB {
+            small_disk::fill(daemon, left_bytes)?;
+            filled = Instant::now();
+        }
+        Ok((filled.elapsed() > Duration::from_secs(3)).then_some(()))
+    })
+    .await
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn nearly_full_disk_rejects_events_until_space_is_freed() -> Outcome {
     if let Some(why) = small_disk::unavailable_reason() {
@@ -45,11 +58,7 @@ async fn nearly_full_disk_rejects_events_until_space_is_freed() -> Outcome {
     let status = run_json(&daemon, &["cluster", "status"])?;
     ensure!(status["Disks"][0]["Stage"] == "AMPLE", "{status}");
 
-    // The daemon frees what it can, so refill the disk several times.
-    for _ in 0..12 {
-        small_disk::fill(&daemon, 40 * MIB)?;
-        tokio::time::sleep(Duration::from_millis(500)).await;
-    }
+    keep_filled(&daemon, 40 * MIB).await?;
     becomes(&client, "STORAGE_FULL").await?;
     let refused = client.try_put(vec![entry("test.disk", "t", "{}")]).await?.entries.remove(0).error_message;
     ensure!(refused.contains("free space") && refused.contains("try again later"), "{refused}");
@@ -98,10 +107,10 @@ async fn fill_to_the_end(limits: &[&str]) -> Outcome {
     for _ in 0..2 {
         acknowledged(300).await?;
         small_disk::fill(&daemon, 0)?;
-        tokio::time::sleep(Duration::from_secs(3)).await;
+        let_pass(Duration::from_secs(3), "the disk stays full under load").await;
         // Also fill the space that the daemon has freed since.
         small_disk::fill(&daemon, 0)?;
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        let_pass(Duration::from_secs(1), "the disk stays full under load").await;
         ensure!(daemon.is_running()?, "the daemon ended:\n{}", daemon.log_tail());
         small_disk::free(&daemon)?;
     }

@@ -16,6 +16,7 @@ use bascule_api::status::Refusal;
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, reason};
 use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::wait::let_pass;
 use tonic::{Response, Status};
 
 const PUBLISHER: &str = "arn:aws:iam::aws:policy/BasculePublisher";
@@ -227,7 +228,7 @@ async fn role_is_created_updated_and_deleted() -> Outcome {
     let before = revoked.role.and_then(|role| role.sessions_revoked_before_time);
     ensure!(before.is_some(), "no session was revoked");
     // A later retry still counts as the same request.
-    tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+    let_pass(std::time::Duration::from_millis(5), "the retry has another timestamp").await;
     let repeated = roles.clone().revoke_role_sessions(revoke).await?.into_inner();
     assert_eq!(repeated.control_index, revoked.control_index);
 

@@ -13,7 +13,7 @@ use bascule_tests::command;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::ledger::{PutStatus, read_event};
 use bascule_tests::producers::{ProducerPlan, Producers};
-use bascule_tests::wait::{WAIT_TIMEOUT, until};
+use bascule_tests::wait::{LONG_PAUSE, WAIT_TIMEOUT, until, until_every};
 
 async fn receive_one(client: &Client, queue: &str, hidden_s: Option<u32>) -> Outcome<QueueMessage> {
     until("a message", WAIT_TIMEOUT, async || Ok(client.receive(queue, hidden_s).await?.pop())).await
@@ -164,16 +164,17 @@ async fn queue_reports_when_its_count_is_capped() -> Outcome {
     let daemon = Daemon::start(&Options::default().set("node.groups=1"))?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", r#"{"source":["test.queue"]}"#).await?;
-    let began = Instant::now();
     client.put_one(entry("test.queue", "t", "{}")).await?;
+    let began = Instant::now();
     // Hide the oldest message, so it sorts after all visible ones.
     receive_one(&client, "inbox", Some(600)).await?;
-    tokio::time::sleep(Duration::from_secs(3)).await;
     let describe = async || {
         let request = DescribeQueueRequest { queue_name: "inbox".to_owned(), allow_stale: false };
         anyhow::Ok(client.session().queues().describe_queue(request).await?.into_inner())
     };
-    let few = describe().await?;
+    // Its age must differ from that of the later messages by more than the rounding.
+    let aged = async || Ok(Some(describe().await?).filter(|queue| queue.oldest_message_age_seconds >= 3));
+    let few = until_every(LONG_PAUSE, "the message is three seconds old", WAIT_TIMEOUT, aged).await?;
     assert_eq!((few.visible_message_count, few.in_flight_message_count, few.counts_are_lower_bounds), (0, 1, false));
     let plan = ProducerPlan {
         producers: 8,

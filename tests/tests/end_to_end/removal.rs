@@ -11,7 +11,7 @@ use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, reason, signing, target};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::receiver::Receiver;
-use bascule_tests::wait::{WAIT_TIMEOUT, stays, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, stays, until, until_every};
 
 /// Longer than the maximum delay of a second retry, so any remaining delivery would show up.
 const QUIET: Duration = Duration::from_millis(2_500);
@@ -50,10 +50,10 @@ async fn removed_target_is_no_longer_called() -> Outcome {
     delete_rule(&client, "", "gone").await.map_err(anyhow::Error::msg)?;
     // In-flight attempts may finish. No more may follow, even though the receiver now accepts them.
     receiver.behave(path, "/ok")?;
-    let before = until("the last open attempt", WAIT_TIMEOUT, async || {
+    let mut previous = None;
+    let before = until_every(Duration::from_millis(300), "the last open attempt", WAIT_TIMEOUT, async || {
         let seen = receiver.at(path)?.len();
-        tokio::time::sleep(Duration::from_millis(300)).await;
-        Ok((receiver.at(path)?.len() == seen).then_some(seen))
+        Ok(previous.replace(seen).filter(|previous| *previous == seen))
     })
     .await?;
     stays("silence after the removal", QUIET, async || Ok(receiver.at(path)?.len() == before)).await?;

@@ -9,16 +9,16 @@ use bascule_api::v1::{
     DeadLetterConfig, PutPermissionRequest, PutQueuePolicyRequest, PutRuleRequest, PutTargetsRequest,
     RemovePermissionRequest, RetryPolicy, Target,
 };
-use bascule_tests::Outcome;
 use bascule_tests::client::{Client, dead_letters_to, entry, reason, retries, signing, target};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::principals::{TestPrincipals, allow, document, trust};
 use bascule_tests::receiver::Receiver;
-use bascule_tests::wait::{WAIT_TIMEOUT, stays, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, let_pass, stays, until};
+use bascule_tests::{Outcome, another_day, is_long};
 
 const EVENTS: &str = r#"{"Service":"events.amazonaws.com"}"#;
 const FAR: &str = "111122223333";
-/// The time within which a permission change takes effect.
+/// The time within which a permission change reaches attempts that have begun. New events on the same node see it at once.
 const PROPAGATION_TIME: Duration = Duration::from_secs(1);
 /// Longer than the maximum delay of a second retry, so any remaining delivery would show up.
 const QUIET: Duration = Duration::from_millis(2_500);
@@ -133,7 +133,7 @@ async fn deliveries_pause_when_their_role_is_deleted_and_later_resume() -> Outco
     until("some were tried", WAIT_TIMEOUT, async || Ok((receiver.at(path)?.len() >= 10).then_some(()))).await?;
     let request = DeleteRoleRequest { role_name: "carry".to_owned(), ..DeleteRoleRequest::default() };
     client.session().roles().delete_role(request).await?;
-    tokio::time::sleep(PROPAGATION_TIME).await;
+    let_pass(PROPAGATION_TIME, "attempts must stop within this time").await;
     let before = receiver.at(path)?.len();
     receiver.behave(path, "/ok")?;
     put_many(&client, "test.role", 10).await?;
@@ -167,7 +167,6 @@ async fn role_permissions_and_trust_are_checked_for_each_delivery() -> Outcome {
     let rule = client.rule("", "ship", &pattern("test.ship")).await?;
     client.targets("", "ship", vec![by(&role, "ship", &queue)]).await?;
     let waits = async |why: &str| {
-        tokio::time::sleep(PROPAGATION_TIME).await;
         client.put_one(entry("test.ship", "t", "{}")).await?;
         stays("nothing comes", PROPAGATION_TIME, async || Ok(client.receive("inbox", None).await?.is_empty())).await?;
         let found = await_state(&client, "ship", DeliveryState::Forbidden).await?;
@@ -230,12 +229,10 @@ async fn cross_account_bus_target_needs_permission_from_both_accounts() -> Outco
         ..RemovePermissionRequest::default()
     };
     far.session().event_buses().remove_permission(request).await?;
-    tokio::time::sleep(PROPAGATION_TIME).await;
     waits(1, "no resource policy allows it").await?;
     open().await?;
     far.drain_at_least("inbox", 1).await?;
     may(client, "carry", &allow("events:PutEvents", "arn:aws:events:*:*:event-bus/other")).await?;
-    tokio::time::sleep(PROPAGATION_TIME).await;
     waits(1, "no identity policy allows it").await?;
     may(client, "carry", &full).await?;
     far.drain_at_least("inbox", 1).await?;
@@ -291,7 +288,6 @@ async fn service_delivers_without_a_role_only_where_allowed() -> Outcome {
     far.drain_at_least("inbox", 1).await?;
     // Within the same account, an explicit deny stops the delivery.
     set_queue_policy(client, "inbox", "Deny", &own).await?;
-    tokio::time::sleep(PROPAGATION_TIME).await;
     client.put_one(entry("test.alone", "t", "{}")).await?;
     far.drain_at_least("inbox", 1).await?;
     let found = await_state(client, "own", DeliveryState::Forbidden).await?;
@@ -380,7 +376,6 @@ async fn dead_letters_go_only_to_queues_that_allow_the_service() -> Outcome {
     client.put_one(entry("test.dead", "t", "{}")).await?;
     client.drain_at_least("letters", 1).await?;
     set_queue_policy(&client, "letters", "Deny", &letters).await?;
-    tokio::time::sleep(PROPAGATION_TIME).await;
     let id = client.put_one(entry("test.dead", "t", "{}")).await?;
     let letter = until("the dead letter", WAIT_TIMEOUT, async || Ok(client.dead_letters("").await?.pop())).await?;
     assert_eq!(letter.event_id, id);
@@ -390,8 +385,10 @@ async fn dead_letters_go_only_to_queues_that_allow_the_service() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn delivery_denied_for_too_long_is_dead_lettered() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
-    let client = Client::operator(&daemon).await?;
+    let home = tempfile::tempdir()?;
+    let options = Options::default().home(home.path());
+    let mut daemon = Daemon::start(&options)?;
+    let mut client = Client::operator(&daemon).await?;
     let (queue, letters) = (client.queue("inbox").await?, client.queue("letters").await?);
     let role = client.role("carry", &trust(EVENTS), "").await?;
     client.rule("", "ship", &pattern("test.old")).await?;
@@ -400,6 +397,12 @@ async fn delivery_denied_for_too_long_is_dead_lettered() -> Outcome {
     client.targets("", "ship", vec![Target { retry_policy, dead_letter_config, ..by(&role, "ship", &queue) }]).await?;
     client.put_one(entry("test.old", "t", "{}")).await?;
     await_state(&client, "ship", DeliveryState::Forbidden).await?;
+    if !is_long() {
+        // The shortest maximum age is a minute. Skip most of it.
+        daemon.end()?;
+        daemon = Daemon::start(&another_day::shifted(options, home.path(), 55)?)?;
+        client = Client::operator(&daemon).await?;
+    }
     let mut found = Vec::new();
     until("the dead letter", Duration::from_secs(90), async || {
         found.extend(client.drain("letters").await?);

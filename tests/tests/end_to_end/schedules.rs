@@ -4,28 +4,42 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bascule_api::v1::{DescribeRuleRequest, PutRuleRequest, RuleState};
-use bascule_tests::Outcome;
+use bascule_tests::chance::now_s;
 use bascule_tests::client::{Client, reason, target};
 use bascule_tests::command::run_json;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::wait::until;
+use bascule_tests::{Outcome, another_day};
 
 /// The schedule fires every minute; the rest is a margin for a busy machine.
 const LIMIT: Duration = Duration::from_secs(100);
+/// The second of a minute at which the daemon's clock starts. If the set-up takes longer than the rest of that minute,
+/// the test waits for the next one.
+const START_SECOND: i64 = 54;
 
 fn rule(name: &str, schedule: &str) -> PutRuleRequest {
     PutRuleRequest { name: name.to_owned(), schedule_expression: schedule.to_owned(), ..PutRuleRequest::default() }
 }
 
+/// Creates the rule `daily`, which fires into a queue of that name soon after it is enabled.
+async fn disabled_daily_rule(client: &Client) -> Outcome {
+    let arn = client.queue("daily").await?;
+    let disabled = PutRuleRequest { state: RuleState::Disabled.into(), ..rule("daily", "rate(1 day)") };
+    client.session().rules().put_rule(disabled).await?;
+    client.targets("", "daily", vec![target("t", &arn)]).await.map(drop)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn schedule_fires_once_across_a_kill() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let folder = tempfile::tempdir()?;
+    let behind_s = (now_s() - START_SECOND) % 60;
+    let mut daemon = Daemon::start(&another_day::shifted(Options::default(), folder.path(), -behind_s)?)?;
     let client = Client::operator(&daemon).await?;
+    // Even a catch-all rule does not match another rule's scheduled events.
+    client.queued("everything", r#"{"source":[{"prefix":""}]}"#).await?;
     let arn = client.queue("minutes").await?;
     client.session().rules().put_rule(rule("minutes", "cron(* * * * ? *)")).await?;
     client.targets("", "minutes", vec![target("t", &arn)]).await?;
-    // Even a catch-all rule does not match another rule's scheduled events.
-    client.queued("everything", r#"{"source":[{"prefix":""}]}"#).await?;
     let first = until("a due time", LIMIT, async || Ok(client.receive("minutes", Some(600)).await?.pop())).await?;
     let event: serde_json::Value = serde_json::from_str(&first.body)?;
     let expected = serde_json::json!({
@@ -45,8 +59,10 @@ async fn schedule_fires_once_across_a_kill() -> Outcome {
     daemon.start_again()?;
     let client = Client::operator(&daemon).await?;
     let counts = client.counts("", "minutes", "t").await?;
-    // The restarted leader checks schedules twice a second.
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    // When a new rule has fired, the restarted leader has checked all schedules.
+    disabled_daily_rule(&client).await?;
+    run_json(&daemon, &["rule", "enable", "daily"])?;
+    client.drain_at_least("daily", 1).await?;
     let again = client.receive("minutes", Some(600)).await?;
     let same = again.iter().filter(|message| message.body == first.body).count();
     ensure!(same == 0 && counts.delivered >= 1, "one due time fired twice: {again:?}");
@@ -90,10 +106,7 @@ async fn schedules_are_shown_and_bad_ones_refused() -> Outcome {
 async fn a_rate_fires_when_enabled_and_shows_its_next_runs() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
-    let arn = client.queue("daily").await?;
-    let disabled = PutRuleRequest { state: RuleState::Disabled.into(), ..rule("daily", "rate(1 day)") };
-    client.session().rules().put_rule(disabled).await?;
-    client.targets("", "daily", vec![target("t", &arn)]).await?;
+    disabled_daily_rule(&client).await?;
     let runs =
         || run_json(&daemon, &["rule", "describe", "daily"]).map(|rule| rule["NextRunTimes"].as_array().map(Vec::len));
     assert_eq!(runs()?, None);

@@ -16,7 +16,7 @@ use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, reason};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::ledger::read_event;
-use bascule_tests::wait::WAIT_TIMEOUT;
+use bascule_tests::wait::{WAIT_TIMEOUT, let_pass, stays, until};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
@@ -322,7 +322,7 @@ async fn streams_of_one_connection_are_bounded() -> Outcome {
     ensure!(told.message.contains("65 of at most 64"), "{told}");
     // Idle streams use almost no CPU, whereas a busy loop would use a whole core.
     let (before, span) = (processor_ticks(&daemon)?, Duration::from_secs(2));
-    tokio::time::sleep(span).await;
+    let_pass(span, "processor time is measured over it").await;
     let used = processor_ticks(&daemon)? - before;
     ensure!(used < 100, "idle streams used {used} of {} ticks", span.as_secs() * TICKS_A_SECOND);
     // Other connections and unary calls still work, and closing a stream frees its slot.
@@ -330,7 +330,7 @@ async fn streams_of_one_connection_are_bounded() -> Outcome {
     drop(RawSubscription::start(&another, "inbox", 1, LONG_S).await?);
     client.put_one(entry("test.other", "t", "{}")).await?;
     open.truncate(1);
-    bascule_tests::wait::until("a place", WAIT_TIMEOUT, async || {
+    until("a place", WAIT_TIMEOUT, async || {
         Ok(RawSubscription::start(&client, "inbox", 1, LONG_S).await.ok().map(drop))
     })
     .await
@@ -353,11 +353,13 @@ async fn a_client_that_does_not_read_is_sent_no_more() -> Outcome {
     }
     client.settled("", "inbox", WAIT_TIMEOUT).await?;
     let mut wire = RawSubscription::start(&client, "inbox", 1_000, LONG_S).await?;
-    tokio::time::sleep(SILENCE).await;
-    let request = DescribeQueueRequest { queue_name: "inbox".to_owned(), allow_stale: false };
-    let depth = client.session().queues().describe_queue(request).await?.into_inner();
+    let in_flight = async || {
+        let request = DescribeQueueRequest { queue_name: "inbox".to_owned(), allow_stale: false };
+        anyhow::Ok(client.session().queues().describe_queue(request).await?.into_inner().in_flight_message_count)
+    };
+    until("a message is sent", WAIT_TIMEOUT, async || Ok((in_flight().await? > 0).then_some(()))).await?;
     // Only the HTTP/2 windows and one or two responses are in flight: about 6 of 20 MB.
-    ensure!((1..=50).contains(&depth.in_flight_message_count), "{depth:?}");
+    stays("at most half are in flight", SILENCE, async || Ok((1..=50).contains(&in_flight().await?))).await?;
     // The client can resume reading at any time.
     let got = wire.collect(100).await?;
     assert_eq!(ids(&got).len(), 100);

@@ -8,7 +8,7 @@ use bascule_tests::Outcome;
 use bascule_tests::client::{Client, signing, target};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::receiver::Receiver;
-use bascule_tests::wait::{WAIT_TIMEOUT, stays, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, let_pass, stays, until};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -39,7 +39,7 @@ async fn produce(client: &Client, bus: &str, span: Duration) -> Outcome<Puts> {
             ensure!(result.error_code == "KEY_UNAVAILABLE" && result.error_message.contains(NAME), "{result:?}");
             puts.refused += 1;
         }
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        let_pass(Duration::from_millis(50), "the rate of puts").await;
     }
     Ok(puts)
 }

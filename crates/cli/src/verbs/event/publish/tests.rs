@@ -198,7 +198,8 @@ async fn every_put_carries_the_minimum_control_index() {
 #[tokio::test]
 async fn interrupted_publish_reports_sent_entries() {
     let plan = PublishOptions { in_flight_count: 2, ..PLAN };
-    let stop = tokio::time::sleep(Duration::from_millis(20));
+    // The workers send their first requests before the interruption is checked.
+    let stop = std::future::ready(());
     let (told, exit, seen) = publish_until(&file(&[("slow", 95)]), plan, stop).await;
     // Both in-flight requests complete, and no new one starts.
     assert!(told.starts_with("20 accepted, 0 failed\nnot sent: from line 21 on\n"), "{told}");
