@@ -6,27 +6,10 @@ const COMPARED_LIMIT_CHARS: usize = 64;
 /// Returns the case-insensitive edit distance (insertions, deletions, substitutions and adjacent swaps), or `None` if
 /// it exceeds `limit`.
 pub fn distance(one: &str, other: &str, limit: usize) -> Option<usize> {
-    let letters = |text: &str| text.chars().map(|letter| letter.to_ascii_lowercase()).collect::<Vec<_>>();
     if one.len().max(other.len()) > COMPARED_LIMIT_CHARS || one.len().abs_diff(other.len()) > limit {
         return None;
     }
-    let (one, other) = (letters(one), letters(other));
-    // Optimal string alignment distance, keeping only the last three rows of the table.
-    let mut before: Vec<usize> = Vec::new();
-    let mut last: Vec<usize> = (0..=other.len()).collect();
-    for (at, letter) in one.iter().enumerate() {
-        let mut row = vec![at + 1];
-        for (to, own) in other.iter().enumerate() {
-            let changed = last[to] + usize::from(letter != own);
-            let mut least = changed.min(last[to + 1] + 1).min(row[to] + 1);
-            if at > 0 && to > 0 && one[at - 1] == *own && *letter == other[to - 1] {
-                least = least.min(before[to - 1] + 1);
-            }
-            row.push(least);
-        }
-        before = std::mem::replace(&mut last, row);
-    }
-    last.last().copied().filter(|far| *far <= limit)
+    Some(strsim::osa_distance(&one.to_ascii_lowercase(), &other.to_ascii_lowercase())).filter(|far| *far <= limit)
 }
 
 #[cfg(test)]
