@@ -5,6 +5,9 @@ use std::path::{Path, PathBuf};
 
 use tonic_prost_build::Config;
 
+#[path = "build/client.rs"]
+mod client;
+
 /// The folders under `proto/` that define the public API, one per package.
 const PACKAGES: [&str; 3] = ["bascule/v1", "bascule/admin/v1", "bascule/iam/v1"];
 
@@ -51,6 +54,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     named.enable_type_names();
     let builder = tonic_prost_build::configure().btree_map(".").skip_debug(REDACTED);
     builder.compile_fds_with_config(compiler.file_descriptor_set(), named)?;
+    client::generate(&out, &PACKAGES, &compiler.encode_file_descriptor_set())?;
     let peer = protox::compile(contract(&root, &[PEER])?, [&root])?;
     tonic_prost_build::configure().bytes(".").skip_debug(REDACTED_PEER).compile_fds(peer)?;
     Ok(())

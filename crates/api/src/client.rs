@@ -11,46 +11,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bascule_model::ambient::Entropy;
+use tonic::client::Grpc;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 use tonic::{Code, Request, Response, Status};
 
-use crate::admin::v1::audit_client::AuditClient;
-use crate::admin::v1::audit_proofs_client::AuditProofsClient;
-use crate::admin::v1::backups_client::BackupsClient;
-use crate::admin::v1::certificates_client::CertificatesClient;
-use crate::admin::v1::cluster_client::ClusterClient;
-use crate::admin::v1::dead_letters_client::DeadLettersClient;
-use crate::admin::v1::deliveries_client::DeliveriesClient;
-use crate::admin::v1::quotas_client::QuotasClient;
-use crate::admin::v1::rotation_client::RotationClient;
 use crate::client::retry::{Repeat, Schedule};
 use crate::client::wire::{Connection, SessionToken};
 use crate::error::Error;
-use crate::iam::v1::access_keys_client::AccessKeysClient;
-use crate::iam::v1::analysis_client::AnalysisClient;
-use crate::iam::v1::authorization_client::AuthorizationClient;
-use crate::iam::v1::oidc_providers_client::OidcProvidersClient;
-use crate::iam::v1::organizations_client::OrganizationsClient;
-use crate::iam::v1::policies_client::PoliciesClient;
-use crate::iam::v1::roles_client::RolesClient;
-use crate::iam::v1::sessions_client::SessionsClient;
-use crate::iam::v1::users_client::UsersClient;
 use crate::limits::{
     ATTEMPT_DEADLINE_MAX_MS, ATTEMPT_DEADLINE_MS, CALL_DEADLINE_MS, CONNECT_MAX_MS, KEEPALIVE_INTERVAL_MS,
     KEEPALIVE_TIMEOUT_MS, MESSAGE_MAX_BYTES,
 };
-use crate::v1::api_destinations_client::ApiDestinationsClient;
-use crate::v1::archives_client::ArchivesClient;
-use crate::v1::connections_client::ConnectionsClient;
-use crate::v1::encryption_keys_client::EncryptionKeysClient;
-use crate::v1::event_buses_client::EventBusesClient;
-use crate::v1::event_streams_client::EventStreamsClient;
-use crate::v1::events_client::EventsClient;
-use crate::v1::queues_client::QueuesClient;
-use crate::v1::replays_client::ReplaysClient;
-use crate::v1::rules_client::RulesClient;
-use crate::v1::tags_client::TagsClient;
-use crate::v1::targets_client::TargetsClient;
+use crate::unary::{self, AnyRequest, AnyResponse};
 
 mod audit;
 mod backup;
@@ -151,11 +123,11 @@ pub struct Session {
 }
 
 macro_rules! stubs {
-    ($($(#[doc = $doc:literal])+ $name:ident $client:ident;)+) => {
+    ($($(#[doc = $doc:literal])+ $name:ident $($client:ident)::+;)+) => {
         impl Session {
             $($(#[doc = $doc])+
-            pub fn $name(&self) -> $client<Wire> {
-                $client::new(self.connection.for_calls(self.deadlines.attempt_ms()))
+            pub fn $name(&self) -> crate::$($client)::+<Wire> {
+                crate::$($client)::+::new(self.connection.for_calls(self.deadlines.attempt_ms()))
                     .max_decoding_message_size(MESSAGE_MAX_BYTES)
                     .max_encoding_message_size(MESSAGE_MAX_BYTES)
             })+
@@ -165,65 +137,65 @@ macro_rules! stubs {
 
 stubs! {
     /// Returns the stub for publishing events. Its calls have a deadline; use [`Session::call`] to add retries.
-    events EventsClient;
+    events v1::events_client::EventsClient;
     /// Streamed puts. Set a longer deadline on the request, or use a [`publisher::Publisher`].
-    event_streams EventStreamsClient;
+    event_streams v1::event_streams_client::EventStreamsClient;
     /// Buses.
-    event_buses EventBusesClient;
+    event_buses v1::event_buses_client::EventBusesClient;
     /// Replays.
-    replays ReplaysClient;
+    replays v1::replays_client::ReplaysClient;
     /// Rules.
-    rules RulesClient;
+    rules v1::rules_client::RulesClient;
     /// Targets.
-    targets TargetsClient;
+    targets v1::targets_client::TargetsClient;
     /// Archives.
-    archives ArchivesClient;
+    archives v1::archives_client::ArchivesClient;
     /// API destinations.
-    api_destinations ApiDestinationsClient;
+    api_destinations v1::api_destinations_client::ApiDestinationsClient;
     /// Connections.
-    connections ConnectionsClient;
+    connections v1::connections_client::ConnectionsClient;
     /// Queues.
-    queues QueuesClient;
+    queues v1::queues_client::QueuesClient;
     /// Dead letters, for operators.
-    dead_letters DeadLettersClient;
+    dead_letters admin::v1::dead_letters_client::DeadLettersClient;
     /// Delivery status, for operators.
-    deliveries DeliveriesClient;
+    deliveries admin::v1::deliveries_client::DeliveriesClient;
     /// Tags.
-    tags TagsClient;
+    tags v1::tags_client::TagsClient;
     /// Audit records, with a deadline. [`Session::tail_audit_records`] has none.
-    audit AuditClient;
+    audit admin::v1::audit_client::AuditClient;
     /// Backups, with a deadline. [`Session::create_backup`] has none.
-    backups BackupsClient;
+    backups admin::v1::backups_client::BackupsClient;
     /// Quotas, for operators.
-    quotas QuotasClient;
+    quotas admin::v1::quotas_client::QuotasClient;
     /// Returns the stub for managing the cluster's nodes and groups.
-    cluster ClusterClient;
+    cluster admin::v1::cluster_client::ClusterClient;
     /// Revoked certificates, for operators.
-    certificates CertificatesClient;
+    certificates admin::v1::certificates_client::CertificatesClient;
     /// Rotation of the cluster's keys, for operators.
-    rotation RotationClient;
+    rotation admin::v1::rotation_client::RotationClient;
     /// Signed heads and raw records of the audit logs.
-    audit_proofs AuditProofsClient;
+    audit_proofs admin::v1::audit_proofs_client::AuditProofsClient;
     /// Users.
-    users UsersClient;
+    users iam::v1::users_client::UsersClient;
     /// Access keys of users.
-    access_keys AccessKeysClient;
+    access_keys iam::v1::access_keys_client::AccessKeysClient;
     /// Customer-managed encryption keys.
-    encryption_keys EncryptionKeysClient;
+    encryption_keys v1::encryption_keys_client::EncryptionKeysClient;
     /// OpenID Connect providers.
-    oidc_providers OidcProvidersClient;
+    oidc_providers iam::v1::oidc_providers_client::OidcProvidersClient;
     /// Roles.
-    roles RolesClient;
+    roles iam::v1::roles_client::RolesClient;
     /// Managed policies.
-    policies PoliciesClient;
+    policies iam::v1::policies_client::PoliciesClient;
     /// The organization.
-    organizations OrganizationsClient;
+    organizations iam::v1::organizations_client::OrganizationsClient;
     /// Policy analysis and account settings.
-    analysis AnalysisClient;
+    analysis iam::v1::analysis_client::AnalysisClient;
     /// Role sessions.
-    sessions SessionsClient;
+    sessions iam::v1::sessions_client::SessionsClient;
     /// Simulation of authorization decisions.
-    authorization AuthorizationClient;
+    authorization iam::v1::authorization_client::AuthorizationClient;
 }
 
 impl Session {
@@ -269,6 +241,18 @@ impl Session {
     pub fn with_schedule(mut self, schedule: Schedule) -> Self {
         self.schedule = schedule;
         self
+    }
+
+    /// Sends the request of any unary operation once, as its stub would. Pass it to [`Session::call`] to add retries.
+    /// A program that makes all its calls this way compiles [`Session::call`] only once.
+    ///
+    /// # Errors
+    /// Fails with the status of the server or the transport.
+    pub async fn send(&self, request: Request<AnyRequest>) -> Result<Response<AnyResponse>, Status> {
+        let mut grpc = Grpc::new(self.connection.for_calls(self.deadlines.attempt_ms()))
+            .max_decoding_message_size(MESSAGE_MAX_BYTES)
+            .max_encoding_message_size(MESSAGE_MAX_BYTES);
+        unary::send(&mut grpc, request).await
     }
 
     /// Sends a request, retrying until it succeeds, fails permanently or times out. `send` is called for each attempt,

@@ -23,6 +23,7 @@ use crate::client::publisher::Publisher;
 use crate::client::retry::Repeat;
 use crate::client::subscription::Following;
 use crate::client::tests::Zeroes;
+use crate::unary::AnyRequest;
 use crate::v1::{PutEventsRequest, PutEventsRequestEntry, SubscribeRequest, TailEventsRequest};
 
 /// For each method path, the authorization headers seen and whether a deadline was set.
@@ -80,62 +81,16 @@ fn contract() -> BTreeSet<String> {
 
 /// Makes each of these calls with an empty request.
 macro_rules! calls {
-    ($session:ident; $($stub:ident: $($method:ident)+;)+) => {
+    ($session:ident; $($stub:ident: $($method:ident)*;)+) => {
         $($(
             let status = Box::pin($session.$stub().$method(Request::new(Default::default()))).await.err();
             assert_eq!(status.map(|status| status.code()), Some(tonic::Code::Unimplemented), stringify!($method));
-        )+)+
+        )*)+
     };
 }
 
-#[allow(clippy::too_many_lines)]
 async fn call_everything(session: &Session) {
-    calls! { session;
-        events: put_events tail_events get_event;
-        event_buses: create_event_bus describe_event_bus update_event_bus delete_event_bus list_event_buses put_permission
-            remove_permission;
-        rules: put_rule describe_rule list_rules enable_rule disable_rule delete_rule test_event_pattern;
-        targets: put_targets remove_targets list_targets_by_rule list_rule_names_by_target;
-        archives: create_archive describe_archive update_archive delete_archive list_archives read_archive;
-        replays: start_replay describe_replay list_replays pause_replay resume_replay cancel_replay delete_replay;
-        api_destinations: create_api_destination describe_api_destination update_api_destination delete_api_destination
-            list_api_destinations;
-        connections: create_connection describe_connection update_connection delete_connection list_connections
-            deauthorize_connection;
-        encryption_keys: create_encryption_key describe_encryption_key update_encryption_key list_encryption_keys
-            rotate_encryption_key rotate_data_keys disable_encryption_key enable_encryption_key
-            schedule_key_deletion cancel_key_deletion destroy_encryption_key;
-        oidc_providers: create_oidc_provider describe_oidc_provider update_oidc_provider delete_oidc_provider list_oidc_providers;
-        queues: send_message get_queue_arn tag_queue untag_queue list_queue_tags
-            create_queue update_queue delete_queue purge_queue describe_queue list_queues put_queue_policy delete_queue_policy
-            receive_message delete_message change_message_visibility;
-        tags: tag_resource untag_resource list_tags_for_resource;
-        dead_letters: list_dead_letters redrive_dead_letters;
-        deliveries: describe_delivery;
-        audit: lookup_events tail_audit_records;
-        backups: create_backup;
-        quotas: describe_quotas update_quotas;
-        cluster: describe_cluster list_nodes create_join_token list_join_tokens delete_join_token drain_node resume_node
-            remove_node can_stop_node finish_upgrade hold_upgrade resume_upgrade;
-        certificates: revoke_certificate list_revoked_certificates;
-        rotation: start_rotation describe_rotation retire_old_keys;
-        audit_proofs: get_audit_public_key get_audit_manifest read_audit_log;
-        users: create_user get_user list_users update_user delete_user set_user_identities put_user_policy delete_user_policy
-            attach_user_policy detach_user_policy tag_user untag_user;
-        access_keys: create_access_key list_access_keys update_access_key delete_access_key;
-        roles: create_role get_role list_roles update_role update_assume_role_policy revoke_role_sessions delete_role
-            put_role_policy delete_role_policy attach_role_policy detach_role_policy tag_role untag_role;
-        policies: create_policy get_policy list_policies delete_policy create_policy_version delete_policy_version tag_policy untag_policy
-            set_default_policy_version;
-        organizations: describe_organization create_organizational_unit update_organizational_unit delete_organizational_unit
-            list_organizational_units create_account describe_account list_accounts move_account close_account reopen_account
-            create_control_policy update_control_policy describe_control_policy list_control_policies delete_control_policy
-            attach_control_policy detach_control_policy;
-        analysis: list_access list_findings list_unused_access check_policy describe_account_settings
-            update_account_settings;
-        sessions: assume_role get_caller_identity;
-        authorization: simulate_principal_policy;
-    }
+    include!(concat!(env!("OUT_DIR"), "/every_call.rs"));
     assert!(session.event_streams().stream_events(tokio_stream::empty()).await.is_err());
     let requests = tokio_stream::iter([SubscribeRequest::default()]);
     assert!(session.queues().subscribe(requests).await.is_err());
@@ -159,6 +114,18 @@ async fn every_api_call_carries_the_session_token() {
     );
     call_everything(&user).await;
     assert_eq!(recorder.heard(), by("", true, contract()));
+}
+
+#[tokio::test]
+async fn a_request_of_any_type_carries_the_session_token_and_a_deadline() {
+    let (recorder, endpoint, _servers) = recorder().await;
+    let user = Session::over(endpoint.connect().await.unwrap(), Arc::new(Zeroes));
+    let role = user.clone().with_session_token("of-the-role").unwrap();
+    for (session, token) in [(&role, "Bearer of-the-role"), (&user, "")] {
+        let status = session.send(Request::new(AnyRequest::new(PutEventsRequest::default()))).await.err();
+        assert_eq!(status.map(|status| status.code()), Some(tonic::Code::Unimplemented));
+        assert_eq!(recorder.heard(), by(token, true, ["/bascule.v1.Events/PutEvents".to_owned()]));
+    }
 }
 
 #[tokio::test]
