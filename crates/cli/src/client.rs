@@ -6,14 +6,18 @@
 
 use std::error::Error as _;
 use std::future::Future;
+use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll};
 
 use bascule_api::client::retry::Repeat;
 use bascule_api::client::{Deadlines, Session};
 use bascule_api::iam::v1::AssumeRoleRequest;
+use bascule_api::unary::{AnyRequest, AnyResponse, UnaryRequest, WriteRequest};
 use bascule_model::ambient::Entropy;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Code, Status};
 
 use crate::client::failover::Failover;
 use crate::context::store::ContextStore;
@@ -24,6 +28,9 @@ use crate::limits::PAGES_MAX_COUNT;
 use crate::session::IdentitySource;
 
 mod failover;
+
+/// Work in progress. The box keeps its state and its drop code out of every future that awaits it.
+pub type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + 'a>>;
 
 /// The parameters for connecting to the cluster.
 pub enum ClientConnector {
@@ -59,15 +66,17 @@ impl ClientConnector {
     ///
     /// # Errors
     /// Fails if the context or token is invalid, or with [`Error::Connect`].
-    pub async fn connect(&self) -> Result<ApiClient, Error> {
-        // Read the token before connecting, so that local errors are reported immediately.
-        let token = self.source().token()?;
-        let (client, role) = Box::pin(self.open()).await?;
-        match (token, role) {
-            (Some(token), _) => Ok(ApiClient { session: token.attach_to(client.session)?, ..client }),
-            (None, Some(role)) => Box::pin(client.assume(role)).await,
-            (None, None) => Ok(client),
-        }
+    pub fn connect(&self) -> Pending<'_, ApiClient> {
+        Box::pin(async {
+            // Read the token before connecting, so that local errors are reported immediately.
+            let token = self.source().token()?;
+            let (client, role) = self.open().await?;
+            match (token, role) {
+                (Some(token), _) => Ok(ApiClient { session: token.attach_to(client.session)?, ..client }),
+                (None, Some(role)) => client.assume(role).await,
+                (None, None) => Ok(client),
+            }
+        })
     }
 
     /// Connects, and also returns the context's role.
@@ -111,17 +120,30 @@ pub struct ApiClient {
     failover: Failover,
 }
 
-/// How a call is made.
-#[derive(Debug, Clone, Copy)]
-pub struct CallOptions<'a> {
-    /// Name of the stub's function, for instance `put_rule`.
-    pub function: &'static str,
-    /// Whether the call reads or writes.
-    pub intent: Intent,
-    /// Whether the call is safe to retry.
-    pub repeat: Repeat,
-    /// The request id, if it makes the call idempotent.
-    pub request_id: Option<&'a str>,
+/// A call in progress, whose response is an `A`.
+#[must_use = "nothing is sent until the call is awaited"]
+pub struct Call<'a, A> {
+    pending: Pending<'a, AnyResponse>,
+    operation: &'static str,
+    response: PhantomData<fn() -> A>,
+}
+
+impl<A: 'static> Future for Call<'_, A> {
+    type Output = Result<A, Error>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let response = std::task::ready!(self.pending.as_mut().poll(cx))?;
+        Poll::Ready(match response.into_message() {
+            Some(message) => Ok(message),
+            None => Err(Error::MissingResponseField { operation: self.operation, field: "message" }),
+        })
+    }
+}
+
+impl<'a, A> Call<'a, A> {
+    fn new<Q: UnaryRequest<Response = A>>(pending: Pending<'a, AnyResponse>) -> Self {
+        Self { pending, operation: Q::OPERATION, response: PhantomData }
+    }
 }
 
 impl ApiClient {
@@ -144,7 +166,7 @@ impl ApiClient {
             }
         };
         let request = AssumeRoleRequest { role_arn, role_session_name: "bascule-cli".to_owned(), ..Default::default() };
-        let token = read_call!(self, sessions.assume_role, request).await?.session_token;
+        let token = self.read(request).await?.session_token;
         let session = self.session.with_session_token(&token).map_err(|source| Error::Connect { source })?;
         Ok(Self { session, ..self })
     }
@@ -168,43 +190,52 @@ impl ApiClient {
         }
     }
 
-    /// Makes an API call. Most callers use the macros below instead.
-    ///
-    /// # Errors
-    /// Fails with [`Error::Call`].
-    pub async fn call<Q, A, F, W>(&self, options: CallOptions<'_>, request: Q, send: F) -> Result<A, Error>
-    where
-        Q: Clone,
-        F: Fn(Request<Q>) -> W,
-        W: Future<Output = Result<Response<A>, Status>>,
-    {
-        let broken = TransportErrors::default();
-        let noted = |request| {
-            let (endpoint, answer, broken) = (self.failover.current(), send(request), &broken);
-            async move {
-                let answer = answer.await.inspect_err(|status| broken.note(status));
+    /// Makes a call that changes nothing. It fails with [`Error::Call`], like all calls.
+    pub fn read<Q: UnaryRequest>(&self, request: Q) -> Call<'_, Q::Response> {
+        self.call(Intent::Read, Repeat::Freely, request)
+    }
+
+    /// Makes a change that the request's `request_id` makes safe to retry.
+    pub fn write<Q: WriteRequest>(&self, request: Q) -> Call<'_, Q::Response> {
+        // A validate-only call changes nothing, so its outcome is never unknown.
+        let intent = if request.validate_only() { Intent::Read } else { Intent::Write };
+        let request_id = Some(request.request_id().to_owned());
+        Call::new::<Q>(self.start(intent, Repeat::Freely, request_id, AnyRequest::new(request)))
+    }
+
+    /// Makes a call for which the server does not remember request ids. `repeat` says whether it is safe to retry.
+    pub fn call<Q: UnaryRequest>(&self, intent: Intent, repeat: Repeat, request: Q) -> Call<'_, Q::Response> {
+        Call::new::<Q>(self.start(intent, repeat, None, AnyRequest::new(request)))
+    }
+
+    /// Retries, failover and errors. This is not generic, so that it is compiled once for all operations.
+    fn start(
+        &self,
+        intent: Intent,
+        repeat: Repeat,
+        request_id: Option<String>,
+        request: AnyRequest,
+    ) -> Pending<'_, AnyResponse> {
+        Box::pin(async move {
+            let (operation, broken) = (request.operation(), &TransportErrors::default());
+            let attempt = |request| async move {
+                let endpoint = self.failover.current();
+                let answer = self.session.send(request).await.inspect_err(|status| broken.note(status));
                 // This only changes the connection. The session still decides whether a retry is safe.
                 if answer.as_ref().is_err_and(|status| status.code() == Code::Unavailable || status.source().is_some())
                 {
                     Box::pin(self.failover.switch(&self.session, endpoint)).await;
                 }
                 answer
-            }
-        };
-        let answer = self.session.call(options.repeat, request, noted).await;
-        answer.map_err(|source| {
-            let operation = operation(options.function);
-            if let Some(alert) = broken.alert() {
-                return Error::CertificateRejected { operation, alert };
-            }
-            Error::Call(Box::new(FailedCall {
-                operation,
-                intent: options.intent,
-                repeat: options.repeat,
-                request_id: options.request_id.map(str::to_owned),
-                broken: broken.last(),
-                source,
-            }))
+            };
+            self.session.call(repeat, request, attempt).await.map_err(|source| {
+                let operation = operation.to_owned();
+                if let Some(alert) = broken.alert() {
+                    return Error::CertificateRejected { operation, alert };
+                }
+                let broken = broken.last();
+                Error::Call(Box::new(FailedCall { operation, intent, repeat, request_id, broken, source }))
+            })
         })
     }
 }
@@ -240,90 +271,74 @@ fn certificate_alert(said: &str) -> Option<&str> {
     about.then_some(alert)
 }
 
-/// Converts a stub's function name to the operation name: `put_rule` becomes `PutRule`.
-fn operation(function: &str) -> String {
-    let upper = |word: &str| word[..1].to_ascii_uppercase() + &word[1..];
-    function.split('_').filter(|word| !word.is_empty()).map(upper).collect()
-}
-
-/// Makes a read call, given the client, `stub.method` and the request.
-macro_rules! read_call {
-    ($link:expr, $stub:ident.$function:ident, $request:expr) => {{
-        let link: &$crate::client::ApiClient = &$link;
-        let manner = $crate::client::CallOptions {
-            function: stringify!($function),
-            intent: $crate::error::Intent::Read,
-            repeat: bascule_api::client::retry::Repeat::Freely,
-            request_id: None,
-        };
-        link.call(manner, $request, |request| {
-            let mut stub = link.session.$stub();
-            async move { stub.$function(request).await }
-        })
-    }};
-}
-
-/// Makes a write call, given the client, `stub.method` and the request. The request's `request_id` makes retries safe.
-macro_rules! write_call {
-    ($link:expr, $stub:ident.$function:ident, $request:expr) => {{
-        let link: &$crate::client::ApiClient = &$link;
-        let request = $request;
-        let request_id = request.request_id.clone();
-        async move {
-            let manner = $crate::client::CallOptions {
-                function: stringify!($function),
-                // A validate-only call changes nothing, so its outcome is never unknown.
-                intent: if request.validate_only { $crate::error::Intent::Read } else { $crate::error::Intent::Write },
-                repeat: bascule_api::client::retry::Repeat::Freely,
-                request_id: Some(&request_id),
-            };
-            link.call(manner, request, |request| {
-                let mut stub = link.session.$stub();
-                async move { stub.$function(request).await }
-            })
-            .await
-        }
-    }};
-}
-
 /// Builds and sends a write request, taking `request_id` and `validate_only` from the write options. Returns from the
 /// enclosing function on error.
 macro_rules! send_change {
-    ($link:expr, $writing:expr, $stub:ident.$function:ident($request:ident { $($field:ident $(: $value:expr)?),* $(,)? })) => {{
+    ($link:expr, $writing:expr, $request:ident { $($field:ident $(: $value:expr)?),* $(,)? }) => {{
         let writing: &$crate::verbs::WriteArgs = &$writing;
         let request = $request {
             $($field $(: $value)?,)*
             request_id: $link.request_id(writing.request_id.as_ref())?,
             validate_only: writing.validate_only,
         };
-        $crate::client::write_call!($link, $stub.$function, request).await?
+        $link.write(request).await?
     }};
 }
 
 /// Fetches all pages of a list call. Returns from the enclosing function on error.
 macro_rules! list_all {
-    ($link:expr, $stub:ident.$function:ident($request:ident { $($field:ident: $value:expr),* $(,)? }).$items:ident) => {
+    ($link:expr, $request:ident { $($field:ident: $value:expr),* $(,)? }, $items:ident) => {
         $crate::client::all_pages(|page_token| {
             let request = $request { $($field: $value,)* page_size: $crate::limits::PAGE_MAX_COUNT, page_token };
-            let page = $crate::client::read_call!($link, $stub.$function, request);
+            let page = $link.read(request);
             async move { page.await.map(|page| (page.$items, page.next_page_token)) }
         })
         .await?
     };
 }
 
-pub(crate) use {list_all, read_call, send_change, write_call};
+pub(crate) use {list_all, send_change};
 
 /// Collects all pages. `page` takes a page token, empty at first, and returns the items and the next token.
 ///
 /// # Errors
 /// Fails if `page` fails, or with [`Error::EndlessList`].
-pub async fn all_pages<T, F, W>(page: F) -> Result<Vec<T>, Error>
+pub async fn all_pages<T, F, W>(mut page: F) -> Result<Vec<T>, Error>
 where
     F: FnMut(String) -> W,
     W: Future<Output = Result<(Vec<T>, String), Error>>,
 {
-    first_items(usize::MAX, |_| 0, page).await.map(|(all, _)| all)
+    // Not `first_items`, which would compile a sort for the items of every list.
+    let (mut all, mut cursor) = (Vec::new(), PageCursor::default());
+    loop {
+        let (mut items, next) = page(cursor.token.clone()).await?;
+        all.append(&mut items);
+        if !cursor.advance(next)? {
+            return Ok(all);
+        }
+    }
+}
+
+/// The position in a list.
+#[derive(Default)]
+struct PageCursor {
+    token: String,
+    read_count: usize,
+}
+
+impl PageCursor {
+    /// Takes the token that a page ended with, and returns whether another page follows.
+    fn advance(&mut self, next: String) -> Result<bool, Error> {
+        self.read_count += 1;
+        if next.is_empty() {
+            return Ok(false);
+        }
+        if next == self.token || self.read_count >= PAGES_MAX_COUNT {
+            return Err(Error::EndlessList { pages: PAGES_MAX_COUNT });
+        }
+        self.token = next;
+        Ok(true)
+    }
 }
 
 /// Whether a list has more items than were returned.
@@ -350,25 +365,20 @@ where
 {
     let mut all = Vec::new();
     let mut rest = RemainingItems::Nothing;
-    let mut token = String::new();
-    for _ in 0..PAGES_MAX_COUNT {
-        let (items, next) = page(token.clone()).await?;
+    let mut cursor = PageCursor::default();
+    loop {
+        let (items, next) = page(cursor.token.clone()).await?;
         all.extend(items);
         if all.len() > max_count {
             all.sort_by_key(key);
             all.truncate(max_count);
             rest = RemainingItems::More;
         }
-        if next.is_empty() {
+        if !cursor.advance(next)? {
             all.sort_by_key(key);
             return Ok((all, rest));
         }
-        if next == token {
-            break;
-        }
-        token = next;
     }
-    Err(Error::EndlessList { pages: PAGES_MAX_COUNT })
 }
 
 #[cfg(test)]

@@ -4,12 +4,13 @@
 //! Out: the result to print and the exit code.
 //! Never: prompts, takes a secret as an argument, or retries a write that is not idempotent.
 
+use std::future::ready;
 use std::path::PathBuf;
 
 use bascule_api::v1::{PolicyWarning, Warning};
 use clap::{Args, Subcommand};
 
-use crate::client::ClientConnector;
+use crate::client::{ClientConnector, Pending};
 use crate::context::EnvLookup;
 use crate::error::Error;
 use crate::explain::Exit;
@@ -318,46 +319,46 @@ pub async fn run(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
     ended.map(blamed).map_err(|error| source.annotate_error(error))
 }
 
-async fn dispatch(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+fn dispatch(noun: Noun, ctx: &mut CliContext) -> Pending<'_, CliOutcome> {
     match noun {
-        Noun::Whoami => Box::pin(whoami::run(ctx)).await,
-        Noun::Analyze(verb) => Box::pin(analyze::run(verb, ctx)).await,
-        Noun::Authz(verb) => Box::pin(authz::run(verb, ctx)).await,
-        Noun::Bus(verb) => Box::pin(bus::run(verb, ctx)).await,
-        Noun::Rule(verb) => Box::pin(rule::run(verb, ctx)).await,
-        Noun::Archive(verb) => Box::pin(archive::run(verb, ctx)).await,
-        Noun::Target(verb) => Box::pin(target::run(verb, ctx)).await,
-        Noun::EncryptionKey(verb) => Box::pin(encryption_key::run(verb, ctx)).await,
-        Noun::OidcProvider(verb) => Box::pin(oidc_provider::run(verb, ctx)).await,
-        Noun::Destination(verb) => Box::pin(destination::run(verb, ctx)).await,
-        Noun::Connection(verb) => Box::pin(connection::run(verb, ctx)).await,
-        Noun::Tag(verb) => Box::pin(tag::run(verb, ctx)).await,
-        Noun::Quota(verb) => Box::pin(quota::run(verb, ctx)).await,
-        Noun::Cluster(verb) => Box::pin(cluster::run(verb, ctx)).await,
-        Noun::Certificate(verb) => Box::pin(certificate::run(verb, ctx)).await,
-        Noun::Backup(verb) => Box::pin(backup::run(verb, ctx)).await,
-        Noun::Audit(verb) => Box::pin(audit::run(verb, ctx)).await,
-        Noun::Node(verb) => Box::pin(node::run(verb, ctx)).await,
-        Noun::Queue(verb) => Box::pin(queue::run(verb, ctx)).await,
-        Noun::Event(verb) => Box::pin(event::run(verb, ctx)).await,
-        Noun::Replay(verb) => Box::pin(replay::run(verb, ctx)).await,
-        Noun::User(verb) => Box::pin(user::run(verb, ctx)).await,
-        Noun::Key(verb) => Box::pin(key::run(verb, ctx)).await,
-        Noun::Role(verb) => Box::pin(role::run(verb, ctx)).await,
-        Noun::Policy(verb) => Box::pin(policy::run(verb, ctx)).await,
-        Noun::Org(verb) => Box::pin(org::run(verb, ctx)).await,
-        Noun::Account(verb) => Box::pin(account::run(verb, ctx)).await,
-        Noun::Context(verb) => context::run(verb, ctx),
-        Noun::Pattern(verb) => Box::pin(pattern::run(verb, ctx)).await,
-        Noun::DeadLetter(verb) => Box::pin(dead_letter::run(verb, ctx)).await,
-        Noun::Delivery(verb) => Box::pin(delivery::run(verb, ctx)).await,
-        Noun::Plan(it) => Box::pin(folder::show(it, ctx)).await,
-        Noun::Apply(it) => Box::pin(folder::apply(it, ctx)).await,
-        Noun::Export(it) => Box::pin(folder::export(it, ctx)).await,
-        Noun::Import(verb) => Box::pin(import::run(verb, ctx)).await,
-        Noun::Completion(it) => Ok(shell::completion(&it)),
-        Noun::Man(it) => shell::man(&it),
-        Noun::Version => Ok(version::run()),
+        Noun::Whoami => Box::pin(whoami::run(ctx)),
+        Noun::Analyze(verb) => Box::pin(analyze::run(verb, ctx)),
+        Noun::Authz(verb) => Box::pin(authz::run(verb, ctx)),
+        Noun::Bus(verb) => Box::pin(bus::run(verb, ctx)),
+        Noun::Rule(verb) => Box::pin(rule::run(verb, ctx)),
+        Noun::Archive(verb) => Box::pin(archive::run(verb, ctx)),
+        Noun::Target(verb) => Box::pin(target::run(verb, ctx)),
+        Noun::EncryptionKey(verb) => Box::pin(encryption_key::run(verb, ctx)),
+        Noun::OidcProvider(verb) => Box::pin(oidc_provider::run(verb, ctx)),
+        Noun::Destination(verb) => Box::pin(destination::run(verb, ctx)),
+        Noun::Connection(verb) => Box::pin(connection::run(verb, ctx)),
+        Noun::Tag(verb) => Box::pin(tag::run(verb, ctx)),
+        Noun::Quota(verb) => Box::pin(quota::run(verb, ctx)),
+        Noun::Cluster(verb) => Box::pin(cluster::run(verb, ctx)),
+        Noun::Certificate(verb) => Box::pin(certificate::run(verb, ctx)),
+        Noun::Backup(verb) => Box::pin(backup::run(verb, ctx)),
+        Noun::Audit(verb) => Box::pin(audit::run(verb, ctx)),
+        Noun::Node(verb) => Box::pin(node::run(verb, ctx)),
+        Noun::Queue(verb) => Box::pin(queue::run(verb, ctx)),
+        Noun::Event(verb) => Box::pin(event::run(verb, ctx)),
+        Noun::Replay(verb) => Box::pin(replay::run(verb, ctx)),
+        Noun::User(verb) => Box::pin(user::run(verb, ctx)),
+        Noun::Key(verb) => Box::pin(key::run(verb, ctx)),
+        Noun::Role(verb) => Box::pin(role::run(verb, ctx)),
+        Noun::Policy(verb) => Box::pin(policy::run(verb, ctx)),
+        Noun::Org(verb) => Box::pin(org::run(verb, ctx)),
+        Noun::Account(verb) => Box::pin(account::run(verb, ctx)),
+        Noun::Context(verb) => Box::pin(ready(context::run(verb, ctx))),
+        Noun::Pattern(verb) => Box::pin(pattern::run(verb, ctx)),
+        Noun::DeadLetter(verb) => Box::pin(dead_letter::run(verb, ctx)),
+        Noun::Delivery(verb) => Box::pin(delivery::run(verb, ctx)),
+        Noun::Plan(it) => Box::pin(folder::show(it, ctx)),
+        Noun::Apply(it) => Box::pin(folder::apply(it, ctx)),
+        Noun::Export(it) => Box::pin(folder::export(it, ctx)),
+        Noun::Import(verb) => Box::pin(import::run(verb, ctx)),
+        Noun::Completion(it) => Box::pin(ready(Ok(shell::completion(&it)))),
+        Noun::Man(it) => Box::pin(ready(shell::man(&it))),
+        Noun::Version => Box::pin(ready(Ok(version::run()))),
     }
 }
 

@@ -5,6 +5,7 @@ use std::io::Cursor;
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
+use bascule_api::v1::{ListTargetsByRuleRequest, PutRuleRequest};
 use bascule_pki::authority::{Authority, IssuedCert, Leaf, Validity};
 use bascule_pki::spiffe::SpiffeId;
 use clap::Parser;
@@ -38,6 +39,15 @@ async fn lists_fetch_all_pages() {
         }
         let before: Vec<&str> = [""].into_iter().chain(tokens.iter().copied()).take(asked.len()).collect();
         assert_eq!(asked, before);
+    }
+}
+
+#[test]
+fn a_list_has_a_limited_number_of_pages() {
+    for (last, expected) in [("", Some(false)), ("more", None)] {
+        let mut cursor = PageCursor::default();
+        assert!((1..PAGES_MAX_COUNT).all(|page| cursor.advance(page.to_string()).unwrap()));
+        assert_eq!(cursor.advance(last.to_owned()).ok(), expected);
     }
 }
 
@@ -84,9 +94,8 @@ fn certificate_alerts_are_distinguished_from_other_errors() {
 
 #[test]
 fn operation_names_match_the_api() {
-    for (function, name) in [("put_rule", "PutRule"), ("list_targets_by_rule", "ListTargetsByRule")] {
-        assert_eq!(operation(function), name);
-    }
+    assert_eq!(AnyRequest::new(PutRuleRequest::default()).operation(), "PutRule");
+    assert_eq!(AnyRequest::new(ListTargetsByRuleRequest::default()).operation(), "ListTargetsByRule");
 }
 
 #[test]

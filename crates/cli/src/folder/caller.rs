@@ -2,7 +2,7 @@
 
 use bascule_api::admin::v1::DescribeClusterRequest;
 
-use crate::client::{ApiClient, read_call};
+use crate::client::ApiClient;
 use crate::error::Error;
 use crate::folder::plan::{ApplyPlan, StepAction, StepResource};
 
@@ -26,7 +26,7 @@ pub async fn cluster_id(identity: &str, client: &ApiClient) -> Option<String> {
     if groups == [8, 4, 4, 4, 12] && domain.chars().all(|c| c == '-' || c.is_ascii_hexdigit()) {
         return Some(domain.to_owned());
     }
-    let response = read_call!(client, cluster.describe_cluster, DescribeClusterRequest {}).await;
+    let response = client.read(DescribeClusterRequest {}).await;
     response.ok().map(|response| response.cluster_id)
 }
 

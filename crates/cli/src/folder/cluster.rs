@@ -6,7 +6,7 @@ use bascule_api::iam::v1::{DescribeControlPolicyRequest, GetPolicyRequest};
 use bascule_api::reasons::Reason;
 use bascule_model::arn::Scope;
 
-use crate::client::{ApiClient, read_call};
+use crate::client::ApiClient;
 use crate::error::Error;
 use crate::folder::ids::{IdPlaceholders, ORGANIZATION};
 use crate::folder::plan::{ApplyStep, StepAction, StepResource};
@@ -92,11 +92,11 @@ impl ApplyContext {
         let found = match arn.contains(":organizations:") {
             true => {
                 let request = DescribeControlPolicyRequest { policy_arn, allow_stale: false };
-                read_call!(self.client, organizations.describe_control_policy, request).await.map(drop)
+                self.client.read(request).await.map(drop)
             }
             false => {
                 let request = GetPolicyRequest { policy_arn, allow_stale: false };
-                read_call!(self.client, policies.get_policy, request).await.map(drop)
+                self.client.read(request).await.map(drop)
             }
         };
         match found.as_ref().err().and_then(Error::reason) {

@@ -13,7 +13,7 @@ use bascule_api::v1::{
 
 use bascule_model::arn::{Arn, Scope};
 
-use crate::client::{ApiClient, all_pages, read_call};
+use crate::client::{ApiClient, all_pages};
 use crate::error::Error;
 use crate::folder::Setup;
 use crate::folder::caller::ApplyIdentity;
@@ -35,7 +35,7 @@ pub mod sections;
 
 /// Fetches all pages of a list call.
 macro_rules! list_all {
-    ($link:expr, $stub:ident.$function:ident, $request:ident { $($field:ident: $value:expr),* }, $items:ident) => {
+    ($link:expr, $request:ident { $($field:ident: $value:expr),* }, $items:ident) => {
         all_pages(|page_token| {
             let request = $request {
                 $($field: $value,)*
@@ -43,7 +43,7 @@ macro_rules! list_all {
                 page_token,
                 ..$request::default()
             };
-            let page = read_call!($link, $stub.$function, request);
+            let page = $link.read(request);
             async move { page.await.map(|page| (page.$items, page.next_page_token)) }
         })
         .await
@@ -77,10 +77,10 @@ pub async fn read(client: ApiClient, folder: Option<&Setup>) -> Result<CurrentSe
 /// account).
 async fn account(client: &ApiClient) -> Result<(Setup, Option<Scope>), Error> {
     let (mut setup, mut home) = (Setup::default(), None);
-    for queue in list_all!(client, queues.list_queues, ListQueuesRequest {}, queues)? {
+    for queue in list_all!(client, ListQueuesRequest {}, queues)? {
         setup.queues.insert(queue.name.clone(), self::queue(queue));
     }
-    for connection in list_all!(client, connections.list_connections, ListConnectionsRequest {}, connections)? {
+    for connection in list_all!(client, ListConnectionsRequest {}, connections)? {
         setup.connections.insert(connection.name.clone(), self::connection(connection));
     }
     secret::assign_variable_names(&mut setup.connections);
@@ -89,7 +89,7 @@ async fn account(client: &ApiClient) -> Result<(Setup, Option<Scope>), Error> {
             setup.generic.insert(definition);
         }
     }
-    for bus in list_all!(client, event_buses.list_event_buses, ListEventBusesRequest {}, event_buses)? {
+    for bus in list_all!(client, ListEventBusesRequest {}, event_buses)? {
         let rules = rules(client, &bus.name).await?;
         let tags = tags(client, bus.arn.clone()).await?;
         home = home.or_else(|| Arn::parse("Arn", &bus.arn).ok()?.scope());
@@ -104,16 +104,15 @@ async fn account(client: &ApiClient) -> Result<(Setup, Option<Scope>), Error> {
 /// Fails if the API call fails.
 pub async fn tags(client: &ApiClient, resource_arn: String) -> Result<BTreeMap<String, String>, Error> {
     let request = ListTagsForResourceRequest { resource_arn, allow_stale: false };
-    Ok(read_call!(client, tags.list_tags_for_resource, request).await?.tags)
+    Ok(client.read(request).await?.tags)
 }
 
 async fn rules(client: &ApiClient, bus: &str) -> Result<Vec<RuleDocument>, Error> {
-    let found = list_all!(client, rules.list_rules, ListRulesRequest { event_bus_name: bus.to_owned() }, rules)?;
+    let found = list_all!(client, ListRulesRequest { event_bus_name: bus.to_owned() }, rules)?;
     let mut rules = Vec::new();
     for rule in found.into_iter().filter(|rule| rule.managed_by.is_empty()) {
         let targets = list_all!(
             client,
-            targets.list_targets_by_rule,
             ListTargetsByRuleRequest { event_bus_name: bus.to_owned(), rule: rule.name.clone() },
             targets
         )?;

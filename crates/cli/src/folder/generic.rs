@@ -1,23 +1,18 @@
 //! Implements `plan`, `apply` and `export` for the resource types defined with `commands!`.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::path::PathBuf;
-use std::pin::Pin;
 
 use bascule_api::json::{self, ContractMessage, Style, Times, Value};
 use bascule_api::v1::Warning;
 use serde::{Serialize, Serializer};
 
-use crate::client::ApiClient;
+use crate::client::{ApiClient, Pending};
 use crate::error::Error;
 use crate::folder::plan::StepAction;
 use crate::inputs::Problem;
 use crate::inputs::yaml::{self, Node};
 use crate::verbs::WriteArgs;
-
-/// A request in progress.
-pub type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + 'a>>;
 
 /// What folders need to know about a resource type.
 #[derive(Debug)]

@@ -314,16 +314,22 @@ pub fn changed_fields<T: Serialize + PartialEq>(before: Option<&T>, wanted: &T) 
     if before == wanted {
         return Some(Vec::new());
     }
-    let fields = |it: &T| match serde_json::to_value(it) {
+    Some(differing_keys(serde_json::to_value(before), serde_json::to_value(wanted)))
+}
+
+fn differing_keys(
+    old: serde_json::Result<serde_json::Value>,
+    new: serde_json::Result<serde_json::Value>,
+) -> Vec<String> {
+    let [old, new] = [old, new].map(|value| match value {
         Ok(serde_json::Value::Object(fields)) => fields,
         _ => serde_json::Map::new(),
-    };
-    let (old, new) = (fields(before), fields(wanted));
+    });
     let mut names: Vec<String> =
         old.keys().chain(new.keys()).filter(|name| old.get(*name) != new.get(*name)).cloned().collect();
     names.sort();
     names.dedup();
-    Some(names)
+    names
 }
 
 /// Returns the resources that are not in the folder, with dependents first.

@@ -13,7 +13,7 @@ use bascule_api::v1::{
     TargetFailure, UntagResourceRequest, UpdateEventBusRequest, UpdateQueueRequest, Warning,
 };
 
-use crate::client::{ApiClient, read_call, write_call};
+use crate::client::ApiClient;
 use crate::error::Error;
 use crate::folder::cluster::ApplyContext;
 use crate::folder::document::{
@@ -161,12 +161,12 @@ async fn execute_resource(step: &ApplyStep, mode: ApplyMode, client: &ApiClient)
                 return Ok(warnings);
             };
             let request = DescribeEventBusRequest { name: it.name.clone(), allow_stale: false };
-            let found = read_call!(*client, event_buses.describe_event_bus, request).await?.event_bus;
+            let found = client.read(request).await?.event_bus;
             retag(required_field(found, "DescribeEventBus", "event_bus")?.arn, wanted, mode, client).await?;
         }
         (StepResource::Bus(it), StepAction::Delete) => {
             let request = DeleteEventBusRequest { name: it.name.clone(), request_id: call.request_id, validate_only };
-            warnings = write_call!(*client, event_buses.delete_event_bus, request).await?.warnings;
+            warnings = client.write(request).await?.warnings;
         }
         (StepResource::Rule(bus, it), StepAction::Delete) => call.delete_rule(bus, it).await?,
         (StepResource::Rule(bus, it), StepAction::Create) => warnings = call.put_rule(bus, it).await?,
@@ -177,7 +177,7 @@ async fn execute_resource(step: &ApplyStep, mode: ApplyMode, client: &ApiClient)
             };
             let request =
                 DescribeRuleRequest { name: it.name.clone(), event_bus_name: bus.clone(), allow_stale: false };
-            let found = read_call!(*client, rules.describe_rule, request).await?.rule;
+            let found = client.read(request).await?.rule;
             retag(required_field(found, "DescribeRule", "rule")?.arn, wanted, mode, client).await?;
         }
         (StepResource::Target(bus, rule, it), StepAction::Delete) => call.remove_target(bus, rule, it).await?,
@@ -201,14 +201,14 @@ async fn retag(
     if !tag_keys.is_empty() {
         let request_id = client.request_id(None)?;
         let request = UntagResourceRequest { resource_arn: arn.clone(), tag_keys, request_id, validate_only };
-        write_call!(*client, tags.untag_resource, request).await?;
+        client.write(request).await?;
     }
     let fresh = wanted.iter().filter(|(key, value)| before.get(*key) != Some(*value));
     let tags: BTreeMap<String, String> = fresh.map(|(key, value)| (key.clone(), value.clone())).collect();
     if !tags.is_empty() {
         let request_id = client.request_id(None)?;
         let request = TagResourceRequest { resource_arn: arn, tags, request_id, validate_only };
-        write_call!(*client, tags.tag_resource, request).await?;
+        client.write(request).await?;
     }
     Ok(())
 }
@@ -244,7 +244,7 @@ impl StepCall<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        let stored = write_call!(*self.client, queues.create_queue, request).await?.queue;
+        let stored = self.client.write(request).await?.queue;
         stored.filter(|_| !self.validate_only).map_or(Ok(()), |stored| check_stored(it, &current::queue(stored)))
     }
 
@@ -267,7 +267,7 @@ impl StepCall<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        let stored = write_call!(*self.client, queues.update_queue, request).await?.queue;
+        let stored = self.client.write(request).await?.queue;
         stored.filter(|_| !self.validate_only).map_or(Ok(()), |stored| check_stored(it, &current::queue(stored)))
     }
 
@@ -277,7 +277,7 @@ impl StepCall<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        Ok(write_call!(*self.client, queues.delete_queue, request).await?.warnings)
+        Ok(self.client.write(request).await?.warnings)
     }
 
     async fn create_bus(self, it: &BusDocument) -> Result<Vec<Warning>, Error> {
@@ -293,7 +293,7 @@ impl StepCall<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        Ok(write_call!(*self.client, event_buses.create_event_bus, request).await?.warnings)
+        Ok(self.client.write(request).await?.warnings)
     }
 
     async fn update_bus(self, it: &BusDocument) -> Result<Vec<Warning>, Error> {
@@ -309,7 +309,7 @@ impl StepCall<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        Ok(write_call!(*self.client, event_buses.update_event_bus, request).await?.warnings)
+        Ok(self.client.write(request).await?.warnings)
     }
 
     async fn put_rule(self, bus: &str, it: &RuleDocument) -> Result<Vec<Warning>, Error> {
@@ -325,7 +325,7 @@ impl StepCall<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        Ok(write_call!(*self.client, rules.put_rule, request).await?.warnings)
+        Ok(self.client.write(request).await?.warnings)
     }
 
     async fn put_target(self, bus: &str, rule: &str, it: &Target) -> Result<Vec<Warning>, Error> {
@@ -336,7 +336,7 @@ impl StepCall<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        let response = write_call!(*self.client, targets.put_targets, request).await?;
+        let response = self.client.write(request).await?;
         check_entries(response.failed_entries)?;
         Ok(response.warnings)
     }
@@ -350,7 +350,7 @@ impl StepCall<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        check_entries(write_call!(*self.client, targets.remove_targets, request).await?.failed_entries)
+        check_entries(self.client.write(request).await?.failed_entries)
     }
 
     async fn delete_rule(self, bus: &str, it: &RuleDocument) -> Result<(), Error> {
@@ -361,7 +361,7 @@ impl StepCall<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        write_call!(*self.client, rules.delete_rule, request).await.map(drop)
+        self.client.write(request).await.map(drop)
     }
 }
 

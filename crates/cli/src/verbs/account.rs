@@ -6,7 +6,7 @@ use bascule_api::iam::v1::{
 };
 use clap::{Args, Subcommand};
 
-use crate::client::{ApiClient, list_all, read_call, send_change};
+use crate::client::{ApiClient, list_all, send_change};
 use crate::error::Error;
 use crate::output::record::Record;
 use crate::output::{CommandOutput, organization};
@@ -113,12 +113,12 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             let response = send_change!(
                 client,
                 it.writing,
-                organizations.create_account(CreateAccountRequest {
+                CreateAccountRequest {
                     account_id: it.id.clone(),
                     account_name: it.name,
                     parent_id: it.parent,
                     role_name: it.role_name,
-                })
+                }
             );
             let json = response.account.as_ref().map(Record::of);
             let json = written_resource(&it.writing, json, "CreateAccount", "account")?;
@@ -131,18 +131,14 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::List(it) => {
             let all = list_all!(
                 client,
-                organizations
-                    .list_accounts(ListAccountsRequest {
-                        parent_id: it.parent.clone(),
-                        allow_stale: it.reading.allow_stale,
-                    })
-                    .accounts
+                ListAccountsRequest { parent_id: it.parent.clone(), allow_stale: it.reading.allow_stale },
+                accounts
             );
             Ok(CliOutcome::done(organization::accounts(&all)))
         }
         Verb::Show(it) => {
             let request = DescribeAccountRequest { account_id: it.id, allow_stale: it.reading.allow_stale };
-            let response = read_call!(client, organizations.describe_account, request).await?;
+            let response = client.read(request).await?;
             let found = required_field(response.account, "DescribeAccount", "account")?;
             Ok(CliOutcome::done(CommandOutput::one(Record::of(&found))))
         }
@@ -157,7 +153,7 @@ async fn relocate(it: Move, client: &ApiClient) -> Result<CliOutcome, Error> {
     let response = send_change!(
         *client,
         it.writing,
-        organizations.move_account(MoveAccountRequest { account_id: it.id.clone(), parent_id: it.parent.clone() })
+        MoveAccountRequest { account_id: it.id.clone(), parent_id: it.parent.clone() }
     );
     let json = response.account.as_ref().map(Record::of);
     let json = written_resource(&it.writing, json, "MoveAccount", "account")?;
@@ -166,11 +162,7 @@ async fn relocate(it: Move, client: &ApiClient) -> Result<CliOutcome, Error> {
 }
 
 async fn close(it: AccountArgs, client: &ApiClient) -> Result<CliOutcome, Error> {
-    let response = send_change!(
-        *client,
-        it.writing,
-        organizations.close_account(CloseAccountRequest { account_id: it.id.clone() })
-    );
+    let response = send_change!(*client, it.writing, CloseAccountRequest { account_id: it.id.clone() });
     let json = response.account.as_ref().map(Record::of);
     let json = written_resource(&it.writing, json, "CloseAccount", "account")?;
     let undo = format!("bascule account reopen {}", it.id);
@@ -179,11 +171,7 @@ async fn close(it: AccountArgs, client: &ApiClient) -> Result<CliOutcome, Error>
 }
 
 async fn reopen(it: AccountArgs, client: &ApiClient) -> Result<CliOutcome, Error> {
-    let response = send_change!(
-        *client,
-        it.writing,
-        organizations.reopen_account(ReopenAccountRequest { account_id: it.id.clone() })
-    );
+    let response = send_change!(*client, it.writing, ReopenAccountRequest { account_id: it.id.clone() });
     let json = response.account.as_ref().map(Record::of);
     let json = written_resource(&it.writing, json, "ReopenAccount", "account")?;
     let undo = format!("bascule account close {}", it.id);
@@ -195,14 +183,10 @@ async fn settings(it: Settings, client: &ApiClient) -> Result<CliOutcome, Error>
     let record = |block| Record::new().flag("BlockPublicAccess", block);
     let Some(block) = it.block_public_access else {
         let request = DescribeAccountSettingsRequest { allow_stale: it.reading.allow_stale };
-        let response = read_call!(client, analysis.describe_account_settings, request).await?;
+        let response = client.read(request).await?;
         return Ok(CliOutcome::done(CommandOutput::one(record(response.block_public_access))));
     };
-    let response = send_change!(
-        *client,
-        it.writing,
-        analysis.update_account_settings(UpdateAccountSettingsRequest { block_public_access: Some(block) })
-    );
+    let response = send_change!(*client, it.writing, UpdateAccountSettingsRequest { block_public_access: Some(block) });
     let verb = if it.writing.validate_only { "would be" } else { "is" };
     let text = format!("public access {verb} {}", if block { "blocked" } else { "permitted" });
     Ok(CliOutcome::changed(text, record(block), response.control_index))

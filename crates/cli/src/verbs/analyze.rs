@@ -100,13 +100,12 @@ async fn who_can(it: WhoCan, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
     let arn = full_arn(&client, it.resource).await?;
     let all = list_all!(
         client,
-        analysis
-            .list_access(ListAccessRequest {
-                action_name: it.action.clone(),
-                resource_arn: arn.clone(),
-                allow_stale: it.reading.allow_stale
-            })
-            .findings
+        ListAccessRequest {
+            action_name: it.action.clone(),
+            resource_arn: arn.clone(),
+            allow_stale: it.reading.allow_stale
+        },
+        findings
     );
     let exit = if all.iter().any(|finding| finding.undecided) { Exit::Negative } else { Exit::Done };
     Ok(CliOutcome { exit, ..CliOutcome::done(report::output(&all, "nobody")) })
@@ -117,13 +116,12 @@ async fn findings(it: Selection, kind: FindingType, ctx: &mut CliContext) -> Res
     let arn = full_arn(&client, it.subject).await?;
     let all = list_all!(
         client,
-        analysis
-            .list_findings(ListFindingsRequest {
-                finding_type: kind.into(),
-                subject_arn: arn.clone(),
-                allow_stale: it.reading.allow_stale
-            })
-            .findings
+        ListFindingsRequest {
+            finding_type: kind.into(),
+            subject_arn: arn.clone(),
+            allow_stale: it.reading.allow_stale
+        },
+        findings
     );
     Ok(it.report.outcome(all))
 }
@@ -133,13 +131,8 @@ async fn unused(it: Unused, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let arn = full_arn(&client, it.principal).await?;
     let all = list_all!(
         client,
-        analysis
-            .list_unused_access(ListUnusedAccessRequest {
-                principal_arn: arn.clone(),
-                days: it.days,
-                allow_stale: it.reading.allow_stale
-            })
-            .findings
+        ListUnusedAccessRequest { principal_arn: arn.clone(), days: it.days, allow_stale: it.reading.allow_stale },
+        findings
     );
     Ok(ReportArgs::default().outcome(all))
 }

@@ -13,7 +13,7 @@ use bascule_api::v1::{
 };
 use clap::{ArgGroup, Args, Subcommand};
 
-use crate::client::{list_all, read_call, send_change, write_call};
+use crate::client::{list_all, send_change};
 use crate::error::Error;
 use crate::inputs::pattern;
 use crate::output::CommandOutput;
@@ -130,7 +130,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Describe(Describe { name, reading }) => {
             let client = ctx.connector.connect().await?;
             let request = DescribeArchiveRequest { name, allow_stale: reading.allow_stale };
-            let response = read_call!(client, archives.describe_archive, request).await?;
+            let response = client.read(request).await?;
             let archive = required_field(response.archive, "DescribeArchive", "archive")?;
             Ok(CliOutcome::done(CommandOutput::one(Record::of(&archive))))
         }
@@ -138,7 +138,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Delete(Delete { name, writing }) => {
             let client = ctx.connector.connect().await?;
             let text = change_message(&writing, "archive", &name, "deleted");
-            let response = send_change!(client, writing, archives.delete_archive(DeleteArchiveRequest { name }));
+            let response = send_change!(client, writing, DeleteArchiveRequest { name });
             Ok(CliOutcome::changed(text, Record::new(), response.control_index))
         }
         Verb::Read(args) => read::run(args, ctx).await,
@@ -189,7 +189,7 @@ async fn create(
         validate_only: writing.validate_only,
     };
     let locate = |error| pattern::locate(error, settings.pattern.as_deref().unwrap_or_default(), &event_pattern);
-    let response = write_call!(client, archives.create_archive, request).await.map_err(locate)?;
+    let response = client.write(request).await.map_err(locate)?;
     let archive = written_resource(&writing, response.archive.as_ref().map(Record::of), "CreateArchive", "archive")?;
     Ok(CliOutcome::changed(change_message(&writing, "archive", &name, "created"), archive, response.control_index)
         .with_warnings(&warnings(&event_pattern, response.warnings))
@@ -212,7 +212,7 @@ async fn update(Update { name, settings, writing }: Update, ctx: &mut CliContext
     };
     let event_pattern = event_pattern.unwrap_or_default();
     let locate = |error| pattern::locate(error, settings.pattern.as_deref().unwrap_or_default(), &event_pattern);
-    let response = write_call!(client, archives.update_archive, request).await.map_err(locate)?;
+    let response = client.write(request).await.map_err(locate)?;
     let archive = written_resource(&writing, response.archive.as_ref().map(Record::of), "UpdateArchive", "archive")?;
     Ok(CliOutcome::changed(change_message(&writing, "archive", &name, "changed"), archive, response.control_index)
         .with_warnings(&warnings(&event_pattern, response.warnings)))
@@ -222,14 +222,13 @@ async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
     let all = list_all!(
         client,
+        ListArchivesRequest {
+            name_prefix: list.prefix.clone(),
+            event_bus_arn: list.bus.clone(),
+            state: ArchiveState::Unspecified.into(),
+            allow_stale: list.reading.allow_stale,
+        },
         archives
-            .list_archives(ListArchivesRequest {
-                name_prefix: list.prefix.clone(),
-                event_bus_arn: list.bus.clone(),
-                state: ArchiveState::Unspecified.into(),
-                allow_stale: list.reading.allow_stale,
-            })
-            .archives
     );
     let columns = [
         ("NAME", "ArchiveName"),

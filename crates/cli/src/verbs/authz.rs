@@ -11,7 +11,7 @@ use bascule_api::iam::v1::{
 };
 use clap::{Args, Subcommand};
 
-use crate::client::{ApiClient, read_call};
+use crate::client::ApiClient;
 use crate::error::Error;
 use crate::explain::Exit;
 use crate::output::{CommandOutput, OutputBlock, authorization};
@@ -138,7 +138,7 @@ async fn run_simulation(
     request: SimulatePrincipalPolicyRequest,
 ) -> Result<SimulatePrincipalPolicyResponse, Error> {
     let count = request.action_names.len() * request.resource_arns.len().max(1);
-    let response = read_call!(client, authorization.simulate_principal_policy, request).await?;
+    let response = client.read(request).await?;
     let lacks = |field| Error::MissingResponseField { operation: "SimulatePrincipalPolicy", field };
     if response.results.len() != count {
         return Err(lacks("results"));

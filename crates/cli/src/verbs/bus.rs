@@ -10,7 +10,7 @@ use bascule_api::v1::{
 };
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
-use crate::client::{all_pages, read_call, write_call};
+use crate::client::all_pages;
 use crate::error::Error;
 use crate::limits::PAGE_MAX_COUNT;
 use crate::output::record::Record;
@@ -178,7 +178,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Describe(describe) => {
             let client = ctx.connector.connect().await?;
             let request = DescribeEventBusRequest { name: describe.name, allow_stale: describe.reading.allow_stale };
-            let response = read_call!(client, event_buses.describe_event_bus, request).await?;
+            let response = client.read(request).await?;
             let found = required_field(response.event_bus, "DescribeEventBus", "event_bus")?;
             Ok(CliOutcome::done(CommandOutput::one(Record::of(&found))))
         }
@@ -190,7 +190,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
                 request_id: client.request_id(delete.writing.request_id.as_ref())?,
                 validate_only: delete.writing.validate_only,
             };
-            let response = write_call!(client, event_buses.delete_event_bus, request).await?;
+            let response = client.write(request).await?;
             let text = change_message(&delete.writing, "bus", &delete.name, "deleted");
             Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_warnings(&response.warnings))
         }
@@ -214,7 +214,7 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         request_id: client.request_id(create.writing.request_id.as_ref())?,
         validate_only: create.writing.validate_only,
     };
-    let response = write_call!(client, event_buses.create_event_bus, request).await?;
+    let response = client.write(request).await?;
     let bus =
         written_resource(&create.writing, response.event_bus.as_ref().map(Record::of), "CreateEventBus", "event_bus")?;
     let text = change_message(&create.writing, "bus", &create.name, "created");
@@ -235,7 +235,7 @@ async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         request_id: client.request_id(update.writing.request_id.as_ref())?,
         validate_only: update.writing.validate_only,
     };
-    let response = write_call!(client, event_buses.update_event_bus, request).await?;
+    let response = client.write(request).await?;
     let bus =
         written_resource(&update.writing, response.event_bus.as_ref().map(Record::of), "UpdateEventBus", "event_bus")?;
     let text = change_message(&update.writing, "bus", &update.name, "changed");
@@ -251,7 +251,7 @@ async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
             page_size: PAGE_MAX_COUNT,
             page_token,
         };
-        let page = read_call!(client, event_buses.list_event_buses, request);
+        let page = client.read(request);
         async move { page.await.map(|page| (page.event_buses, page.next_page_token)) }
     })
     .await?;

@@ -50,9 +50,8 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             let client = ctx.connector.connect().await?;
             let all = list_all!(
                 client,
-                certificates
-                    .list_revoked_certificates(ListRevokedCertificatesRequest { allow_stale: reading.allow_stale })
-                    .revoked_certificates
+                ListRevokedCertificatesRequest { allow_stale: reading.allow_stale },
+                revoked_certificates
             );
             Ok(CliOutcome::done(certificate::revoked(&all)))
         }
@@ -85,11 +84,7 @@ async fn revoke(it: Revoke, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let response = send_change!(
         client,
         it.writing,
-        certificates.revoke_certificate(RevokeCertificateRequest {
-            serial_number: serial_number,
-            certificate: pem,
-            reason: it.reason
-        })
+        RevokeCertificateRequest { serial_number: serial_number, certificate: pem, reason: it.reason }
     );
     let json = response.revoked_certificate.as_ref().map(Record::of);
     let json = written_resource(&it.writing, json, "RevokeCertificate", "revoked_certificate")?;

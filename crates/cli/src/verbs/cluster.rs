@@ -9,7 +9,7 @@ use bascule_api::admin::v1::{
 };
 use clap::{Args, Subcommand};
 
-use crate::client::{ApiClient, list_all, read_call, send_change};
+use crate::client::{ApiClient, list_all, send_change};
 use crate::error::Error;
 use crate::output::record::Record;
 use crate::output::{OutputBlock, cluster};
@@ -113,7 +113,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Join(it) => Err(offline::join(&it, &ctx.variable)),
         Verb::Status => {
             let client = ctx.connector.connect().await?;
-            let response = read_call!(client, cluster.describe_cluster, DescribeClusterRequest {}).await?;
+            let response = client.read(DescribeClusterRequest {}).await?;
             Ok(CliOutcome::done(cluster::status(&response)))
         }
         Verb::Members(it) => Ok(CliOutcome::done(cluster::nodes(&nodes(&ctx.connector.connect().await?, &it).await?))),
@@ -121,7 +121,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Drain(it) => Box::pin(drain::run(it, &ctx.connector.connect().await?)).await,
         Verb::Resume(it) => {
             let client = ctx.connector.connect().await?;
-            let request = send_change!(client, it.writing, cluster.resume_node(ResumeNodeRequest { node_id: it.node }));
+            let request = send_change!(client, it.writing, ResumeNodeRequest { node_id: it.node });
             let text = change_message(&it.writing, "node", &it.node.to_string(), "resumed");
             Ok(plan_outcome(text, request.node.as_ref(), request.plan.as_ref(), request.control_index))
         }
@@ -137,15 +137,12 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
 }
 
 async fn nodes(client: &ApiClient, which: &MembersArgs) -> Result<Vec<Node>, Error> {
-    Ok(list_all!(
-        client,
-        cluster.list_nodes(ListNodesRequest { include_gone: which.all, allow_stale: which.reading.allow_stale }).nodes
-    ))
+    Ok(list_all!(client, ListNodesRequest { include_gone: which.all, allow_stale: which.reading.allow_stale }, nodes))
 }
 
 async fn remove(it: Remove, client: &ApiClient) -> Result<CliOutcome, Error> {
     let writing = WriteArgs { validate_only: it.writing.validate_only || !it.yes, ..it.writing };
-    let response = send_change!(client, writing, cluster.remove_node(RemoveNodeRequest { node_id: it.node }));
+    let response = send_change!(client, writing, RemoveNodeRequest { node_id: it.node });
     let text = change_message(&writing, "node", &it.node.to_string(), "removed");
     let mut outcome = plan_outcome(text, response.node.as_ref(), response.plan.as_ref(), response.control_index);
     if !writing.validate_only {

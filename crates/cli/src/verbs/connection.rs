@@ -10,7 +10,7 @@ use bascule_api::v1::{
 };
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
-use crate::client::{all_pages, read_call, write_call};
+use crate::client::all_pages;
 use crate::error::Error;
 use crate::limits::PAGE_MAX_COUNT;
 use crate::output::record::Record;
@@ -149,7 +149,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Describe(describe) => {
             let client = ctx.connector.connect().await?;
             let request = DescribeConnectionRequest { name: describe.name, allow_stale: describe.reading.allow_stale };
-            let response = read_call!(client, connections.describe_connection, request).await?;
+            let response = client.read(request).await?;
             let found = required_field(response.connection, "DescribeConnection", "connection")?;
             Ok(CliOutcome::done(CommandOutput::one(Record::of(&found))))
         }
@@ -161,7 +161,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
                 request_id: client.request_id(it.writing.request_id.as_ref())?,
                 validate_only: it.writing.validate_only,
             };
-            let response = write_call!(client, connections.deauthorize_connection, request).await?;
+            let response = client.write(request).await?;
             let left = response.connection.as_ref().map(Record::of);
             let left = written_resource(&it.writing, left, "DeauthorizeConnection", "connection")?;
             let text = change_message(&it.writing, "connection", &it.name, "deauthorized");
@@ -174,7 +174,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
                 request_id: client.request_id(it.writing.request_id.as_ref())?,
                 validate_only: it.writing.validate_only,
             };
-            let response = write_call!(client, connections.delete_connection, request).await?;
+            let response = client.write(request).await?;
             let text = change_message(&it.writing, "connection", &it.name, "deleted");
             Ok(CliOutcome::changed(text, Record::new(), response.control_index))
         }
@@ -192,7 +192,7 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         request_id: client.request_id(create.writing.request_id.as_ref())?,
         validate_only: create.writing.validate_only,
     };
-    let response = write_call!(client, connections.create_connection, request).await?;
+    let response = client.write(request).await?;
     let made = response.connection.as_ref().map(Record::of);
     let made = written_resource(&create.writing, made, "CreateConnection", "connection")?;
     let text = change_message(&create.writing, "connection", &create.name, "created");
@@ -211,7 +211,7 @@ async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         request_id: client.request_id(update.writing.request_id.as_ref())?,
         validate_only: update.writing.validate_only,
     };
-    let response = write_call!(client, connections.update_connection, request).await?;
+    let response = client.write(request).await?;
     let made = response.connection.as_ref().map(Record::of);
     let made = written_resource(&update.writing, made, "UpdateConnection", "connection")?;
     Ok(CliOutcome::changed(
@@ -231,7 +231,7 @@ async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
             page_token,
             connection_state: list.state.map_or(ConnectionState::Unspecified, ConnectionState::from).into(),
         };
-        let page = read_call!(client, connections.list_connections, request);
+        let page = client.read(request);
         async move { page.await.map(|page| (page.connections, page.next_page_token)) }
     })
     .await?;

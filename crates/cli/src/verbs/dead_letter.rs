@@ -9,7 +9,7 @@ mod redrive;
 use bascule_api::admin::v1::{DeadLetter, ListDeadLettersRequest};
 use clap::{Args, Subcommand};
 
-use crate::client::{first_items, read_call};
+use crate::client::first_items;
 use crate::error::Error;
 use crate::limits::PAGE_MAX_COUNT;
 use crate::output::dead_letter;
@@ -67,7 +67,7 @@ async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
             page_size: PAGE_MAX_COUNT,
             page_token,
         };
-        let page = read_call!(client, dead_letters.list_dead_letters, request);
+        let page = client.read(request);
         async move { page.await.map(|page| (page.dead_letters, page.next_page_token)) }
     })
     .await?;

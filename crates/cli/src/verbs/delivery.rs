@@ -3,7 +3,6 @@
 use bascule_api::admin::v1::DescribeDeliveryRequest;
 use clap::{Args, Subcommand};
 
-use crate::client::read_call;
 use crate::error::Error;
 use crate::output::delivery;
 use crate::verbs::{CliContext, CliOutcome};
@@ -38,6 +37,6 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
     let client = ctx.connector.connect().await?;
     let request =
         DescribeDeliveryRequest { event_bus_name: describe.bus, rule: describe.rule, target_id: describe.target };
-    let response = read_call!(client, deliveries.describe_delivery, request).await?;
+    let response = client.read(request).await?;
     Ok(CliOutcome::done(delivery::list(&response.targets)))
 }

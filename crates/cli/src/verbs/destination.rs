@@ -16,12 +16,12 @@ commands! {
     section: "ApiDestinations",
     arn_type: "api-destination",
     columns: destination::list,
-    calls: api_destinations {
-        create_api_destination CreateApiDestinationRequest,
-        describe_api_destination DescribeApiDestinationRequest,
-        update_api_destination UpdateApiDestinationRequest,
-        delete_api_destination DeleteApiDestinationRequest,
-        list_api_destinations ListApiDestinationsRequest
+    requests: {
+        CreateApiDestinationRequest,
+        DescribeApiDestinationRequest,
+        UpdateApiDestinationRequest,
+        DeleteApiDestinationRequest,
+        ListApiDestinationsRequest
     },
     answers: api_destination api_destinations,
     required: {

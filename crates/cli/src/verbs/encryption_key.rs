@@ -7,7 +7,7 @@ use bascule_api::v1::{
 };
 use clap::{ArgGroup, Args, Subcommand};
 
-use crate::client::{list_all, read_call, send_change};
+use crate::client::{list_all, send_change};
 use crate::error::Error;
 use crate::output::CommandOutput;
 use crate::output::record::Record;
@@ -138,10 +138,10 @@ impl Key {
 
 /// Sends a request that names a key, and reports that the key was `$done`.
 macro_rules! change_state {
-    ($ctx:ident, $key:ident, $call:ident, $request:ident, $done:literal $(, $field:ident: $value:expr)?) => {{
+    ($ctx:ident, $key:ident, $request:ident, $done:literal $(, $field:ident: $value:expr)?) => {{
         let client = $ctx.connector.connect().await?;
         let response =
-            send_change!(client, $key.writing, encryption_keys.$call($request { name: $key.name.clone() $(, $field: $value)? }));
+            send_change!(client, $key.writing, $request { name: $key.name.clone() $(, $field: $value)? });
         Ok($key.outcome($done, response.encryption_key.as_ref(), response.control_index))
     }};
 }
@@ -157,24 +157,23 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Describe(Describe { name, reading }) => {
             let client = ctx.connector.connect().await?;
             let request = DescribeEncryptionKeyRequest { name, allow_stale: reading.allow_stale };
-            let response = read_call!(client, encryption_keys.describe_encryption_key, request).await?;
+            let response = client.read(request).await?;
             Ok(CliOutcome::done(CommandOutput::one(Record::of(&response))))
         }
         Verb::Update(args) => update(args, ctx).await,
-        Verb::Rotate(key) => change_state!(ctx, key, rotate_encryption_key, RotateEncryptionKeyRequest, "rotated"),
-        Verb::Disable(key) => change_state!(ctx, key, disable_encryption_key, DisableEncryptionKeyRequest, "disabled"),
-        Verb::Enable(key) => change_state!(ctx, key, enable_encryption_key, EnableEncryptionKeyRequest, "enabled"),
+        Verb::Rotate(key) => change_state!(ctx, key, RotateEncryptionKeyRequest, "rotated"),
+        Verb::Disable(key) => change_state!(ctx, key, DisableEncryptionKeyRequest, "disabled"),
+        Verb::Enable(key) => change_state!(ctx, key, EnableEncryptionKeyRequest, "enabled"),
         Verb::ScheduleDeletion { key, days } => change_state!(
-            ctx, key, schedule_key_deletion, ScheduleKeyDeletionRequest, "disabled and scheduled for deletion",
+            ctx, key, ScheduleKeyDeletionRequest, "disabled and scheduled for deletion",
             pending_window_in_days: days
         ),
         Verb::CancelDeletion(key) => {
-            change_state!(ctx, key, cancel_key_deletion, CancelKeyDeletionRequest, "kept; it stays disabled")
+            change_state!(ctx, key, CancelKeyDeletionRequest, "kept; it stays disabled")
         }
         Verb::Destroy { key, yes, accept_missing } if yes || key.writing.validate_only => change_state!(
             ctx,
             key,
-            destroy_encryption_key,
             DestroyEncryptionKeyRequest,
             "marked for destruction; `bascule encryption-key describe` shows when it is DESTROYED",
             accept_missing: accept_missing
@@ -207,14 +206,14 @@ async fn create(args: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error>
     let response = send_change!(
         client,
         key.writing,
-        encryption_keys.create_encryption_key(CreateEncryptionKeyRequest {
+        CreateEncryptionKeyRequest {
             name: key.name.clone(),
             description: description.unwrap_or_default(),
             provider: args.provider,
             policy,
             cache_seconds: cache_seconds.unwrap_or_default(),
             tags
-        })
+        }
     );
     let outcome = key.outcome("created", response.encryption_key.as_ref(), response.control_index);
     Ok(outcome.with_policy_warnings(response.warnings))
@@ -224,11 +223,8 @@ async fn update(args: Settings, ctx: &mut CliContext) -> Result<CliOutcome, Erro
     let Settings { key, description, policy, cache_seconds } = args;
     let (name, policy) = (key.name.clone(), read_policy(policy, ctx)?);
     let client = ctx.connector.connect().await?;
-    let response = send_change!(
-        client,
-        key.writing,
-        encryption_keys.update_encryption_key(UpdateEncryptionKeyRequest { name, description, policy, cache_seconds })
-    );
+    let response =
+        send_change!(client, key.writing, UpdateEncryptionKeyRequest { name, description, policy, cache_seconds });
     let outcome = key.outcome("changed", response.encryption_key.as_ref(), response.control_index);
     Ok(outcome.with_policy_warnings(response.warnings))
 }
@@ -237,12 +233,8 @@ async fn list(args: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
     let all = list_all!(
         client,
+        ListEncryptionKeysRequest { name_prefix: args.prefix.clone(), allow_stale: args.reading.allow_stale },
         encryption_keys
-            .list_encryption_keys(ListEncryptionKeysRequest {
-                name_prefix: args.prefix.clone(),
-                allow_stale: args.reading.allow_stale
-            })
-            .encryption_keys
     );
     let columns = [("NAME", "Name"), ("STATE", "State"), ("PROVIDER", "Provider"), ("VERSION", "Version")];
     let wide = [("DELETION", "DeletionTime"), ("ARN", "Arn")];
@@ -258,8 +250,7 @@ async fn list(args: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
 async fn rotate_data_keys(args: RotateDataKeys, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let RotateDataKeys { arn, all, writing } = args;
     let (client, resource_arn) = (ctx.connector.connect().await?, arn.clone().unwrap_or_default());
-    let response =
-        send_change!(client, writing, encryption_keys.rotate_data_keys(RotateDataKeysRequest { resource_arn, all }));
+    let response = send_change!(client, writing, RotateDataKeysRequest { resource_arn, all });
     let text = match arn {
         Some(arn) => change_message(&writing, "data key of", &arn, "replaced"),
         None if writing.validate_only => "all data keys would be replaced".to_owned(),

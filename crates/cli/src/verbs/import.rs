@@ -8,7 +8,6 @@ use bascule_model::arn::{Arn, Scope};
 use bascule_model::name::AccountId;
 use clap::{Args, Subcommand};
 
-use crate::client::read_call;
 use crate::error::Error;
 use crate::folder::report::with_summary;
 use crate::import::report::{DifferenceKind, ImportReport};
@@ -86,8 +85,7 @@ impl ImportAwsArgs {
                 .map_err(|fault| Error::Argument { flag: "--region", problem: fault.to_string() });
         }
         let client = ctx.connector.connect().await?;
-        let buses =
-            read_call!(client, event_buses.list_event_buses, ListEventBusesRequest::default()).await?.event_buses;
+        let buses = client.read(ListEventBusesRequest::default()).await?.event_buses;
         required_field(buses.iter().find_map(|bus| Arn::parse("Arn", &bus.arn).ok()?.scope()), "ListEventBuses", "arn")
     }
 }

@@ -75,12 +75,8 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Create(it) => create(it, &client).await,
         Verb::List(it) => {
             let (user, stale) = (it.user, it.reading.allow_stale);
-            let all = list_all!(
-                client,
-                access_keys
-                    .list_access_keys(ListAccessKeysRequest { user_name: user.clone(), allow_stale: stale })
-                    .access_keys
-            );
+            let all =
+                list_all!(client, ListAccessKeysRequest { user_name: user.clone(), allow_stale: stale }, access_keys);
             Ok(CliOutcome::done(access_key::keys(&all)))
         }
         Verb::Enable(it) => set_status(it, AccessKeyStatus::Active, &client).await,
@@ -89,8 +85,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             let response = send_change!(
                 client,
                 it.writing,
-                access_keys
-                    .delete_access_key(DeleteAccessKeyRequest { user_name: it.user, access_key_id: it.id.clone() })
+                DeleteAccessKeyRequest { user_name: it.user, access_key_id: it.id.clone() }
             );
             let text = change_message(&it.writing, "access key", &it.id, "deleted");
             Ok(CliOutcome::changed(text, Record::new(), response.control_index))
@@ -99,11 +94,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
 }
 
 async fn create(it: Create, client: &ApiClient) -> Result<CliOutcome, Error> {
-    let response = send_change!(
-        *client,
-        it.writing,
-        access_keys.create_access_key(CreateAccessKeyRequest { user_name: it.user.clone() })
-    );
+    let response = send_change!(*client, it.writing, CreateAccessKeyRequest { user_name: it.user.clone() });
     let CreateAccessKeyResponse { access_key, secret_access_key, control_index } = response;
     if it.writing.validate_only {
         let whose = if it.user.is_empty() { "the caller".to_owned() } else { format!("user `{}`", it.user) };
@@ -136,11 +127,7 @@ async fn set_status(it: AccessKeyArgs, status: AccessKeyStatus, client: &ApiClie
     let response = send_change!(
         *client,
         it.writing,
-        access_keys.update_access_key(UpdateAccessKeyRequest {
-            user_name: it.user.clone(),
-            access_key_id: it.id.clone(),
-            status: status.into(),
-        })
+        UpdateAccessKeyRequest { user_name: it.user.clone(), access_key_id: it.id.clone(), status: status.into() }
     );
     let key =
         written_resource(&it.writing, response.access_key.as_ref().map(Record::of), "UpdateAccessKey", "access_key")?;

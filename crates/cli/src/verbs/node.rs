@@ -3,7 +3,6 @@
 use bascule_api::admin::v1::{CanStopNodeRequest, CanStopNodeResponse};
 use clap::{Args, Subcommand};
 
-use crate::client::read_call;
 use crate::error::Error;
 use crate::explain::Exit;
 use crate::output::record::Record;
@@ -31,7 +30,7 @@ pub struct CanStop {
 pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let Verb::CanStop(it) = verb;
     let client = ctx.connector.connect().await?;
-    let response = read_call!(client, cluster.can_stop_node, CanStopNodeRequest { node_id: it.node }).await?;
+    let response = client.read(CanStopNodeRequest { node_id: it.node }).await?;
     let json = Record::new()
         .number("NodeId", it.node)
         .flag("CanStop", response.can_stop)

@@ -8,7 +8,7 @@ use bascule_api::iam::v1::{
 };
 use clap::{Args, Subcommand};
 
-use crate::client::{list_all, read_call, send_change};
+use crate::client::{list_all, send_change};
 use crate::error::Error;
 use crate::output::CommandOutput;
 use crate::output::record::Record;
@@ -75,12 +75,8 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             let client = ctx.connector.connect().await?;
             let all = list_all!(
                 client,
+                ListOidcProvidersRequest { name_prefix: String::new(), allow_stale: reading.allow_stale },
                 oidc_providers
-                    .list_oidc_providers(ListOidcProvidersRequest {
-                        name_prefix: String::new(),
-                        allow_stale: reading.allow_stale
-                    })
-                    .oidc_providers
             );
             let columns = [("NAME", "Name"), ("CLIENT IDS", "ClientIds"), ("ARN", "Arn")];
             Ok(CliOutcome::done(CommandOutput::list(
@@ -94,16 +90,12 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Describe { issuer, reading } => {
             let client = ctx.connector.connect().await?;
             let request = DescribeOidcProviderRequest { name: issuer, allow_stale: reading.allow_stale };
-            let response = read_call!(client, oidc_providers.describe_oidc_provider, request).await?;
+            let response = client.read(request).await?;
             Ok(CliOutcome::done(CommandOutput::one(Record::of(&response))))
         }
         Verb::Delete { issuer, writing } => {
             let client = ctx.connector.connect().await?;
-            let response = send_change!(
-                client,
-                writing,
-                oidc_providers.delete_oidc_provider(DeleteOidcProviderRequest { name: issuer.clone() })
-            );
+            let response = send_change!(client, writing, DeleteOidcProviderRequest { name: issuer.clone() });
             Ok(CliOutcome::changed(
                 change_message(&writing, NOUN, &issuer, "deleted"),
                 Record::new(),
@@ -119,12 +111,12 @@ async fn create(args: ProviderArgs, ctx: &mut CliContext) -> Result<CliOutcome, 
     let response = send_change!(
         client,
         args.writing,
-        oidc_providers.create_oidc_provider(CreateOidcProviderRequest {
+        CreateOidcProviderRequest {
             name: args.issuer.clone(),
             description: args.description.unwrap_or_default(),
             client_ids: args.client_ids,
             jwks
-        })
+        }
     );
     let record = response.oidc_provider.as_ref().map_or_else(Record::new, Record::of);
     Ok(CliOutcome::changed(
@@ -140,12 +132,12 @@ async fn update(args: ProviderArgs, ctx: &mut CliContext) -> Result<CliOutcome, 
     let response = send_change!(
         client,
         args.writing,
-        oidc_providers.update_oidc_provider(UpdateOidcProviderRequest {
+        UpdateOidcProviderRequest {
             name: args.issuer.clone(),
             description: args.description,
             client_ids: args.client_ids,
             jwks
-        })
+        }
     );
     let record = response.oidc_provider.as_ref().map_or_else(Record::new, Record::of);
     Ok(CliOutcome::changed(

@@ -10,7 +10,7 @@ use bascule_api::iam::v1::{
 };
 use clap::{Args, Subcommand};
 
-use crate::client::{list_all, read_call, send_change};
+use crate::client::{list_all, send_change};
 use crate::error::Error;
 use crate::output::record::Record;
 use crate::output::{CommandOutput, tree};
@@ -58,7 +58,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Show(reading) => {
             let client = ctx.connector.connect().await?;
             let request = DescribeOrganizationRequest { allow_stale: reading.allow_stale };
-            let response = read_call!(client, organizations.describe_organization, request).await?;
+            let response = client.read(request).await?;
             let found = required_field(response.organization, "DescribeOrganization", "organization")?;
             Ok(CliOutcome::done(CommandOutput::one(Record::of(&found))))
         }
@@ -70,10 +70,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             let response = send_change!(
                 client,
                 it.writing,
-                organizations.attach_control_policy(AttachControlPolicyRequest {
-                    policy_arn: it.arn.clone(),
-                    target_id: it.target.clone(),
-                })
+                AttachControlPolicyRequest { policy_arn: it.arn.clone(), target_id: it.target.clone() }
             );
             let text = change_message(&it.writing, "control policy", &it.arn, &format!("attached to `{}`", it.target));
             let undo = format!("bascule org detach {} {}", it.target, it.arn);
@@ -84,10 +81,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             let response = send_change!(
                 client,
                 it.writing,
-                organizations.detach_control_policy(DetachControlPolicyRequest {
-                    policy_arn: it.arn.clone(),
-                    target_id: it.target.clone(),
-                })
+                DetachControlPolicyRequest { policy_arn: it.arn.clone(), target_id: it.target.clone() }
             );
             let text =
                 change_message(&it.writing, "control policy", &it.arn, &format!("detached from `{}`", it.target));
@@ -101,17 +95,13 @@ async fn show_tree(reading: ReadArgs, ctx: &mut CliContext) -> Result<CliOutcome
     let stale = reading.allow_stale;
     let client = ctx.connector.connect().await?;
     let request = DescribeOrganizationRequest { allow_stale: stale };
-    let response = read_call!(client, organizations.describe_organization, request).await?;
+    let response = client.read(request).await?;
     let root = required_field(response.organization, "DescribeOrganization", "organization")?;
     let units = list_all!(
         client,
-        organizations
-            .list_organizational_units(ListOrganizationalUnitsRequest { parent_id: String::new(), allow_stale: stale })
-            .organizational_units
+        ListOrganizationalUnitsRequest { parent_id: String::new(), allow_stale: stale },
+        organizational_units
     );
-    let accounts = list_all!(
-        client,
-        organizations.list_accounts(ListAccountsRequest { parent_id: String::new(), allow_stale: stale }).accounts
-    );
+    let accounts = list_all!(client, ListAccountsRequest { parent_id: String::new(), allow_stale: stale }, accounts);
     Ok(CliOutcome::done(tree::tree(&root, &units, &accounts)))
 }

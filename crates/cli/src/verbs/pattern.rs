@@ -11,7 +11,7 @@ use bascule_pattern::explain::explain;
 use bascule_pattern::{Event, Invalid, Pattern};
 use clap::{Args, Subcommand};
 
-use crate::client::{all_pages, read_call};
+use crate::client::all_pages;
 use crate::error::Error;
 use crate::explain::Exit;
 use crate::inputs::Inputs;
@@ -153,7 +153,7 @@ async fn rules_of(bus: &str, ctx: &CliContext) -> Result<Vec<Rule>, Error> {
             page_token,
             ..ListRulesRequest::default()
         };
-        let page = read_call!(client, rules.list_rules, request);
+        let page = client.read(request);
         async move { page.await.map(|page| (page.rules, page.next_page_token)) }
     })
     .await
@@ -194,7 +194,7 @@ async fn remote(test: &Test, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         event: ctx.inputs.document("--event", event)?,
     };
     let client = ctx.connector.connect().await?;
-    let response = read_call!(client, rules.test_event_pattern, request.clone()).await;
+    let response = client.read(request.clone()).await;
     let response =
         response.map_err(|error| locate(error, test.pattern.as_deref().unwrap_or_default(), &request.event_pattern))?;
     let json = Record::new().flag("Result", response.result);

@@ -11,7 +11,7 @@ use bascule_api::iam::v1::{
 };
 use clap::{Args, Subcommand, ValueEnum};
 
-use crate::client::{list_all, read_call, send_change};
+use crate::client::{list_all, send_change};
 use crate::error::Error;
 use crate::output::policy;
 use crate::output::record::Record;
@@ -112,27 +112,20 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             };
             let stale = it.reading.allow_stale;
             let client = ctx.connector.connect().await?;
-            let all = list_all!(
-                client,
-                policies.list_policies(ListPoliciesRequest { scope: scope.into(), allow_stale: stale }).policies
-            );
+            let all = list_all!(client, ListPoliciesRequest { scope: scope.into(), allow_stale: stale }, policies);
             Ok(CliOutcome::done(policy::list(&all)))
         }
         Verb::Show(it) => {
             let arn = policy_arn("ARN", &it.arn)?;
             let client = ctx.connector.connect().await?;
             let request = GetPolicyRequest { policy_arn: arn, allow_stale: it.reading.allow_stale };
-            let response = read_call!(client, policies.get_policy, request).await?;
+            let response = client.read(request).await?;
             Ok(CliOutcome::done(policy::one(&required_field(response.policy, "GetPolicy", "policy")?)))
         }
         Verb::Delete(it) => {
             let arn = policy_arn("ARN", &it.arn)?;
             let client = ctx.connector.connect().await?;
-            let response = send_change!(
-                client,
-                it.writing,
-                policies.delete_policy(DeletePolicyRequest { policy_arn: arn.clone() })
-            );
+            let response = send_change!(client, it.writing, DeletePolicyRequest { policy_arn: arn.clone() });
             let text = change_message(&it.writing, "policy", &arn, "deleted");
             Ok(CliOutcome::changed(text, Record::new(), response.control_index))
         }
@@ -147,13 +140,13 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
     let response = send_change!(
         client,
         create.writing,
-        policies.create_policy(CreatePolicyRequest {
+        CreatePolicyRequest {
             policy_name: create.name.clone(),
             path: create.path,
             description: create.description,
             policy_document: document,
             tags: Default::default()
-        })
+        }
     );
     let made =
         written_resource(&create.writing, response.policy.as_ref().map(policy::record), "CreatePolicy", "policy")?;

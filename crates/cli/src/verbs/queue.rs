@@ -10,7 +10,7 @@ use bascule_api::v1::{
 };
 use clap::{ArgGroup, Args, Subcommand};
 
-use crate::client::{all_pages, read_call, write_call};
+use crate::client::all_pages;
 use crate::error::Error;
 use crate::limits::PAGE_MAX_COUNT;
 use crate::output::queue;
@@ -202,7 +202,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Describe(describe) => {
             let client = ctx.connector.connect().await?;
             let request = DescribeQueueRequest { queue_name: describe.name, allow_stale: describe.reading.allow_stale };
-            let response = read_call!(client, queues.describe_queue, request).await?;
+            let response = client.read(request).await?;
             required_field(response.queue.as_ref(), "DescribeQueue", "queue")?;
             Ok(CliOutcome::done(queue::description(&response)))
         }
@@ -213,7 +213,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
                 request_id: client.request_id(delete.writing.request_id.as_ref())?,
                 validate_only: delete.writing.validate_only,
             };
-            let response = write_call!(client, queues.delete_queue, request).await?;
+            let response = client.write(request).await?;
             let text = change_message(&delete.writing, "queue", &delete.name, "deleted");
             Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_warnings(&response.warnings))
         }
@@ -247,7 +247,7 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         request_id: client.request_id(create.writing.request_id.as_ref())?,
         validate_only: create.writing.validate_only,
     };
-    let response = write_call!(client, queues.create_queue, request).await?;
+    let response = client.write(request).await?;
     let made = written_resource(&create.writing, response.queue.as_ref().map(Record::of), "CreateQueue", "queue")?;
     let text = change_message(&create.writing, "queue", &create.name, "created");
     let undo = format!("bascule queue delete {}", create.name);
@@ -273,7 +273,7 @@ async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         request_id: client.request_id(update.writing.request_id.as_ref())?,
         validate_only: update.writing.validate_only,
     };
-    let response = write_call!(client, queues.update_queue, request).await?;
+    let response = client.write(request).await?;
     let changed = written_resource(&update.writing, response.queue.as_ref().map(Record::of), "UpdateQueue", "queue")?;
     let text = change_message(&update.writing, "queue", &update.name, "changed");
     Ok(CliOutcome::changed(text, changed, response.control_index))
@@ -288,7 +288,7 @@ async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
             page_size: PAGE_MAX_COUNT,
             page_token,
         };
-        let page = read_call!(client, queues.list_queues, request);
+        let page = client.read(request);
         async move { page.await.map(|page| (page.queues, page.next_page_token)) }
     })
     .await?;

@@ -3,7 +3,6 @@
 use bascule_api::admin::v1::{DescribeQuotasRequest, UpdateQuotasRequest};
 use clap::{ArgGroup, Args, Subcommand};
 
-use crate::client::{read_call, write_call};
 use crate::error::Error;
 use crate::output::CommandOutput;
 use crate::output::record::Record;
@@ -58,7 +57,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
     match verb {
         Verb::Describe(reading) => {
             let request = DescribeQuotasRequest { allow_stale: reading.allow_stale };
-            let response = read_call!(client, quotas.describe_quotas, request).await?;
+            let response = client.read(request).await?;
             let record = Record::new()
                 .record("Quotas", Record::of(&response.quotas.unwrap_or_default()))
                 .record("Defaults", Record::of(&response.defaults.unwrap_or_default()));
@@ -76,7 +75,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
                 request_id: client.request_id(update.writing.request_id.as_ref())?,
                 validate_only: update.writing.validate_only,
             };
-            let response = write_call!(client, quotas.update_quotas, request).await?;
+            let response = client.write(request).await?;
             let now =
                 written_resource(&update.writing, response.quotas.as_ref().map(Record::of), "UpdateQuotas", "quotas")?;
             let text = if update.writing.validate_only { "quotas would be changed" } else { "quotas changed" };

@@ -13,7 +13,7 @@ use bascule_api::v1::{
 };
 use clap::{Args, Subcommand};
 
-use crate::client::{ApiClient, list_all, read_call, send_change};
+use crate::client::{ApiClient, list_all, send_change};
 use crate::error::Error;
 use crate::output::record::Record;
 use crate::output::{CommandOutput, replay};
@@ -95,32 +95,28 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Describe { name, wait: true, .. } => Box::pin(wait::until(Goal::Completed, &name, &client, ctx)).await,
         Verb::Describe { name, reading, .. } => {
             let request = DescribeReplayRequest { name, allow_stale: reading.allow_stale };
-            let found = read_call!(client, replays.describe_replay, request).await?.replay;
+            let found = client.read(request).await?.replay;
             Ok(CliOutcome::done(CommandOutput::one(Record::of(&required_field(found, "DescribeReplay", "replay")?))))
         }
         Verb::List(it) => list(it, &client).await,
         Verb::Pause(it) => {
             let name = it.name.clone();
-            let response = send_change!(client, it.writing, replays.pause_replay(PauseReplayRequest { name }));
+            let response = send_change!(client, it.writing, PauseReplayRequest { name });
             it.outcome("paused", Goal::Paused, (response.replay, response.control_index), &client, ctx).await
         }
         Verb::Resume { change: it, rate_limit_per_second: rate } => {
             let (name, rate_limit_per_second) = (it.name.clone(), rate.unwrap_or_default());
-            let response = send_change!(
-                client,
-                it.writing,
-                replays.resume_replay(ResumeReplayRequest { name, rate_limit_per_second })
-            );
+            let response = send_change!(client, it.writing, ResumeReplayRequest { name, rate_limit_per_second });
             it.outcome("resumed", Goal::Completed, (response.replay, response.control_index), &client, ctx).await
         }
         Verb::Cancel(it) => {
             let name = it.name.clone();
-            let response = send_change!(client, it.writing, replays.cancel_replay(CancelReplayRequest { name }));
+            let response = send_change!(client, it.writing, CancelReplayRequest { name });
             it.outcome("cancelled", Goal::Cancelled, (response.replay, response.control_index), &client, ctx).await
         }
         Verb::Delete { name, writing } => {
             let text = change_message(&writing, "replay", &name, "deleted");
-            let response = send_change!(client, writing, replays.delete_replay(DeleteReplayRequest { name }));
+            let response = send_change!(client, writing, DeleteReplayRequest { name });
             Ok(CliOutcome::changed(text, Record::new(), response.control_index))
         }
     }
@@ -129,14 +125,13 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
 async fn list(it: List, client: &ApiClient) -> Result<CliOutcome, Error> {
     let all = list_all!(
         *client,
+        ListReplaysRequest {
+            name_prefix: it.prefix.clone().unwrap_or_default(),
+            states: it.state.clone(),
+            event_source_arn: it.source_arn.clone().unwrap_or_default(),
+            allow_stale: it.reading.allow_stale,
+        },
         replays
-            .list_replays(ListReplaysRequest {
-                name_prefix: it.prefix.clone().unwrap_or_default(),
-                states: it.state.clone(),
-                event_source_arn: it.source_arn.clone().unwrap_or_default(),
-                allow_stale: it.reading.allow_stale,
-            })
-            .replays
     );
     Ok(CliOutcome::done(replay::list(&all)))
 }

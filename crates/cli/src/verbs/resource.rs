@@ -33,16 +33,11 @@ pub(super) fn with_default<T: Default + PartialEq>(value: T, default: T) -> T {
     if value == T::default() { default } else { value }
 }
 
-/// Derives the operation name from a request type's name.
-pub(super) fn operation(request: &'static str) -> &'static str {
-    request.trim_end_matches("Request")
-}
-
 /// Generates `Verb` and `run` for one resource type.
 ///
-/// `one` and `many` are the singular and plural names. `calls` lists the service methods with their request types, and
-/// `answers` the response fields that hold the resource. `required` and `optional` are the flags besides name and
-/// description, and `filters` the flags of `list`; each maps to a request field.
+/// `one` and `many` are the singular and plural names. `requests` lists the request types of create, describe, update,
+/// delete and list, and `answers` the response fields that hold the resource. `required` and `optional` are the flags
+/// besides name and description, and `filters` the flags of `list`; each maps to a request field.
 ///
 /// The macro also defines `TYPE`, which `plan`, `apply` and `export` use. See `ResourceType` for `title`, `section` and
 /// `arn_type`. If an optional field has a server default other than zero or empty, append `= VALUE` to it.
@@ -54,25 +49,22 @@ macro_rules! commands {
         section: $section:literal,
         arn_type: $arn_type:literal,
         columns: $columns:path,
-        calls: $service:ident {
-            $create:ident $creates:ident, $describe:ident $describes:ident, $update:ident $updates:ident,
-            $delete:ident $deletes:ident, $list:ident $lists:ident
-        },
+        requests: { $creates:ident, $describes:ident, $updates:ident, $deletes:ident, $lists:ident $(,)? },
         answers: $answer:ident $answers:ident,
         required: { $($(#[$must_meta:meta])+ $must:ident: $must_type:ty => $must_field:ident,)* },
         optional: { $($(#[$may_meta:meta])+ $may:ident: $may_type:ty => $may_field:ident $(= $default:expr)?,)* },
         filters: { $($(#[$filter_meta:meta])+ $filter:ident => $filter_field:ident,)* }
     ) => {
+        use bascule_api::unary::UnaryRequest;
         use clap::{ArgGroup, Args, Subcommand};
 
         use $crate::error::Error;
         use $crate::folder::plan::StepAction;
         use $crate::folder::generic::{Definition, Presence, ResourceType};
         use $crate::limits::PAGE_MAX_COUNT;
-        use $crate::client::{ApiClient, read_call, all_pages, write_call};
+        use $crate::client::{ApiClient, all_pages};
         use $crate::output::CommandOutput;
         use $crate::output::record::Record;
-        use $crate::verbs::resource::operation;
         use $crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, required_field, change_message, written_resource};
 
         /// This type's description for `plan`, `apply` and `export`.
@@ -103,7 +95,7 @@ macro_rules! commands {
         async fn definitions(client: &ApiClient) -> Result<Vec<Definition>, Error> {
             let all = all_pages(|page_token| {
                 let request = $lists { page_size: PAGE_MAX_COUNT, page_token, ..Default::default() };
-                let page = read_call!(*client, $service.$list, request);
+                let page = client.read(request);
                 async move { page.await.map(|page| (page.$answers, page.next_page_token)) }
             });
             let requests = all.await?.into_iter().map(|it| $creates {
@@ -128,7 +120,7 @@ macro_rules! commands {
             match action {
                 StepAction::Create => {
                     let request = $creates { request_id, validate_only, ..it };
-                    write_call!(*client, $service.$create, request).await.map(|_| Vec::new())
+                    client.write(request).await.map(|_| Vec::new())
                 }
                 StepAction::Update => {
                     let request = $updates {
@@ -139,11 +131,11 @@ macro_rules! commands {
                         request_id,
                         validate_only,
                     };
-                    write_call!(*client, $service.$update, request).await.map(|_| Vec::new())
+                    client.write(request).await.map(|_| Vec::new())
                 }
                 StepAction::Delete => {
                     let request = $deletes { name: it.name, request_id, validate_only };
-                    Ok(write_call!(*client, $service.$delete, request).await?.warnings)
+                    Ok(client.write(request).await?.warnings)
                 }
             }
         }
@@ -238,8 +230,8 @@ macro_rules! commands {
                 Verb::Describe(describe) => {
                     let client = ctx.connector.connect().await?;
                     let request = $describes { name: describe.name, allow_stale: describe.reading.allow_stale };
-                    let response = read_call!(client, $service.$describe, request).await?;
-                    let found = required_field(response.$answer, operation(stringify!($describes)), stringify!($answer))?;
+                    let response = client.read(request).await?;
+                    let found = required_field(response.$answer, $describes::OPERATION, stringify!($answer))?;
                     Ok(CliOutcome::done(CommandOutput::one(Record::of(&found))))
                 }
                 Verb::Update(update) => self::update(update, ctx).await,
@@ -250,7 +242,7 @@ macro_rules! commands {
                         request_id: client.request_id(delete.writing.request_id.as_ref())?,
                         validate_only: delete.writing.validate_only,
                     };
-                    let response = write_call!(client, $service.$delete, request).await?;
+                    let response = client.write(request).await?;
                     let text = change_message(&delete.writing, $one, &delete.name, "deleted");
                     Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_warnings(&response.warnings))
                 }
@@ -267,9 +259,9 @@ macro_rules! commands {
                 request_id: client.request_id(create.writing.request_id.as_ref())?,
                 validate_only: create.writing.validate_only,
             };
-            let response = write_call!(client, $service.$create, request).await?;
+            let response = client.write(request).await?;
             let made = response.$answer.as_ref().map(Record::of);
-            let made = written_resource(&create.writing, made, operation(stringify!($creates)), stringify!($answer))?;
+            let made = written_resource(&create.writing, made, $creates::OPERATION, stringify!($answer))?;
             let text = change_message(&create.writing, $one, &create.name, "created");
             let undo = format!("bascule {} delete {}", $one, create.name);
             Ok(CliOutcome::changed(text, made, response.control_index).with_undo(&create.writing, undo))
@@ -285,9 +277,9 @@ macro_rules! commands {
                 request_id: client.request_id(update.writing.request_id.as_ref())?,
                 validate_only: update.writing.validate_only,
             };
-            let response = write_call!(client, $service.$update, request).await?;
+            let response = client.write(request).await?;
             let made = response.$answer.as_ref().map(Record::of);
-            let made = written_resource(&update.writing, made, operation(stringify!($updates)), stringify!($answer))?;
+            let made = written_resource(&update.writing, made, $updates::OPERATION, stringify!($answer))?;
             Ok(CliOutcome::changed(change_message(&update.writing, $one, &update.name, "changed"), made, response.control_index))
         }
 
@@ -301,7 +293,7 @@ macro_rules! commands {
                     page_size: PAGE_MAX_COUNT,
                     page_token,
                 };
-                let page = read_call!(client, $service.$list, request);
+                let page = client.read(request);
                 async move { page.await.map(|page| (page.$answers, page.next_page_token)) }
             })
             .await?;

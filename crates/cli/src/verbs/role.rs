@@ -11,7 +11,7 @@ use bascule_api::iam::v1::{
 };
 use clap::{ArgGroup, Args, Subcommand};
 
-use crate::client::{list_all, read_call, send_change};
+use crate::client::{list_all, send_change};
 use crate::error::Error;
 use crate::output::principal;
 use crate::output::record::Record;
@@ -126,23 +126,19 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::List(it) => {
             let client = ctx.connector.connect().await?;
             let (path, stale) = (it.path_prefix, it.reading.allow_stale);
-            let all = list_all!(
-                client,
-                roles.list_roles(ListRolesRequest { path_prefix: path.clone(), allow_stale: stale }).roles
-            );
+            let all = list_all!(client, ListRolesRequest { path_prefix: path.clone(), allow_stale: stale }, roles);
             Ok(CliOutcome::done(principal::roles(&all)))
         }
         Verb::Show(it) => {
             let client = ctx.connector.connect().await?;
             let request = GetRoleRequest { role_name: it.name, allow_stale: it.reading.allow_stale };
-            let response = read_call!(client, roles.get_role, request).await?;
+            let response = client.read(request).await?;
             Ok(CliOutcome::done(principal::one_role(&required_field(response.role, "GetRole", "role")?)))
         }
         Verb::Update(it) => update(it, ctx).await,
         Verb::Delete(it) => {
             let client = ctx.connector.connect().await?;
-            let response =
-                send_change!(client, it.writing, roles.delete_role(DeleteRoleRequest { role_name: it.name.clone() }));
+            let response = send_change!(client, it.writing, DeleteRoleRequest { role_name: it.name.clone() });
             let text = change_message(&it.writing, "role", &it.name, "deleted");
             Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_warnings(&response.warnings))
         }
@@ -166,7 +162,7 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
     let response = send_change!(
         client,
         create.writing,
-        roles.create_role(CreateRoleRequest {
+        CreateRoleRequest {
             role_name: create.name.clone(),
             path: create.path,
             description: create.description,
@@ -174,7 +170,7 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
             max_session_duration_seconds: create.max_session_seconds.unwrap_or_default(),
             permissions_boundary: boundary,
             tags,
-        })
+        }
     );
     let role = written_resource(&create.writing, response.role.as_ref().map(Record::of), "CreateRole", "role")?;
     let text = change_message(&create.writing, "role", &create.name, "created");
@@ -189,12 +185,12 @@ async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Erro
     let response = send_change!(
         client,
         update.writing,
-        roles.update_role(UpdateRoleRequest {
+        UpdateRoleRequest {
             role_name: update.name.clone(),
             description: update.description,
             max_session_duration_seconds: update.max_session_seconds,
             permissions_boundary: boundary,
-        })
+        }
     );
     let role = written_resource(&update.writing, response.role.as_ref().map(Record::of), "UpdateRole", "role")?;
     Ok(CliOutcome::changed(
@@ -210,10 +206,7 @@ async fn trust(set: SetTrust, ctx: &mut CliContext) -> Result<CliOutcome, Error>
     let response = send_change!(
         client,
         set.writing,
-        roles.update_assume_role_policy(UpdateAssumeRolePolicyRequest {
-            role_name: set.name.clone(),
-            assume_role_policy_document: document,
-        })
+        UpdateAssumeRolePolicyRequest { role_name: set.name.clone(), assume_role_policy_document: document }
     );
     let role =
         written_resource(&set.writing, response.role.as_ref().map(Record::of), "UpdateAssumeRolePolicy", "role")?;
@@ -223,11 +216,7 @@ async fn trust(set: SetTrust, ctx: &mut CliContext) -> Result<CliOutcome, Error>
 
 async fn revoke(it: PrincipalNameArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
-    let response = send_change!(
-        client,
-        it.writing,
-        roles.revoke_role_sessions(RevokeRoleSessionsRequest { role_name: it.name.clone() })
-    );
+    let response = send_change!(client, it.writing, RevokeRoleSessionsRequest { role_name: it.name.clone() });
     let role = written_resource(&it.writing, response.role.as_ref().map(Record::of), "RevokeRoleSessions", "role")?;
     let text = change_message(&it.writing, "sessions of role", &it.name, "ended");
     Ok(CliOutcome::changed(text, role, response.control_index))

@@ -6,7 +6,7 @@ use bascule_api::v1::{
 };
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
-use crate::client::{all_pages, read_call, write_call};
+use crate::client::all_pages;
 use crate::error::Error;
 use crate::inputs::pattern::{locate, warnings};
 use crate::limits::PAGE_MAX_COUNT;
@@ -136,7 +136,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
                 event_bus_name: describe.bus,
                 allow_stale: describe.reading.allow_stale,
             };
-            let response = read_call!(client, rules.describe_rule, request).await?;
+            let response = client.read(request).await?;
             required_field(response.rule.as_ref(), "DescribeRule", "rule")?;
             Ok(CliOutcome::done(CommandOutput::one(Record::of(&response))))
         }
@@ -148,7 +148,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
                 request_id: client.request_id(it.writing.request_id.as_ref())?,
                 validate_only: it.writing.validate_only,
             };
-            let response = write_call!(client, rules.enable_rule, request).await?;
+            let response = client.write(request).await?;
             let text = change_message(&it.writing, "rule", &it.name, "enabled");
             let undo = format!("bascule rule disable {} --bus {}", it.name, it.bus);
             Ok(CliOutcome::changed(text, Record::new(), response.control_index)
@@ -163,7 +163,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
                 request_id: client.request_id(it.writing.request_id.as_ref())?,
                 validate_only: it.writing.validate_only,
             };
-            let response = write_call!(client, rules.disable_rule, request).await?;
+            let response = client.write(request).await?;
             let text = change_message(&it.writing, "rule", &it.name, "disabled");
             let undo = format!("bascule rule enable {} --bus {}", it.name, it.bus);
             Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_undo(&it.writing, undo))
@@ -177,7 +177,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
                 request_id: client.request_id(it.writing.request_id.as_ref())?,
                 validate_only: it.writing.validate_only,
             };
-            let response = write_call!(client, rules.delete_rule, request).await?;
+            let response = client.write(request).await?;
             let text = change_message(&it.writing, "rule", &it.name, "deleted");
             Ok(CliOutcome::changed(text, Record::new(), response.control_index))
         }
@@ -208,7 +208,7 @@ async fn put(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
         request_id: client.request_id(put.writing.request_id.as_ref())?,
         validate_only: put.writing.validate_only,
     };
-    let response = write_call!(client, rules.put_rule, request).await;
+    let response = client.write(request).await;
     let response = response.map_err(|error| locate(error, put.pattern.as_deref().unwrap_or_default(), &pattern))?;
     let json = Record::new().text("RuleArn", &response.rule_arn);
     Ok(CliOutcome::changed(change_message(&put.writing, "rule", &put.name, "written"), json, response.control_index)
@@ -225,7 +225,7 @@ async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
             page_size: PAGE_MAX_COUNT,
             page_token,
         };
-        let page = read_call!(client, rules.list_rules, request);
+        let page = client.read(request);
         async move { page.await.map(|page| (page.rules, page.next_page_token)) }
     })
     .await?;

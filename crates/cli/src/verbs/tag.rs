@@ -7,7 +7,7 @@ use bascule_api::v1::{
 };
 use clap::{Args, Subcommand};
 
-use crate::client::{read_call, send_change};
+use crate::client::send_change;
 use crate::error::Error;
 use crate::output::CommandOutput;
 use crate::output::record::{Record, RecordValue};
@@ -81,15 +81,15 @@ async fn list(List { arn, reading }: List, ctx: &mut CliContext) -> Result<CliOu
     let tags = match service(&arn) {
         "sqs" => {
             let request = ListQueueTagsRequest { queue_name: arn, allow_stale };
-            read_call!(client, queues.list_queue_tags, request).await?.tags
+            client.read(request).await?.tags
         }
         "iam" => {
             let request = GetPolicyRequest { policy_arn: arn, allow_stale };
-            read_call!(client, policies.get_policy, request).await?.policy.unwrap_or_default().tags
+            client.read(request).await?.policy.unwrap_or_default().tags
         }
         _ => {
             let request = ListTagsForResourceRequest { resource_arn: arn, allow_stale };
-            read_call!(client, tags.list_tags_for_resource, request).await?.tags
+            client.read(request).await?.tags
         }
     };
     let records = tags.iter().map(|(key, value)| Record::new().text("Key", key).text("Value", value)).collect();
@@ -100,18 +100,9 @@ async fn set(Set { arn, tags, writing }: Set, ctx: &mut CliContext) -> Result<Cl
     let tags = parse_pairs("--tag", &tags)?;
     let client = ctx.connector.connect().await?;
     let control_index = match service(&arn) {
-        "sqs" => {
-            send_change!(client, writing, queues.tag_queue(TagQueueRequest { queue_name: arn.clone(), tags }))
-                .control_index
-        }
-        "iam" => {
-            send_change!(client, writing, policies.tag_policy(TagPolicyRequest { policy_arn: arn.clone(), tags }))
-                .control_index
-        }
-        _ => {
-            send_change!(client, writing, tags.tag_resource(TagResourceRequest { resource_arn: arn.clone(), tags }))
-                .control_index
-        }
+        "sqs" => send_change!(client, writing, TagQueueRequest { queue_name: arn.clone(), tags }).control_index,
+        "iam" => send_change!(client, writing, TagPolicyRequest { policy_arn: arn.clone(), tags }).control_index,
+        _ => send_change!(client, writing, TagResourceRequest { resource_arn: arn.clone(), tags }).control_index,
     };
     Ok(CliOutcome::changed(change_message(&writing, "resource", &arn, "tagged"), Record::new(), control_index))
 }
@@ -120,26 +111,9 @@ async fn remove(Remove { arn, keys: tag_keys, writing }: Remove, ctx: &mut CliCo
     let client = ctx.connector.connect().await?;
     let json = Record::new().items("TagKeys", tag_keys.iter().cloned().map(RecordValue::Text).collect());
     let control_index = match service(&arn) {
-        "sqs" => {
-            send_change!(client, writing, queues.untag_queue(UntagQueueRequest { queue_name: arn.clone(), tag_keys }))
-                .control_index
-        }
-        "iam" => {
-            send_change!(
-                client,
-                writing,
-                policies.untag_policy(UntagPolicyRequest { policy_arn: arn.clone(), tag_keys })
-            )
-            .control_index
-        }
-        _ => {
-            send_change!(
-                client,
-                writing,
-                tags.untag_resource(UntagResourceRequest { resource_arn: arn.clone(), tag_keys })
-            )
-            .control_index
-        }
+        "sqs" => send_change!(client, writing, UntagQueueRequest { queue_name: arn.clone(), tag_keys }).control_index,
+        "iam" => send_change!(client, writing, UntagPolicyRequest { policy_arn: arn.clone(), tag_keys }).control_index,
+        _ => send_change!(client, writing, UntagResourceRequest { resource_arn: arn.clone(), tag_keys }).control_index,
     };
     Ok(CliOutcome::changed(change_message(&writing, "resource", &arn, "untagged"), json, control_index))
 }

@@ -12,7 +12,7 @@ use bascule_api::v1::{
 };
 use clap::{Args, Subcommand};
 
-use crate::client::{all_pages, read_call, write_call};
+use crate::client::all_pages;
 use crate::error::Error;
 use crate::inputs::Inputs;
 use crate::limits::PAGE_MAX_COUNT;
@@ -202,7 +202,7 @@ async fn put(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
         request_id: client.request_id(put.writing.request_id.as_ref())?,
         validate_only: put.writing.validate_only,
     };
-    let response = write_call!(client, targets.put_targets, request).await?;
+    let response = client.write(request).await?;
     let view = target::outcome(&ids, &response.failed_entries, &done(&put.writing, "written"), response.control_index);
     Ok(CliOutcome::of_entries(view, response.failed_entries.len()).with_warnings(&response.warnings))
 }
@@ -217,7 +217,7 @@ async fn remove(remove: Remove, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         request_id: client.request_id(remove.writing.request_id.as_ref())?,
         validate_only: remove.writing.validate_only,
     };
-    let response = write_call!(client, targets.remove_targets, request).await?;
+    let response = client.write(request).await?;
     let done = done(&remove.writing, "removed");
     let view = target::outcome(&remove.ids, &response.failed_entries, &done, response.control_index);
     Ok(CliOutcome::of_entries(view, response.failed_entries.len()))
@@ -241,7 +241,7 @@ async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
             page_size: PAGE_MAX_COUNT,
             page_token,
         };
-        let page = read_call!(client, targets.list_targets_by_rule, request);
+        let page = client.read(request);
         async move { page.await.map(|page| (page.targets, page.next_page_token)) }
     })
     .await?;
@@ -258,7 +258,7 @@ async fn rules(rules: Rules, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             page_size: PAGE_MAX_COUNT,
             page_token,
         };
-        let page = read_call!(client, targets.list_rule_names_by_target, request);
+        let page = client.read(request);
         async move { page.await.map(|page| (page.rule_names, page.next_page_token)) }
     })
     .await?;

@@ -5,7 +5,7 @@ use bascule_api::iam::v1::{
 };
 use clap::{ArgGroup, Args, Subcommand};
 
-use crate::client::{list_all, read_call, send_change, write_call};
+use crate::client::{list_all, send_change};
 use crate::error::Error;
 use crate::output::principal;
 use crate::output::record::Record;
@@ -123,23 +123,19 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::List(it) => {
             let client = ctx.connector.connect().await?;
             let (path, stale) = (it.path_prefix, it.reading.allow_stale);
-            let all = list_all!(
-                client,
-                users.list_users(ListUsersRequest { path_prefix: path.clone(), allow_stale: stale }).users
-            );
+            let all = list_all!(client, ListUsersRequest { path_prefix: path.clone(), allow_stale: stale }, users);
             Ok(CliOutcome::done(principal::users(&all)))
         }
         Verb::Show(it) => {
             let client = ctx.connector.connect().await?;
             let request = GetUserRequest { user_name: it.name, allow_stale: it.reading.allow_stale };
-            let response = read_call!(client, users.get_user, request).await?;
+            let response = client.read(request).await?;
             Ok(CliOutcome::done(principal::one_user(&required_field(response.user, "GetUser", "user")?)))
         }
         Verb::Update(it) => update(it, ctx).await,
         Verb::Delete(it) => {
             let client = ctx.connector.connect().await?;
-            let response =
-                send_change!(client, it.writing, users.delete_user(DeleteUserRequest { user_name: it.name.clone() }));
+            let response = send_change!(client, it.writing, DeleteUserRequest { user_name: it.name.clone() });
             let text = change_message(&it.writing, "user", &it.name, "deleted");
             Ok(CliOutcome::changed(text, Record::new(), response.control_index))
         }
@@ -168,7 +164,7 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         request_id: client.request_id(create.writing.request_id.as_ref())?,
         validate_only: create.writing.validate_only,
     };
-    let response = write_call!(client, users.create_user, request).await?;
+    let response = client.write(request).await?;
     let (mut user, mut control_index, mut stop_error) = (response.user, response.control_index, None);
     let mut text = change_message(&create.writing, "user", &create.name, "created");
     if create.writing.validate_only && !policies.is_empty() {
@@ -207,11 +203,11 @@ async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Erro
     let response = send_change!(
         client,
         update.writing,
-        users.update_user(UpdateUserRequest {
+        UpdateUserRequest {
             user_name: update.name.clone(),
             description: update.description,
             permissions_boundary: boundary,
-        })
+        }
     );
     let user = written_resource(&update.writing, response.user.as_ref().map(Record::of), "UpdateUser", "user")?;
     Ok(CliOutcome::changed(
@@ -226,7 +222,7 @@ async fn identities(set: SetIdentities, ctx: &mut CliContext) -> Result<CliOutco
     let response = send_change!(
         client,
         set.writing,
-        users.set_user_identities(SetUserIdentitiesRequest { user_name: set.name.clone(), identities: set.identities })
+        SetUserIdentitiesRequest { user_name: set.name.clone(), identities: set.identities }
     );
     let user = written_resource(&set.writing, response.user.as_ref().map(Record::of), "SetUserIdentities", "user")?;
     let text = change_message(&set.writing, "identities of user", &set.name, "replaced");

@@ -4,7 +4,7 @@ use bascule_api::error::Error as Failure;
 use bascule_api::iam::v1::GetCallerIdentityRequest;
 use bascule_api::reasons::Reason;
 
-use crate::client::{ApiClient, read_call};
+use crate::client::ApiClient;
 use crate::error::Error;
 use crate::explain::Exit;
 use crate::output::session;
@@ -20,7 +20,7 @@ pub const AFTER_HELP: &str = "This command needs no permissions. If your identit
 /// Fails if the input is invalid or an API call fails.
 pub async fn run(ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
-    let response = read_call!(client, sessions.get_caller_identity, GetCallerIdentityRequest {}).await?;
+    let response = client.read(GetCallerIdentityRequest {}).await?;
     // Scripts use the exit code to check whether they have access.
     let exit = if response.problem.is_empty() { Exit::Done } else { Exit::Refused };
     Ok(CliOutcome { exit, ..CliOutcome::done(session::caller(&response)) })
@@ -31,7 +31,7 @@ pub async fn run(ctx: &mut CliContext) -> Result<CliOutcome, Error> {
 /// # Errors
 /// Fails with [`Error::AccountUnknown`] if the caller maps to no principal, or if an older cluster denies the lookup.
 pub async fn arn_in_own_account(client: &ApiClient, resource: &str) -> Result<String, Error> {
-    let asked = read_call!(client, sessions.get_caller_identity, GetCallerIdentityRequest {}).await;
+    let asked = client.read(GetCallerIdentityRequest {}).await;
     let response = asked.map_err(|error| {
         let Error::Call(failed) = &error else { return error };
         let Failure::Refused(refusal) = &failed.source else { return error };

@@ -7,7 +7,7 @@ use bascule_api::iam::v1::{
     ListUsersRequest, Policy, PolicyScope, Role, User,
 };
 
-use crate::client::{ApiClient, list_all, read_call};
+use crate::client::{ApiClient, list_all};
 use crate::error::Error;
 use crate::folder::cluster::ApplyContext;
 use crate::folder::resource::with_placeholders;
@@ -19,16 +19,11 @@ use crate::verbs::required_field;
 /// Fails if an API call fails.
 pub async fn policies(ApplyContext { client, ids, .. }: &ApplyContext) -> Result<BTreeMap<String, Policy>, Error> {
     let scope = PolicyScope::Own.into();
-    let listed =
-        list_all!(*client, policies.list_policies(ListPoliciesRequest { scope: scope, allow_stale: false }).policies);
+    let listed = list_all!(*client, ListPoliciesRequest { scope: scope, allow_stale: false }, policies);
     let mut policies = Vec::new();
     for policy in listed {
         let request = GetPolicyRequest { policy_arn: policy.arn, allow_stale: false };
-        policies.push(required_field(
-            read_call!(*client, policies.get_policy, request).await?.policy,
-            "GetPolicy",
-            "policy",
-        )?);
+        policies.push(required_field(client.read(request).await?.policy, "GetPolicy", "policy")?);
     }
     Ok(with_placeholders(policies, ids))
 }
@@ -39,14 +34,11 @@ pub async fn policies(ApplyContext { client, ids, .. }: &ApplyContext) -> Result
 /// Fails if an API call fails.
 pub async fn users(ApplyContext { client, ids, .. }: &ApplyContext) -> Result<BTreeMap<String, User>, Error> {
     let path_prefix = String::new();
-    let listed = list_all!(
-        *client,
-        users.list_users(ListUsersRequest { path_prefix: path_prefix.clone(), allow_stale: false }).users
-    );
+    let listed = list_all!(*client, ListUsersRequest { path_prefix: path_prefix.clone(), allow_stale: false }, users);
     let mut users = Vec::new();
     for user in listed {
         let request = GetUserRequest { user_name: user.user_name, allow_stale: false };
-        users.push(required_field(read_call!(*client, users.get_user, request).await?.user, "GetUser", "user")?);
+        users.push(required_field(client.read(request).await?.user, "GetUser", "user")?);
     }
     Ok(with_placeholders(users, ids))
 }
@@ -57,14 +49,11 @@ pub async fn users(ApplyContext { client, ids, .. }: &ApplyContext) -> Result<BT
 /// Fails if an API call fails.
 pub async fn roles(ApplyContext { client, ids, .. }: &ApplyContext) -> Result<BTreeMap<String, Role>, Error> {
     let path_prefix = String::new();
-    let listed = list_all!(
-        *client,
-        roles.list_roles(ListRolesRequest { path_prefix: path_prefix.clone(), allow_stale: false }).roles
-    );
+    let listed = list_all!(*client, ListRolesRequest { path_prefix: path_prefix.clone(), allow_stale: false }, roles);
     let mut roles = Vec::new();
     for role in listed {
         let request = GetRoleRequest { role_name: role.role_name, allow_stale: false };
-        roles.push(required_field(read_call!(*client, roles.get_role, request).await?.role, "GetRole", "role")?);
+        roles.push(required_field(client.read(request).await?.role, "GetRole", "role")?);
     }
     Ok(with_placeholders(roles, ids))
 }
@@ -74,11 +63,7 @@ pub async fn roles(ApplyContext { client, ids, .. }: &ApplyContext) -> Result<BT
 /// # Errors
 /// Fails if an API call fails.
 pub async fn access_key_count(client: &ApiClient, user_name: &str) -> Result<usize, Error> {
-    let keys = list_all!(
-        *client,
-        access_keys
-            .list_access_keys(ListAccessKeysRequest { user_name: user_name.to_owned(), allow_stale: false })
-            .access_keys
-    );
+    let keys =
+        list_all!(*client, ListAccessKeysRequest { user_name: user_name.to_owned(), allow_stale: false }, access_keys);
     Ok(keys.len())
 }

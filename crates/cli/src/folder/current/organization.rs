@@ -7,7 +7,7 @@ use bascule_api::iam::v1::{
     ListAccountsRequest, ListControlPoliciesRequest, ListOrganizationalUnitsRequest, Organization, OrganizationalUnit,
 };
 
-use crate::client::{ApiClient, list_all, read_call};
+use crate::client::{ApiClient, list_all};
 use crate::error::Error;
 use crate::folder::cluster::ApplyContext;
 use crate::folder::ids::{self, IdPlaceholders};
@@ -36,16 +36,15 @@ pub struct OrganizationResources {
 /// Fails if an API call fails.
 pub async fn tree(client: &ApiClient, ids: &mut IdPlaceholders) -> Result<Tree, Error> {
     let request = DescribeOrganizationRequest { allow_stale: false };
-    let response = read_call!(*client, organizations.describe_organization, request).await?;
+    let response = client.read(request).await?;
     let organization = required_field(response.organization, "DescribeOrganization", "organization")?;
     ids.insert(ids::ORGANIZATION.to_owned(), organization.id.clone());
     ids.insert(ids::ROOT.to_owned(), organization.root_id.clone());
     let parent = String::new();
     let units = list_all!(
         *client,
-        organizations
-            .list_organizational_units(ListOrganizationalUnitsRequest { parent_id: parent.clone(), allow_stale: false })
-            .organizational_units
+        ListOrganizationalUnitsRequest { parent_id: parent.clone(), allow_stale: false },
+        organizational_units
     );
     let by_id: BTreeMap<&str, &OrganizationalUnit> = units.iter().map(|unit| (unit.id.as_str(), unit)).collect();
     for unit in &units {
@@ -66,21 +65,14 @@ pub async fn all(
     ApplyContext { client, ids, .. }: &ApplyContext,
 ) -> Result<OrganizationResources, Error> {
     let parent = String::new();
-    let accounts = list_all!(
-        *client,
-        organizations.list_accounts(ListAccountsRequest { parent_id: parent.clone(), allow_stale: false }).accounts
-    );
+    let accounts = list_all!(*client, ListAccountsRequest { parent_id: parent.clone(), allow_stale: false }, accounts);
     let mut policies = Vec::new();
     for kind in [ControlPolicyType::ServiceControlPolicy, ControlPolicyType::ResourceControlPolicy] {
-        let listed = list_all!(
-            *client,
-            organizations
-                .list_control_policies(ListControlPoliciesRequest { r#type: kind.into(), allow_stale: false })
-                .policies
-        );
+        let listed =
+            list_all!(*client, ListControlPoliciesRequest { r#type: kind.into(), allow_stale: false }, policies);
         for policy in listed.into_iter().filter(|policy| !policy.shipped) {
             let request = DescribeControlPolicyRequest { policy_arn: policy.arn, allow_stale: false };
-            let response = read_call!(*client, organizations.describe_control_policy, request).await?;
+            let response = client.read(request).await?;
             policies.push(required_field(response.policy, "DescribeControlPolicy", "policy")?);
         }
     }

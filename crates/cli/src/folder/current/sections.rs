@@ -5,7 +5,6 @@ use bascule_api::iam::v1::GetCallerIdentityRequest;
 use bascule_api::reasons::Reason;
 use bascule_api::v1::{DescribeEventBusRequest, DescribeQueueRequest};
 
-use crate::client::read_call;
 use crate::error::Error;
 use crate::folder::Setup;
 use crate::folder::caller::{self, ApplyIdentity};
@@ -104,7 +103,7 @@ impl SectionReader<'_> {
     /// Reads the caller's identity and the cluster id.
     async fn ids(&mut self) -> Result<(), Error> {
         let cluster = &mut self.live.cluster;
-        let response = read_call!(cluster.client, sessions.get_caller_identity, GetCallerIdentityRequest {}).await?;
+        let response = cluster.client.read(GetCallerIdentityRequest {}).await?;
         if let Some(id) = caller::cluster_id(&response.identity, &cluster.client).await {
             cluster.ids.insert(ids::CLUSTER.to_owned(), id);
         }
@@ -138,7 +137,7 @@ impl SectionReader<'_> {
         }
         if self.needs(|folder| folder.quotas.is_some()) {
             let request = DescribeQuotasRequest { allow_stale: false };
-            let response = read_call!(self.live.cluster.client, quotas.describe_quotas, request).await;
+            let response = self.live.cluster.client.read(request).await;
             self.live.setup.quotas = self.omit_if_denied("quotas", response)?.and_then(|response| response.quotas);
         }
         Ok(())
@@ -198,7 +197,7 @@ impl SectionReader<'_> {
         for name in self.live.setup.buses.keys().cloned().collect::<Vec<_>>() {
             if self.needs(|folder| folder.buses.get(&name).is_some_and(|bus| bus.policy.is_some())) {
                 let request = DescribeEventBusRequest { name: name.clone(), allow_stale: false };
-                let response = read_call!(self.live.cluster.client, event_buses.describe_event_bus, request).await;
+                let response = self.live.cluster.client.read(request).await;
                 let found = self
                     .omit_if_denied(&format!("{OF_BUS}`{name}`"), response)?
                     .and_then(|response| response.event_bus);
@@ -211,7 +210,7 @@ impl SectionReader<'_> {
         for name in self.live.setup.queues.keys().cloned().collect::<Vec<_>>() {
             if self.needs(|folder| folder.queues.get(&name).is_some_and(|queue| queue.policy.is_some())) {
                 let request = DescribeQueueRequest { queue_name: name.clone(), allow_stale: false };
-                let response = read_call!(self.live.cluster.client, queues.describe_queue, request).await;
+                let response = self.live.cluster.client.read(request).await;
                 let found =
                     self.omit_if_denied(&format!("{OF_QUEUE}`{name}`"), response)?.and_then(|response| response.queue);
                 let policy = found.map(|queue| PatternText(self.live.cluster.ids.to_placeholders(&queue.policy)));

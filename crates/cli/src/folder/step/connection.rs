@@ -32,35 +32,30 @@ pub(super) async fn execute(
             send_change!(
                 *client,
                 *writing,
-                connections.create_connection(CreateConnectionRequest {
-                    name,
-                    description,
-                    authorization,
-                    kms_key_identifier,
-                })
+                CreateConnectionRequest { name, description, authorization, kms_key_identifier }
             );
         }
         StepAction::Update => {
             send_change!(
                 *client,
                 *writing,
-                connections.update_connection(UpdateConnectionRequest {
+                UpdateConnectionRequest {
                     name,
                     description: Some(description),
                     authorization: renewed,
                     kms_key_identifier: Some(kms_key_identifier),
-                })
+                }
             );
         }
         StepAction::Delete => {
-            send_change!(*client, *writing, connections.delete_connection(DeleteConnectionRequest { name }));
+            send_change!(*client, *writing, DeleteConnectionRequest { name });
             return Ok(());
         }
     }
     let is_new = step.action == StepAction::Create || step.changes.iter().any(|field| field == STATE);
     if it.is_deauthorized() && is_new && !writing.validate_only {
         let name = it.name.clone();
-        send_change!(*client, *writing, connections.deauthorize_connection(DeauthorizeConnectionRequest { name }));
+        send_change!(*client, *writing, DeauthorizeConnectionRequest { name });
     }
     Ok(())
 }

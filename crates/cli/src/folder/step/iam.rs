@@ -10,7 +10,7 @@ use bascule_api::iam::v1::{
 use bascule_api::v1::Warning;
 use bascule_model::limits::{POLICY_VERSIONS_LIMIT_COUNT, PRINCIPAL_ATTACHED_LIMIT_COUNT};
 
-use crate::client::{read_call, send_change};
+use crate::client::send_change;
 use crate::error::Error;
 use crate::folder::cluster::ApplyContext;
 use crate::folder::plan::ResourceDiff;
@@ -32,27 +32,17 @@ pub(super) async fn put_policy(
         let request = send_change!(
             *client,
             *writing,
-            policies.create_policy(CreatePolicyRequest {
-                policy_name,
-                path,
-                description,
-                policy_document,
-                tags: Default::default()
-            })
+            CreatePolicyRequest { policy_name, path, description, policy_document, tags: Default::default() }
         );
         return Ok(to_warnings(request.warnings));
     }
     let policy_arn = cluster.policy_arn(&policy.path, &policy.policy_name)?;
     let request = GetPolicyRequest { policy_arn: policy_arn.clone(), allow_stale: false };
-    let found = required_field(read_call!(*client, policies.get_policy, request).await?.policy, "GetPolicy", "policy")?;
+    let found = required_field(client.read(request).await?.policy, "GetPolicy", "policy")?;
     let is_full = found.versions.len() >= POLICY_VERSIONS_LIMIT_COUNT;
     if let Some(oldest) = found.versions.into_iter().find(|version| is_full && !version.is_default_version) {
         let (policy_arn, version_id) = (policy_arn.clone(), oldest.version_id);
-        send_change!(
-            *client,
-            *writing,
-            policies.delete_policy_version(DeletePolicyVersionRequest { policy_arn, version_id })
-        );
+        send_change!(*client, *writing, DeletePolicyVersionRequest { policy_arn, version_id });
         if writing.validate_only {
             // Validation did not delete the oldest version, so the cluster would reject a new one.
             return Ok(Vec::new());
@@ -62,11 +52,7 @@ pub(super) async fn put_policy(
     let response = send_change!(
         *client,
         *writing,
-        policies.create_policy_version(CreatePolicyVersionRequest {
-            policy_arn,
-            policy_document,
-            set_as_default: true
-        })
+        CreatePolicyVersionRequest { policy_arn, policy_document, set_as_default: true }
     );
     Ok(to_warnings(response.warnings))
 }
@@ -78,7 +64,7 @@ pub(super) async fn delete_policy(
     cluster: &ApplyContext,
 ) -> Result<Vec<Warning>, Error> {
     let policy_arn = cluster.policy_arn(&it.path, &it.policy_name)?;
-    send_change!(cluster.client, *writing, policies.delete_policy(DeletePolicyRequest { policy_arn }));
+    send_change!(cluster.client, *writing, DeletePolicyRequest { policy_arn });
     Ok(Vec::new())
 }
 
@@ -101,14 +87,14 @@ pub(super) async fn put_user(
         send_change!(
             *client,
             *writing,
-            users.create_user(CreateUserRequest {
+            CreateUserRequest {
                 user_name: user_name.clone(),
                 path,
                 description,
                 permissions_boundary,
                 tags,
                 identities,
-            })
+            }
         );
         return wanted.apply(UserOrRole::User, &user_name, None, writing, cluster).await;
     };
@@ -117,23 +103,23 @@ pub(super) async fn put_user(
         send_change!(
             *client,
             *writing,
-            users.update_user(UpdateUserRequest {
+            UpdateUserRequest {
                 user_name: user_name.clone(),
                 description: Some(user.description),
                 permissions_boundary: boundary,
-            })
+            }
         );
     }
     if before.identities != user.identities {
         let (user_name, identities) = (user_name.clone(), user.identities);
-        send_change!(*client, *writing, users.set_user_identities(SetUserIdentitiesRequest { user_name, identities }));
+        send_change!(*client, *writing, SetUserIdentitiesRequest { user_name, identities });
     }
     wanted.apply(UserOrRole::User, &user_name, Some(&grants(before)), writing, cluster).await
 }
 
 /// Deletes a user with its inline policies.
 pub(super) async fn delete_user(it: &User, writing: &WriteArgs, cluster: &ApplyContext) -> Result<Vec<Warning>, Error> {
-    send_change!(cluster.client, *writing, users.delete_user(DeleteUserRequest { user_name: it.user_name.clone() }));
+    send_change!(cluster.client, *writing, DeleteUserRequest { user_name: it.user_name.clone() });
     Ok(Vec::new())
 }
 
@@ -155,7 +141,7 @@ pub(super) async fn put_role(
         let response = send_change!(
             *client,
             *writing,
-            roles.create_role(CreateRoleRequest {
+            CreateRoleRequest {
                 role_name: role_name.clone(),
                 path: role.path,
                 description: role.description,
@@ -163,7 +149,7 @@ pub(super) async fn put_role(
                 max_session_duration_seconds: role.max_session_duration_seconds,
                 permissions_boundary: role.permissions_boundary,
                 tags: role.tags,
-            })
+            }
         );
         let mut warnings = to_warnings(response.warnings);
         warnings.extend(wanted.apply(UserOrRole::Role, &role_name, None, writing, cluster).await?);
@@ -178,12 +164,12 @@ pub(super) async fn put_role(
         send_change!(
             *client,
             *writing,
-            roles.update_role(UpdateRoleRequest {
+            UpdateRoleRequest {
                 role_name: role_name.clone(),
                 description: Some(role.description),
                 max_session_duration_seconds: Some(seconds.unwrap_or(MAX_SESSION_SECONDS)),
                 permissions_boundary: boundary,
-            })
+            }
         );
     }
     let document = role.assume_role_policy_document;
@@ -191,10 +177,7 @@ pub(super) async fn put_role(
         let response = send_change!(
             *client,
             *writing,
-            roles.update_assume_role_policy(UpdateAssumeRolePolicyRequest {
-                role_name: role_name.clone(),
-                assume_role_policy_document: document,
-            })
+            UpdateAssumeRolePolicyRequest { role_name: role_name.clone(), assume_role_policy_document: document }
         );
         warnings = to_warnings(response.warnings);
     }
@@ -205,7 +188,7 @@ pub(super) async fn put_role(
 /// Deletes a role with its inline policies.
 pub(super) async fn delete_role(it: &Role, writing: &WriteArgs, cluster: &ApplyContext) -> Result<Vec<Warning>, Error> {
     let role_name = it.role_name.clone();
-    Ok(send_change!(cluster.client, *writing, roles.delete_role(DeleteRoleRequest { role_name })).warnings)
+    Ok(send_change!(cluster.client, *writing, DeleteRoleRequest { role_name }).warnings)
 }
 
 /// The policies and tags of a user or role, which are set through separate calls.

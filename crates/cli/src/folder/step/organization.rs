@@ -25,7 +25,7 @@ pub(super) async fn set_quotas(quotas: &QuotaValues, writing: &WriteArgs, client
     send_change!(
         *client,
         *writing,
-        quotas.update_quotas(UpdateQuotasRequest {
+        UpdateQuotasRequest {
             event_buses_per_account: Some(quotas.event_buses_per_account),
             rules_per_event_bus: Some(quotas.rules_per_event_bus),
             targets_per_rule: Some(quotas.targets_per_rule),
@@ -33,7 +33,7 @@ pub(super) async fn set_quotas(quotas: &QuotaValues, writing: &WriteArgs, client
             api_destinations_per_account: Some(quotas.api_destinations_per_account),
             queues_per_account: Some(quotas.queues_per_account),
             event_pattern_characters: Some(quotas.event_pattern_characters),
-        })
+        }
     );
     Ok(())
 }
@@ -47,19 +47,11 @@ pub(super) async fn put_policy(
     let (client, policy) = (&cluster.client, it.wanted.clone());
     if it.before.is_some() {
         let (policy_arn, content) = (cluster.control_policy_arn(&policy)?, policy.content);
-        let response = send_change!(
-            *client,
-            *writing,
-            organizations.update_control_policy(UpdateControlPolicyRequest { policy_arn, content })
-        );
+        let response = send_change!(*client, *writing, UpdateControlPolicyRequest { policy_arn, content });
         return Ok(to_warnings(response.warnings));
     }
     let ControlPolicy { name, r#type, description, content, .. } = policy;
-    let response = send_change!(
-        *client,
-        *writing,
-        organizations.create_control_policy(CreateControlPolicyRequest { r#type, name, description, content })
-    );
+    let response = send_change!(*client, *writing, CreateControlPolicyRequest { r#type, name, description, content });
     Ok(to_warnings(response.warnings))
 }
 
@@ -70,11 +62,7 @@ pub(super) async fn delete_policy(
     cluster: &ApplyContext,
 ) -> Result<(), Error> {
     let policy_arn = cluster.control_policy_arn(it)?;
-    send_change!(
-        cluster.client,
-        *writing,
-        organizations.delete_control_policy(DeleteControlPolicyRequest { policy_arn })
-    );
+    send_change!(cluster.client, *writing, DeleteControlPolicyRequest { policy_arn });
     Ok(())
 }
 
@@ -93,11 +81,7 @@ pub(super) async fn put_unit(
     let unit = &it.wanted;
     let Some(before) = &it.before else {
         let (parent_id, name) = (parent(&unit.parent_id, cluster)?, unit.name.clone());
-        let response = send_change!(
-            cluster.client,
-            *writing,
-            organizations.create_organizational_unit(CreateOrganizationalUnitRequest { parent_id, name })
-        );
+        let response = send_change!(cluster.client, *writing, CreateOrganizationalUnitRequest { parent_id, name });
         if writing.validate_only {
             return require_policies(&unit.attached_policy_arns, cluster).await;
         }
@@ -112,11 +96,7 @@ pub(super) async fn put_unit(
 /// Deletes a unit.
 pub(super) async fn delete_unit(word: &str, writing: &WriteArgs, cluster: &ApplyContext) -> Result<(), Error> {
     let organizational_unit_id = cluster.ids.resolved(word)?;
-    send_change!(
-        cluster.client,
-        *writing,
-        organizations.delete_organizational_unit(DeleteOrganizationalUnitRequest { organizational_unit_id })
-    );
+    send_change!(cluster.client, *writing, DeleteOrganizationalUnitRequest { organizational_unit_id });
     Ok(())
 }
 
@@ -133,11 +113,7 @@ pub(super) async fn put_account(
     match &it.before {
         None => {
             let (account_id, account_name, role_name) = (account_id.clone(), account.name.clone(), String::new());
-            send_change!(
-                *client,
-                *writing,
-                organizations.create_account(CreateAccountRequest { account_id, account_name, parent_id, role_name })
-            );
+            send_change!(*client, *writing, CreateAccountRequest { account_id, account_name, parent_id, role_name });
             if writing.validate_only {
                 return require_policies(&account.attached_policy_arns, cluster).await;
             }
@@ -147,21 +123,17 @@ pub(super) async fn put_account(
             attached = &before.attached_policy_arns;
             if is_closed && account.state() != AccountState::Closed {
                 let account_id = account_id.clone();
-                send_change!(*client, *writing, organizations.reopen_account(ReopenAccountRequest { account_id }));
+                send_change!(*client, *writing, ReopenAccountRequest { account_id });
             }
             if before.parent_id != account.parent_id {
                 let account_id = account_id.clone();
-                send_change!(
-                    *client,
-                    *writing,
-                    organizations.move_account(MoveAccountRequest { account_id, parent_id })
-                );
+                send_change!(*client, *writing, MoveAccountRequest { account_id, parent_id });
             }
         }
     }
     attach((attached, &account.attached_policy_arns), &account_id, writing, cluster).await?;
     if !is_closed && account.state() == AccountState::Closed {
-        send_change!(*client, *writing, organizations.close_account(CloseAccountRequest { account_id }));
+        send_change!(*client, *writing, CloseAccountRequest { account_id });
     }
     Ok(())
 }
@@ -206,19 +178,11 @@ async fn attach(
                 AttachmentChange::Attach(arn) if writing.validate_only => cluster.require_policy(arn).await?,
                 AttachmentChange::Attach(arn) => {
                     let policy_arn = arn.to_owned();
-                    send_change!(
-                        cluster.client,
-                        *writing,
-                        organizations.attach_control_policy(AttachControlPolicyRequest { policy_arn, target_id })
-                    );
+                    send_change!(cluster.client, *writing, AttachControlPolicyRequest { policy_arn, target_id });
                 }
                 AttachmentChange::Detach(arn) => {
                     let policy_arn = arn.to_owned();
-                    send_change!(
-                        cluster.client,
-                        *writing,
-                        organizations.detach_control_policy(DetachControlPolicyRequest { policy_arn, target_id })
-                    );
+                    send_change!(cluster.client, *writing, DetachControlPolicyRequest { policy_arn, target_id });
                 }
             }
         }

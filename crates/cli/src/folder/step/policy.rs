@@ -4,7 +4,7 @@ use bascule_api::v1::{
     DeleteQueuePolicyRequest, PutPermissionRequest, PutQueuePolicyRequest, RemovePermissionRequest, Warning,
 };
 
-use crate::client::{send_change, write_call};
+use crate::client::send_change;
 use crate::error::Error;
 use crate::folder::cluster::ApplyContext;
 use crate::folder::plan::{ApplyStep, POLICY, StepAction, StepResource};
@@ -40,11 +40,7 @@ pub(super) async fn apply(
             send_change!(
                 cluster.client,
                 *writing,
-                event_buses.remove_permission(RemovePermissionRequest {
-                    event_bus_name,
-                    statement_id,
-                    remove_all_permissions: true,
-                })
+                RemovePermissionRequest { event_bus_name, statement_id, remove_all_permissions: true }
             );
             Vec::new()
         }
@@ -56,22 +52,14 @@ pub(super) async fn apply(
                 validate_only: writing.validate_only,
                 ..PutPermissionRequest::default()
             };
-            write_call!(cluster.client, event_buses.put_permission, request).await?.warnings
+            cluster.client.write(request).await?.warnings
         }
         (false, true) => {
-            send_change!(
-                cluster.client,
-                *writing,
-                queues.delete_queue_policy(DeleteQueuePolicyRequest { queue_name: name })
-            );
+            send_change!(cluster.client, *writing, DeleteQueuePolicyRequest { queue_name: name });
             Vec::new()
         }
         (false, false) => {
-            let request = send_change!(
-                cluster.client,
-                *writing,
-                queues.put_queue_policy(PutQueuePolicyRequest { queue_name: name, policy })
-            );
+            let request = send_change!(cluster.client, *writing, PutQueuePolicyRequest { queue_name: name, policy });
             request.warnings
         }
     };

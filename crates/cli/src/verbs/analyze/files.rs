@@ -12,7 +12,6 @@ use bascule_policy::analysis::{self, Attachment, Budget, Document, Example, Find
 use clap::Args;
 
 use super::report::ReportArgs;
-use crate::client::read_call;
 use crate::error::Error;
 use crate::inputs::time;
 use crate::verbs::policy::lint::PolicyKindArg;
@@ -92,7 +91,7 @@ impl PolicyFile {
     async fn ask_cluster(self, request: CheckPolicyRequest, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
         let client = ctx.connector.connect().await?;
         let request = CheckPolicyRequest { subject_arn: super::full_arn(&client, self.subject).await?, ..request };
-        Ok(self.report.outcome(read_call!(client, analysis.check_policy, request).await?.findings))
+        Ok(self.report.outcome(client.read(request).await?.findings))
     }
 
     /// Describes the policy's place from the flags, and otherwise from its own ARNs.

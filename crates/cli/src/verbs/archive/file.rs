@@ -6,7 +6,7 @@ use bascule_api::v1::{
     TagResourceRequest, UntagResourceRequest, UpdateArchiveRequest, Warning,
 };
 
-use crate::client::{ApiClient, list_all, read_call, send_change, write_call};
+use crate::client::{ApiClient, list_all, send_change};
 use crate::error::Error;
 use crate::folder::current;
 use crate::folder::generic::{Definition, Presence, ResourceType};
@@ -62,14 +62,13 @@ fn parse(node: &Node) -> Result<Definition, Problem> {
 async fn list(client: &ApiClient) -> Result<Vec<Definition>, Error> {
     let listed = list_all!(
         *client,
+        ListArchivesRequest {
+            name_prefix: String::new(),
+            event_bus_arn: String::new(),
+            state: ArchiveState::Unspecified.into(),
+            allow_stale: false,
+        },
         archives
-            .list_archives(ListArchivesRequest {
-                name_prefix: String::new(),
-                event_bus_arn: String::new(),
-                state: ArchiveState::Unspecified.into(),
-                allow_stale: false,
-            })
-            .archives
     );
     let mut all = Vec::new();
     for archive in listed {
@@ -81,7 +80,7 @@ async fn list(client: &ApiClient) -> Result<Vec<Definition>, Error> {
 /// Returns an archive's ARN and the request that would create it.
 async fn describe(client: &ApiClient, name: &str) -> Result<(String, CreateArchiveRequest), Error> {
     let request = DescribeArchiveRequest { name: name.to_owned(), allow_stale: false };
-    let response = read_call!(*client, archives.describe_archive, request).await?;
+    let response = client.read(request).await?;
     let archive = required_field(response.archive, "DescribeArchive", "archive")?;
     let settings = CreateArchiveRequest {
         tags: current::tags(client, archive.arn.clone()).await?,
@@ -108,11 +107,11 @@ async fn write(
         StepAction::Create => {
             let (request_id, validate_only) = (client.request_id(None)?, writing.validate_only);
             let request = CreateArchiveRequest { request_id, validate_only, ..wanted };
-            write_call!(*client, archives.create_archive, request).await?;
+            client.write(request).await?;
         }
         StepAction::Update => return update(client, wanted, writing).await,
         StepAction::Delete => {
-            send_change!(*client, *writing, archives.delete_archive(DeleteArchiveRequest { name: wanted.name }));
+            send_change!(*client, *writing, DeleteArchiveRequest { name: wanted.name });
             return Ok(vec![loses_events(&archive.name, "all its events")]);
         }
     }
@@ -126,25 +125,21 @@ async fn update(client: &ApiClient, wanted: CreateArchiveRequest, writing: &Writ
     send_change!(
         *client,
         *writing,
-        archives.update_archive(UpdateArchiveRequest {
+        UpdateArchiveRequest {
             name: wanted.name,
             description: Some(wanted.description),
             event_pattern: Some(wanted.event_pattern),
             retention_days: Some(days),
             kms_key_identifier: Some(wanted.kms_key_identifier).filter(|key| *key != old.kms_key_identifier),
             policy: Some(wanted.policy).filter(|policy| *policy != old.policy),
-        })
+        }
     );
     let tag_keys: Vec<String> = old.tags.keys().filter(|key| !wanted.tags.contains_key(*key)).cloned().collect();
     if !tag_keys.is_empty() {
-        send_change!(
-            *client,
-            *writing,
-            tags.untag_resource(UntagResourceRequest { resource_arn: arn.clone(), tag_keys })
-        );
+        send_change!(*client, *writing, UntagResourceRequest { resource_arn: arn.clone(), tag_keys });
     }
     if wanted.tags.iter().any(|(key, value)| old.tags.get(key) != Some(value)) {
-        send_change!(*client, *writing, tags.tag_resource(TagResourceRequest { resource_arn: arn, tags: wanted.tags }));
+        send_change!(*client, *writing, TagResourceRequest { resource_arn: arn, tags: wanted.tags });
     }
     let is_shorter = days != 0 && (old.retention_days == 0 || days < old.retention_days);
     Ok(Vec::from_iter(is_shorter.then(|| loses_events(&old.name, "the events older than its new retention period"))))

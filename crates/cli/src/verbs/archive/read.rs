@@ -6,7 +6,6 @@ use bascule_model::time::Millis;
 use clap::Args;
 
 use super::document;
-use crate::client::read_call;
 use crate::error::Error;
 use crate::explain::Exit;
 use crate::inputs::{pattern, time};
@@ -56,7 +55,7 @@ pub(super) async fn run(args: ReadEvents, ctx: &mut CliContext) -> Result<CliOut
     let mut left = args.limit.map_or(usize::MAX, |limit| limit as usize);
     let mut total = ReadArchiveResponse::default();
     loop {
-        let mut page = read_call!(client, archives.read_archive, request.clone()).await.map_err(locate)?;
+        let mut page = client.read(request.clone()).await.map_err(locate)?;
         total.event_count += page.event_count;
         total.size_bytes += page.size_bytes;
         total.undecryptable_count += page.undecryptable_count;

@@ -7,7 +7,6 @@
 use bascule_api::admin::v1::GetAuditPublicKeyRequest;
 use clap::Subcommand;
 
-use crate::client::read_call;
 use crate::error::Error;
 use crate::output::CommandOutput;
 use crate::output::record::Record;
@@ -39,7 +38,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
     match verb {
         Verb::PublicKey { current } => {
             let client = ctx.connector.connect().await?;
-            let keys = read_call!(client, audit_proofs.get_audit_public_key, GetAuditPublicKeyRequest {}).await?;
+            let keys = client.read(GetAuditPublicKeyRequest {}).await?;
             let key = if current { keys.current_public_key } else { keys.public_key };
             Ok(CliOutcome::done(CommandOutput::line(key.as_str(), Record::new().text("PublicKey", &key))))
         }

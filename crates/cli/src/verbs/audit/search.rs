@@ -9,7 +9,7 @@ use clap::Args;
 
 use super::filter::FilterArgs;
 use super::print;
-use crate::client::{ApiClient, read_call};
+use crate::client::ApiClient;
 use crate::error::Error;
 use crate::inputs::time;
 use crate::output::CommandOutput;
@@ -60,7 +60,7 @@ impl Search {
         while self.left > 0 {
             let (page_size, page_token) = (self.left.min(PAGE_MAX_RECORDS) as u32, self.page_token.clone());
             let request = LookupEventsRequest { page_size, page_token, ..self.request.clone() };
-            let page = read_call!(self.client, audit.lookup_events, request).await?;
+            let page = self.client.read(request).await?;
             let count = page.records.len() as u64;
             self.gaps.extend(page.gaps.into_iter().map(|gap| (gap.node_id, gap)));
             self.page_token = page.next_page_token;

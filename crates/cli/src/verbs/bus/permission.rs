@@ -66,14 +66,14 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             let response = send_change!(
                 client,
                 it.writing,
-                event_buses.put_permission(PutPermissionRequest {
+                PutPermissionRequest {
                     event_bus_name: it.name.clone(),
                     action: it.action,
                     principal: it.principal,
                     statement_id: it.statement_id.clone(),
                     condition,
                     policy: String::new(),
-                })
+                }
             );
             let text = change_message(
                 &it.writing,
@@ -88,11 +88,11 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             let response = send_change!(
                 client,
                 it.writing,
-                event_buses.remove_permission(RemovePermissionRequest {
+                RemovePermissionRequest {
                     event_bus_name: it.name.clone(),
                     statement_id: it.statement_id.clone(),
                     remove_all_permissions: false,
-                })
+                }
             );
             let done = format!("removed from the policy of bus `{}`", it.name);
             let text = change_message(&it.writing, "statement", &it.statement_id, &done);

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use bascule_api::v1::{DescribeEventBusRequest, PutPermissionRequest, RemovePermissionRequest};
 use clap::{Args, Subcommand};
 
-use crate::client::{read_call, send_change};
+use crate::client::send_change;
 use crate::error::Error;
 use crate::explain::Exit;
 use crate::output::policy;
@@ -63,7 +63,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Show(it) => {
             let client = ctx.connector.connect().await?;
             let request = DescribeEventBusRequest { name: it.name, allow_stale: it.reading.allow_stale };
-            let response = read_call!(client, event_buses.describe_event_bus, request).await?;
+            let response = client.read(request).await?;
             let found = required_field(response.event_bus, "DescribeEventBus", "event_bus")?;
             let exit = if found.policy.is_empty() { Exit::Negative } else { Exit::Done };
             let view = policy::of_resource(&format!("bus `{}`", found.name), &found.policy);
@@ -74,11 +74,11 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             let response = send_change!(
                 client,
                 it.writing,
-                event_buses.remove_permission(RemovePermissionRequest {
+                RemovePermissionRequest {
                     event_bus_name: it.name.clone(),
                     statement_id: String::new(),
                     remove_all_permissions: true,
-                })
+                }
             );
             let text = change_message(&it.writing, "policy of bus", &it.name, "deleted");
             Ok(CliOutcome::changed(text, Record::new(), response.control_index))
@@ -97,14 +97,14 @@ async fn put(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let response = send_change!(
         client,
         put.writing,
-        event_buses.put_permission(PutPermissionRequest {
+        PutPermissionRequest {
             event_bus_name: put.name.clone(),
             action: String::new(),
             principal: String::new(),
             statement_id: String::new(),
             condition: None,
             policy: document,
-        })
+        }
     );
     let json = Record::new().text("Policy", &response.policy);
     let text = change_message(&put.writing, "policy of bus", &put.name, "written");

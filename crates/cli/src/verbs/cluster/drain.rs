@@ -8,7 +8,7 @@ use bascule_api::reasons::Reason;
 use clap::Args;
 
 use super::plan_outcome;
-use crate::client::{ApiClient, read_call, send_change};
+use crate::client::{ApiClient, send_change};
 use crate::error::Error;
 use crate::explain::{Exit, explain};
 use crate::limits::{DRAIN_POLL_MS, DRAIN_WAIT_SECONDS};
@@ -42,7 +42,7 @@ enum DrainResult {
 /// The cluster rejected the request or could not be reached.
 pub async fn run(it: Drain, client: &ApiClient) -> Result<CliOutcome, Error> {
     let Drain { node, wait, writing } = it;
-    let response = send_change!(client, writing, cluster.drain_node(DrainNodeRequest { node_id: node }));
+    let response = send_change!(client, writing, DrainNodeRequest { node_id: node });
     let text = change_message(&writing, "node", &node.to_string(), "drained");
     let mut outcome = plan_outcome(text, response.node.as_ref(), response.plan.as_ref(), response.control_index);
     if wait > 0 && !writing.validate_only {
@@ -70,7 +70,7 @@ async fn wait_until_stoppable(client: &ApiClient, node_id: u64, limit: Duration)
     let mut last = vec!["the cluster did not respond".to_owned()];
     let poll = async {
         loop {
-            last = match read_call!(*client, cluster.can_stop_node, CanStopNodeRequest { node_id }).await {
+            last = match client.read(CanStopNodeRequest { node_id }).await {
                 Ok(response) if response.can_stop => return DrainResult::CanStop,
                 Ok(response) => reasons(response),
                 Err(error) if is_denied(&error) => return DrainResult::CheckDenied,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bascule_api::admin::v1::{DescribeClusterRequest, DescribeClusterResponse, Node, NodeState, RemoveNodeRequest};
 use clap::Args;
 
-use crate::client::{ApiClient, read_call, send_change};
+use crate::client::{ApiClient, send_change};
 use crate::error::Error;
 use crate::explain::Exit;
 use crate::limits::{REPLACE_POLL_MS, REPLACE_WAIT_MAX_SECONDS};
@@ -138,8 +138,7 @@ pub(super) async fn run(it: Replace, client: &ApiClient, ctx: &mut CliContext) -
         let stage = poll_stage(client, it.node, asked).await?;
         match &stage {
             ReplaceStage::Ready if !asked => {
-                let response =
-                    send_change!(client, writing, cluster.remove_node(RemoveNodeRequest { node_id: it.node }));
+                let response = send_change!(client, writing, RemoveNodeRequest { node_id: it.node });
                 let text = change_message(&writing, "node", &it.node.to_string(), "replaced");
                 let outcome =
                     plan_outcome(text, response.node.as_ref(), response.plan.as_ref(), response.control_index);
@@ -184,7 +183,7 @@ const TIMEOUT_HINT: &str =
 /// Polls the stage once. The client retries if a leader is briefly missing or the queried node is leaving.
 async fn poll_stage(client: &ApiClient, old: u64, asked: bool) -> Result<ReplaceStage, Error> {
     let all = nodes(client, &MembersArgs::default()).await?;
-    let status = read_call!(client, cluster.describe_cluster, DescribeClusterRequest {}).await?;
+    let status = client.read(DescribeClusterRequest {}).await?;
     Ok(ReplaceStage::of(old, asked, &all, &status))
 }
 

@@ -18,7 +18,7 @@ use bascule_api::error::Error as Failure;
 use bascule_api::reasons::Again;
 use clap::Args;
 
-use crate::client::{ApiClient, read_call, write_call};
+use crate::client::ApiClient;
 use crate::error::{Error, FailedCall};
 use crate::explain::explain;
 use crate::limits::{RESTART_LIMIT_SECONDS, RESTART_POLL_MS};
@@ -64,7 +64,7 @@ enum RestartMethod {
 /// Fails if the restart cannot start or stops early.
 pub async fn run(it: Restart, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
-    let seen = read_call!(client, cluster.describe_cluster, DescribeClusterRequest {}).await?;
+    let seen = client.read(DescribeClusterRequest {}).await?;
     let turns = order::order(&seen, &it.nodes)?;
     let method = match (it.command, it.by_hand) {
         (Some(command), _) => RestartMethod::Command(command),
@@ -177,7 +177,7 @@ impl RestartRunner<'_> {
     ) -> Result<T, String> {
         let client = self.client;
         self.until(async || {
-            let seen = read_call!(*client, cluster.describe_cluster, DescribeClusterRequest {}).await?;
+            let seen = client.read(DescribeClusterRequest {}).await?;
             found(&seen).map_err(PollError::Transient)
         })
         .await
@@ -186,7 +186,7 @@ impl RestartRunner<'_> {
     async fn until_it_can_stop(&self, node: u64) -> Result<(), String> {
         let client = self.client;
         self.until(async || {
-            let response = read_call!(*client, cluster.can_stop_node, CanStopNodeRequest { node_id: node }).await?;
+            let response = client.read(CanStopNodeRequest { node_id: node }).await?;
             let obstacles =
                 || PollError::Transient(format!("it is not safe to stop: {}", response.obstacles.join("; ")));
             response.can_stop.then_some(()).ok_or_else(obstacles)
@@ -200,7 +200,7 @@ impl RestartRunner<'_> {
         let request_id = client.request_id(None).map_err(|error| explain(&error).what)?;
         self.until(async || {
             let request = DrainNodeRequest { node_id: node, request_id: request_id.clone(), validate_only: false };
-            write_call!(*client, cluster.drain_node, request).await?;
+            client.write(request).await?;
             Ok(())
         })
         .await
@@ -211,7 +211,7 @@ impl RestartRunner<'_> {
         let request_id = client.request_id(None).map_err(|error| explain(&error).what)?;
         self.until(async || {
             let request = ResumeNodeRequest { node_id: node, request_id: request_id.clone(), validate_only: false };
-            write_call!(*client, cluster.resume_node, request).await?;
+            client.write(request).await?;
             Ok(())
         })
         .await

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bascule_api::admin::v1::{DescribeRotationRequest, RetireOldKeysRequest, StartRotationRequest};
 use clap::{Args, Subcommand, ValueEnum};
 
-use crate::client::{ApiClient, read_call, send_change};
+use crate::client::{ApiClient, send_change};
 use crate::error::Error;
 use crate::explain::Exit;
 use crate::output::record::Record;
@@ -84,17 +84,13 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Start { what, change } => {
             let [root_key, authority, node_certificates] =
                 [Rotated::RootKey, Rotated::Ca, Rotated::NodeCertificates].map(|it| what.contains(&it));
-            let response = send_change!(
-                client,
-                change.writing,
-                rotation.start_rotation(StartRotationRequest { root_key, authority, node_certificates })
-            );
+            let response =
+                send_change!(client, change.writing, StartRotationRequest { root_key, authority, node_certificates });
             (change, response.control_index, "the rotation can be started")
         }
         Verb::Retire { yes, force, mut change } => {
             change.writing.validate_only |= !yes;
-            let response =
-                send_change!(client, change.writing, rotation.retire_old_keys(RetireOldKeysRequest { force }));
+            let response = send_change!(client, change.writing, RetireOldKeysRequest { force });
             (change, response.control_index, RETIRE_HINT)
         }
     };
@@ -112,7 +108,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
 async fn follow(client: &ApiClient, ctx: &mut CliContext, wait: u64, allow_stale: bool) -> Result<CliOutcome, Error> {
     let (mut shown, mut left_ms) = (Vec::new(), wait * 1_000);
     loop {
-        let status = read_call!(client, rotation.describe_rotation, DescribeRotationRequest { allow_stale }).await?;
+        let status = client.read(DescribeRotationRequest { allow_stale }).await?;
         if !status.in_progress || left_ms == 0 {
             let mut outcome = CliOutcome::done(rotation::status(&status));
             if status.in_progress && wait > 0 {

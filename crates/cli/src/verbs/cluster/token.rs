@@ -49,11 +49,8 @@ pub struct Revoke {
 pub async fn run(verb: Verb, client: &ApiClient) -> Result<CliOutcome, Error> {
     match verb {
         Verb::Create(it) => {
-            let response = send_change!(
-                client,
-                it.writing,
-                cluster.create_join_token(CreateJoinTokenRequest { zone: it.zone, life_seconds: it.ttl })
-            );
+            let response =
+                send_change!(client, it.writing, CreateJoinTokenRequest { zone: it.zone, life_seconds: it.ttl });
             let json = response.join_token.as_ref().map(Record::of);
             let json = written_resource(&it.writing, json, "CreateJoinToken", "join_token")?;
             let id = response.join_token.map(|token| token.id).unwrap_or_default();
@@ -77,18 +74,11 @@ pub async fn run(verb: Verb, client: &ApiClient) -> Result<CliOutcome, Error> {
             Ok(outcome.with_undo(&it.writing, format!("bascule cluster token revoke {id}")))
         }
         Verb::List(reading) => {
-            let all = list_all!(
-                client,
-                cluster.list_join_tokens(ListJoinTokensRequest { allow_stale: reading.allow_stale }).join_tokens
-            );
+            let all = list_all!(client, ListJoinTokensRequest { allow_stale: reading.allow_stale }, join_tokens);
             Ok(CliOutcome::done(cluster::tokens(&all)))
         }
         Verb::Revoke(it) => {
-            let response = send_change!(
-                client,
-                it.writing,
-                cluster.delete_join_token(DeleteJoinTokenRequest { token_id: it.id.clone() })
-            );
+            let response = send_change!(client, it.writing, DeleteJoinTokenRequest { token_id: it.id.clone() });
             Ok(CliOutcome::changed(
                 change_message(&it.writing, "join token", &it.id, "revoked"),
                 Record::new(),

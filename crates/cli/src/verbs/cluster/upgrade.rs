@@ -5,7 +5,7 @@ use bascule_api::admin::v1::{
 };
 use clap::Subcommand;
 
-use crate::client::{ApiClient, read_call, send_change};
+use crate::client::{ApiClient, send_change};
 use crate::error::Error;
 use crate::output::record::Record;
 use crate::output::{CommandOutput, OutputBlock, cluster};
@@ -32,11 +32,11 @@ pub enum Verb {
 pub async fn run(verb: Verb, client: &ApiClient) -> Result<CliOutcome, Error> {
     let upgrade = match verb {
         Verb::Status => {
-            let response = read_call!(client, cluster.describe_cluster, DescribeClusterRequest {}).await?;
+            let response = client.read(DescribeClusterRequest {}).await?;
             response.upgrade
         }
         Verb::Finish(writing) => {
-            let response = send_change!(client, writing, cluster.finish_upgrade(FinishUpgradeRequest {}));
+            let response = send_change!(client, writing, FinishUpgradeRequest {});
             let text = match writing.validate_only {
                 true => "the upgrade can be finished".to_owned(),
                 false => format!("the upgrade is finished: the cluster works at feature level {}", response.level),
@@ -44,8 +44,8 @@ pub async fn run(verb: Verb, client: &ApiClient) -> Result<CliOutcome, Error> {
             let json = Record::new().number("Level", u64::from(response.level));
             return Ok(CliOutcome::changed(text, json, response.control_index));
         }
-        Verb::Hold => read_call!(client, cluster.hold_upgrade, HoldUpgradeRequest {}).await?.upgrade,
-        Verb::Resume => read_call!(client, cluster.resume_upgrade, ResumeUpgradeRequest {}).await?.upgrade,
+        Verb::Hold => client.read(HoldUpgradeRequest {}).await?.upgrade,
+        Verb::Resume => client.read(ResumeUpgradeRequest {}).await?.upgrade,
     };
     Ok(CliOutcome::done(view(&upgrade.unwrap_or_default())))
 }

@@ -4,7 +4,6 @@ use bascule_api::admin::v1::{RedriveDeadLettersRequest, RedriveDeadLettersRespon
 use bascule_api::client::retry::Repeat;
 use clap::{ArgGroup, Args};
 
-use crate::client::CallOptions;
 use crate::error::{Error, Intent};
 use crate::explain::explain;
 use crate::output::record::Record;
@@ -54,13 +53,7 @@ pub(super) async fn run(args: RedriveArgs, ctx: &mut CliContext) -> Result<CliOu
     let intent = if args.validate_only { Intent::Read } else { Intent::Write };
     let mut total = RedriveDeadLettersResponse::default();
     let stop_error = loop {
-        let options =
-            CallOptions { function: "redrive_dead_letters", intent, repeat: Repeat::IfRefused, request_id: None };
-        let send = |request| {
-            let mut stub = client.session.dead_letters();
-            async move { stub.redrive_dead_letters(request).await }
-        };
-        let response = match client.call(options, request.clone(), send).await {
+        let response = match client.call(intent, Repeat::IfRefused, request.clone()).await {
             Ok(response) => response,
             Err(error) if request.next_token.is_empty() => return Err(error),
             Err(error) => break Some(error),

@@ -3,7 +3,6 @@
 use bascule_api::v1::GetEventRequest;
 use clap::Args;
 
-use crate::client::read_call;
 use crate::error::Error;
 use crate::output::pending_event;
 use crate::verbs::{CliContext, CliOutcome};
@@ -26,6 +25,6 @@ pub struct GetEventArgs {
 pub async fn run(get: GetEventArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
     let request = GetEventRequest { event_id: get.id, event_bus_name: get.bus };
-    let response = read_call!(client, events.get_event, request).await?;
+    let response = client.read(request).await?;
     Ok(CliOutcome::done(pending_event::event(&response)))
 }

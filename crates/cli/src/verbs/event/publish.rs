@@ -14,7 +14,7 @@ use bascule_api::reasons::Reason;
 use bascule_api::v1::{PutEventsRequest, PutEventsRequestEntry, PutEventsResponse};
 use tonic::Code;
 
-use crate::client::{ApiClient, CallOptions};
+use crate::client::ApiClient;
 use crate::entries::{self, EntryBatcher, NumberedEntry};
 use crate::error::{Error, Intent};
 use crate::explain::{Exit, explain};
@@ -189,12 +189,7 @@ async fn put(
     };
     // A retry could publish duplicates, so retry only when the response confirms that nothing was stored.
     let intent = if plan.validate_only { Intent::Read } else { Intent::Write };
-    let options = CallOptions { function: "put_events", intent, repeat: Repeat::IfRefused, request_id: None };
-    let send = |request| {
-        let mut stub = client.session.events();
-        async move { stub.put_events(request).await }
-    };
-    client.call(options, request, send).await
+    client.call(intent, Repeat::IfRefused, request).await
 }
 
 /// Records the results of one batch. Returns the error if publishing must stop.

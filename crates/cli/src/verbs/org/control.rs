@@ -8,7 +8,7 @@ use bascule_api::iam::v1::{
 };
 use clap::{Args, Subcommand, ValueEnum};
 
-use crate::client::{ApiClient, list_all, read_call, send_change};
+use crate::client::{ApiClient, list_all, send_change};
 use crate::error::Error;
 use crate::output::policy;
 use crate::output::record::Record;
@@ -116,7 +116,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Show(it) => {
             let client = ctx.connector.connect().await?;
             let request = DescribeControlPolicyRequest { policy_arn: it.arn, allow_stale: it.reading.allow_stale };
-            let response = read_call!(client, organizations.describe_control_policy, request).await?;
+            let response = client.read(request).await?;
             Ok(CliOutcome::done(policy::one_control(&required_field(
                 response.policy,
                 "DescribeControlPolicy",
@@ -136,11 +136,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         }
         Verb::Delete(it) => {
             let client = ctx.connector.connect().await?;
-            let response = send_change!(
-                client,
-                it.writing,
-                organizations.delete_control_policy(DeleteControlPolicyRequest { policy_arn: it.arn.clone() })
-            );
+            let response = send_change!(client, it.writing, DeleteControlPolicyRequest { policy_arn: it.arn.clone() });
             let text = change_message(&it.writing, "control policy", &it.arn, "deleted");
             Ok(CliOutcome::changed(text, Record::new(), response.control_index))
         }
@@ -154,12 +150,8 @@ async fn of_type(
 ) -> Result<Vec<ControlPolicy>, Error> {
     Ok(list_all!(
         *client,
-        organizations
-            .list_control_policies(ListControlPoliciesRequest {
-                r#type: limits.wire().into(),
-                allow_stale: reading.allow_stale,
-            })
-            .policies
+        ListControlPoliciesRequest { r#type: limits.wire().into(), allow_stale: reading.allow_stale },
+        policies
     ))
 }
 
@@ -169,12 +161,12 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
     let response = send_change!(
         client,
         create.writing,
-        organizations.create_control_policy(CreateControlPolicyRequest {
+        CreateControlPolicyRequest {
             r#type: create.limits.wire().into(),
             name: create.name.clone(),
             description: create.description,
             content,
-        })
+        }
     );
     let json = response.policy.as_ref().map(policy::control);
     let json = written_resource(&create.writing, json, "CreateControlPolicy", "policy")?;
@@ -187,11 +179,8 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
 async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let content = ctx.inputs.policy("--document", &update.document)?;
     let client = ctx.connector.connect().await?;
-    let response = send_change!(
-        client,
-        update.writing,
-        organizations.update_control_policy(UpdateControlPolicyRequest { policy_arn: update.arn.clone(), content })
-    );
+    let response =
+        send_change!(client, update.writing, UpdateControlPolicyRequest { policy_arn: update.arn.clone(), content });
     let json = response.policy.as_ref().map(policy::control);
     let json = written_resource(&update.writing, json, "UpdateControlPolicy", "policy")?;
     let text = change_message(&update.writing, "control policy", &update.arn, "changed");

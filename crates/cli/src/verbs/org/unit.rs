@@ -78,10 +78,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             let response = send_change!(
                 client,
                 it.writing,
-                organizations.create_organizational_unit(CreateOrganizationalUnitRequest {
-                    parent_id: it.parent.clone(),
-                    name: it.name.clone(),
-                })
+                CreateOrganizationalUnitRequest { parent_id: it.parent.clone(), name: it.name.clone() }
             );
             let made = response.organizational_unit;
             let json = made.as_ref().map(Record::of);
@@ -93,12 +90,8 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::List(it) => {
             let all = list_all!(
                 client,
-                organizations
-                    .list_organizational_units(ListOrganizationalUnitsRequest {
-                        parent_id: it.parent.clone(),
-                        allow_stale: it.reading.allow_stale,
-                    })
-                    .organizational_units
+                ListOrganizationalUnitsRequest { parent_id: it.parent.clone(), allow_stale: it.reading.allow_stale },
+                organizational_units
             );
             Ok(CliOutcome::done(organization::units(&all)))
         }
@@ -106,10 +99,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             let response = send_change!(
                 client,
                 it.writing,
-                organizations.update_organizational_unit(UpdateOrganizationalUnitRequest {
-                    organizational_unit_id: it.id.clone(),
-                    name: it.name.clone(),
-                })
+                UpdateOrganizationalUnitRequest { organizational_unit_id: it.id.clone(), name: it.name.clone() }
             );
             let json = response.organizational_unit.as_ref().map(Record::of);
             let json = written_resource(&it.writing, json, "UpdateOrganizationalUnit", "organizational_unit")?;
@@ -120,9 +110,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             let response = send_change!(
                 client,
                 it.writing,
-                organizations.delete_organizational_unit(DeleteOrganizationalUnitRequest {
-                    organizational_unit_id: it.id.clone(),
-                })
+                DeleteOrganizationalUnitRequest { organizational_unit_id: it.id.clone() }
             );
             Ok(CliOutcome::changed(
                 change_message(&it.writing, "unit", &it.id, "deleted"),

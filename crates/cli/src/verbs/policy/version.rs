@@ -61,10 +61,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             let response = send_change!(
                 client,
                 it.writing,
-                policies.delete_policy_version(DeletePolicyVersionRequest {
-                    policy_arn: arn.clone(),
-                    version_id: it.version.clone(),
-                })
+                DeletePolicyVersionRequest { policy_arn: arn.clone(), version_id: it.version.clone() }
             );
             let thing = format!("version `{}` of policy", it.version);
             Ok(CliOutcome::changed(
@@ -79,10 +76,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             let response = send_change!(
                 client,
                 it.writing,
-                policies.set_default_policy_version(SetDefaultPolicyVersionRequest {
-                    policy_arn: arn.clone(),
-                    version_id: it.version.clone(),
-                })
+                SetDefaultPolicyVersionRequest { policy_arn: arn.clone(), version_id: it.version.clone() }
             );
             let thing = format!("version `{}` of policy", it.version);
             let text = change_message(&it.writing, &thing, &arn, "set as default");
@@ -98,11 +92,11 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
     let response = send_change!(
         client,
         create.writing,
-        policies.create_policy_version(CreatePolicyVersionRequest {
+        CreatePolicyVersionRequest {
             policy_arn: arn.clone(),
             policy_document: document,
             set_as_default: create.set_default,
-        })
+        }
     );
     let made = response.policy_version.as_ref();
     let json = written_resource(&create.writing, made.map(Record::of), "CreatePolicyVersion", "policy_version")?;

@@ -25,16 +25,16 @@ pub enum UserOrRole {
 /// Makes the user or role variant of a call and extracts the response fields that both share.
 macro_rules! either {
     ($principal:expr, $link:expr, $writing:expr, $name:expr, |$answer:ident| $reduced:expr,
-        $user:ident($of_user:ident), $role:ident($of_role:ident), { $($field:ident: $value:expr),* }) => {
+        $of_user:ident, $of_role:ident, { $($field:ident: $value:expr),* }) => {
         match $principal {
             UserOrRole::User => {
                 let user_name = $name.to_owned();
-                let $answer = send_change!(*$link, *$writing, users.$user($of_user { user_name, $($field: $value),* }));
+                let $answer = send_change!(*$link, *$writing, $of_user { user_name, $($field: $value),* });
                 Ok($reduced)
             }
             UserOrRole::Role => {
                 let role_name = $name.to_owned();
-                let $answer = send_change!(*$link, *$writing, roles.$role($of_role { role_name, $($field: $value),* }));
+                let $answer = send_change!(*$link, *$writing, $of_role { role_name, $($field: $value),* });
                 Ok($reduced)
             }
         }
@@ -56,7 +56,7 @@ impl UserOrRole {
     /// Fails if the API call fails.
     pub async fn attach(self, client: &ApiClient, writing: &WriteArgs, name: &str, policy: &str) -> Result<u64, Error> {
         either!(self, client, writing, name, |response| response.control_index,
-            attach_user_policy(AttachUserPolicyRequest), attach_role_policy(AttachRolePolicyRequest),
+            AttachUserPolicyRequest, AttachRolePolicyRequest,
             { policy_arn: policy.to_owned() })
     }
 
@@ -66,7 +66,7 @@ impl UserOrRole {
     /// Fails if the API call fails.
     pub async fn detach(self, client: &ApiClient, writing: &WriteArgs, name: &str, policy: &str) -> Result<u64, Error> {
         either!(self, client, writing, name, |response| response.control_index,
-            detach_user_policy(DetachUserPolicyRequest), detach_role_policy(DetachRolePolicyRequest),
+            DetachUserPolicyRequest, DetachRolePolicyRequest,
             { policy_arn: policy.to_owned() })
     }
 
@@ -82,7 +82,7 @@ impl UserOrRole {
         (policy, document): (&str, String),
     ) -> Result<(Vec<PolicyWarning>, u64), Error> {
         either!(self, client, writing, name, |response| (response.warnings, response.control_index),
-            put_user_policy(PutUserPolicyRequest), put_role_policy(PutRolePolicyRequest),
+            PutUserPolicyRequest, PutRolePolicyRequest,
             { policy_name: policy.to_owned(), policy_document: document })
     }
 
@@ -98,7 +98,7 @@ impl UserOrRole {
         policy: &str,
     ) -> Result<u64, Error> {
         either!(self, client, writing, name, |response| response.control_index,
-            delete_user_policy(DeleteUserPolicyRequest), delete_role_policy(DeleteRolePolicyRequest),
+            DeleteUserPolicyRequest, DeleteRolePolicyRequest,
             { policy_name: policy.to_owned() })
     }
 
@@ -114,7 +114,7 @@ impl UserOrRole {
         tags: BTreeMap<String, String>,
     ) -> Result<u64, Error> {
         either!(self, client, writing, name, |response| response.control_index,
-            tag_user(TagUserRequest), tag_role(TagRoleRequest), { tags: tags })
+            TagUserRequest, TagRoleRequest, { tags: tags })
     }
 
     /// Removes tags.
@@ -129,6 +129,6 @@ impl UserOrRole {
         keys: Vec<String>,
     ) -> Result<u64, Error> {
         either!(self, client, writing, name, |response| response.control_index,
-            untag_user(UntagUserRequest), untag_role(UntagRoleRequest), { tag_keys: keys })
+            UntagUserRequest, UntagRoleRequest, { tag_keys: keys })
     }
 }

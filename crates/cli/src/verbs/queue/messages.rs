@@ -9,7 +9,7 @@ use bascule_api::v1::{
 };
 use clap::{ArgGroup, Args};
 
-use crate::client::{ApiClient, CallOptions};
+use crate::client::ApiClient;
 use crate::error::{Error, Intent};
 use crate::explain::explain;
 use crate::inputs::{self, Inputs};
@@ -41,12 +41,7 @@ pub async fn purge(purge: Purge, ctx: &mut CliContext) -> Result<CliOutcome, Err
     };
     let intent = if purge.validate_only { Intent::Read } else { Intent::Write };
     // A repeated purge would also delete messages that arrived after the first.
-    let options = CallOptions { function: "purge_queue", intent, repeat: Repeat::IfRefused, request_id: None };
-    let send = |request| {
-        let mut stub = client.session.queues();
-        async move { stub.purge_queue(request).await }
-    };
-    let response = client.call(options, request, send).await?;
+    let response = client.call(intent, Repeat::IfRefused, request).await?;
     let count = response.deleted_message_count;
     let text = match purge.validate_only {
         true => format!("queue `{}` would be purged", purge.name),
@@ -120,13 +115,7 @@ pub async fn receive(receive: Receive, ctx: &mut CliContext) -> Result<CliOutcom
         use_queue_wait: false,
     };
     // Do not retry after a lost response: its messages reappear anyway, and a retry would hide more.
-    let options =
-        CallOptions { function: "receive_message", intent: Intent::Read, repeat: Repeat::IfRefused, request_id: None };
-    let send = |request| {
-        let mut stub = client.session.queues();
-        async move { stub.receive_message(request).await }
-    };
-    let response = client.call(options, request, send).await?;
+    let response = client.call(Intent::Read, Repeat::IfRefused, request).await?;
     Ok(CliOutcome::done(queue::messages(&response.messages)))
 }
 
@@ -191,12 +180,7 @@ impl Delete {
 
 async fn delete_batch(client: &ApiClient, request: DeleteMessageRequest) -> Result<DeleteMessageResponse, Error> {
     let intent = if request.validate_only { Intent::Read } else { Intent::Write };
-    let options = CallOptions { function: "delete_message", intent, repeat: Repeat::Freely, request_id: None };
-    let send = |request| {
-        let mut stub = client.session.queues();
-        async move { stub.delete_message(request).await }
-    };
-    client.call(options, request, send).await
+    client.call(intent, Repeat::Freely, request).await
 }
 
 /// Changes a message's visibility timeout.
@@ -213,13 +197,7 @@ pub async fn change(change: ChangeVisibilityArgs, ctx: &mut CliContext) -> Resul
         validate_only: change.validate_only,
     };
     let intent = if change.validate_only { Intent::Read } else { Intent::Write };
-    let options =
-        CallOptions { function: "change_message_visibility", intent, repeat: Repeat::Freely, request_id: None };
-    let send = |request| {
-        let mut stub = client.session.queues();
-        async move { stub.change_message_visibility(request).await }
-    };
-    let response = client.call(options, request, send).await?;
+    let response = client.call(intent, Repeat::Freely, request).await?;
     let text = match (change.validate_only, change.visibility_timeout) {
         (true, seconds) => format!("the message would be hidden for {seconds} s"),
         (false, 0) => "the message can be received again".to_owned(),

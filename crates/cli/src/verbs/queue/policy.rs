@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use bascule_api::v1::{DeleteQueuePolicyRequest, DescribeQueueRequest, PutQueuePolicyRequest};
 use clap::{Args, Subcommand};
 
-use crate::client::{read_call, send_change};
+use crate::client::send_change;
 use crate::error::Error;
 use crate::explain::Exit;
 use crate::output::policy;
@@ -64,7 +64,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Show(it) => {
             let client = ctx.connector.connect().await?;
             let request = DescribeQueueRequest { queue_name: it.name, allow_stale: it.reading.allow_stale };
-            let response = read_call!(client, queues.describe_queue, request).await?;
+            let response = client.read(request).await?;
             let found = required_field(response.queue, "DescribeQueue", "queue")?;
             let exit = if found.policy.is_empty() { Exit::Negative } else { Exit::Done };
             let view = policy::of_resource(&format!("queue `{}`", found.name), &found.policy);
@@ -72,11 +72,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         }
         Verb::Delete(it) => {
             let client = ctx.connector.connect().await?;
-            let response = send_change!(
-                client,
-                it.writing,
-                queues.delete_queue_policy(DeleteQueuePolicyRequest { queue_name: it.name.clone() })
-            );
+            let response = send_change!(client, it.writing, DeleteQueuePolicyRequest { queue_name: it.name.clone() });
             let json =
                 written_resource(&it.writing, response.queue.as_ref().map(Record::of), "DeleteQueuePolicy", "queue")?;
             let text = change_message(&it.writing, "policy of queue", &it.name, "deleted");
@@ -88,11 +84,8 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
 async fn put(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let document = ctx.inputs.policy("--document", &put.document)?;
     let client = ctx.connector.connect().await?;
-    let response = send_change!(
-        client,
-        put.writing,
-        queues.put_queue_policy(PutQueuePolicyRequest { queue_name: put.name.clone(), policy: document })
-    );
+    let response =
+        send_change!(client, put.writing, PutQueuePolicyRequest { queue_name: put.name.clone(), policy: document });
     let json = written_resource(&put.writing, response.queue.as_ref().map(Record::of), "PutQueuePolicy", "queue")?;
     let text = change_message(&put.writing, "policy of queue", &put.name, "written");
     Ok(CliOutcome::changed(text, json, response.control_index).with_policy_warnings(response.warnings))

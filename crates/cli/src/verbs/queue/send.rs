@@ -4,7 +4,6 @@ use bascule_api::client::retry::Repeat;
 use bascule_api::v1::{MessageAttribute, SendMessageEntry, SendMessageRequest};
 use clap::Args;
 
-use crate::client::CallOptions;
 use crate::error::{Error, Intent};
 use crate::output::CommandOutput;
 use crate::output::record::Record;
@@ -49,12 +48,7 @@ pub async fn send(args: SendArgs, ctx: &mut CliContext) -> Result<CliOutcome, Er
         validate_only: args.validate_only,
     };
     let intent = if args.validate_only { Intent::Read } else { Intent::Write };
-    let options = CallOptions { function: "send_message", intent, repeat: Repeat::IfRefused, request_id: None };
-    let send = |request| {
-        let mut stub = client.session.queues();
-        async move { stub.send_message(request).await }
-    };
-    let response = client.call(options, request, send).await?;
+    let response = client.call(intent, Repeat::IfRefused, request).await?;
     let result = required_field(response.results.first(), "SendMessage", "results")?;
     let text = match response.failed_entry_count {
         0 if args.validate_only => "the message would be sent".to_owned(),

@@ -9,7 +9,7 @@ use bascule_api::error::Error as Failure;
 use bascule_api::v1::{ChangeMessageVisibilityRequest, DescribeQueueRequest, QueueMessage, SettledReceipt};
 use clap::Args;
 
-use crate::client::{ApiClient, read_call};
+use crate::client::ApiClient;
 use crate::error::{Error, FailedCall, Intent};
 use crate::explain::{Exit, explain};
 use crate::limits::{
@@ -125,7 +125,7 @@ impl<'a> SubscribeLoop<'a> {
             )
             .await;
         let request = DescribeQueueRequest { queue_name: self.subscribe.name.clone(), allow_stale: true };
-        let policy = match read_call!(client, queues.describe_queue, request).await {
+        let policy = match client.read(request).await {
             Ok(response) => response.queue.and_then(|queue| queue.redrive_policy),
             // If this error also affects the subscription, the stream will report it.
             Err(_) => {
@@ -294,7 +294,7 @@ impl<'a> SubscribeLoop<'a> {
                 receipt_handle: message.receipt_handle,
                 ..ChangeMessageVisibilityRequest::default()
             };
-            let _ = read_call!(client, queues.change_message_visibility, request).await;
+            let _ = client.read(request).await;
         }
     }
 }

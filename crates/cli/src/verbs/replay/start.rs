@@ -5,7 +5,7 @@ use bascule_api::v1::{DescribeArchiveRequest, DescribeEventBusRequest, ReplayDes
 use bascule_model::time::Millis;
 use clap::{ArgGroup, Args};
 
-use crate::client::{ApiClient, read_call, send_change};
+use crate::client::{ApiClient, send_change};
 use crate::error::Error;
 use crate::inputs::time;
 use crate::verbs::replay::wait::{Change, Goal};
@@ -57,11 +57,11 @@ pub struct Start {
 async fn source_arns(it: &Start, client: &ApiClient) -> Result<(String, String), Error> {
     if let Some(name) = it.archive.clone() {
         let request = DescribeArchiveRequest { name, ..Default::default() };
-        let found = read_call!(*client, archives.describe_archive, request).await?.archive;
+        let found = client.read(request).await?.archive;
         return required_field(found, "DescribeArchive", "archive").map(|archive| (archive.arn, archive.event_bus_arn));
     }
     let request = DescribeEventBusRequest { name: it.dead_letters.clone().unwrap_or_default(), ..Default::default() };
-    let found = read_call!(*client, event_buses.describe_event_bus, request).await?.event_bus;
+    let found = client.read(request).await?.event_bus;
     required_field(found, "DescribeEventBus", "event_bus").map(|bus| (bus.arn.clone(), bus.arn))
 }
 
@@ -80,7 +80,7 @@ pub(super) async fn run(it: Start, client: &ApiClient, ctx: &mut CliContext) -> 
     let response = send_change!(
         *client,
         change.writing,
-        replays.start_replay(StartReplayRequest {
+        StartReplayRequest {
             name: change.name.clone(),
             description: it.description.unwrap_or_default(),
             event_source_arn,
@@ -90,7 +90,7 @@ pub(super) async fn run(it: Start, client: &ApiClient, ctx: &mut CliContext) -> 
             event_ids: it.event_id,
             rate_limit_per_second: it.rate_limit_per_second.unwrap_or_default(),
             dry_run: it.dry_run,
-        })
+        }
     );
     let mut outcome =
         change.outcome("started", Goal::Completed, (response.replay, response.control_index), client, ctx).await?;

@@ -6,7 +6,7 @@ use bascule_api::v1::{DescribeReplayRequest, Replay, ReplayState};
 use clap::Args;
 use indicatif::ProgressBar;
 
-use crate::client::{ApiClient, read_call};
+use crate::client::ApiClient;
 use crate::error::Error;
 use crate::explain::{Exit, explain};
 use crate::output::record::Record;
@@ -79,7 +79,7 @@ pub(super) async fn until(
     let (mut polls, mut failures) = (0_u64, 0);
     loop {
         let request = DescribeReplayRequest { name: name.to_owned(), allow_stale: false };
-        match read_call!(*client, replays.describe_replay, request).await {
+        match client.read(request).await {
             Ok(response) => {
                 let found = required_field(response.replay, "DescribeReplay", "replay")?;
                 if let Some(exit) = exit(goal, &found) {

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use bascule_api::iam::v1::AssumeRoleRequest;
 use clap::Args;
 
-use crate::client::read_call;
 use crate::error::Error;
 use crate::output::{CommandOutput, session};
 use crate::quote;
@@ -82,7 +81,7 @@ pub async fn assume(it: Assume, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         tags,
     };
     // Retrying is safe: a token from a lost response is never used.
-    let mut response = read_call!(client, sessions.assume_role, request).await?;
+    let mut response = client.read(request).await?;
     if response.session_token.is_empty() {
         return Err(Error::MissingResponseField { operation: "AssumeRole", field: "session_token" });
     }

@@ -11,7 +11,7 @@ use bascule_audit::proof::tiles::{TileFile, TileWriter};
 use bascule_audit::proof::tree::Tree;
 use clap::Args;
 
-use crate::client::{ApiClient, read_call};
+use crate::client::ApiClient;
 use crate::error::Error;
 use crate::explain::Exit;
 use crate::output::record::{Record, RecordValue};
@@ -43,7 +43,7 @@ impl ExportTiles {
             return Err(Error::Argument { flag: "FOLDER", problem });
         }
         let request = GetAuditManifestRequest { allow_stale: self.reading.allow_stale };
-        let mut signed = read_call!(client, audit_proofs.get_audit_manifest, request).await?;
+        let mut signed = client.read(request).await?;
         signed.logs.retain(|head| self.log.as_ref().is_none_or(|log| *log == head.log));
         let mut downloads: Vec<Download> = signed.logs.into_iter().map(Download::new).collect();
         // The logs take turns, so that each one's oldest records are read before they expire.
@@ -93,7 +93,7 @@ impl Download {
             end_index: self.head.size,
             include_tree: self.needs_tree,
         };
-        let response = read_call!(client, audit_proofs.read_audit_log, request).await?;
+        let response = client.read(request).await?;
         let invalid = |field| Error::MissingResponseField { operation: OPERATION, field };
         let (next, mut files) = (response.next_index.min(self.head.size), Vec::new());
         if response.problem.is_empty() {
