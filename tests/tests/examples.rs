@@ -21,10 +21,7 @@ use bascule_tests::Outcome;
 use bascule_tests::client::Client;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::ledger::read_event;
-use bascule_tests::skip;
-
-/// The number of events that the Python example puts.
-const EVENTS: usize = 10_000;
+use bascule_tests::{is_long, skip};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rust_examples_receive_the_events_they_put() -> Outcome {
@@ -66,11 +63,12 @@ async fn python_example_receives_the_events_it_puts() -> Outcome {
     let daemon = Daemon::start(&Options::default())?;
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/examples/python/put_and_receive.py");
     let context = daemon.context_path();
-    let count = EVENTS.to_string();
+    let events = if is_long() { 10_000 } else { 500 };
+    let count = events.to_string();
     let run = move || Command::new(python).arg(script).arg("--context").arg(context).args(["--count", &count]).output();
     let output = tokio::task::spawn_blocking(run).await??;
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
     ensure!(output.status.success(), "{said}\n{}", String::from_utf8_lossy(&output.stderr));
-    ensure!(said.contains(&format!("put {EVENTS} events")) && said.contains("0 are missing"), "{said}");
+    ensure!(said.contains(&format!("put {events} events")) && said.contains("0 are missing"), "{said}");
     Ok(())
 }

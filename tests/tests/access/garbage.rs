@@ -10,7 +10,7 @@ use bascule_api::v1::{PutEventsRequest, PutRuleRequest, TestEventPatternRequest}
 use bascule_tests::chance::TestRng;
 use bascule_tests::client::{Client, entry, reason};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::{Outcome, client};
+use bascule_tests::{Outcome, client, is_long};
 use bytes::Bytes;
 use prost::Message;
 use tokio::task::JoinSet;
@@ -39,7 +39,6 @@ const TEXTLESS: &[&str] = &[
 ];
 const RULE: &str = "bascule.v1.Rules/PutRule";
 const TEST: &str = "bascule.v1.Rules/TestEventPattern";
-const INPUTS: usize = 10_000;
 const FIRST_INPUTS: usize = 100;
 const GROWTH_LIMIT_BYTES: u64 = 16 * 1024 * 1024;
 
@@ -175,13 +174,14 @@ fn send_non_tls(daemon: &Daemon, bytes: &[u8]) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ten_thousand_bad_inputs_leave_no_trace() -> Outcome {
-    let mut rng = TestRng::from_env("ten_thousand_bad_inputs_leave_no_trace");
+async fn many_bad_inputs_leave_no_trace() -> Outcome {
+    let inputs = if is_long() { 10_000 } else { 2_000 };
+    let mut rng = TestRng::from_env("many_bad_inputs_leave_no_trace");
     let mut daemon = Daemon::start(&Options::default())?;
     let channel = raw::channel(&daemon.context()?, true).await?;
     send(&daemon, &channel, &mut rng, FIRST_INPUTS).await?;
     let before = daemon.rss_bytes()?;
-    send(&daemon, &channel, &mut rng, INPUTS - FIRST_INPUTS).await?;
+    send(&daemon, &channel, &mut rng, inputs - FIRST_INPUTS).await?;
     let after = daemon.rss_bytes()?;
     ensure!(daemon.is_running()?, "the daemon is gone");
     alive(&daemon).await?;
