@@ -30,8 +30,13 @@ impl Fields {
     /// Converts from a typed message.
     #[must_use]
     pub fn of<M: ContractMessage>(message: &M) -> Self {
-        let bytes = message.encode_to_vec();
-        Self(json::descriptor(&M::full_name()).and_then(|of| DynamicMessage::decode(of, bytes.as_slice()).ok()))
+        Self::of_encoded(&M::full_name(), &message.encode_to_vec())
+    }
+
+    /// Decodes a message, given its full name.
+    #[must_use]
+    pub fn of_encoded(name: &str, bytes: &[u8]) -> Self {
+        Self(json::descriptor(name).and_then(|of| DynamicMessage::decode(of, bytes).ok()))
     }
 
     /// Converts to a typed message.

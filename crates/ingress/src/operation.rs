@@ -2,7 +2,7 @@
 
 use std::any::Any;
 
-use bascule_api::fields::{self, Fields};
+use bascule_api::fields;
 use bascule_api::json::ContractMessage;
 
 pub use bascule_policy::catalog::Operation;
@@ -33,7 +33,6 @@ pub(crate) trait AnyMessage: Any + Send + Sync {
     fn message_name(&self) -> String;
     fn size_bytes(&self) -> usize;
     fn to_bytes(&self) -> Vec<u8>;
-    fn fields(&self) -> Fields;
 }
 
 impl<M: ContractMessage + 'static> AnyMessage for M {
@@ -47,9 +46,5 @@ impl<M: ContractMessage + 'static> AnyMessage for M {
 
     fn to_bytes(&self) -> Vec<u8> {
         fields::encode(self)
-    }
-
-    fn fields(&self) -> Fields {
-        Fields::of(self)
     }
 }

@@ -39,9 +39,13 @@ impl Style {
 /// Encodes a message as an object, which never contains `null`.
 #[must_use]
 pub fn encode<M: ContractMessage>(message: &M, style: Style) -> Object {
-    let Some(descriptor) = names::message(&M::full_name()) else { return Object::default() };
+    encode_bytes(&M::full_name(), &message.encode_to_vec(), style)
+}
+
+fn encode_bytes(name: &str, bytes: &[u8], style: Style) -> Object {
+    let Some(descriptor) = names::message(name) else { return Object::default() };
     // Decoding freshly encoded bytes cannot fail.
-    let message = DynamicMessage::decode(descriptor, message.encode_to_vec().as_slice());
+    let message = DynamicMessage::decode(descriptor, bytes);
     message.map(|message| encode_dynamic(&message, style)).unwrap_or_default()
 }
 

@@ -126,9 +126,13 @@ fn new_session(role: &Role, input: AssumeRoleInput, now: Millis) -> Result<Claim
 impl ApiService {
     /// Runs AssumeRole, but returns the session instead of a token that is bound to a certificate.
     pub(crate) async fn role_session(&self, request: Incoming<AssumeRoleRequest>) -> Result<Claims, Refusal> {
-        self.stack
-            .run(request, check, |validated| std::future::ready(self.start_session(validated.into_parts().1)))
-            .await
+        let mut session = None;
+        let start = |validated: Validated<AssumeRoleInput>| {
+            let started = self.start_session(validated.into_parts().1).map(|claims| session = Some(claims));
+            std::future::ready(started.map(|()| AssumeRoleResponse::default()))
+        };
+        self.stack.run(request, check, start).await?;
+        session.ok_or_else(|| errors::internal("AssumeRole succeeded without a session"))
     }
 
     fn start_session(&self, input: AssumeRoleInput) -> Result<Claims, Refusal> {

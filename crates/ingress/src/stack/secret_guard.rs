@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use bascule_api::fields::Fields;
 use bascule_api::status::Refusal;
 use bascule_api::v1::PutTargetsRequest;
 use bascule_model::secret_scan;
@@ -37,7 +38,7 @@ pub(crate) fn check(
     is_stored: impl Fn(&str) -> bool,
 ) -> Result<(), Refusal> {
     let Some(names) = new_names(operation) else { return Ok(()) };
-    let fields = request.fields();
+    let fields = Fields::of_encoded(&request.message_name(), &request.to_bytes());
     let mut values: Vec<_> = names.iter().chain(FREE_TEXT).map(|(name, shown)| (*shown, fields.text(name))).collect();
     values.extend(fields.texts("tags").into_iter().flat_map(|(key, value)| [("Tags.Key", key), ("Tags.Value", value)]));
     if operation == Operation::PutTargets {

@@ -16,7 +16,7 @@ use crate::errors;
 use crate::handlers::{ApiService, handlers};
 use crate::operation::Operation;
 use crate::page::Page;
-use crate::stack::{Answer, Authorized, Validated};
+use crate::stack::{Authorized, Validated};
 
 const DEFAULT_DAYS: u32 = 90;
 const LIMIT_DAYS: u32 = 3_650;

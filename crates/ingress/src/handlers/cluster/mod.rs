@@ -18,7 +18,6 @@ use bascule_api::admin::v1::{
     ListNodesRequest, RemoveNodeRequest, RemoveNodeResponse, ResumeNodeRequest, ResumeNodeResponse,
     ResumeUpgradeRequest, ResumeUpgradeResponse,
 };
-use bascule_api::status::Refusal;
 
 use crate::handlers::{ApiService, RequestHandler, handlers};
 use crate::stack::{Answer, Authorized, Incoming};

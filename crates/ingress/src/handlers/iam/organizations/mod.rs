@@ -17,7 +17,6 @@ use bascule_api::iam::v1::{
     MoveAccountRequest, MoveAccountResponse, ReopenAccountRequest, ReopenAccountResponse, UpdateControlPolicyRequest,
     UpdateOrganizationalUnitRequest, UpdateOrganizationalUnitResponse,
 };
-use bascule_api::status::Refusal;
 
 use crate::handlers::{ApiService, RequestHandler, handlers};
 use crate::stack::{Answer, Incoming};
