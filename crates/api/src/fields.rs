@@ -4,9 +4,13 @@
 //! Out: other API messages, with the matching fields copied.
 //! Never: copies between fields of different types, or fails on a missing field, which counts as unset.
 
+mod versions;
+
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage, Value};
 
 use crate::json::{self, ContractMessage};
+
+pub use versions::{UnknownFields, declared_paths};
 
 /// Encodes a message deterministically.
 #[must_use]

@@ -16,6 +16,7 @@ use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::codec::control::audit_anchors::{AnchorAuditLog, AnchoredHead};
 use bascule_statemachine::codec::control::{Command, Kind};
 use bascule_statemachine::control::reply::Outcome;
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::propose::{ControlChange, Propose};
 
 use crate::base_services::BaseServices;
@@ -74,7 +75,9 @@ impl AnchorTask {
 
     async fn update(&mut self, advance: bool) -> Result<(), String> {
         let Some(view) = self.views.upgrade().map(|views| views.current()) else { return Ok(()) };
-        let Some(cluster) = view.cluster.as_ref().filter(|cluster| cluster.level >= 1) else { return Ok(()) };
+        let Some(cluster) = view.cluster.as_ref().filter(|cluster| cluster.has(Feature::AuditAnchors)) else {
+            return Ok(());
+        };
         let (data, labels) = (self.log == Log::Data, [KeyValue::new("log", self.log.name())]);
         let anchor = view.audit_anchor(self.node, data).cloned().unwrap_or_default();
         let mismatch = match &anchor.head {

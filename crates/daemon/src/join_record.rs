@@ -13,6 +13,7 @@ use bascule_ingress::audit::Auditor;
 use bascule_model::id::EventId;
 use bascule_model::secret_scan::redact;
 use bascule_replication::transport::admission::JoinRefusal;
+use bascule_statemachine::level::Feature;
 
 /// The caller is not authenticated, so its texts are cut to this length.
 const TEXT_LIMIT_CHARS: usize = 256;
@@ -48,7 +49,7 @@ impl<'a> JoinRecord<'a> {
     /// Returns the record for the Raft entry. At feature level 0, writes it locally and returns no bytes.
     pub async fn before_proposal(&self, level: u32) -> Result<Bytes, JoinRefusal> {
         let (record, mut bytes) = (Record { pending: true, ..self.record() }, Vec::new());
-        if level == 0 {
+        if !Feature::AuditRecords.is_enabled_at(level) {
             self.auditor.record(record).await.map_err(unavailable)?;
         } else {
             self.auditor.complete(record).encode(&mut bytes);

@@ -18,6 +18,7 @@ use bascule_replication::transport::connections::PeerConnections;
 use bascule_routing::view::View;
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::codec::control::NodeState;
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::query::LeaderQueries;
 
 use crate::config::Settings;
@@ -107,7 +108,7 @@ fn members(view: &View) -> Option<Members> {
     let except = |states: &[NodeState]| {
         view.members.nodes().filter(|node| !states.contains(&node.state)).map(|node| node.id).collect()
     };
-    let supported = view.cluster.as_ref()?.level >= 1;
+    let supported = view.cluster.as_ref()?.has(Feature::EncryptionKeys);
     supported
         .then(|| Members { all: except(&[NodeState::Gone]), joined: except(&[NodeState::Gone, NodeState::Joining]) })
 }

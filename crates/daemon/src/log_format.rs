@@ -4,7 +4,7 @@ use std::path::Path;
 
 use bascule_model::uid::GroupId;
 use bascule_statemachine::control::topology;
-use bascule_statemachine::level;
+use bascule_statemachine::level::{self, Feature};
 use bascule_statemachine::ports::tables::Tables;
 use bascule_storage::error::Error;
 use bascule_storage::raftlog::format::{self, LogFormat};
@@ -12,11 +12,8 @@ use bascule_storage::recovery::{self, OpenDatabases, RecoveryOptions, StoragePat
 
 use crate::data_dir::InitState;
 
-/// The first feature level at which logs are stored in segments.
-const SEGMENTS_LEVEL: u32 = 1;
-
 fn allows_segments(level: u32) -> bool {
-    level >= SEGMENTS_LEVEL
+    Feature::SegmentLog.is_enabled_at(level)
 }
 
 /// Selects the log format of a node that has not started yet, in a cluster at feature level `level`.

@@ -26,6 +26,7 @@ use bascule_routing::view::View;
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::codec::control::{Command, Kind, RevokeCertificates, RevokedCertificate};
 use bascule_statemachine::control::reply::Outcome;
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::propose::{ControlChange, Propose};
 
 use crate::certificates::revoke::{self, SignMode};
@@ -38,8 +39,6 @@ const REASON: &str = "revoked by `basculed revoke`";
 /// Explains why a revocation is not replicated during an upgrade, and what to do.
 const OLDER_BUILDS: &str = "the cluster is being upgraded from a version that does not replicate revocations: run `basculed revoke` on \
      every node; after `bascule cluster upgrade finish`, revocations are replicated automatically";
-/// The first feature level that replicates revocations.
-const LEVEL: u32 = 1;
 
 /// Enforces and replicates revocations on one node.
 pub struct RevocationEnforcer {
@@ -134,7 +133,7 @@ impl RevocationStatus {
 
 /// Returns whether the cluster's feature level supports replicated revocations.
 fn is_replicated(view: &View) -> bool {
-    view.cluster.as_ref().is_some_and(|cluster| cluster.level >= LEVEL)
+    view.cluster.as_ref().is_some_and(|cluster| cluster.has(Feature::Revocations))
 }
 
 /// The state of the local list when it last matched the view.

@@ -16,6 +16,7 @@ use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::codec::shard::{Command, Expire, Item, Kind, Receive, Redrive, Settle, Settlement};
 use bascule_statemachine::control;
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::propose::{Propose, ProposeError};
 use bascule_statemachine::ports::query::{
     Depth, LastAttempts, LeaderQueries, LeaderQueryError, PurgeMark, QueueSize, StoredDeadLetter, TargetBacklog,
@@ -263,7 +264,8 @@ impl LeaderQueries for LocalQueries {
             let rows = self.rows(group)?;
             let stored = target_backlog(&*rows, target, rule, created_at).map_err(corrupt_row(group))?;
             // Older nodes reject a response with a field that they do not know.
-            let is_supported = self.0.view_store.current().cluster.as_ref().is_some_and(|cluster| cluster.level >= 1);
+            let is_supported =
+                self.0.view_store.current().cluster.as_ref().is_some_and(|cluster| cluster.has(Feature::LastAttempts));
             let last_attempts =
                 self.0.leadership.attempts.get(target).or(stored.last_attempts).filter(|_| is_supported);
             Ok(TargetBacklog { last_attempts, ..stored })

@@ -16,6 +16,7 @@ use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::codec::control::{Command, Kind};
 use bascule_statemachine::control::reply::{CommandSuccess, Outcome};
 use bascule_statemachine::control::topology::Cluster;
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::cluster::Cluster as Nodes;
 use bascule_statemachine::ports::propose::{ControlChange, Propose, ProposeError};
 use bascule_statemachine::ports::query::LeaderQueries;
@@ -176,9 +177,9 @@ impl Services {
         Box::pin(self.policy_review(permit, self.view_store.current())?.enforce(kind)).await
     }
 
-    /// Fails with FEATURE_NOT_READY while the cluster is below feature level `needed`.
-    pub(crate) fn require_level(view: &View, needed: u32) -> Result<(), Refusal> {
-        let level = Self::cluster(view)?.level;
+    /// Fails with FEATURE_NOT_READY while the cluster's level does not enable the feature.
+    pub(crate) fn require_feature(view: &View, feature: Feature) -> Result<(), Refusal> {
+        let (level, needed) = (Self::cluster(view)?.level, feature.level());
         if level >= needed {
             return Ok(());
         }

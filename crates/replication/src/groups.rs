@@ -44,6 +44,7 @@ use bascule_statemachine::codec::control::Entry;
 use bascule_statemachine::codec::shard::Command;
 use bascule_statemachine::control;
 use bascule_statemachine::control::reply::Reply as ControlReply;
+use bascule_statemachine::level::NeedsLevel;
 use bascule_statemachine::overlay::Overlay;
 use bascule_statemachine::ports::audit::EntryAudit;
 use bascule_statemachine::ports::disk_space::{DiskPressure, DiskShortage};
@@ -423,8 +424,8 @@ impl Groups {
 
 impl Groups {
     async fn apply_dry_run(&self, change: ControlChange) -> Result<ControlReply, ProposeError> {
-        self.check_feature_level(&change.command)?;
         let group = GroupId::CONTROL;
+        self.check_feature_level(group, change.needs_level()).await?;
         let broken = |why: String| ProposeError::Unknown { group, why };
         let index = self.barrier().await?;
         let rows = self.tables.view(group).map_err(|error| broken(error.to_string()))?;

@@ -149,7 +149,7 @@ mod tests {
 
     #[test]
     fn nodes_blocking_the_upgrade_are_listed() {
-        let highest = [Some(1), Some(0), None];
+        let highest = [Some(level::HIGHEST), Some(0), None];
         let (upgrade, _) = evaluate(Millis(5), 0, &members(&highest), UpgradeState::default());
         assert_eq!((upgrade.older, upgrade.silent), (vec![NodeId(2)], vec![NodeId(3)]));
         let held = UpgradeState { hold: UpgradeHold { held: true, changed: Millis(1) }, ready: None };
@@ -158,7 +158,17 @@ mod tests {
         // The waiting period continues during a hold, so that releasing it does not add another day.
         assert_eq!(notes.ready, Some(ReadySince { level: 1, since: Millis(5) }));
         let (upgrade, notes) = evaluate(Millis(5), 1, &members(&[Some(1)]), notes);
-        assert_eq!((upgrade.next, notes.ready), (1, None), "the cluster is at the highest level");
+        assert_eq!((upgrade.next, notes.ready), (1, None), "the cluster is at the highest level of its nodes");
+    }
+
+    #[test]
+    fn the_level_rises_as_far_as_the_oldest_node_allows() {
+        let new = level::HIGHEST;
+        for (level, other, next) in [(0, 0, 0), (0, 1, 1), (0, new, new), (1, 1, 1), (1, new, new), (1, new + 1, new)] {
+            let (upgrade, _) = evaluate(Millis(5), level, &members(&[Some(new), Some(other)]), UpgradeState::default());
+            let found = (upgrade.next, upgrade.raises_at.is_some(), upgrade.older.is_empty());
+            assert_eq!(found, (next, next > level, other >= new), "at level {level} with a node of level {other}");
+        }
     }
 
     #[test]

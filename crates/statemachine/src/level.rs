@@ -1,44 +1,144 @@
 //! The feature level: which commands, fields and behaviour all replicas of a cluster share.
 //!
-//! Replicas must store identical rows, and a build stops at an unknown command or field. New features therefore stay
-//! disabled until all nodes support them and `RaiseLevel` is committed:
+//! Replicas must store identical rows, and a build stops at an unknown command or field. A [`Feature`] therefore stays
+//! disabled until all nodes support its level and `RaiseLevel` is committed. The tables in this module give every
+//! message, field and enum value its feature, and `replication` checks each proposal against them.
 //!
-//! | level | what it adds |
-//! |---|---|
-//! | 0 | everything that builds without levels do |
-//! | 1 | `RaiseLevel` itself, and all commands and fields for which [`Kind::needs_level`] returns 1 |
+//! In: a feature, or a command.
+//! Out: the level that the cluster must have for it.
+//! Never: a default for something that has no level, or an addition to a released level.
 
-use bascule_model::schedule::Schedule;
+mod control;
+mod control_rows;
+mod messages;
+pub mod resources;
+mod shard;
+mod table;
+#[cfg(test)]
+mod tests;
+
+pub use table::NeedsLevel;
 
 use crate::codec::control::Kind;
+use crate::ports::propose::ControlChange;
 
 /// The highest level that this build supports. It also supports all lower levels, for rolling upgrades.
-pub const HIGHEST: u32 = 1;
+pub const HIGHEST: u32 = 2;
 
-impl Kind {
-    /// The level that the cluster must have before this command is proposed.
+/// The highest level of any released build. Nothing can be added to this level or a lower one.
+pub const RELEASED: u32 = 1;
+
+/// Something that a node may use only when all nodes understand it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Feature {
+    /// Everything that release 0.1.0 does.
+    Base,
+    /// Archives.
+    Archives,
+    /// The heads of the nodes' audit logs in the control state.
+    AuditAnchors,
+    /// Audit records in Raft entries, the audit bus, and the audit settings of a bus.
+    AuditRecords,
+    /// Backups.
+    Backups,
+    /// The `Amazon…` built-in policies.
+    BuiltinAmazonPolicies,
+    /// Apply refuses to delete a connection that is in use.
+    ConnectionUseCheck,
+    /// Messages that are sent directly to a queue.
+    DirectSends,
+    /// Customer-managed keys, key files, and the replacement of data keys.
+    EncryptionKeys,
+    /// Wrapping ranges and `L-n` in cron expressions.
+    ExtendedCron,
+    /// The table of generic resources, which also takes over API destinations.
+    GenericResources,
+    /// A target's newest attempts in its status.
+    LastAttempts,
+    /// The level itself in stored rows and in errors.
+    Levels,
+    /// OIDC providers, and `Federated` principals in trust policies.
+    OidcProviders,
+    /// Apply accepts any form of target ARN, and leaves the check of its kind to the proposer.
+    OpenTargetArns,
+    /// An account's block on public access.
+    PublicAccessBlock,
+    /// Queue updates, size limits and delays.
+    QueueSettings,
+    /// The time of the receive in receipt handles.
+    ReceiptTimes,
+    /// Redelivery of dead letters.
+    Redrive,
+    /// Replays.
+    Replays,
+    /// Certificate revocations that apply to all nodes.
+    Revocations,
+    /// Rotation of the root key and the CA.
+    Rotation,
+    /// The account that created a rule. Older builds assume that it is the bus's account.
+    RuleCreators,
+    /// Raft logs in segment files.
+    SegmentLog,
+    /// ARNs with fewer than six parts in policies, such as `arn:aws:sqs`.
+    ShortArns,
+    /// Tags on queues and policies.
+    Tags,
+    /// The stored reply to a refused request holds a code instead of a sentence.
+    RefusalCodes,
+    /// Stands for anything that was given no feature. No cluster enables it.
+    Unassigned,
+}
+
+impl Feature {
+    /// The lowest level at which the feature is enabled.
     #[must_use]
-    pub fn needs_level(&self) -> u32 {
+    pub const fn level(self) -> u32 {
         match self {
-            // The proposer has already checked that every node supports this command.
-            Self::RaiseLevel(_) => 0,
-            // Older builds assume that a rule's creator is the bus's account.
-            Self::PutRule(rule) if rule.creator.is_some() => 1,
-            Self::RevokeCertificates(_) | Self::Rotate(_) | Self::AnchorAuditLog(_) => 1,
-            Self::CreateBus(bus) if bus.audit_full_events => 1,
-            Self::UpdateBus(bus) if bus.audit_full_events.is_some() => 1,
-            Self::UpdateQueue(_) => 1,
-            Self::PutResource(_) | Self::DeleteResource(_) => 1,
-            Self::CreateQueue(queue) if queue.has_limit() || !queue.tags.is_empty() => 1,
-            Self::CreateQueue(queue) if (queue.delay_s, queue.receive_wait_s, queue.max_message_bytes) != (0, 0, 0) => {
-                1
-            }
-            Self::CreatePolicy(policy) if !policy.tags.is_empty() => 1,
-            Self::TagPolicy(_) | Self::SetAccountSettings(_) => 1,
-            Self::ChangeKey(_) | Self::SetDataKey(_) | Self::ReencryptSecret(_) => 1,
-            // An older leader would never fire the rule.
-            Self::PutRule(rule) if Schedule::parse(&rule.schedule).is_ok_and(|it| it.uses_extended_syntax()) => 1,
-            _ => 0,
+            Self::Base => 0,
+            // Release 0.2.0.
+            Self::Archives
+            | Self::AuditAnchors
+            | Self::AuditRecords
+            | Self::Backups
+            | Self::BuiltinAmazonPolicies
+            | Self::ConnectionUseCheck
+            | Self::DirectSends
+            | Self::EncryptionKeys
+            | Self::ExtendedCron
+            | Self::GenericResources
+            | Self::LastAttempts
+            | Self::Levels
+            | Self::OidcProviders
+            | Self::OpenTargetArns
+            | Self::PublicAccessBlock
+            | Self::QueueSettings
+            | Self::ReceiptTimes
+            | Self::Redrive
+            | Self::Replays
+            | Self::Revocations
+            | Self::Rotation
+            | Self::RuleCreators
+            | Self::SegmentLog
+            | Self::ShortArns
+            | Self::Tags => 1,
+            Self::RefusalCodes => 2,
+            Self::Unassigned => HIGHEST + 1,
         }
+    }
+
+    /// Whether a cluster at `level` may use the feature.
+    #[must_use]
+    pub const fn is_enabled_at(self, level: u32) -> bool {
+        level >= self.level()
+    }
+}
+
+impl NeedsLevel for ControlChange {
+    fn needs_level(&self) -> u32 {
+        let Self { command, record, only_in_term: _ } = self;
+        let record = if record.is_empty() { Feature::Base } else { Feature::AuditRecords };
+        // These two set the level. A new cluster has no other node, and the proposer of a raise has checked them all.
+        let sets_level = matches!(command.kind, Some(Kind::Init(_) | Kind::RaiseLevel(_)));
+        if sets_level { record.level() } else { record.level().max(command.needs_level()) }
     }
 }

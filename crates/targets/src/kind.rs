@@ -14,6 +14,7 @@ use bascule_routing::payload_crypto::{FrameBinding, PayloadCrypto};
 use bascule_routing::put::EventPublisher;
 use bascule_routing::view::View;
 use bascule_statemachine::codec::payload::Payload;
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::propose::Propose;
 use bascule_statemachine::ports::query::LeaderQueries;
 use bascule_statemachine::ports::tables::Tables;
@@ -29,6 +30,10 @@ pub trait TargetKind: Send + Sync {
 
     /// A one-word label, used as `kind` in delivery metrics and in the ARNs of kinds that have no AWS service.
     fn label(&self) -> &'static str;
+
+    /// The feature that brought this kind. `PutTargets` refuses the kind until the cluster's level enables it, because
+    /// a leader with an older build could not deliver to it.
+    fn feature(&self) -> Feature;
 
     /// Whether the ARN's service and resource type belong to this kind. At most one kind may match.
     fn owns(&self, arn: &Arn) -> bool {

@@ -86,6 +86,8 @@ impl Invokers {
 mod tests {
     use std::collections::BTreeSet;
 
+    use bascule_statemachine::level;
+
     use super::*;
 
     #[test]
@@ -128,6 +130,20 @@ mod tests {
         ] {
             let arn = Arn::parse("Arn", &format!("arn:aws:{resource}")).unwrap();
             assert_eq!(example::Host.owns(&arn), expected, "{resource}");
+        }
+    }
+
+    #[test]
+    fn new_kinds_wait_for_a_level_that_is_not_released() {
+        let released = [("queue", 0), ("bus", 0), ("http", 0), ("log", 0)];
+        for kind in KINDS {
+            let (label, needed) = (kind.label(), kind.feature().level());
+            let is_new = (level::RELEASED + 1..=level::HIGHEST).contains(&needed);
+            assert!(
+                is_new || released.contains(&(label, needed)),
+                "released builds cannot deliver to `{label}`: give it a feature of level {}",
+                level::HIGHEST
+            );
         }
     }
 

@@ -13,6 +13,7 @@ use bascule_model::time::Millis;
 use bascule_model::uid::GroupId;
 use bascule_statemachine::codec::shard::{Command, Kind};
 use bascule_statemachine::control::reply::{Outcome, Reply as ControlReply};
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::disk_space::DiskShortage;
 use bascule_statemachine::ports::propose::{ControlChange, LedGroup, Propose, ProposeError};
 use bascule_statemachine::shard::reply::Reply as ShardReply;
@@ -36,7 +37,8 @@ impl Auditor {
 impl CallAudit {
     /// Returns the record to attach. At feature level 0, entries cannot hold one, so it is written locally instead.
     async fn before_proposal(&self, group: GroupId, pending: bool) -> Result<Option<Bytes>, ProposeError> {
-        if self.auditor.view_store.current().cluster.as_ref().is_none_or(|cluster| cluster.level == 0) {
+        if self.auditor.view_store.current().cluster.as_ref().is_none_or(|cluster| !cluster.has(Feature::AuditRecords))
+        {
             // A limit of zero reports a full disk.
             let full = ProposeError::Busy { group, waiting_bytes: 0, limit_bytes: 0 };
             return self.record_pending().await.map(|()| None).map_err(|_| full);

@@ -5,6 +5,7 @@ use bascule_model::bus::{AUDIT_BUS, AUDIT_TAG};
 use bascule_model::name::AccountId;
 use bascule_routing::view::View;
 use bascule_statemachine::codec::control::{Bus, Pair};
+use bascule_statemachine::level::Feature;
 
 use crate::errors;
 use crate::services::Services;
@@ -21,7 +22,7 @@ pub(super) fn check_create(view: &View, account: AccountId, bus: &Bus) -> Result
     if tag.value != LOG {
         return Err(errors::field("Tags", format!("the value of `{AUDIT_TAG}` must be `{LOG}`"), &tag.value));
     }
-    Services::require_level(view, 1)
+    Services::require_feature(view, Feature::AuditRecords)
 }
 
 /// An existing bus may have rules of users who must not read the audit log, so it cannot get the tag.

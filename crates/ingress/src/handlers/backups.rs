@@ -4,6 +4,7 @@ use futures_util::stream;
 
 use bascule_api::admin::v1::{CreateBackupRequest, CreateBackupResponse};
 use bascule_api::status::Refusal;
+use bascule_statemachine::level::Feature;
 
 use crate::backup::RunningBackup;
 use crate::handlers::{ApiService, StreamHandler};
@@ -37,7 +38,7 @@ async fn next_part(
         return backup.next_part().await;
     }
     let view = services.view(false).await?;
-    Services::require_level(&view, 1)?;
+    Services::require_feature(&view, Feature::Backups)?;
     let started = services.backups.start(Services::cluster(&view)?.level).await?;
     backup.insert(started).next_part().await
 }

@@ -14,6 +14,7 @@ use bascule_pki::revoked::{hex, parse_serial};
 use bascule_routing::revocations::Revocation;
 use bascule_statemachine::codec::control::{self, Kind, RevokeCertificates};
 use bascule_statemachine::control::limits::REVOKED_TEXT_LIMIT_CHARS;
+use bascule_statemachine::level::Feature;
 use bytes::Bytes;
 
 use crate::errors;
@@ -22,9 +23,6 @@ use crate::limits::CERTIFICATE_LIMIT_BYTES;
 use crate::page::Page;
 use crate::services::{Services, WriteOptions};
 use crate::stack::{Authorized, Validated};
-
-/// The first feature level at which a revocation applies to all nodes.
-const LEVEL: u32 = 1;
 
 /// A validated revocation request.
 struct RevokeCertificateInput {
@@ -95,7 +93,7 @@ impl ApiService {
             let cluster = Services::cluster(&view)?;
             (cluster.id, cluster.level)
         };
-        if level < LEVEL {
+        if !Feature::Revocations.is_enabled_at(level) {
             let message = "cluster-wide revocation is not available until the upgrade is finished: for now, run `basculed \
                  revoke` on every node";
             return Err(Refusal::new(Reason::FeatureNotReady, message));

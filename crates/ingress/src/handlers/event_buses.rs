@@ -18,6 +18,7 @@ use bascule_model::name::BusName;
 use bascule_routing::view::{Bus, View};
 use bascule_statemachine::codec;
 use bascule_statemachine::codec::control::{self, ByName, Kind, UpdateBus};
+use bascule_statemachine::level::Feature;
 
 use crate::errors;
 use crate::handlers::in_use::DeletedResource;
@@ -177,8 +178,8 @@ impl ApiService {
     async fn update_bus(&self, validated: Validated<BusChange<UpdateBus>>) -> Result<UpdateEventBusResponse, Refusal> {
         let (permit, BusChange { mut kind, key, write_options }) = validated.into_parts();
         // Below feature level 1 the setting is always off, and commands cannot contain it.
-        let level = Services::cluster(&self.services.view_store.current())?.level;
-        kind.audit_full_events = kind.audit_full_events.filter(|on| *on || level > 0);
+        let has_setting = Services::cluster(&self.services.view_store.current())?.has(Feature::AuditRecords);
+        kind.audit_full_events = kind.audit_full_events.filter(|on| *on || has_setting);
         let (name, dead_letter) = (kind.name.clone(), kind.dead_letter.clone().unwrap_or_default());
         reachability::check_dead_letters(&self.services.view_store.current(), &dead_letter)?;
         let owner = |view: &View| view.bus(permit.account(), &name).map(|bus| bus.uid);

@@ -24,6 +24,7 @@ use bascule_routing::payload_crypto::FrameBinding;
 use bascule_routing::view::{self, View};
 use bascule_statemachine::codec::control::{self, ByName, Kind};
 use bascule_statemachine::codec::shard::{self, Settlement};
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::query::QueueSize;
 use bascule_statemachine::shard::reply::LeasedMessage;
 
@@ -446,7 +447,7 @@ impl ApiService {
         let own = message.attributes().map(|(name, value)| (name.to_owned(), value.to_owned()));
         let trace = Some(payload.trace_header).filter(|header| !header.is_empty());
         // Older nodes cannot read a handle that includes the time.
-        let received_at = (Services::cluster(view)?.level >= 1).then(|| self.services.clock.wall());
+        let received_at = Services::cluster(view)?.has(Feature::ReceiptTimes).then(|| self.services.clock.wall());
         Ok(Some(QueueMessage {
             message_attributes: send_message::attributes_to_api(payload.attributes),
             message_id: id.to_string(),

@@ -10,6 +10,7 @@ use bascule_model::id::EventId;
 use bascule_model::uid::{GroupId, Sequence, Uid};
 use bascule_routing::payload_crypto::FrameBinding;
 use bascule_routing::view::{Bus, View};
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::query::StoredDeadLetter;
 
 use crate::errors;
@@ -94,7 +95,7 @@ impl ApiService {
     async fn handle_redrive(&self, validated: Validated<RedriveInput>) -> Result<RedriveDeadLettersResponse, Refusal> {
         let (permit, input) = validated.into_parts();
         let view = self.services.view(false).await?;
-        Services::require_level(&view, 1)?;
+        Services::require_feature(&view, Feature::Redrive)?;
         let name = input.bus.local_name(&Services::cluster(&view)?.scope, permit.account(), Noun::Bus)?;
         let bus = view.bus(permit.account(), name).ok_or_else(|| errors::fault(Fault::not_found(Noun::Bus, name)))?;
         let after = input.page.after(&self.services.handles)?;

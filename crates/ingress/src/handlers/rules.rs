@@ -19,6 +19,7 @@ use bascule_pattern::matcher::{Matcher, Scratch};
 use bascule_pattern::{Event, Pattern};
 use bascule_routing::view;
 use bascule_statemachine::codec::control::{self, Kind};
+use bascule_statemachine::level::Feature;
 
 use crate::errors;
 use crate::handlers::bus_loops::LoopSearch;
@@ -166,7 +167,7 @@ impl ApiService {
             self.services.clock.wall(),
         )?;
         // Older nodes assume that the bus's account created the rule.
-        let foreign = permit.caller_account() != permit.account() && cluster.level >= 1;
+        let foreign = permit.caller_account() != permit.account() && cluster.has(Feature::RuleCreators);
         let creator = foreign.then(|| permit.caller_account().number());
         let state = match rule.state {
             rule::RuleState::Enabled => control::RuleState::Enabled,

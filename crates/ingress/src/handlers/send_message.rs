@@ -12,6 +12,7 @@ use bascule_routing::queue_space::{ReserveError, SizeSources};
 use bascule_routing::view::{Queue, View};
 use bascule_statemachine::codec::payload::{self, Payload};
 use bascule_statemachine::codec::shard::NewMessage;
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::limits::SEND_LIMIT_ROWS;
 use bascule_statemachine::ports::query::QueueSize;
 
@@ -119,7 +120,7 @@ impl ApiService {
             view = self.services.view(false).await?;
             permit.reauthorize()?;
         }
-        Services::require_level(&view, 1)?;
+        Services::require_feature(&view, Feature::DirectSends)?;
         let queue = Self::find_queue(&view, &permit, &queue)?;
         let mut response = SendMessageResponse { control_index: view.index.0, ..SendMessageResponse::default() };
         let mut messages = Vec::new();

@@ -185,6 +185,7 @@ fn usable_targets(
         let check = || {
             let arn = Arn::parse("Arn", &target.arn).map_err(errors::fault)?;
             let kind = kinds::checked(&arn).map_err(errors::fault)?;
+            Services::require_feature(view, kind.feature())?;
             kind.check_location(&arn, &from).map_err(errors::fault)?;
             reachability::check_dead_letters(view, &target.dead_letter)?;
             check_assumable(view, rule, &target.role, now)

@@ -8,6 +8,7 @@ use bascule_model::ambient::PortFuture;
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::codec::shard::Command;
 use bascule_statemachine::control::reply::Reply as ControlReply;
+use bascule_statemachine::level::NeedsLevel;
 use bascule_statemachine::ports::propose::{ControlChange, ProposeError};
 use bascule_statemachine::shard::reply::Reply as ShardReply;
 
@@ -22,7 +23,7 @@ impl Groups {
     /// Proposes a change to the control group's leader, local or remote. Waits for an election if necessary.
     pub(super) async fn route_change(&self, change: ControlChange) -> Result<ControlReply, ProposeError> {
         let (group, began) = (GroupId::CONTROL, self.clock.boot());
-        self.check_feature_level(&change.command)?;
+        self.check_feature_level(group, change.needs_level()).await?;
         loop {
             let tried = match self.live_leader(GroupId::CONTROL, &self.control.group, &self.control.heard) {
                 Some(leader) if leader != self.node && change.only_in_term.is_none() => {
@@ -51,6 +52,7 @@ impl Groups {
         commands: Vec<Command>,
     ) -> Result<Vec<ShardReply>, ProposeError> {
         let shard = self.shard_of(group)?;
+        self.check_feature_level(group, commands.needs_level()).await?;
         match self.live_leader(group, &shard.group, &shard.heard) {
             // Commands tied to a term are never forwarded.
             Some(leader) if leader != self.node && only_in_term.is_none() => {

@@ -13,6 +13,7 @@ use bascule_model::uid::{GroupId, NodeId, name_nodes};
 use bascule_statemachine::codec::control::{Assign, ChangeNode, Command, Kind, NodeState};
 use bascule_statemachine::control::reply::Outcome;
 use bascule_statemachine::control::topology::{self, ClusterNode};
+use bascule_statemachine::level::NeedsLevel;
 use bascule_statemachine::ports::cluster::{Assignment, MembershipAction};
 use bascule_statemachine::ports::propose::{ControlChange, ProposeError};
 
@@ -149,7 +150,11 @@ impl Groups {
         let command = Command { account: topology.account, if_changed_at, kind: Some(kind), ..Command::default() };
         let Some(term) = self.control.group.lease_term() else { return };
         let change = ControlChange { command, record: bytes::Bytes::new(), only_in_term: Some(term) };
-        match self.change_locally(change).await {
+        let checked = async {
+            self.check_feature_level(GroupId::CONTROL, change.needs_level()).await?;
+            self.change_locally(change).await
+        };
+        match checked.await {
             Ok(reply) => match reply.outcome {
                 Outcome::Done(_) | Outcome::Dropped => {}
                 // Nodes or assignments changed concurrently. The next round uses the new state.

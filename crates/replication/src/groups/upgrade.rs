@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use parking_lot::Mutex;
 
@@ -23,12 +24,14 @@ use crate::upgrade::{self, HoldFile, MemberLevel, UpgradeHold, UpgradeState};
 pub(super) struct UpgradeTracker {
     file: Arc<dyn HoldFile>,
     notes: Mutex<UpgradeState>,
+    /// A level that the cluster is known to have reached. The level never falls, so this saves proposals a table read.
+    reached: AtomicU32,
 }
 
 impl UpgradeTracker {
     pub(super) fn new(file: Arc<dyn HoldFile>) -> Self {
         let notes = Mutex::new(UpgradeState { hold: file.read(), ready: None });
-        Self { file, notes }
+        Self { file, notes, reached: AtomicU32::default() }
     }
 
     pub(super) fn hold(&self) -> UpgradeHold {
@@ -63,14 +66,27 @@ impl Groups {
         Ok(cluster.map(|cluster| (cluster.level, cluster.level_build)).unwrap_or_default())
     }
 
-    /// Rejects a command that needs a higher feature level than the cluster has. It would stop replicas that run an
-    /// older build.
-    pub(super) fn check_feature_level(&self, command: &Command) -> Result<(), ProposeError> {
-        let needed = command.kind.as_ref().map_or(0, Kind::needs_level);
-        if needed == 0 {
+    /// Rejects a proposal for `group` that needs a higher feature level than the cluster has. It would stop replicas
+    /// that run an older build.
+    ///
+    /// The node that makes a proposal checks it. The leader does not check again, because it may not yet have applied a
+    /// raise that the proposer has seen.
+    pub(super) async fn check_feature_level(&self, group: GroupId, needed: u32) -> Result<(), ProposeError> {
+        if needed <= self.upgrade.reached.load(Ordering::Relaxed) {
             return Ok(());
         }
-        let level = self.feature_level()?.0;
+        // Boxed, so that this rare case does not enlarge the future of every put.
+        Box::pin(self.confirm_feature_level(group, needed)).await
+    }
+
+    async fn confirm_feature_level(&self, group: GroupId, needed: u32) -> Result<(), ProposeError> {
+        let mut level = self.feature_level()?.0;
+        if level < needed {
+            // The level may just have risen. Callers do not retry the refusal, so it must not come from old rows.
+            self.barrier().await.map_err(|_| ProposeError::NotLeading { group, leader: None })?;
+            level = self.feature_level()?.0;
+        }
+        self.upgrade.reached.fetch_max(level, Ordering::Relaxed);
         if level >= needed {
             return Ok(());
         }

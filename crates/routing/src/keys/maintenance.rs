@@ -15,6 +15,7 @@ use bascule_model::time::Millis;
 use bascule_statemachine::codec::control::keys::{ChangeKey, KeyState};
 use bascule_statemachine::codec::control::{Command, Kind};
 use bascule_statemachine::control::reply::Outcome;
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::propose::{ControlChange, Propose};
 
 use crate::error::PayloadCryptoError;
@@ -143,7 +144,7 @@ impl KeyMaintenance {
         loop {
             sleep(INTERVAL).await;
             let view = self.views.current();
-            let cluster = view.cluster.clone().filter(|cluster| cluster.level >= 1);
+            let cluster = view.cluster.clone().filter(|cluster| cluster.has(Feature::EncryptionKeys));
             if let Some(cluster) = cluster.filter(|_| self.propose.control_term().is_some()) {
                 return (view, cluster.scope.account());
             }

@@ -470,6 +470,12 @@ pub struct Fault {
     /// Its numbers.
     #[prost(uint64, repeated, tag = "4")]
     pub numbers: Vec<u64>,
+    /// In a stored reply, the code that stands for the reason, whose text is then empty. Otherwise zero.
+    #[prost(uint32, tag = "5")]
+    pub code: u32,
+    /// The values for the text of that code.
+    #[prost(string, repeated, tag = "6")]
+    pub values: Vec<String>,
 }
 
 /// A rejected target in a call whose other targets may have succeeded.

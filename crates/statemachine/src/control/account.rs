@@ -9,6 +9,7 @@ use crate::codec::control::PrincipalKind;
 use crate::codec::control::rows::{AccountRow, BusRow};
 use crate::control::command_context::{CommandAbort, CommandContext, check_quota, named_key};
 use crate::control::organization::{self, digits};
+use crate::control::refusal_code::RefusalCode;
 use crate::control::reply::CommandSuccess;
 use crate::control::state::account_key;
 use crate::control::{bus, principal, role};
@@ -89,7 +90,7 @@ pub(super) fn relocate(
 pub(super) fn close(ctx: &mut CommandContext<'_, '_>, number: u64) -> Result<CommandSuccess, CommandAbort> {
     let organization = organization::require_management(ctx)?;
     if organization.management == number {
-        let reason = "can't be closed since it manages the organization.".to_owned();
+        let reason = ctx.reason(RefusalCode::AccountManages, &[]);
         return Err(Fault::InvalidState { kind: Kind::Account, name: digits(number), reason }.into());
     }
     set_closed(ctx, number, true)
@@ -144,7 +145,7 @@ pub(super) fn get_or_not_found(ctx: &CommandContext<'_, '_>, number: u64) -> Res
 pub(super) fn require_open(ctx: &CommandContext<'_, '_>) -> Result<AccountRow, CommandAbort> {
     let row = get_or_not_found(ctx, ctx.account)?;
     if row.closed {
-        let reason = "is closed.".to_owned();
+        let reason = ctx.reason(RefusalCode::AccountClosed, &[]);
         return Err(Fault::InvalidState { kind: Kind::Account, name: digits(row.number), reason }.into());
     }
     Ok(row)

@@ -7,8 +7,10 @@ use bascule_model::name::BusName;
 use crate::codec::control as wire;
 use crate::codec::control::rows::{BusRow, DeletedKind};
 use crate::control::command_context::{CommandAbort, CommandContext, check_quota, named_key};
+use crate::control::refusal_code::RefusalCode;
 use crate::control::reply::CommandSuccess;
 use crate::control::resource;
+use crate::level::Feature;
 use crate::table_ids::Table;
 
 pub(super) fn create(ctx: &mut CommandContext<'_, '_>, bus: &wire::Bus) -> Result<CommandSuccess, CommandAbort> {
@@ -36,7 +38,7 @@ pub(super) fn create(ctx: &mut CommandContext<'_, '_>, bus: &wire::Bus) -> Resul
         audit_full_events: bus.audit_full_events,
         policy: String::new(),
         // Earlier builds let anyone set this tag.
-        is_audit_bus: ctx.level() >= 1 && bus.tags.iter().any(|tag| tag.name == AUDIT_TAG),
+        is_audit_bus: ctx.has(Feature::AuditRecords) && bus.tags.iter().any(|tag| tag.name == AUDIT_TAG),
     });
     Ok(CommandSuccess::for_uid(uid))
 }
@@ -94,11 +96,11 @@ pub(super) fn delete(ctx: &mut CommandContext<'_, '_>, name: &str) -> Result<Com
     };
     ctx.check_unchanged(Kind::Bus, name, row.changed_at)?;
     if row.rules > 0 {
-        let reason = "can't be deleted since it has rules.".to_owned();
+        let reason = ctx.reason(RefusalCode::BusHasRules, &[]);
         return Err(Fault::InvalidState { kind: Kind::Bus, name: name.to_owned(), reason }.into());
     }
     if let Some(user) = resource::user_of(ctx, row.uid)? {
-        let reason = format!("can't be deleted since it is used by {} `{}`: delete that first", user.kind, user.name);
+        let reason = ctx.reason(RefusalCode::BusInUse, &[&user.kind, &user.name]);
         return Err(Fault::InvalidState { kind: Kind::Bus, name: name.to_owned(), reason }.into());
     }
     ctx.delete(&row, Kind::Bus, row.uid);

@@ -9,10 +9,11 @@ use bascule_model::uid::Uid;
 use crate::codec::control as wire;
 use crate::codec::control::rows::{DeletedRow, MetaRow};
 use crate::control::command_context::{CommandAbort, CommandContext};
+use crate::control::refusal_code::RefusalCode;
 use crate::control::reply::CommandSuccess;
 use crate::control::{Error, bus, destination, membership, organization, state};
 use crate::key::{Key, Part};
-use crate::level;
+use crate::level::{self, Feature};
 use crate::table_ids::Table;
 
 pub(super) fn init(
@@ -93,14 +94,14 @@ pub(super) fn raise_level(
     }
     membership::require_cluster_account(ctx)?;
     // INVARIANT CO-14: the level never falls.
-    if raise.level <= ctx.level() {
+    if raise.level <= ctx.meta.level {
         return Ok(CommandSuccess::default());
     }
     if raise.placement_at != ctx.meta.placement_at {
-        let reason = "got another node meanwhile, or one changed its state: try again.".to_owned();
+        let reason = ctx.reason(RefusalCode::MembershipChanged, &[]);
         return Err(Fault::InvalidState { kind: Kind::Cluster, name: id(ctx), reason }.into());
     }
-    if ctx.level() < 1 {
+    if !ctx.has(Feature::GenericResources) {
         destination::move_all(ctx)?;
     }
     ctx.meta.level = raise.level;

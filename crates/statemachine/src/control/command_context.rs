@@ -1,5 +1,6 @@
 //! The context in which one control command runs: its rows, cluster metadata, index, time and effects.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use prost::Message;
@@ -13,8 +14,11 @@ use crate::codec::control::rows::{AccountCounts, DataKeyRow, DeletedKind, Delete
 use crate::codec::control::{Command, DataKey};
 use crate::control::Error;
 use crate::control::epoch::{self, FingerprintFn};
+use crate::control::refusal_code::{self, CodedReason, RefusalCode};
+use crate::control::released_reasons;
 use crate::control::state::{self, Effect, StoredRow};
 use crate::key::{Key, Part, Range};
+use crate::level::Feature;
 use crate::overlay::Overlay;
 use crate::ports::tables::{Read, TableError};
 use crate::table_ids::Table;
@@ -22,7 +26,8 @@ use crate::table_ids::Table;
 /// Why a command ends early.
 #[derive(Debug)]
 pub(super) enum CommandAbort {
-    /// The command is rejected. The fault's text can be stored in `Requests`, so it must be identical in all builds.
+    /// The command is rejected. The fault can be stored in `Requests`, so take its text from
+    /// [`CommandContext::reason`].
     Fault(Fault),
     /// A fatal error that stops the group.
     Fatal(Error),
@@ -51,6 +56,8 @@ pub(super) struct CommandContext<'desk, 'rows> {
     before: &'desk dyn Read,
     rows: &'desk mut Overlay<'rows>,
     effects: Vec<Effect>,
+    /// The reasons given so far that are stored as codes.
+    reasons: RefCell<Vec<CodedReason>>,
     /// Changed rows that can affect authorization, each with its fingerprint function.
     fingerprinted: BTreeMap<Key, FingerprintFn>,
     /// The cluster's metadata row, written back when the command finishes.
@@ -77,6 +84,7 @@ impl<'desk, 'rows> CommandContext<'desk, 'rows> {
             before,
             rows,
             effects: Vec::new(),
+            reasons: RefCell::default(),
             fingerprinted: BTreeMap::new(),
             now_ms: meta.time_ms,
             meta,
@@ -159,9 +167,25 @@ impl<'desk, 'rows> CommandContext<'desk, 'rows> {
         Ok(uid.0)
     }
 
-    /// Returns the cluster's feature level. Any behavior that differs from an older build must depend on it.
-    pub(super) const fn level(&self) -> u32 {
-        self.meta.level
+    /// Whether the cluster's level enables a feature. Any behavior that differs from an older build must depend on it.
+    pub(super) const fn has(&self, feature: Feature) -> bool {
+        feature.is_enabled_at(self.meta.level)
+    }
+
+    /// Returns the text for a fault's reason or limit. Use it unchanged: the stored reply then holds only the code and
+    /// the values.
+    pub(super) fn reason(&self, code: RefusalCode, values: &[&str]) -> String {
+        if let Some(sentence) = released_reasons::sentence(code).filter(|_| !self.has(Feature::RefusalCodes)) {
+            return refusal_code::fill(sentence, values);
+        }
+        let reason = CodedReason::new(code, values);
+        let text = reason.text.clone();
+        self.reasons.borrow_mut().push(reason);
+        text
+    }
+
+    pub(super) fn take_reasons(&self) -> Vec<CodedReason> {
+        self.reasons.take()
     }
 
     pub(super) fn quotas(&self) -> Quotas {

@@ -11,6 +11,7 @@ use crate::codec::control::rows::ConnectionRow;
 use crate::control::command_context::{CommandAbort, CommandContext, check_quota, named_key};
 use crate::control::reply::CommandSuccess;
 use crate::control::{Error, resource};
+use crate::level::Feature;
 use crate::table_ids::Table;
 
 pub(super) fn create(
@@ -71,7 +72,7 @@ pub(super) fn deauthorize(ctx: &mut CommandContext<'_, '_>, name: &str) -> Resul
 /// concurrently created destination can be left without a connection.
 pub(super) fn delete(ctx: &mut CommandContext<'_, '_>, name: &str) -> Result<CommandSuccess, CommandAbort> {
     let row = get_or_not_found(ctx, name)?;
-    if ctx.level() >= 1
+    if ctx.has(Feature::ConnectionUseCheck)
         && let Some(user) = resource::user_of(ctx, row.uid)?
     {
         return Err(in_use(name, &user.name).into());

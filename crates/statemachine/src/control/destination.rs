@@ -12,6 +12,7 @@ use crate::codec::control::rows::{ConnectionRow, DestinationRow, Reference, Reso
 use crate::control::command_context::{CommandAbort, CommandContext, check_quota, named_key};
 use crate::control::reply::CommandSuccess;
 use crate::control::resource;
+use crate::level::Feature;
 use crate::table_ids::Table;
 
 /// The generic resource kind of API destinations.
@@ -125,7 +126,7 @@ pub(super) fn move_all(ctx: &mut CommandContext<'_, '_>) -> Result<(), CommandAb
 
 /// Rejects a level 0 command that was committed after the level was raised. The caller retries it.
 fn check_not_migrated(ctx: &CommandContext<'_, '_>, name: &str) -> Result<(), CommandAbort> {
-    if ctx.level() == 0 {
+    if !ctx.has(Feature::GenericResources) {
         return Ok(());
     }
     Err(Fault::ConcurrentModification { kind: Kind::Destination, name: name.to_owned() }.into())

@@ -10,6 +10,7 @@ use crate::codec::control::{NodeFacts, NodeState};
 use crate::control::command_context::{CommandAbort, CommandContext, check_quota};
 use crate::control::limits::{BUILD_LIMIT_CHARS, SERIAL_LIMIT_BYTES, VOTERS_LEAST_COUNT};
 use crate::control::organization::digits;
+use crate::control::refusal_code::RefusalCode;
 use crate::control::reply::CommandSuccess;
 use crate::control::state::node_key;
 use crate::control::{Error, assignment};
@@ -73,7 +74,7 @@ pub(super) fn announce(
     require_cluster_account(ctx)?;
     let row = get_or_not_found(ctx, announce.node)?;
     if row.state() == NodeState::Gone {
-        return Err(invalid_state(&row, "is gone.".to_owned()));
+        return Err(invalid_state(&row, ctx.reason(RefusalCode::NodeRemoved, &[])));
     }
     let mut facts = validate_facts(announce.facts.as_ref())?.clone();
     let old = row.facts.clone().unwrap_or_default();

@@ -30,6 +30,8 @@ mod organization;
 mod policy;
 mod principal;
 mod queue;
+mod refusal_code;
+mod released_reasons;
 mod replay;
 pub mod reply;
 mod request;
@@ -148,6 +150,7 @@ pub fn apply(
     let mut layer = Overlay::over(&*overlay);
     let mut ctx = CommandContext::new(&*overlay, &mut layer, meta.clone(), index, command);
     let performed = epoch::check_unchanged(&ctx, command).and_then(|()| perform(&mut ctx, kind, initialised));
+    let reasons = ctx.take_reasons();
     let (outcome, effects) = match performed {
         Ok(done) => (Outcome::Done(done), ctx.finish()?),
         Err(CommandAbort::Fatal(error)) => return Err(error),
@@ -160,7 +163,7 @@ pub fn apply(
         }
     };
     let reply = Reply { index, outcome };
-    request::remember(&mut layer, command, kind, now_ms, &reply)?;
+    request::remember(&mut layer, command, kind, now_ms, &reply, &reasons)?;
     for (key, change) in layer.into_batch().changes {
         match change {
             Some(row) => overlay.put(key, row),

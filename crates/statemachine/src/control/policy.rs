@@ -12,6 +12,7 @@ use crate::codec::control as wire;
 use crate::codec::control::PolicyKind;
 use crate::codec::control::rows::{PolicyRow, VersionRow};
 use crate::control::command_context::{CommandAbort, CommandContext, check_quota};
+use crate::control::refusal_code::RefusalCode;
 use crate::control::reply::CommandSuccess;
 use crate::control::state::policy_key;
 use crate::control::{Error, account, document, organization, tag};
@@ -110,7 +111,7 @@ pub(super) fn delete_version(
     let position = version_position(&row, delete.version)?;
     if delete.version == row.in_force {
         let name = version_name(&row, delete.version);
-        let reason = "can't be deleted since it is in force.".to_owned();
+        let reason = ctx.reason(RefusalCode::VersionIsDefault, &[]);
         return Err(Fault::InvalidState { kind: Kind::PolicyVersion, name, reason }.into());
     }
     row.versions.remove(position);

@@ -109,6 +109,7 @@ fn fault_to_wire(fault: &Fault) -> wire::Fault {
         kind: kind.map_or(0, kind_number),
         texts: texts.iter().map(|text| (*text).clone()).collect(),
         numbers: numbers.to_vec(),
+        ..wire::Fault::default()
     };
     match fault {
         Fault::NotFound { kind, name } => of(1, Some(*kind), &[name], &[]),

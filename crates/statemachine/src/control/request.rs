@@ -9,6 +9,7 @@ use crate::codec::control::rows::RequestRow;
 use crate::codec::control::{Command, Kind};
 use crate::control::Error;
 use crate::control::limits::{REQUEST_KEPT_MS, REQUESTS_SWEPT_LIMIT_ROWS};
+use crate::control::refusal_code::{self, CodedReason};
 use crate::control::reply::{Outcome, Reply};
 use crate::key::{Key, Part, Range};
 use crate::overlay::Overlay;
@@ -37,16 +38,17 @@ pub(super) fn find(
     if row.content != content(command) {
         return Ok(Some(Err(Fault::RequestReused { request_id: command.request_id.clone() })));
     }
-    Ok(row.reply.as_ref().map(|reply| Ok(Reply::from_wire(reply))))
+    Ok(row.reply.map(|reply| Ok(Reply::from_wire(&refusal_code::from_stored(reply)))))
 }
 
-/// Stores a reply and deletes some expired ones.
+/// Stores a reply, with codes in place of `reasons`, and deletes some expired ones.
 pub(super) fn remember(
     rows: &mut Overlay<'_>,
     command: &Command,
     kind: &Kind,
     now_ms: u64,
     reply: &Reply,
+    reasons: &[CodedReason],
 ) -> Result<(), Error> {
     sweep(rows, now_ms)?;
     // Do not store a conflict: its retry uses the same request id and must be evaluated again.
@@ -64,7 +66,7 @@ pub(super) fn remember(
         request: Bytes::copy_from_slice(&request),
         content: content(command),
         answered_ms: now_ms,
-        reply: Some(reply.to_wire()),
+        reply: Some(refusal_code::to_stored(reply.to_wire(), reasons)),
     };
     rows.put(age_key(&row, request), codec::encode(&RequestRow { reply: None, content: Bytes::new(), ..row.clone() }));
     rows.put(key, codec::encode(&row));

@@ -9,6 +9,7 @@ use crate::codec::control::{PutResource, ResourceKey};
 use crate::codec::replay::KIND as REPLAY_KIND;
 use crate::control::archive::{self, BUS_KIND};
 use crate::control::command_context::{CommandAbort, CommandContext, check_quota};
+use crate::control::refusal_code::RefusalCode;
 use crate::control::reply::CommandSuccess;
 use crate::control::state::resource_key;
 use crate::control::{document, replay};
@@ -70,7 +71,7 @@ pub(super) fn delete(ctx: &mut CommandContext<'_, '_>, key: &ResourceKey) -> Res
     let row = row.ok_or_else(|| Fault::not_found(Kind::Resource, text(kind, name)))?;
     ctx.check_unchanged(Kind::Resource, &text(kind, name), row.changed_at)?;
     if let Some(user) = user_of(ctx, row.uid)? {
-        let reason = format!("is used by {} `{}`: delete that or change it first", user.kind, user.name);
+        let reason = ctx.reason(RefusalCode::ResourceInUse, &[&user.kind, &user.name]);
         return Err(Fault::InvalidState { kind: Kind::Resource, name: text(kind, name), reason }.into());
     }
     ctx.delete(&row, Kind::Resource, row.uid);

@@ -10,6 +10,7 @@ use crate::codec::control::{ChangeNode, NodeState};
 use crate::control::command_context::{CommandAbort, CommandContext};
 use crate::control::reply::CommandSuccess;
 use crate::control::{Error, cluster, membership};
+use crate::level::Feature;
 use crate::table_ids::Table;
 
 pub(super) fn apply(ctx: &mut CommandContext<'_, '_>, rotate: &Rotate) -> Result<CommandSuccess, CommandAbort> {
@@ -38,7 +39,7 @@ pub(super) fn change_node(
 ) -> Result<CommandSuccess, CommandAbort> {
     let was_member = members(ctx)?.contains(&change.node);
     let done = membership::change(ctx, change)?;
-    if was_member && change.state() == NodeState::Gone && ctx.level() >= 1 {
+    if was_member && change.state() == NodeState::Gone && ctx.has(Feature::Rotation) {
         let mut state = ctx.meta.rotation.take().unwrap_or_default();
         state.reports.retain(|report| report.node != change.node);
         // These steps must finish, or the nodes would differ in which keys they use and accept.

@@ -8,6 +8,7 @@ use crate::codec::control::rows::{BusRow, RuleRow};
 use crate::control::Error;
 use crate::control::command_context::{CommandAbort, CommandContext, check_quota, named_key};
 use crate::control::limits::FIRED_AHEAD_LIMIT_MS;
+use crate::control::refusal_code::RefusalCode;
 use crate::control::reply::CommandSuccess;
 use crate::table_ids::Table;
 
@@ -67,7 +68,7 @@ pub(super) fn delete(ctx: &mut CommandContext<'_, '_>, name: &wire::RuleName) ->
     };
     ctx.check_unchanged(Kind::Rule, &name.name, row.changed_at)?;
     if row.targets > 0 {
-        let reason = "can't be deleted since it has targets.".to_owned();
+        let reason = ctx.reason(RefusalCode::RuleHasTargets, &[]);
         return Err(Fault::InvalidState { kind: Kind::Rule, name: name.name.clone(), reason }.into());
     }
     ctx.delete(&row, Kind::Rule, row.uid);

@@ -14,6 +14,7 @@ use crate::control::destination;
 use crate::control::reply::CommandSuccess;
 use crate::control::rule;
 use crate::control::state::resource_key;
+use crate::level::Feature;
 use crate::table_ids::Table;
 
 /// Adds or replaces targets. An invalid target fails individually; exceeding the quota fails the whole call.
@@ -87,7 +88,7 @@ fn store(
 
 /// Validates one target's id and ARN, and checks that its API destination exists.
 fn check(ctx: &CommandContext<'_, '_>, target: &wire::Target) -> Result<Result<(), Fault>, CommandAbort> {
-    let level = ctx.level();
+    let level = ctx.meta.level;
     let arn = TargetId::parse(&target.id).and_then(|_| Arn::parse("Arn", &target.arn)).and_then(|arn| {
         check_arn(&arn, level)?;
         Ok(arn)
@@ -100,9 +101,9 @@ fn check(ctx: &CommandContext<'_, '_>, target: &wire::Target) -> Result<Result<(
         return Ok(Ok(()));
     };
     let account = arn.account().map_or(u64::MAX, |account| account.number());
-    let found = match ctx.level() {
-        0 => ctx.get::<DestinationRow>(&named_key(Table::Destinations, account, name.as_str()))?.is_some(),
-        _ => ctx.get::<ResourceRow>(&resource_key(account, destination::KIND, name.as_str()))?.is_some(),
+    let found = match ctx.has(Feature::GenericResources) {
+        false => ctx.get::<DestinationRow>(&named_key(Table::Destinations, account, name.as_str()))?.is_some(),
+        true => ctx.get::<ResourceRow>(&resource_key(account, destination::KIND, name.as_str()))?.is_some(),
     };
     let here = arn.region() == ctx.meta.region && arn.partition() == ctx.meta.partition;
     Ok(if here && found { Ok(()) } else { Err(Fault::not_found(Kind::Destination, target.arn.clone())) })
@@ -123,7 +124,7 @@ fn check_arn(arn: &Arn, level: u32) -> Result<(), Fault> {
         ("logs", Some(("log-group", "" | ":*"))) => refused("the log group has no name"),
         ("logs", Some(("log-group", _))) => Ok(()),
         ("bascule", Some(("grpc" | "kafka" | "nats", name))) if !name.is_empty() => Ok(()),
-        _ if level >= 1 => Ok(()),
+        _ if Feature::OpenTargetArns.is_enabled_at(level) => Ok(()),
         _ => refused("it is no kind of target that can be invoked here"),
     }
 }

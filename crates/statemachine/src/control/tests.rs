@@ -23,6 +23,7 @@ use super::*;
 use crate::codec;
 use crate::codec::control as wire;
 use crate::codec::control::Command;
+use crate::level::NeedsLevel;
 use crate::overlay::InMemory;
 
 const DAY_MS: u64 = 86_400_000;

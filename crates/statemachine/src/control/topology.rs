@@ -12,6 +12,7 @@ use crate::codec::control::rotation::RotationState;
 use crate::codec::control::rows::{MetaRow, NodeRow};
 use crate::codec::control::{NodeFacts, NodeState};
 use crate::control::{Error, state};
+use crate::level::Feature;
 use crate::ports::cluster::Assignment;
 use crate::ports::tables::Read;
 
@@ -39,6 +40,12 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    /// Whether the cluster's level enables a feature.
+    #[must_use]
+    pub const fn has(&self, feature: Feature) -> bool {
+        feature.is_enabled_at(self.level)
+    }
+
     /// Converts the stored row; `None` if its id or scope is invalid.
     #[must_use]
     pub fn from_row(row: &MetaRow) -> Option<Self> {

@@ -11,6 +11,7 @@ use crate::codec::control::IdentityKind;
 use crate::codec::control::rows::{Grants, IdentityRow, UserRow};
 use crate::control::attachment::{release_all, replace_boundary};
 use crate::control::command_context::{CommandAbort, CommandContext, case_folded_key, check_quota};
+use crate::control::refusal_code::RefusalCode;
 use crate::control::reply::CommandSuccess;
 use crate::control::{Error, account};
 use crate::key::{Key, Part};
@@ -78,7 +79,7 @@ pub(super) fn set_identities(
 pub(super) fn delete(ctx: &mut CommandContext<'_, '_>, name: &str) -> Result<CommandSuccess, CommandAbort> {
     let row = get_or_not_found(ctx, name)?;
     if !row.access_keys.is_empty() {
-        let reason = format!("can't be deleted since it has `{}` access keys.", row.access_keys.len());
+        let reason = ctx.reason(RefusalCode::UserHasAccessKeys, &[&row.access_keys.len().to_string()]);
         return Err(Fault::InvalidState { kind: Kind::User, name: name.to_owned(), reason }.into());
     }
     let mut account = account::get_or_not_found(ctx, ctx.account)?;

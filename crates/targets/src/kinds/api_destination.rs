@@ -20,6 +20,7 @@ use bascule_model::target::Target;
 use bascule_model::uid::Uid;
 use bascule_routing::credentials;
 use bascule_routing::view::{Resource, View};
+use bascule_statemachine::level::Feature;
 
 use crate::code::DeadLetterCode;
 use crate::kind::{Invocation, Invoker, Rate, TargetKind, TargetObstacle, TargetPorts};
@@ -38,6 +39,10 @@ impl TargetKind for ApiDestination {
 
     fn label(&self) -> &'static str {
         "http"
+    }
+
+    fn feature(&self) -> Feature {
+        Feature::Base
     }
 
     fn owns(&self, arn: &Arn) -> bool {

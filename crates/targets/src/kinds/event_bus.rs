@@ -13,6 +13,7 @@ use bascule_routing::authorizer::target_authz::PUT_EVENTS;
 use bascule_routing::error::EntryError;
 use bascule_routing::put::Hop;
 use bascule_routing::view::View;
+use bascule_statemachine::level::Feature;
 
 use crate::code::DeadLetterCode;
 use crate::kind::{Invocation, Invoker, RuleLocation, TargetKind, TargetObstacle, TargetPorts};
@@ -29,6 +30,10 @@ impl TargetKind for EventBus {
 
     fn label(&self) -> &'static str {
         "bus"
+    }
+
+    fn feature(&self) -> Feature {
+        Feature::Base
     }
 
     fn owns(&self, arn: &Arn) -> bool {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bascule_model::ambient::PortFuture;
 use bascule_model::target::Target;
+use bascule_statemachine::level::Feature;
 use http_body_util::Full;
 
 use crate::code::DeadLetterCode;
@@ -22,6 +23,11 @@ impl TargetKind for Host {
 
     fn label(&self) -> &'static str {
         LABEL
+    }
+
+    fn feature(&self) -> Feature {
+        // Replace this with a new feature of the highest level.
+        Feature::Unassigned
     }
 
     fn invoker(&self, ports: &Arc<TargetPorts>) -> Box<dyn Invoker> {

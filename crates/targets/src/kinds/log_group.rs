@@ -6,6 +6,7 @@ use bascule_model::ambient::PortFuture;
 use bascule_model::arn::Arn;
 use bascule_model::fault::Fault;
 use bascule_model::target::Target;
+use bascule_statemachine::level::Feature;
 
 use crate::code::DeadLetterCode;
 use crate::kind::{Invocation, Invoker, RuleLocation, TargetKind, TargetPorts};
@@ -22,6 +23,10 @@ impl TargetKind for LogGroup {
 
     fn label(&self) -> &'static str {
         "log"
+    }
+
+    fn feature(&self) -> Feature {
+        Feature::Base
     }
 
     fn owns(&self, arn: &Arn) -> bool {

@@ -20,6 +20,7 @@ use bascule_routing::payload_crypto::FrameBinding;
 use bascule_routing::queue_space::{QueueReservation, ReserveError, SizeSources};
 use bascule_routing::view::View;
 use bascule_statemachine::codec::shard::{Command, Enqueue, Kind};
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::query::QueueSize;
 use bascule_statemachine::shard::reply::Reply;
 
@@ -38,6 +39,10 @@ impl TargetKind for Queue {
 
     fn label(&self) -> &'static str {
         "queue"
+    }
+
+    fn feature(&self) -> Feature {
+        Feature::Base
     }
 
     /// Claims every `sqs` ARN, so that a bad name is reported as an invalid queue name.

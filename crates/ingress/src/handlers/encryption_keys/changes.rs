@@ -13,6 +13,7 @@ use bascule_routing::error::KeyError;
 use bascule_statemachine::codec;
 use bascule_statemachine::codec::control::keys::{ChangeKey, Destroy, KIND, KeyChange, KeySettings, KeySpec, KeyState};
 use bascule_statemachine::codec::control::{Kind, Pair, PutResource};
+use bascule_statemachine::level::Feature;
 
 use super::lookup::{check_name, details, find_key};
 use crate::errors::{self, ENCRYPTION_KEY};
@@ -115,7 +116,7 @@ fn written(permit: &Authorized, name: &str, changed: &ChangeResult) -> Result<Wr
 impl ApiService {
     async fn add_encryption_key(&self, validated: Validated<KeyWrite<NewKey>>) -> Result<Written, Refusal> {
         let (permit, KeyWrite { name, change: new, write_options, content }) = validated.into_parts();
-        Services::require_level(&self.services.view_store.current(), 1)?;
+        Services::require_feature(&self.services.view_store.current(), Feature::EncryptionKeys)?;
         let provider = &new.spec.provider;
         if let Err(error) = self.services.crypto.customer_keys().store(provider, permit.account()) {
             return Err(errors::field("Provider", error.to_string(), provider));

@@ -12,6 +12,7 @@ use bascule_routing::view::View;
 use bascule_statemachine::codec;
 use bascule_statemachine::codec::control::keys::KeyOwner;
 use bascule_statemachine::codec::control::{Command, Kind};
+use bascule_statemachine::level::Feature;
 
 use super::lookup::find_key;
 use crate::errors;
@@ -43,7 +44,7 @@ impl ApiService {
         }
         // The key may just have been created or enabled on another node.
         let view = self.services.view(false).await?;
-        Services::require_level(&view, 1)?;
+        Services::require_feature(&view, Feature::EncryptionKeys)?;
         let key = match identifier {
             "" => None,
             _ => Some(find_key(&view, permit.account(), "KmsKeyIdentifier", identifier)?),
@@ -70,8 +71,9 @@ impl ApiService {
     ) -> Result<([u8; 16], Kind), Refusal> {
         let Some(identifier) = identifier else { return Ok(([0; 16], kind)) };
         let view = self.services.view(false).await?;
+        let has_keys = Services::cluster(&view)?.has(Feature::EncryptionKeys);
         // Older nodes must get the same hash for a retry.
-        let content = if Services::cluster(&view)?.level == 0 { [0; 16] } else { request_hash(&kind, &identifier) };
+        let content = if has_keys { request_hash(&kind, &identifier) } else { [0; 16] };
         Ok((content, self.with_key(permit, &identifier, owner(&view), kind).await?))
     }
 
@@ -82,7 +84,10 @@ impl ApiService {
         write_options: &WriteOptions,
     ) -> Result<(), Refusal> {
         let view = self.services.view_store.current();
-        if write_options.validate_only || view.keys.cluster_key().is_some() || Services::cluster(&view)?.level == 0 {
+        if write_options.validate_only
+            || view.keys.cluster_key().is_some()
+            || !Services::cluster(&view)?.has(Feature::EncryptionKeys)
+        {
             return Ok(());
         }
         let command = Box::pin(rotation::new_cluster_key(&self.services.crypto, &view)).await;
@@ -96,7 +101,7 @@ impl ApiService {
     ) -> Result<RotateDataKeysResponse, Refusal> {
         let (permit, (arn, write_options)) = validated.into_parts();
         let (view, crypto) = (self.services.view(false).await?, &self.services.crypto);
-        Services::require_level(&view, 1)?;
+        Services::require_feature(&view, Feature::EncryptionKeys)?;
         let command = match arn.is_empty() {
             true => rotation::rotate_all(crypto, &view).await,
             false => rotation::rotate(crypto, &view, find_owner(&view, &permit, &arn)?).await,

@@ -17,15 +17,11 @@ use bascule_api::status::Refusal;
 use bascule_model::name::AccountId;
 use bascule_policy::Policy;
 use bascule_statemachine::codec::control::{CreateRole, Kind, UpdateRole};
-use bascule_statemachine::ports::propose::ProposeError;
+use bascule_statemachine::level::Feature;
 
-use crate::errors;
 use crate::handlers::ApiService;
 use crate::services::{ChangeResult, Services, WriteOptions};
 use crate::stack::{Authorized, Validated};
-
-/// The feature level at which all nodes read ARNs with fewer than six parts, such as `arn:aws:sqs`.
-const SHORT_ARNS_LEVEL: u32 = 1;
 
 /// A change to a named resource in the caller's account.
 struct IamChange {
@@ -66,29 +62,23 @@ impl ApiService {
     /// Rejects a policy that older nodes cannot parse, if the cluster may still have older nodes. They would treat the
     /// policy as denying everything.
     fn check_policy_level(&self, kind: &Kind) -> Result<(), Refusal> {
-        if names_level_1_builtin(kind) {
-            Services::require_level(&self.services.view_store.current(), 1)?;
+        if names_amazon_builtin(kind) {
+            Services::require_feature(&self.services.view_store.current(), Feature::BuiltinAmazonPolicies)?;
         }
         let document = match kind {
             Kind::CreateRole(CreateRole { trust, .. }) | Kind::UpdateRole(UpdateRole { trust: Some(trust), .. })
                 if names_federated(trust) =>
             {
-                return Services::require_level(&self.services.view_store.current(), 1);
+                return Services::require_feature(&self.services.view_store.current(), Feature::OidcProviders);
             }
             Kind::PutInlinePolicy(put) => &put.document,
             Kind::CreatePolicy(create) => &create.document,
             Kind::CreatePolicyVersion(create) => &create.document,
             _ => return Ok(()),
         };
-        let level = Services::cluster(&self.services.view_store.current())?.level;
-        if level >= SHORT_ARNS_LEVEL || !Policy::has_short_arn(document) {
-            return Ok(());
-        }
-        Err(errors::proposal_error(&ProposeError::FeatureNotReady {
-            level,
-            needed: SHORT_ARNS_LEVEL,
-            older: Vec::new(),
-        }))
+        let view = self.services.view_store.current();
+        Services::require_feature(&view, Feature::ShortArns)
+            .or_else(|refusal| if Policy::has_short_arn(document) { Err(refusal) } else { Ok(()) })
     }
 
     async fn apply_iam_change_as(&self, permit: &Authorized, change: IamChange) -> Result<IamChangeResult, Refusal> {
@@ -110,7 +100,7 @@ fn names_federated(trust: &str) -> bool {
 }
 
 /// Whether a command attaches one of the `Amazon…` built-in policies, or sets it as a boundary. Older nodes lack them.
-fn names_level_1_builtin(kind: &Kind) -> bool {
+fn names_amazon_builtin(kind: &Kind) -> bool {
     let arn = match kind {
         Kind::AttachPolicy(attach) => Some(&attach.policy),
         Kind::CreateRole(role) => Some(&role.boundary),

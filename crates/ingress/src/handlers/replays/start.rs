@@ -14,6 +14,7 @@ use bascule_model::time::Millis;
 use bascule_routing::replay::{self, ACTIVE_LIMIT_REPLAYS, KIND, Replay};
 use bascule_routing::view::{Bus, View};
 use bascule_statemachine::codec::replay::ReplayRecord;
+use bascule_statemachine::level::Feature;
 
 use crate::errors;
 use crate::handlers::replays::read::{self, not_found};
@@ -175,7 +176,7 @@ impl ApiService {
     ) -> Result<StartReplayResponse, Refusal> {
         let (permit, StartInput { name, mut record, write_options, content }) = validated.into_parts();
         let (view, account) = (self.services.view(false).await?, permit.account());
-        Services::require_level(&view, 1)?;
+        Services::require_feature(&view, Feature::Replays)?;
         resolve(&view, account, &mut record)?;
         let old = read::find(&view, account, &name)?;
         let is_retry = |old: &Replay| !record.request_id.is_empty() && old.record.request_id == record.request_id;

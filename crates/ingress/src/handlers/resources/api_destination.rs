@@ -12,6 +12,7 @@ use bascule_model::limits::{DESTINATION_RATE_DEFAULT_PER_SECOND, Quotas};
 use bascule_model::name::{AccountId, DestinationName};
 use bascule_model::time::Millis;
 use bascule_routing::view::{Resource, View};
+use bascule_statemachine::level::resources::{API_DESTINATION, ResourceLevels};
 
 use crate::errors;
 use crate::handlers::in_use::DeletedResource;
@@ -24,7 +25,7 @@ impl ResourceDefinition for ApiDestinations {
     type Create = CreateApiDestinationRequest;
     type Shown = ApiDestination;
 
-    const KIND: &'static str = "api-destination";
+    const LEVELS: ResourceLevels = API_DESTINATION;
     const NOUN: &'static str = "api destination";
     const REFERENCES: &'static [&'static str] = &["connection_arn"];
 

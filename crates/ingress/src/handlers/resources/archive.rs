@@ -18,6 +18,7 @@ use bascule_model::uid::Uid;
 use bascule_pattern::Pattern;
 use bascule_routing::view::{Resource, View};
 use bascule_statemachine::control::archive::{BUS_KIND, KIND};
+use bascule_statemachine::level::resources::{ARCHIVE, ResourceLevels};
 use bascule_statemachine::limits::STAMP_ARCHIVES_LIMIT_COUNT;
 use bascule_statemachine::shard::archive_read::{ArchivePage, ArchiveQuery};
 
@@ -40,7 +41,7 @@ impl ResourceDefinition for Archives {
     type Create = CreateArchiveRequest;
     type Shown = Archive;
 
-    const KIND: &'static str = KIND;
+    const LEVELS: ResourceLevels = ARCHIVE;
     const NOUN: &'static str = "archive";
     const REFERENCES: &'static [&'static str] = &["event_bus_arn"];
 

@@ -7,6 +7,7 @@
 mod api_destination;
 pub(crate) mod archive;
 mod oidc_provider;
+mod settings;
 
 use bascule_api::fields::{self, Fields};
 use bascule_api::json::ContractMessage;
@@ -25,6 +26,8 @@ use bascule_model::uid::ControlIndex;
 use bascule_routing::view::{Resource, View};
 use bascule_statemachine::codec::control::{Kind, Pair, PutResource, ResourceKey};
 use bascule_statemachine::control::destination;
+use bascule_statemachine::level::Feature;
+use bascule_statemachine::level::resources::ResourceLevels;
 
 use crate::errors;
 use crate::handlers::{ApiService, request_fields};
@@ -48,8 +51,10 @@ pub(crate) trait ResourceDefinition: 'static {
     /// The API message that represents the resource.
     type Shown: ContractMessage;
 
+    /// The features of the kind and of its settings.
+    const LEVELS: ResourceLevels;
     /// The kind as in its ARN, `arn:P:events:R:A:KIND/NAME`.
-    const KIND: &'static str;
+    const KIND: &'static str = Self::LEVELS.kind;
     /// The kind's name in error messages, in lower case.
     const NOUN: &'static str;
     /// Fields that hold the ARN of a required resource.
@@ -349,6 +354,7 @@ impl ApiService {
     ) -> Result<ChangeResult, Refusal> {
         let view = self.services.view_store.current();
         let cluster = Services::cluster(&view)?;
+        settings::check_level(&self.services, &K::LEVELS, resource).await?;
         let mut references = Vec::new();
         for field in K::REFERENCES {
             let (arn, key) = key_of(field, &resource.text(field))?;
@@ -371,7 +377,8 @@ impl ApiService {
         let put = Kind::PutResource(put);
         let seen = old.map_or(0, |old| old.changed_at);
         let write_options = WriteOptions { if_changed_at: seen, ..change.write_options.clone() };
-        let put = if cluster.level == 0 { destination::before_level_1(&put).unwrap_or(put) } else { put };
+        let put =
+            if cluster.has(Feature::GenericResources) { put } else { destination::before_level_1(&put).unwrap_or(put) };
         let put = self.with_key(permit, &resource.text("kms_key_identifier"), old.map(|old| old.uid), put).await?;
         self.services.change(permit, write_options, change.content, put).await.map_err(specialize_error::<K>)
     }
@@ -411,7 +418,7 @@ impl ApiService {
             let old = old.ok_or_else(|| missing::<K>(&change.name))?;
             let mut resource = stored::<K>(old)?;
             resource.take(&change.fields);
-            let resource = validate_resource::<K>(&resource)?;
+            let resource = settings::keep_unknown(&validate_resource::<K>(&resource)?, old)?;
             tries += 1;
             match self.put_resource::<K>(&permit, &change, &resource, Some(old)).await {
                 Err(refusal) if refusal.reason == Reason::ConcurrentModification && tries < CONFLICTS_LIMIT_COUNT => {}
@@ -428,8 +435,8 @@ impl ApiService {
         let view = self.services.view_store.current();
         let warnings = K::usage_warnings(&view, permit.account(), &change.name, self.services.clock.wall()).await;
         let delete = Kind::DeleteResource(ResourceKey { kind: K::KIND.to_owned(), name: change.name.clone() });
-        let before =
-            destination::before_level_1(&delete).filter(|_| Services::cluster(&view).is_ok_and(|of| of.level == 0));
+        let before = destination::before_level_1(&delete)
+            .filter(|_| Services::cluster(&view).is_ok_and(|of| !of.has(Feature::GenericResources)));
         let done = self.services.change(&permit, change.write_options, change.content, before.unwrap_or(delete)).await;
         let mut answer = Fields::of(&A::default());
         answer.hold(warnings.iter().map(Fields::of).collect());

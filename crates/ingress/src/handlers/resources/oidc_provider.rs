@@ -8,6 +8,7 @@ use bascule_api::iam::v1::{
 };
 use bascule_api::status::Refusal;
 use bascule_model::limits::Quotas;
+use bascule_statemachine::level::resources::{OIDC_PROVIDER, ResourceLevels};
 
 use crate::errors;
 use crate::handlers::resources::{ResourceDefinition, resource_handlers};
@@ -21,7 +22,7 @@ impl ResourceDefinition for OidcProviders {
     type Create = CreateOidcProviderRequest;
     type Shown = OidcProvider;
 
-    const KIND: &'static str = "oidc-provider";
+    const LEVELS: ResourceLevels = OIDC_PROVIDER;
     const NOUN: &'static str = "OIDC provider";
     const IS_IAM: bool = true;
 

@@ -3,8 +3,8 @@
 use super::membership::node;
 use super::*;
 use crate::codec::control::NodeState;
-use crate::codec::control::rows::MetaRow;
-use crate::key::Key;
+use crate::codec::control::rows::{MetaRow, RequestRow};
+use crate::key::{Key, Range};
 use crate::level;
 use crate::table_ids::Table;
 
@@ -79,6 +79,44 @@ fn cluster_starts_at_the_level_of_its_first_node() {
 }
 
 #[test]
+fn every_level_can_rise_to_the_highest() {
+    for from in 0..level::HIGHEST {
+        let mut world = World::of_level(from);
+        let uses = match from {
+            0 => destination("d", "c"),
+            _ => Kind::PutResource(resources::create("api-destination", "d", &[resources::key("connection", "c")])),
+        };
+        world.check(vec![(connection("c"), done(2)), (uses, done(3))]);
+        world.check(vec![(raise(level::HIGHEST, world.placement_at()), done(0))]);
+        assert_eq!(now(&world).0, level::HIGHEST);
+        world.check(vec![(Kind::DeleteResource(resources::key("api-destination", "d")), done(3))]);
+    }
+}
+
+#[test]
+fn a_refusal_is_stored_as_a_sentence_below_level_2_and_as_a_code_from_then_on() {
+    let sentence = "can't be deleted since it has rules.";
+    for (from, text, code) in [(0, sentence, 0), (1, sentence, 0), (2, "", 3)] {
+        let mut world = World::of_level(from);
+        let create = world.bus("b");
+        world.check(vec![(create, done(2)), (rule("b", "r", wire::RuleState::Enabled), done(3))]);
+        let delete = |world: &mut World| world.request(Kind::DeleteBus(named("b")), "id", b"");
+        assert_eq!(delete(&mut world), stands(About::Bus, "b", sentence));
+
+        let rows = world.rows.scan(&Range::all(Table::Requests, [0]), 9).unwrap();
+        let stored = codec::decode::<RequestRow>(&rows[0].1).unwrap().reply.unwrap().fault.unwrap();
+        let texts = vec!["b".to_owned(), text.to_owned()];
+        assert_eq!(stored, wire::Fault { number: 6, kind: 2, texts, code, ..wire::Fault::default() });
+        assert!(stored.needs_level() <= from);
+
+        // A repeat gets the stored reply, also after the obstacle has gone and the level has risen.
+        let name = wire::RuleName { bus: "b".to_owned(), name: "r".to_owned() };
+        world.check(vec![(Kind::DeleteRule(name), done(3)), (raise(2, world.placement_at()), done(0))]);
+        assert_eq!(delete(&mut world), stands(About::Bus, "b", sentence));
+    }
+}
+
+#[test]
 fn build_stops_at_an_unsupported_level() {
     let world = World::of_one();
     let command = Command { kind: Some(raise(level::HIGHEST + 1, world.placement_at())), ..Command::default() };
@@ -103,7 +141,7 @@ fn newer_level_error_names_the_build_despite_unknown_fields() {
     assert_eq!(refused, Error::NewerLevel { level: 9, build: "1.7.3".to_owned() });
     assert_eq!(
         refused.to_string(),
-        "the cluster is at feature level 9, but this build supports only levels up to 1; upgrade this node to \
+        "the cluster is at feature level 9, but this build supports only levels up to 2; upgrade this node to \
          build `1.7.3` or later"
     );
 }

@@ -1,0 +1,135 @@
+//! The codes that stored replies hold in place of a reason, and the wording of each.
+//!
+//! The reply to a request is stored for a day, and all replicas must store the same bytes. A stored sentence can
+//! therefore never be reworded, but the text of a code can.
+
+use crate::codec::control as wire;
+
+macro_rules! codes {
+    ($($name:ident = $number:literal, $text:literal;)*) => {
+        /// Why apply refuses a command. Numbers must never change.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub(super) enum RefusalCode {
+            $($name = $number,)*
+        }
+
+        impl RefusalCode {
+            pub(super) const ALL: &[Self] = &[$(Self::$name,)*];
+
+            const fn text(self) -> &'static str {
+                match self {
+                    $(Self::$name => $text,)*
+                }
+            }
+        }
+    };
+}
+
+// Each `{}` takes the next value. A code must keep the number and order of its values.
+codes! {
+    AccountManages = 1, "can't be closed since it manages the organization.";
+    AccountClosed = 2, "is closed.";
+    BusHasRules = 3, "can't be deleted since it has rules.";
+    BusInUse = 4, "can't be deleted since it is used by {} `{}`: delete that first";
+    MembershipChanged = 5, "gained a node or changed a node's state during the call. Try again.";
+    VersionIsDefault = 6, "is the default version. Make another one the default, then delete it.";
+    ResourceInUse = 7, "is used by {} `{}`: delete that or change it first";
+    RuleHasTargets = 8, "can't be deleted since it has targets.";
+    UserHasAccessKeys = 9, "can't be deleted since it has `{}` access keys.";
+    NodeRemoved = 10, "was removed from the cluster.";
+}
+
+/// A reason that apply has given, and what is stored for it.
+#[derive(Debug)]
+pub(super) struct CodedReason {
+    pub(super) text: String,
+    code: RefusalCode,
+    values: Vec<String>,
+}
+
+impl CodedReason {
+    pub(super) fn new(code: RefusalCode, values: &[&str]) -> Self {
+        Self { text: fill(code.text(), values), code, values: values.iter().map(|it| (*it).to_owned()).collect() }
+    }
+}
+
+/// Replaces each `{}` in the template with the next value.
+pub(super) fn fill(template: &str, values: &[impl AsRef<str>]) -> String {
+    let (mut parts, mut values) = (template.split("{}"), values.iter());
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        text.push_str(values.next().map_or("", AsRef::as_ref));
+        text.push_str(part);
+    }
+    text
+}
+
+/// Replaces each of the given reasons in a reply with its code.
+pub(super) fn to_stored(mut reply: wire::Reply, reasons: &[CodedReason]) -> wire::Reply {
+    for fault in faults(&mut reply) {
+        let Some(text) = reason_of(fault) else { continue };
+        if let Some(reason) = reasons.iter().find(|reason| reason.text == *text) {
+            text.clear();
+            (fault.code, fault.values) = (reason.code as u32, reason.values.clone());
+        }
+    }
+    reply
+}
+
+/// Replaces the codes in a stored reply with this build's texts.
+pub(super) fn from_stored(mut reply: wire::Reply) -> wire::Reply {
+    for fault in faults(&mut reply).filter(|fault| fault.code != 0) {
+        let (number, values) = (std::mem::take(&mut fault.code), std::mem::take(&mut fault.values));
+        let code = RefusalCode::ALL.iter().find(|code| **code as u32 == number);
+        if let Some(text) = reason_of(fault) {
+            *text = code.map_or_else(|| format!("(reason {number})"), |code| fill(code.text(), &values));
+        }
+    }
+    reply
+}
+
+fn faults(reply: &mut wire::Reply) -> impl Iterator<Item = &mut wire::Fault> {
+    reply.fault.iter_mut().chain(reply.failed.iter_mut().filter_map(|target| target.fault.as_mut()))
+}
+
+/// Returns the text of a fault that is prose: its reason, or the name of its limit. `reply` numbers the faults.
+fn reason_of(fault: &mut wire::Fault) -> Option<&mut String> {
+    match fault.number {
+        3 | 5 | 10 | 12 | 13 => fault.texts.first_mut(),
+        4 | 6 => fault.texts.get_mut(1),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bascule_model::fault::{Fault, Kind};
+    use bascule_model::uid::{ControlIndex, Uid};
+
+    use super::*;
+    use crate::control::reply::{CommandSuccess, Outcome, Reply};
+
+    #[test]
+    fn every_fault_with_a_reason_can_store_a_code() {
+        let reasons = [CodedReason::new(RefusalCode::BusInUse, &["{}", "a"])];
+        let reason = || reasons[0].text.clone();
+        assert_eq!(reason(), "can't be deleted since it is used by {} `a`: delete that first");
+        for fault in [
+            Fault::limit(&reason(), 2_u32, 1_u32),
+            Fault::invalid("Name", reason(), "n"),
+            Fault::InvalidPattern { reason: reason() },
+            Fault::InvalidState { kind: Kind::Bus, name: "n".to_owned(), reason: reason() },
+            Fault::AccessDenied { reason: reason() },
+            Fault::Unavailable { reason: reason() },
+            Fault::Internal { reason: reason() },
+        ] {
+            let one_target = CommandSuccess { uid: Uid(1), failed: vec![("id".to_owned(), fault.clone())] };
+            for outcome in [Outcome::Refused(fault), Outcome::Done(one_target)] {
+                let reply = Reply { index: ControlIndex(1), outcome }.to_wire();
+                let stored = to_stored(reply.clone(), &reasons);
+                assert!(!format!("{stored:?}").contains("deleted"), "{stored:?}");
+                assert_eq!(from_stored(stored), reply);
+            }
+        }
+    }
+}

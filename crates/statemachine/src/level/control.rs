@@ -1,0 +1,175 @@
+//! The feature of every control command, and of the messages in commands and replies.
+
+use bascule_model::schedule::Schedule;
+
+use crate::codec::control::*;
+use crate::level::Feature;
+use crate::level::resources::put_level;
+use crate::level::table::levels;
+
+levels! {
+    struct DataKey: Base { key_id, wrapped };
+    struct Quotas: Base {
+        account_buses, bus_rules, rule_targets, account_connections, account_destinations, account_queues,
+        pattern_chars,
+    };
+    struct UpdateQuotas: Base {
+        account_buses, bus_rules, rule_targets, account_connections, account_destinations, account_queues,
+        pattern_chars,
+    };
+    struct Init: Base {
+        cluster_id, incarnation, partition, region, groups, quotas, data_key, organization, first, level: Levels,
+    };
+    struct RaiseLevel: Levels { level, build, placement_at };
+    struct ByName: Base { name };
+    struct Bus: Base {
+        name, description, key_identifier, dead_letter, data_key, tags, audit_full_events: AuditRecords,
+    };
+    struct UpdateBus: Base {
+        name, description, key_identifier, dead_letter, data_key, audit_full_events: AuditRecords,
+    };
+    enum RuleState: Base { Unspecified, Enabled, Disabled, EnabledWithAllManagementEvents };
+    struct Rule: Base {
+        bus, name, pattern, schedule, state as RuleState, description, role, tags, creator: RuleCreators,
+    } and schedule_level;
+    struct Tag: Base { bus, rule, set, remove };
+    struct RuleName: Base { bus, name };
+    struct Pair: Base { name, value };
+    struct Target: Base {
+        id, arn, role, input, input_path, input_paths, template, retry_attempts, retry_age_s, dead_letter, path_values,
+        headers, query,
+    };
+    struct PutTargets: Base { rule, targets };
+    struct RemoveTargets: Base { rule, ids };
+    enum AuthKind: Base { Unspecified, ApiKey, Basic, Oauth, Signing };
+    struct Auth: Base { kind as AuthKind, shown, secret };
+    struct Connection: Base { name, description, auth };
+    struct UpdateConnection: Base { name, description, auth };
+    struct ConfirmTombstone: Base { uid, group };
+    struct Fired: Base { rule, uid, due_ms };
+    struct Fault: Base { number, kind, texts, numbers, code: RefusalCodes, values: RefusalCodes };
+    struct RejectedTarget: Base { id, fault };
+    struct Reply: Base { index, uid, failed, fault, dropped };
+    struct audit_anchors::AnchoredHead: AuditAnchors { size, root };
+    struct audit_anchors::AnchorAuditLog: AuditAnchors { node, data, compared_size, mismatch, head };
+    struct audit_anchors::AuditAnchor: AuditAnchors { node, data, head, mismatch_size };
+    struct RevokedCertificate: Revocations { serial, identity, reason };
+    struct RevokeCertificates: Revocations { certificates };
+    struct Entry: Base { time_ms, only_in_term, command, record };
+    struct Command: Base { account, request_id, content, if_changed_at, epochs, kind };
+    struct Epochs: Base { accounts, organization };
+    struct AccountEpoch: Base { account, epoch };
+    oneof Kind: Base {
+        Init, CreateBus, UpdateBus, DeleteBus, PutRule, EnableRule, DisableRule, DeleteRule, PutTargets, RemoveTargets,
+        CreateConnection, UpdateConnection, DeleteConnection, DeauthorizeConnection, CreateDestination,
+        UpdateDestination, DeleteDestination, CreateQueue, DeleteQueue, ConfirmTombstone, Fired, Tag, UpdateQuotas,
+        Organize, CreateUnit, RenameUnit, DeleteUnit, CreateAccount, MoveAccount, CloseAccount, ReopenAccount,
+        CreateRole, UpdateRole, DeleteRole, CreateUser, UpdateUser, DeleteUser, SetIdentities, PutInlinePolicy,
+        DeleteInlinePolicy, AttachPolicy, DetachPolicy, TagPrincipal, CreatePolicy, DeletePolicy, CreatePolicyVersion,
+        DeletePolicyVersion, SetDefaultPolicyVersion, AttachControlPolicy, DetachControlPolicy, PutResourcePolicy,
+        DeleteResourcePolicy, CreateAccessKey, UpdateAccessKey, DeleteAccessKey, CreateJoinToken, DeleteJoinToken,
+        AdmitNode, AdmitFirst, AnnounceNode, ChangeNode, Assign, RaiseLevel: Levels, RevokeCertificates: Revocations,
+        Rotate: Rotation, UpdateQueue: QueueSettings, PutResource: GenericResources, DeleteResource: GenericResources,
+        TagPolicy: Tags, SetAccountSettings: PublicAccessBlock, ChangeKey: EncryptionKeys, SetDataKey: EncryptionKeys,
+        ReencryptSecret: EncryptionKeys, AnchorAuditLog: AuditAnchors,
+    };
+    enum credentials::StoredParameterLocation: Base { Unspecified, Header, Query, Body };
+    struct credentials::Parameter: Base { place as credentials::StoredParameterLocation, name, value, hidden };
+    struct credentials::Credentials: Base {
+        name, secrets, secret_count, endpoint, method, token_parameters, parameters,
+    };
+    struct Destination: Base { name, description, connection, endpoint, method, rate_per_second };
+    struct UpdateDestination: Base { name, description, connection, endpoint, method, rate_per_second };
+    struct Queue: Base {
+        name, visibility_ms, retention_ms, redrive_to, redrive_after, max_messages: QueueSettings,
+        max_bytes: QueueSettings, delay_s: QueueSettings, receive_wait_s: QueueSettings,
+        max_message_bytes: QueueSettings, tags: Tags,
+    };
+    struct UpdateQueue: QueueSettings {
+        name, visibility_ms, retention_ms, max_messages, max_bytes, delay_s, receive_wait_s, max_message_bytes,
+        redrive_to, redrive_after, set_tags, remove_tags,
+    };
+    enum keys::KeyState: EncryptionKeys { Disabled, Enabled, PendingDeletion, Destroying, Destroyed };
+    struct keys::KeySpec: EncryptionKeys {
+        description, provider, versions, cache_s, state as keys::KeyState, rotated_ms, deletion_ms, progress,
+        accept_missing,
+    };
+    struct keys::DestructionProgress: EncryptionKeys { unconfirmed, error, destroyed };
+    struct keys::ChangeKey: EncryptionKeys { name, change };
+    oneof keys::KeyChange: EncryptionKeys {
+        Update, Rotate, SetEnabled, ScheduleDeletion, CancelDeletion, Destroy, Progress,
+    };
+    struct keys::Destroy: EncryptionKeys { only_if_due, accept_missing };
+    struct keys::KeySettings: EncryptionKeys { description, policy, cache_s };
+    struct keys::SetDataKey: EncryptionKeys {
+        data_key, encryption_key, key_version, key_identifier, rotates_all, owner,
+    };
+    oneof keys::KeyOwner: EncryptionKeys { Rotation, CreateBus, UpdateBus, CreateQueue, UpdateQueue, PutResource };
+    struct keys::Rotation: EncryptionKeys { uid, bus, epoch };
+    struct keys::ReencryptSecret: EncryptionKeys { user, uid, encrypted };
+    enum NodeState: Base { Unspecified, Joining, Active, Draining, Leaving, Gone };
+    struct NodeFacts: Base { address, api_address, names, build, format, serial };
+    struct CreateJoinToken: Base { id, secret_hash, life_ms, zone };
+    struct AdmitNode: Base { token, secret_hash, zone, facts };
+    struct AdmitFirst: Base { node, zone, facts };
+    struct AnnounceNode: Base { node, facts };
+    struct ChangeNode: Base { node, state as NodeState };
+    struct Assignment: Base { group, voters, learners };
+    struct Assign: Base { assignments };
+    struct Organize: Base { id, root, account_name, administrator, administrator_policy };
+    struct CreateUnit: Base { id, parent, name };
+    struct RenameUnit: Base { id, name };
+    struct UnitId: Base { id };
+    struct CreateAccount: Base { number, name, parent, data_key, role, role_policy };
+    struct MoveAccount: Base { number, parent };
+    struct AccountNumber: Base { number };
+    struct AccountSettings: PublicAccessBlock { block_public_access };
+    enum PolicyKind: Base { Unspecified, Identity, ServiceControl, ResourceControl };
+    struct CreatePolicy: Base { kind as PolicyKind, name, path, description, document, tags: Tags };
+    struct PolicyName: Base { kind as PolicyKind, name, path };
+    struct CreatePolicyVersion: Base { policy, document, in_force };
+    struct PolicyVersion: Base { policy, version };
+    struct AttachControlPolicy: Base { node, policy };
+    enum ResourceKind: Base { Unspecified, Bus, Queue };
+    struct ResourceName: Base { kind as ResourceKind, name };
+    struct PutResourcePolicy: Base { resource, document };
+    struct TagPolicy: Tags { policy, set, remove };
+    enum PrincipalKind: Base { Unspecified, Role, User };
+    struct Principal: Base { kind as PrincipalKind, name };
+    struct CreateRole: Base { name, path, description, trust, max_session_s, boundary, tags };
+    struct UpdateRole: Base { name, description, trust, max_session_s, boundary, sessions_revoked_before_ms };
+    struct CreateUser: Base { name, path, description, boundary, tags, identities };
+    struct UpdateUser: Base { name, description, boundary };
+    enum IdentityKind: Base { Unspecified, Spiffe, Dns, Uri };
+    struct Identity: Base { kind as IdentityKind, value };
+    struct SetIdentities: Base { user, identities };
+    struct PutInlinePolicy: Base { principal, name, document };
+    struct DeleteInlinePolicy: Base { principal, name };
+    struct AttachPolicy: Base { principal, policy };
+    struct TagPrincipal: Base { principal, set, remove };
+    struct CreateAccessKey: Base { user, user_uid, id, sealed };
+    struct UpdateAccessKey: Base { user, id, active };
+    struct AccessKeyName: Base { user, id };
+    struct PutResource: GenericResources { kind, name, spec, references, tags, policy, create, limit } and put_level;
+    struct ResourceKey: GenericResources { kind, name };
+    enum rotation::RotationStep: Rotation {
+        Unspecified, DistributeAuthority, IssueCertificates, Reconnect, RestrictPeers, DistributeRootKey,
+        ActivateRootKey, ReplaceDataKeys, EraseTransferFiles, Retire,
+    };
+    struct rotation::RotationState: Rotation {
+        steps as rotation::RotationStep, step_at, prepared, reports, transfer_files, removed_node, started_ms,
+        finished_ms,
+    };
+    struct rotation::StepPreparation: Rotation { step_at, file, wrapped };
+    struct rotation::RotationReport: Rotation { node, finished_step_at, problem, old_clients };
+    struct rotation::RotationScope: Rotation { root_key, authority, node_certificates };
+    struct rotation::Rotate: Rotation { action };
+    oneof rotation::RotationAction: Rotation { Start, Retire, Prepare, Report };
+}
+
+/// An older leader would never fire a rule whose schedule it cannot parse.
+fn schedule_level(rule: &Rule) -> u32 {
+    let is_extended = Schedule::parse(&rule.schedule).is_ok_and(|schedule| schedule.uses_extended_syntax());
+    let feature = if is_extended { Feature::ExtendedCron } else { Feature::Base };
+    feature.level()
+}

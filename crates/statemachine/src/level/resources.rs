@@ -1,0 +1,101 @@
+//! The feature of every kind of generic resource, and of each of its stored settings.
+
+use bytes::Bytes;
+use prost::Message;
+
+use crate::codec::control::{PutResource, keys};
+use crate::codec::{self, replay};
+use crate::control::{archive, destination};
+use crate::level::{Feature, NeedsLevel};
+
+/// A kind whose settings are stored as its API create request.
+#[derive(Debug)]
+pub struct ResourceLevels {
+    /// The kind, as in its ARN.
+    pub kind: &'static str,
+    /// The feature that brought the kind.
+    pub feature: Feature,
+    /// The full protobuf name of the create request.
+    pub request: &'static str,
+    /// The request's stored fields, by feature. A nested field is `outer.inner`, and an enum value is `field=VALUE`.
+    pub settings: &'static [(Feature, &'static [&'static str])],
+}
+
+impl ResourceLevels {
+    /// Returns the feature of a field or enum value.
+    #[must_use]
+    pub fn feature_of(&self, setting: &str) -> Feature {
+        let listed = self.settings.iter().find(|(_, settings)| settings.contains(&setting));
+        listed.map_or(Feature::Unassigned, |(feature, _)| *feature)
+    }
+}
+
+/// API destinations.
+pub const API_DESTINATION: ResourceLevels = ResourceLevels {
+    kind: destination::KIND,
+    feature: Feature::Base,
+    request: "bascule.v1.CreateApiDestinationRequest",
+    settings: &[(
+        Feature::Base,
+        &[
+            "name",
+            "description",
+            "connection_arn",
+            "invocation_endpoint",
+            "invocation_rate_limit_per_second",
+            "http_method",
+            "http_method=HTTP_METHOD_UNSPECIFIED",
+            "http_method=HTTP_METHOD_POST",
+            "http_method=HTTP_METHOD_GET",
+            "http_method=HTTP_METHOD_HEAD",
+            "http_method=HTTP_METHOD_OPTIONS",
+            "http_method=HTTP_METHOD_PUT",
+            "http_method=HTTP_METHOD_PATCH",
+            "http_method=HTTP_METHOD_DELETE",
+        ],
+    )],
+};
+
+/// Archives.
+pub const ARCHIVE: ResourceLevels = ResourceLevels {
+    kind: archive::KIND,
+    feature: Feature::Archives,
+    request: "bascule.v1.CreateArchiveRequest",
+    settings: &[(
+        Feature::Archives,
+        &[
+            "name",
+            "description",
+            "event_bus_arn",
+            "event_pattern",
+            "retention_days",
+            "kms_key_identifier",
+            "policy",
+            "tags",
+        ],
+    )],
+};
+
+/// OIDC providers.
+pub const OIDC_PROVIDER: ResourceLevels = ResourceLevels {
+    kind: "oidc-provider",
+    feature: Feature::OidcProviders,
+    request: "bascule.iam.v1.CreateOidcProviderRequest",
+    settings: &[(Feature::OidcProviders, &["name", "description", "client_ids", "jwks"])],
+};
+
+/// All kinds whose settings are an API request. A kind that is missing here cannot be stored.
+pub const API_KINDS: &[ResourceLevels] = &[API_DESTINATION, ARCHIVE, OIDC_PROVIDER];
+
+/// The level of a resource's kind. `ingress` checks settings that are an API request, because it has their descriptors.
+pub(super) fn put_level(put: &PutResource) -> u32 {
+    match put.kind.as_str() {
+        keys::KIND => spec_level::<keys::KeySpec>(&put.spec),
+        replay::KIND => spec_level::<replay::ReplayRecord>(&put.spec),
+        kind => API_KINDS.iter().find(|it| it.kind == kind).map_or(Feature::Unassigned, |it| it.feature).level(),
+    }
+}
+
+fn spec_level<M: Message + Default + NeedsLevel>(spec: &Bytes) -> u32 {
+    codec::decode::<M>(spec).map_or(Feature::Unassigned.level(), |spec| spec.needs_level())
+}

@@ -1,0 +1,91 @@
+//! The feature of every command, row and reply of the shard groups.
+
+use crate::codec::shard::*;
+use crate::level::table::levels;
+
+levels! {
+    struct Entry: Base { time_ms, only_in_term, commands };
+    struct Commands: Base { commands };
+    struct Command: Base { kind };
+    oneof Kind: Base {
+        Append, Checkpoint, Detach, Attach, DeadLetter, Enqueue, Receive, Settle, Tombstone, Expire,
+        Measure: QueueSettings, SendMessages: DirectSends, Redeliver: Redrive, ExpireArchive: Archives,
+        ControlReplay: Replays, AdvanceReplay: Replays, ForgetReplay: Replays, AuditRecord: AuditRecords,
+    };
+    struct Stamp: Base { control_index, rules, direct, hops, archives: Archives };
+    struct DirectTarget: Base { target, queue, rule };
+    struct Append: Base { events, token };
+    struct Event: Base { event_id, arrival_id, bus, stamp, frame };
+    struct EventRow: Base { event, accepted_ms, owners };
+    enum FinalStatus: Base { Unspecified, Delivered, DeadLettered, Cancelled, Undecryptable, Expired };
+    struct Outcome: Base { sequence, target, terminal as FinalStatus, reason };
+    struct Checkpoint: Base { watermark, outcomes };
+    enum DetachReason: Base { Unspecified, Slow, Failing, Forbidden, Key };
+    struct ParkedDelivery: Base { sequence, attempts, due_ms, fault };
+    struct Detach: Base { target, rule, pending, followed, lane, why as DetachReason, created_at };
+    struct Attach: Base { target };
+    struct LaneRow: Base { rule, why as DetachReason, since_ms, created_at };
+    struct RefRow: Base { attempts, due_ms, fault };
+    struct ExceptionRow: Base { done };
+    struct CountRow: Base {
+        delivered, dead_lettered, cancelled, undecryptable, expired, held, due_from_ms, size: QueueSettings,
+    };
+    struct Attribute: Base { name, value };
+    struct DeadLetter: Base { sequence, target, queue, attributes, frame, undecryptable };
+    struct Enqueue: Base { sequence, target, queue, frame, delay_s: QueueSettings };
+    struct MessageRow: Base {
+        event_id, delivery_id, bus, stamp_hash, frame, enqueued_ms, due_ms, received, attributes, kind,
+        first_received_ms,
+    };
+    struct DeadLetterRow: Base { message, target };
+    struct Receive: Base { queue, limit, visibility_ms, redrive };
+    struct Redrive: Base { queue, after, source };
+    struct Receipt: Base { queue, sequence, target, received };
+    struct Settlement: Base { receipt, visible_in_ms, unseen };
+    struct Settle: Base { settlements };
+    struct OutcomeRow: Base { terminal as FinalStatus, reason, at_ms };
+    struct MetaRow: Base { next_sequence, watermark, time_ms, lanes, outcomes, tokens };
+    struct ArchiveStamp: Archives { uids, time_ms, bytes, own_key };
+    struct ExpireArchive: Archives { archive, kept_ms };
+    struct ArchiveEventRow: Archives {
+        event_id, arrival_id, bus, sequence, hops, time_ms, accepted_ms, bytes, stamp_hash, frame,
+    };
+    struct ArchiveMinuteRow: Archives { events, bytes, earliest_ms, latest_ms, largest_bytes };
+    struct ArchiveTotalsRow: Archives { events, bytes, expired_minute, expired_rows };
+    struct Tombstone: Base { uid };
+    struct Expire: Base { uid, kept_ms, items };
+    struct Item: Base { sequence, target };
+    struct TombstoneRow: Base { since_ms };
+    struct replay::ControlReplay: Replays { replay, control_index, millievents_per_second };
+    struct replay::AdvanceReplay: Replays { replay, progress, events };
+    struct replay::ReplayedEvent: Replays { event, skip, dead_letter };
+    struct replay::ReplayPosition: Replays { major, minor };
+    struct replay::ReplayProgress: Replays { step, next, end, counts, waiting_for };
+    struct replay::ReplayCounts: Replays { total, examined, replayed, deliveries, skipped, latest_ms, rules };
+    struct replay::RuleCount: Replays { name, events };
+    struct replay::GroupReplay: Replays { control, progress };
+    struct reply::Replies: Base { replies };
+    struct reply::Reply: Base { kind };
+    oneof reply::Kind: Base {
+        Deposed, Refused as reply::RejectionCode, Appended, Repeated, TokenReused, TokensFull, Checkpointed, Detached,
+        Attached, Placed, Received, NoQueue, Settled, TombstoneAdded, Expired, Measured: QueueSettings, Replay: Replays,
+    };
+    enum reply::RejectionCode: Base { Unspecified, Incomplete, Unsorted, TooMany, NoUid };
+    struct reply::Appended: Base { sequences };
+    struct reply::Checkpointed: Base { watermark, ended };
+    struct reply::Detached: Base { taken, refs, reached, more };
+    struct reply::StoredInMessage: Base { place };
+    oneof reply::StoredInKind: Base { Queue, Bus, Full, Gone, Ended };
+    struct reply::ReceivedMessages: Base { messages };
+    struct reply::ReceivedMessage: Base { receipt, row };
+    struct reply::Settlements: Base { settled as reply::SettleResultCode };
+    enum reply::SettleResultCode: Base { Unspecified, Deleted, Moved, Stale, Gone };
+    struct reply::TombstoneResult: Base { rows, more };
+    struct SendMessages: DirectSends { queue, messages };
+    struct NewMessage: DirectSends { id, frame, delay_s };
+    struct Redeliver: Redrive { sequence, target, event, skip };
+    struct Measure: QueueSettings { queue };
+    struct SizeRow: QueueSettings { messages, bytes, whole, sequence, target };
+    struct Token: Base { bus, mac, content, event_id, kept_ms, replaces };
+    struct TokenRow: Base { event_id, content, until_ms };
+}
