@@ -10,6 +10,7 @@ mod tidy {
     mod dependencies;
     mod leftovers;
     mod lengths;
+    mod levels;
     mod libraries;
     mod log_fields;
     mod map;
@@ -19,4 +20,5 @@ mod tidy {
     mod project;
     mod sleeps;
     mod stored_rows;
+    mod stored_sentences;
 }
