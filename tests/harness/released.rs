@@ -12,11 +12,25 @@ use crate::{Outcome, skip};
 
 /// The variable that names the folder of all releases.
 pub const RELEASED_ENV: &str = "BASCULE_RELEASED";
-/// The commit of the release whose data, programs and clients must keep working.
-const COMMIT: &str = "0de5cab";
 /// The checksum file of the binaries, in `sha256sum` format.
 const SUMS: &str = "SHA256SUMS";
 const PROGRAMS: [&str; 2] = ["basculed", "bascule"];
+
+/// A release whose data, programs and clients must keep working.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Release {
+    /// Its commit, which is also the name of its folder.
+    pub commit: &'static str,
+    /// The highest feature level that it supports.
+    pub level: u32,
+}
+
+impl Release {
+    /// Version 0.1.0.
+    pub const V0_1: Self = Self { commit: "0de5cab", level: 0 };
+    /// Version 0.2.0.
+    pub const V0_2: Self = Self { commit: "29cd0f7", level: 1 };
+}
 
 /// The programs of one release.
 #[derive(Debug, Clone)]
@@ -28,19 +42,27 @@ pub struct ReleasedBinaries {
 }
 
 impl ReleasedBinaries {
-    /// Returns the released binaries. If `BASCULE_RELEASED` is unset, records the test `name` as skipped and returns
+    /// Like [`ReleasedBinaries::of`], for version 0.1.0, whose clusters are at feature level 0.
+    ///
+    /// # Errors
+    /// Fails like [`ReleasedBinaries::of`].
+    pub fn find(name: &str) -> Outcome<Option<Self>> {
+        Self::of(Release::V0_1, name)
+    }
+
+    /// Returns a release's binaries. If `BASCULE_RELEASED` is unset, records the test `name` as skipped and returns
     /// `None`.
     ///
     /// # Errors
     /// Fails if the variable is set but the binaries are missing, have wrong checksums, or cannot be unpacked.
-    pub fn find(name: &str) -> Outcome<Option<Self>> {
+    pub fn of(Release { commit, .. }: Release, name: &str) -> Outcome<Option<Self>> {
         let Some(folder) = env::var_os(RELEASED_ENV) else {
             skip(name, &format!("{RELEASED_ENV} is not set"))?;
             return Ok(None);
         };
-        let packed = Path::new(&folder).join(COMMIT);
+        let packed = Path::new(&folder).join(commit);
         let own = env::current_exe().context("the test's own binary is not known")?;
-        let unpacked = own.parent().context("the test's own binary lies nowhere")?.join(format!("released-{COMMIT}"));
+        let unpacked = own.parent().context("the test's own binary lies nowhere")?.join(format!("released-{commit}"));
         let problem =
             || format!("the programs in `{}`, which `{RELEASED_ENV}` names, cannot be used", packed.display());
         if !is_intact(&unpacked, &packed)? {

@@ -13,10 +13,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use bascule_api::admin::v1::{NodeSight, NodeState};
 use bascule_model::uid::GroupId;
+use bascule_statemachine::level::Feature;
 use bascule_tests::binaries::Program;
 use bascule_tests::daemon::Daemon;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
-use bascule_tests::released::ReleasedBinaries;
+use bascule_tests::released::{Release, ReleasedBinaries};
 use bascule_tests::{Outcome, command, wait};
 use serde_json::{Value, json};
 
@@ -25,7 +26,7 @@ use super::replay::{self, Folder};
 const SCRIPT: &str = include_str!("../../fixtures/commands/script.txt");
 /// How long a `wait` of the script may last.
 const WAIT_LIMIT: Duration = Duration::from_secs(30);
-/// Commands whose output differs on purpose, with the reason.
+/// Commands whose output differs on purpose from that of version 0.1.0, with the reason.
 const CORRECTED: [(&str, &str); 1] = [(
     "delivery describe --rule all --bus orders --target broken",
     "a target whose every attempt fails is FAILING, not FLOWING",
@@ -34,6 +35,8 @@ const CORRECTED: [(&str, &str); 1] = [(
 /// Control commands that the script does not trigger: 36 needs a schedule to run for a minute, 39 and 83 need data from
 /// an even older build, and 86 needs another node to be up during group placement.
 const UNREACHED_COMMANDS: [u64; 4] = [36, 39, 83, 86];
+/// The commands for API destinations at level 0, and the commands for generic resources that replace them.
+const DESTINATION_COMMANDS: [&[u64]; 2] = [&[30, 31, 32], &[96, 97]];
 /// The shard commands that the release writes, except those that need a persistently slow target or old messages.
 const OF_SHARDS: [&str; 7] = ["Append", "Checkpoint", "DeadLetter", "Enqueue", "Receive", "Settle", "Tombstone"];
 
@@ -124,7 +127,7 @@ fn text_at(value: &Value, pointer: &str) -> Option<String> {
 
 /// Removes values that differ between clusters: times, ids, secrets, addresses and build versions.
 fn without_volatile(name: &str, value: &Value) -> Value {
-    const PASSING: [&str; 15] = [
+    const PASSING: [&str; 17] = [
         // Log positions depend on how far the second node got before it was removed.
         "AppliedIndex",
         "CommittedIndex",
@@ -134,6 +137,7 @@ fn without_volatile(name: &str, value: &Value) -> Value {
         "ClockAheadMs",
         "ControlIndex",
         "Expiration",
+        "FreeBytes",
         "MessageId",
         "ReceiptHandle",
         "RequestId",
@@ -141,6 +145,7 @@ fn without_volatile(name: &str, value: &Value) -> Value {
         "SessionToken",
         "SilentMs",
         "Token",
+        "TotalBytes",
     ];
     match value {
         Value::Object(fields) => {
@@ -194,10 +199,14 @@ fn missing(was: &Value, is: &Value, at: &str, found: &mut Vec<String>) {
 /// Returns the part of a result that must stay compatible. For errors this is only the codes, since messages may
 /// change.
 fn stable_output(answered: &ScriptResult) -> Value {
-    let output = match answered.output.get("Error") {
+    let mut output = match answered.output.get("Error") {
         Some(error) => json!({"Error": {"Code": error["Code"], "ExitCode": error["ExitCode"]}}),
         None => without_volatile("", &answered.output),
     };
+    // A new cluster starts at the highest level of its build.
+    if let Some(Value::Object(upgrade)) = output.get_mut("Upgrade") {
+        upgrade.retain(|name, _| !name.ends_with("Level"));
+    }
     json!({"exit code": answered.code, "output": output})
 }
 
@@ -220,6 +229,14 @@ async fn initialized_cluster(program: &Path) -> Outcome<Nodes> {
     Ok(nodes)
 }
 
+/// Waits for the end of the key rotation that follows the removal of a node.
+async fn rotation_ends(node: &Daemon) -> Outcome {
+    wait::until("the rotation has ended", WAIT_LIMIT, async || {
+        Ok((command::run_json(node, &["cluster", "rotation", "status"])?["InProgress"] == false).then_some(()))
+    })
+    .await
+}
+
 /// Replays a stopped node's whole log with the released daemon and with the current state machines, and compares the
 /// rows.
 async fn replayed(node: &mut Daemon, released: &ReleasedBinaries) -> Outcome<replay::CommandCoverage> {
@@ -229,10 +246,7 @@ async fn replayed(node: &mut Daemon, released: &ReleasedBinaries) -> Outcome<rep
     let folder = Folder::open(&data, &root)?;
     let ends = folder.pad_logs()?;
     folder.close()?;
-    // Create an empty database, because the daemon does not start without one.
-    fs::remove_dir_all(data.join("tables"))?;
-    fs::create_dir(data.join("tables"))?;
-    Folder::open(&data, &root)?.close()?;
+    Folder::empty_tables(&data, &root)?;
     node.run_program(&released.basculed);
     node.start_again()?;
     wait::until("all rows are on disk", WAIT_LIMIT, async || {
@@ -247,9 +261,17 @@ async fn replayed(node: &mut Daemon, released: &ReleasedBinaries) -> Outcome<rep
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn released_cli_and_log_behave_the_same_on_the_current_build() -> Outcome {
-    let name = "releases::commands::released_cli_and_log_behave_the_same_on_the_current_build";
-    let Some(released) = ReleasedBinaries::find(name)? else { return Ok(()) };
+async fn cli_and_log_of_0_1_behave_the_same_on_the_current_build() -> Outcome {
+    compare_with(Release::V0_1, "releases::commands::cli_and_log_of_0_1_behave_the_same_on_the_current_build").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cli_and_log_of_0_2_behave_the_same_on_the_current_build() -> Outcome {
+    compare_with(Release::V0_2, "releases::commands::cli_and_log_of_0_2_behave_the_same_on_the_current_build").await
+}
+
+async fn compare_with(release: Release, name: &str) -> Outcome {
+    let Some(released) = ReleasedBinaries::of(release, name)? else { return Ok(()) };
     let today = Program::Daemon.find()?;
     let (old, new) = (initialized_cluster(&released.basculed).await, initialized_cluster(&today).await);
     let (mut old, new) = (old.context("the release's cluster")?, new.context("today's cluster")?);
@@ -262,7 +284,7 @@ async fn released_cli_and_log_behave_the_same_on_the_current_build() -> Outcome 
     let is = is.context("today's daemon")?;
     let mut found = Vec::new();
     for (was, is) in was.iter().zip(&is) {
-        if !CORRECTED.iter().any(|(words, _)| was.line.starts_with(words)) {
+        if release != Release::V0_1 || !CORRECTED.iter().any(|(words, _)| was.line.starts_with(words)) {
             missing(&stable_output(was), &stable_output(is), &format!("`{}`", was.line), &mut found);
         }
     }
@@ -270,13 +292,19 @@ async fn released_cli_and_log_behave_the_same_on_the_current_build() -> Outcome 
 
     // Until the upgrade is finished, the current build writes only data that the release can read.
     let node = old.node_mut(1)?;
+    if Feature::Rotation.is_enabled_at(release.level) {
+        rotation_ends(node).await?;
+    }
     ensure!(node.terminate()?.success(), "the released daemon did not end well");
     node.run_program(&today);
     node.start_again().context("today's daemon on the release's data")?;
     run_script(&released.bascule, node, "second").context("today's daemon on the release's data")?;
     ensure!(node.terminate()?.success(), "today's daemon did not end well");
     let applied = replayed(node, &released).await?;
-    let all = (16..=70).chain(80..=86).filter(|kind| !UNREACHED_COMMANDS.contains(kind));
+    let [own, generic] = DESTINATION_COMMANDS;
+    let unused = if Feature::GenericResources.is_enabled_at(release.level) { own } else { generic };
+    let all = (16..=70).chain(80..=86).chain(generic.iter().copied());
+    let all = all.filter(|kind| !UNREACHED_COMMANDS.contains(kind) && !unused.contains(kind));
     let never: Vec<u64> = all.filter(|kind| !applied.control.contains(kind)).collect();
     ensure!(never.is_empty(), "these control commands were never written: {never:?}");
     let never: Vec<&str> = OF_SHARDS.into_iter().filter(|kind| !applied.shard.contains(*kind)).collect();

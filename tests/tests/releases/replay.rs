@@ -8,12 +8,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use bascule_keyring::at_rest::AtRestCipher;
 use bascule_keyring::mac::IndexKey;
 use bascule_keyring::node_keys::NodeKeys;
-use bascule_keyring::provider::local::LocalProvider;
+use bascule_keyring::root_keys::RootKeys;
 use bascule_model::ambient::{Entropy, PortFuture, Spawn, TaskKind};
 use bascule_model::id::ClusterId;
+use bascule_model::time::BootMillis;
 use bascule_model::uid::GroupId;
 use bascule_replication::encode;
 use bascule_replication::raft::{LogId, Payload};
@@ -25,8 +25,11 @@ use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::table_ids::Table;
 use bascule_statemachine::{control, shard};
 use bascule_storage::encryption::{KeyringCipher, StorageCipher};
-use bascule_storage::marker::MarkerFile;
+use bascule_storage::limits::SEGMENT_BYTES;
+use bascule_storage::marker::{self, Marker, MarkerFile};
+use bascule_storage::raftlog::format::{self, LogFormat};
 use bascule_storage::raftlog::rocks::RocksDisk;
+use bascule_storage::raftlog::segments::{SegmentDisk, SystemFolder};
 use bascule_storage::raftlog::{Disk, LogOptions, Logs, SyncMode};
 use bascule_storage::tables::{Compression, Database};
 use bascule_tests::Outcome;
@@ -69,6 +72,15 @@ impl Spawn for Threads {
     }
 }
 
+fn open_log(folder: &Path) -> Outcome<Arc<dyn Disk>> {
+    if format::of(folder)? != Some(LogFormat::Segments) {
+        return Ok(Arc::new(RocksDisk::open(folder)?));
+    }
+    let (disk, _) = SegmentDisk::open(SystemFolder::at(folder), SEGMENT_BYTES)?;
+    disk.start_writing()?;
+    Ok(Arc::new(disk))
+}
+
 /// The data folder of a stopped node.
 pub(super) struct Folder {
     log: Logs,
@@ -83,11 +95,10 @@ impl Folder {
         let identity: Identity = serde_json::from_str(&fs::read_to_string(data.join("identity"))?)?;
         let cluster = ClusterId::parse(&identity.cluster).context("the folder's cluster has no id")?;
         let air: Arc<dyn Entropy> = Arc::new(SystemAmbient);
-        let keys = NodeKeys::load(data, cluster, &LocalProvider::load(root, data, Arc::clone(&air))?)?;
+        let keys = NodeKeys::load(data, cluster, &RootKeys::load(root, data, Arc::clone(&air))?)?;
         let index = IndexKey::new(&keys.index);
-        let seal: Arc<dyn StorageCipher> =
-            Arc::new(KeyringCipher::new(AtRestCipher::start(cluster, keys.at_rest, air)?, index));
-        let disk: Arc<dyn Disk> = Arc::new(RocksDisk::open(&data.join("log"))?);
+        let seal: Arc<dyn StorageCipher> = Arc::new(KeyringCipher::new(keys.cipher(cluster, air)?, index));
+        let disk = open_log(&data.join("log"))?;
         let tables = Database::open(&data.join("tables"), Arc::clone(&disk), Arc::clone(&seal), Compression::On)?;
         let held = Arc::downgrade(&disk);
         let options = LogOptions {
@@ -102,6 +113,18 @@ impl Folder {
         };
         let groups = (0..=identity.groups).map(GroupId).collect();
         Ok(Self { log: Logs::open(options, &Threads)?, tables, groups, disk: held })
+    }
+
+    /// Replaces the tables with an empty database, because the daemon does not start without one.
+    pub(super) fn empty_tables(data: &Path, root: &Path) -> Outcome {
+        fs::remove_dir_all(data.join("tables"))?;
+        fs::create_dir(data.join("tables"))?;
+        Self::open(data, root)?.close()?;
+        // Write the marker again without its count of starts, by which the daemon would take the tables for an old copy.
+        let file = MarkerFile::at(&data.join("synced"));
+        let marks = marker::read(&file)?.context("the folder has no marker")?.marks;
+        Marker::create(Box::new(file), marks, BootMillis(0))?;
+        Ok(())
     }
 
     /// Appends enough blank entries to each log to make the daemon flush its rows at startup; normally it keeps them in

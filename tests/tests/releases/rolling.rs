@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bascule_api::v1::PutEventsRequestEntry;
+use bascule_statemachine::level::{self, Feature};
 use bascule_storage::raftlog::format::{self, LogFormat};
 use bascule_tests::binaries::Program;
 use bascule_tests::client::{Client, entry, target};
 use bascule_tests::load::Load;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
-use bascule_tests::released::ReleasedBinaries;
+use bascule_tests::released::{Release, ReleasedBinaries};
 use bascule_tests::{Outcome, command, wait};
 use serde_json::Value;
 
@@ -68,7 +69,7 @@ fn cluster(nodes: &Nodes, number: u64, program: &Path, words: &[&str]) -> Outcom
     run(nodes, number, program, &[&["cluster"][..], words].concat())
 }
 
-/// Gives a queue a limit, which the released build does not know.
+/// Gives a queue a limit, which version 0.1.0 does not know.
 fn limit_queue(nodes: &Nodes, number: u64, queue: &str) -> Outcome<(Option<i32>, Value)> {
     run(nodes, number, &Program::Command.find()?, &["queue", "update", queue, "--max-messages", "100000"])
 }
@@ -98,9 +99,17 @@ async fn too_late(nodes: &mut Nodes, number: u64, released: &Path, today: &Path)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn three_nodes_upgrade_under_load_with_one_rollback() -> Outcome {
-    let name = "releases::rolling::three_nodes_upgrade_under_load_with_one_rollback";
-    let Some(released) = ReleasedBinaries::find(name)? else { return Ok(()) };
+async fn three_nodes_upgrade_from_0_1_under_load_with_one_rollback() -> Outcome {
+    upgrade(Release::V0_1, "releases::rolling::three_nodes_upgrade_from_0_1_under_load_with_one_rollback").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn three_nodes_upgrade_from_0_2_under_load_with_one_rollback() -> Outcome {
+    upgrade(Release::V0_2, "releases::rolling::three_nodes_upgrade_from_0_2_under_load_with_one_rollback").await
+}
+
+async fn upgrade(release: Release, name: &str) -> Outcome {
+    let Some(released) = ReleasedBinaries::of(release, name)? else { return Ok(()) };
     let (today, bascule) = (Program::Daemon.find()?, Program::Command.find()?);
     let plan = Plan { binary: Some(released.basculed.clone()), ..Plan::zones(3) };
     let mut nodes = Nodes::form(&plan).await?;
@@ -123,23 +132,36 @@ async fn three_nodes_upgrade_under_load_with_one_rollback() -> Outcome {
     ensure!(code == Some(REFUSED), "the upgrade was finished although node {second} is an old one: {said}");
     let queue = format!("one-old-{first}");
     let (code, said) = limit_queue(&nodes, first, &queue)?;
-    ensure!(code == Some(REFUSED) && said.to_string().contains("FEATURE_NOT_READY"), "a new command was taken: {said}");
-    new_features_wait(&nodes, first, &queue)?;
+    if Feature::QueueSettings.is_enabled_at(release.level) {
+        ensure!(code == Some(0), "a command of the cluster's level is refused: {said}");
+    } else {
+        let waits = said.to_string().contains("FEATURE_NOT_READY");
+        ensure!(code == Some(REFUSED) && waits, "a new command was taken: {said}");
+        new_features_wait(&nodes, first, &queue)?;
+    }
+    refusal_is_repeated(&nodes, &queue, "mixed")?;
     let (code, said) = cluster(&nodes, first, &released.bascule, &["resume", &second.to_string()])?;
     ensure!(code == Some(0), "node {second} does not lead again: {said}");
     replace(&mut nodes, second, &today).await?;
     everybody_works(&nodes, "all-new").await?;
 
     let (_, said) = cluster(&nodes, second, &bascule, &["upgrade", "status"])?;
-    ensure!(said["Level"] == 0 && said["NextLevel"] != 0, "the level rose before the day was over: {said}");
+    ensure!(
+        said["Level"] == release.level && said["NextLevel"] == level::HIGHEST,
+        "the level rose before the day was over: {said}"
+    );
     let (code, said) = cluster(&nodes, second, &bascule, &["upgrade", "finish"])?;
-    ensure!(code == Some(0) && said["Level"] != 0, "the upgrade cannot be finished: {said}");
+    ensure!(code == Some(0) && said["Level"] == level::HIGHEST, "the upgrade cannot be finished: {said}");
     let (code, said) = limit_queue(&nodes, first, &queue)?;
     ensure!(code == Some(0), "a new command is refused after the upgrade: {said}");
     everybody_works(&nodes, "finished").await?;
-    ensure!(log_format(&nodes, first)? == Some(LogFormat::RocksDb), "the log was converted at level 0");
-    too_late(&mut nodes, first, &released.basculed, &today).await?;
-    ensure!(log_format(&nodes, first)? == Some(LogFormat::Segments), "the log was not converted at level 1");
+    refusal_is_repeated(&nodes, &queue, "mixed")?;
+    refusal_is_repeated(&nodes, &queue, "finished")?;
+    if !Feature::SegmentLog.is_enabled_at(release.level) {
+        ensure!(log_format(&nodes, first)? == Some(LogFormat::RocksDb), "the log was converted at level 0");
+        too_late(&mut nodes, first, &released.basculed, &today).await?;
+    }
+    ensure!(log_format(&nodes, first)? == Some(LogFormat::Segments), "the log does not have the format of level 1");
     too_late(&mut nodes, first, &released.basculed, &today).await?;
     for number in nodes.numbers() {
         ensure!(nodes.node_mut(number)?.is_running()?, "node {number} has stopped");
@@ -147,7 +169,17 @@ async fn three_nodes_upgrade_under_load_with_one_rollback() -> Outcome {
     load.end(&nodes.client(first).await?).await?.ensure_acknowledged()
 }
 
-/// Checks that nothing which the released build cannot read is accepted before the upgrade is finished.
+/// Sends the same request, to delete a bus that has a rule, to every node. All but the first get the stored refusal.
+fn refusal_is_repeated(nodes: &Nodes, bus: &str, request_id: &str) -> Outcome {
+    for number in nodes.numbers() {
+        let words = ["bus", "delete", bus, "--request-id", request_id];
+        let (_, said) = run(nodes, number, &Program::Command.find()?, &words)?;
+        ensure!(said.to_string().contains("can't be deleted since it has rules."), "node {number}: {said}");
+    }
+    Ok(())
+}
+
+/// Checks that nothing which version 0.1.0 cannot read is accepted before the upgrade is finished.
 fn new_features_wait(nodes: &Nodes, number: u64, queue: &str) -> Outcome {
     for words in [
         &["queue", "send", queue, "--body", "x"][..],

@@ -12,7 +12,7 @@ use bascule_tests::client::Client;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::{Outcome, skip};
 
-/// Names the directory with the released examples.
+/// Names the directory with the examples of one release.
 const PROGRAMS_ENV: &str = "BASCULE_RELEASED_CLIENT";
 /// How many events `put_events` sends.
 const EVENTS: u64 = 100;
