@@ -1,4 +1,8 @@
 //! Compiles the API definitions in `proto/` with a pure Rust compiler, so that protoc is not needed.
+//!
+//! In: the `.proto` files.
+//! Out: messages, stubs, the descriptors and the list of methods, in `OUT_DIR`.
+//! Never: a list of operations that is kept by hand.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};

@@ -57,7 +57,10 @@ fn build(folder: &Path, library: &Path) -> Outcome {
     let source = folder.join("wall_clock.c");
     std::fs::write(&source, LIBRARY)?;
     let compiler = env::var("CC").unwrap_or_else(|_| "cc".to_owned());
-    let mut command = Command::new(&compiler);
+    // `CC` may name a wrapper before the compiler, as in `ccache clang`.
+    let mut words = compiler.split_whitespace();
+    let mut command = Command::new(words.next().context("`CC` is empty")?);
+    command.args(words);
     command.args(["-shared", "-fPIC", "-O2", "-Wall", "-Werror", "-o"]).arg(library).arg(&source);
     let done = command.output().with_context(|| format!("the compiler `{compiler}` cannot be run"))?;
     ensure!(done.status.success(), "`{compiler}`: {}", String::from_utf8_lossy(&done.stderr));

@@ -74,7 +74,7 @@ class Running:
 
 
 def longest_first(tests: list[Test], times: dict[str, float]) -> list[Test]:
-    """Orders the tests so that no long one runs alone at the end. Without a known time, a daemon test counts as long."""
+    """Orders the tests so that no long one runs alone at the end. An unknown daemon test counts as long."""
     return sorted(tests, key=lambda test: -times.get(test.label, 10 if test.package == "bascule-tests" else 0))
 
 

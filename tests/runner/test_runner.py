@@ -3,10 +3,11 @@
 import time
 from pathlib import Path
 
+import pytest
+
 import changes
 import execution
 import programs
-import pytest
 import report
 
 PACKAGES = changes.transitive(

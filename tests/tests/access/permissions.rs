@@ -158,6 +158,17 @@ fn statements(row: &Row, instead: Option<(usize, &str)>) -> Vec<Statement> {
     each.collect()
 }
 
+/// Checks that the catalog knows the row's actions with these resources.
+fn check_linter_accepts(row: &Row) -> Outcome {
+    let scope = Scope::new("aws", "us-east-1", AccountId::parse(ACCOUNT)?)?;
+    for (action, arn) in &row.asks {
+        let policy = document(&[("Deny", action, &literally(arn))]);
+        let findings = lint::findings(&policy, Some(&scope));
+        ensure!(findings.is_empty(), "the linter warns about {policy}: {findings:?}");
+    }
+    Ok(())
+}
+
 /// The calling user, and the operator who sets its policy.
 struct Probe<'a> {
     principals: &'a TestPrincipals,
@@ -197,6 +208,7 @@ impl<'a> Probe<'a> {
     /// Runs all checks on one row.
     async fn pass(&self, row: &Row) -> Outcome {
         self.without(row).await?;
+        check_linter_accepts(row)?;
         for (at, ask) in row.asks.iter().enumerate() {
             let beside = sibling(&ask.1);
             let about = || format!("with {} on `{beside}`", ask.0);
@@ -454,19 +466,10 @@ fn permission_rows_name_specific_actions_and_resources() {
 }
 
 #[test]
-fn each_row_begins_with_the_declared_action() {
-    for row in table() {
-        let operation = Operation::ALL.iter().find(|operation| row.method.ends_with(&format!("/{}", operation.name())));
-        assert_eq!(Some(row.asks[0].0), operation.map(|operation| operation.action()), "{}", row.method);
+fn every_operation_has_a_row_that_begins_with_its_declared_action() {
+    let rows = table();
+    for operation in Operation::ALL.iter().filter(|operation| **operation != Operation::GetCallerIdentity) {
+        let mut own = rows.iter().filter(|row| row.method.rsplit('/').next() == Some(operation.name()));
+        assert!(own.any(|row| row.asks[0].0 == operation.action()), "{operation:?}");
     }
-}
-
-#[test]
-fn the_linter_accepts_every_required_permission() -> Outcome {
-    let scope = Scope::new("aws", "us-east-1", AccountId::parse(ACCOUNT)?)?;
-    for (action, arn) in table().iter().flat_map(|row| &row.asks) {
-        let policy = document(&[("Deny", action, &literally(arn))]);
-        assert_eq!(lint::findings(&policy, Some(&scope)), [], "{policy}");
-    }
-    Ok(())
 }

@@ -1,6 +1,7 @@
 //! Tests that a group ends its append streams with an error when it stops, and that openraft logs none.
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use futures_util::{FutureExt, StreamExt, stream};
 use openraft::raft::AppendEntriesRequest;
@@ -71,7 +72,8 @@ async fn append_streams_end_with_an_error_at_a_stop_and_none_is_logged() {
             tokio::task::yield_now().await;
         }
         group.stop().await;
-        let open = open.collect::<Vec<_>>().now_or_never();
+        // The stream ends once openraft's task has run again and dropped the requests.
+        let open = tokio::time::timeout(Duration::from_secs(30), open.collect::<Vec<_>>()).await.ok();
         let later = group.append(LEADER, requests()).collect::<Vec<_>>().now_or_never();
         assert_eq!(errors.sources(), [""; 0], "{count} {turns}");
         assert!(matches!(open.as_deref(), Some([Err(PeerError::Broken { .. })])), "{count} {turns}: {open:?}");

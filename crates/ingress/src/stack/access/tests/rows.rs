@@ -80,7 +80,7 @@ fn text(text: &str) -> String {
 }
 
 fn events_and_buses() -> Vec<Row> {
-    let (name, event_bus_name) = (|| text("orders"), || text("orders"));
+    let name = || text("orders");
     let bus = "events:event-bus/orders";
     vec![
         row(
