@@ -66,6 +66,8 @@ build_env() {
     if command -v ccache >/dev/null 2>&1; then
         export CC="ccache $CC" CCACHE_DIR="$cache/ccache" CCACHE_NOHASHDIR=1
     fi
+    # CI builds once, so data for incremental builds would only cost time.
+    [ -z "${CI:-}" ] || export CARGO_INCREMENTAL="${CARGO_INCREMENTAL:-0}"
     # Each clone needs its own folder: in a shared one, cargo would mistake one clone's builds for the other's.
     export CARGO_TARGET_DIR="${BASCULE_TARGET_DIR:-$cache/build-$(pwd -P | checksum 8)}"
     [ -d "$CARGO_TARGET_DIR" ] || [ -n "${BASCULE_TARGET_DIR:-}" ] || locked copy copy_dependencies
@@ -95,6 +97,7 @@ copy_dependencies() {
         from="${newest%/clone}/$profile"
         [ -f "$from/.cargo-lock" ] || continue
         mkdir -p "$new/$profile"
+        : >"$new/$profile/.cargo-lock"
         # Only libraries and build scripts of other projects are copied, and not while a build changes them.
         # shellcheck disable=SC2016 # expanded by the inner shell
         flock -w 60 -s "$from/.cargo-lock" sh -c 'cd "$1" &&
@@ -103,7 +106,9 @@ copy_dependencies() {
     done
     [ ! -d "$new" ] || mv "$new" "$CARGO_TARGET_DIR"
     for owner in "$cache"/build-*/clone; do
-        [ -d "$(cat "$owner")" ] || rm -rf "${owner%/clone}"
+        # The file is empty while another run writes it.
+        path=$(cat "$owner")
+        [ -z "$path" ] || [ -d "$path" ] || rm -rf "${owner%/clone}"
     done
 }
 
@@ -282,6 +287,7 @@ make_run_folder() {
     run=$(mktemp -d "$CARGO_TARGET_DIR/run.XXXXXX")
     uncounted=""
     trap clean_up EXIT
+    trap 'exit 129' HUP
     trap 'exit 130' INT
     trap 'exit 143' TERM
 }
@@ -505,6 +511,7 @@ fetch_peer() {
 
 # Builds the tests, then lets tests/runner run and count them.
 tests() {
+    case " $* " in *" -h "* | *" --help "*) exec python3 -B tests/runner --help ;; esac
     # The runner checks the arguments before anything is built, and prints the packages that they select.
     setup
     crates=$(python3 -B tests/runner --packages "$@")

@@ -66,7 +66,8 @@ def main() -> int:
     if arguments.packages:
         print_packages(arguments)
         return 0
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    for number in [signal.SIGHUP, signal.SIGTERM]:
+        signal.signal(number, signal.default_int_handler)
     began = time.monotonic()
     times = report.read_times(arguments.times)
     tests = execution.longest_first(select(arguments), times)

@@ -69,7 +69,7 @@ def affects(file: str, test: Test, packages: Mapping[str, set[str]], modules: Ma
     if parts[:2] == ("tests", "tests") and (changed := Path(parts[2]).stem) in modules:
         return test.program == changed or module == "manual" or changed in modules.get(module, ())
     if parts[:2] == ("tests", "aws") and file.endswith(".py"):
-        return module == "aws"
+        return module in {"aws", "manual"}
     if parts[:2] == ("tests", "harness"):
         return "bascule-tests" in packages[test.package]
     return True

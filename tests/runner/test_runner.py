@@ -38,7 +38,7 @@ TESTS = {
         ("README.md", "tidy aws manual"),
         ("tests/tests/operator/shell.rs", "tidy archives manual"),
         ("tests/tests/simulation/disk.rs", "simulation tidy manual"),
-        ("tests/aws/test_sqs.py", "tidy aws"),
+        ("tests/aws/test_sqs.py", "tidy aws manual"),
         ("tests/harness/wait.rs", "simulation tidy archives aws manual"),
         ("Cargo.lock", "model cli simulation tidy archives aws manual"),
         ("crates/removed/src/lib.rs", "model cli simulation tidy archives aws manual"),

@@ -52,9 +52,10 @@ impl FileSink {
         if real.starts_with(&data) {
             return Err(Error::LogFolderInside { folder: real, data });
         }
-        // The folder may be new. If this user may not read its parent, somebody else created it.
+        // The folder may be new. If its parent is unreadable or on a read-only file system, somebody else created it.
+        let foreign = [io::ErrorKind::PermissionDenied, io::ErrorKind::InvalidInput, io::ErrorKind::ReadOnlyFilesystem];
         match data_dir::sync_parent(&real) {
-            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
+            Err(error) if foreign.contains(&error.kind()) => {}
             synced => synced.map_err(file("synced", &real))?,
         }
         let syncer = FolderSyncer::new(real.clone(), spawn, Box::new(File::sync_all));

@@ -121,10 +121,18 @@ impl FolderSyncer {
             if let Err(error) = self.sync_one(&file.file) {
                 let _ = file.failure.set(format!("cannot sync the file: {error}"));
             } else if !file.is_name_synced.swap(true, Ordering::Relaxed)
-                && let Err(error) = folder.get_or_insert_with(|| self.sync_one(&File::open(&self.folder)?))
+                && let Err(error) = folder.get_or_insert_with(|| self.sync_folder())
             {
                 let _ = file.failure.set(format!("cannot sync `{}`: {error}", self.folder.display()));
             }
+        }
+    }
+
+    fn sync_folder(&self) -> io::Result<()> {
+        match File::open(&self.folder) {
+            // A folder that this user may write to but not list cannot be synced. Its files still are.
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
+            folder => self.sync_one(&folder?),
         }
     }
 

@@ -23,7 +23,12 @@ fn marker_of(key: &str) -> String {
 pub(crate) async fn destroy(keys: &dyn NamedKeys, key: &str) -> Result<Destruction, StoreError> {
     let marker = marker_of(key);
     // The key is looked up first: the marker is created before the key is deleted, so one of them is always found.
-    let (has_key, has_marker) = (keys.exists(key).await?, keys.exists(&marker).await?);
+    let has_key = keys.exists(key).await?;
+    let has_marker = match keys.exists(&marker).await {
+        // The credentials may be limited to the key's own name.
+        Err(StoreError::Refused(_)) => false,
+        found => found?,
+    };
     if !has_key {
         return Ok(if has_marker { Destruction::Done } else { Destruction::NotFound });
     }
@@ -61,6 +66,8 @@ mod tests {
         /// How many more calls are answered. The next one still takes effect, and later ones do not.
         answers: Mutex<Option<i32>>,
         is_full: bool,
+        /// Whether the credentials are limited to the name `k`.
+        is_limited: bool,
     }
 
     impl Memory {
@@ -81,11 +88,14 @@ mod tests {
 
     impl NamedKeys for Memory {
         fn exists<'a>(&'a self, name: &'a str) -> StoreFuture<'a, bool> {
+            if self.is_limited && name != "k" {
+                return Box::pin(std::future::ready(Err(refused("permission denied"))));
+            }
             self.call(|names| names.contains(name))
         }
 
         fn add<'a>(&'a self, name: &'a str) -> StoreFuture<'a, ()> {
-            if self.is_full {
+            if self.is_full || self.is_limited {
                 return Box::pin(std::future::ready(Err(refused("it is full"))));
             }
             self.call(|names| names.extend([name.to_owned()]))
@@ -119,9 +129,11 @@ mod tests {
 
     #[tokio::test]
     async fn key_is_destroyed_even_if_its_marker_cannot_be_created() {
-        let full = Memory { is_full: true, ..Memory::with_key() };
-        assert_eq!(destroy(&full, "k").await, Ok(Destruction::Done));
-        assert!(full.names().is_empty());
-        assert_eq!(destroy(&full, "k").await, Ok(Destruction::NotFound));
+        for (is_full, is_limited) in [(true, false), (false, true)] {
+            let provider = Memory { is_full, is_limited, ..Memory::with_key() };
+            assert_eq!(destroy(&provider, "k").await, Ok(Destruction::Done));
+            assert!(provider.names().is_empty());
+            assert_eq!(destroy(&provider, "k").await, Ok(Destruction::NotFound));
+        }
     }
 }

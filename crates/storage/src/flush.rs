@@ -3,7 +3,8 @@
 //! A flush that we request, also the one at the start of a manual compaction, lists its column families first, may then
 //! wait for as long as a compaction takes, and finally flushes all that the listed families hold by then. A family
 //! created during the wait would be left out. So the creation of an archive family waits for such flushes, and they
-//! create it beforehand where that is allowed, so that writers need not wait.
+//! create it beforehand where that is allowed, so that writers need not wait. Only a generation that a snapshot
+//! starts during a manual compaction has to wait for its end.
 //!
 //! The flushes that RocksDB starts itself need no such care: they list all families while no write is running.
 

@@ -25,14 +25,18 @@ use crate::listener::request;
 use crate::operation::{AnyMessage, Operation, OperationRequest};
 use crate::stack::{AnyAnswer, Incoming, RequestStream, ResponseStream};
 
+/// A call that has started, or the reason why it has not.
+type Started<'a> = Result<AnyAnswer<'a>, Status>;
 type EncodedStream = ResponseStream<Vec<u8>>;
+/// A stream that is open, or the reason why it is not.
+type Opened = Result<EncodedStream, Status>;
 
 /// Decodes a method's requests and calls its handler.
 #[derive(Clone, Copy)]
 enum Handler {
-    Unary(for<'a> fn(&'a ApiService, Incoming<()>, &[u8]) -> Result<AnyAnswer<'a>, Status>),
-    ServerStream(fn(&ApiService, Incoming<()>, &[u8]) -> Result<EncodedStream, Status>),
-    TwoWayStream(fn(&ApiService, Incoming<()>, Streaming<Bytes>) -> Result<EncodedStream, Status>),
+    Unary(for<'a> fn(&'a ApiService, Incoming<()>, &[u8]) -> Started<'a>),
+    ServerStream(fn(&ApiService, Incoming<()>, &[u8]) -> Opened),
+    TwoWayStream(fn(&ApiService, Incoming<()>, Streaming<Bytes>) -> Opened),
 }
 
 const fn unary<Q: OperationRequest>() -> Handler
@@ -58,7 +62,7 @@ where
     })
 }
 
-fn encoded<A: AnyMessage>(responses: Result<ResponseStream<A>, Refusal>) -> Result<EncodedStream, Status> {
+fn encoded<A: AnyMessage>(responses: Result<ResponseStream<A>, Refusal>) -> Opened {
     let responses = responses.map_err(|refusal| refusal.to_status())?;
     Ok(Box::pin(responses.map(|response| response.map(|message| message.to_bytes()))))
 }
