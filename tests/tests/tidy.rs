@@ -21,4 +21,5 @@ mod tidy {
     mod sleeps;
     mod stored_rows;
     mod stored_sentences;
+    mod test_modules;
 }

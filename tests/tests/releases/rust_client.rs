@@ -6,11 +6,11 @@ use std::path::Path;
 use std::process::{Child, Command};
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use bascule_api::v1::DescribeQueueRequest;
 use bascule_tests::client::Client;
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::{Outcome, skip};
+use bascule_tests::{Outcome, skip, wait};
 
 /// Names the directory with the examples of one release.
 const PROGRAMS_ENV: &str = "BASCULE_RELEASED_CLIENT";
@@ -39,14 +39,12 @@ fn example(program: &Path, daemon: &Daemon) -> Outcome<Command> {
 }
 
 async fn wait_until_empty(client: &Client, queue: &str) -> Outcome {
-    loop {
+    wait::until("follow_queue acknowledges all messages", Duration::from_secs(60), async || {
         let request = DescribeQueueRequest { queue_name: queue.to_owned(), ..DescribeQueueRequest::default() };
         let depth = client.session().queues().describe_queue(request).await?.into_inner();
-        if depth.visible_message_count + depth.in_flight_message_count == 0 {
-            return Ok(());
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+        Ok((depth.visible_message_count + depth.in_flight_message_count == 0).then_some(()))
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -65,8 +63,7 @@ async fn the_released_client_publishes_and_consumes() -> Outcome {
 
     let printed = daemon.home().join("received.jsonl");
     let consumer = KillOnDrop(example(&follow_queue, &daemon)?.arg("inbox").stdout(File::create(&printed)?).spawn()?);
-    let emptied = tokio::time::timeout(Duration::from_secs(60), wait_until_empty(&client, "inbox"));
-    emptied.await.context("follow_queue did not acknowledge all messages")??;
+    wait_until_empty(&client, "inbox").await?;
     drop(consumer);
     let mut numbers = BTreeSet::new();
     for line in fs::read_to_string(printed)?.lines() {

@@ -4,8 +4,9 @@ use super::paths::{self, ScanExtent};
 use super::project::{self, Finding, Source};
 
 const CHECKED: &str = "tests/tests/";
-/// Sleeps in the simulation take no real time. The tests of releases poll from code that is not async.
-const EXEMPT: [&str; 2] = ["tests/tests/simulation", "tests/tests/releases/"];
+/// Sleeps in the simulation take no real time. Two tests of releases poll from code that is not async.
+const EXEMPT: [&str; 3] =
+    ["tests/tests/simulation", "tests/tests/releases/commands.rs", "tests/tests/releases/replay.rs"];
 const SLEEPS: [&str; 3] = ["sleep", "sleep_until", "park_timeout"];
 const ADVICE: &str = "a fixed sleep is too short on a busy machine and too long on an idle one: wait for the condition \
                       with `wait::until`, or use `wait::let_pass` if time itself is the subject";
