@@ -203,8 +203,12 @@ fn crash_repeats_only_unconfirmed_deliveries() {
     assert!(world.repeats() > 0, "no crash hit anything");
 }
 
+fn cases() -> u32 {
+    if std::env::var_os("BASCULE_LONG").is_some() { 24 } else { 6 }
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 24, max_shrink_iters: 0, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(), max_shrink_iters: 0, ..ProptestConfig::default() })]
 
     /// Every delivery finishes exactly once, in any order of appends, failures, lost replies, removals and crashes.
     #[test]

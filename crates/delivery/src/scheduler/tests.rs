@@ -155,7 +155,8 @@ fn random(seed: &mut u64) -> u64 {
 
 #[test]
 fn every_due_time_fires_despite_leader_failures() {
-    for seed in 1..40_u64 {
+    let seeds: u64 = if std::env::var_os("BASCULE_LONG").is_some() { 39 } else { 2 };
+    for seed in 1..=seeds {
         let mut random_value = seed;
         let mut world = World::at("2028-02-20T00:00:30Z");
         let rules = ["rate(7 minutes)", "cron(0 0 L * ? *)", "cron(0/20 9-17 ? * MON-FRI *)", "cron(30 3 29 2 ? *)"]

@@ -295,7 +295,7 @@ fn check_findings(text: &str, event: &Event) -> Result<(), String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(if std::env::var_os("BASCULE_LONG").is_some() { 200_000 } else { 2_000 }))]
+    #![proptest_config(ProptestConfig::with_cases(if std::env::var_os("BASCULE_LONG").is_some() { 200_000 } else { 400 }))]
 
     #[test]
     fn definite_findings_hold_for_random_events(pattern in pattern(), events in prop::collection::vec(event(), 8)) {

@@ -173,7 +173,8 @@ fn deep_texts() {
 #[test]
 fn updated_matcher_equals_a_fresh_build() {
     let (mut scratch, mut found, mut again) = (Scratch::default(), Vec::new(), Vec::new());
-    for seed in 0..25 {
+    let seeds = if std::env::var_os("BASCULE_LONG").is_some() { 25 } else { 6 };
+    for seed in 0..seeds {
         let mut rng = PatternRng(seed + 1_000_000);
         let base = generate::event(&mut rng);
         let drawn = rules(&mut rng, 60, &base);

@@ -273,8 +273,12 @@ fn epochs(world: &World, account: u64, permit: Permit) -> Option<wire::Epochs> {
     (permit != Permit::None).then_some(wire::Epochs { accounts, organization })
 }
 
+fn cases() -> u32 {
+    if std::env::var_os("BASCULE_LONG").is_some() { 64 } else { 16 }
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(), ..ProptestConfig::default() })]
 
     #[test]
     fn the_machine_agrees_with_the_naive_organization(

@@ -404,8 +404,12 @@ fn replay(entries: &[Entry], stretch: usize) -> InMemory {
     rows
 }
 
+fn cases() -> u32 {
+    if std::env::var_os("BASCULE_LONG").is_some() { 300 } else { 60 }
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(), ..ProptestConfig::default() })]
 
     #[test]
     fn the_naive_model_agrees(

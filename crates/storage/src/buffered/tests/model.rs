@@ -156,7 +156,7 @@ fn run(node: &TestNode, mut model: Model, steps: &[Step]) -> Model {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(if std::env::var_os("BASCULE_LONG").is_some() { 400 } else { 24 }))]
+    #![proptest_config(ProptestConfig::with_cases(if std::env::var_os("BASCULE_LONG").is_some() { 400 } else { 8 }))]
     #[test]
     fn rows_equal_the_model(runs in vec(vec(step(), 0..30), 1..4)) {
         let (mut node, mut model) = (TestNode::new(LIMIT_BYTES), Model::default());

@@ -177,8 +177,12 @@ fn check(state: &State, naive: &Naive) {
     }
 }
 
+fn cases() -> u32 {
+    if std::env::var_os("BASCULE_LONG").is_some() { 256 } else { 64 }
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 256, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(), ..ProptestConfig::default() })]
 
     #[test]
     fn the_machine_agrees_with_the_naive_model(steps in prop::collection::vec(step(), 1..120)) {
