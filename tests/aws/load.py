@@ -117,7 +117,7 @@ def main():
     print(f"The clients and one node share {len(os.sched_getaffinity(0))} cores.\n")
     print("| Client | Events/s | Call p50 | Call p99 | Node CPU per event |\n|---|---|---|---|---|")
     for name, connect in [("boto3, HTTPS", https_client), ("grpcio, gRPC", grpc_client)]:
-        with tempfile.TemporaryDirectory() as folder, Daemon(folder) as daemon:
+        with tempfile.TemporaryDirectory() as folder, Daemon(folder, groups=12) as daemon:
             generate_stubs(folder)
             print(f"| {name} | {measure(daemon, connect, options)} |", flush=True)
     print("\nNo errors; the queue held every event.")

@@ -192,7 +192,7 @@ def test_floods_are_counted(tmp_path):
             found = lookup(daemon, "--error-code", "UNAUTHENTICATED")
             return [it["additionalEventData"].get("count", 1) for it in found]
 
-        eventually(lambda: sum(counts()) == 700)
+        eventually(lambda: sum(counts()) == 700, pause=1)
         assert len(counts()) < 700
         eventually(lambda: b"Throttling" in daemon.post("events", "{}", LIST, keys=keys).body)
         assert lookup(daemon, "--error-code", "THROTTLED", "--username", keys["UserName"])

@@ -68,7 +68,7 @@ def test_accounts_are_created_on_first_use_and_isolated(daemon, events):
 
 
 def test_a_production_node_accepts_no_development_keys(tmp_path):
-    with Daemon(tmp_path) as daemon:
+    with Daemon(tmp_path, groups=12) as daemon:
         user = daemon.user()
     settings = {"node.data": "data", "keys.root": "keys/root.key", "tls.folder": "pki"}
     settings = {key: str(daemon.folder / path) for key, path in settings.items()}

@@ -19,12 +19,12 @@ def policy(*statements):
     return json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow"} | each for each in statements]})
 
 
-def eventually(probe, seconds=30):
+def eventually(probe, seconds=30, pause=0.05):
     """Calls `probe` until it returns a true value, and returns that value."""
     deadline = time.monotonic() + seconds
     while not (value := probe()):
         assert time.monotonic() < deadline, f"the condition did not hold within {seconds} s"
-        time.sleep(0.05)
+        time.sleep(pause)
     return value
 
 

@@ -31,6 +31,8 @@ TIMEOUT_SECONDS = 60
 # Shared by all runs of the CLI, so that each service model is parsed once.
 CLI_DATA = create_loader(str(Path(awscli.__file__).with_name("data")))
 ANY_PORT = "127.0.0.1:0"
+# Fewer shard groups need less processor time to start and to idle.
+GROUPS = 12 if os.environ.get("BASCULE_LONG") else 3
 # Keeps clients away from the user's AWS configuration and from the instance metadata service.
 ISOLATION = {
     "AWS_EC2_METADATA_DISABLED": "true",
@@ -74,10 +76,11 @@ class Daemon:
     The default is the administrator's key from `aws.env`.
     """
 
-    def __init__(self, folder, *arguments):
+    def __init__(self, folder, *arguments, groups=GROUPS):
         self.folder, self.log = Path(folder, "dev"), Path(folder, "basculed.log")
         ports = ["--grpc", ANY_PORT, "--admin", ANY_PORT, "--aws", ANY_PORT]
-        self.command = [os.environ["BASCULED"], "dev", "--data", self.folder, *ports, *arguments]
+        settings = ["--data", self.folder, "--set", f"node.groups={groups}"]
+        self.command = [os.environ["BASCULED"], "dev", *settings, *ports, *arguments]
 
     def __enter__(self):
         with self.log.open("ab") as log:
