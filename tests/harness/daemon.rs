@@ -49,6 +49,13 @@ pub struct Options {
 }
 
 impl Options {
+    /// Options for a new daemon with three shard groups, which needs less processor time to start and to idle. A long
+    /// run keeps the default number.
+    #[must_use]
+    pub fn small() -> Self {
+        if crate::is_long() { Self::default() } else { Self::default().set("node.groups=3") }
+    }
+
     /// Runs a node with this configuration file. Its base folder is `home`.
     #[must_use]
     pub fn config(mut self, config: &Path) -> Self {

@@ -27,8 +27,8 @@ use crate::linear;
 const ANSWER_LIMIT_MS: u64 = 4_000;
 /// Connection timeout.
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
-/// Pause between two calls of one client.
-const PAUSE: Duration = Duration::from_millis(50);
+/// Pause after a failed connection attempt.
+const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 /// Calls per bus before all clients move to the next bus. Longer histories are slow to check.
 const CALLS_COUNT: u64 = 90;
 
@@ -215,13 +215,14 @@ impl RecorderState {
 async fn ask(client: u64, state: Arc<RecorderState>, mut rng: TestRng) {
     let mut at = usize::try_from(client).unwrap_or_default();
     let mut open: Option<(u64, Client)> = None;
+    let pause = Duration::from_millis(if crate::is_long() { 50 } else { 120 });
     while !state.stop.load(Ordering::Relaxed) {
         let Some((node, caller)) = &open else {
             at += 1;
             let (node, context) = &state.contexts[at % state.contexts.len()];
             open = connected(context).await.map(|client| (*node, client));
             if open.is_none() {
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RECONNECT_PAUSE).await;
             }
             continue;
         };
@@ -247,7 +248,7 @@ async fn ask(client: u64, state: Arc<RecorderState>, mut rng: TestRng) {
         if moves || answer.is_err_and(|status| !is_answer(&status)) {
             open = None;
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(pause).await;
     }
 }
 

@@ -7,23 +7,18 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 use bascule_api::client::Context;
 
-use crate::Outcome;
 use crate::client::{Client, target};
 use crate::ledger::{Ledger, PutStatus, ReceivedEvent, read_event};
 use crate::nodes::Nodes;
 use crate::receiver::Receiver;
 use crate::traffic::{self, SentEvent, Traffic};
 use crate::wait::{self, WAIT_TIMEOUT};
+use crate::{Outcome, is_long};
 
-/// The number of acknowledgements that counts as progress.
-const PROGRESS_EVENTS: usize = 60;
 /// The names of the webhook lane and the queue lane.
 const LANES: [&str; 2] = ["hook", "kept"];
 /// `source` of every event.
 const SOURCE: &str = "test.load";
-
-/// Pause between two puts of one producer.
-const PAUSE: Duration = Duration::from_millis(40);
 
 /// Running producers and their webhook receiver.
 #[derive(Debug)]
@@ -38,7 +33,7 @@ impl Load {
     /// # Errors
     /// Fails if the receiver does not start or a setup call is rejected.
     pub async fn start(nodes: &Nodes, contexts: Vec<Context>) -> Outcome<Self> {
-        Self::paced(nodes, contexts, PAUSE).await
+        Self::paced(nodes, contexts, Duration::from_millis(if is_long() { 40 } else { 300 })).await
     }
 
     /// Like [`Load::start`], with a custom pause between puts to limit the number of events in long tests.
@@ -74,12 +69,12 @@ impl Load {
         self.traffic.begun()
     }
 
-    /// Waits until `PROGRESS_EVENTS` more events are acknowledged.
+    /// Waits until 18 more events are acknowledged, or 60 in a long run.
     ///
     /// # Errors
     /// Fails on timeout.
     pub async fn await_progress(&self, when: &str) -> Outcome {
-        let least = self.acknowledged() + PROGRESS_EVENTS;
+        let least = self.acknowledged() + if is_long() { 60 } else { 18 };
         wait::until(&format!("puts are acknowledged {when}"), WAIT_TIMEOUT, async || {
             Ok((self.acknowledged() >= least).then_some(()))
         })

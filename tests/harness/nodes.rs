@@ -35,6 +35,8 @@ use crate::wait;
 pub const FORM_LIMIT: Duration = Duration::from_secs(60);
 /// Timeout of a status request. A partitioned node responds slowly.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
+/// Pause between two health checks. Each connects to every node, which then asks all the others.
+const HEALTH_PAUSE: Duration = Duration::from_millis(250);
 /// Replicas per shard group, given enough nodes.
 const REPLICAS: usize = 3;
 /// Replicas of the control group, given enough nodes.
@@ -364,7 +366,7 @@ impl Nodes {
     /// As [`Nodes::whole`].
     pub async fn whole_among(&self, asked: &[u64], limit: Duration) -> Outcome {
         let mut amiss = String::new();
-        let seen = wait::until_every(wait::LONG_PAUSE, "the cluster is whole", limit, async || {
+        let seen = wait::until_every(HEALTH_PAUSE, "the cluster is whole", limit, async || {
             for number in asked {
                 amiss = match self.status(*number).await {
                     Ok(status) => health_problem(&status, asked.len()).unwrap_or_default(),
@@ -385,7 +387,7 @@ impl Nodes {
     /// # Errors
     /// Fails if no node reports a leader in time.
     pub async fn leader(&self, group: u32, asked: &[u64]) -> Outcome<u64> {
-        wait::until(&format!("a leader of group {group}"), wait::WAIT_TIMEOUT, async || {
+        wait::until_every(wait::LONG_PAUSE, &format!("a leader of group {group}"), wait::WAIT_TIMEOUT, async || {
             for number in asked {
                 let Ok(status) = self.status(*number).await else { continue };
                 let leader = status.groups.iter().find(|seen| seen.id == group).map_or(0, |seen| seen.leader_node_id);

@@ -18,6 +18,9 @@ use crate::ledger::{Put, PutStatus};
 /// A pause before a connection is tried again.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 
+/// A pause after a call that stored nothing, so that producers do not spin while the daemon rejects them.
+const REJECTED_PAUSE: Duration = Duration::from_millis(50);
+
 /// The producers' workload.
 #[derive(Debug, Clone)]
 pub struct ProducerPlan {
@@ -154,6 +157,9 @@ async fn produce(producer: usize, state: Arc<ProducerState>, stop: Arc<AtomicBoo
         state.acknowledged.fetch_add(acknowledged as u64, Ordering::Relaxed);
         let puts = marks.into_iter().zip(fates).map(|(mark, fate)| Put { mark, fate });
         state.puts.lock().unwrap_or_else(PoisonError::into_inner).extend(puts);
+        if acknowledged == 0 && client.is_some() {
+            tokio::time::sleep(REJECTED_PAUSE).await;
+        }
     }
 }
 

@@ -62,7 +62,7 @@ async fn receive(client: &Client, queue: &str, names: &[&str]) -> Outcome<Vec<Va
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_denied_call_raises_an_alarm_and_receiving_it_raises_none() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let (client, user) = (principals.operator(), principals.user("mallory", "").await?);
     cli(&daemon, &format!("bus create audit {TAG}"))?;
@@ -89,7 +89,7 @@ async fn a_denied_call_raises_an_alarm_and_receiving_it_raises_none() -> Outcome
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_existing_bus_named_audit_stays_ordinary() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     refused(cli(&daemon, &format!("bus create other {TAG}")), "only the bus `audit`");
     refused(cli(&daemon, "bus create audit --tag bascule:audit-log=data"), "must be `management`");
@@ -106,7 +106,7 @@ async fn an_existing_bus_named_audit_stays_ordinary() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn records_cannot_be_forged() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     cli(&daemon, &format!("bus create audit {TAG}"))?;
     watch(&client, "alarms", DENIED).await?;
@@ -129,7 +129,7 @@ async fn records_cannot_be_forged() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn using_the_bus_needs_the_right_to_read_the_log() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let statement = json!({"Effect": "Allow", "NotAction": "bascule:ReadOrganizationAudit", "Resource": "*"});
     let policy = json!({"Version": "2012-10-17", "Statement": [statement]}).to_string();
@@ -169,7 +169,7 @@ async fn using_the_bus_needs_the_right_to_read_the_log() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn records_that_wait_survive_a_crash() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let (client, user) = (principals.operator(), principals.user("mallory", "").await?);
     cli(&daemon, "encryption-key create k")?;

@@ -1,12 +1,12 @@
 //! Runs a few rounds of each campaign, so that the campaigns keep working between long runs.
 //!
-//! `./x test` kills the daemon three times under load and once with subscribers, and rotates certificates with a
+//! `./x test` kills the daemon in two rounds under load and once with subscribers, and rotates certificates with a
 //! six-second lifetime. `./x test --long` also simulates power loss and checks that injected faults are detected.
 
 use std::env;
 use std::process::{Command, ExitStatus, Stdio};
 
-use bascule_tests::{Outcome, skip};
+use bascule_tests::{Outcome, is_long, skip};
 
 /// Set by `./x test --long`.
 const LONG_ENV: &str = "BASCULE_LONG";
@@ -40,7 +40,7 @@ fn long(name: &str, words: &[&str]) -> Outcome {
 
 #[test]
 fn nothing_is_lost_by_kills() -> Outcome {
-    let ended = campaign(&["crash", "--rounds", "3"])?;
+    let ended = campaign(&["crash", "--rounds", if is_long() { "3" } else { "2" }])?;
     assert!(ended.success(), "the campaign ended with {ended}");
     Ok(())
 }

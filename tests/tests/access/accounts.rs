@@ -94,7 +94,7 @@ impl TwoAccounts {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cross_account_access_can_be_granted_and_revoked() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let world = TwoAccounts::of(&daemon).await?;
     let operator = world.principals.operator();
     world.ensure_denied("without a word").await?;
@@ -138,7 +138,7 @@ async fn cross_account_access_can_be_granted_and_revoked() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn both_accounts_must_allow_access() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let world = TwoAccounts::of(&daemon).await?;
     world.policy("", &format!(r#"{{"AWS":"{B}"}}"#)).await?;
     world.ensure_allowed("both").await?;
@@ -160,7 +160,7 @@ async fn both_accounts_must_allow_access() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn row_32_foreign_and_missing_resources_look_the_same() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let world = TwoAccounts::of(&daemon).await?;
     world.b.allow("publisher", &allow("*", "*")).await?;
     world.policy("", r#"{"AWS":"222222222222"}"#).await?;
@@ -195,7 +195,7 @@ async fn row_32_foreign_and_missing_resources_look_the_same() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn row_14_rule_cannot_bypass_cross_account_permissions() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let world = TwoAccounts::of(&daemon).await?;
     // B's administrator has full access in B, and makes A's queue and bus the targets of a rule in B.
     world.b.rule("", "deputy", r#"{"source":["shop"]}"#).await?;
@@ -247,7 +247,7 @@ async fn row_14_rule_cannot_bypass_cross_account_permissions() -> Outcome {
 /// `pol-only-one-rule`: a bus policy can identify the forwarding rule, even though forwarding uses a role.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bus_admits_one_rule_of_another_account_and_no_other() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let world = TwoAccounts::of(&daemon).await?;
     let trust = bascule_tests::principals::trust(r#"{"Service":"events.amazonaws.com"}"#);
     let role = world.b.role("carrier", &trust, &allow("events:PutEvents", BUS)).await?;
@@ -273,7 +273,7 @@ async fn a_bus_admits_one_rule_of_another_account_and_no_other() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_owner_of_a_bus_can_have_a_refused_call_explained() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let world = TwoAccounts::of(&daemon).await?;
     let operator = world.principals.operator();
     let publisher = format!("arn:aws:iam::{B}:user/publisher");
@@ -321,7 +321,7 @@ async fn the_owner_of_a_bus_can_have_a_refused_call_explained() -> Outcome {
 /// AWS's template for a shared bus: each account can manage only the rules that it created.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rule_belongs_to_the_account_that_created_it() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let world = TwoAccounts::of(&daemon).await?;
     let operator = world.principals.operator();
     let rules = BUS.replace("event-bus/shared", "rule/shared/*");
@@ -361,7 +361,7 @@ async fn a_rule_belongs_to_the_account_that_created_it() -> Outcome {
 /// `arn:aws:events:*` in an identity policy matches all resources of the service.
 #[tokio::test(flavor = "multi_thread")]
 async fn short_arns_work_in_identity_policies() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     principals.operator().bus("orders").await?;
     for (name, resource, allowed) in [

@@ -32,7 +32,7 @@ fn on_condition(condition: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn row_01_an_allow_before_a_deny_does_not_win() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let user =
         principals.user("user", &document(&[("Allow", "events:*", "*"), ("Deny", "events:PutEvents", BUS)])).await?;
@@ -46,7 +46,7 @@ async fn row_01_an_allow_before_a_deny_does_not_win() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn row_02_star_in_a_variable_value_is_literal() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let own = on_condition(r#"{"StringLike":{"events:detail-type":"${events:source}.*"}}"#);
     let user = principals.user("user", &own).await?;
@@ -67,7 +67,7 @@ async fn row_02_star_in_a_variable_value_is_literal() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_entry_of_a_batch_is_checked_against_conditions() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let own = on_condition(r#"{"StringEquals":{"events:source":"shop","events:detail-type":"sold"}}"#);
     let user = principals.user("user", &own).await?;
@@ -81,7 +81,7 @@ async fn each_entry_of_a_batch_is_checked_against_conditions() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn row_03_negated_operator_is_true_for_a_missing_key() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let user = principals.user("user", "").await?;
     for (condition, expected) in [
@@ -102,7 +102,7 @@ async fn row_03_negated_operator_is_true_for_a_missing_key() -> Outcome {
 /// Request fields that refer to other resources are authorized too.
 #[tokio::test(flavor = "multi_thread")]
 async fn row_05_resources_referenced_by_fields_are_authorized() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
     let queue = operator.queue("secret").await?;
@@ -157,7 +157,7 @@ async fn row_05_resources_referenced_by_fields_are_authorized() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn row_15_reserved_event_sources_are_rejected() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let user = principals.user("user", &allow("events:PutEvents", BUS)).await?;
     for client in [principals.operator(), &user] {
@@ -179,7 +179,7 @@ async fn row_15_reserved_event_sources_are_rejected() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn row_19_malicious_json_is_rejected_quickly() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let operator = Client::operator(&daemon).await?;
     operator.queued("inbox", r#"{"detail":{"a":[{"exists":true}]}}"#).await?;
     let before = daemon.rss_bytes()?;
@@ -217,7 +217,7 @@ async fn row_19_malicious_json_is_rejected_quickly() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn row_20_no_pattern_makes_a_match_slow() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let operator = Client::operator(&daemon).await?;
     let queue = operator.queue("inbox").await?;
     let stars = |count: usize| format!(r#"{{"detail":{{"a":[{{"wildcard":"{}b"}}]}}}}"#, "a*".repeat(count));
@@ -248,7 +248,7 @@ async fn row_20_no_pattern_makes_a_match_slow() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn row_33_excessive_policies_are_rejected_on_write() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
     principals.user("user", "").await?;

@@ -71,7 +71,7 @@ async fn call_result(context: &Context) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn row_09_deceptive_certificate_names_are_rejected() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let forge = CertificateForger::of(&daemon)?;
     let uri = |text: String| -> Outcome<SanType> { Ok(URI(text.try_into()?)) };
     let dns = |text: &str| -> Outcome<SanType> { Ok(DnsName(text.try_into()?)) };

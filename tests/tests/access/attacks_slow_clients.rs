@@ -49,7 +49,7 @@ async fn ended(mut from: impl tokio::io::AsyncRead + Unpin) -> Instant {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn row_18_slow_clients_are_disconnected() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let context = daemon.context()?;
     let config = || wire::tls(&context, rustls::ALL_VERSIONS);
@@ -110,7 +110,7 @@ async fn closed_at_once(mut tcp: TcpStream) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn row_18_handshake_flood_affects_only_its_own_address() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let before = daemon.rss_bytes()?;
     let began = Instant::now();
@@ -144,7 +144,7 @@ async fn row_18_handshake_flood_affects_only_its_own_address() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn row_18_connections_are_limited_per_address() -> Outcome {
-    let daemon = Daemon::start(&Options::default().set("limits.address_connections=4"))?;
+    let daemon = Daemon::start(&Options::small().set("limits.address_connections=4"))?;
     let context = daemon.context()?;
     let mut held = Vec::new();
     for _ in 0..4 {
@@ -161,7 +161,7 @@ async fn row_18_connections_are_limited_per_address() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn old_connection_closes_gracefully() -> Outcome {
-    let daemon = Daemon::start(&Options::default().set("limits.connection_age_ms=1000"))?;
+    let daemon = Daemon::start(&Options::small().set("limits.connection_age_ms=1000"))?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", r#"{"source":["test.old"]}"#).await?;
     let mut raw = wire::open(&daemon, &daemon.context()?, 1).await?;

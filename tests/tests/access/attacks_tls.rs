@@ -133,7 +133,7 @@ fn producing(client: Client, stop: watch::Receiver<bool>) -> JoinHandle<(u64, Op
 
 #[tokio::test(flavor = "multi_thread")]
 async fn row_10_revoked_client_is_disconnected_within_five_seconds() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let certificates = TestCertificates::of(&daemon)?;
     Client::operator(&daemon).await?.queued("inbox", r#"{"source":["test.other"]}"#).await?;
     // Two certificates with the same identity: revocation applies to the certificate, not the identity.
@@ -191,7 +191,7 @@ async fn answered(context: &Context) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn row_10_expiry_or_ca_replacement_disconnects_clients() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let certificates = TestCertificates::of(&daemon)?;
     Client::operator(&daemon).await?.queued("inbox", r#"{"source":["test.other"]}"#).await?;
     // An expiring certificate is disconnected automatically.
@@ -300,7 +300,7 @@ async fn sessions_from_a_double(daemon: &Daemon, config: &rustls::ClientConfig) 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn row_10_no_session_is_resumed() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let certificates = TestCertificates::of(&daemon)?;
     let bad = certificates.known("operator")?;
     let versions: [&'static SupportedProtocolVersion; 2] = [&rustls::version::TLS12, &rustls::version::TLS13];
@@ -367,7 +367,7 @@ impl fmt::Debug for CompletedHandshake {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn row_11_expired_cluster_ca_list_rejects_only_listed_clients() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let certificates = TestCertificates::of(&daemon)?;
     let (good, bad) = (certificates.known("operator")?, certificates.known("operator")?);
     put_list(&daemon, &certificates.revoking(&[&bad], 1, -1)?)?;

@@ -61,7 +61,7 @@ fn filled(descriptor: &MessageDescriptor, variant: usize) -> DynamicMessage {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_operation_records_a_secret() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let channel = raw::channel(&principals.user_by(principals.operator(), "nobody", "").await?, true).await?;
     let mut ids = BTreeSet::new();
@@ -87,7 +87,7 @@ async fn no_operation_records_a_secret() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_that_never_reach_authorization_are_recorded() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let (client, context) = (Client::operator(&daemon).await?, daemon.context()?);
     let channel = raw::channel(&context, true).await?;
     raw::call(&channel, "grpc.health.v1.Health/Check", Bytes::new()).await?;
@@ -118,7 +118,7 @@ async fn calls_that_never_reach_authorization_are_recorded() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_of_streams_are_recorded() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.queued("orders", r#"{"source":["shop"]}"#).await?;
     let puts = ["shop", "unmatched", ""].into_iter().zip(0..).map(|(source, sequence)| {

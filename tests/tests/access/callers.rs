@@ -34,7 +34,7 @@ async fn ensure_connection_rejected(who: &str, context: &Context, identity: bool
 
 #[tokio::test(flavor = "multi_thread")]
 async fn untrusted_clients_are_rejected_in_the_handshake() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let certificates = TestCertificates::of(&daemon)?;
     ensure_connection_rejected("no certificate", &daemon.context()?, false).await?;
     ensure_connection_rejected("another authority's", &certificates.foreign()?, true).await?;
@@ -49,7 +49,7 @@ async fn untrusted_clients_are_rejected_in_the_handshake() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn authenticated_caller_without_permissions_is_denied() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let certificates = TestCertificates::of(&daemon)?;
     let operator = Client::operator(&daemon).await?;
     operator.queued("inbox", r#"{"source":["test"]}"#).await?;
@@ -148,7 +148,7 @@ async fn every_entry_is_refused(client: &Client, path: &str) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn call_without_a_deadline_is_rejected() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let channel = raw::channel(&daemon.context()?, true).await?;
     let mut buses = EventBusesClient::new(channel);
     let Err(status) = buses.list_event_buses(ListEventBusesRequest::default()).await else {
@@ -165,7 +165,7 @@ async fn call_without_a_deadline_is_rejected() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unknown_methods_are_rejected() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let channel = raw::channel(&daemon.context()?, true).await?;
     for method in ["bascule.v1.Events/Absent", "bascule.v2.Events/PutEvents", "x/y", "grpc.health.v1.Health/Absent"] {
         let Err(status) = raw::call(&channel, method, Bytes::new()).await else {

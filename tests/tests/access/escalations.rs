@@ -20,7 +20,7 @@ const B: &str = "111111111111";
 /// Omitting a target's role must not let a caller use the rule's role without `iam:PassRole`.
 #[tokio::test(flavor = "multi_thread")]
 async fn using_the_role_of_a_rule_requires_pass_role() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
     let b = principals.account(B, "").await?;
@@ -48,7 +48,7 @@ async fn using_the_role_of_a_rule_requires_pass_role() -> Outcome {
 /// Role chaining cannot carry a source identity into a role that does not allow setting it.
 #[tokio::test(flavor = "multi_thread")]
 async fn role_chaining_cannot_bypass_source_identity_permission() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
     let plain = format!(
@@ -81,7 +81,7 @@ async fn role_chaining_cannot_bypass_source_identity_permission() -> Outcome {
 /// A simulation shows no more of another account than a call would.
 #[tokio::test(flavor = "multi_thread")]
 async fn simulation_hides_policies_of_other_accounts() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let b = principals.account(B, "").await?;
     principals.user("mallory", &allow("*", "*")).await?;
@@ -115,7 +115,7 @@ async fn simulation_hides_policies_of_other_accounts() -> Outcome {
 /// Policy simulations are bounded, and even the most expensive ones do not block other calls.
 #[tokio::test(flavor = "multi_thread")]
 async fn simulation_does_not_block_other_calls() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let auditor = principals.user("auditor", &allow("iam:SimulatePrincipalPolicy", "*")).await?;
     let names = |count: usize| (0..count).map(|nth| format!("events:Put{nth}")).collect::<Vec<_>>();
@@ -145,6 +145,7 @@ async fn simulation_does_not_block_other_calls() -> Outcome {
         // Reconnect each time, so that blocked handshakes are detected too.
         Client::operator(&daemon).await?.put_one(entry("shop", "sold", "{}")).await?;
         worst = worst.max(began.elapsed());
+        bascule_tests::wait::let_pass(Duration::from_millis(200), "the rate of calls").await;
     }
     running.shutdown().await;
     // A generous bound: the original bug blocked all calls for 20 s.
@@ -155,7 +156,7 @@ async fn simulation_does_not_block_other_calls() -> Outcome {
 /// A caller cannot use its own deny statements to probe another account's tags or position in the organization.
 #[tokio::test(flavor = "multi_thread")]
 async fn own_deny_statements_reveal_nothing() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let b = principals.account(B, "").await?;
     b.bus("hidden").await?;
@@ -190,7 +191,7 @@ async fn own_deny_statements_reveal_nothing() -> Outcome {
 /// A long poll ends when its permission is revoked.
 #[tokio::test(flavor = "multi_thread")]
 async fn long_poll_ends_when_permission_is_revoked() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
     operator.queued("inbox", r#"{"source":["shop"]}"#).await?;
@@ -221,7 +222,7 @@ async fn long_poll_ends_when_permission_is_revoked() -> Outcome {
 /// A put that waits for a control index is authorized against the state after the wait.
 #[tokio::test(flavor = "multi_thread")]
 async fn waiting_put_is_authorized_against_the_awaited_state() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
     let bus = format!("arn:aws:events:us-east-1:{ACCOUNT}:event-bus/default");
@@ -257,7 +258,7 @@ async fn waiting_put_is_authorized_against_the_awaited_state() -> Outcome {
 /// All sessions of a caller share one rate limit.
 #[tokio::test(flavor = "multi_thread")]
 async fn sessions_share_the_rate_limit_of_their_caller() -> Outcome {
-    let daemon = Daemon::start(&Options::default().set("limits.principal_calls_per_second=40"))?;
+    let daemon = Daemon::start(&Options::small().set("limits.principal_calls_per_second=40"))?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
     let role = operator.role("many", &trust(&format!(r#"{{"AWS":"{ACCOUNT}"}}"#)), "").await?;

@@ -69,7 +69,7 @@ fn invalid_utf8() -> Bytes {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn malformed_input_gets_a_clear_error() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let channel = raw::channel(&daemon.context()?, true).await?;
     let rows = [
         ("a message over the limit", PUT, put(&format!(r#"{{"p":"{}"}}"#, "p".repeat(5_000_000))), "REQUEST_TOO_LARGE"),
@@ -177,7 +177,7 @@ fn send_non_tls(daemon: &Daemon, bytes: &[u8]) -> Outcome {
 async fn many_bad_inputs_leave_no_trace() -> Outcome {
     let inputs = if is_long() { 10_000 } else { 2_000 };
     let mut rng = TestRng::from_env("many_bad_inputs_leave_no_trace");
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let channel = raw::channel(&daemon.context()?, true).await?;
     send(&daemon, &channel, &mut rng, FIRST_INPUTS).await?;
     let before = daemon.rss_bytes()?;

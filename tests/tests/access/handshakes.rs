@@ -69,7 +69,7 @@ fn response_to(daemon: &Daemon, bytes: &[u8]) -> Outcome<Vec<u8>> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn old_versions_are_not_offered() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     for version in [TLS_1_0, TLS_1_1] {
         let said = response_to(&daemon, &client_hello(version))?;
         ensure!(said.len() >= 7 && said[0] == ALERT, "{version:#x}: {said:?}");
@@ -83,7 +83,7 @@ async fn old_versions_are_not_offered() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn plain_text_connections_are_rejected() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     for plain in [
         &b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0"[..],
         b"GET / HTTP/1.1\r\nhost: x\r\n\r\n",

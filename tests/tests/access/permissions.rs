@@ -356,7 +356,7 @@ fn organization_and_sessions(tree: &units::Tree) -> Vec<Row> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bus_and_rule_permissions() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let owed = buses::set_up(principals.operator()).await?;
     rules::set_up(principals.operator()).await?;
@@ -365,14 +365,14 @@ async fn bus_and_rule_permissions() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn archive_operations_need_their_permissions() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     Probe::of(&principals).await?.walk(&archives::rows()).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn destination_and_connection_permissions() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let connection = destinations::set_up(principals.operator()).await?;
     Probe::of(&principals).await?.walk(&destinations::rows(&connection)).await
@@ -380,20 +380,20 @@ async fn destination_and_connection_permissions() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replay_permissions() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     Probe::of(&TestPrincipals::of(&daemon).await?).await?.walk(&replays::rows()).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn encryption_key_permissions() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     Probe::of(&principals).await?.walk(&encryption_keys::rows()).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn queue_and_quota_permissions() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let receipt = queues::set_up(principals.operator()).await?;
     Probe::of(&principals).await?.walk(&queues_and_quotas(&receipt)).await
@@ -401,7 +401,7 @@ async fn queue_and_quota_permissions() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn principal_and_policy_permissions() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let key = access_keys::set_up(principals.operator()).await?;
     Probe::of(&principals).await?.walk(&principals_and_policies(&key)).await
@@ -409,7 +409,7 @@ async fn principal_and_policy_permissions() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn organization_and_session_permissions() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let tree = units::set_up(principals.operator()).await?;
     sessions::set_up(principals.operator()).await?;
@@ -418,7 +418,7 @@ async fn organization_and_session_permissions() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_and_join_token_permissions() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let cluster = nodes::set_up(principals.operator()).await?;
     Probe::of(&principals).await?.walk(&nodes::rows(&cluster)).await

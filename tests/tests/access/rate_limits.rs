@@ -27,7 +27,7 @@ async fn throttled(client: &Client, calls: usize) -> Outcome<usize> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn throttling_affects_only_the_offending_principal() -> Outcome {
-    let daemon = Daemon::start(&Options::default().set("limits.principal_calls_per_second=20"))?;
+    let daemon = Daemon::start(&Options::small().set("limits.principal_calls_per_second=20"))?;
     let principals = TestPrincipals::of(&daemon).await?;
     let own = document(&[("Allow", "events:ListEventBuses", "*")]);
     let (busy, calm) = (principals.user("busy", &own).await?, principals.user("calm", &own).await?);
@@ -39,7 +39,7 @@ async fn throttling_affects_only_the_offending_principal() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bus_rate_limit_is_enforced() -> Outcome {
-    let daemon = Daemon::start(&Options::default().set("limits.bus_events_per_second=50"))?;
+    let daemon = Daemon::start(&Options::small().set("limits.bus_events_per_second=50"))?;
     let operator = Client::operator(&daemon).await?;
     operator.bus("calm").await?;
     let on = |bus: &str| PutEventsRequestEntry { event_bus_name: bus.to_owned(), ..entry("shop", "sold", "{}") };

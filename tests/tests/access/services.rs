@@ -112,7 +112,7 @@ async fn explained(principals: &TestPrincipals, user: &str, action: &str, resour
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_services_have_only_their_own_permissions() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let services = ServiceClients::hired(&principals).await?;
     work(&principals, &services).await?;

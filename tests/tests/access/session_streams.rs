@@ -47,7 +47,7 @@ async fn tailed(client: &Client) -> Result<Option<Says>, Error> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn subscription_reads_the_queue_in_the_session_account() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let other = principals.account(OTHER, "").await?;
     // The same name in both accounts, and one connection for both callers.
@@ -67,7 +67,7 @@ async fn subscription_reads_the_queue_in_the_session_account() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cli_subscribes_and_deletes_as_the_session() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let other = principals.account(OTHER, "").await?;
     let folder = tempfile::tempdir()?;
@@ -100,7 +100,7 @@ fn write_private(path: &Path, text: &str) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn stream_has_role_permissions_and_ends_with_its_session() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
     operator.queue("inbox").await?;

@@ -43,7 +43,7 @@ async fn put(client: &Client, bus: &str) -> Outcome<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn session_has_the_permissions_of_its_role_only() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     principals.operator().bus("other").await?;
     let own = document(&[
@@ -74,7 +74,7 @@ async fn session_has_the_permissions_of_its_role_only() -> Outcome {
 /// user.
 #[tokio::test(flavor = "multi_thread")]
 async fn get_caller_identity_always_answers() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
     let who = |client: &Client| {
@@ -107,7 +107,7 @@ async fn get_caller_identity_always_answers() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_policy_only_narrows() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     principals.operator().bus("other").await?;
     let of_role = document(&[("Allow", "events:PutEvents", BUS)]);
@@ -128,7 +128,7 @@ async fn a_session_policy_only_narrows() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn denied_and_missing_roles_give_the_same_error() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let every = allow("sts:AssumeRole", "*");
     let ann = principals.user("ann", &every).await?;
@@ -158,7 +158,7 @@ async fn denied_and_missing_roles_give_the_same_error() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn assume_role_parameters_are_validated() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let condition = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"000000000000"},
         "Action":["sts:AssumeRole","sts:TagSession"],"Condition":{"StringEquals":{"sts:ExternalId":"of-the-shop"}}}]}"#;
@@ -203,7 +203,7 @@ async fn assume_role_parameters_are_validated() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sessions_end_on_revocation_or_role_deletion() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
     let open = trust(r#"{"AWS":"000000000000"}"#);
@@ -242,14 +242,14 @@ async fn sessions_end_on_revocation_or_role_deletion() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn row_06_token_cannot_be_used_by_another_identity() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
     let arn = operator.role("all", &trust(r#"{"AWS":"000000000000"}"#), &allow("*", "*")).await?;
     let request = AssumeRoleRequest { role_session_name: "night".to_owned(), role_arn: arn, ..wish("all") };
     let token = assume(operator.session(), request.clone()).await?.session_token;
     let thief = principals.user("thief", "").await?;
-    let other = Daemon::start(&Options::default())?;
+    let other = Daemon::start(&Options::small())?;
     let elsewhere = Client::operator(&other).await?;
     let flipped = format!("{}{}", if token.starts_with('A') { 'B' } else { 'A' }, &token[1..]);
     let cut = token[..token.len() - 1].to_owned();

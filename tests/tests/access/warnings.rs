@@ -31,7 +31,7 @@ const KEY: (&str, &str) = ("CONDITION_KEY_UNKNOWN", "Statement[0].Condition.Stri
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_policy_write_warns_about_ineffective_parts() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let session = client.session();
     let text = str::to_owned;
@@ -103,7 +103,7 @@ async fn control_and_resource_policies(client: &Client, typo: &str) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn warnings_name_the_problem_and_valid_policies_have_none() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let folder = tempfile::tempdir()?;
     let path = folder.path().join("policy.json");
     let file = path.to_string_lossy().into_owned();

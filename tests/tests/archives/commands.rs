@@ -27,7 +27,7 @@ fn check(daemon: &Daemon, rows: &[(&str, i32, &str)]) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn archives_are_managed_and_read() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     check(
         &daemon,
         &[
@@ -73,7 +73,7 @@ async fn archives_are_managed_and_read() -> Outcome {
 
 #[test]
 fn archives_are_planned_applied_and_exported() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     std::fs::write(daemon.home().join("all.yaml"), FILE)?;
     check(
         &daemon,
@@ -106,7 +106,7 @@ async fn destroy_key(daemon: &Daemon, name: &str) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_archive_with_its_own_key_depends_on_that_key_alone() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let setup = "set -e; for key in bus one two; do bascule encryption-key create $key; done
         bascule bus create orders --kms-key-identifier bus

@@ -17,7 +17,7 @@ async fn ids(client: &Client, request: ReadArchiveRequest) -> Outcome<Vec<String
 
 #[tokio::test(flavor = "multi_thread")]
 async fn put_forwarded_and_scheduled_events_are_archived_and_survive_a_kill() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.bus("second").await?;
     client.put_one(timed_entry("second", 0, 0)).await?;
@@ -65,7 +65,7 @@ async fn put_forwarded_and_scheduled_events_are_archived_and_survive_a_kill() ->
 
 #[tokio::test(flavor = "multi_thread")]
 async fn large_events_are_paged_and_a_token_continues_only_its_own_read() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.archive("large", "", "").await?;
     let mut put = Vec::new();

@@ -31,7 +31,7 @@ async fn read(client: &Client, name: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reading_needs_its_own_right_which_tags_and_the_resource_policy_can_grant() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let (owner, partner) = (principals.operator(), principals.account(PARTNER, "").await?);
     let mut archives = owner.session().archives();

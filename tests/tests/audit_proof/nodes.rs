@@ -70,7 +70,7 @@ impl Auditor {
 }
 
 async fn await_metric(node: &Daemon, name: &str, log: &str, least: f64) -> Outcome {
-    wait::until(name, FORM_LIMIT, async || {
+    wait::until_every(wait::LONG_PAUSE, name, FORM_LIMIT, async || {
         let reached =
             node.metrics()?.iter().any(|(key, value)| key.starts_with(name) && key.contains(log) && *value >= least);
         Ok(reached.then_some(()))

@@ -17,7 +17,7 @@ const DENIED: &str = "ACCESS_DENIED";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_management_account_sees_other_accounts() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let (operator, member) = (principals.operator(), principals.account(MEMBER, "").await?);
     let reader = principals.user("reader", &allow("cloudtrail:LookupEvents", "*")).await?;
@@ -68,7 +68,7 @@ async fn only_the_management_account_sees_other_accounts() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn windows_exclude_their_end_and_invalid_requests_name_the_field() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.bus("first").await?;
     client.bus("second").await?;

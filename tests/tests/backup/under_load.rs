@@ -14,7 +14,7 @@ use bascule_tests::command::run_json;
 use bascule_tests::ledger::read_event;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
 use bascule_tests::principals::{allow, trust};
-use bascule_tests::wait::until;
+use bascule_tests::wait::{let_pass, until};
 use tokio::task::JoinSet;
 
 use super::{PATTERN, event, is_long};
@@ -60,6 +60,9 @@ async fn produce(producer: usize, clients: Vec<Client>, index: u64, progress: Ar
             puts.push(Put { mark, sent, acknowledged: Instant::now() });
             progress.acknowledged.fetch_add(1, Ordering::Relaxed);
         }
+        if !is_long() {
+            let_pass(Duration::from_millis(100), "the rate of puts").await;
+        }
     }
     puts
 }
@@ -91,7 +94,7 @@ async fn marks(client: &Client, queue: &str, count: usize) -> Outcome<BTreeSet<S
 
 #[tokio::test(flavor = "multi_thread")]
 async fn backup_under_load_restores_every_event_into_a_cluster_of_another_size() -> Outcome {
-    let (producers, events) = if is_long() { (32, 20_000) } else { (6, 200) };
+    let (producers, events) = if is_long() { (32, 20_000) } else { (6, 100) };
     let plan = |nodes| Plan { groups: 4, ways: Ways::Straight, ..Plan::zones(nodes) };
     let mut original = Nodes::form(&plan(4)).await?;
     run_json(original.node(1)?, &["archive", "create", "all"])?;

@@ -10,7 +10,7 @@ use super::terminal::{Terminal, files};
 
 #[test]
 fn daemon_context_can_be_saved_under_a_name() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let terminal = Terminal::open()?;
     let none = terminal.expect_exit("bus list", 2)?;
     ensure!(none.errors.contains("CONTEXT_NOT_FOUND") && none.errors.contains("hint:"), "{}", none.errors);
@@ -44,7 +44,7 @@ fn daemon_context_can_be_saved_under_a_name() -> Outcome {
 
 #[test]
 fn results_and_errors_support_every_output_format() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let terminal = Terminal::open()?.with("BASCULE_CONTEXT", &daemon.context_path().display().to_string());
     ensure!(terminal.expect_exit("bus list", 0)?.output.starts_with("NAME "), "table");
     let wide = terminal.expect_exit("bus list -o wide", 0)?.output;

@@ -48,7 +48,7 @@ async fn fill(client: &Client) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn export_round_trips_through_another_node() -> Outcome {
-    let busy = Daemon::start(&Options::default())?;
+    let busy = Daemon::start(&Options::small())?;
     fill(&Client::operator(&busy).await?).await?;
     let from = terminal(&busy)?;
     let first = from.path("first");
@@ -63,7 +63,7 @@ async fn export_round_trips_through_another_node() -> Outcome {
     let same = from.expect_exit(&format!("plan {} --detailed-exitcode", first.display()), 0)?;
     assert_eq!(same.output, "nothing to do\n");
 
-    let empty = Daemon::start(&Options::default())?;
+    let empty = Daemon::start(&Options::small())?;
     let to = terminal(&empty)?;
     let plan = to.expect_exit(&format!("plan {} --detailed-exitcode -o json", first.display()), 2)?;
     ensure!(plan.output.contains("\"CreateCount\": 67"), "{}", plan.output);
@@ -89,7 +89,7 @@ async fn export_round_trips_through_another_node() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn changes_deletions_and_failures_are_reported() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.queued("old", r#"{"source":["old"]}"#).await?;
     let terminal = terminal(&daemon)?;
@@ -138,7 +138,7 @@ async fn changes_deletions_and_failures_are_reported() -> Outcome {
 /// output.
 #[tokio::test(flavor = "multi_thread")]
 async fn plan_and_apply_warn_about_missing_targets() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let terminal = terminal(&daemon)?;
     let dir = terminal.path("setup");
     fs::create_dir(&dir)?;

@@ -125,7 +125,7 @@ fn change(terminal: &Terminal) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_export_round_trips_through_an_empty_node() -> Outcome {
-    let full = Daemon::start(&Options::default())?;
+    let full = Daemon::start(&Options::small())?;
     let from = terminal(&full)?;
     fill(&from)?;
     let first = from.path("first");
@@ -148,7 +148,7 @@ async fn full_export_round_trips_through_an_empty_node() -> Outcome {
     ensure!(!whole.contains("hunter2"), "a secret was exported");
     assert_eq!(from.expect_exit(&format!("plan {}", first.display()), 0)?.output, "nothing to do\n");
 
-    let empty = Daemon::start(&Options::default())?;
+    let empty = Daemon::start(&Options::small())?;
     let to = terminal(&empty)?;
     let at = first.display();
     let plan = to.expect_exit(&format!("plan {at} -o json"), 0)?.output;
@@ -205,7 +205,7 @@ fn settings_of(terminal: &Terminal, context: &Context) -> Outcome<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn export_reports_sections_the_caller_cannot_read() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let statements = [("Allow", "events:*", "*"), ("Allow", "sqs:*", "*"), ("Allow", "iam:*Role*", "*")];
     let context = principals.user_by(principals.operator(), "developer", &document(&statements)).await?;
@@ -247,7 +247,7 @@ fn earlier(folder: &Path) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn folder_from_an_earlier_release_leaves_newer_sections_unchanged() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let terminal = terminal(&daemon)?;
     let folder = terminal.path("folder");
     earlier(&folder)?;

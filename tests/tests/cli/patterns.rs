@@ -12,7 +12,7 @@ const EVENT: &str = r#"{"id":"1","account":"000000000000","source":"shop","time"
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_event_is_tested_against_every_rule_of_a_bus() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.bus("orders").await?;
     let rows = [

@@ -2,21 +2,19 @@
 
 use std::time::Duration;
 
-use bascule_tests::Outcome;
 use bascule_tests::client::target;
 use bascule_tests::ledger::{Ledger, ReceivedEvent, read_event};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::receiver::Receiver;
 use bascule_tests::traffic::{self, SentEvent, Traffic};
 use bascule_tests::wait::{self, WAIT_TIMEOUT};
+use bascule_tests::{Outcome, is_long};
 
-/// The number of events to acknowledge in each phase: before the kill, while the node is down, and after its restart.
-const PROGRESS_EVENTS: usize = 60;
 /// The names of the webhook lane and the queue lane.
 const LANES: [&str; 2] = ["hook", "kept"];
 
 async fn await_progress(traffic: &Traffic, when: &str) -> Outcome {
-    let least = traffic.acknowledged() + PROGRESS_EVENTS;
+    let least = traffic.acknowledged() + if is_long() { 60 } else { 30 };
     wait::until(&format!("puts are acknowledged {when}"), WAIT_TIMEOUT, async || {
         Ok((traffic.acknowledged() >= least).then_some(()))
     })
@@ -33,7 +31,7 @@ async fn check(group: u32) -> Outcome {
     let min_control_index = client.targets("", "hook", vec![target("kept", &arn)]).await?;
     let plan = traffic::TrafficPlan {
         producers: 6,
-        pause: Duration::from_millis(30),
+        pause: Duration::from_millis(if is_long() { 30 } else { 150 }),
         source: "test.failover".to_owned(),
         detail_types: vec!["put".to_owned()],
         min_control_index,

@@ -2,16 +2,19 @@
 //! nodes, events are rejected until space is freed.
 
 use std::fs;
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bascule_api::admin::v1::DiskStage;
 use bascule_tests::Outcome;
 use bascule_tests::client::{entry, target};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
-use bascule_tests::wait::{WAIT_TIMEOUT, until};
+use bascule_tests::wait::{WAIT_TIMEOUT, until_every};
 
 /// A free-space threshold that no disk can meet.
 const ALL: &str = "4096TiB";
+/// Pause between two probes, each of which opens a connection.
+const PAUSE: Duration = Duration::from_millis(250);
 
 /// Restarts a node with new free-space thresholds for rejecting events and for pausing writes.
 fn limit(nodes: &mut Nodes, number: u64, refuse: &str, pause: &str) -> Outcome {
@@ -38,7 +41,7 @@ async fn put(nodes: &Nodes, number: u64) -> Outcome<String> {
 async fn answered(nodes: &Nodes, code: &str) -> Outcome {
     for number in nodes.numbers() {
         let what = format!("node {number} answers a put with `{code}`");
-        until(&what, WAIT_TIMEOUT, async || Ok((put(nodes, number).await? == code).then_some(()))).await?;
+        until_every(PAUSE, &what, WAIT_TIMEOUT, async || Ok((put(nodes, number).await? == code).then_some(()))).await?;
     }
     Ok(())
 }
@@ -53,11 +56,11 @@ async fn one_full_node_gives_up_leadership_without_an_outage() -> Outcome {
     answered(&nodes, "").await?;
     for (pause, expected) in [("0", DiskStage::Refusing), (ALL, DiskStage::Paused)] {
         limit(&mut nodes, 3, ALL, pause)?;
-        until("the others know of the full disk", WAIT_TIMEOUT, async || {
+        until_every(PAUSE, "the others know of the full disk", WAIT_TIMEOUT, async || {
             Ok((stage(&nodes, 3).await? == expected).then_some(()))
         })
         .await?;
-        until("the full node leads nothing", FORM_LIMIT, async || {
+        until_every(PAUSE, "the full node leads nothing", FORM_LIMIT, async || {
             let status = nodes.status(1).await?;
             let led = status.groups.iter().all(|group| !matches!(group.leader_node_id, 0 | 3));
             Ok(led.then_some(()))

@@ -4,16 +4,14 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use bascule_tests::Outcome;
 use bascule_tests::chance::TestRng;
 use bascule_tests::history::{Recorder, check_linearizable, inject_stale_read};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::wait::{self, WAIT_TIMEOUT};
+use bascule_tests::{Outcome, is_long};
 
 /// The number of concurrent clients.
 const CLIENTS: u64 = 5;
-/// Calls that are answered between two faults.
-const PROGRESS_CALLS: usize = 60;
 /// Duration of a pause or partition. Long enough to elect another leader.
 const FAULT_SPAN: Duration = Duration::from_millis(2_500);
 /// How long a flapping link stays up or down.
@@ -22,7 +20,7 @@ const FLAP_SPAN: Duration = Duration::from_millis(400);
 const FLAPS: u32 = 4;
 
 async fn await_progress(recorder: &Recorder) -> Outcome {
-    let least = recorder.answered() + PROGRESS_CALLS;
+    let least = recorder.answered() + if is_long() { 60 } else { 30 };
     wait::until("calls are answered", WAIT_TIMEOUT, async || Ok((recorder.answered() >= least).then_some(()))).await
 }
 

@@ -26,7 +26,10 @@ async fn a_leader_that_hangs_acknowledges_and_delivers_nothing_past_its_lease() 
     ensure!(heir != victim, "a node that hangs leads");
     nodes.leader(0, &others).await?;
     let from = load.begun();
-    load.await_progress("while it hangs").await?;
+    // Twice, to reach the number of puts that is checked below.
+    for _ in 0..2 {
+        load.await_progress("while it hangs").await?;
+    }
     let_pass(HANG_SPAN, "the lease of the paused leader ends").await;
     let until = load.begun();
     nodes.node(victim)?.go_on()?;

@@ -6,13 +6,13 @@ use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use bascule_tests::Outcome;
 use bascule_tests::binaries::Program;
 use bascule_tests::client::target;
 use bascule_tests::ledger::PutStatus;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::traffic::{self, Traffic};
 use bascule_tests::wait;
+use bascule_tests::{Outcome, is_long};
 use serde_json::Value;
 
 /// Timeout for the whole rolling restart.
@@ -77,7 +77,7 @@ async fn three_nodes_are_restarted_under_load_and_no_put_fails() -> Outcome {
         nodes.contexts()?,
         traffic::TrafficPlan {
             producers: PRODUCERS,
-            pause: Duration::from_millis(20),
+            pause: Duration::from_millis(if is_long() { 20 } else { 250 }),
             source: "test.rolling".to_owned(),
             detail_types: vec!["put".to_owned()],
             min_control_index,
@@ -99,6 +99,7 @@ async fn three_nodes_are_restarted_under_load_and_no_put_fails() -> Outcome {
     expected.push(("Done".to_owned(), 0));
     ensure!(told == expected, "{told:?}");
     nodes.whole(FORM_LIMIT).await?;
+    wait::until("enough puts", wait::WAIT_TIMEOUT, async || Ok((traffic.acknowledged() > 100).then_some(()))).await?;
     let again = traffic.retries();
     let sent = traffic.stop().await?;
     // A few interrupted puts have an unknown outcome. Clients that tolerate duplicates would retry them, but these

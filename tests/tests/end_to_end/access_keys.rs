@@ -86,7 +86,7 @@ fn holds(folder: &Path, bytes: &[u8]) -> Outcome<bool> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn principals_have_up_to_two_access_keys_with_secrets_shown_once() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     new_user(&client, "ci").await?;
     let (first, secret) = opened(create(&client, "ci", "").await)?;
@@ -127,7 +127,7 @@ async fn principals_have_up_to_two_access_keys_with_secrets_shown_once() -> Outc
 
 #[tokio::test(flavor = "multi_thread")]
 async fn principals_get_no_second_access_key_on_retry() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
     new_user(operator, "ci").await?;
@@ -152,7 +152,7 @@ async fn principals_get_no_second_access_key_on_retry() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn principals_manage_their_own_access_keys_without_a_user_name() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
     let own = |name: &str| allow("iam:*AccessKey*", &format!("arn:aws:iam::{ACCOUNT}:user/{name}"));

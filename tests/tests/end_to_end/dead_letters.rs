@@ -12,7 +12,7 @@ use bascule_tests::wait::WAIT_TIMEOUT;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_redrive_reaches_only_the_target_that_failed() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let receiver = Receiver::start(&daemon)?;
     receiver.behave("/ok", "/status/400")?;
@@ -48,7 +48,7 @@ async fn a_redrive_reaches_only_the_target_that_failed() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_auditor_lists_dead_letters_only_without_events() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let auditor = TestPrincipals::of(&daemon).await?.user("auditor", "").await?;
     let attach = AttachUserPolicyRequest {

@@ -45,7 +45,7 @@ async fn tried(client: &Client, bus: &str, id: &str) -> Outcome<(GetEventRespons
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_event_is_shown_until_its_last_delivery_has_ended() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     client.webhook("hook", PATTERN, &receiver.url(REFUSES)).await?;
@@ -88,7 +88,7 @@ async fn an_event_is_shown_until_its_last_delivery_has_ended() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn event_without_pending_deliveries_is_not_found() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.queued("kept", r#"{"source":["test.kept"]}"#).await?;
     client.rule("", "aimless", PATTERN).await?;
@@ -110,7 +110,7 @@ async fn event_without_pending_deliveries_is_not_found() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn forwarded_event_keeps_its_id_and_is_removed_with_its_last_target() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     client.bus("second").await?;

@@ -41,7 +41,7 @@ async fn bus(client: &Client, name: &str) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn event_is_forwarded_unchanged_for_one_hop_only() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     role(&client).await?;
     bus(&client, "second").await?;
@@ -79,7 +79,7 @@ async fn event_is_forwarded_unchanged_for_one_hop_only() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn forwarded_event_without_a_match_counts_as_delivered() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     role(&client).await?;
     client.bus("deaf").await?;
@@ -103,7 +103,7 @@ async fn forwarded_event_without_a_match_counts_as_delivered() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_hops_are_rejected() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     role(&client).await?;
     client.bus("own").await?;

@@ -26,7 +26,7 @@ fn constant(input: &str) -> Target {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn target_receives_the_transformed_event() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let rows = [
         ("constant", constant(r#"{"k": 1}"#), r#"{"k": 1}"#),
@@ -70,7 +70,7 @@ async fn target_receives_the_transformed_event() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn http_targets_get_bodies_and_parameters_of_the_event() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     let arn = client.destination("hook", &receiver.url("/hook/*"), signing()).await?;
@@ -96,7 +96,7 @@ async fn http_targets_get_bodies_and_parameters_of_the_event() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_json_output_dead_letters_the_original_event() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let arn = client.queue("inbox").await?;
     client.rule("", "inbox", r#"{"source":["test.input"]}"#).await?;
@@ -112,7 +112,7 @@ async fn invalid_json_output_dead_letters_the_original_event() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_target_inputs_are_rejected() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let arn = client.queue("inbox").await?;
     client.rule("", "inbox", r#"{"source":["test.input"]}"#).await?;

@@ -80,7 +80,7 @@ fn detach(arn: &str, target: &str) -> DetachControlPolicyRequest {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn units_and_accounts_make_a_tree() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let all = organization(&client).await?;
     assert_eq!((all.account_count, all.organizational_unit_count), (1, 0));
@@ -132,7 +132,7 @@ async fn units_and_accounts_make_a_tree() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn control_policies_attach_and_the_last_cannot_be_detached() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let all = organization(&client).await?;
     let organizations = client.session().organizations();
@@ -192,7 +192,7 @@ async fn control_policies_attach_and_the_last_cannot_be_detached() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_tree_changes_report_the_field() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let root = organization(&client).await?.root_id;
     let organizations = client.session().organizations();
@@ -238,7 +238,7 @@ async fn invalid_tree_changes_report_the_field() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_control_policies_report_the_field() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let root = organization(&client).await?.root_id;
     let organizations = client.session().organizations();
@@ -276,7 +276,7 @@ async fn invalid_control_policies_report_the_field() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn listings_are_paginated_and_retries_are_idempotent() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let root = organization(&client).await?.root_id;
     let organizations = client.session().organizations();

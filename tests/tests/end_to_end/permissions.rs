@@ -66,7 +66,7 @@ fn sids(policy: &str) -> Outcome<Vec<String>> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bus_statements_can_be_added_and_removed() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.bus("orders").await?;
     let buses = client.session().event_buses();
@@ -129,7 +129,7 @@ async fn bus_statements_can_be_added_and_removed() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn policies_for_other_resources_are_rejected() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.bus("orders").await?;
     client.queue("inbox").await?;
@@ -162,7 +162,7 @@ async fn policies_for_other_resources_are_rejected() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn queue_policy_lasts_until_deleted() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.queue("inbox").await?;
     let queues = client.session().queues();
@@ -191,7 +191,7 @@ async fn queue_policy_lasts_until_deleted() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrently_added_statements_are_all_kept() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.bus("orders").await?;
     let put = |nth: u32| {

@@ -88,7 +88,7 @@ async fn policy(client: &Client, arn: &str) -> Result<Policy, String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn user_is_created_updated_and_persisted() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     own_policy(&client).await?;
     let users = client.session().users();
@@ -185,7 +185,7 @@ async fn a_user_goes(client: &Client, name: String) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn role_is_created_updated_and_deleted() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let roles = client.session().roles();
     let request = CreateRoleRequest { path: text("/x/"), tags: tags(&[("a", "1")]), ..new_role("carry") };
@@ -256,7 +256,7 @@ async fn role_is_created_updated_and_deleted() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_policy_has_versions() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     own_policy(&client).await?;
     let policies = client.session().policies();
@@ -310,7 +310,7 @@ async fn a_policy_has_versions() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_users_report_the_field() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let first = CreateUserRequest { identities: vec![text("dns:taken.test")], ..new_user("first") };
     client.session().users().create_user(first).await?;
@@ -369,7 +369,7 @@ async fn invalid_users_report_the_field() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_roles_and_policies_report_the_field() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let invalid = |field: &str| is("VALIDATION_FAILED", field);
     let of = |document: &str| CreateRoleRequest { assume_role_policy_document: text(document), ..new_role("a") };
@@ -405,7 +405,7 @@ async fn invalid_roles_and_policies_report_the_field() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dry_runs_change_nothing_and_retries_are_idempotent() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let users = client.session().users();
     let tried = CreateUserRequest { validate_only: true, ..new_user("a") };
@@ -437,7 +437,7 @@ async fn dry_runs_change_nothing_and_retries_are_idempotent() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn listings_have_pages() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     for name in ["b", "A", "c"] {
         client.session().users().create_user(CreateUserRequest { path: text("/p/"), ..new_user(name) }).await?;

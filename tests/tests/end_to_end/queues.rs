@@ -45,7 +45,7 @@ async fn change(client: &Client, queue: &str, handle: &str, seconds: u32) -> Res
 
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_are_hidden_released_and_deleted() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", r#"{"source":["test.queue"]}"#).await?;
     let id = client.put_one(entry("test.queue", "t", r#"{"mark":"m", "n": 1.10}"#)).await?;
@@ -79,7 +79,7 @@ async fn messages_are_hidden_released_and_deleted() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_trace_header_travels_with_its_event() -> Outcome {
     const TRACE: &str = "Root=1-5759e988-bd862e3fe1be46a994272793;Sampled=1";
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", r#"{"source":["test.queue"]}"#).await?;
     let put = PutEventsRequestEntry { trace_header: TRACE.to_owned(), ..entry("test.queue", "t", "{}") };
@@ -95,7 +95,7 @@ async fn a_trace_header_travels_with_its_event() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn message_reappears_after_its_visibility_timeout() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", r#"{"source":["test.queue"]}"#).await?;
     client.put_one(entry("test.queue", "t", "{}")).await?;
@@ -107,7 +107,7 @@ async fn message_reappears_after_its_visibility_timeout() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn long_poll_returns_a_new_message() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", r#"{"source":["test.queue"]}"#).await?;
     let waiting = {
@@ -130,7 +130,7 @@ async fn long_poll_returns_a_new_message() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_messages_are_each_received_once() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let request = CreateQueueRequest {
         name: "inbox".to_owned(),

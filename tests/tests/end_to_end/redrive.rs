@@ -24,7 +24,7 @@ async fn create(client: &Client, name: &str, to: &str, max_receive_count: u32) -
 
 #[tokio::test(flavor = "multi_thread")]
 async fn message_received_too_often_moves_to_the_dead_letter_queue() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let dead = client.queue("dead").await?;
     let arn = create(&client, "inbox", &dead, 2).await?;
@@ -59,7 +59,7 @@ async fn message_received_too_often_moves_to_the_dead_letter_queue() -> Outcome 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn message_stays_if_the_dead_letter_queue_is_missing() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let dead = client.queue("dead").await?;
     let arn = create(&client, "inbox", &dead, 1).await?;
@@ -77,7 +77,7 @@ async fn message_stays_if_the_dead_letter_queue_is_missing() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_redrive_policies_are_rejected() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let dead = client.queue("dead").await?;
     let own = dead.replace(":dead", ":inbox");
@@ -99,7 +99,7 @@ async fn invalid_redrive_policies_are_rejected() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn purge_deletes_only_existing_messages() -> Outcome {
     const MESSAGES: u64 = 1_300;
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", PATTERN).await?;
     client.queued("other", PATTERN).await?;

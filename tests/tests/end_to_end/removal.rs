@@ -36,7 +36,7 @@ async fn delete_rule(client: &Client, bus: &str, rule: &str) -> Result<(), Strin
 
 #[tokio::test(flavor = "multi_thread")]
 async fn removed_target_is_no_longer_called() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     let path = "/status/503/gone";
@@ -77,7 +77,7 @@ async fn connection_arn(client: &Client, name: &str) -> Outcome<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deleting_a_queue_deletes_its_messages() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", r#"{"source":["test.queue"]}"#).await?;
     client.put((0..10).map(|_| entry("test.queue", "t", "{}")).collect()).await?;
@@ -103,7 +103,7 @@ async fn deleting_a_queue_deletes_its_messages() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bus_can_be_deleted_once_it_has_no_rules() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     let path = "/status/500/bus";

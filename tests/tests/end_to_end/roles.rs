@@ -89,7 +89,7 @@ async fn set_queue_policy(client: &Client, queue: &str, effect: &str, arn: &str)
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_role_reaches_its_own_queue_and_no_other() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let (own, other) = (client.queue("own").await?, client.queue("other").await?);
     let role = client.role("carry", &trust(EVENTS), &allow("sqs:SendMessage", &own)).await?;
@@ -121,7 +121,7 @@ async fn role_for(client: &Client, destination: &str) -> Outcome<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deliveries_pause_when_their_role_is_deleted_and_later_resume() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     let path = "/status/503/role";
@@ -159,7 +159,7 @@ async fn deliveries_pause_when_their_role_is_deleted_and_later_resume() -> Outco
 
 #[tokio::test(flavor = "multi_thread")]
 async fn role_permissions_and_trust_are_checked_for_each_delivery() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let queue = client.queue("inbox").await?;
     let full = allow("sqs:SendMessage", &queue);
@@ -188,7 +188,7 @@ async fn role_permissions_and_trust_are_checked_for_each_delivery() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cross_account_bus_target_needs_permission_from_both_accounts() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let (client, far) = (principals.operator(), principals.account(FAR, "").await?);
     far.bus("inbound").await?;
@@ -243,7 +243,7 @@ async fn cross_account_bus_target_needs_permission_from_both_accounts() -> Outco
 
 #[tokio::test(flavor = "multi_thread")]
 async fn denied_event_does_not_block_other_events() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.bus("other").await?;
     let queue = client.queue("inbox").await?;
@@ -272,7 +272,7 @@ async fn denied_event_does_not_block_other_events() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn service_delivers_without_a_role_only_where_allowed() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let (client, far) = (principals.operator(), principals.account(FAR, "").await?);
     let (own, foreign) = (client.queue("inbox").await?, far.queue("inbox").await?);
@@ -300,7 +300,7 @@ async fn service_delivers_without_a_role_only_where_allowed() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn adding_a_target_without_a_role_needs_invoke_permission() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let client = principals.operator();
     let (queue, letters) = (client.queue("inbox").await?, client.queue("letters").await?);
@@ -331,7 +331,7 @@ async fn adding_a_target_without_a_role_needs_invoke_permission() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn role_that_the_service_cannot_assume_is_rejected() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let (client, far) = (principals.operator(), principals.account(FAR, "").await?);
     let queue = client.queue("inbox").await?;
@@ -365,7 +365,7 @@ async fn role_that_the_service_cannot_assume_is_rejected() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dead_letters_go_only_to_queues_that_allow_the_service() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     let destination = client.destination("hook", &receiver.url("/status/400/dead"), signing()).await?;

@@ -10,7 +10,7 @@ use bascule_tests::wait::WAIT_TIMEOUT;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_rule_gets_what_it_matches_and_nothing_else() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let queues = ["red", "large", "all"];
     let patterns = [
@@ -46,7 +46,7 @@ async fn each_rule_gets_what_it_matches_and_nothing_else() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unmatched_events_are_acknowledged_and_dropped() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let before = client.put_one(entry("test.nobody", "t", "{}")).await?;
     ensure!(before.len() == 36, "no id: {before}");
@@ -68,7 +68,7 @@ fn id(event: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disabled_rule_matches_nothing_until_it_is_enabled() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.queued("switch", r#"{"source":["test.switch"]}"#).await?;
     let put = async |at_least: u64| -> Outcome<String> {
@@ -101,7 +101,7 @@ async fn a_disabled_rule_matches_nothing_until_it_is_enabled() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn all_targets_get_each_event_and_buses_are_isolated() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.bus("other").await?;
     let (one, two) = (client.queue("one").await?, client.queue("two").await?);

@@ -72,7 +72,7 @@ async fn schedule_fires_once_across_a_kill() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn schedules_are_shown_and_bad_ones_refused() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.session().rules().put_rule(rule("daily", "cron(0 9 ? * MON-FRI *)")).await?;
     let request = DescribeRuleRequest { name: "daily".to_owned(), ..DescribeRuleRequest::default() };
@@ -104,7 +104,7 @@ async fn schedules_are_shown_and_bad_ones_refused() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rate_fires_when_enabled_and_shows_its_next_runs() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     disabled_daily_rule(&client).await?;
     let runs =

@@ -29,7 +29,7 @@ async fn send(client: &Client, entries: Vec<SendMessageEntry>) -> Result<SendMes
 
 #[tokio::test(flavor = "multi_thread")]
 async fn valid_entries_survive_a_kill_with_their_attributes() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     cli(&daemon, "queue create q --max-message-bytes 1024")?;
     let with = |name: &str, data_type: &str| {
@@ -61,7 +61,7 @@ async fn valid_entries_survive_a_kill_with_their_attributes() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn delay_and_size_limit_apply_to_senders_and_rules() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.queued("q", r#"{"source":["test"]}"#).await?;
     cli(&daemon, "queue update q --delay 900")?;
@@ -82,7 +82,7 @@ async fn delay_and_size_limit_apply_to_senders_and_rules() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn policies_see_queue_tags() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let arn = client.queue("q").await?;
     let condition = json!({"StringEquals": {"aws:ResourceTag/team": "a"}});
@@ -99,7 +99,7 @@ async fn policies_see_queue_tags() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_waiting_call_gets_its_own_message() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     cli(&daemon, "queue create q --receive-wait 20")?;
     let mut polls = tokio::task::JoinSet::new();

@@ -43,7 +43,7 @@ fn set(arn: &str, own: &[(&str, &str)]) -> TagResourceRequest {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tags_are_added_kept_and_removed() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let request = CreateEventBusRequest {
         name: "orders".to_owned(),
@@ -72,7 +72,7 @@ async fn tags_are_added_kept_and_removed() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn api_destination_tags_survive_updates_and_affect_authorization() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let client = principals.operator();
     let arn = client.destination("hook", "https://localhost:1/", signing()).await?;
@@ -109,7 +109,7 @@ async fn api_destination_tags_survive_updates_and_affect_authorization() -> Outc
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_tags_are_rejected() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.bus("orders").await?;
     let many: Vec<(String, String)> = (0..51).map(|nth| (nth.to_string(), String::new())).collect();
@@ -141,7 +141,7 @@ async fn invalid_tags_are_rejected() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn quotas_are_reported_updated_and_enforced() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let described = async |client: &Client| {
         let answer = client.session().quotas().describe_quotas(DescribeQuotasRequest::default()).await?;
@@ -177,7 +177,7 @@ async fn quotas_are_reported_updated_and_enforced() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn policies_see_the_tags_of_managed_policies() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let document = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"iam:GetPolicy","Resource":"*",
         "Condition":{"StringEquals":{"aws:ResourceTag/team":"a"}}}]}"#;

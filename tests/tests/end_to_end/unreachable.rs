@@ -50,7 +50,7 @@ fn only(warnings: &[Warning], code: &str, parts: &[&str]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn targets_of_another_region_or_partition_are_refused() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     carrier(&client).await?;
     client.queue("inbox").await?;
@@ -97,7 +97,7 @@ async fn targets_of_another_region_or_partition_are_refused() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn settings_of_buses_queues_and_destinations_are_refused_alike() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.queue("inbox").await?;
     let connection = client.connection("c", signing()).await?;
@@ -153,7 +153,7 @@ async fn settings_of_buses_queues_and_destinations_are_refused_alike() -> Outcom
 
 #[tokio::test(flavor = "multi_thread")]
 async fn missing_target_is_stored_with_a_warning() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     carrier(&client).await?;
     client.rule("", "all", PATTERN).await?;
@@ -194,7 +194,7 @@ async fn missing_target_is_stored_with_a_warning() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_connection_in_use_is_not_deleted() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     let connection = client.connection("c", signing()).await?;
     client.destination_over("hook", "https://example.com/", &connection).await?;
@@ -216,7 +216,7 @@ async fn a_connection_in_use_is_not_deleted() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deleting_a_resource_in_use_gives_a_warning() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     carrier(&client).await?;
     client.rule("", "all", PATTERN).await?;

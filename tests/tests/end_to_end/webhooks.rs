@@ -19,7 +19,7 @@ async fn one(receiver: &Receiver, path: &str) -> Outcome<Record> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_exact_event_arrives_signed() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     client.webhook("hook", r#"{"source":["test.shop"]}"#, &receiver.url("/ok/grpc")).await?;
@@ -51,7 +51,7 @@ fn signed(record: &Record) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn retries_keep_their_id_and_get_a_new_signature() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     client.webhook("hook", r#"{"source":["test.retry"]}"#, &receiver.url("/refuse-first/2")).await?;
@@ -76,7 +76,7 @@ async fn retries_keep_their_id_and_get_a_new_signature() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cli_can_create_resources_and_put_events() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     client.webhook("hook", r#"{"detail":{"by":["command"]}}"#, &receiver.url("/ok/command")).await?;

@@ -169,7 +169,7 @@ async fn settings(client: &Client, seed: u64) -> Outcome {
 /// Runs `fuzz` against a fresh daemon, which must still be healthy afterwards.
 async fn over_a_daemon(name: &str, fuzz: impl AsyncFnOnce(&Client, u64) -> Outcome) -> Outcome {
     let seed = TestRng::from_env(name).draw();
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     fuzz(&client, seed).await?;
     ensure!(daemon.is_running()?, "the daemon ended");

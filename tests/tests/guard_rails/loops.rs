@@ -30,7 +30,7 @@ async fn forward(client: &Client, role: &str, bus: &str, to: &str) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_call_that_closes_a_loop_names_its_path() -> Outcome {
-    let node = Daemon::start(&Options::default())?;
+    let node = Daemon::start(&Options::small())?;
     let client = Client::operator(&node).await?;
     let role = role(&client).await?;
     for (bus, to) in [("a", "b"), ("b", "default"), ("x", "y"), ("y", "x")] {
@@ -60,7 +60,7 @@ async fn every_call_that_closes_a_loop_names_its_path() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_loop_reveals_no_name_or_pattern_of_another_account() -> Outcome {
     const OTHER: &str = "111111111111";
-    let node = Daemon::start(&Options::default())?;
+    let node = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&node).await?;
     let (own, other) = (principals.operator(), principals.account(OTHER, "").await?);
     let their_role = role(&other).await?;

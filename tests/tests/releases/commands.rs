@@ -18,7 +18,7 @@ use bascule_tests::binaries::Program;
 use bascule_tests::daemon::Daemon;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
 use bascule_tests::released::{Release, ReleasedBinaries};
-use bascule_tests::{Outcome, command, wait};
+use bascule_tests::{Outcome, command, is_long, wait};
 use serde_json::{Value, json};
 
 use super::replay::{self, Folder};
@@ -26,6 +26,8 @@ use super::replay::{self, Folder};
 const SCRIPT: &str = include_str!("../../fixtures/commands/script.txt");
 /// How long a `wait` of the script may last.
 const WAIT_LIMIT: Duration = Duration::from_secs(30);
+/// Pause between two probes that start a process or open a connection.
+const PROBE_PAUSE: Duration = Duration::from_millis(250);
 /// Commands whose output differs on purpose from that of version 0.1.0, with the reason.
 const CORRECTED: [(&str, &str); 1] = [(
     "delivery describe --rule all --bus orders --target broken",
@@ -67,6 +69,10 @@ fn run_script(program: &Path, daemon: &Daemon, round: &str) -> Outcome<Vec<Scrip
             fs::set_permissions(folder.join(name), fs::Permissions::from_mode(0o600))?;
             continue;
         }
+        // The second round is there for what it writes. The first has compared the answers to reads.
+        if round != "first" && !is_long() && only_reads(line) {
+            continue;
+        }
         let (typed, then) = line.split_once(" > ").unwrap_or((line, ""));
         let (is_refused, typed) = typed.strip_prefix("! ").map_or((false, typed), |typed| (true, typed));
         let (is_awaited, typed) = typed.strip_prefix("wait ").map_or((false, typed), |typed| (true, typed));
@@ -93,6 +99,11 @@ fn run_script(program: &Path, daemon: &Daemon, round: &str) -> Outcome<Vec<Scrip
         all.push(ScriptResult { line: typed.to_owned(), ..answered });
     }
     Ok(all)
+}
+
+/// Whether a script line changes nothing, and no later line depends on its answer.
+fn only_reads(line: &str) -> bool {
+    !line.contains(" > ") && line.split(' ').take(3).any(|word| matches!(word, "list" | "show" | "describe"))
 }
 
 fn ask(program: &Path, context: &Path, folder: &Path, line: &str) -> Outcome<ScriptResult> {
@@ -215,7 +226,7 @@ async fn initialized_cluster(program: &Path) -> Outcome<Nodes> {
     let plan = Plan { groups: 2, binary: Some(program.to_owned()), ways: Ways::Straight, ..Plan::zones(2) };
     let mut nodes = Nodes::first(&plan)?;
     nodes.admit(2).await?;
-    wait::until("both nodes are active", wait::WAIT_TIMEOUT, async || {
+    wait::until_every(PROBE_PAUSE, "both nodes are active", wait::WAIT_TIMEOUT, async || {
         let seen = nodes.status(1).await?.nodes;
         let is_active = |sight: &NodeSight| sight.node.as_ref().is_some_and(|node| node.state() == NodeState::Active);
         Ok((seen.len() == 2 && seen.iter().all(is_active)).then_some(()))
@@ -231,7 +242,7 @@ async fn initialized_cluster(program: &Path) -> Outcome<Nodes> {
 
 /// Waits for the end of the key rotation that follows the removal of a node.
 async fn rotation_ends(node: &Daemon) -> Outcome {
-    wait::until("the rotation has ended", WAIT_LIMIT, async || {
+    wait::until_every(PROBE_PAUSE, "the rotation has ended", WAIT_LIMIT, async || {
         Ok((command::run_json(node, &["cluster", "rotation", "status"])?["InProgress"] == false).then_some(()))
     })
     .await
@@ -249,7 +260,7 @@ async fn replayed(node: &mut Daemon, released: &ReleasedBinaries) -> Outcome<rep
     Folder::empty_tables(&data, &root)?;
     node.run_program(&released.basculed);
     node.start_again()?;
-    wait::until("all rows are on disk", WAIT_LIMIT, async || {
+    wait::until_every(PROBE_PAUSE, "all rows are on disk", WAIT_LIMIT, async || {
         let figures = node.metrics()?;
         let flushed =
             |group: &GroupId| figures.get(&format!("bascule_raft_snapshot_index{{group=\"{group}\"}}")).copied();

@@ -13,12 +13,10 @@ use bascule_tests::client::{Client, entry, target};
 use bascule_tests::load::Load;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::released::{Release, ReleasedBinaries};
-use bascule_tests::{Outcome, command, wait};
+use bascule_tests::{Outcome, command, is_long, wait};
 use serde_json::Value;
 
 const SOURCE: &str = "test.upgrade";
-/// Pause between two puts of one producer. Limits the number of events to verify in this long test.
-const PAUSE: Duration = Duration::from_millis(200);
 /// The CLI's exit code when the cluster rejects a request.
 const REFUSED: i32 = 3;
 /// How long an outdated build may take to detect that it is too old.
@@ -113,7 +111,9 @@ async fn upgrade(release: Release, name: &str) -> Outcome {
     let (today, bascule) = (Program::Daemon.find()?, Program::Command.find()?);
     let plan = Plan { binary: Some(released.basculed.clone()), ..Plan::zones(3) };
     let mut nodes = Nodes::form(&plan).await?;
-    let load = Load::paced(&nodes, nodes.planned_contexts()?, PAUSE).await?;
+    // The pause limits the number of events to verify.
+    let pause = Duration::from_millis(if is_long() { 200 } else { 800 });
+    let load = Load::paced(&nodes, nodes.planned_contexts()?, pause).await?;
     load.await_progress("by the released build").await?;
 
     let control = nodes.leader(0, &nodes.numbers()).await?;

@@ -35,7 +35,7 @@ fn is_long() -> bool {
 
 /// The pause between two puts of one producer.
 fn pause() -> Duration {
-    Duration::from_millis(if is_long() { 10 } else { 250 })
+    Duration::from_millis(if is_long() { 10 } else { 500 })
 }
 
 fn ensure_same_keys(nodes: &Nodes, others: &[u64]) -> Outcome {

@@ -40,11 +40,12 @@ fn seeds_hold() {
     }
 }
 
-/// Runs the given seeds. By default, runs the first few and the regression seeds.
+/// Runs the given seeds. By default, runs the first (five in a long run) and the regression seeds.
 fn fixed(first: Option<u64>, count: Option<u64>, jobs: usize) {
     let once_failed = REGRESSION_SEEDS.into_iter().filter(move |_| first.is_none());
     let first = first.unwrap_or(1);
-    let seeds = (first..first + count.unwrap_or(5)).chain(once_failed);
+    let usual = if bascule_tests::is_long() { 5 } else { 1 };
+    let seeds = (first..first + count.unwrap_or(usual)).chain(once_failed);
     let mut failed = Vec::new();
     let stuck = run_all(jobs, Box::new(seeds.map(|seed| (seed, InjectedBug::Nothing))), |report| {
         let Some(report) = report else { return };

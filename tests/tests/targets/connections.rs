@@ -41,7 +41,7 @@ fn api_key() -> Method {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn api_key_is_sent_as_a_header() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     hook(&client, &receiver, api_key(), "/ok").await?;
@@ -54,7 +54,7 @@ async fn api_key_is_sent_as_a_header() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn basic_authentication_follows_the_rfc() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     let basic = BasicAuthorization { username: "user".to_owned(), password: secret(PASSWORD) };
@@ -77,7 +77,7 @@ fn oauth(receiver: &Receiver) -> Method {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn oauth_tokens_are_cached_and_refetched_after_rejection() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     hook(&client, &receiver, oauth(&receiver), "/ok").await?;
@@ -121,7 +121,7 @@ async fn oauth_tokens_are_cached_and_refetched_after_rejection() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_signing_secrets_sign_twice() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let folder = tempfile::tempdir()?;
     let old = Receiver::within(&folder.path().join("old"), &daemon.pki(), &[OLD_SECRET])?;
     let new = Receiver::within(&folder.path().join("new"), &daemon.pki(), &[SECRET])?;
@@ -147,7 +147,7 @@ async fn two_signing_secrets_sign_twice() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_connection_without_credentials_sends_nothing_and_new_ones_are_used_at_once() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     hook(&client, &receiver, api_key(), "/ok").await?;
@@ -177,7 +177,7 @@ async fn a_connection_without_credentials_sends_nothing_and_new_ones_are_used_at
 
 #[tokio::test(flavor = "multi_thread")]
 async fn descriptions_dead_letters_and_logs_contain_no_secrets() -> Outcome {
-    let daemon = Daemon::start(&Options::default().set("log.level=trace"))?;
+    let daemon = Daemon::start(&Options::small().set("log.level=trace"))?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     let basic = BasicAuthorization { username: "user".to_owned(), password: secret(PASSWORD) };

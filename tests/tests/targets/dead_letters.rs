@@ -127,7 +127,7 @@ fn attempts_are_paced(receiver: &Receiver) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dead_letter_queue_gets_eventbridge_attributes() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     let dead = client.queue("dead").await?;
@@ -159,7 +159,7 @@ async fn dead_letter_queue_gets_eventbridge_attributes() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bus_stores_dead_letters_of_targets_without_a_queue() -> Outcome {
-    let mut daemon = Daemon::start(&Options::default())?;
+    let mut daemon = Daemon::start(&Options::small())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     let arns = set_up(&client, &receiver, None).await?;
@@ -195,7 +195,7 @@ async fn bus_stores_dead_letters_of_targets_without_a_queue() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn missing_target_causes_a_dead_letter() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", r#"{"source":["test.dead"]}"#).await?;
     let request = bascule_api::v1::DeleteQueueRequest {

@@ -22,7 +22,7 @@ fn pairs(pairs: &[(&str, &str)]) -> std::collections::BTreeMap<String, String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn parameters_are_placed_correctly_and_the_connection_takes_precedence() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let receiver = Receiver::start(&daemon)?;
     let client = Client::operator(&daemon).await?;
     let plain = |text: &str| Value::Plain(text.to_owned());

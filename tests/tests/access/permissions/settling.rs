@@ -63,7 +63,7 @@ async fn receipts(operator: &Client) -> Outcome<[String; 2]> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn stream_settlements_need_their_own_permission() -> Outcome {
-    let daemon = Daemon::start(&Options::default())?;
+    let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let operator = principals.operator();
     let [one, other] = receipts(operator).await?;
