@@ -177,7 +177,8 @@ install_programs() {
     }
     say "building the programs"
     cargo build $flags --locked --bin basculed --bin bascule $PROGRAM_PACKAGES
-    install -m 755 "$CARGO_TARGET_DIR/$profile/basculed" "$CARGO_TARGET_DIR/$profile/bascule" "$folder"
+    # Without their symbols the programs are a fifth smaller. Panics still name their file and line.
+    install -s -m 755 "$CARGO_TARGET_DIR/$profile/basculed" "$CARGO_TARGET_DIR/$profile/bascule" "$folder"
     say "installed basculed and bascule in $folder"
     case ":$caller_path:" in
     *":$folder:"*) ;;
