@@ -319,7 +319,7 @@ fn call(failed: &FailedCall) -> ErrorReport {
         report.request_id = request_id.clone().or(report.request_id);
         report.hint = match (request_id, repeat) {
             (Some(id), _) => {
-                format!("retry with `--request-id {id}` within 10 minutes, so that the change is applied at most once")
+                format!("retry with `--request-id {id}` within 24 hours, so that the change is applied at most once")
             }
             (None, Repeat::Freely) => "run the command again; it is safe to repeat".to_owned(),
             (None, Repeat::IfRefused) => "check whether the command took effect before you retry".to_owned(),

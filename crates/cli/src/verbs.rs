@@ -283,7 +283,7 @@ pub struct WriteArgs {
     /// Run all checks without making the change
     #[arg(long)]
     pub validate_only: bool,
-    /// Idempotency key. If you retry with the same id within 10 minutes, the change is applied only once [default: a
+    /// Idempotency key. If you retry with the same id within 24 hours, the change is applied only once [default: a
     /// random id]
     #[arg(long, value_name = "ID")]
     pub request_id: Option<String>,

@@ -54,7 +54,7 @@ pub const PAGE_LIMIT_ITEMS: usize = 100;
 pub const PAGE_TOKEN_LIMIT_CHARS: usize = 2_048;
 /// Maximum length of a request id.
 pub const REQUEST_ID_LIMIT_CHARS: usize = 64;
-/// How long a retried CreateAccessKey still returns the secret. Matches the API's idempotency window.
+/// How long a retried CreateAccessKey still returns the secret. Later retries return the key without it.
 pub const SECRET_SHOWN_AGAIN_LIMIT_MS: u64 = 600_000;
 /// Maximum event size for TestEventPattern, equal to EventBridge's entry limit.
 pub const TEST_EVENT_LIMIT_BYTES: usize = 1_048_576;

@@ -67,7 +67,7 @@ fn errors_say_what_why_and_what_next() {
         (
             refusal(Refusal::new(Reason::OutcomeUnknown, "the leader changed")),
             "error: PutRule was refused; the outcome is unknown (OUTCOME_UNKNOWN, request r1)\n\x20 why: the \
-             leader changed\n\x20 hint: retry with `--request-id r1` within 10 minutes, so that the change is \
+             leader changed\n\x20 hint: retry with `--request-id r1` within 24 hours, so that the change is \
              applied at most once\n",
         ),
         (

@@ -343,7 +343,7 @@ async fn lost_write_response_explains_how_to_retry() {
         (
             "queue delete slow --request-id r7",
             5,
-            "retry with `--request-id r7` within 10 minutes, so that the change is applied at most once",
+            "retry with `--request-id r7` within 24 hours, so that the change is applied at most once",
         ),
         (
             "queue delete slow --validate-only",
