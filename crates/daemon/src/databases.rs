@@ -30,6 +30,7 @@ use crate::error::Error;
 use crate::limits::{CLOSE_POLL_LIMIT_COUNT, CLOSE_POLL_MS, DAMAGE_POLL_MS};
 use crate::log_format;
 use crate::node_audit::NodeAudit;
+use crate::scrub::Part;
 
 /// The first feature level at which events are archived.
 const ARCHIVES_LEVEL: u32 = 1;
@@ -148,6 +149,11 @@ impl Databases {
         rows.register_metrics(&meter);
         audit.store.register_metrics(&meter);
         Ok(Self { log: Arc::new(log), rows, tables, audit, disk: held, damage })
+    }
+
+    /// Returns what the scrub checks.
+    pub fn scrubbed_parts(&self) -> Vec<Part> {
+        Vec::new()
     }
 
     /// Returns the first corruption error that either database has reported since startup.

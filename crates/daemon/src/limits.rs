@@ -89,6 +89,10 @@ pub const ADMIN_STOP_LIMIT_MS: u64 = 1_000;
 pub const PROBE_LIMIT_MS: u64 = 1_000;
 /// How often a running node checks whether its databases have reported corruption.
 pub const DAMAGE_POLL_MS: u64 = 1_000;
+/// The scrub's first pass begins this long after the start at the latest.
+pub const SCRUB_FIRST_PASS_MS: u64 = 10_000;
+/// The scrub's shortest pause between reads.
+pub const SCRUB_SLEEP_MIN_MS: u64 = 20;
 /// How long `doctor` spends verifying the rows of a stopped node.
 pub const READ_THROUGH_LIMIT_MS: u64 = 10_000;
 /// Maximum number of syncs in the sync latency test.

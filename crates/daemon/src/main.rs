@@ -76,6 +76,7 @@ mod rotation;
 mod run;
 mod runtimes;
 mod sandbox;
+mod scrub;
 mod signals;
 mod space;
 mod system;

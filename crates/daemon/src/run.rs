@@ -32,6 +32,7 @@ use crate::readiness::Readiness;
 use crate::revocations::RevocationStatus;
 use crate::runtimes::Runtimes;
 use crate::sandbox;
+use crate::scrub::Scrub;
 use crate::signals::{SignalAction, Signals, kill_self};
 use crate::space;
 use crate::space::wait::{self, WaitOutcome};
@@ -202,6 +203,7 @@ struct StartedNode {
     bootstrap: Bootstrap,
     running_node: RunningNode,
     reload_failures: Counter<u64>,
+    _scrub: Scrub,
 }
 
 impl NodeRun<'_> {
@@ -341,7 +343,9 @@ impl NodeRun<'_> {
         let storage = (&bootstrap, &*databases);
         let running_node =
             RunningNode::build(settings, &self.options.folder, storage, &context.env, &meter, &self.runtimes).await?;
-        Ok(StartedNode { bootstrap, running_node, reload_failures })
+        let clock = Arc::clone(&context.env.clock);
+        let scrub = Scrub::start(settings.scrub, databases.scrubbed_parts(), clock, &meter, &*tasks);
+        Ok(StartedNode { bootstrap, running_node, reload_failures, _scrub: scrub })
     }
 
     /// Prints the ready line, the only output on stdout.
@@ -445,7 +449,7 @@ fn changed_sections(now: &Settings, next: &Settings) -> Vec<&'static str> {
                 || now.key_folder != next.key_folder
                 || now.key_providers != next.key_providers,
         ),
-        ("storage", now.compression != next.compression || now.space != next.space),
+        ("storage", now.compression != next.compression || now.space != next.space || now.scrub != next.scrub),
         ("audit", now.audit != next.audit),
         ("limits", now.limits != next.limits),
         ("delivery", now.delivery != next.delivery),

@@ -20,6 +20,7 @@ mod reader;
 pub mod record;
 pub mod recovery;
 pub mod row;
+pub mod scrub;
 pub mod snapshots;
 pub mod stamp;
 pub mod tables;

@@ -124,6 +124,12 @@ pub const KEYS: &[ConfigKey] = &[
         "The memory for recent events and messages that are in the Raft log but not yet in the table database. A \
          backlog beyond it moves to disk. Durability does not depend on it.",
     ),
+    ConfigKey::new("storage.scrub_mib_per_second", Count(0, 1_024), Value("4")).unit("MiB per second").about(
+        "How fast the scrub reads the node's files to find damage before the data is needed. 0 turns the scrub off.",
+    ),
+    ConfigKey::new("storage.scrub_pause_ms", Count(100, 2_592_000_000), Value("60000"))
+        .unit("milliseconds")
+        .about("The pause between two passes of the scrub."),
     ConfigKey::new("storage.warn_free", Text, Value("15%,20GiB")).about(
         "The node warns in its log, its metrics and `bascule cluster status` when free space on the data disk \
          falls below this threshold. Give a percentage (`10%`), a size (`5GiB`), or both, in which case the \

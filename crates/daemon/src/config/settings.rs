@@ -21,6 +21,7 @@ use crate::config::layers::{ConfigValue, LayeredValues};
 use crate::config::sandbox::{SandboxConfig, SandboxMode};
 use crate::config::{InvalidConfig, ValueSource};
 use crate::limits::ZONE_LIMIT_CHARS;
+use crate::scrub::ScrubConfig;
 use crate::space;
 
 /// The complete, validated configuration.
@@ -50,6 +51,8 @@ pub struct Settings {
     pub compression: Compression,
     /// `[storage] row_memory_mib`, in bytes.
     pub row_memory_bytes: usize,
+    /// `[storage]`: the rate and pause of the scrub.
+    pub scrub: ScrubConfig,
     /// `[storage]`: the free space thresholds for warning, rejecting new events and pausing writes.
     pub space: space::SpaceThresholds,
     /// `[audit]`.
@@ -208,7 +211,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
         _ => Compression::On,
     };
     let row_memory_bytes = reading.size("storage.row_memory_mib").saturating_mul(1024 * 1024);
-    let space = reading.space();
+    let (scrub, space) = (reading.scrub(), reading.space());
     let audit = reading.audit(node.as_ref().map(|node| node.data.as_path()));
     let limits = LimitsConfig {
         connections: reading.size("limits.connections"),
@@ -247,6 +250,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
             root_key,
             compression,
             row_memory_bytes,
+            scrub,
             space,
             audit,
             limits,
@@ -398,6 +402,11 @@ impl SettingsReader {
         }
         let (roots, log_folder) = (self.maybe_path("delivery.roots"), self.maybe_path("delivery.log_folder"));
         DeliveryConfig { max_unconfirmed, allow_private, roots, log_folder }
+    }
+
+    fn scrub(&mut self) -> ScrubConfig {
+        let bytes_per_second = self.count("storage.scrub_mib_per_second") * 1024 * 1024;
+        ScrubConfig { bytes_per_second, pause_ms: self.count("storage.scrub_pause_ms") }
     }
 
     fn space(&mut self) -> space::SpaceThresholds {

@@ -1,0 +1,16 @@
+//! What a background check of stored files reports, and how it is slowed down.
+
+/// Called with the number of bytes just read. It blocks for as long as the rate limit requires, and returns `false` if
+/// the check must end now. No lock may be held during the call.
+pub type Pace<'a> = dyn FnMut(usize) -> bool + 'a;
+
+/// The result of reading one part of a node's storage once.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Verdict {
+    /// Everything was read, and no damage remains.
+    Intact,
+    /// Damage remains. The text names the file.
+    Damaged(String),
+    /// Not everything was read, so the previous result still holds.
+    Incomplete,
+}
