@@ -36,9 +36,9 @@ async fn target_receives_the_transformed_event() -> Outcome {
             "object",
             template(
                 &[("n", "$.detail.n"), ("gone", "$.detail.gone")],
-                r#"{"n":<n>,"g":"<gone>","r":<aws.events.rule-name>}"#,
+                r#"{"n":<n>,"g":"<gone>","u":<gone>,"r":<aws.events.rule-name>}"#,
             ),
-            r#"{"n":1.10,"g":"","r":"object"}"#,
+            r#"{"n":1.10,"g":"","u":"","r":"object"}"#,
         ),
     ];
     for (name, input, _) in &rows {
@@ -100,12 +100,13 @@ async fn invalid_json_output_dead_letters_the_original_event() -> Outcome {
     let client = Client::operator(&daemon).await?;
     let arn = client.queue("inbox").await?;
     client.rule("", "inbox", r#"{"source":["test.input"]}"#).await?;
-    let made = template(&[("gone", "$.detail.gone")], r#"{"a": <gone>}"#);
+    let made = template(&[("said", "$.detail.said")], r#"{"a": "<said>"}"#);
+    let detail = r#"{"said":"a \"quote\""}"#;
     client.targets("", "inbox", vec![Target { id: "t".to_owned(), arn, ..made }]).await?;
-    client.put_one(entry("test.input", "t", DETAIL)).await?;
+    client.put_one(entry("test.input", "t", detail)).await?;
     let letter = until("the dead letter", WAIT_TIMEOUT, async || Ok(client.dead_letters("").await?.pop())).await?;
     assert_eq!(letter.error_code, "INVALID_JSON");
-    ensure!(letter.event.contains(DETAIL), "{}", letter.event);
+    ensure!(letter.event.contains(detail), "{}", letter.event);
     ensure!(client.receive("inbox", None).await?.is_empty(), "it arrived all the same");
     Ok(())
 }

@@ -75,7 +75,7 @@ impl Template {
         Ok(template)
     }
 
-    /// Renders the template. `value` returns each variable's JSON text; a missing value renders as nothing.
+    /// Renders the template. `value` returns each variable's JSON text; a missing value is an empty string.
     ///
     /// # Errors
     /// Fails if the result is not valid JSON or is too large.
@@ -96,7 +96,8 @@ impl Template {
                     match raw {
                         Some(raw) if *quoted => text.push_str(&in_string(raw)),
                         Some(raw) => text.push_str(raw),
-                        None => {}
+                        None if *quoted => {}
+                        None => text.push_str("\"\""),
                     }
                 }
             }

@@ -72,6 +72,26 @@ fn templates_match_the_documented_examples() {
 }
 
 #[test]
+fn a_variable_that_finds_nothing_is_an_empty_string() {
+    for (template, expected) in [
+        (r#"{"note": <missing>}"#, r#"{"note": ""}"#),
+        (r#"{"a":<missing>,"b":<state>,"c":{"d":<missing>}}"#, r#"{"a":"","b":"RUNNING","c":{"d":""}}"#),
+        ("[<missing>]", r#"[""]"#),
+        ("[<missing>, <none>, <missing>]", r#"["", null, ""]"#),
+        ("<missing>", r#""""#),
+        (r#""<missing>""#, r#""""#),
+        (r#"{"a": "x<missing>y", "b": <missing>}"#, r#"{"a": "xy", "b": ""}"#),
+        (r#"{"a": "\"<missing>\"", "b": "\\", "c": <missing>}"#, r#"{"a": "\"\"", "b": "\\", "c": ""}"#),
+    ] {
+        assert_eq!(made(&input(template)).as_deref(), Ok(expected), "{template}");
+    }
+    for path in ["$.nothing", "$.detail.list[9]", "$.detail.state.below", "$.detail.none.below", "$.replay-name"] {
+        let input = Input::Template { paths: vec![("v".to_owned(), path.to_owned())], template: "[<v>]".to_owned() };
+        assert_eq!(made(&input).as_deref(), Ok(r#"[""]"#), "{path}");
+    }
+}
+
+#[test]
 fn always_invalid_templates_are_rejected_at_compile_time() {
     for (template, told) in [
         (r#""<nobody>""#, "InputTemplate for target t contains invalid placeholder nobody."),
@@ -106,9 +126,7 @@ fn always_invalid_templates_are_rejected_at_compile_time() {
 #[test]
 fn event_specific_transform_errors_fail_the_delivery() {
     let compiled = |template: &str| Transform::compile("t", &input(template)).unwrap().apply(EVENT_TEXT, ABOUT);
-    for template in [r#"{"a": <missing>}"#, r#"{"a": "<said>"}"#, "<missing>"] {
-        assert!(matches!(compiled(template), Err(TransformError::NotJson(_))), "{template}");
-    }
+    assert!(matches!(compiled(r#"{"a": "<said>"}"#), Err(TransformError::NotJson(_))));
     let missing = Transform::compile("t", &Input::Path("$.detail.missing".to_owned())).unwrap();
     assert_eq!(missing.apply(EVENT_TEXT, ABOUT), Err(TransformError::Missing));
     let long = format!("[{}]", vec!["<aws.events.event.json>"; 300].join(","));
