@@ -12,7 +12,7 @@ pub fn covers(wide: &Conjunction, narrow: &Conjunction) -> bool {
         }
         // Applies only to fields outside arrays, which cannot conflict with other fields.
         None => {
-            matches!(FieldSchema::of(path), FieldSchema::Text(_) | FieldSchema::Nothing)
+            matches!(FieldSchema::of(path), FieldSchema::Text(_) | FieldSchema::OptionalText | FieldSchema::Nothing)
                 && FieldSchema::of(path).share(wide) == MatchExtent::All
         }
     })

@@ -10,6 +10,8 @@ use crate::lint::cover::{self, WildcardForm};
 pub enum FieldSchema {
     /// Exactly one string.
     Text(StringFormat),
+    /// One non-empty string, or no value.
+    OptionalText,
     /// Any number of strings.
     Texts,
     /// Never a leaf value.
@@ -41,7 +43,7 @@ pub enum MatchExtent {
 }
 
 /// The envelope fields and their schemas.
-pub const FIELDS: [(&str, FieldSchema); 9] = [
+pub const FIELDS: [(&str, FieldSchema); 10] = [
     ("version", FieldSchema::Text(StringFormat::Template("0"))),
     ("id", FieldSchema::Text(StringFormat::Template("ffffffff-ffff-ffff-ffff-ffffffffffff"))),
     ("detail-type", FieldSchema::Text(StringFormat::NonEmpty)),
@@ -50,6 +52,8 @@ pub const FIELDS: [(&str, FieldSchema); 9] = [
     ("time", FieldSchema::Text(StringFormat::Template("9999-99-99T99:99:99Z"))),
     ("region", FieldSchema::Text(StringFormat::NonEmpty)),
     ("resources", FieldSchema::Texts),
+    // Only replayed events have it.
+    ("replay-name", FieldSchema::OptionalText),
     // `detail` is an object, so it has no leaf value of its own.
     (DETAIL, FieldSchema::Nothing),
 ];
@@ -75,9 +79,15 @@ impl FieldSchema {
         match self {
             Self::Nothing if takes_absence => MatchExtent::All,
             Self::Nothing => MatchExtent::None,
-            Self::Text(_) | Self::Texts if self.shares(matchers).all(|it| it == MatchExtent::None) => MatchExtent::None,
+            Self::Text(_) | Self::OptionalText | Self::Texts
+                if self.shares(matchers).all(|it| it == MatchExtent::None) =>
+            {
+                MatchExtent::None
+            }
             Self::Text(_) if takes_every_value() => MatchExtent::All,
-            Self::Texts | Self::Anything if takes_absence && takes_every_value() => MatchExtent::All,
+            Self::OptionalText | Self::Texts | Self::Anything if takes_absence && takes_every_value() => {
+                MatchExtent::All
+            }
             _ => MatchExtent::Some,
         }
     }
@@ -90,8 +100,9 @@ impl FieldSchema {
     pub fn of_matcher(self, matcher: &Matcher) -> MatchExtent {
         match (self, matcher) {
             (Self::Text(shape), matcher) => shape.share(matcher),
-            // The list may be empty.
-            (Self::Texts, Matcher::Exists(false)) => MatchExtent::Some,
+            // The field may be absent, and the list empty.
+            (Self::OptionalText | Self::Texts, Matcher::Exists(false)) => MatchExtent::Some,
+            (Self::OptionalText, matcher) => StringFormat::NonEmpty.share(matcher),
             (Self::Texts, matcher) => StringFormat::Any.share(matcher),
             (Self::Nothing, Matcher::Exists(false)) => MatchExtent::All,
             (Self::Nothing, _) => MatchExtent::None,

@@ -89,11 +89,10 @@ fn hints(path: &[Text], place: FieldSchema, matchers: &[Matcher], findings: &mut
     }
     if let [Matcher::AnythingBut(_)] = matchers {
         let arrays = "an array matches if at least one of its values is not excluded";
+        let absent = "events without this field do not match unless you add `{\"exists\":false}` to the list";
         let message = match place {
-            FieldSchema::Anything => Some(format!(
-                "events without this field do not match unless you add `{{\"exists\":false}}` to the list; \
-                 {arrays}"
-            )),
+            FieldSchema::Anything => Some(format!("{absent}; {arrays}")),
+            FieldSchema::OptionalText => Some(absent.to_owned()),
             FieldSchema::Texts => Some(format!("{arrays}, and an empty array does not match")),
             _ => None,
         };
@@ -188,6 +187,7 @@ fn impossible_value_message(path: &[Text], place: FieldSchema, matcher: &Matcher
             "time" => "is a string such as \"2026-11-23T09:30:00Z\"".to_owned(),
             _ => format!("is a string such as \"{}\"", model.replace('f', "7")),
         },
+        FieldSchema::OptionalText => "is a non-empty string or absent".to_owned(),
         FieldSchema::Texts => "contains only strings".to_owned(),
         _ => "is always a non-empty string".to_owned(),
     };

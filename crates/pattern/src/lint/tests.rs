@@ -14,6 +14,32 @@ fn finding_codes(pattern: &str) -> Vec<String> {
     findings.iter().map(|it| format!("{} {}", it.code.word(), it.path).trim_end().to_owned()).collect()
 }
 
+fn check_codes(rows: &[(&str, &[&str])]) {
+    let mut wrong = Vec::new();
+    for (pattern, expected) in rows.iter().copied() {
+        let told = finding_codes(pattern);
+        if told != expected {
+            wrong.push(format!("{pattern}: {told:?}, expected {expected:?}"));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn fields_that_only_some_events_have_can_be_tested() {
+    let rows: [(&str, &[&str]); 8] = [
+        (r#"{"source":["shop"],"replay-name":[{"exists":false}]}"#, &[]),
+        (r#"{"source":["shop"],"replay-name":[{"exists":true}]}"#, &[]),
+        (r#"{"replay-name":["again",{"prefix":"test-"}]}"#, &[]),
+        (r#"{"source":["shop"],"resources":[{"exists":false}]}"#, &[]),
+        (r#"{"source":["shop"],"replay-name":[{"anything-but":"x"}]}"#, &["ANYTHING_BUT_PARTIAL replay-name"]),
+        (r#"{"source":["shop"],"replay-name":[{"exists":true},{"exists":false}]}"#, &["ALWAYS_TRUE replay-name"]),
+        (r#"{"replay-name":[7]}"#, &["MATCHES_NOTHING", "VALUE_IMPOSSIBLE replay-name"]),
+        (r#"{"replay-name":{"a":["x"]}}"#, &["MATCHES_NOTHING", "FIELD_IMPOSSIBLE replay-name.a"]),
+    ];
+    check_codes(&rows);
+}
+
 #[test]
 fn common_pattern_mistakes_are_found() {
     let rows: [(&str, &[&str]); 41] = [
@@ -74,14 +100,7 @@ fn common_pattern_mistakes_are_found() {
             &["ANYTHING_BUT_PARTIAL detail.b", "NOTHING_SELECTIVE"],
         ),
     ];
-    let mut wrong = Vec::new();
-    for (pattern, expected) in rows {
-        let told = finding_codes(pattern);
-        if told != expected {
-            wrong.push(format!("{pattern}: {told:?}, expected {expected:?}"));
-        }
-    }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    check_codes(&rows);
 }
 
 #[test]
@@ -181,7 +200,8 @@ fn matcher() -> impl Strategy<Value = Json> {
     ]
 }
 
-const PATHS: [&str; 16] = [
+const PATHS: [&str; 17] = [
+    "replay-name",
     "source",
     "source",
     "account",
@@ -227,12 +247,17 @@ fn event() -> impl Strategy<Value = Json> {
     let account = prop::sample::select(&["000000000000", "123456789012"][..]);
     let id =
         prop::sample::select(&["0b0b0b0b-0000-4000-8000-abababababab", "00000000-0000-4000-8000-000000000000"][..]);
-    (filled(), filled(), account, id, prop::collection::vec(text(), 0..3), detail).prop_map(
-        |(source, kind, account, id, resources, detail)| {
-            json!({
+    let (resources, replay) = (prop::collection::vec(text(), 0..3), prop::option::of(filled()));
+    (filled(), filled(), account, id, resources, replay, detail).prop_map(
+        |(source, kind, account, id, resources, replay, detail)| {
+            let mut event = json!({
                 "version": "0", "id": id, "detail-type": kind, "source": source, "account": account, "time": "2026-11-23T09:30:00Z",
                 "region": "us-east-1", "resources": resources, "detail": detail,
-            })
+            });
+            if let Some(name) = replay {
+                event["replay-name"] = Json::from(name);
+            }
+            event
         },
     )
 }
