@@ -181,11 +181,11 @@ fn ciphers(
 /// Builds the TLS configuration for calls to targets from the system CAs and `delivery.roots`.
 ///
 /// # Errors
-/// Fails with [`Error::File`] or [`Error::Pki`].
+/// Fails with [`Error::File`] or [`Error::TargetTrust`].
 pub fn outbound_tls(settings: &Settings, clock: &Arc<dyn Clock>) -> Result<OutboundConfig, Error> {
     let Some(path) = &settings.delivery.roots else {
-        return Ok(outbound(Roots::System, clock)?);
+        return outbound(Roots::System, clock).map_err(Error::TargetTrust);
     };
     let bundle = bascule_pki::pem::read(path).map_err(file("read", path))?;
-    Ok(outbound(Roots::SystemAnd(&bundle), clock)?)
+    outbound(Roots::SystemAnd(&bundle), clock).map_err(Error::TargetTrust)
 }

@@ -167,6 +167,9 @@ pub enum Error {
     /// Certificates could not be loaded or issued.
     #[error("certificate error")]
     Pki(#[from] bascule_pki::Error),
+    /// The CA certificates that verify HTTPS targets could not be loaded.
+    #[error("cannot load the CA certificates for HTTPS targets")]
+    TargetTrust(#[source] bascule_pki::Error),
     /// The certificates of the API could not be read.
     #[error("cannot load the API certificates from `{}`, `{}` and `{}`", chain.display(), key.display(), authorities.display())]
     Listener {
@@ -353,6 +356,7 @@ impl Error {
             | Self::LogFolderInside { .. }
             | Self::Keys(_)
             | Self::Pki(_)
+            | Self::TargetTrust(_)
             | Self::Listener { .. }
             | Self::Egress(_)
             | Self::KeyProviders { .. }

@@ -37,7 +37,7 @@ pub enum Roots<'a> {
 /// connector sets ALPN.
 ///
 /// # Errors
-/// Fails with [`Error::BadPem`] for an invalid bundle, or [`Error::Empty`] if there is no usable CA.
+/// Fails with [`Error::BadPem`] or [`Error::Empty`] for an unusable bundle, or with [`Error::NoSystemRoots`].
 pub fn outbound(roots: Roots<'_>, clock: &Arc<dyn Clock>) -> Result<OutboundConfig, Error> {
     let now = now_unix_s(clock.as_ref());
     let mut store = RootCertStore::empty();
@@ -52,7 +52,7 @@ pub fn outbound(roots: Roots<'_>, clock: &Arc<dyn Clock>) -> Result<OutboundConf
         trust(&mut store, bundle, now)?;
     }
     if store.is_empty() {
-        return Err(Error::Empty { what: "system CA store" });
+        return Err(Error::NoSystemRoots);
     }
     Ok(Arc::new(versions(clock)?.with_root_certificates(store).with_no_client_auth()))
 }

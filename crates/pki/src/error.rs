@@ -42,6 +42,9 @@ pub enum Error {
         /// The kind of input, such as "certificate chain".
         what: &'static str,
     },
+    /// The machine has no CA certificates for outbound HTTPS, and no others were given.
+    #[error("the system's trust store has no usable CA certificate, so no HTTPS server can be verified")]
+    NoSystemRoots,
     /// The private key belongs to another certificate.
     #[error("the private key does not belong to the certificate")]
     KeyMismatch,

@@ -66,8 +66,9 @@ impl JsonClient {
         };
         let bundle = endpoint.ca_file.as_ref().map(read).transpose()?;
         let roots = bundle.as_deref().map_or(Roots::System, Roots::Only);
-        let tls = outbound(roots, &env.clock)
-            .map_err(|error| format!("no usable CA certificate; check `ca_file`: {error}"))?;
+        let tls = outbound(roots, &env.clock).map_err(|error| {
+            format!("{error}; check `ca_file`, or install the system's CA certificates (ca-certificates)")
+        })?;
         // Unlike a target's address, this one comes from the operator, so it may be private.
         let egress = Egress::new(vec!["0.0.0.0/0".to_owned(), "::/0".to_owned()]).map_err(|error| error.to_string())?;
         Ok(Self(Http::new(tls, egress, Arc::clone(&env.spawn))))

@@ -86,6 +86,25 @@ fn failed_start_logs_cause_and_advice_last() -> Outcome {
 }
 
 #[test]
+fn a_missing_trust_store_is_not_blamed_on_key_files() -> Outcome {
+    let (made, empty) = (SingleNodeSetup::new()?, tempfile::tempdir()?);
+    let bare = || {
+        let options = made.options().environment("SSL_CERT_DIR", &empty.path().to_string_lossy());
+        options.environment("SSL_CERT_FILE", &empty.path().join("none.pem").to_string_lossy())
+    };
+    let line = made.refused(&bare())?;
+    names(&line, &["trust store", "ca-certificates", "`delivery.roots`"])?;
+    ensure!(!line.contains("key"), "{line}");
+    let roots = made.home.path().join("roots.pem");
+    let with_roots = bare().set(&format!("delivery.roots={}", roots.display()));
+    fs::write(&roots, "nothing")?;
+    let line = made.refused(&with_roots)?;
+    ensure!(line.contains("`delivery.roots`") && !line.contains("key"), "{line}");
+    fs::copy(made.home.path().join("pki/authority.pem"), &roots)?;
+    Daemon::start(&with_roots)?.end()
+}
+
+#[test]
 fn damaged_data_logs_location_and_advice_last() -> Outcome {
     let made = SingleNodeSetup::new()?;
     Daemon::start(&made.options())?.end()?;

@@ -36,6 +36,10 @@ fn the_package_installs_and_a_purge_keeps_the_keys() -> Outcome {
     build.arg("--programs").arg(daemon.parent().context("no folder")?).arg("--out").arg(folder.path());
     let output = run(build.env("DPKG_DEB_COMPRESSOR_TYPE", "none"), 0)?;
     let package = output.lines().next().context("no path was printed")?;
+    let depends = run(Command::new("dpkg-deb").args(["--field", package, "Depends"]), 0)?;
+    for needed in ["ca-certificates", "procps", "systemd-standalone-sysusers", "systemd-standalone-tmpfiles"] {
+        contains(&depends, needed)?;
+    }
 
     let root = folder.path().join("root");
     fs::create_dir_all(root.join("var/lib/dpkg"))?;

@@ -40,6 +40,13 @@ impl Error {
                 "Check that `keys.root` points to this cluster's root key, and that only the daemon's user \
                  can read it (mode 0600)"
             }
+            Self::TargetTrust(bascule_pki::Error::NoSystemRoots) => {
+                "Install the system's CA certificates (Debian: `apt install ca-certificates`), or set `delivery.roots` \
+                 to a PEM file of CAs. If SSL_CERT_FILE or SSL_CERT_DIR is set, check it too"
+            }
+            Self::TargetTrust(_) => {
+                "Check that `delivery.roots` is a PEM file of CA certificates that have not expired"
+            }
             Self::Pki(_) | Self::Listener { .. } => {
                 "Check that the certificate, key and CA files are readable by the daemon's user, match each \
                  other and have not expired. `basculed doctor` finds the problem, and `basculed renew` \
