@@ -358,6 +358,7 @@ fn refused(operation: &str, intent: Intent, refusal: &Refusal) -> ErrorReport {
     };
     let mut hint = match &refusal.resource {
         _ if reason == Reason::AccessDenied => hints::denied(operation, &refusal.metadata),
+        _ if reason == Reason::LimitExceeded => hints::limit(operation, &refusal.metadata).to_owned(),
         Some(it) if reason == Reason::ResourceNotFound => hints::not_found(&it.kind).to_owned(),
         Some(it) if reason == Reason::InvalidState => hints::invalid_state(&it.kind).to_owned(),
         _ => hints::reason(reason).to_owned(),

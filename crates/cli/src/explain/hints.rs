@@ -13,6 +13,17 @@ pub(super) const ENTROPY: &str = "check that /dev/urandom can be read";
 /// The hint for a backup command that failed on this machine.
 pub(super) const BACKUP: &str = "fix the cause and run the command again; see docs/backup.md";
 
+/// The limits that are quotas, as errors name them.
+const QUOTAS: [&str; 7] = [
+    "event buses per account",
+    "rules per event bus",
+    "targets per rule",
+    "connections per account",
+    "api destinations per account",
+    "queues per account",
+    "characters per event pattern",
+];
+
 /// Returns the default hint for an error reason.
 pub(super) fn reason(reason: Reason) -> &'static str {
     match reason {
@@ -67,7 +78,7 @@ pub(super) fn reason(reason: Reason) -> &'static str {
         Reason::ConcurrentModification => "try again",
         Reason::ReceiptHandleInvalid => "use a receipt handle that `bascule queue receive` printed for this queue",
         Reason::ReceiptHandleStale => "receive the message again; a receipt handle expires with the visibility timeout",
-        Reason::LimitExceeded => "delete unused resources, or ask the operators for a higher quota",
+        Reason::LimitExceeded => "this limit is fixed: remove what is no longer needed, or ask for less",
         Reason::InFlightLimitExceeded => "delete the messages that you have already processed",
         Reason::Throttled | Reason::Overloaded => "send more slowly, and try again",
         Reason::StorageFull => {
@@ -115,6 +126,20 @@ pub(super) fn denied(operation: &str, metadata: &BTreeMap<String, String>) -> St
             )
         }
         _ => reason(Reason::AccessDenied).to_owned(),
+    }
+}
+
+/// Returns the hint for an exceeded limit. Only the limits in [`QUOTAS`] can be raised.
+pub(super) fn limit(operation: &str, metadata: &BTreeMap<String, String>) -> &'static str {
+    match metadata.get("limit") {
+        Some(limit) if QUOTAS.contains(&limit.as_str()) => {
+            "remove what is no longer needed, or ask the operators for a higher quota; `bascule quota describe` lists them"
+        }
+        None if operation == "SendMessage" => {
+            "receive and delete messages to make room, or raise the queue's limit with `bascule queue update`; \
+             `bascule queue describe NAME` shows how full it is"
+        }
+        _ => reason(Reason::LimitExceeded),
     }
 }
 

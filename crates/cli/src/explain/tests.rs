@@ -25,6 +25,22 @@ fn refusal(refusal: Refusal) -> Error {
 }
 
 #[test]
+fn only_quotas_are_said_to_be_raised_by_operators() {
+    for (operation, limit, expected) in [
+        ("SendMessage", None, "raise the queue's limit"),
+        ("PutRule", Some("rules per event bus"), "higher quota"),
+        ("TagResource", Some("tags per resource"), "is fixed"),
+        ("Subscribe", None, "is fixed"),
+    ] {
+        let mut refusal = Refusal::new(Reason::LimitExceeded, "too many");
+        refusal.metadata.extend(limit.map(|limit| ("limit".to_owned(), limit.to_owned())));
+        let error = failed(operation, Intent::Write, Repeat::IfRefused, None, Failure::Refused(Box::new(refusal)));
+        let hint = explain(&error).hint;
+        assert!(hint.contains(expected) && hint.contains("quota") == expected.contains("quota"), "{operation}: {hint}");
+    }
+}
+
+#[test]
 fn errors_say_what_why_and_what_next() {
     let pattern = Refusal::new(Reason::EventPatternInvalid, "the pattern does not compile")
         .with_field("event_pattern", "`source` is a text, and must be a list")
