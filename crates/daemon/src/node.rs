@@ -132,7 +132,7 @@ impl BaseServices {
         let shape = groups_settings(settings, identity, address);
         let ports = groups::GroupsPorts {
             log: Arc::clone(&databases.log) as _,
-            tables: Arc::clone(&databases.rows) as _,
+            tables: leads.observe_commits(Arc::clone(&databases.rows) as _),
             snapshots: Arc::clone(&databases.rows) as _,
             audit: Arc::clone(&databases.audit) as _,
             spawn: runtimes.groups(),
@@ -154,6 +154,7 @@ impl BaseServices {
             propose: auditor.wrap(bootstrap.injected_fault.wrap_proposer(Arc::clone(&groups) as _)),
             view_store: Arc::clone(&view_store),
             clock: Arc::clone(&air.clock),
+            spawn: runtimes.tasks(),
         });
         groups.set_query_handler(&leader_queries);
         let leaders: Arc<dyn LeaderQueries> = LeaderRouter::new(leader_queries, Arc::clone(&groups));

@@ -1,4 +1,5 @@
-//! Samples the backlog of the groups that this node leads, and exports it as gauges.
+//! Samples the backlog of the groups that this node leads, and exports it as gauges. This also keeps the counts of
+//! large backlogs up to date, so that a query has little left to count.
 //!
 //! The gauges have no labels: the metrics endpoint is unauthenticated and must not reveal the names of queues or buses.
 
@@ -15,9 +16,12 @@ use bascule_statemachine::ports::tables::Read;
 use bascule_statemachine::shard::{Error, read};
 
 use crate::context::DeliveryContext;
-use crate::leader_queries::queue_depth;
 use crate::leadership::Leadership;
-use crate::limits::{BACKLOG_INTERVAL_MS, BACKLOG_PAUSE_FACTOR};
+use crate::limits::{
+    BACKLOG_INTERVAL_MS, BACKLOG_PAUSE_FACTOR, COUNT_LIMIT_SLICES, COUNT_PAUSE_DIVISOR, COUNT_SLICE_MS,
+};
+use crate::row_counts::CountSource;
+use crate::row_counts::backlog::{HasTime, has_many_references, quick_depth};
 
 #[derive(Default)]
 struct Backlog {
@@ -25,6 +29,8 @@ struct Backlog {
     message_age_ms: u64,
     pending_age_ms: u64,
     dead_letters: u64,
+    /// The time spent on counting large backlogs.
+    counting_ms: u64,
 }
 
 /// The gauges of the backlog.
@@ -77,12 +83,17 @@ impl BacklogGauges {
                 move || drop(done.send(sample(&context, &leadership, &stop)))
             };
             context.spawn.block(TaskKind::Maintenance, Box::new(work));
+            let mut counting_ms = 0;
             match sampled.await {
-                Ok(Ok(Some(backlog))) => self.record(&backlog),
+                Ok(Ok(Some(backlog))) => {
+                    self.record(&backlog);
+                    counting_ms = backlog.counting_ms;
+                }
                 Ok(Err(error)) => tracing::warn!(%error, "cannot read the backlog; its metrics keep their last values"),
                 Ok(Ok(None)) | Err(_) => {}
             }
-            let pause_ms = context.clock.boot().since(began).saturating_mul(BACKLOG_PAUSE_FACTOR);
+            let other_ms = context.clock.boot().since(began).saturating_sub(counting_ms);
+            let pause_ms = (other_ms + counting_ms / COUNT_PAUSE_DIVISOR).saturating_mul(BACKLOG_PAUSE_FACTOR);
             // A process that was suspended during a sample must not stop sampling for hours.
             let pause =
                 Duration::from_millis(pause_ms.clamp(BACKLOG_INTERVAL_MS, BACKLOG_INTERVAL_MS * BACKLOG_PAUSE_FACTOR));
@@ -100,18 +111,35 @@ fn sample(
     stop: &watch::Receiver<bool>,
 ) -> Result<Option<Backlog>, Error> {
     let (view, mut backlog) = (context.view_store.current(), Backlog::default());
+    let counts = &leadership.counts;
+    counts.forget_unused(context.clock.boot());
     for group in leadership.led() {
         let Some(term) = leadership.term(group) else { continue };
         let (rows, now) = (context.tables.view(group)?, context.propose.time(group, term));
+        let source = CountSource { tables: &*context.tables, group, term, now: context.clock.boot() };
         for queue in view.every_queue() {
             if *stop.borrow() {
                 return Ok(None);
             }
-            let depth = queue_depth(&*rows, queue.uid, now)?;
-            backlog.messages += depth.size.map_or(depth.visible + depth.in_flight, |size| size.messages);
+            let mut depth = quick_depth(&*rows, queue.uid, now)?;
+            if depth.more {
+                backlog.counting_ms += count_in_slices(context, stop, &mut |has_time| {
+                    depth = counts.depth(source, (queue.uid, now), has_time)?;
+                    Ok(depth.more)
+                })?;
+            }
+            backlog.messages += depth.visible + depth.in_flight;
             if depth.oldest_ms > 0 {
                 backlog.message_age_ms = backlog.message_age_ms.max(now.since(Millis(depth.oldest_ms)));
             }
+        }
+        let mut from = Uid(0);
+        while let Some(target) = read::referenced(&*rows, from)? {
+            if has_many_references(&*rows, target)? {
+                backlog.counting_ms +=
+                    count_in_slices(context, stop, &mut |has_time| counts.count_references(source, target, has_time))?;
+            }
+            from = Uid(target.0 + 1);
         }
         for bus in view.every_bus() {
             backlog.dead_letters += read::counts(&*rows, bus.uid)?.held;
@@ -121,6 +149,23 @@ fn sample(
         }
     }
     Ok(Some(backlog))
+}
+
+/// Calls `count` until it says that nothing is left. Returns the milliseconds that this took.
+fn count_in_slices(
+    context: &DeliveryContext,
+    stop: &watch::Receiver<bool>,
+    count: &mut dyn FnMut(HasTime<'_>) -> Result<bool, Error>,
+) -> Result<u64, Error> {
+    let began = context.clock.boot();
+    for _ in 0..COUNT_LIMIT_SLICES {
+        let slice = context.clock.boot();
+        let is_stopping = *stop.borrow();
+        if is_stopping || !count(&|| context.clock.boot().since(slice) < COUNT_SLICE_MS)? {
+            break;
+        }
+    }
+    Ok(context.clock.boot().since(began))
 }
 
 /// Returns when the oldest pending event was accepted. That event is either at the watermark or the first parked

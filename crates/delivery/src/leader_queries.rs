@@ -9,7 +9,9 @@ mod event;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bascule_model::ambient::{Clock, PortFuture};
+use tokio::sync::{Semaphore, oneshot};
+
+use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
 use bascule_model::id::EventId;
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
@@ -19,17 +21,17 @@ use bascule_statemachine::control;
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::propose::{Propose, ProposeError};
 use bascule_statemachine::ports::query::{
-    Depth, LastAttempts, LeaderQueries, LeaderQueryError, PurgeMark, QueueSize, StoredDeadLetter, TargetBacklog,
-    TrackedEvent,
+    Depth, LeaderQueries, LeaderQueryError, PurgeMark, StoredDeadLetter, TargetBacklog, TrackedEvent,
 };
 use bascule_statemachine::ports::tables::{Read, Tables};
 use bascule_statemachine::shard::archive_read::{ArchivePage, ArchiveQuery};
 use bascule_statemachine::shard::reply::{LeasedMessage, Reply, SettleResult};
-use bascule_statemachine::shard::stored::StoredEvent;
 use bascule_statemachine::shard::{self, read};
 
 use crate::leadership::Leadership;
-use crate::limits::{COUNT_LIMIT_ROWS, EVENTS_CHUNK_ROWS, PURGE_CHUNK_ROWS};
+use crate::limits::{COUNT_LIMIT_QUERIES, COUNT_QUERY_LIMIT_MS, PURGE_CHUNK_ROWS};
+use crate::row_counts::backlog::{CountedTarget, HasTime, quick_backlog, quick_depth};
+use crate::row_counts::{CountSource, RowCounts};
 
 /// The dependencies of the query handler.
 pub struct QueryPorts {
@@ -43,16 +45,18 @@ pub struct QueryPorts {
     pub view_store: Arc<ViewStore>,
     /// Measures wait times.
     pub clock: Arc<dyn Clock>,
+    /// Runs the counts of large backlogs.
+    pub spawn: Arc<dyn Spawn>,
 }
 
-/// Handles queries about groups that this node leads.
-pub struct LocalQueries(QueryPorts);
+/// Handles queries about groups that this node leads. The semaphore limits the threads that count.
+pub struct LocalQueries(QueryPorts, Arc<Semaphore>);
 
 impl LocalQueries {
     /// Creates the handler.
     #[must_use]
     pub fn new(ports: QueryPorts) -> Arc<Self> {
-        Arc::new(Self(ports))
+        Arc::new(Self(ports, Arc::new(Semaphore::new(COUNT_LIMIT_QUERIES))))
     }
 
     /// Returns a group's rows if this node holds its leader lease. Otherwise they could be stale.
@@ -86,6 +90,31 @@ impl LocalQueries {
         }
         firsts.sort_unstable();
         firsts
+    }
+
+    /// Counts a large backlog on a thread. Returns `None` if the count cannot be had in time.
+    async fn count<T: Send + 'static>(
+        &self,
+        group: GroupId,
+        count: impl FnOnce(&RowCounts, CountSource<'_>, HasTime<'_>) -> Result<T, shard::Error> + Send + 'static,
+    ) -> Result<Option<T>, LeaderQueryError> {
+        let term = self.0.leadership.term(group).ok_or(LeaderQueryError::NoLeader { group })?;
+        let (counts, tables) = (Arc::clone(&self.0.leadership.counts), Arc::clone(&self.0.tables));
+        let (clock, now) = (Arc::clone(&self.0.clock), self.0.clock.boot());
+        let counting = async move {
+            let permit = Arc::clone(&self.1).acquire_owned().await.ok()?;
+            let (done, counted) = oneshot::channel();
+            let work = move || {
+                let has_time = || clock.boot().since(now) < COUNT_QUERY_LIMIT_MS;
+                let result = count(&counts, CountSource { tables: &*tables, group, term, now }, &has_time);
+                drop(permit);
+                drop(done.send(result));
+            };
+            self.0.spawn.block(TaskKind::Call, Box::new(work));
+            counted.await.ok()
+        };
+        let result = tokio::time::timeout(Duration::from_millis(2 * COUNT_QUERY_LIMIT_MS), counting).await;
+        result.ok().flatten().transpose().map_err(corrupt_row(group))
     }
 
     async fn command(&self, group: GroupId, kind: Kind) -> Result<Option<Reply>, LeaderQueryError> {
@@ -227,8 +256,15 @@ impl LeaderQueries for LocalQueries {
 
     fn depth(&self, group: GroupId, queue: Uid) -> PortFuture<'_, Result<Depth, LeaderQueryError>> {
         Box::pin(async move {
-            let (rows, now) = self.rows_and_time(group)?;
-            queue_depth(&*rows, queue, now).map_err(corrupt_row(group))
+            let (quick, now) = {
+                let (rows, now) = self.rows_and_time(group)?;
+                (quick_depth(&*rows, queue, now).map_err(corrupt_row(group))?, now)
+            };
+            if !quick.more {
+                return Ok(quick);
+            }
+            let exact = self.count(group, move |counts, source, has_time| counts.depth(source, (queue, now), has_time));
+            Ok(exact.await?.unwrap_or(quick))
         })
     }
 
@@ -261,8 +297,13 @@ impl LeaderQueries for LocalQueries {
         created_at: ControlIndex,
     ) -> PortFuture<'_, Result<TargetBacklog, LeaderQueryError>> {
         Box::pin(async move {
-            let rows = self.rows(group)?;
-            let stored = target_backlog(&*rows, target, rule, created_at).map_err(corrupt_row(group))?;
+            let counted = CountedTarget { target, rule, created_at };
+            let mut stored = quick_backlog(&*self.rows(group)?, counted).map_err(corrupt_row(group))?;
+            if stored.more {
+                let exact =
+                    self.count(group, move |counts, source, has_time| counts.backlog(source, counted, has_time));
+                stored = exact.await?.unwrap_or(stored);
+            }
             // Older nodes reject a response with a field that they do not know.
             let is_supported =
                 self.0.view_store.current().cluster.as_ref().is_some_and(|cluster| cluster.has(Feature::LastAttempts));
@@ -280,82 +321,4 @@ impl LeaderQueries for LocalQueries {
     ) -> PortFuture<'_, Result<Option<TrackedEvent>, LeaderQueryError>> {
         Box::pin(self.tracked(group, bus, id))
     }
-}
-
-/// Computes a target's backlog. Counts its references, plus the pending events above the watermark that have no
-/// reference.
-fn target_backlog(
-    rows: &dyn Read,
-    target: Uid,
-    rule: Uid,
-    created_at: ControlIndex,
-) -> Result<TargetBacklog, shard::Error> {
-    let detached = read::lane(rows, target)?.map(|lane| lane.why());
-    let mut standing = TargetBacklog { counts: read::counts(rows, target)?, detached, ..TargetBacklog::default() };
-    let references = read::refs_of(rows, target, Sequence(0), COUNT_LIMIT_ROWS + 1)?;
-    standing.more = references.len() > COUNT_LIMIT_ROWS;
-    standing.pending = references.len().min(COUNT_LIMIT_ROWS) as u64;
-    if let Some((oldest, _)) = references.first() {
-        standing.oldest_ms = read::event(rows, *oldest)?.map_or(0, |row| row.accepted.0);
-    }
-    // After a restart or a leader change, only parked deliveries still show that the target failed.
-    let failed = references.iter().rev().find(|(_, row)| row.attempts > 0 && !row.fault.is_empty());
-    standing.last_attempts =
-        failed.map(|(_, row)| LastAttempts { error_code: row.fault.clone(), ..LastAttempts::default() });
-    let mut from = Sequence(0);
-    let mut walked = 0;
-    loop {
-        let events = read::pending_events(rows, from, EVENTS_CHUNK_ROWS)?;
-        let Some(last) = events.last() else { break };
-        from = Sequence(last.sequence.0 + 1);
-        walked += events.len();
-        let full = events.len() == EVENTS_CHUNK_ROWS;
-        for event in events {
-            let is_done = event.done.binary_search(&target).is_ok();
-            if is_done
-                || !is_pending_for(&event.stored, rule, created_at)
-                || read::reference(rows, target, event.sequence)?.is_some()
-            {
-                continue;
-            }
-            standing.pending += 1;
-            if standing.oldest_ms == 0 || event.stored.accepted.0 < standing.oldest_ms {
-                standing.oldest_ms = event.stored.accepted.0;
-            }
-        }
-        if walked >= COUNT_LIMIT_ROWS && full {
-            standing.more = true;
-            break;
-        }
-        if !full {
-            break;
-        }
-    }
-    Ok(standing)
-}
-
-fn is_pending_for(event: &StoredEvent, rule: Uid, created_at: ControlIndex) -> bool {
-    event.stamped_at() >= created_at && event.stamp.rules.binary_search(&rule.0).is_ok()
-}
-
-/// Returns a queue's message counts in one group at group time `now`.
-pub(crate) fn queue_depth(rows: &dyn Read, queue: Uid, now: Millis) -> Result<Depth, shard::Error> {
-    let messages = read::visible(rows, queue, COUNT_LIMIT_ROWS + 1)?;
-    let mut depth = Depth { more: messages.len() > COUNT_LIMIT_ROWS, ..Depth::default() };
-    let first_due_ms = messages.first().map(|(due_ms, ..)| *due_ms);
-    for (due_ms, ..) in messages.into_iter().take(COUNT_LIMIT_ROWS) {
-        if due_ms <= now.0 { depth.visible += 1 } else { depth.in_flight += 1 }
-    }
-    if depth.in_flight > 0 {
-        depth.delayed =
-            read::delayed(rows, queue, now.0, usize::try_from(depth.in_flight).unwrap_or(COUNT_LIMIT_ROWS))?;
-    }
-    // The count may have missed the oldest message if it is in flight. That message usually has the lowest sequence
-    // number. Dead letters arrive out of order, so also check the earliest due time. For a message that was never
-    // received, the due time is its arrival time.
-    let by_event = read::first_message(rows, queue)?.map(|message| message.enqueued().0);
-    depth.oldest_ms = by_event.into_iter().chain(first_due_ms).min().unwrap_or_default();
-    let size = read::counts(rows, queue)?.size.filter(|size| size.whole);
-    depth.size = size.map(|size| QueueSize { messages: size.messages, bytes: size.bytes });
-    Ok(depth)
 }

@@ -8,10 +8,12 @@ use tokio::sync::{Notify, watch};
 
 use bascule_model::uid::{GroupId, Sequence, Uid};
 use bascule_statemachine::ports::shard_observer::{AppliedEntries, ShardObserver};
+use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::shard::reply::Effect;
 
 use crate::last_attempts::AttemptTracker;
 use crate::recent_events::RecentEvents;
+use crate::row_counts::{CountedTables, RowCounts};
 
 /// Changes that a dispatcher has not processed yet.
 #[derive(Debug, Default)]
@@ -59,6 +61,8 @@ pub struct Leadership {
     queues: Mutex<BTreeMap<Uid, Arc<Notify>>>,
     /// Written by attempts and read by queries to the leader.
     pub(crate) attempts: Arc<AttemptTracker>,
+    /// The remembered counts of large backlogs.
+    pub(crate) counts: Arc<RowCounts>,
 }
 
 impl Leadership {
@@ -66,6 +70,12 @@ impl Leadership {
     #[must_use]
     pub fn new() -> Arc<Self> {
         Arc::new(Self::default())
+    }
+
+    /// Returns the tables that the groups must commit to. Otherwise, the counts of large backlogs miss their changes.
+    #[must_use]
+    pub fn observe_commits(&self, below: Arc<dyn Tables>) -> Arc<dyn Tables> {
+        Arc::new(CountedTables { below, counts: Arc::clone(&self.counts) })
     }
 
     /// Subscribes to the set of groups that this node leads.

@@ -25,6 +25,7 @@ mod permissions;
 pub mod recent_events;
 mod replay;
 mod retention;
+mod row_counts;
 mod scheduler;
 pub mod service;
 mod tombstone_sync;

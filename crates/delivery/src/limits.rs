@@ -67,8 +67,23 @@ pub const RESTART_PAUSE_MS: u64 = 1_000;
 pub const RESTART_PAUSE_MAX_MS: u64 = 60_000;
 /// Maximum length of a dead letter's error message.
 pub const ERROR_MESSAGE_LIMIT_CHARS: usize = 1_024;
-/// Maximum rows counted for a status report. Beyond this, the count is a lower bound.
-pub const COUNT_LIMIT_ROWS: usize = 10_000;
+/// Rows per segment of a count. A change to one of them has all of them read again.
+pub const COUNT_CHUNK_ROWS: usize = 2_048;
+/// Changes are noted for blocks of this many sequence numbers or milliseconds.
+pub const COUNT_CHANGE_BLOCK_POSITIONS: u64 = 256;
+/// How long one query counts rows. After that it reports a lower bound, and the next one continues.
+pub const COUNT_QUERY_LIMIT_MS: u64 = 1_500;
+/// Maximum queries that count rows at the same time, each on a thread.
+pub const COUNT_LIMIT_QUERIES: usize = 2;
+/// How long the backlog's sampler counts before it lets queries of the same group go first.
+pub const COUNT_SLICE_MS: u64 = 100;
+/// Maximum slices per queue or target in one sample.
+pub const COUNT_LIMIT_SLICES: usize = 600;
+/// How long an unused count is kept. It is longer than the longest pause between samples.
+pub const COUNT_KEPT_MS: u64 = 2 * BACKLOG_INTERVAL_MS * BACKLOG_PAUSE_FACTOR;
+/// Counting large backlogs lengthens the pause between samples this many times less than other work, so that it keeps
+/// up with a backlog that grows fast.
+pub const COUNT_PAUSE_DIVISOR: u64 = 10;
 /// Maximum stored events examined per event id and bus. Duplicates occur only if a bus-to-bus delivery was repeated.
 pub const ARRIVALS_LIMIT_ROWS: usize = 16;
 /// Minimum interval between permission checks while the view changes.

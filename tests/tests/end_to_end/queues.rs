@@ -8,7 +8,7 @@ use bascule_api::v1::{
     PutEventsRequestEntry, QueueMessage, ReceiveMessageRequest,
 };
 use bascule_tests::Outcome;
-use bascule_tests::client::{Client, entry, reason};
+use bascule_tests::client::{Client, entry, reason, target};
 use bascule_tests::command;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::ledger::{PutStatus, read_event};
@@ -158,13 +158,20 @@ async fn many_messages_are_each_received_once() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn queue_reports_when_its_count_is_capped() -> Outcome {
-    /// The maximum number of messages that one group counts.
-    const COUNTED: u64 = 10_000;
+async fn large_backlogs_are_counted_exactly() -> Outcome {
+    /// More than release 0.2.0 counts in one group.
+    const COUNTED: u64 = 10_080;
     let daemon = Daemon::start(&Options::default().set("node.groups=1"))?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", r#"{"source":["test.queue"]}"#).await?;
     client.put_one(entry("test.queue", "t", "{}")).await?;
+    // Events for a full queue stay pending.
+    command::run_json(&daemon, &["queue", "create", "full", "--max-messages", "1"])?;
+    command::run_json(&daemon, &["queue", "send", "full", "--body", "m"])?;
+    let refused = command::run(&daemon, &["queue", "send", "full", "--body", "m"])?.errors;
+    ensure!(refused.contains("`bascule queue update`") && !refused.contains("quota"), "{refused}");
+    client.rule("", "stuck", r#"{"source":["test.queue"]}"#).await?;
+    client.targets("", "stuck", vec![target("t", "arn:aws:sqs:us-east-1:000000000000:full")]).await?;
     let began = Instant::now();
     // Hide the oldest message, so it sorts after all visible ones.
     receive_one(&client, "inbox", Some(600)).await?;
@@ -179,7 +186,7 @@ async fn queue_reports_when_its_count_is_capped() -> Outcome {
     let plan = ProducerPlan {
         producers: 8,
         batch: 10,
-        calls: Some(usize::try_from(COUNTED)? / 80 + 1),
+        calls: Some(usize::try_from(COUNTED)? / 80),
         source: "test.queue".to_owned(),
         ..ProducerPlan::default()
     };
@@ -187,10 +194,22 @@ async fn queue_reports_when_its_count_is_capped() -> Outcome {
     ensure!(puts.iter().all(|put| matches!(put.fate, PutStatus::Acknowledged(_))), "a put failed");
     client.settled("", "inbox", WAIT_TIMEOUT).await?;
     let (least_s, many) = (began.elapsed().as_secs() - 1, describe().await?);
-    assert_eq!((many.visible_message_count, many.in_flight_message_count), (COUNTED, 0));
-    ensure!(many.counts_are_lower_bounds, "it does not say that there are more");
+    assert_eq!((many.visible_message_count, many.in_flight_message_count), (COUNTED, 1), "{many:?}");
+    ensure!(!many.counts_are_lower_bounds, "{many:?}");
     ensure!(many.oldest_message_age_seconds >= least_s, "{many:?} after {least_s} s");
     let told = command::run_json(&daemon, &["queue", "describe", "inbox"])?;
-    assert_eq!((&told["VisibleMessageCount"], &told["CountsAreLowerBounds"]), (&COUNTED.into(), &true.into()));
-    Ok(())
+    assert_eq!((&told["VisibleMessageCount"], &told["CountsAreLowerBounds"]), (&COUNTED.into(), &false.into()));
+    // The remembered counts follow later changes.
+    let mut hidden = 1;
+    for more in 1..=2 {
+        client.put_one(entry("test.queue", "t", "{}")).await?;
+        let stuck = client.deliveries("", "stuck").await?.pop().context("no target")?;
+        assert_eq!((stuck.pending, stuck.pending_is_lower_bound), (COUNTED + more, false));
+        hidden += client.receive("inbox", Some(600)).await?.len() as u64;
+        let now = describe().await?;
+        assert_eq!((now.visible_message_count, now.in_flight_message_count), (COUNTED + 1 + more - hidden, hidden));
+    }
+    // One more message is in the full queue.
+    let gauge = async || Ok(daemon.metrics()?.get("bascule_queue_messages").copied().filter(|it| *it == 10_084.0));
+    until_every(LONG_PAUSE, "the gauge has all messages", WAIT_TIMEOUT, gauge).await.map(drop)
 }

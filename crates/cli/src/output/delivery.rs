@@ -23,7 +23,8 @@ pub fn list(targets: &[TargetDelivery]) -> CommandOutput {
     let view = CommandOutput::list("Targets", Record::all(targets), &columns, &more, none);
     let told: Vec<OutputBlock> = targets
         .iter()
-        .filter_map(|target| forbidden(target).or_else(|| failing(target)))
+        .flat_map(|target| [forbidden(target).or_else(|| failing(target)), uncounted(target)])
+        .flatten()
         .map(OutputBlock::Line)
         .collect();
     let above = |below: Vec<OutputBlock>| told.iter().cloned().chain(below).collect();
@@ -49,4 +50,14 @@ fn failing(target: &TargetDelivery) -> Option<String> {
     let separator = if message.is_empty() { "" } else { ": " };
     (target.state() == DeliveryState::Failing && !code.is_empty())
         .then(|| format!("target `{target_id}` is failing: {code}{separator}{message}"))
+}
+
+fn uncounted(target: &TargetDelivery) -> Option<String> {
+    let TargetDelivery { target_id, pending, .. } = target;
+    target.pending_is_lower_bound.then(|| {
+        format!(
+            "target `{target_id}` has more than the {pending} pending events that were counted: a leader is still \
+             counting, or runs an older release"
+        )
+    })
 }

@@ -78,6 +78,7 @@ impl ApiService {
             shown.expired += standing.counts.expired;
             shown.undecryptable += standing.counts.undecryptable;
             shown.pending += standing.pending;
+            shown.pending_is_lower_bound |= standing.more;
             attempts.extend(standing.last_attempts);
             state = state.max(standing.detached.map_or(DeliveryState::Flowing, state_of));
             if standing.oldest_ms > 0 {

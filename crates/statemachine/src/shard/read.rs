@@ -276,12 +276,3 @@ pub fn lane(read: &dyn Read, target: Uid) -> Result<Option<LaneRow>, Error> {
 pub fn counts(read: &dyn Read, uid: Uid) -> Result<CountRow, Error> {
     Ok(rows::fetch(read, &rows::count(uid.0))?.unwrap_or_default())
 }
-
-/// Counts the delayed messages among the first `limit_rows` that are hidden at `now_ms`.
-///
-/// # Errors
-/// Fails if the rows cannot be read.
-pub fn delayed(read: &dyn Read, queue: Uid, now_ms: u64, limit_rows: usize) -> Result<u64, Error> {
-    let range = Range { from: Some(now_ms.saturating_add(1)), ..Range::all(Table::Visible, [queue.0]) };
-    Ok(read.scan(&range, limit_rows)?.iter().filter(|(_, delay)| !delay.is_empty()).count() as u64)
-}
