@@ -20,6 +20,8 @@ mod revoked;
 mod rolling;
 mod snapshot_resume;
 mod stale_restore;
+#[cfg(debug_assertions)]
+mod stalled;
 mod tokens;
 mod wiped;
 mod zones;

@@ -1,4 +1,5 @@
-//! Injects faults to verify that tests detect them. Available only with the `planted` cargo feature.
+//! Injects faults to verify that tests detect them. Those that lose or expose data need the `planted` cargo
+//! feature, and a release build has none.
 
 use std::sync::Arc;
 
@@ -12,11 +13,14 @@ pub const VARIABLE: &str = "BASCULE_PLANT";
 #[cfg(all(feature = "planted", not(debug_assertions)))]
 compile_error!("the `planted` feature disables safety guarantees and must not be used in release builds");
 
-/// The fault to inject. Without the `planted` feature, no faults are available.
+/// The fault to inject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InjectedFault {
     /// No fault.
     Nothing,
+    /// The replication of one shard group to node 3 hangs, once, after a large entry.
+    #[cfg(debug_assertions)]
+    Stall,
     /// Writes are acknowledged without a sync.
     #[cfg(feature = "planted")]
     NoSync,
@@ -37,6 +41,8 @@ impl InjectedFault {
     pub fn read(value: Option<&str>) -> Result<Self, Error> {
         match value {
             None => Ok(Self::Nothing),
+            #[cfg(debug_assertions)]
+            Some("stall") => Ok(Self::Stall),
             #[cfg(feature = "planted")]
             Some("no-sync") => Ok(Self::NoSync),
             #[cfg(feature = "planted")]
@@ -45,7 +51,7 @@ impl InjectedFault {
             Some("no-delete") => Ok(Self::NoDelete),
             Some(other) => {
                 let why = if cfg!(feature = "planted") {
-                    "it must be `no-sync`, `no-seal` or `no-delete`"
+                    "it must be `stall`, `no-sync`, `no-seal` or `no-delete`"
                 } else {
                     "this build does not support fault injection"
                 };
@@ -59,6 +65,8 @@ impl InjectedFault {
     pub const fn sync(self) -> bascule_storage::raftlog::SyncMode {
         match self {
             Self::Nothing => bascule_storage::raftlog::SyncMode::Real,
+            #[cfg(debug_assertions)]
+            Self::Stall => bascule_storage::raftlog::SyncMode::Real,
             #[cfg(feature = "planted")]
             Self::NoSync => bascule_storage::raftlog::SyncMode::Skipped,
             #[cfg(feature = "planted")]
@@ -72,7 +80,7 @@ impl InjectedFault {
     pub const fn sealing(self) -> bascule_keyring::encryptor::Sealing {
         match self {
             Self::NoSeal => bascule_keyring::encryptor::Sealing::Off,
-            Self::Nothing | Self::NoSync | Self::NoDelete => bascule_keyring::encryptor::Sealing::On,
+            Self::Nothing | Self::Stall | Self::NoSync | Self::NoDelete => bascule_keyring::encryptor::Sealing::On,
         }
     }
 
@@ -81,6 +89,8 @@ impl InjectedFault {
     pub fn wrap_proposer(self, groups: Arc<dyn Propose>) -> Arc<dyn Propose> {
         match self {
             Self::Nothing => groups,
+            #[cfg(debug_assertions)]
+            Self::Stall => groups,
             #[cfg(feature = "planted")]
             Self::NoSync | Self::NoSeal => groups,
             #[cfg(feature = "planted")]
@@ -91,7 +101,7 @@ impl InjectedFault {
     /// Logs an error if a fault is active.
     pub fn warn(self) {
         if self != Self::Nothing {
-            tracing::error!(injected_fault = ?self, "FAULT INJECTION IS ACTIVE: this daemon deliberately loses or exposes data");
+            tracing::error!(injected_fault = ?self, "FAULT INJECTION IS ACTIVE: this daemon deliberately fails, and may lose or expose data");
         }
     }
 }

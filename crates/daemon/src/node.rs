@@ -127,6 +127,8 @@ impl BaseServices {
             &*air.entropy,
         )?;
         let mut peer_setup = PeerSetup::prepare(settings, identity, &view_store, air, runtimes).await?;
+        #[cfg(debug_assertions)]
+        peer_setup.inject(bootstrap.injected_fault);
         watch_peer_certificates(&peer_setup, air, meter, runtimes);
         let address = peer_setup.peer_address.as_ref().map(|(_, said)| said.clone()).unwrap_or_default();
         let shape = groups_settings(settings, identity, address);

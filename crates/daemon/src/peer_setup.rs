@@ -94,6 +94,14 @@ pub fn source(tls: &TlsConfig) -> TlsSource {
 }
 
 impl PeerSetup {
+    /// Injects the fault if it affects connections to peers.
+    #[cfg(debug_assertions)]
+    pub fn inject(&self, fault: crate::fault_injection::InjectedFault) {
+        if let (crate::fault_injection::InjectedFault::Stall, Some(connections)) = (fault, &self.connections) {
+            connections.inject_stall();
+        }
+    }
+
     /// Binds the peer listener and prepares outgoing connections, without serving or connecting yet.
     ///
     /// # Errors

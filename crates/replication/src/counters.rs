@@ -23,6 +23,7 @@ pub struct GroupCounters {
     digests: Mutex<RowDigests>,
     /// Log ranges for which another replica stored different rows.
     differences: AtomicU64,
+    stalls: AtomicU64,
 }
 
 /// A snapshot of a group's counters.
@@ -42,6 +43,8 @@ pub struct GroupCounts {
     pub snapshots_installed: u64,
     /// Log ranges for which another replica stored different rows.
     pub differences: u64,
+    /// Stalled replicas that this node found as the leader.
+    pub stalls: u64,
 }
 
 fn add(counter: &AtomicU64, count: u64) {
@@ -86,6 +89,10 @@ impl GroupCounters {
         add(&self.differences, 1);
     }
 
+    pub(crate) fn count_stall(&self) {
+        add(&self.stalls, 1);
+    }
+
     /// Reads all counters.
     #[must_use]
     pub fn counts(&self) -> GroupCounts {
@@ -98,6 +105,7 @@ impl GroupCounters {
             snapshots_sent: read(&self.snapshots_sent),
             snapshots_installed: read(&self.snapshots_installed),
             differences: read(&self.differences),
+            stalls: read(&self.stalls),
         }
     }
 }

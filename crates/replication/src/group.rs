@@ -7,6 +7,7 @@
 mod backup;
 mod inbound;
 mod members;
+mod stalls;
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -28,7 +29,7 @@ use crate::counters::{GroupCounters, GroupCounts};
 use crate::limits::{PROPOSE_LIMIT_MS, SNAPSHOT_LIMIT_MS};
 use crate::logstore::LogStore;
 use crate::machine::{ApplyReply, EntryPosition, GroupMachine, Machine};
-use crate::network::RaftNetworkAdapter;
+use crate::network::{RaftNetworkAdapter, Transfers};
 use crate::peers::Peers;
 use crate::raft::{LogId, Peer, Proposal, Types};
 use crate::row_digest::{DigestMismatch, RowDigest};
@@ -37,6 +38,7 @@ use crate::stop_gate::StopGate;
 
 pub(crate) use inbound::Inbound;
 pub use members::{LogProgress, Members, RaftRole, ReplicaProgress};
+pub(crate) use stalls::CheckContext;
 
 /// Raft timeouts of a group. The defaults suit a cluster that spans zones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,6 +89,8 @@ pub struct Group<M: Machine> {
     counters: Arc<GroupCounters>,
     backups: Arc<backup::BackupPins>,
     stop_gate: Arc<StopGate>,
+    transfers: Arc<Transfers>,
+    stalls: Arc<stalls::StallState>,
 }
 
 impl<M: Machine> Clone for Group<M> {
@@ -102,6 +106,8 @@ impl<M: Machine> Clone for Group<M> {
             counters,
             backups: Arc::clone(&self.backups),
             stop_gate: Arc::clone(&self.stop_gate),
+            transfers: Arc::clone(&self.transfers),
+            stalls: Arc::clone(&self.stalls),
         }
     }
 }
@@ -122,7 +128,7 @@ impl<M: Machine> Group<M> {
         let config = config(id, timing)?;
         let network =
             RaftNetworkAdapter::new(peers, id, node, Duration::from_millis(timing.election_max_ms), machine.tally());
-        let (snapshots, stop_gate) = (machine.snapshots(), network.stop_gate());
+        let (snapshots, stop_gate, transfers) = (machine.snapshots(), network.stop_gate(), network.transfers());
         let started = Raft::new(node.0, Arc::new(config), network, log, machine).await;
         let raft = started.map_err(|fatal| stopped(id, &fatal))?;
         Ok(Self {
@@ -134,6 +140,8 @@ impl<M: Machine> Group<M> {
             counters: Arc::default(),
             backups: Arc::default(),
             stop_gate,
+            transfers,
+            stalls: Arc::default(),
         })
     }
 
@@ -238,8 +246,8 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    /// Returns the current term if this node holds the leader lease, during which no other node can lead. Every
-    /// delivery attempt calls this, so it avoids copying.
+    /// Returns the current term if this node holds the leader lease, during which no other node can lead. A leader that
+    /// cannot commit gives it up. Every delivery attempt calls this, so it avoids copying.
     #[must_use]
     pub fn lease_term(&self) -> Option<u64> {
         self.lease_term_within(self.lease())
@@ -250,7 +258,16 @@ impl<M: Machine> Group<M> {
     pub(crate) fn lease_term_within(&self, limit: Duration) -> Option<u64> {
         let metrics = self.raft.metrics();
         let now = metrics.borrow_watched();
-        let term = leader_term(&now)?;
+        self.confirmed_within(&now, limit).filter(|_| !self.stalls.is_blocked(&now))
+    }
+
+    /// Returns the current term if a majority has recently confirmed this node as the leader, even if it cannot commit.
+    pub(crate) fn confirmed_term(&self) -> Option<u64> {
+        self.confirmed_within(&self.raft.metrics().borrow_watched(), self.lease())
+    }
+
+    fn confirmed_within(&self, now: &RaftMetrics<Types>, limit: Duration) -> Option<u64> {
+        let term = leader_term(now)?;
         // A transfer voids the lease: the new leader can be elected before the lease expires.
         if self.offered.load(Ordering::Acquire) == term {
             return None;
@@ -294,6 +311,7 @@ impl<M: Machine> Group<M> {
         let group = self.id;
         let unknown = move |why: String| ProposeError::Unknown { group, why };
         self.backups.wait_while_paused().await;
+        self.check_commits()?;
         let (responder, complete) = ProgressResponder::complete_only();
         let mut write = self.raft.write(proposal).responder(responder);
         if let Some(term) = only_in_term {

@@ -19,6 +19,7 @@ pub mod log_compaction;
 mod lost_entries;
 pub mod metrics;
 mod overview;
+mod progress_checks;
 mod rebalancer;
 mod states;
 pub mod stop_cause;
@@ -78,6 +79,7 @@ use crate::machine::{ApplyReply, GroupMachine, Machine};
 use crate::machines::{ControlMachine, ShardMachine};
 use crate::peer_table::PeerTable;
 use crate::peers::{AuditLogHandler, Peers};
+use crate::progress::reported::ReportedProgress;
 use crate::proposer::ProposerHandle;
 use crate::raft::{Peer, Proposal};
 use crate::read_index_batch::ReadIndexBatcher;
@@ -177,6 +179,7 @@ pub struct Groups {
     /// Wall-clock time at which this process started.
     began_ms: u64,
     known: PeerTable,
+    reported: Mutex<BTreeMap<NodeId, ReportedProgress>>,
     gate: Arc<HandshakeGate>,
     times: Arc<TimeSources>,
     control: Control,
@@ -277,6 +280,7 @@ impl Groups {
             advertised: settings.advertised.clone(),
             began_ms: ports.clock.wall().0,
             known: PeerTable::default(),
+            reported: Mutex::default(),
             gate,
             times,
             control,
@@ -302,6 +306,7 @@ impl Groups {
     fn spawn_maintenance(self: &Arc<Self>, spawn: &dyn Spawn, retention: LogRetention, stopped: watch::Receiver<bool>) {
         spawn.spawn(TaskKind::Maintenance, Box::pin(log_compaction::run(Arc::clone(self), retention, stopped.clone())));
         spawn.spawn(TaskKind::Membership, Box::pin(heartbeat_loop::run(Arc::clone(self), stopped.clone())));
+        spawn.spawn(TaskKind::Maintenance, Box::pin(progress_checks::run(Arc::clone(self), stopped.clone())));
         spawn.spawn(TaskKind::Maintenance, Box::pin(rebalancer::run(Arc::clone(self), stopped)));
     }
 

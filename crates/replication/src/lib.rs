@@ -24,6 +24,7 @@ pub mod peer_codec;
 pub mod peer_table;
 pub mod peers;
 pub mod placement;
+mod progress;
 mod proposer;
 pub mod raft;
 mod read_index_batch;

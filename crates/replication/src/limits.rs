@@ -49,8 +49,25 @@ pub const LOW_DISK_PRESENT_BYTES: u64 = 1_024 * 1_048_576;
 /// When disk space is low, each node keeps this many log entries after a flush. If it becomes the leader, it uses them
 /// to catch up replicas that lag slightly.
 pub const LOW_DISK_NEAR_ENTRIES: u64 = 16;
-/// Consecutive compaction checks without progress before a replica is reported as stalled.
-pub const STALLED_LIMIT_TIMES: u32 = 30;
+
+/// Interval between checks of the replicas' progress, unless half of the maximum election timeout is longer.
+pub const PROGRESS_INTERVAL_MS: u64 = 500;
+/// A replica that lacks entries and stores none for this long no longer counts as caught up.
+pub const BEHIND_AFTER_CHECKS: u32 = 4;
+/// Such a replica is stalled once it has also responded for this long. Longer than two timeouts of an append stream.
+pub const STALLED_AFTER_CHECKS: u32 = 8;
+/// The same for a replica that needs a snapshot, which takes time to prepare and to install.
+pub const SNAPSHOT_STALLED_AFTER_CHECKS: u32 = 600;
+/// How long a leader waits for one remedy against a stall to work before it tries the next.
+pub const REMEDY_INTERVAL_CHECKS: u32 = 12;
+/// How often in a row a node gives up leadership for a replica that recovers and then stalls again.
+pub const RESIGN_LIMIT_TIMES: u32 = 2;
+/// How long a node does not give up leadership again for a replica that this has not helped for good.
+pub const RESIGN_PAUSE_CHECKS: u32 = 600;
+/// A leader that commits none of its waiting entries for this long suspends its lease.
+pub const COMMIT_LIMIT_CHECKS: u32 = 6;
+/// A leader steps down if a leadership transfer takes longer than this.
+pub const TRANSFER_LIMIT_CHECKS: u32 = 10;
 
 /// How long a proposal waits for a majority before its outcome counts as unknown.
 pub const PROPOSE_LIMIT_MS: u64 = 5_000;

@@ -7,6 +7,7 @@
 mod commit_delay;
 mod heartbeat_stream;
 mod request_activity;
+mod transfers;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -30,6 +31,7 @@ use bascule_statemachine::ports::tables::TableError;
 
 use self::heartbeat_stream::HeartbeatStream;
 use self::request_activity::RequestActivity;
+pub(crate) use self::transfers::Transfers;
 use crate::counters::GroupCounters;
 use crate::encode::{self, EncodeError};
 use crate::limits::{APPEND_PAUSE_MS, SNAPSHOT_LIMIT_BREAKS, SNAPSHOT_PAUSE_MS};
@@ -51,6 +53,7 @@ pub struct RaftNetworkAdapter {
     vote_limit: Duration,
     counters: Arc<GroupCounters>,
     stop_gate: Arc<StopGate>,
+    transfers: Arc<Transfers>,
 }
 
 impl RaftNetworkAdapter {
@@ -72,12 +75,22 @@ impl RaftNetworkAdapter {
             vote_limit: election_max / 2,
             counters,
             stop_gate: Arc::default(),
+            transfers: Arc::default(),
         }
     }
 
     /// Returns the gate that the group must close before it stops its Raft core.
     pub(crate) fn stop_gate(&self) -> Arc<StopGate> {
         Arc::clone(&self.stop_gate)
+    }
+
+    /// Returns the record of what the group is sending.
+    pub(crate) fn transfers(&self) -> Arc<Transfers> {
+        Arc::clone(&self.transfers)
+    }
+
+    fn connect(&self, target: NodeId, snapshot: Option<Arc<NodeId>>) -> RaftConnection {
+        RaftConnection { network: self.clone(), target, heartbeats: HeartbeatStream::default(), _snapshot: snapshot }
     }
 }
 
@@ -86,7 +99,12 @@ impl RaftNetworkFactory<Types> for RaftNetworkAdapter {
 
     // Ignore the membership's address, which may be stale. The transport knows the current one.
     async fn new_client(&mut self, target: u64, _: &Peer) -> RaftConnection {
-        RaftConnection { network: self.clone(), target: NodeId(target), heartbeats: HeartbeatStream::default() }
+        self.connect(NodeId(target), None)
+    }
+
+    // openraft keeps this connection from before it pins the snapshot until the peer has installed it.
+    async fn new_snapshot_client(&mut self, target: u64, _: &Peer) -> RaftConnection {
+        self.connect(NodeId(target), Some(self.transfers.begin_snapshot(NodeId(target))))
     }
 }
 
@@ -95,6 +113,8 @@ pub struct RaftConnection {
     network: RaftNetworkAdapter,
     target: NodeId,
     heartbeats: HeartbeatStream,
+    /// Keeps a snapshot registered in [`Transfers`].
+    _snapshot: Option<Arc<NodeId>>,
 }
 
 impl RaftConnection {
@@ -133,7 +153,9 @@ impl RaftConnection {
                         tracing::info!(%group, peer = peer.0, breaks, "resuming an interrupted snapshot");
                         (breaks, reached) = (0, cursor.clone());
                     }
-                    self.network.peers.snapshot(peer, parts(head, rows.chunks(cursor), peer)).await
+                    let transfers = self.network.transfers();
+                    let chunks = rows.chunks(cursor).inspect(move |_| transfers.count_chunk());
+                    self.network.peers.snapshot(peer, parts(head, chunks, peer)).await
                 }
                 answered => answered,
             };
@@ -145,6 +167,9 @@ impl RaftConnection {
                 // dead.
                 Err(error) => error,
             };
+            if matches!(error, PeerError::Refused { .. }) {
+                self.network.transfers.count_refusal();
+            }
             breaks += 1;
             if breaks >= SNAPSHOT_LIMIT_BREAKS {
                 return Err(error);
@@ -183,8 +208,8 @@ fn streaming(error: RPCError<Types>) -> StreamingError<Types> {
     error.into()
 }
 
-/// Streams append responses, and ends with an error if an outstanding request times out or the transport no longer reads
-/// requests. Only an error or the end of this stream makes openraft open a new one.
+/// Streams append responses, and ends with an error if an outstanding request times out, the transport no longer reads
+/// requests, or the stream is aborted. Only an error or the end of this stream makes openraft open a new one.
 fn with_response_timeout(
     answers: PeerStream<Result<bascule_api::peer::v1::AppendAnswer, PeerError>>,
     requests: Arc<RequestActivity>,
@@ -197,6 +222,9 @@ fn with_response_timeout(
         async move {
             let (mut answers, mut came) = state?;
             loop {
+                if requests.is_aborted() {
+                    return Some((Err(NetworkError::from_string("the stream made no progress").into()), None));
+                }
                 let was_idle = requests.sent() == came;
                 let next = match tokio::time::timeout(limit, answers.next()).await {
                     // A request that was sent during this wait has not had its full time yet.
@@ -268,6 +296,7 @@ impl RaftNetworkV2<Types> for RaftConnection {
             let requests =
                 if group == GroupId::CONTROL { requests.boxed() } else { commit_delay::merged(requests).boxed() };
             let (requests, activity) = RequestActivity::observe(requests);
+            self.network.transfers.opened(self.target, &activity);
             let call = self.network.peers.append(self.target, requests);
             let opened = self.within(limit, RPCTypes::AppendEntries, call).await;
             // openraft backs off only while the request stream is polled, so it would retry this failure at once.
@@ -412,7 +441,7 @@ mod tests {
     async fn unreachable_peer_is_not_retried_in_a_busy_loop() {
         let limit = Duration::from_secs(1);
         let network = RaftNetworkAdapter::new(Arc::new(NoPeers), GroupId(1), NodeId(1), limit, Arc::default());
-        let mut connection = RaftConnection { network, target: NodeId(2), heartbeats: HeartbeatStream::default() };
+        let mut connection = network.connect(NodeId(2), None);
         let start = runtime::now();
         let opened = RaftNetworkV2::stream_append(&mut connection, stream::pending(), RPCOption::new(limit)).await;
         assert!(opened.is_err());

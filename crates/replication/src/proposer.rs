@@ -93,7 +93,7 @@ impl PendingBytes {
 /// Submits commands to a proposer. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct ProposerHandle {
-    group: GroupId,
+    group: Group<ShardMachine>,
     calls: mpsc::Sender<ProposalCall>,
     waiting: Arc<PendingBytes>,
     time: Arc<GroupTime>,
@@ -110,7 +110,7 @@ impl ProposerHandle {
     ) -> (Self, Proposer) {
         let (send, calls) = mpsc::channel(GROUP_WAITING_LIMIT_CALLS);
         let waiting = Arc::new(PendingBytes { group: AtomicUsize::new(0), node });
-        let handle = Self { group: id, calls: send, waiting: Arc::clone(&waiting), time: Arc::clone(&time) };
+        let handle = Self { group: group.clone(), calls: send, waiting: Arc::clone(&waiting), time: Arc::clone(&time) };
         (handle, Proposer { id, group, calls, held: None, waiting, time, audit, records: EntryRecords::default() })
     }
 
@@ -128,11 +128,12 @@ impl ProposerHandle {
         only_in_term: Option<u64>,
         commands: Vec<Command>,
     ) -> Result<Vec<Reply>, ProposeError> {
-        let group = self.group;
+        let group = self.group.id();
         let bytes = commands.iter().map(|command| command.encoded_len() + 8).sum();
         if bytes > ENTRY_LIMIT_BYTES - 64 || commands.len() > ENTRY_LIMIT_COMMANDS {
             return Err(ProposeError::TooLarge { group, bytes, limit_bytes: ENTRY_LIMIT_BYTES });
         }
+        self.group.check_commits()?;
         self.waiting.reserve(group, bytes)?;
         let (replied, reply) = oneshot::channel();
         let call = ProposalCall { commands, bytes, only_in_term, replied };

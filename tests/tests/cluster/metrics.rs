@@ -11,7 +11,9 @@ use bascule_tests::client::entry;
 use bascule_tests::nodes::{Nodes, Plan};
 
 /// Metrics that every node reports for every group.
-const GROUP_METRICS: [&str; 13] = [
+const GROUP_METRICS: [&str; 15] = [
+    "bascule_raft_quorum_margin",
+    "bascule_raft_stalls_total",
     "bascule_raft_role",
     "bascule_raft_term",
     "bascule_raft_leader_node",

@@ -1,6 +1,6 @@
-//! The lines of `cluster status` about unresponsive nodes and the groups that they affect.
+//! The lines of `cluster status` about unresponsive or stalled nodes and the groups that they affect.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bascule_api::admin::v1::{DescribeClusterResponse, Group, Node};
 use bascule_model::uid::name_nodes;
@@ -10,10 +10,12 @@ pub fn outage(status: &DescribeClusterResponse) -> Option<String> {
     let silent = status.nodes.iter().filter(|it| !it.reachable).filter_map(|it| it.node.as_ref());
     let silent: Vec<u64> = silent.map(|node| node.id).collect();
     let own = status.seen_from_node_id;
-    let advice = if silent.is_empty() {
-        "An election may be in progress: ask again in a few seconds"
-    } else {
+    let advice = if !silent.is_empty() {
         "Start the nodes that are down, or check the network"
+    } else if status.groups.iter().any(|group| group.leader_node_id != 0 && group.quorum_margin < 0) {
+        "Too many replicas are behind: ask again in a few seconds, and check the nodes' disks"
+    } else {
+        "An election may be in progress: ask again in a few seconds"
     };
     if status.majority_unconfirmed {
         let whom = if silent.is_empty() { "a majority".to_owned() } else { name_nodes(silent) };
@@ -34,6 +36,27 @@ pub fn unresponsive(node: &Node, silent_ms: Option<u64>) -> String {
         "node {id} in zone `{zone}` has not responded {duration}. Start it, or check the network. If it is lost, run \
          `bascule cluster replace {id}`"
     )
+}
+
+/// Reports each node that has stalled replicas.
+pub fn stalled(status: &DescribeClusterResponse) -> Vec<String> {
+    let mut nodes: BTreeMap<u64, Vec<&Group>> = BTreeMap::new();
+    for group in &status.groups {
+        for replica in group.replicas.iter().filter(|it| it.stalled) {
+            nodes.entry(replica.node_id).or_default().push(group);
+        }
+    }
+    let line = |(id, groups): (u64, Vec<&Group>)| {
+        let names: Vec<&str> = groups.iter().map(|group| group.name.as_str()).collect();
+        let leaders: BTreeSet<u64> = groups.iter().map(|group| group.leader_node_id).collect();
+        let leaders = if leaders.len() == 1 { name_nodes(leaders) } else { format!("{} in turn", name_nodes(leaders)) };
+        format!(
+            "STALLED: node {id} responds but stores no new entries of {}, so it does not count towards a majority \
+             there. If this lasts a minute, check the disk and the log of node {id}, then restart {leaders}",
+            names.join(", ")
+        )
+    };
+    nodes.into_iter().map(line).collect()
 }
 
 /// Reports, in one line, all replicated groups that cannot survive another failure.

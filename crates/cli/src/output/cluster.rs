@@ -219,6 +219,7 @@ const GROUP_COLUMNS: [(&str, &str); 7] = [
 /// Lists the cluster's problems and their remedies, most severe first.
 pub fn find_problems(response: &DescribeClusterResponse) -> Vec<String> {
     let mut lines = Vec::from_iter(availability::outage(response));
+    lines.extend(availability::stalled(response));
     lines.extend(response.disks.iter().filter_map(disk_warning));
     for it in &response.nodes {
         let node = it.node.clone().unwrap_or_default();
@@ -310,6 +311,7 @@ mod tests {
             votes: true,
             lag_entries: Some(0),
             caught_up: *caught_up,
+            stalled: false,
         };
         let replicas = caught_up.iter().enumerate().map(replica).collect();
         Group {
@@ -325,7 +327,12 @@ mod tests {
     #[test]
     fn cluster_problems_are_shown_with_remedies() {
         let well = || node(1, NodeState::Active, true, 0);
+        let mut stalled = group(1, 0, [true, true, false]);
+        stalled.replicas[2].stalled = true;
+        let named = "STALLED: node 3 responds but stores no new entries of shard-1, so it does not count towards a \
+                     majority there. If this lasts a minute, check the disk and the log of node 3, then restart node 1";
         for (nodes, groups, starts) in [
+            (vec![well()], vec![stalled], vec![named, "shard-1 still works, but would stop"]),
             (vec![well()], vec![group(1, 1, [true; 3])], vec![]),
             (vec![well()], vec![group(0, 1, [true; 3])], vec!["UNAVAILABLE: no leader or no majority in shard-1."]),
             (vec![well()], vec![group(1, -1, [true, false, false])], vec!["UNAVAILABLE"]),

@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 
 use bascule_replication::groups::Groups;
 use bascule_replication::groups::metrics::GroupMetrics;
+use bascule_statemachine::ports::cluster::Replica;
 use bascule_statemachine::ports::propose::Propose;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{AsyncInstrument, Meter};
@@ -33,7 +34,8 @@ const GAUGES: [GroupMetricDef; 7] = [
     ("bascule_raft_purged_index", "Index of the last entry purged from this node's log.", |it| it.standing.purged),
 ];
 
-const COUNTERS: [GroupMetricDef; 7] = [
+const COUNTERS: [GroupMetricDef; 8] = [
+    ("bascule_raft_stalls", "Stalled replicas that this node found as the group's leader.", |it| it.counts.stalls),
     ("bascule_raft_elections", "Elections in which this node was a candidate.", |it| it.counts.elections),
     ("bascule_raft_leaders_followed", "Leaders of the group that this node has seen, including itself.", |it| {
         it.counts.leaders
@@ -55,6 +57,14 @@ const COUNTERS: [GroupMetricDef; 7] = [
     ),
 ];
 
+/// A per-replica metric: name, description and accessor.
+type ReplicaMetricDef = (&'static str, &'static str, fn(&Replica) -> bool);
+
+const REPLICA_GAUGES: [ReplicaMetricDef; 2] = [
+    ("bascule_raft_replica_caught_up", "1 if the replica responds and stores new entries in time.", |it| it.caught_up),
+    ("bascule_raft_replica_stalled", "1 if the replica responds but stores no new entries.", |it| it.stalled),
+];
+
 /// Registers the Raft metrics, which report until the groups are dropped.
 pub fn watch(meter: &Meter, groups: &Arc<Groups>) {
     let weak = Arc::downgrade(groups);
@@ -68,6 +78,7 @@ pub fn watch(meter: &Meter, groups: &Arc<Groups>) {
     }
     watch_roles(meter, &weak);
     watch_followers(meter, &weak);
+    watch_progress(meter, &weak);
     watch_proposals(meter, weak);
 }
 
@@ -124,6 +135,35 @@ fn watch_followers(meter: &Meter, groups: &Weak<Groups>) {
                     let node = KeyValue::new("node", i64::try_from(follower.node.0).unwrap_or(i64::MAX));
                     observer.observe(lag, &[KeyValue::new("group", it.group.to_string()), node]);
                 }
+            }
+        })
+        .build();
+}
+
+/// Registers what `cluster status` says about every group. Each node reports all of them, because a leader that runs an
+/// older build cannot.
+fn watch_progress(meter: &Meter, groups: &Weak<Groups>) {
+    for (name, description, value) in REPLICA_GAUGES {
+        let weak = Weak::clone(groups);
+        let observe = move |observer: &dyn AsyncInstrument<u64>| {
+            let Some(groups) = weak.upgrade() else { return };
+            for (group, status) in groups.group_statuses() {
+                for replica in &status.replicas {
+                    let node = KeyValue::new("node", i64::try_from(replica.node.0).unwrap_or(i64::MAX));
+                    observer.observe(value(replica).into(), &[KeyValue::new("group", group.to_string()), node]);
+                }
+            }
+        };
+        meter.u64_observable_gauge(name).with_description(description).with_callback(observe).build();
+    }
+    let weak = Weak::clone(groups);
+    meter
+        .i64_observable_gauge("bascule_raft_quorum_margin")
+        .with_description("How many more voters the group can lose. Negative if it has no majority or no leader.")
+        .with_callback(move |observer| {
+            let Some(groups) = weak.upgrade() else { return };
+            for (group, status) in groups.group_statuses() {
+                observer.observe(status.margin(), &[KeyValue::new("group", group.to_string())]);
             }
         })
         .build();

@@ -13,6 +13,7 @@ use bascule_statemachine::ports::propose::ProposeError;
 use crate::group::Group;
 use crate::limits::CAUGHT_UP_LIMIT_ENTRIES;
 use crate::machine::Machine;
+use crate::progress::ReplicaHealth;
 use crate::raft::{LogId, Peer, Types, Vote};
 
 /// A group's members, as known to this node.
@@ -59,6 +60,8 @@ pub struct ReplicaProgress {
     pub answers: bool,
     /// Whether the replica responds and lacks only entries that may still be in flight.
     pub caught_up: bool,
+    /// Whether the replica responds, but has long stored none of the entries that it lacks.
+    pub stalled: bool,
 }
 
 /// A group's term and log indexes on this node.
@@ -189,19 +192,32 @@ impl<M: Machine> Group<M> {
             let heard = now.heartbeat.as_ref().and_then(|heard| heard.get(node).copied().flatten());
             *node == now.id || heard.is_some_and(|at| at.elapsed() < lease)
         };
+        let watchdog = self.stalls.watchdog.lock();
         let replica = |(node, matched): (&u64, &Option<LogId>)| {
             let answers = answers(node);
             let lag_entries = matched.as_ref().map(|matched| last.saturating_sub(matched.index()));
+            let matched = matched.as_ref().map_or(0, LogId::index);
+            let health = watchdog.health(now.current_term, NodeId(*node), matched);
+            let is_near = lag_entries.is_some_and(|lag| lag <= CAUGHT_UP_LIMIT_ENTRIES);
             ReplicaProgress {
                 node: NodeId(*node),
-                matched: matched.as_ref().map_or(0, LogId::index),
+                matched,
                 votes: voters.contains(node),
                 lag_entries,
                 answers,
-                caught_up: answers && lag_entries.is_some_and(|lag| lag <= CAUGHT_UP_LIMIT_ENTRIES),
+                caught_up: answers && is_near && health == ReplicaHealth::Advancing,
+                stalled: health == ReplicaHealth::Stalled,
             }
         };
         now.replication.iter().flatten().map(replica).collect()
+    }
+
+    /// Returns the most up-to-date voter other than `node` that is caught up, if this node is the leader.
+    pub(crate) fn successor(&self, node: NodeId) -> Option<NodeId> {
+        let members = self.members();
+        let votes = |node: NodeId| members.voters.iter().all(|voters| voters.contains(&node));
+        let fit = |replica: &ReplicaProgress| replica.node != node && replica.caught_up && votes(replica.node);
+        self.replicas().into_iter().filter(fit).max_by_key(|replica| replica.matched).map(|replica| replica.node)
     }
 
     /// Adds a learner, without waiting for it to catch up.

@@ -3,7 +3,7 @@
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::ports::propose::ProposeError;
 
-use crate::group::{Group, ReplicaProgress};
+use crate::group::Group;
 use crate::groups::Groups;
 use crate::machine::Machine;
 
@@ -30,16 +30,9 @@ impl Groups {
 }
 
 /// If this node leads the group, transfers leadership to the most up-to-date other voter that is caught up.
-pub(super) async fn step_down<M: Machine>(group: &Group<M>, node: NodeId) {
-    if group.term().is_none() {
-        return;
-    }
-    let members = group.members();
-    let votes = |node: NodeId| members.voters.iter().all(|voters| voters.contains(&node));
-    let fit = |replica: &ReplicaProgress| replica.node != node && replica.caught_up && votes(replica.node);
-    let next = group.replicas().into_iter().filter(fit).max_by_key(|replica| replica.matched);
-    if let Some(next) = next {
+async fn step_down<M: Machine>(group: &Group<M>, node: NodeId) {
+    if let Some(next) = group.successor(node) {
         // If the transfer fails, the next round retries it.
-        let _ = group.hand_over(next.node).await;
+        let _ = group.hand_over(next).await;
     }
 }

@@ -9,15 +9,14 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use bascule_model::uid::{GroupId, NodeId};
+use bascule_model::uid::GroupId;
 use bascule_statemachine::ports::disk_space::DiskPressure;
 
 use crate::group::{Group, LogProgress, ReplicaProgress};
 use crate::groups::Groups;
-use crate::groups::hand_over::step_down;
 use crate::limits::{
     COMPACTION_INTERVAL_MS, KEPT_AT_START_LIMIT_ENTRIES, LOW_DISK_ABSENT_BYTES, LOW_DISK_NEAR_ENTRIES,
-    LOW_DISK_PRESENT_BYTES, LOW_DISK_UNFLUSHED_BYTES, STALLED_LIMIT_TIMES,
+    LOW_DISK_PRESENT_BYTES, LOW_DISK_UNFLUSHED_BYTES,
 };
 use crate::machine::Machine;
 
@@ -70,8 +69,6 @@ struct CompactionState {
     asked_at: Option<u64>,
     /// How much earlier the first flush is due. It differs by group, so that evenly loaded groups flush in turn.
     early_bytes: u64,
-    /// Each replica's index when it last made progress, and the number of checks since.
-    stalls: BTreeMap<NodeId, (u64, u32)>,
     /// The last index and total bytes written at each flush, oldest first.
     flushes: VecDeque<(u64, u64)>,
     /// Whether disk space was low at the last check.
@@ -130,24 +127,6 @@ impl CompactionState {
     }
 }
 
-impl CompactionState {
-    /// Returns the replicas that respond but lag and have made no progress for `STALLED_LIMIT_TIMES` checks. Each stall
-    /// is reported once.
-    fn stalled(&mut self, replicas: &[ReplicaProgress]) -> Vec<ReplicaProgress> {
-        self.stalls.retain(|node, _| replicas.iter().any(|replica| replica.node == *node));
-        let mut stalled = Vec::new();
-        for replica in replicas {
-            let (matched, checks) = self.stalls.entry(replica.node).or_default();
-            let gets_on = replica.caught_up || !replica.answers || *matched != replica.matched;
-            (*matched, *checks) = (replica.matched, if gets_on { 0 } else { checks.saturating_add(1) });
-            if *checks == STALLED_LIMIT_TIMES {
-                stalled.push(*replica);
-            }
-        }
-        stalled
-    }
-}
-
 /// Runs log compaction every second until the node stops.
 pub(super) async fn run(groups: Arc<Groups>, retention: LogRetention, mut stopped: watch::Receiver<bool>) {
     let mut ticks = tokio::time::interval(Duration::from_millis(COMPACTION_INTERVAL_MS));
@@ -163,15 +142,14 @@ pub(super) async fn run(groups: Arc<Groups>, retention: LogRetention, mut stoppe
         }
         let kept = (retention, groups.stage());
         let control = compactions.entry(GroupId::CONTROL).or_default();
-        compact((GroupId::CONTROL, groups.node), &groups.control.group, control, kept).await;
+        compact(&groups.control.group, control, kept).await;
         for (id, shard) in &groups.shards {
-            compact((*id, groups.node), &shard.group, compactions.entry(*id).or_default(), kept).await;
+            compact(&shard.group, compactions.entry(*id).or_default(), kept).await;
         }
     }
 }
 
 async fn compact<M: Machine>(
-    (id, here): (GroupId, NodeId),
     group: &Group<M>,
     compaction: &mut CompactionState,
     (retention, stage): (LogRetention, DiskPressure),
@@ -186,15 +164,6 @@ async fn compact<M: Machine>(
         let _ = group.snapshot().await;
     }
     let (now, replicas) = (group.log_progress(), group.replicas());
-    for replica in compaction.stalled(&replicas) {
-        let ReplicaProgress { node, matched, .. } = replica;
-        let LogProgress { last, purged, .. } = now;
-        tracing::warn!(
-            group = %id, peer = node.0, matched, last, purged,
-            "a replica responds but is not catching up; transferring leadership to restart its replication"
-        );
-        step_down(group, here).await;
-    }
     let spare = compaction.purgeable_index(now, written_bytes, &replicas);
     if spare > now.purged {
         let _ = group.purge(spare).await;
@@ -203,12 +172,22 @@ async fn compact<M: Machine>(
 
 #[cfg(test)]
 mod tests {
+    use bascule_model::uid::NodeId;
+
     use super::*;
 
     const MIB: u64 = 1_048_576;
 
     fn replica(matched: u64, answers: bool) -> ReplicaProgress {
-        ReplicaProgress { node: NodeId(2), matched, votes: true, lag_entries: None, answers, caught_up: false }
+        ReplicaProgress {
+            node: NodeId(2),
+            matched,
+            votes: true,
+            lag_entries: None,
+            answers,
+            caught_up: false,
+            stalled: false,
+        }
     }
 
     #[test]
@@ -296,18 +275,5 @@ mod tests {
         ];
         assert_eq!(seen, expected);
         assert!(compaction.flushes.len() < 200, "{}", compaction.flushes.len());
-    }
-
-    #[test]
-    fn stalled_replica_is_reported_once() {
-        let mut compaction = CompactionState::default();
-        let mut told = |replica: ReplicaProgress, times: u32| -> Vec<u32> {
-            (1..=times).filter(|_| !compaction.stalled(&[replica]).is_empty()).collect()
-        };
-        assert_eq!(told(replica(5, true), 100), [STALLED_LIMIT_TIMES + 1], "the first look is the first that sees it");
-        assert!(told(replica(6, true), STALLED_LIMIT_TIMES).is_empty());
-        assert!(told(replica(6, false), 100).is_empty(), "one that is gone is no news");
-        assert!(told(ReplicaProgress { caught_up: true, ..replica(6, true) }, 100).is_empty());
-        assert_eq!(told(replica(6, true), 100), [STALLED_LIMIT_TIMES]);
     }
 }

@@ -31,6 +31,7 @@ fn group_status(id: GroupId, states: &[(NodeId, GroupState)]) -> GroupStatus {
         votes: replica.votes,
         lag_entries: replica.lag_entries,
         caught_up: replica.caught_up,
+        stalled: replica.stalled(),
     };
     GroupStatus {
         leader: leader.map(|_| *node),
@@ -49,15 +50,23 @@ impl Groups {
         known
     }
 
-    fn status_now(&self) -> Result<Status, LeaderQueryError> {
-        let topology = self.topology()?;
-        let (known, fresh) = (self.known.all(), self.fresh());
+    /// Returns the status of every group, whichever node leads it, starting with the control group.
+    #[must_use]
+    pub fn group_statuses(&self) -> Vec<(GroupId, GroupStatus)> {
         let mut states: Vec<(NodeId, GroupState)> = self.states().into_iter().map(|state| (self.node, state)).collect();
+        let (fresh, reported) = (self.fresh(), self.reported.lock());
         for (node, heard) in &fresh {
-            states.extend(heard.groups.iter().map(|state| (*node, state.clone())));
+            let corrected =
+                |state: &GroupState| reported.get(node).map_or_else(|| state.clone(), |it| it.corrected(state));
+            states.extend(heard.groups.iter().map(|state| (*node, corrected(state))));
         }
         let ids = [GroupId::CONTROL].into_iter().chain(self.shard_ids());
-        let groups = ids.map(|id| (id, group_status(id, &states))).collect();
+        ids.map(|id| (id, group_status(id, &states))).collect()
+    }
+
+    fn status_now(&self) -> Result<Status, LeaderQueryError> {
+        let topology = self.topology()?;
+        let (known, groups) = (self.known.all(), self.group_statuses());
         let rows = topology.nodes.iter().filter(|row| row.state != NodeState::Gone).map(|row| row.id);
         // Include this node even if it has no row yet.
         let nodes: BTreeSet<NodeId> = rows.chain([self.node]).collect();
@@ -92,6 +101,13 @@ impl Groups {
 impl Cluster for Groups {
     fn status(&self) -> PortFuture<'_, Result<Status, LeaderQueryError>> {
         Box::pin(async move { self.status_now() })
+    }
+
+    fn confirmed_level(&self) -> PortFuture<'_, Result<u32, LeaderQueryError>> {
+        Box::pin(async move {
+            self.barrier().await?;
+            Ok(self.feature_level()?.0)
+        })
     }
 
     fn plan(&self, change: PlanScenario) -> PortFuture<'_, Result<RebalancePlan, LeaderQueryError>> {

@@ -11,13 +11,15 @@ use crate::row_digest::{DigestMismatch, RowDigest};
 fn state<M: Machine>(id: GroupId, group: &Group<M>, node: NodeId) -> GroupState {
     let standing = group.log_progress();
     let leader = group.leader();
-    // A partitioned node may still think that it leads, so report leadership only with a valid lease.
-    let leads = leader == Some(node) && group.lease_term().is_some();
+    // A partitioned node may still think that it leads, so a majority must confirm it. A leader that cannot commit
+    // still reports, because only it knows which replicas are at fault.
+    let leads = leader == Some(node) && group.confirmed_term().is_some();
     let replica = |replica: ReplicaProgress| peer::Replica {
         node: replica.node.0,
         votes: replica.votes,
         lag_entries: replica.lag_entries,
         caught_up: replica.caught_up,
+        stalled: Some(replica.stalled),
     };
     let digest = group.last_digest();
     GroupState {

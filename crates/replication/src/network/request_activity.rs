@@ -17,6 +17,7 @@ use crate::peers::PeerStream;
 pub(super) struct RequestActivity {
     sent: AtomicU64,
     was_polled: AtomicBool,
+    is_aborted: AtomicBool,
     reader: AtomicWaker,
 }
 
@@ -40,6 +41,15 @@ impl RequestActivity {
     /// How many requests the transport has taken.
     pub(super) fn sent(&self) -> u64 {
         self.sent.load(Ordering::Acquire)
+    }
+
+    /// Marks the stream as failed. Its reader notices at the next response or timeout.
+    pub(super) fn abort(&self) {
+        self.is_aborted.store(true, Ordering::Release);
+    }
+
+    pub(super) fn is_aborted(&self) -> bool {
+        self.is_aborted.load(Ordering::Acquire)
     }
 
     /// Whether the transport has asked for a request since the last probe. Wakes it, so that it asks again before the

@@ -58,6 +58,8 @@ pub struct PeerConnections {
     context: Arc<LinkContext>,
     links: Mutex<BTreeMap<(NodeId, LinkPurpose), Arc<PeerLink>>>,
     snapshots: Arc<Semaphore>,
+    #[cfg(debug_assertions)]
+    stall: super::injected_stall::InjectedStall,
 }
 
 /// The purpose of a connection.
@@ -74,7 +76,19 @@ impl PeerConnections {
         let ConnectionPorts { tls, directory, spawn, clock, entropy } = ports;
         let context = Arc::new(LinkContext { tls, directory, spawn, clock, entropy });
         let snapshots = Arc::new(Semaphore::new(NODE_LIMIT_SNAPSHOTS));
-        Arc::new(Self { context, links: Mutex::default(), snapshots })
+        Arc::new(Self {
+            context,
+            links: Mutex::default(),
+            snapshots,
+            #[cfg(debug_assertions)]
+            stall: Default::default(),
+        })
+    }
+
+    /// Makes one replication task hang, for tests.
+    #[cfg(debug_assertions)]
+    pub fn inject_stall(&self) {
+        self.stall.arm();
     }
 
     /// Sends a request about key files.
@@ -124,6 +138,8 @@ impl PeerConnections {
         requests: PeerStream<AppendRequest>,
     ) -> Result<PeerStream<Result<AppendAnswer, PeerError>>, PeerError> {
         let wire = self.link(peer, LinkPurpose::Calls)?.wire().await?;
+        #[cfg(debug_assertions)]
+        let requests = self.stall.wrap(peer, requests);
         // The HTTP library would keep sending requests after the response stream is dropped, so end both together.
         let (wanted, unwanted) = oneshot::channel::<()>();
         let (guard, cancellable) = cancellable_requests::cancellable(requests);

@@ -12,6 +12,8 @@ mod cancellable_requests;
 mod connection_slots;
 pub mod connections;
 mod executor;
+#[cfg(debug_assertions)]
+mod injected_stall;
 pub mod joining;
 pub mod limits;
 mod link;

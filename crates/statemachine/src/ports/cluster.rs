@@ -107,6 +107,8 @@ pub struct Replica {
     pub lag_entries: Option<u64>,
     /// Whether the replica responds and lacks only entries that may still be in flight.
     pub caught_up: bool,
+    /// Whether the replica responds, but has long stored none of the entries that it lacks. It is then not caught up.
+    pub stalled: bool,
 }
 
 /// The status of a group.
@@ -255,6 +257,9 @@ pub trait Cluster: Send + Sync {
     /// Returns the cluster's status. Unresponsive nodes are reported in it and do not cause an error.
     fn status(&self) -> PortFuture<'_, Result<Status, LeaderQueryError>>;
 
+    /// Returns the feature level, including every raise that was committed before the call.
+    fn confirmed_level(&self) -> PortFuture<'_, Result<u32, LeaderQueryError>>;
+
     /// Computes the plan for a scenario from the current control state, without writing anything.
     fn plan(&self, change: PlanScenario) -> PortFuture<'_, Result<RebalancePlan, LeaderQueryError>>;
 
@@ -276,6 +281,7 @@ mod tests {
             votes: *votes,
             lag_entries: Some(0),
             caught_up: *caught_up,
+            stalled: false,
         };
         let replicas = replicas.iter().map(replica).collect();
         GroupStatus { leader: leader.map(NodeId), replicas, ..GroupStatus::default() }

@@ -21,9 +21,12 @@ pub(super) fn lines(status: &Status, node: NodeId) -> Vec<String> {
     }
     if !needed_by.is_empty() {
         let replicas = status.groups.iter().filter(|(id, _)| needed_by.contains(id)).flat_map(|(_, it)| &it.replicas);
-        let behind: BTreeSet<u64> =
-            replicas.filter(|it| it.votes && !it.caught_up && it.node != node).map(|it| it.node.0).collect();
-        let advice = if behind.is_empty() {
+        let missing = replicas.filter(|it| it.votes && !it.caught_up && it.node != node);
+        let stalled: BTreeSet<u64> = missing.clone().filter(|it| it.stalled).map(|it| it.node.0).collect();
+        let behind: BTreeSet<u64> = missing.map(|it| it.node.0).collect();
+        let advice = if !stalled.is_empty() {
+            format!("Replication is stalled on {}: run `bascule cluster status`", name_nodes(stalled))
+        } else if behind.is_empty() {
             "A cluster needs three nodes to keep working while one is stopped".to_owned()
         } else {
             format!("Wait for {} to run and catch up", name_nodes(behind))
@@ -39,4 +42,34 @@ pub(super) fn lines(status: &Status, node: NodeId) -> Vec<String> {
 
 fn groups(count: usize) -> String {
     if count == 1 { "1 group".to_owned() } else { format!("{count} groups") }
+}
+
+#[cfg(test)]
+mod tests {
+    use bascule_model::uid::GroupId;
+    use bascule_statemachine::ports::cluster::{GroupStatus, Replica, Upgrade};
+
+    use super::*;
+
+    #[test]
+    fn stop_summary_tells_a_stalled_replica_from_one_that_is_behind() {
+        for (stalled, advice) in [(false, "Wait for node 3 to run"), (true, "Replication is stalled on node 3")] {
+            let replica = |id: u64| Replica {
+                node: NodeId(id),
+                votes: true,
+                lag_entries: None,
+                caught_up: id != 3,
+                stalled: stalled && id == 3,
+            };
+            let group = GroupStatus {
+                leader: Some(NodeId(1)),
+                replicas: (1..=3).map(replica).collect(),
+                ..GroupStatus::default()
+            };
+            let groups = vec![(GroupId(1), group)];
+            let status = Status { seen_from: NodeId(1), groups, nodes: Vec::new(), upgrade: Upgrade::default() };
+            let found = lines(&status, NodeId(2));
+            assert!(matches!(&found[..], [line] if line.contains(advice)), "{found:?}");
+        }
+    }
 }

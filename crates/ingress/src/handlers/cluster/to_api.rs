@@ -143,6 +143,7 @@ fn group(view: &View, id: GroupId, group: &GroupStatus) -> Group {
         votes: replica.votes,
         lag_entries: replica.lag_entries,
         caught_up: replica.caught_up,
+        stalled: replica.stalled,
     };
     let assigned = view.members.assignment(id);
     Group {
@@ -222,8 +223,13 @@ mod tests {
 
     #[test]
     fn observed_status_is_combined_with_stored_state() {
-        let replica =
-            |node, caught_up| port::Replica { node: NodeId(node), votes: true, lag_entries: Some(2), caught_up };
+        let replica = |node, caught_up| port::Replica {
+            node: NodeId(node),
+            votes: true,
+            lag_entries: Some(2),
+            caught_up,
+            stalled: false,
+        };
         let replicas = vec![replica(1, true), replica(3, true), replica(4, false)];
         let group = GroupStatus { leader: Some(NodeId(3)), term: 5, committed: 9, applied: 8, replicas };
         let seen = NodeStatus {

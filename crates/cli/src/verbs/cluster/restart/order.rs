@@ -117,8 +117,12 @@ mod tests {
     }
 
     fn group(id: u32, leader_node_id: u64, behind: &[u64]) -> Group {
-        let replica =
-            |node_id| GroupReplica { node_id, votes: true, caught_up: !behind.contains(&node_id), lag_entries: None };
+        let replica = |node_id| GroupReplica {
+            node_id,
+            votes: true,
+            caught_up: !behind.contains(&node_id),
+            ..Default::default()
+        };
         let replicas = [1, 2, 3].map(replica).to_vec();
         Group { id, name: format!("shard-{id}"), leader_node_id, replicas, ..Default::default() }
     }

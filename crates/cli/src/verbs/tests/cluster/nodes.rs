@@ -40,6 +40,7 @@ fn described() -> DescribeClusterResponse {
         votes: true,
         lag_entries: caught_up.then_some(0),
         caught_up,
+        stalled: false,
     };
     let group = |id: u32, name: &str| Group {
         id,
