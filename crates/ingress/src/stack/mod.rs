@@ -16,6 +16,7 @@ mod authorization;
 mod authorized;
 mod call;
 mod call_streams;
+mod feature_lag;
 mod incoming;
 mod majority;
 mod rate_limits;
@@ -86,6 +87,7 @@ pub struct StackSettings {
 pub struct Stack {
     auditor: Arc<Auditor>,
     authority: Arc<RequestAuthorizer>,
+    cluster: Arc<dyn Cluster>,
     majority: MajorityCheck,
     tls: Arc<ServerTls>,
     sessions: Arc<SessionKeys>,
@@ -135,6 +137,7 @@ impl Stack {
         let open = Semaphore::new(settings.calls_limit);
         Self {
             auditor: Arc::clone(&settings.auditor),
+            cluster: Arc::clone(&cluster),
             majority: MajorityCheck::new(cluster, Arc::clone(&view_store)),
             authority: Arc::new(RequestAuthorizer::new(
                 settings.scope.clone(),

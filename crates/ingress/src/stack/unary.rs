@@ -19,7 +19,7 @@ use crate::errors;
 use crate::limits::BUSY_RETRY_MS;
 use crate::operation::{AnyMessage, Operation, OperationRequest};
 use crate::stack::access::{AnyRequest, RequiresPermissions};
-use crate::stack::{Authorized, Call, Incoming, Stack, Validated, secret_guard, shutting_down};
+use crate::stack::{Authorized, Call, Incoming, Stack, Validated, feature_lag, secret_guard, shutting_down};
 
 /// The pending response to a request of any type.
 pub(crate) type AnyAnswer<'a> = PortFuture<'a, Result<Box<dyn AnyMessage>, Refusal>>;
@@ -120,6 +120,7 @@ impl Stack {
             let audit = audit::begin(operation)?;
             let mut result = audit.scope(self.stages(&audit, operation, incoming, unary)).await;
             if let Err(refusal) = &mut result {
+                feature_lag::confirm(&*self.cluster, refusal).await;
                 self.majority.explain(refusal, self.clock.boot()).await;
             }
             audit.finish(result.as_mut().map(|response| &**response as &dyn Any));
