@@ -27,4 +27,6 @@ mod simulation {
     mod rows;
     mod run;
     mod seeds;
+    mod stalls;
+    mod stream_faults;
 }

@@ -21,6 +21,7 @@ use super::clock::{NodeClock, Time};
 use super::network::NetworkConditions;
 use super::node::{Node, SimEnv};
 use super::rng::SimRng;
+use super::stream_faults::STREAM_FAULTS;
 
 pub(crate) const CALM: NetworkConditions = NetworkConditions { delay_us: (200, 3_000), lost_per_mille: 0 };
 
@@ -38,6 +39,7 @@ pub(crate) enum Fault {
     OneWay,
     Flap,
     Reset,
+    BreakStream,
     Pause,
     SlowDisk,
     ClockJump,
@@ -46,7 +48,7 @@ pub(crate) enum Fault {
     Leave,
 }
 
-const USUAL: [Fault; 14] = [
+const USUAL: [Fault; 15] = [
     Fault::Crash,
     Fault::Crash,
     Fault::CrashLeader,
@@ -58,6 +60,7 @@ const USUAL: [Fault; 14] = [
     Fault::OneWay,
     Fault::Flap,
     Fault::Reset,
+    Fault::BreakStream,
     Fault::Pause,
     Fault::SlowDisk,
     Fault::ClockJump,
@@ -143,6 +146,7 @@ impl Nemesis {
                 }
             }
             Fault::Reset => ids.iter().for_each(|other| self.env.network.reset(victim, *other)),
+            Fault::BreakStream => self.break_stream(victim),
             Fault::Pause => {
                 let for_ms = self.rng.within(300, 4_000);
                 let until = self.time.ms() + for_ms;
@@ -175,6 +179,13 @@ impl Nemesis {
             }
             Fault::Leave => self.leave(victim).await,
         }
+    }
+
+    /// Arms a fault for the next append stream of a random group to `follower`.
+    fn break_stream(&self, follower: NodeId) {
+        let (group, fault) = (self.rng.pick(&groups(&self.env.shards)), self.rng.pick(&STREAM_FAULTS));
+        self.client.history.line(&format!("{fault:?} of {group} to node {}", follower.0));
+        self.env.network.stream_faults.arm(group, follower, fault, 1);
     }
 
     /// Returns the leader of a random group.
@@ -279,6 +290,7 @@ impl Nemesis {
     /// Undoes all faults.
     pub(crate) async fn heal(&self) {
         self.env.network.set_conditions(CALM);
+        self.env.network.stream_faults.disarm();
         let ids = self.ids();
         for id in &ids {
             self.cut(&ids, *id, (false, false));

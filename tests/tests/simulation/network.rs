@@ -1,4 +1,4 @@
-//! The simulated network, with delays, stalls, broken streams and lost responses.
+//! The simulated network, with delays, stalls, broken connections and lost responses.
 //!
 //! As with TLS over TCP, a stream never duplicates or reorders messages, and never resumes after it breaks.
 
@@ -13,12 +13,14 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use bascule_api::peer::v1::append_answer;
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, Matched, ReadIndexAnswer,
-    ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, GreetAnswer, GreetRequest, GroupState, HandOverAnswer, HandOverRequest, Matched,
+    ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer,
+    VoteRequest,
 };
 use bascule_model::ambient::PortFuture;
 use bascule_model::uid::NodeId;
 use bascule_replication::groups::Groups;
+use bascule_replication::limits::CAUGHT_UP_LIMIT_ENTRIES;
 use bascule_replication::peer_codec;
 use bascule_replication::peers::{AskResult, ControlResult, PeerError, PeerStream, Peers, ShardProposal, ShardResult};
 use bascule_statemachine::ports::propose::ControlChange;
@@ -26,6 +28,7 @@ use bascule_statemachine::ports::query::forwarded::ForwardedQuery;
 
 use super::injected_faults::InjectedBug;
 use super::rng::SimRng;
+use super::stream_faults::StreamFaults;
 
 /// Maximum messages in flight per stream.
 const STREAM_LIMIT_MESSAGES: usize = 32;
@@ -96,6 +99,7 @@ struct State {
     conditions: NetworkConditions,
     votes: Votes,
     twice: Vec<String>,
+    has_old_reports: bool,
 }
 
 /// The whole network. Clones share it.
@@ -104,13 +108,15 @@ pub(crate) struct Network {
     state: Arc<Mutex<State>>,
     rng: SimRng,
     bug: InjectedBug,
+    pub(crate) stream_faults: StreamFaults,
 }
 
 impl Network {
     pub(crate) fn new(rng: SimRng, conditions: NetworkConditions, bug: InjectedBug) -> Self {
         let (votes, twice) = (Votes::new(), Vec::new());
-        let state = State { up: BTreeMap::new(), links: BTreeMap::new(), conditions, votes, twice };
-        Self { state: Arc::new(Mutex::new(state)), rng, bug }
+        let state =
+            State { up: BTreeMap::new(), links: BTreeMap::new(), conditions, votes, twice, has_old_reports: false };
+        Self { state: Arc::new(Mutex::new(state)), rng, bug, stream_faults: StreamFaults::default() }
     }
 
     /// Returns a node's network endpoint.
@@ -148,6 +154,20 @@ impl Network {
 
     pub(crate) fn set_conditions(&self, conditions: NetworkConditions) {
         self.state.lock().conditions = conditions;
+    }
+
+    /// From now on, heartbeats call a replica caught up if it lacks few entries, as those of version 0.2.0 do.
+    pub(crate) fn report_like_old_builds(&self) {
+        self.state.lock().has_old_reports = true;
+    }
+
+    fn rewrite_reports(&self, groups: &mut [GroupState]) {
+        if self.state.lock().has_old_reports {
+            for replica in groups.iter_mut().flat_map(|group| &mut group.replicas) {
+                replica.caught_up = replica.lag_entries.is_some_and(|lag| lag <= CAUGHT_UP_LIMIT_ENTRIES);
+                replica.stalled = None;
+            }
+        }
     }
 
     /// Describes each voter that voted twice in a term.
@@ -314,7 +334,11 @@ impl Peers for SimEndpoint {
             if network.bug == InjectedBug::AckBeforeQuorum && network.rng.per_mille(200) {
                 return Ok(self.fake_acks(peer, requests));
             }
-            let requests = self.carry(self.node, peer, requests);
+            let links = [network.link(self.node, peer), network.link(peer, self.node)].map(|link| (link.age(), link));
+            // Like the real transport, drop the requests together with the responses.
+            let (wanted, unwanted) = oneshot::channel::<()>();
+            let requests = network.stream_faults.wrap(peer, requests).take_until(unwanted);
+            let requests = self.carry(self.node, peer, Box::pin(requests));
             let (send, mut receive) = mpsc::channel(STREAM_LIMIT_MESSAGES);
             let node = self.node;
             tokio::spawn(async move {
@@ -335,7 +359,11 @@ impl Peers for SimEndpoint {
             });
             let answers = stream::poll_fn(move |context| receive.poll_recv(context));
             let answers = self.carry(peer, self.node, Box::pin(answers));
-            let end = stream::once(async move { Err(broken(peer, "the stream ended")) });
+            let end = stream::once(async move {
+                drop(wanted);
+                links.iter().any(|(age, link)| link.age() != *age).then(|| Err(broken(peer, "the connection broke")))
+            });
+            let end = end.filter_map(std::future::ready);
             let answers: PeerStream<Result<AppendAnswer, PeerError>> = Box::pin(answers.chain(end));
             Ok(answers)
         })
@@ -378,9 +406,16 @@ impl Peers for SimEndpoint {
         Box::pin(self.call(peer, move |groups| Box::pin(async move { groups.transfer(node, request).await })))
     }
 
-    fn heartbeat(&self, peer: NodeId, request: GreetRequest) -> PortFuture<'_, Result<GreetAnswer, PeerError>> {
-        let node = self.node;
-        Box::pin(self.call(peer, move |groups| Box::pin(async move { groups.heartbeat(node, request).await })))
+    fn heartbeat(&self, peer: NodeId, mut request: GreetRequest) -> PortFuture<'_, Result<GreetAnswer, PeerError>> {
+        let (node, network) = (self.node, self.network.clone());
+        network.rewrite_reports(&mut request.groups);
+        Box::pin(self.call(peer, move |groups| {
+            Box::pin(async move {
+                let mut answer = groups.heartbeat(node, request).await?;
+                network.rewrite_reports(&mut answer.groups);
+                Ok(answer)
+            })
+        }))
     }
 
     fn propose_control(&self, peer: NodeId, change: ControlChange) -> PortFuture<'_, Result<ControlResult, PeerError>> {

@@ -29,6 +29,7 @@ use super::nemesis::{CALM, Fault, Nemesis, facts, groups};
 use super::network::Network;
 use super::node::{CLUSTER, LeaderHistory, Node, SimEnv};
 use super::rng::SimRng;
+use super::stalls::{self, StagedStall};
 
 /// The parameters derived from a seed.
 #[derive(Debug, Clone)]
@@ -43,6 +44,8 @@ pub(crate) struct SimParameters {
     pub(crate) overlap: bool,
     pub(crate) calls: usize,
     pub(crate) puts: usize,
+    /// If set, this takes the place of the random faults.
+    pub(crate) stall: Option<StagedStall>,
 }
 
 impl SimParameters {
@@ -58,6 +61,7 @@ impl SimParameters {
             overlap: rng.per_mille(500),
             calls: 40,
             puts: 40,
+            stall: None,
         }
     }
 }
@@ -131,7 +135,12 @@ fn keep_panics() {
 
 /// Runs a seed on this thread, independently of other threads. Panics count as violations.
 pub(crate) fn simulate(seed: u64, bug: InjectedBug) -> Report {
-    let shape = SimParameters::of(seed, bug);
+    simulate_with(SimParameters::of(seed, bug))
+}
+
+/// Like [`simulate`], with chosen parameters.
+pub(crate) fn simulate_with(shape: SimParameters) -> Report {
+    let (seed, bug) = (shape.seed, shape.bug);
     keep_panics();
     runtime::seed_thread(seed);
     let tokio = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
@@ -141,7 +150,7 @@ pub(crate) fn simulate(seed: u64, bug: InjectedBug) -> Report {
     let panics = PANICS.take().unwrap_or_default();
     let mut report = played.unwrap_or_else(|_| Report::nothing(shape));
     report.wrong.extend(panics);
-    if bug == InjectedBug::Nothing && report.wrong.is_empty() {
+    if bug == InjectedBug::Nothing && report.shape.stall.is_none() && report.wrong.is_empty() {
         report.wrong.extend(too_little(&report));
     }
     report
@@ -256,7 +265,10 @@ async fn run_workload(sim: &SimState, nemesis: &mut Nemesis, shape: &SimParamete
     }
     let consumer = Client { number: 9, rng: sim.client.rng.fork(), ..sim.client.clone() };
     let consumer = tokio::spawn(consumer.consume());
-    if let Err(error) = nemesis.run(shape.faults, shape.membership, shape.overlap).await {
+    let mut wrong = Vec::new();
+    if let Some(stall) = &shape.stall {
+        wrong = stalls::stage(sim, stall).await;
+    } else if let Err(error) = nemesis.run(shape.faults, shape.membership, shape.overlap).await {
         return vec![format!("a fault ended early: {error}")];
     }
     for client in clients {
@@ -266,7 +278,6 @@ async fn run_workload(sim: &SimState, nemesis: &mut Nemesis, shape: &SimParamete
     }
     nemesis.heal().await;
     sim.history.line("healed");
-    let mut wrong = Vec::new();
     let rested = until(sim, HEALING_LIMIT_MS, || unformed(sim).or_else(|| unsettled(sim))).await;
     wrong.extend(rested.err().map(|why| format!("I10: {why}")));
     sim.client.over.store(true, Ordering::Release);
