@@ -137,20 +137,23 @@ def test_clock_skew(events):
 def test_replayed_changes_are_refused(daemon, events):
     name = unique()
     body = json.dumps({"Name": name})
-    delete = daemon.sign("events", body, LIST | {"X-Amz-Target": "AWSEvents.DeleteEventBus"})
+    target = {"X-Amz-Target": "AWSEvents.DeleteEventBus"}
+    delete = daemon.sign("events", body, LIST | target | {"amz-sdk-invocation-id": name})
     assert daemon.send(body, delete).status == 200
     events.create_event_bus(Name=name)
     respelled = re.sub("(?<=Signature=).*", lambda digits: digits[0].upper(), delete["Authorization"])
-    for headers in (delete, delete | {"Authorization": respelled}):
-        assert error_type(daemon.send(body, headers)) == "RequestReplayed"
+    for change in ({}, {"Authorization": respelled}, {"amz-sdk-request": "attempt=2"}):
+        assert error_type(daemon.send(body, delete | change)) == "RequestReplayed"
+    assert error_type(daemon.send(body, delete | {"amz-sdk-invocation-id": "new"})) == "UnrecognizedClientException"
     assert events.describe_event_bus(Name=name)["Name"] == name
     events.delete_event_bus(Name=name)
 
 
-def test_a_replay_gets_no_credentials(daemon):
-    body = b"Action=GetSessionToken"
-    headers = daemon.sign("sts", body, FORM)
-    assert [daemon.send(body, headers).status for _ in range(2)] == [200, 503]
+def test_a_copy_of_an_sdks_request_gets_no_credentials(daemon):
+    sts, sent = daemon.client("sts"), []
+    sts.meta.events.register("before-send", lambda request, **_: sent.append(request))
+    sts.get_session_token()
+    assert daemon.send(sent[0].body, dict(sent[0].headers)).status == 503
 
 
 def test_an_sdk_can_repeat_a_change_within_one_second(events):

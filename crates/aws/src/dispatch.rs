@@ -22,7 +22,7 @@ use crate::errors::AwsError;
 use crate::limits::HOST_LIMIT_BYTES;
 use crate::memory::MemoryBudget;
 use crate::query::excerpt;
-use crate::replay::{self, ReplayCache, SignatureUse};
+use crate::replay::{Attempt, ReplayCache};
 use crate::service::{Context, Request, Response};
 use crate::sigv4::{self, Signature};
 use crate::sts::{self, web_identity::WebIdentities};
@@ -227,15 +227,13 @@ impl Endpoint {
         let (signature, now) = (Signature::parse(request)?, self.clock.wall());
         let service = AwsService::signed(request, signature.service)?;
         signature.check_scope(&self.region, now)?;
-        let Signature { key_id, session_token, signed_at, value, .. } = signature;
+        let Signature { key_id, session_token, .. } = signature;
         let caller = match self.dev.as_ref().filter(|dev| dev.handles(key_id)) {
             Some(dev) => Box::pin(dev.authenticate(&self.api, client, &signature)).await?,
             None => self.api.authenticate(client, key_id, session_token, |secret| signature.verify(secret)).await?,
         };
-        if replay::is_protected(request) {
-            let current = SignatureUse::new(request, client.address(), now);
-            let recorded =
-                self.replays.lock().record((signed_at, value), (caller.scope().account(), caller.origin()), current);
+        if let Some(attempt) = Attempt::of(request, &signature) {
+            let recorded = self.replays.lock().record(attempt, (caller.scope().account(), caller.origin()), now);
             if let Err(error) = recorded {
                 // After this delay, a legitimate client's retry has a new time and so a new signature.
                 tokio::time::sleep(Duration::from_secs(1)).await;

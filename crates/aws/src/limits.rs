@@ -28,8 +28,8 @@ pub(crate) const ADDRESS_BODIES_LIMIT_BYTES: usize = 64 * 1_024 * 1_024;
 pub(crate) const CLOCK_SKEW_LIMIT_MS: u64 = 300_000;
 /// Length of an access key id.
 pub(crate) const KEY_ID_LIMIT_BYTES: usize = 128;
-/// Signatures that a node remembers for replay protection.
-pub(crate) const REPLAY_LIMIT_SIGNATURES: usize = 500_000;
+/// Attempts that a node remembers for replay protection.
+pub(crate) const REPLAY_LIMIT_ATTEMPTS: usize = 500_000;
 /// The same for one account.
 pub(crate) const REPLAY_ACCOUNT_LIMIT_SIGNATURES: usize = 150_000;
 /// The same for one user or web identity, including its sessions.

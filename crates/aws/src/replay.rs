@@ -1,22 +1,29 @@
-//! Replay protection: a node remembers the signature of each change until that signature has expired.
+//! Replay protection: a node refuses a request for a change if it is certain to have received it before.
 //!
-//! Signatures have a resolution of one second, so an SDK that repeats a call quickly sends the same signature again.
-//! Such a repeat is accepted for a short time, from the same address, if the SDK marks it as a separate invocation.
+//! A repeated signature proves nothing. Signatures have a resolution of one second, so clients that share a key send
+//! the same one for the same call, from any address, and minutes apart if their clocks differ. Only the ID that an SDK
+//! gives each attempt tells a copy from such a call.
 
 use std::collections::{BTreeMap, HashMap};
-use std::hash::{DefaultHasher, Hash, Hasher};
-use std::net::IpAddr;
+use std::hash::Hash;
 use std::sync::Arc;
 
+use bascule_model::id;
 use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 
 use crate::errors::AwsError;
 use crate::limits::{
-    CLOCK_SKEW_LIMIT_MS, REPLAY_ACCOUNT_LIMIT_SIGNATURES, REPLAY_LIMIT_SIGNATURES, REPLAY_ORIGIN_LIMIT_SIGNATURES,
-    REQUEST_LIMIT_MS, SAME_SIGNATURE_LIMIT_MS,
+    CLOCK_SKEW_LIMIT_MS, REPLAY_ACCOUNT_LIMIT_ATTEMPTS, REPLAY_LIMIT_ATTEMPTS, REPLAY_ORIGIN_LIMIT_ATTEMPTS,
+    REQUEST_LIMIT_MS,
 };
 use crate::service::Request;
+use crate::sigv4::Signature;
+
+/// The header with a random ID for each call of an SDK.
+const INVOCATION_HEADER: &str = "amz-sdk-invocation-id";
+/// The header that numbers the attempts of a call.
+const ATTEMPT_HEADER: &str = "amz-sdk-request";
 
 /// Operations with these prefixes only read, or move events and messages, which are too many to remember.
 const EXEMPT_PREFIXES: [&str; 9] = [
@@ -32,7 +39,7 @@ const EXEMPT_PREFIXES: [&str; 9] = [
 ];
 
 /// Whether the request changes configuration or issues credentials. Unknown operations are protected.
-pub(crate) fn is_protected(request: &Request) -> bool {
+fn is_protected(request: &Request) -> bool {
     let is_exempt =
         |name: &str| name != "GetSessionToken" && EXEMPT_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
     if let Some(target) = request.header("x-amz-target") {
@@ -41,77 +48,79 @@ pub(crate) fn is_protected(request: &Request) -> bool {
     !request.is_cloudevents() && !request.form_action().is_some_and(|action| is_exempt(&action))
 }
 
-/// A signing time and a signature.
-type TimedSignature = (Millis, [u8; 32]);
-
-/// One use of a signature.
+/// One attempt of one call. No honest client sends it twice.
 #[derive(Clone, Copy)]
-pub(crate) struct SignatureUse {
-    at: Millis,
-    from: Option<IpAddr>,
-    invocation: u64,
+pub(crate) struct Attempt {
+    signed_at: Millis,
+    digest: [u8; 16],
+    /// Whether the signature covers the ID. Otherwise, whoever copies the request can change it.
+    is_signed: bool,
 }
 
-impl SignatureUse {
-    pub(crate) fn new(request: &Request, from: Option<IpAddr>, at: Millis) -> Self {
-        let mut hasher = DefaultHasher::new();
-        (request.header("amz-sdk-invocation-id"), request.header("amz-sdk-request")).hash(&mut hasher);
-        Self { at, from, invocation: hasher.finish() }
+impl Attempt {
+    /// `None` if the request needs no protection, or has no ID.
+    pub(crate) fn of(request: &Request, signature: &Signature<'_>) -> Option<Self> {
+        let invocation = request.header(INVOCATION_HEADER).filter(|id| !id.is_empty() && is_protected(request))?;
+        let is_signed = signature.covers(INVOCATION_HEADER);
+        // The signature alone, since a copy could differ in unsigned headers, or in the spaces of signed ones.
+        let unsigned = if is_signed { ["", ""] } else { [invocation, request.header(ATTEMPT_HEADER)?] };
+        let digest = id::hash("attempt", &[&signature.value, unsigned[0].as_bytes(), unsigned[1].as_bytes()]);
+        Some(Self { signed_at: signature.signed_at, digest, is_signed })
     }
 }
 
 #[derive(Default)]
 pub(crate) struct ReplayCache {
     /// Ordered by signing time, which is the order in which they expire.
-    first_uses: BTreeMap<TimedSignature, (SignatureUse, AccountId, Arc<str>)>,
+    attempts: BTreeMap<(Millis, [u8; 16]), (AccountId, Arc<str>)>,
     counts: HashMap<Arc<str>, usize>,
     account_counts: HashMap<AccountId, usize>,
 }
 
 impl ReplayCache {
-    /// Records a verified signature with its signing time. A full cache rejects requests and never evicts.
+    /// Records an attempt whose signature was verified. A full cache never evicts.
     pub(crate) fn record(
         &mut self,
-        signature: TimedSignature,
+        attempt: Attempt,
         (account, origin): (AccountId, &str),
-        current: SignatureUse,
+        now: Millis,
     ) -> Result<(), AwsError> {
-        self.expire(current.at);
-        if let Some((first, ..)) = self.first_uses.get(&signature) {
-            let is_recent = current.at.0.abs_diff(first.at.0) <= SAME_SIGNATURE_LIMIT_MS;
-            if is_recent && first.from == current.from && first.invocation != current.invocation {
-                return Ok(());
-            }
+        self.expire(now);
+        let key = (attempt.signed_at, attempt.digest);
+        if self.attempts.contains_key(&key) {
             // SDKs retry status 503, and sign the retry with a new time.
-            return Err(AwsError::new(
-                503,
-                "RequestReplayed",
-                "This signature was already used. Sign the request again.",
-            ));
+            let message = "This request was already received. Sign it again, with a new amz-sdk-invocation-id.";
+            return Err(AwsError::new(503, "RequestReplayed", message));
         }
         let known = self.counts.get_key_value(origin).map(|(origin, count)| (Arc::clone(origin), *count));
         let (origin, count) = known.unwrap_or_else(|| (origin.into(), 0));
         let account_count = self.account_counts.get(&account).copied().unwrap_or_default();
-        if account_count >= REPLAY_ACCOUNT_LIMIT_SIGNATURES
-            || count >= REPLAY_ORIGIN_LIMIT_SIGNATURES
-            || self.first_uses.len() >= REPLAY_LIMIT_SIGNATURES
-        {
+        let uses = [
+            (count, REPLAY_ORIGIN_LIMIT_ATTEMPTS),
+            (account_count, REPLAY_ACCOUNT_LIMIT_ATTEMPTS),
+            (self.attempts.len(), REPLAY_LIMIT_ATTEMPTS),
+        ];
+        // One captured request yields any number of unsigned IDs. They must not use up the room of the signed ones.
+        if !attempt.is_signed && uses.iter().any(|(used, limit)| *used >= limit / 2) {
+            return Ok(());
+        }
+        if uses.iter().any(|(used, limit)| used >= limit) {
             let message =
                 "Rate exceeded: this node received too many changes in the last few minutes. Try again later.";
             return Err(AwsError::new(400, "ThrottlingException", message).with_query_code("Throttling"));
         }
         self.counts.insert(Arc::clone(&origin), count + 1);
         self.account_counts.insert(account, account_count + 1);
-        self.first_uses.insert(signature, (current, account, origin));
+        self.attempts.insert(key, (account, origin));
         Ok(())
     }
 
     fn expire(&mut self, now: Millis) {
         // The margin covers requests that passed the time check and are still being authenticated.
-        while let Some(oldest) = self.first_uses.first_entry()
+        while let Some(oldest) = self.attempts.first_entry()
             && oldest.key().0.plus(CLOCK_SKEW_LIMIT_MS + REQUEST_LIMIT_MS) < now
         {
-            let (_, account, origin) = oldest.remove();
+            let (account, origin) = oldest.remove();
             decrement(&mut self.account_counts, &account);
             decrement(&mut self.counts, &origin);
         }
@@ -129,42 +138,44 @@ fn decrement<K: Hash + Eq>(counts: &mut HashMap<K, usize>, key: &K) {
 mod tests {
     use super::*;
 
-    fn used(at: u64, host: u8, invocation: u64) -> SignatureUse {
-        SignatureUse { at: Millis(at), from: Some([127, 0, 0, host].into()), invocation }
+    fn attempt(signed_at: u64, number: usize, is_signed: bool) -> Attempt {
+        Attempt { signed_at: Millis(signed_at), digest: (number as u128).to_be_bytes(), is_signed }
     }
 
     #[test]
-    fn only_a_quick_separate_call_from_the_same_address_may_share_a_signature() {
+    fn an_attempt_is_accepted_once_and_others_with_its_time_always() {
         let mut cache = ReplayCache::default();
-        for (at, host, invocation, accepted) in [
-            (0, 1, 1, true),
-            (1, 1, 1, false),
-            (1, 2, 2, false),
-            (SAME_SIGNATURE_LIMIT_MS, 1, 2, true),
-            (SAME_SIGNATURE_LIMIT_MS + 1, 1, 3, false),
-            (CLOCK_SKEW_LIMIT_MS, 1, 4, false),
-        ] {
-            let result =
-                cache.record((Millis(0), [0; 32]), (AccountId::default(), "alice"), used(at, host, invocation));
-            assert_eq!(result.is_ok(), accepted, "{at} {host} {invocation}");
+        for (now, number, accepted) in
+            [(0, 1, true), (1, 1, false), (1, 2, true), (CLOCK_SKEW_LIMIT_MS, 3, true), (CLOCK_SKEW_LIMIT_MS, 2, false)]
+        {
+            let result = cache.record(attempt(0, number, false), (AccountId::default(), "alice"), Millis(now));
+            assert_eq!(result.is_ok(), accepted, "{now} {number}");
         }
     }
 
     #[test]
+    fn unsigned_ids_are_never_throttled_and_leave_room_for_signed_ones() {
+        let mut cache = ReplayCache::default();
+        let mut record = |attempt| cache.record(attempt, (AccountId::default(), "alice"), Millis(0)).is_ok();
+        assert!((0..=REPLAY_ORIGIN_LIMIT_ATTEMPTS).all(|number| record(attempt(0, number, false))));
+        assert_eq!([record(attempt(1, 0, true)), record(attempt(1, 0, true))], [true, false]);
+    }
+
+    #[test]
     fn no_user_or_account_can_fill_the_cache_and_entries_expire() {
-        let (mut cache, mut signed) = (ReplayCache::default(), 0);
+        let (mut cache, mut number) = (ReplayCache::default(), 0);
         let mut record = |account, user, now| {
-            signed += 1;
+            number += 1;
             let owner = (AccountId::from_number(account).unwrap(), user);
-            cache.record((Millis(now + signed), [0; 32]), owner, used(now, 1, 1)).is_ok()
+            cache.record(attempt(now, number, true), owner, Millis(now)).is_ok()
         };
         for user in ["alice", "bob", "carol"] {
-            assert!((0..REPLAY_ORIGIN_LIMIT_SIGNATURES).all(|_| record(1, user, 0)));
+            assert!((0..REPLAY_ORIGIN_LIMIT_ATTEMPTS).all(|_| record(1, user, 0)));
             assert!(!record(1, user, 0));
         }
         assert!(!record(1, "dave", 0));
         assert!(record(2, "erin", 0));
         assert!(record(1, "alice", 900_000));
-        assert_eq!((cache.first_uses.len(), cache.counts.len(), cache.account_counts.len()), (1, 1, 1));
+        assert_eq!((cache.attempts.len(), cache.counts.len(), cache.account_counts.len()), (1, 1, 1));
     }
 }

@@ -26,6 +26,7 @@ pub(crate) struct Signature<'a> {
     pub(crate) value: [u8; 32],
     region: &'a str,
     scope: &'a str,
+    signed_headers: &'a str,
     string_to_sign: String,
 }
 
@@ -57,7 +58,12 @@ impl<'a> Signature<'a> {
         let digest = sha256_hex(&canonical_request(request, signed_headers)?);
         let string_to_sign = format!("{ALGORITHM}\n{time}\n{scope}\n{digest}");
         let session_token = request.header("x-amz-security-token").filter(|token| !token.is_empty());
-        Ok(Self { key_id, session_token, service, signed_at, value, region, scope, string_to_sign })
+        Ok(Self { key_id, session_token, service, signed_at, value, region, scope, signed_headers, string_to_sign })
+    }
+
+    /// Whether a header, named in lower case, is signed.
+    pub(crate) fn covers(&self, header: &str) -> bool {
+        self.signed_headers.split(';').any(|name| name == header)
     }
 
     /// Checks the region and the time. SDKs recognize the messages about time, and correct their clocks.

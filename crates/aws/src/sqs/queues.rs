@@ -1,6 +1,7 @@
 //! Creates, finds, lists, tags, purges and deletes queues.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -23,6 +24,9 @@ use crate::service::Context;
 const LIST_LIMIT_QUEUES: u32 = 1_000;
 /// Bounds the work of a filtered list. If it is reached, the response has a token to continue with.
 const LIST_LIMIT_CALLS: usize = 200;
+/// How often, and at what interval, a create looks again for the policy of an existing queue.
+const POLICY_WAIT_LIMIT_TIMES: usize = 30;
+const POLICY_WAIT_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) async fn create(mut call: Call<'_>) -> Output {
     let name = call.params.required("QueueName")?;
@@ -86,8 +90,17 @@ async fn check_existing(context: &Context, name: &str, attributes: &Attributes) 
     if *attributes == Attributes::default() {
         return Ok(());
     }
-    let existing = context.call(DescribeQueueRequest { queue_name: name.to_owned(), allow_stale: false }).await?;
-    let Some(attribute) = attributes.first_difference(&existing.queue.unwrap_or_default()) else { return Ok(()) };
+    let describe = || context.call(DescribeQueueRequest { queue_name: name.to_owned(), allow_stale: false });
+    let mut existing = describe().await?.queue.unwrap_or_default();
+    // An identical call may have created the queue just now, and sets the policy in a second step.
+    for _ in 0..POLICY_WAIT_LIMIT_TIMES {
+        if !existing.policy.is_empty() || attributes.first_difference(&existing) != Some("Policy") {
+            break;
+        }
+        tokio::time::sleep(POLICY_WAIT_PAUSE).await;
+        existing = describe().await?.queue.unwrap_or_default();
+    }
+    let Some(attribute) = attributes.first_difference(&existing) else { return Ok(()) };
     let message =
         format!("Queue {name} already exists with a different {attribute}. Change it with SetQueueAttributes.");
     Err(Error::new("QueueNameExists", message))
