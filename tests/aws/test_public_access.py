@@ -15,6 +15,18 @@ def test_public_policies_are_refused(tmp_path):
         with refused("MalformedPolicyDocument", BLOCKED):
             trust = policy({"Principal": "*", "Action": "sts:AssumeRole"})
             iam.create_role(RoleName="open", AssumeRolePolicyDocument=trust)
+        github = "token.actions.githubusercontent.com"
+        provider = {"Federated": f"arn:aws:iam::{daemon.account}:oidc-provider/{github}"}
+
+        def create_role(subject):
+            condition = {"StringLike": {f"{github}:sub": subject}}
+            trust = policy({"Principal": provider, "Action": "sts:AssumeRoleWithWebIdentity", "Condition": condition})
+            iam.create_role(RoleName="ci", AssumeRolePolicyDocument=trust)
+
+        for subject in ["repo:*", "repo:*:ref:refs/heads/main", "repo:shop*"]:
+            with refused("MalformedPolicyDocument", BLOCKED):
+                create_role(subject)
+        create_role("repo:shop/*")
         attributes = {"Policy": policy({"Principal": "*", "Action": "sqs:SendMessage", "Resource": "*"})}
         with refused("InvalidAttributeValue", BLOCKED):
             sqs.create_queue(QueueName="open", Attributes=attributes)

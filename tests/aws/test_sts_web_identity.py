@@ -15,7 +15,7 @@ from pyasn1.codec.der.decoder import decode as decode_der
 
 from harness import eventually, policy, refused, unique
 
-ALGORITHMS = ["RS256", "RS384", "RS512", "ES256", "ES384"]
+ALGORITHMS = ["RS256", "RS384", "RS512", "ES256", "ES384", "ES512"]
 SUBJECT = "system:serviceaccount:shop:checkout"
 
 
@@ -37,7 +37,8 @@ class Key:
             modulus = openssl("rsa", "-in", self.path, "-noout", "-modulus").decode().partition("=")[2]
             self.jwk |= {"kty": "RSA", "n": encode(bytes.fromhex(modulus)), "e": "AQAB"}
         else:
-            curve, size = f"P-{self.bits}", self.bits // 8
+            curve, size = ("P-521", 66) if self.bits == 512 else (f"P-{self.bits}", self.bits // 8)
+            self.size = size
             openssl("ecparam", "-genkey", "-name", curve, "-out", self.path)
             point = openssl("pkey", "-in", self.path, "-pubout", "-outform", "DER")[-2 * size :]
             self.jwk |= {"kty": "EC", "crv": curve, "x": encode(point[:size]), "y": encode(point[size:])}
@@ -46,7 +47,7 @@ class Key:
         text = encode({"alg": self.algorithm, "kid": self.jwk["kid"]} | header) + "." + encode(claims)
         signature = openssl("dgst", f"-sha{self.bits}", "-sign", self.path, data=text.encode())
         if self.algorithm.startswith("ES"):
-            signature = b"".join(int(decode_der(signature)[0][n]).to_bytes(self.bits // 8) for n in (0, 1))
+            signature = b"".join(int(decode_der(signature)[0][n]).to_bytes(self.size) for n in (0, 1))
         return f"{text}.{encode(signature)}"
 
 
@@ -162,6 +163,54 @@ def test_wrong_claims_are_refused(issuer):
             issuer.assume(issuer.token(**changes))
 
 
+def test_the_authorized_party_is_the_audience(issuer):
+    assert issuer.assume(issuer.token(aud="account", azp="bascule"))["Audience"] == "bascule"
+    invalid = "InvalidIdentityToken"
+    for party, code in [("other", invalid), (["bascule"], invalid), ("second", "AccessDenied")]:
+        with refused(code):
+            issuer.assume(issuer.token(azp=party))
+
+
+def test_every_claim_is_a_condition_key(iam, issuer):
+    for operator, claim, value, matching, other in [
+        ("StringEquals", "actor", "bot", {"actor": "bot"}, {"actor": "alice"}),
+        ("StringEquals", "repository_id", "12", {"repository_id": 12}, {}),
+        ("Bool", "email_verified", "true", {"email_verified": True}, {"email_verified": False}),
+        ("ForAnyValue:StringEquals", "amr", "mfa", {"amr": ["pwd", "mfa"]}, {"amr": ["pwd"]}),
+        ("StringEquals", "oaud", "account", {"aud": "account", "azp": "bascule"}, {"oaud": "account"}),
+    ]:
+        tests = issuer.trust | {"Condition": {operator: {f"{issuer.name}:{claim}": value}}}
+        for statements, admitted, denied in [
+            ([tests], matching, other),
+            ([issuer.trust, tests | {"Effect": "Deny"}], other, matching),
+        ]:
+            iam.update_assume_role_policy(RoleName=issuer.role_name, PolicyDocument=policy(*statements))
+            issuer.assume(issuer.token(**admitted))
+            with refused("AccessDenied"):
+                issuer.assume(issuer.token(**denied))
+
+
+def test_a_deny_applies_to_a_claim_that_cannot_be_compared(iam, issuer):
+    deny = issuer.trust | {"Effect": "Deny", "Condition": {"StringEquals": {f"{issuer.name}:actor": "bot"}}}
+    iam.update_assume_role_policy(RoleName=issuer.role_name, PolicyDocument=policy(issuer.trust, deny))
+    issuer.assume(issuer.token(other={"name": "bot"}))
+    for claims in [{"actor": {"name": "bot"}}, {"actor": ["alice", "bot"]}, {"actor": "alice", "Actor": "bot"}]:
+        with refused("AccessDenied"):
+            issuer.assume(issuer.token(**claims))
+
+
+def test_a_shared_issuer_needs_a_test_of_the_subject(daemon, iam, issuer):
+    for name in ["token.actions.githubusercontent.com", "gitlab.com"]:
+        trust = issuer.trust | {"Principal": {"Federated": f"arn:aws:iam::{daemon.account}:oidc-provider/{name}"}}
+        open_to_all = policy(trust | {"Condition": {"StringEquals": {f"{name}:aud": "sts.amazonaws.com"}}})
+        with refused("MalformedPolicyDocument", f"{name}:sub"):
+            iam.create_role(RoleName=unique(), AssumeRolePolicyDocument=open_to_all)
+        with refused("MalformedPolicyDocument", f"{name}:sub"):
+            iam.update_assume_role_policy(RoleName=issuer.role_name, PolicyDocument=open_to_all)
+        limited = policy(trust | {"Condition": {"StringLike": {f"{name}:sub": "repo:shop/*"}}})
+        iam.update_assume_role_policy(RoleName=issuer.role_name, PolicyDocument=limited)
+
+
 def test_wrong_signatures_are_refused(issuer, keys, tmp_path):
     claims, foreign = issuer.claims(), Key(tmp_path, "ES256")
     header, _, signature = issuer.token(sub="someone-else").split(".")
@@ -223,6 +272,20 @@ def test_rotated_keys_are_downloaded_at_a_limited_rate(issuer, server, tmp_path)
     with refused("InvalidIdentityToken"):
         issuer.assume(issuer.token())
     assert len(server.requests) == 4
+
+
+def test_known_keys_are_kept_when_a_download_fails(issuer, tmp_path):
+    issuer.assume(issuer.token())
+    issuer.discovery.clear()
+    unknown = Key(tmp_path, "ES256").sign(issuer.claims())
+
+    def download_failed():
+        with pytest.raises(ClientError) as caught:
+            issuer.assume(unknown)
+        return caught.value.response["Error"]["Code"] == "IDPCommunicationError"
+
+    eventually(download_failed, pause=0.5)
+    issuer.assume(issuer.token())
 
 
 def test_registered_keys_need_no_download(daemon, issuer, server):

@@ -49,7 +49,7 @@ impl PolicyReview<'_> {
         let field = if policy.kind == DocumentKind::Trust { "AssumeRolePolicyDocument" } else { "Policy" };
         let Some(finding) = self.public_access(policy).await? else { return Ok(()) };
         let message = format!(
-            "this account blocks public access: {}. Name the callers in `Principal`, or restrict aws:PrincipalOrgID, aws:SourceAccount or the token's subject",
+            "this account blocks public access: {}. Name the callers in `Principal`, or restrict aws:PrincipalOrgID, aws:SourceAccount or the owner in the token's subject",
             with_example(&finding)
         );
         Err(Refusal::new(Reason::PolicyInvalid, message.as_str())

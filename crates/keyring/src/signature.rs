@@ -46,6 +46,8 @@ pub enum PublicKey {
     P256(Vec<u8>),
     /// An uncompressed point on P-384.
     P384(Vec<u8>),
+    /// An uncompressed point on P-521.
+    P521(Vec<u8>),
 }
 
 impl PublicKey {
@@ -66,6 +68,7 @@ impl PublicKey {
             }
             ("ES256", Self::P256(point)) => ecdsa(&signature::ECDSA_P256_SHA256_FIXED, point),
             ("ES384", Self::P384(point)) => ecdsa(&signature::ECDSA_P384_SHA384_FIXED, point),
+            ("ES512", Self::P521(point)) => ecdsa(&signature::ECDSA_P521_SHA512_FIXED, point),
             _ => false,
         }
     }

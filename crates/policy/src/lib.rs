@@ -22,6 +22,7 @@ pub mod error;
 pub mod explain;
 mod glob;
 mod index;
+mod issuers;
 mod json;
 mod key;
 mod kind;

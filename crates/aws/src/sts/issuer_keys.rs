@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use http::header::{ACCEPT, USER_AGENT};
 use http_body_util::Full;
@@ -12,13 +13,37 @@ use bascule_model::ambient::{Clock, Spawn, TaskKind};
 use bascule_model::time::BootMillis;
 use bascule_targets::http::Http;
 
-use crate::limits::{ISSUER_DOCUMENT_LIMIT_BYTES, ISSUER_FETCH_INTERVAL_MS, ISSUER_KEYS_LIMIT_MS, ISSUERS_LIMIT_COUNT};
+use crate::limits::{
+    CALL_LIMIT_MS, ISSUER_DOCUMENT_LIMIT_BYTES, ISSUER_FETCH_INTERVAL_MS, ISSUER_KEYS_LIMIT_MS, ISSUER_OUTAGE_LIMIT_MS,
+    ISSUER_REFRESH_WAIT_MS, ISSUERS_LIMIT_COUNT,
+};
 use crate::sts::jwt::{KeySet, WebToken, provider_name};
 
 #[derive(Default)]
 struct CachedKeys {
     downloaded: Option<(Arc<KeySet>, BootMillis)>,
     last_attempt: Option<BootMillis>,
+    /// Whether the last attempt failed.
+    is_down: bool,
+}
+
+impl CachedKeys {
+    /// The keys to check a token with. While the issuer is down, a key that is not among them may be a new one.
+    fn usable(&self, token: &WebToken<'_>, now: BootMillis) -> Option<Arc<KeySet>> {
+        let (keys, at) = self.downloaded.clone()?;
+        (now.since(at) < ISSUER_OUTAGE_LIMIT_MS && (!self.is_down || keys.has_key_for(token))).then_some(keys)
+    }
+
+    /// How long a call with this token waits for a download, or `None` if it needs none.
+    fn wait(&self, token: &WebToken<'_>, now: BootMillis) -> Option<Duration> {
+        let known = self.downloaded.as_ref().filter(|(keys, _)| keys.has_key_for(token));
+        match known.map_or(u64::MAX, |(_, at)| now.since(*at)) {
+            ..ISSUER_KEYS_LIMIT_MS => None,
+            ISSUER_OUTAGE_LIMIT_MS.. => Some(Duration::from_millis(CALL_LIMIT_MS)),
+            _ if self.is_down => Some(Duration::ZERO),
+            _ => Some(Duration::from_millis(ISSUER_REFRESH_WAIT_MS)),
+        }
+    }
 }
 
 #[derive(Default)]
@@ -26,13 +51,6 @@ struct IssuerEntry {
     cached: parking_lot::Mutex<CachedKeys>,
     /// Held during a download. Tokens whose key is cached do not wait for it.
     download: Arc<Mutex<()>>,
-}
-
-impl IssuerEntry {
-    fn keys(&self, now: BootMillis) -> Option<Arc<KeySet>> {
-        let (keys, at) = self.cached.lock().downloaded.clone()?;
-        (now.since(at) < ISSUER_KEYS_LIMIT_MS).then_some(keys)
-    }
 }
 
 pub(super) struct IssuerKeys {
@@ -47,30 +65,39 @@ impl IssuerKeys {
         Self { http: Arc::new(http), clock, spawn, issuers: parking_lot::Mutex::default() }
     }
 
-    /// The keys of a registered provider. They are downloaded again if the token names a new key.
+    /// The keys of a registered provider. They are downloaded again if they are old or the token names a new key, and
+    /// kept if that fails.
     pub(super) async fn get(&self, provider: &str, token: &WebToken<'_>) -> Option<Arc<KeySet>> {
         let entry = self.entry(provider);
-        if let Some(keys) = entry.keys(self.clock.boot()).filter(|keys| keys.has_key_for(token)) {
-            return Some(keys);
+        let wait = entry.cached.lock().wait(token, self.clock.boot());
+        if let Some(wait) = wait {
+            // The download goes on after the wait.
+            let _ = tokio::time::timeout(wait, self.refresh(provider, &entry)).await;
         }
+        entry.cached.lock().usable(token, self.clock.boot())
+    }
+
+    async fn refresh(&self, provider: &str, entry: &Arc<IssuerEntry>) {
         let guard = Arc::clone(&entry.download).lock_owned().await;
         let last_attempt = entry.cached.lock().last_attempt;
-        if last_attempt.is_none_or(|at| self.clock.boot().since(at) >= ISSUER_FETCH_INTERVAL_MS) {
-            let (http, clock) = (Arc::clone(&self.http), Arc::clone(&self.clock));
-            let (provider, shared) = (provider.to_owned(), Arc::clone(&entry));
-            let refresh = async move {
-                match discover(&http, &provider).await {
-                    Ok(keys) => shared.cached.lock().downloaded = Some((Arc::new(keys), clock.boot())),
-                    Err(error) => tracing::warn!(provider, error, "cannot download the keys of an OIDC provider"),
-                }
-                shared.cached.lock().last_attempt = Some(clock.boot());
-                drop(guard);
-            };
-            // A separate task, so that a client cannot cancel and restart downloads by disconnecting.
-            self.spawn.spawn(TaskKind::Call, Box::pin(refresh));
-            drop(entry.download.lock().await);
+        if last_attempt.is_some_and(|at| self.clock.boot().since(at) < ISSUER_FETCH_INTERVAL_MS) {
+            return;
         }
-        entry.keys(self.clock.boot())
+        let (http, clock) = (Arc::clone(&self.http), Arc::clone(&self.clock));
+        let (provider, shared) = (provider.to_owned(), Arc::clone(entry));
+        let download = async move {
+            let result = discover(&http, &provider).await;
+            let mut cached = shared.cached.lock();
+            (cached.last_attempt, cached.is_down) = (Some(clock.boot()), result.is_err());
+            match result {
+                Ok(keys) => cached.downloaded = Some((Arc::new(keys), clock.boot())),
+                Err(error) => tracing::warn!(provider, error, "cannot download the keys of an OIDC provider"),
+            }
+            drop(guard);
+        };
+        // A separate task, so that a client cannot cancel and restart downloads by disconnecting.
+        self.spawn.spawn(TaskKind::Call, Box::pin(download));
+        drop(entry.download.lock().await);
     }
 
     fn entry(&self, provider: &str) -> Arc<IssuerEntry> {
@@ -108,4 +135,34 @@ async fn download(http: &Http, url: &str) -> Result<Value, String> {
     }
     serde_json::from_slice(&response.body)
         .map_err(|_| failed(&format!("expected JSON of at most {ISSUER_DOCUMENT_LIMIT_BYTES} bytes")))
+}
+
+#[cfg(test)]
+mod tests {
+    use base64::Engine as _;
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn old_keys_are_used_without_waiting_while_the_issuer_is_down() {
+        let keys = json!({"keys": [{"kty": "RSA", "kid": "known", "n": "AQAB", "e": "AQAB"}]});
+        let keys = Arc::new(KeySet::parse(&keys).unwrap());
+        for (key, age_ms, is_down, wait_ms, is_usable) in [
+            ("known", ISSUER_KEYS_LIMIT_MS - 1, false, None, true),
+            ("known", ISSUER_KEYS_LIMIT_MS, false, Some(ISSUER_REFRESH_WAIT_MS), true),
+            ("known", ISSUER_OUTAGE_LIMIT_MS - 1, true, Some(0), true),
+            ("known", ISSUER_OUTAGE_LIMIT_MS, true, Some(CALL_LIMIT_MS), false),
+            ("new", 0, false, Some(CALL_LIMIT_MS), true),
+            ("new", 0, true, Some(CALL_LIMIT_MS), false),
+        ] {
+            let text = format!("{}.e30.", URL_SAFE_NO_PAD.encode(json!({"kid": key}).to_string()));
+            let (token, now) = (WebToken::parse(&text).ok().unwrap(), BootMillis(age_ms));
+            let downloaded = Some((Arc::clone(&keys), BootMillis(0)));
+            let cached = CachedKeys { downloaded, last_attempt: None, is_down };
+            let found = (cached.wait(&token, now), cached.usable(&token, now).is_some());
+            assert_eq!(found, (wait_ms.map(Duration::from_millis), is_usable), "{key} {age_ms} {is_down}");
+        }
+    }
 }

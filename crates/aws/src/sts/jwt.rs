@@ -20,7 +20,7 @@ fn invalid(problem: &str) -> AwsError {
 /// The one error for an unregistered issuer and a wrong signature.
 pub(super) fn untrusted() -> AwsError {
     invalid(
-        "is not signed with RS256, RS384, RS512, ES256 or ES384 by an OpenID Connect provider that is registered in the role's account",
+        "is not signed with RS256, RS384, RS512, ES256, ES384 or ES512 by an OpenID Connect provider that is registered in the role's account",
     )
 }
 
@@ -35,11 +35,17 @@ impl IssuerKey {
     fn parse(key: &Value) -> Option<Self> {
         let bytes = |name: &str| URL_SAFE_NO_PAD.decode(key[name].as_str()?.trim_end_matches('=')).ok();
         let integer = |name| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect());
-        let point = || Some([vec![4], bytes("x")?, bytes("y")?].concat());
+        // Some issuers leave out leading zeros, which half of all coordinates on P-521 have.
+        let coordinate = |name: &str, size: usize| {
+            let given = bytes(name)?;
+            Some([vec![0; size.checked_sub(given.len())?], given].concat())
+        };
+        let point = |size: usize| Some([vec![4], coordinate("x", size)?, coordinate("y", size)?].concat());
         let public = match (key["use"].as_str().unwrap_or("sig"), key["kty"].as_str()?, key["crv"].as_str()) {
             ("sig", "RSA", _) => PublicKey::Rsa { modulus: integer("n")?, exponent: integer("e")? },
-            ("sig", "EC", Some("P-256")) => PublicKey::P256(point()?),
-            ("sig", "EC", Some("P-384")) => PublicKey::P384(point()?),
+            ("sig", "EC", Some("P-256")) => PublicKey::P256(point(32)?),
+            ("sig", "EC", Some("P-384")) => PublicKey::P384(point(48)?),
+            ("sig", "EC", Some("P-521")) => PublicKey::P521(point(66)?),
             _ => return None,
         };
         let text = |name: &str| key[name].as_str().map(str::to_owned);
@@ -114,9 +120,7 @@ impl<'a> WebToken<'a> {
             return Err(invalid("has https://aws.amazon.com/ claims, such as session tags, which are not supported"));
         }
         self.check_lifetime(now)?;
-        let audiences = self.claims["aud"].as_array().map_or(std::slice::from_ref(&self.claims["aud"]), Vec::as_slice);
-        let audience = audiences.iter().find_map(|audience| client_ids.iter().find(|id| audience == *id));
-        let audience = audience.ok_or_else(|| invalid("has no `aud` that is a client ID of the provider"))?;
+        let audience = self.audience(client_ids)?;
         let subject =
             self.claims["sub"].as_str().filter(|subject| (1..=WEB_SUBJECT_LIMIT_BYTES).contains(&subject.len()));
         let subject =
@@ -124,8 +128,42 @@ impl<'a> WebToken<'a> {
         Ok(WebIdentity {
             provider: self.provider()?.to_owned(),
             subject: subject.to_owned(),
-            audience: audience.clone(),
+            audience: audience.to_owned(),
+            claims: self.condition_values(audience),
         })
+    }
+
+    /// Returns the client that the token was issued to. As in AWS, that is `azp` if the token has one.
+    fn audience<'c>(&self, client_ids: &'c [String]) -> Result<&'c str, AwsError> {
+        let (given, problem) = match &self.claims["azp"] {
+            Value::Null => (items(&self.claims["aud"]), "has no `aud` that is a client ID of the provider"),
+            party => (
+                std::slice::from_ref(party),
+                "has an `azp` that is not a client ID of the provider. In a token that has both, `azp` counts instead of `aud`",
+            ),
+        };
+        let found = given.iter().find_map(|audience| client_ids.iter().find(|id| audience == *id));
+        found.map(String::as_str).ok_or_else(|| invalid(problem))
+    }
+
+    /// Returns the claims as policies see them: `aud` is the client, and `oaud` is the token's own `aud`.
+    fn condition_values(&self, audience: &str) -> Vec<(String, Vec<String>)> {
+        let text = |value: &Value| match value {
+            Value::String(text) => Some(text.clone()),
+            Value::Bool(_) | Value::Number(_) => Some(value.to_string()),
+            Value::Null | Value::Array(_) | Value::Object(_) => None,
+        };
+        let mut all = vec![("aud".to_owned(), vec![audience.to_owned()])];
+        let claims = self.claims.as_object().into_iter().flatten();
+        for (name, value) in claims.filter(|(name, value)| *name != "oaud" && !value.is_null()) {
+            let name = if name == "aud" { "oaud" } else { name.as_str() }.to_owned();
+            match items(value).iter().map(text).collect::<Option<Vec<String>>>() {
+                Some(texts) => all.push((name, texts)),
+                // Listed twice, so that a Deny that tests it applies, and an Allow does not.
+                None => all.extend([(name.clone(), Vec::new()), (name, Vec::new())]),
+            }
+        }
+        all
     }
 
     fn check_lifetime(&self, now: Millis) -> Result<(), AwsError> {
@@ -147,6 +185,11 @@ impl<'a> WebToken<'a> {
         }
         Ok(())
     }
+}
+
+/// The items of a list, or else the value itself.
+fn items(value: &Value) -> &[Value] {
+    value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)
 }
 
 /// An issuer URL without the scheme: the name under which it is registered.

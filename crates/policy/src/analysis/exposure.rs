@@ -12,6 +12,7 @@ use crate::analysis::goal::Check;
 use crate::analysis::search;
 use crate::analysis::space::Space;
 use crate::condition::{ComparisonKind, Condition, Operands, Operator, SetOperator};
+use crate::issuers;
 use crate::key::ConditionKey;
 use crate::kind::{DocumentKind, LanguageVersion};
 use crate::operator;
@@ -100,7 +101,7 @@ impl Audience {
             // The service assumes a role only for rules of the role's account.
             (CallerType::Service, _) if document.policy.kind() == DocumentKind::Trust => Answer::No,
             (CallerType::Federated, Code::OtherAccount) => Answer::No,
-            (CallerType::Federated, Code::Public) => admits(document, space, &unnamed_subjects(document), budget),
+            (CallerType::Federated, Code::Public) => admits(document, space, &unnamed_owners(document, space), budget),
             _ => admits(document, space, &self.conditions, budget),
         }
     }
@@ -123,18 +124,23 @@ fn admits(document: &Document, space: &Space, conditions: &[Condition], budget: 
     )
 }
 
-/// Returns conditions that exclude the token subjects which the policy names. A value names subjects if it has a letter
-/// or digit, so `repo:shop/*` does and `*:*` does not.
-fn unnamed_subjects(document: &Document) -> Vec<Condition> {
+/// Returns conditions that exclude the tokens whose owner the policy names.
+fn unnamed_owners(document: &Document, space: &Space) -> Vec<Condition> {
+    let issuer = issuers::name_of(&space.base.principal);
     let conditions = document.policy.statements().iter().flat_map(|statement| statement.conditions.iter());
     let exclude = |condition: &Condition| {
         let Operands::Texts(values) = &condition.operands else { return None };
-        let named = values.iter().filter(|value| value.texts().any(|text| text.contains(char::is_alphanumeric)));
+        let claim = issuers::claim_of(issuer, condition.key.name())?;
+        let named = values.iter().filter(|value| issuers::names_owner(issuer, &claim, value));
+        let named: Box<[PolicyTemplate]> = named.cloned().collect();
         let operator = Operator { set: SetOperator::Single, negated: true, if_exists: false, ..condition.operator };
-        Some(Condition { operator, key: condition.key.clone(), operands: Operands::Texts(named.cloned().collect()) })
+        (!named.is_empty()).then(|| Condition {
+            operator,
+            key: condition.key.clone(),
+            operands: Operands::Texts(named),
+        })
     };
-    let on_subject = conditions.filter(|one| one.key.name().to_ascii_lowercase().ends_with(":sub"));
-    on_subject.filter(|one| one.operator.test != ComparisonKind::Bool).filter_map(exclude).collect()
+    conditions.filter(|one| one.operator.test != ComparisonKind::Bool).filter_map(exclude).collect()
 }
 
 fn words(document: &Document, wanted: impl Fn(&str) -> bool) -> BTreeSet<String> {

@@ -7,6 +7,7 @@ use crate::analysis::example::{CallerType, Example};
 use crate::analysis::patterns::{Pattern, form};
 use crate::analysis::variable::{Part, Variable};
 use crate::catalog::{ACTIONS, ActionGroup, ResourceType};
+use crate::issuers;
 use crate::key::ConditionKey;
 
 /// The actions with which rules invoke their targets.
@@ -90,9 +91,15 @@ impl Space {
             ("aws", "sourceip") => self.base.caller != CallerType::Service,
             ("aws", "sourceidentity") => self.base.caller == CallerType::Session,
             ("aws", "requestedregion") | ("bascule", _) => true,
-            (_, "sub" | "aud") => self.base.caller == CallerType::Federated,
-            (prefix, _) => prefix.eq_ignore_ascii_case(service),
+            (_, "sub" | "aud") => self.claim(key).is_some(),
+            (prefix, _) => prefix.eq_ignore_ascii_case(service) || self.claim(key).is_some(),
         }
+    }
+
+    /// Returns the claim of the caller's token that a key reads.
+    fn claim(&self, key: &str) -> Option<String> {
+        let has_token = self.base.caller == CallerType::Federated;
+        issuers::claim_of(issuers::name_of(&self.base.principal), key).filter(|_| has_token)
     }
 
     pub(super) fn can_be_missing(&self, variable: &Variable) -> bool {
@@ -109,7 +116,10 @@ impl Space {
             Variable::Context(name) => {
                 let key = name.0.to_ascii_lowercase();
                 let is_from_pattern = key == "events:source" || key.starts_with("events:detail");
-                key == "events:targetarn" || is_from_pattern && self.base.action.eq_ignore_ascii_case("events:PutRule")
+                let can_be_list = self.claim(&key).is_some_and(|claim| claim != "sub" && claim != "aud");
+                key == "events:targetarn"
+                    || can_be_list
+                    || is_from_pattern && self.base.action.eq_ignore_ascii_case("events:PutRule")
             }
             other => *other == Variable::TagKeys,
         }

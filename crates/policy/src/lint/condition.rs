@@ -64,7 +64,8 @@ fn suggest_key(key: &str) -> Option<&'static str> {
     far.min_by_key(|(far, _)| *far).map(|(_, own)| own)
 }
 
-/// Whether the key is `PROVIDER:sub` or `PROVIDER:aud`, which web identity requests have.
+/// Whether the key is `PROVIDER:CLAIM`, which web identity requests have. The prefix of a service has no dot.
 fn is_token_claim(key: &str) -> bool {
-    key.ends_with(":sub") || key.ends_with(":aud")
+    let has_host = key.split_once(':').is_some_and(|(prefix, _)| prefix.contains('.') || prefix == "localhost");
+    has_host || key.ends_with(":sub") || key.ends_with(":aud")
 }

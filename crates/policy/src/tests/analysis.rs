@@ -111,6 +111,36 @@ fn trust_policies_are_classified() {
 }
 
 #[test]
+fn a_shared_issuer_is_public_unless_the_owner_is_named() {
+    const GITHUB: &str = "token.actions.githubusercontent.com";
+    let (public, outside) = ("PUBLIC_ACCESS", "OUTSIDE_ORGANIZATION");
+    let test = |operator: &str, claims: &[(&str, &str)]| {
+        let keys: serde_json::Map<String, Json> =
+            claims.iter().map(|(claim, value)| (format!("{GITHUB}:{claim}"), json!(value))).collect();
+        json!({"Principal": {"Federated": PROVIDER.replace("id.example", GITHUB)}, "Condition": {operator: keys}})
+    };
+    let like = |claims: &[(&str, &str)]| test("StringLike", claims);
+    let (any, own) = (("sub", "repo:*"), ("sub", "repo:shop/*"));
+    check(
+        Trust,
+        &[
+            (json!([like(&[("aud", "sts.amazonaws.com")])]), public),
+            (json!([like(&[any])]), public),
+            (json!([like(&[("sub", "repo:*:ref:refs/heads/main")])]), public),
+            (json!([like(&[("sub", "repo:shop*")])]), public),
+            (json!([like(&[any, ("ref", "refs/heads/main")])]), public),
+            (json!([like(&[("job_workflow_ref", "shop/ci/*")])]), public),
+            (json!([like(&[own]), like(&[any])]), public),
+            (json!([like(&[any]), deny(like(&[("actor", "bot")]))]), public),
+            (json!([like(&[own])]), outside),
+            (json!([like(&[own]), deny(like(&[("actor", "bot")]))]), outside),
+            (json!([like(&[any, ("repository_owner_id", "12")])]), outside),
+            (json!([like(&[any]), deny(test("StringNotLike", &[own]))]), outside),
+        ],
+    );
+}
+
+#[test]
 fn statements_without_effect_are_found() {
     let both = |one: &str, other: &str| json!([{"Condition": {"StringLike": {"events:source": one}, "StringNotLike": {"events:source": other}}}]);
     check(

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use bascule_model::time::Millis;
+use bascule_policy::catalog;
 use bascule_policy::request::{Value, Values};
 
 use crate::authorizer::{AuthzRequest, Caller, CallerKind, Observer, ResourceRef, authorize_observed};
@@ -20,10 +21,12 @@ pub struct WebIdentity {
     pub subject: String,
     /// The registered client id that the token was issued for.
     pub audience: String,
+    /// The values of each claim, including those above. A claim that is listed twice cannot be evaluated.
+    pub claims: Vec<(String, Vec<String>)>,
 }
 
 impl WebIdentity {
-    /// Evaluates the role's trust policy, with the condition keys `PROVIDER:sub` and `PROVIDER:aud`.
+    /// Evaluates the role's trust policy, with a condition key `PROVIDER:CLAIM` for each claim.
     ///
     /// # Errors
     /// The reason for the denial. It is for the log only, because the caller is not in the role's account.
@@ -37,19 +40,16 @@ impl WebIdentity {
         observe: Observer,
     ) -> Result<(), String> {
         let provider = &self.provider;
-        let (subject_key, audience_key) = (format!("{provider}:sub"), format!("{provider}:aud"));
-        let keys = [
-            (subject_key.as_str(), self.subject.as_str()),
-            (audience_key.as_str(), self.audience.as_str()),
-            ("sts:RoleSessionName", session_name),
-        ];
+        let claims = self.claim_keys();
+        let keys = claims.iter().map(|(key, values)| (key.as_str(), Values::Many(values)));
+        let keys: Vec<_> = keys.chain([("sts:RoleSessionName", Values::One(Value::Text(session_name)))]).collect();
         let request = AuthzRequest {
             action: ACTION,
             arn: &role.arn,
             owner: role.account,
             on: ResourceRef::Role(&role.name),
             tags: &[],
-            keys: &keys.map(|(key, value)| (key, Values::One(Value::Text(value)))),
+            keys: &keys,
             from,
             now,
         };
@@ -65,5 +65,25 @@ impl WebIdentity {
         }
         let partition = role.arn.split(':').nth(1).unwrap_or("aws");
         decide(format!("arn:{partition}:iam::{}:oidc-provider/{provider}", role.account), observe)
+    }
+
+    /// Leaves out the keys of the catalog, or a provider named `aws` could forge what control policies test.
+    fn claim_keys(&self) -> Vec<(String, Vec<&str>)> {
+        let keys = self.claims.iter().map(|(claim, values)| {
+            (format!("{}:{claim}", self.provider), values.iter().map(String::as_str).collect::<Vec<_>>())
+        });
+        keys.filter(|(key, _)| !catalog::KEYS.iter().any(|own| own.eq_ignore_ascii_case(key))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_claim_cannot_pose_as_another_condition_key() {
+        let claims = ["sourceaccount", "actor"].map(|claim| (claim.to_owned(), vec!["1".to_owned()])).into();
+        let token = WebIdentity { provider: "aws".to_owned(), subject: String::new(), audience: String::new(), claims };
+        assert_eq!(token.claim_keys(), [("aws:actor".to_owned(), vec!["1"])]);
     }
 }

@@ -19,7 +19,8 @@ use crate::handlers::tags;
 /// Validates a policy document, including the size limit for its kind.
 pub(super) fn document(field: &str, kind: DocumentKind, text: &str) -> Result<(), Refusal> {
     require_non_empty(field, text)?;
-    Policy::parse(kind, field, text).map(drop).map_err(|why| errors::policy(field, &why))
+    let checked = Policy::parse(kind, field, text).and_then(|policy| policy.check_shared_issuers());
+    checked.map_err(|why| errors::policy(field, &why))
 }
 
 /// Validates an inline policy. All inline policies of a principal share one size limit.
