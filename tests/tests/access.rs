@@ -23,5 +23,6 @@ mod raw;
 mod services;
 mod session_streams;
 mod sessions;
+mod updates;
 mod warnings;
 mod wire;

@@ -141,7 +141,7 @@ impl Services {
                 let message = "the policies that apply to this request keep changing: nothing was written, try again";
                 return Err(Refusal::new(Reason::ConcurrentModification, message));
             }
-            // Policies changed after authorization, so authorize again.
+            // Policies or the rule changed after authorization, so authorize again.
             command.epochs = Some(permit.epochs_after(index).await?);
         };
         let done = match reply.outcome {

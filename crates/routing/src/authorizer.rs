@@ -443,7 +443,11 @@ pub fn epochs(iam: &IamIndex, accounts: impl IntoIterator<Item = AccountId>) -> 
     accounts.sort_unstable();
     accounts.dedup();
     let of = |account: AccountId| AccountEpoch { account: account.number(), epoch: iam.epoch(account) };
-    Epochs { accounts: accounts.into_iter().map(of).collect(), organization: iam.organization_epoch() }
+    Epochs {
+        accounts: accounts.into_iter().map(of).collect(),
+        organization: iam.organization_epoch(),
+        ..Epochs::default()
+    }
 }
 
 fn with_request<T>(

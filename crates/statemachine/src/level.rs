@@ -77,6 +77,8 @@ pub enum Feature {
     Rotation,
     /// The account that created a rule. Older builds assume that it is the bus's account.
     RuleCreators,
+    /// Apply checks that a rule and its targets are as they were when a change to them was authorized.
+    RuleDigests,
     /// Raft logs in segment files.
     SegmentLog,
     /// ARNs with fewer than six parts in policies, such as `arn:aws:sqs`.
@@ -122,6 +124,7 @@ impl Feature {
             | Self::ShortArns
             | Self::Tags => 1,
             Self::RefusalCodes => 2,
+            Self::RuleDigests => 2,
             Self::Unassigned => HIGHEST + 1,
         }
     }

@@ -289,10 +289,6 @@ impl ApiService {
         let found = view.bus(permit.account(), bus).and_then(|bus| bus.rules.get(rule.as_str()));
         let role = &request_fields::text(found.and_then(|rule| rule.settings.role.as_ref()));
         let mut warnings = Vec::new();
-        if !role.is_empty() && targets.iter().any(|target| target.role.is_empty()) {
-            // A target without a role is invoked with the rule's role, so the caller must be allowed to pass that role.
-            permit.may_pass(role, &arn)?;
-        }
         if targets.is_empty() && write_options.validate_only {
             // Report invalid targets even if the rule does not exist yet, because `bascule plan` validates before
             // creating it.

@@ -20,6 +20,7 @@ use bascule_routing::freshness::StaleViewError;
 use bascule_routing::view::View;
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::codec::control::Epochs;
+use bascule_statemachine::level::Feature;
 
 use crate::audit;
 use crate::operation::Operation;
@@ -154,7 +155,19 @@ impl AuthzSnapshot {
     /// Returns the policy epochs that the decision on these permissions depends on.
     pub(super) fn epochs(&self, accesses: &Accesses) -> Epochs {
         let owners = accesses.iter().map(|access| access.resource.owner);
-        authorizer::epochs(&self.view.iam, owners.chain([self.account()]))
+        let mut epochs = authorizer::epochs(&self.view.iam, owners.chain([self.account()]));
+        if let Some(update) = &accesses.update
+            && self.view.cluster.as_ref().is_some_and(|cluster| cluster.has(Feature::RuleDigests))
+        {
+            epochs.rule_digest = update.rule_digest(&accesses.first.resource, &self.view);
+        }
+        epochs
+    }
+
+    /// Returns the permissions that an update needs because of what is stored. All concern the account of its resource.
+    pub(super) fn stored_accesses(&self, accesses: &Accesses) -> Vec<Access> {
+        let Some(update) = &accesses.update else { return Vec::new() };
+        update.accesses(&accesses.first.resource, &self.view, &self.request_scope())
     }
 
     /// Checks one permission.

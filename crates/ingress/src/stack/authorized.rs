@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
-use bascule_model::arn::Arn;
 use bascule_model::name::AccountId;
 use bascule_model::uid::ControlIndex;
 use bascule_pki::server::ServerTls;
@@ -14,9 +13,7 @@ use bascule_statemachine::codec::control::Epochs;
 
 use crate::audit;
 use crate::operation::Operation;
-use crate::stack::access::{
-    Access, Accesses, AnyRequest, DenialScope, NamedResource, ResourceLookup, pass_role_access,
-};
+use crate::stack::access::{Access, Accesses, AnyRequest, DenialScope, NamedResource, ResourceLookup};
 use crate::stack::authenticated::{Authenticated, AuthenticatedPrincipal};
 use crate::stack::authorization::{AuthzSnapshot, RequestAuthorizer};
 
@@ -77,13 +74,13 @@ impl Authorized {
         check_access(&self.authenticated, access, &self.authority.snapshot(&self.authenticated)?)
     }
 
-    /// Checks that the caller may pass the rule's role to a target.
+    /// Authorizes an update again on a view that has reached `index`. The handler must then write the resource only if
+    /// it is unchanged since that index.
     ///
     /// # Errors
-    /// Fails with [`Reason::AccessDenied`] if the caller lacks `iam:PassRole`.
-    pub(crate) fn may_pass(&self, role: &str, rule: &Arn) -> Result<(), Refusal> {
-        let snapshot = self.authority.snapshot(&self.authenticated)?;
-        check_access(&self.authenticated, &pass_role_access(role, rule, &snapshot.request_scope()), &snapshot)
+    /// Fails with [`Reason::AccessDenied`] if the caller may not update the resource as it is now.
+    pub(crate) async fn authorize_at(&self, index: ControlIndex) -> Result<(), Refusal> {
+        self.epochs_after(index).await.map(drop)
     }
 
     /// Whether the caller could perform `action` on the request's resource if that had this policy.
@@ -227,7 +224,11 @@ fn check_all(
         Ok(())
     });
     match accesses.denial_scope {
-        DenialScope::WholeRequest => each.try_for_each(|allowed| allowed).map(|()| Vec::new()),
+        DenialScope::WholeRequest => {
+            each.try_for_each(|allowed| allowed)?;
+            let stored = snapshot.stored_accesses(accesses);
+            stored.iter().try_for_each(|access| check_access(authenticated, access, snapshot)).map(|()| Vec::new())
+        }
         DenialScope::PerEntry => Ok(each.map(Result::err).collect()),
         DenialScope::Nothing => Ok(Vec::new()),
     }
@@ -245,7 +246,7 @@ fn check_access(authenticated: &Authenticated, access: &Access, snapshot: &Authz
     Err(refusal(&principal, operation, access, &refused.public_reason))
 }
 
-/// Builds the access-denied error. Naming the action and resource is safe, because both come from the request.
+/// Builds the access-denied error. The resource comes from the request, or from settings that the caller may update.
 pub(super) fn refusal(principal: &str, operation: &str, access: &Access, why: &str) -> Refusal {
     let (action, resource) = (access.action, access.resource.arn.as_str());
     let message = format!("`{principal}` may not {action} on `{resource}`: {why}");

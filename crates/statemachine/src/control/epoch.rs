@@ -18,6 +18,7 @@ use crate::codec::control::{Command, PolicyKind};
 use crate::control::Error;
 use crate::control::command_context::{CommandAbort, CommandContext};
 use crate::control::limits::PERMIT_ACCOUNTS_LIMIT_COUNT;
+use crate::control::rule_digest;
 use crate::control::state::{self, Effect, StoredRow, account_key, organization_key};
 use crate::key::Key;
 use crate::overlay::Overlay;
@@ -42,7 +43,7 @@ pub(super) fn fingerprint_row<R: StoredRow>(bytes: &Bytes) -> Result<AuthFingerp
     Ok(codec::decode::<R>(bytes)?.auth_fingerprint())
 }
 
-/// Rejects a command if an epoch has changed since it was authorized.
+/// Rejects a command if an epoch, or the rule that it changes, has changed since it was authorized.
 pub(super) fn check_unchanged(ctx: &CommandContext<'_, '_>, command: &Command) -> Result<(), CommandAbort> {
     let Some(seen) = &command.epochs else {
         return Ok(());
@@ -57,6 +58,7 @@ pub(super) fn check_unchanged(ctx: &CommandContext<'_, '_>, command: &Command) -
         let row = ctx.get::<AccountRow>(&account_key(account.account))?;
         moved |= row.map_or(0, |row| row.epoch) != account.epoch;
     }
+    moved |= !seen.rule_digest.is_empty() && seen.rule_digest != rule_digest::stored(ctx, command.kind.as_ref())?;
     // A view at this command's index includes every change that caused the conflict.
     if moved { Err(Fault::Conflict { index: ctx.index }.into()) } else { Ok(()) }
 }

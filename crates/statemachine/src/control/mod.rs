@@ -41,6 +41,7 @@ pub mod restore;
 mod role;
 mod rotation;
 mod rule;
+pub mod rule_digest;
 pub mod state;
 mod tag;
 mod target;

@@ -57,7 +57,7 @@ levels! {
     struct RevokeCertificates: Revocations { certificates };
     struct Entry: Base { time_ms, only_in_term, command, record };
     struct Command: Base { account, request_id, content, if_changed_at, epochs, kind };
-    struct Epochs: Base { accounts, organization };
+    struct Epochs: Base { accounts, organization, rule_digest: RuleDigests };
     struct AccountEpoch: Base { account, epoch };
     oneof Kind: Base {
         Init, CreateBus, UpdateBus, DeleteBus, PutRule, EnableRule, DisableRule, DeleteRule, PutTargets, RemoveTargets,

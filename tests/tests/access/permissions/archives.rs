@@ -8,6 +8,7 @@ use bascule_api::v1::{
 use super::{Row, full, row, text};
 
 const ARCHIVE: &str = "events:archive/kept";
+const BUS: &str = "events:event-bus/default";
 
 fn policy() -> String {
     let statement = serde_json::json!({"Effect": "Deny", "Principal": "*", "Action": "bascule:ReadArchive", "Resource": full(ARCHIVE)});
@@ -28,19 +29,19 @@ pub fn rows() -> Vec<Row> {
             &[
                 ("events:CreateArchive", ARCHIVE),
                 ("events:TagResource", ARCHIVE),
-                ("events:CreateArchive", "events:event-bus/default"),
+                ("events:CreateArchive", BUS),
                 ("bascule:PutArchivePolicy", ARCHIVE),
             ],
         ),
         row(
             "bascule.v1.Archives/UpdateArchive",
             &UpdateArchiveRequest { name: text("kept"), policy: Some(String::new()), ..Default::default() },
-            &[("events:UpdateArchive", ARCHIVE), ("bascule:PutArchivePolicy", ARCHIVE)],
+            &[("events:UpdateArchive", ARCHIVE), ("bascule:PutArchivePolicy", ARCHIVE), ("events:CreateArchive", BUS)],
         ),
         row(
             "bascule.v1.Archives/UpdateArchive",
             &UpdateArchiveRequest { name: text("kept"), retention_days: Some(7), ..Default::default() },
-            &[("events:UpdateArchive", ARCHIVE)],
+            &[("events:UpdateArchive", ARCHIVE), ("events:CreateArchive", BUS)],
         ),
         row(
             "bascule.v1.Archives/DescribeArchive",

@@ -96,7 +96,11 @@ fn destinations(given: &str) -> Vec<Row> {
                 connection_arn: Some(text(given)),
                 ..UpdateApiDestinationRequest::default()
             },
-            &[("events:UpdateApiDestination", DESTINATION), ("events:UpdateApiDestination", GIVEN)],
+            &[
+                ("events:UpdateApiDestination", DESTINATION),
+                ("events:UpdateApiDestination", GIVEN),
+                ("events:CreateApiDestination", GIVEN),
+            ],
         ),
         row(
             "bascule.v1.ApiDestinations/ListApiDestinations",

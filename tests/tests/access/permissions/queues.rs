@@ -62,7 +62,7 @@ fn queues() -> Vec<Row> {
         row(
             "bascule.v1.Queues/UpdateQueue",
             &UpdateQueueRequest { queue_name: queue_name(), max_messages: Some(7), ..UpdateQueueRequest::default() },
-            &[("sqs:SetQueueAttributes", MADE)],
+            &[("sqs:SetQueueAttributes", MADE), ("sqs:SendMessage", INBOX)],
         ),
         row("bascule.v1.Queues/ListQueues", &ListQueuesRequest::default(), &[("sqs:ListQueues", "*")]),
         row(

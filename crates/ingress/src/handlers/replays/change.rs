@@ -100,6 +100,7 @@ impl ApiService {
     ) -> Result<(v1::Replay, ControlIndex), Refusal> {
         let ChangeInput { name, action, write_options } = input;
         let view = self.services.view(false).await?;
+        permit.authorize_at(view.index).await?;
         let found = read::find(&view, permit.account(), name)?;
         let Replay { resource, mut record } = found.ok_or_else(|| read::not_found(KIND, name))?;
         let is_retry = !record.request_id.is_empty() && record.request_id == write_options.request_id;

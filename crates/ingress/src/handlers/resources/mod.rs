@@ -32,6 +32,7 @@ use bascule_statemachine::level::resources::ResourceLevels;
 use crate::errors;
 use crate::handlers::{ApiService, request_fields};
 use crate::limits::CONFLICTS_LIMIT_COUNT;
+use crate::operation::OperationRequest;
 use crate::page::Page;
 use crate::services::{ChangeResult, Services, WriteOptions};
 use crate::stack::{Authorized, Validated};
@@ -47,7 +48,7 @@ const KINDS: &[&str] = &[ApiDestinations::KIND, archive::Archives::KIND];
 /// The types and behaviour specific to one resource kind.
 pub(crate) trait ResourceDefinition: 'static {
     /// The API request that creates a resource of this kind.
-    type Create: ContractMessage;
+    type Create: OperationRequest;
     /// The API message that represents the resource.
     type Shown: ContractMessage;
 
@@ -414,6 +415,7 @@ impl ApiService {
         let mut tries = 0;
         loop {
             let view = self.services.view(false).await?;
+            permit.authorize_at(view.index).await?;
             let old = view.resource(K::KIND, permit.account(), &change.name);
             let old = old.ok_or_else(|| missing::<K>(&change.name))?;
             let mut resource = stored::<K>(old)?;

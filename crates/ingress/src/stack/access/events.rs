@@ -1,5 +1,6 @@
 //! Permissions required by event and bus requests; each PutEvents entry is authorized separately.
 
+use bascule_api::fields::Fields;
 use bascule_api::v1::{
     CreateEventBusRequest, DeleteEventBusRequest, DescribeEventBusRequest, GetEventRequest, ListEventBusesRequest,
     PutEventsRequest, PutEventsRequestEntry, PutPermissionRequest, RemovePermissionRequest, StreamEventsRequest,
@@ -10,6 +11,7 @@ use bascule_model::name::BusName;
 
 use crate::operation::{Operation, OperationRequest};
 use crate::stack::access::encryption_keys::use_key;
+use crate::stack::access::updates::{Update, has_settings};
 use crate::stack::access::{
     Access, Accesses, ConditionKeyValue, NamedResource, RequestScope, RequiresPermissions, requires_permission,
 };
@@ -114,6 +116,8 @@ impl RequiresPermissions for UpdateEventBusRequest {
             self.dead_letter_config.as_ref().and_then(|config| Access::send_to_queue(&config.arn, request_scope));
         let bus = self.resource(request_scope);
         let key = use_key(self.kms_key_identifier.as_deref(), &bus, request_scope);
-        Accesses::one(Access::of(Self::OPERATION, bus)).and(letters).and(key)
+        let update = Update::BusOrQueue { keeps_dead_letter_queue: self.dead_letter_config.is_none() };
+        let update = has_settings(&Fields::of(self)).then_some(update);
+        Accesses::one(Access::of(Self::OPERATION, bus)).and(letters).and(key).updating(update)
     }
 }

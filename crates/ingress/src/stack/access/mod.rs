@@ -1,8 +1,8 @@
 //! Derives the actions, resources and condition keys to authorize from a request.
 //!
-//! In: an unvalidated request and the caller's context.
+//! In: an unvalidated request and the caller's context. For an update also a view, which only [`updates`] reads.
 //! Out: the permissions that the request needs, at least one.
-//! Never: rejecting a request, reading cluster state, or letting a name widen access. A malformed name becomes the
+//! Never: rejecting a request, or letting a name widen access. A malformed name becomes the
 //! resource `*`, which only `*` in a policy matches. A `*` within a name is literal.
 //!
 //! Invalid requests are authorized too, so that unauthorized callers learn nothing from validation errors. All
@@ -27,6 +27,7 @@ mod sessions;
 mod tags;
 #[cfg(test)]
 mod tests;
+mod updates;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,7 +38,7 @@ use crate::operation::{AnyMessage, Operation, OperationRequest};
 
 pub use queues::StreamPermissions;
 pub use request_scope::{NamedResource, RequestScope, ResourceLookup};
-pub(in crate::stack) use rules::pass_role_access;
+use updates::Update;
 
 /// A request that declares the permissions it needs. The middleware stack accepts no other requests.
 pub trait RequiresPermissions: OperationRequest {
@@ -86,6 +87,8 @@ pub struct Accesses {
     /// Entries of a batch that need the same permission share it.
     more: Vec<Arc<Access>>,
     pub(in crate::stack) denial_scope: DenialScope,
+    /// Set if further permissions depend on the stored resource.
+    pub(in crate::stack) update: Option<Box<Update>>,
 }
 
 /// The effect of a denied permission.
@@ -101,7 +104,12 @@ pub enum DenialScope {
 
 impl Accesses {
     fn one(first: Access) -> Self {
-        Self { first: Arc::new(first), more: Vec::new(), denial_scope: DenialScope::WholeRequest }
+        Self { first: Arc::new(first), more: Vec::new(), denial_scope: DenialScope::WholeRequest, update: None }
+    }
+
+    fn updating(mut self, update: Option<Update>) -> Self {
+        self.update = update.map(Box::new);
+        self
     }
 
     fn and(mut self, more: impl IntoIterator<Item = Access>) -> Self {

@@ -30,7 +30,6 @@ requires_permission! {
     ListAccountsRequest |_request, asking| asking.cluster();
     CloseAccountRequest |request, asking| asking.node(&request.account_id);
     ReopenAccountRequest |request, asking| asking.node(&request.account_id);
-    UpdateControlPolicyRequest |request, asking| asking.policy(&request.policy_arn);
     DescribeControlPolicyRequest |request, asking| asking.policy(&request.policy_arn);
     DeleteControlPolicyRequest |request, asking| asking.policy(&request.policy_arn);
 }
@@ -66,6 +65,16 @@ impl RequiresPermissions for CreateControlPolicyRequest {
 
     fn accesses(&self, request_scope: &RequestScope) -> Accesses {
         Accesses::one(typed(Access::of(Self::OPERATION, self.resource(request_scope)), type_name(self.r#type())))
+    }
+}
+
+impl RequiresPermissions for UpdateControlPolicyRequest {
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.policy(&self.policy_arn)
+    }
+
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        Accesses::one(typed(Access::of(Self::OPERATION, self.resource(request_scope)), type_of(&self.policy_arn)))
     }
 }
 
@@ -105,13 +114,16 @@ fn attachment_accesses(
     policy: &str,
     request_scope: &RequestScope,
 ) -> Accesses {
-    let kind = PolicyArn::parse("PolicyArn", policy).ok().and_then(|arn| match arn.kind() {
+    let on = |named| typed(Access::of(operation, named), type_of(policy));
+    Accesses::one(on(target)).and([on(request_scope.policy(policy))])
+}
+
+fn type_of(policy: &str) -> Option<&'static str> {
+    match PolicyArn::parse("PolicyArn", policy).ok()?.kind() {
         PolicyKind::Identity => None,
         PolicyKind::ServiceControl => type_name(ControlPolicyType::ServiceControlPolicy),
         PolicyKind::ResourceControl => type_name(ControlPolicyType::ResourceControlPolicy),
-    });
-    let on = |named| typed(Access::of(operation, named), kind);
-    Accesses::one(on(target)).and([on(request_scope.policy(policy))])
+    }
 }
 
 fn typed(access: Access, kind: Option<&str>) -> Access {

@@ -1,5 +1,6 @@
 //! Permissions required by queue requests, including each request on a Subscribe stream.
 
+use bascule_api::fields::Fields;
 use bascule_api::v1::subscribe_request::Action;
 use bascule_api::v1::{
     ChangeMessageVisibilityRequest, CreateQueueRequest, DeleteMessageRequest, DeleteQueuePolicyRequest,
@@ -10,6 +11,7 @@ use bascule_api::v1::{
 
 use crate::operation::{Operation, OperationRequest};
 use crate::stack::access::encryption_keys::use_key;
+use crate::stack::access::updates::{Update, has_settings};
 use crate::stack::access::{
     Access, Accesses, NamedResource, RequestScope, RequiresPermissions, iam, requires_permission,
 };
@@ -80,7 +82,8 @@ impl RequiresPermissions for UpdateQueueRequest {
         // Checked for callers from other accounts too: the dead-letter queue always belongs to the queue's owner.
         let send = (!redrive.is_empty()).then(|| Access::of(Operation::SendMessage, request_scope.queue(redrive)));
         let key = use_key(self.kms_key_identifier.as_deref(), &access.resource, request_scope);
-        Accesses::one(access).and(send).and(key)
+        let update = Update::BusOrQueue { keeps_dead_letter_queue: self.redrive_policy.is_none() };
+        Accesses::one(access).and(send).and(key).updating(has_settings(&Fields::of(self)).then_some(update))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Permissions required by replay requests. Starting one also needs the permissions to read and publish its events.
+//! Permissions required by replay requests. Starting or resuming one also needs those to read and publish its events.
 
 use bascule_api::v1::{
     CancelReplayRequest, DeleteReplayRequest, DescribeReplayRequest, ListReplaysRequest, PauseReplayRequest,
@@ -8,6 +8,7 @@ use bascule_model::arn::Arn;
 use bascule_routing::replay::KIND;
 
 use crate::operation::{Operation, OperationRequest};
+use crate::stack::access::updates::Update;
 use crate::stack::access::{
     Access, Accesses, ConditionKeyValue, NamedResource, RequestScope, RequiresPermissions, requires_permission,
 };
@@ -16,7 +17,6 @@ requires_permission! {
     DescribeReplayRequest |request, asking| asking.resource(KIND, &request.name);
     ListReplaysRequest |_request, asking| asking.everything();
     PauseReplayRequest |request, asking| asking.resource(KIND, &request.name);
-    ResumeReplayRequest |request, asking| asking.resource(KIND, &request.name);
     CancelReplayRequest |request, asking| asking.resource(KIND, &request.name);
     DeleteReplayRequest |request, asking| asking.resource(KIND, &request.name);
 }
@@ -27,18 +27,34 @@ impl RequiresPermissions for StartReplayRequest {
     }
 
     fn accesses(&self, request_scope: &RequestScope) -> Accesses {
-        let bus = request_scope.bus(self.destination.as_ref().map_or("", |destination| &destination.arn));
-        let start = |resource| Access::of(Self::OPERATION, resource);
-        let accesses = Accesses::one(start(self.resource(request_scope))).and([start(bus.clone())]);
-        let source = Arn::parse("EventSourceArn", &self.event_source_arn);
-        if source.is_ok_and(|arn| arn.resource_of("events", "event-bus").is_some()) {
-            return accesses.and([Access::of(Operation::RedriveDeadLetters, bus)]);
-        }
-        let archive = request_scope.resource_by_arn("archive", &self.event_source_arn);
-        // A dry run needs to read too, because its counts reveal what the events contain.
-        let accesses = accesses.and([start(archive.clone()), Access::of(Operation::ReadArchive, archive)]);
-        accesses.and((!self.dry_run).then(|| put_any_event(bus)))
+        let bus = self.destination.as_ref().map_or("", |destination| &destination.arn);
+        let start = Access::of(Self::OPERATION, self.resource(request_scope));
+        Accesses::one(start).and(event_accesses(&self.event_source_arn, bus, self.dry_run, request_scope))
     }
+}
+
+impl RequiresPermissions for ResumeReplayRequest {
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.resource(KIND, &self.name)
+    }
+
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        Accesses::one(Access::of(Self::OPERATION, self.resource(request_scope))).updating(Some(Update::Resume))
+    }
+}
+
+/// Returns the permissions to replay the events of `source` to `bus`.
+pub(super) fn event_accesses(source: &str, bus: &str, dry_run: bool, request_scope: &RequestScope) -> Vec<Access> {
+    let bus = request_scope.bus(bus);
+    let start = |resource: &NamedResource| Access::of(Operation::StartReplay, resource.clone());
+    if Arn::parse("EventSourceArn", source).is_ok_and(|arn| arn.resource_of("events", "event-bus").is_some()) {
+        return vec![start(&bus), Access::of(Operation::RedriveDeadLetters, bus)];
+    }
+    let archive = request_scope.resource_by_arn("archive", source);
+    // A dry run needs to read too, because its counts reveal what the events contain.
+    let mut accesses = vec![start(&bus), start(&archive), Access::of(Operation::ReadArchive, archive)];
+    accesses.extend((!dry_run).then(|| put_any_event(bus)));
+    accesses
 }
 
 /// The events' sources and detail types are unknown. A key that is listed twice cannot be evaluated, so a condition on

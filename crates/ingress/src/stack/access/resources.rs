@@ -5,8 +5,9 @@ use bascule_api::fields::Fields;
 use bascule_api::json::ContractMessage;
 
 use crate::handlers::resources::ResourceDefinition;
-use crate::operation::Operation;
+use crate::operation::{Operation, OperationRequest};
 use crate::stack::access::encryption_keys::use_key;
+use crate::stack::access::updates::{Update, has_settings};
 use crate::stack::access::{Access, Accesses, NamedResource, RequestScope};
 
 /// Returns the request's resource, or `*` for a listing.
@@ -31,11 +32,18 @@ pub(crate) fn accesses<K: ResourceDefinition, Q: ContractMessage>(
     if !fields.has("name") {
         return all;
     }
-    let given = K::REFERENCES.iter().filter(|field| fields.is_given(field));
-    all.and(given.map(|field| {
-        let kind = field.trim_end_matches("_arn").replace('_', "-");
-        Access::of(operation, request_scope.resource_by_arn(&kind, &fields.text(field)))
-    }))
+    let kind = |field: &str| field.trim_end_matches("_arn").replace('_', "-");
+    let given: Vec<&str> = K::REFERENCES.iter().copied().filter(|field| fields.is_given(field)).collect();
+    let on_given = |operation: Operation| {
+        let resources = given.iter().map(|field| request_scope.resource_by_arn(&kind(field), &fields.text(field)));
+        resources.map(|resource| Access::of(operation, resource)).collect::<Vec<_>>()
+    };
+    let (all, create) = (all.and(on_given(operation)), <K::Create as OperationRequest>::OPERATION);
+    if operation == create || !operation.changes() || !has_settings(&fields) {
+        return all;
+    }
+    let replaced = given.iter().copied().map(kind).collect();
+    all.and(on_given(create)).updating(Some(Update::Resource { create, replaced }))
 }
 
 fn named<K: ResourceDefinition>(fields: &Fields, request_scope: &RequestScope) -> NamedResource {

@@ -4,16 +4,19 @@ use std::collections::BTreeSet;
 
 use bascule_api::v1::{
     DeleteRuleRequest, DescribeRuleRequest, DisableRuleRequest, EnableRuleRequest, ListRuleNamesByTargetRequest,
-    ListRulesRequest, ListTargetsByRuleRequest, PutRuleRequest, PutTargetsRequest, RemoveTargetsRequest,
+    ListRulesRequest, ListTargetsByRuleRequest, PutRuleRequest, PutTargetsRequest, RemoveTargetsRequest, RuleState,
     TestEventPatternRequest,
 };
 use bascule_model::arn::Arn;
 use bascule_model::limits::TARGETS_CALL_LIMIT_ENTRIES;
+use bascule_model::rule;
 use bascule_routing::authorizer::CREATOR;
 use bascule_routing::authorizer::target_authz::PUT_EVENTS;
+use bascule_statemachine::control::rule_digest::{RuleSettings, TargetArns};
 use bascule_targets::kinds;
 
-use crate::operation::OperationRequest;
+use crate::operation::{Operation, OperationRequest};
+use crate::stack::access::updates::Update;
 use crate::stack::access::{
     Access, Accesses, ConditionKeyValue, NamedResource, RequestScope, RequiresPermissions, literals,
     requires_permission,
@@ -46,7 +49,18 @@ impl RequiresPermissions for PutRuleRequest {
         // For an existing rule, the stored creator is used instead.
         let tagging = Access::tagging("events:TagResource", &rule, &self.tags);
         let tagging = tagging.map(|access| access.with_text(CREATOR, &request_scope.account().to_string()));
-        Accesses::one(put).and(pass_role_accesses([self.role_arn.as_str()], &rule, request_scope)).and(tagging)
+        let update = Update::Rule(RuleSettings {
+            pattern: self.event_pattern.clone(),
+            schedule: self.schedule_expression.clone(),
+            role: self.role_arn.clone(),
+            state: match self.state() {
+                RuleState::Unspecified | RuleState::Enabled => rule::RuleState::Enabled,
+                RuleState::Disabled => rule::RuleState::Disabled,
+                RuleState::EnabledWithAllCloudtrailManagementEvents => rule::RuleState::EnabledWithAllManagementEvents,
+            },
+        });
+        let pass = pass_role_accesses([self.role_arn.as_str()], &rule, request_scope);
+        Accesses::one(put).and(pass).and(tagging).updating(Some(update))
     }
 }
 
@@ -58,17 +72,33 @@ impl RequiresPermissions for PutTargetsRequest {
     fn accesses(&self, request_scope: &RequestScope) -> Accesses {
         let rule = self.resource(request_scope);
         // A larger request is rejected entirely, so further targets need no authorization.
-        let asked = || self.targets.iter().take(TARGETS_CALL_LIMIT_ENTRIES);
-        let targets = asked().map(|target| RequestScope::target(&target.arn)).collect();
-        let put = Access::of(Self::OPERATION, rule.clone()).with("events:TargetArn", ConditionKeyValue::Texts(targets));
-        let roles = asked().map(|target| target.role_arn.as_str());
-        // The request does not include the rule's role, so a target without its own role is treated as having none.
-        let alone = asked().filter(|target| target.role_arn.is_empty()).map(|target| target.arn.as_str());
-        // Dead letters are always sent as the service, never with a role.
-        let letters = asked().filter_map(|target| target.dead_letter_config.as_ref()).map(|config| config.arn.as_str());
-        let lent = invoke_accesses(alone.chain(letters), &rule, request_scope);
-        Accesses::one(put).and(pass_role_accesses(roles, &rule, request_scope)).and(lent)
+        let targets = self.targets.iter().take(TARGETS_CALL_LIMIT_ENTRIES).map(|target| TargetArns {
+            arn: target.arn.clone(),
+            role: target.role_arn.clone(),
+            dead_letter: target.dead_letter_config.as_ref().map(|config| config.arn.clone()).unwrap_or_default(),
+        });
+        let targets: Vec<TargetArns> = targets.collect();
+        let update = targets.iter().any(|target| target.role.is_empty()).then_some(Update::TargetsWithoutRole);
+        let (put, more) = target_accesses(&targets, &rule, request_scope);
+        Accesses::one(put).and(more).updating(update)
     }
+}
+
+/// Returns the permission to put these targets, and the permissions on the resources that they use.
+pub(super) fn target_accesses(
+    targets: &[TargetArns],
+    rule: &NamedResource,
+    request_scope: &RequestScope,
+) -> (Access, Vec<Access>) {
+    let arns = ConditionKeyValue::Texts(targets.iter().map(|target| RequestScope::target(&target.arn)).collect());
+    let put = Access::of(Operation::PutTargets, rule.clone()).with("events:TargetArn", arns);
+    let mut more = pass_role_accesses(targets.iter().map(|target| target.role.as_str()), rule, request_scope);
+    // The rule's role can be removed later, so a target without its own role is treated as having none.
+    let alone = targets.iter().filter(|target| target.role.is_empty()).map(|target| target.arn.as_str());
+    // Dead letters are always sent as the service, never with a role.
+    let letters = targets.iter().map(|target| target.dead_letter.as_str());
+    more.extend(invoke_accesses(alone.chain(letters), rule, request_scope));
+    (put, more)
 }
 
 /// Returns the permissions that the caller needs for targets in the rule's own account. The events service can invoke
@@ -93,15 +123,8 @@ fn invoke_accesses<'t>(
     lend.collect()
 }
 
-/// Returns the permission to pass the rule's role, needed to add a target that has no role of its own.
-pub fn pass_role_access(role: &str, rule: &Arn, request_scope: &RequestScope) -> Access {
-    Access::to("iam:PassRole", request_scope.role_by_arn(role))
-        .with_text("iam:PassedToService", PASSED_TO)
-        .with_text("iam:AssociatedResourceArn", &rule.to_string())
-}
-
 /// Returns the `iam:PassRole` permission for each role, naming the service and rule that will use the role.
-fn pass_role_accesses<'r>(
+pub(super) fn pass_role_accesses<'r>(
     roles: impl IntoIterator<Item = &'r str>,
     rule: &NamedResource,
     request_scope: &RequestScope,

@@ -70,6 +70,9 @@ pub struct Epochs {
     /// The organization's epoch, or zero if there was no organization.
     #[prost(uint64, tag = "2")]
     pub organization: u64,
+    /// The [digest](crate::control::rule_digest) of the rule that the command changes, or empty.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub rule_digest: Bytes,
 }
 
 /// The epoch of an account.

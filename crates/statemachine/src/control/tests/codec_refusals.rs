@@ -57,7 +57,11 @@ fn unknown_fields_of_commands_are_refused() {
     .chain([certificates::revoke(&[&[1]])])
     .chain([Kind::Rotate(wire::rotation::Rotate { action: Some(wire::rotation::RotationAction::Retire(1)) })])
     {
-        let epochs = wire::Epochs { accounts: vec![wire::AccountEpoch { account: 1, epoch: 2 }], organization: 3 };
+        let epochs = wire::Epochs {
+            accounts: vec![wire::AccountEpoch { account: 1, epoch: 2 }],
+            organization: 3,
+            ..wire::Epochs::default()
+        };
         check(&Command { account: 1, kind: Some(kind), epochs: Some(epochs), ..Command::default() });
     }
 }

@@ -103,7 +103,7 @@ fn a_permit_of_an_older_epoch_is_a_conflict() {
         let accounts = accounts.map(|(account, epoch)| wire::AccountEpoch { account, epoch }).collect();
         move |entry: &mut wire::Entry| {
             let command = entry.command.as_mut().unwrap();
-            command.epochs = Some(wire::Epochs { accounts, organization });
+            command.epochs = Some(wire::Epochs { accounts, organization, ..wire::Epochs::default() });
             command.request_id = "id".to_owned();
         }
     };
@@ -130,6 +130,41 @@ fn a_permit_of_an_older_epoch_is_a_conflict() {
     let many = [(1, 0), (2, 0), (3, 0)];
     let outcome = world.run_with(Kind::DeleteBus(named("x")), permit(later.0, later.1, &many));
     assert_eq!(outcome, over("accounts whose epochs a permit names", 3));
+}
+
+#[test]
+fn a_rule_that_changed_after_authorization_is_a_conflict() {
+    use rule_digest::{RuleSettings, TargetArns, for_put_rule, for_put_targets};
+    let put_rule = |pattern: &str, role: &str| {
+        let Kind::PutRule(plain) = rule("default", "r", wire::RuleState::Enabled) else { panic!() };
+        Kind::PutRule(wire::Rule {
+            pattern: pattern.to_owned(),
+            schedule: String::new(),
+            role: role.to_owned(),
+            ..plain
+        })
+    };
+    let put_target = |queue: &str| targets("default", "r", &[("t", queue_arn(queue))]);
+    let seen = RuleSettings { pattern: "1".to_owned(), ..RuleSettings::default() };
+    let target = TargetArns { arn: queue_arn("q"), role: String::new(), dead_letter: String::new() };
+    let (of_rule, of_role) = (for_put_rule(&seen, vec![target]), for_put_targets(&seen));
+    for (meanwhile, command, digest, conflicts) in [
+        (put_rule("1", ""), put_rule("2", ""), &of_rule, false),
+        (put_target("q"), put_rule("2", ""), &of_rule, false),
+        (put_target("other"), put_rule("2", ""), &of_rule, true),
+        (put_rule("3", ""), put_rule("1", ""), &of_rule, true),
+        (put_rule("3", ""), put_target("other"), &of_role, false),
+        (put_rule("1", "role"), put_target("other"), &of_role, true),
+    ] {
+        let (mut world, what) = (World::initialized(), format!("{meanwhile:?}, then {command:?}"));
+        world.check_errors(0, vec![(put_rule("1", ""), ""), (put_target("q"), ""), (meanwhile, "")]);
+        let epochs = Some(wire::Epochs { rule_digest: digest.clone(), ..wire::Epochs::default() });
+        match world.run_with(command, |entry| entry.command.as_mut().unwrap().epochs = epochs) {
+            Outcome::Refused(Fault::Conflict { .. }) if conflicts => {}
+            Outcome::Done(_) if !conflicts => {}
+            outcome => panic!("{what}: {outcome:?}"),
+        }
+    }
 }
 
 #[test]

@@ -270,7 +270,7 @@ fn epochs(world: &World, account: u64, permit: Permit) -> Option<wire::Epochs> {
     let epoch = epoch_of(world, account) + stale(permit == Permit::StaleAccount);
     let organization = organization_epoch(world) - stale(permit == Permit::StaleOrganization);
     let accounts = vec![wire::AccountEpoch { account, epoch }];
-    (permit != Permit::None).then_some(wire::Epochs { accounts, organization })
+    (permit != Permit::None).then_some(wire::Epochs { accounts, organization, ..wire::Epochs::default() })
 }
 
 fn cases() -> u32 {

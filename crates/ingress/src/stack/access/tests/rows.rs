@@ -215,7 +215,11 @@ fn destinations_and_connections() -> Vec<Row> {
                 connection_arn: Some(full(connection)),
                 ..UpdateApiDestinationRequest::default()
             },
-            &[("events:UpdateApiDestination", destination), ("events:UpdateApiDestination", connection)],
+            &[
+                ("events:UpdateApiDestination", destination),
+                ("events:UpdateApiDestination", connection),
+                ("events:CreateApiDestination", connection),
+            ],
         ),
     ]
 }

@@ -1,0 +1,144 @@
+//! The permissions that an update needs because of what is stored: those that creating its result would need on the
+//! other resources that it uses.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use bascule_api::fields::Fields;
+use bascule_model::arn::Arn;
+use bascule_model::rule::RuleState;
+use bascule_model::uid::Uid;
+use bascule_routing::replay::Replay;
+use bascule_routing::view::{Resource, View};
+use bascule_statemachine::control::archive::BUS_KIND;
+use bascule_statemachine::control::rule_digest::{self, RuleSettings, TargetArns};
+
+use crate::operation::Operation;
+use crate::stack::access::encryption_keys::use_key;
+use crate::stack::access::{Access, NamedResource, RequestScope, ResourceLookup, replays, rules};
+
+/// Fields of an update that do not change what the resource does.
+const NOT_SETTINGS: [&str; 5] = ["name", "queue_name", "description", "request_id", "validate_only"];
+
+/// An update of a request's main resource.
+#[derive(Debug, Clone)]
+pub(in crate::stack) enum Update {
+    /// Changes the settings of a bus or queue.
+    BusOrQueue { keeps_dead_letter_queue: bool },
+    /// Changes the settings of a generic resource. `replaced` lists the kinds of the references that it replaces.
+    Resource { create: Operation, replaced: Vec<String> },
+    /// Gives a rule these settings.
+    Rule(RuleSettings),
+    /// Puts targets that have no role of their own, and so use that of the rule.
+    TargetsWithoutRole,
+    /// Resumes a replay.
+    Resume,
+}
+
+/// Whether an update sets more than the description.
+pub(super) fn has_settings(request: &Fields) -> bool {
+    request.set_paths().iter().any(|path| !NOT_SETTINGS.contains(&path.as_str()))
+}
+
+impl Update {
+    /// Returns the permissions that the update of `on` needs in this view, besides those that follow from the request.
+    pub(in crate::stack) fn accesses(&self, on: &NamedResource, view: &View, scope: &RequestScope) -> Vec<Access> {
+        match self {
+            Self::BusOrQueue { keeps_dead_letter_queue } => {
+                let Some((uid, send)) = bus_or_queue(on, view, scope) else { return Vec::new() };
+                send.filter(|_| *keeps_dead_letter_queue).into_iter().chain(current_key(uid, on, view, scope)).collect()
+            }
+            Self::Resource { create, replaced } => {
+                let Some(stored) = resource(on, view) else { return Vec::new() };
+                let kept = stored.references.iter().filter(|(kind, _)| !replaced.contains(kind));
+                let kept = kept.map(|(kind, (name, _))| {
+                    Access::of(
+                        *create,
+                        if kind == BUS_KIND { scope.bus_named(name) } else { scope.resource(kind, name) },
+                    )
+                });
+                kept.chain(current_key(stored.uid, on, view, scope)).collect()
+            }
+            Self::Rule(new) => {
+                let (old, mut targets) = rule(on, view);
+                // Putting a rule again as it is, or only disabling it, sends its targets nothing new.
+                if *new == old || *new == (RuleSettings { state: RuleState::Disabled, ..old }) {
+                    targets.clear();
+                }
+                // One by one, because a policy may test `events:TargetArn` without a set operator.
+                let each = targets.chunks(1).map(|target| rules::target_accesses(target, on, scope));
+                each.flat_map(|(put, more)| std::iter::once(put).chain(more)).collect()
+            }
+            Self::TargetsWithoutRole => rules::pass_role_accesses([rule(on, view).0.role.as_str()], on, scope),
+            Self::Resume => {
+                // The handler refuses a replay that this build cannot decode.
+                let Some(Ok(Replay { record, .. })) = resource(on, view).map(Replay::of) else { return Vec::new() };
+                replays::event_accesses(&record.source_arn, &record.bus_arn, record.dry_run, scope)
+            }
+        }
+    }
+
+    /// Returns the digest by which apply notices that a rule has changed since [`Self::accesses`] read it.
+    ///
+    /// The other updates need none. A change of key advances the account's epoch, and generic resources and replays are
+    /// written only if they are unchanged.
+    pub(in crate::stack) fn rule_digest(&self, on: &NamedResource, view: &View) -> Bytes {
+        let (settings, targets) = rule(on, view);
+        match self {
+            Self::Rule(_) => rule_digest::for_put_rule(&settings, targets),
+            Self::TargetsWithoutRole => rule_digest::for_put_targets(&settings),
+            Self::BusOrQueue { .. } | Self::Resource { .. } | Self::Resume => Bytes::new(),
+        }
+    }
+}
+
+/// The permission on the resource's customer-managed key. Keeping, replacing and removing the key all need it.
+fn current_key(owner: Uid, on: &NamedResource, view: &View, scope: &RequestScope) -> Option<Access> {
+    use_key(Some(view.keys.key_of(owner)?.name.as_str()), on, scope)
+}
+
+/// Returns the uid of a bus or queue, and the permission to use its dead-letter queue.
+fn bus_or_queue(on: &NamedResource, view: &View, scope: &RequestScope) -> Option<(Uid, Option<Access>)> {
+    match &on.lookup {
+        ResourceLookup::Bus(name) => {
+            let bus = view.bus(on.owner, name)?;
+            Some((bus.uid, Access::send_to_queue(&text(bus.settings.dead_letter.as_ref()), scope)))
+        }
+        ResourceLookup::Queue(name) => {
+            let queue = view.queue(on.owner, name)?;
+            let dead_letters = queue.settings.redrive.as_ref().map(|redrive| scope.queue(&redrive.to.to_string()));
+            Some((queue.uid, dead_letters.map(|queue| Access::of(Operation::SendMessage, queue))))
+        }
+        _ => None,
+    }
+}
+
+fn resource<'a>(on: &NamedResource, view: &'a View) -> Option<&'a Arc<Resource>> {
+    let ResourceLookup::Resource { kind, name } = &on.lookup else { return None };
+    view.resource(kind, on.owner, name)
+}
+
+/// A missing rule counts as one without settings or targets.
+fn rule(on: &NamedResource, view: &View) -> (RuleSettings, Vec<TargetArns>) {
+    let ResourceLookup::Rule { bus, rule } = &on.lookup else { return Default::default() };
+    let Some(rule) = view.bus(on.owner, bus).and_then(|bus| bus.rules.get(rule.as_str())) else {
+        return Default::default();
+    };
+    let settings = RuleSettings {
+        pattern: rule.settings.pattern.clone().unwrap_or_default(),
+        schedule: rule.settings.schedule.clone().unwrap_or_default(),
+        role: text(rule.settings.role.as_ref()),
+        state: rule.settings.state,
+    };
+    let targets = rule.targets.values().map(|lane| TargetArns {
+        arn: lane.target.arn.to_string(),
+        role: text(lane.target.role.as_ref()),
+        dead_letter: text(lane.target.dead_letter.as_ref()),
+    });
+    (settings, targets.collect())
+}
+
+fn text(arn: Option<&Arn>) -> String {
+    arn.map(Arn::to_string).unwrap_or_default()
+}
