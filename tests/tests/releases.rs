@@ -6,6 +6,7 @@
 
 mod commands;
 mod format_1;
+mod recorded_folders;
 mod replay;
 mod rolling;
 mod rust_client;
