@@ -28,6 +28,7 @@ mod manual;
 mod operator;
 mod providers;
 mod put_streams;
+mod recovery;
 mod releases;
 mod replay;
 mod rotation;

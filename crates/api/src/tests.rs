@@ -114,7 +114,7 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
     ),
     ("bascule.admin.v1.DeadLetters", &[("ListDeadLetters", false), ("RedriveDeadLetters", true)]),
     ("bascule.admin.v1.Audit", &[("LookupEvents", false), ("TailAuditRecords", false)]),
-    ("bascule.admin.v1.Backups", &[("CreateBackup", false)]),
+    ("bascule.admin.v1.Backups", &[("CreateBackup", false), ("CreateEmergencyBackup", false)]),
     ("bascule.admin.v1.Deliveries", &[("DescribeDelivery", false)]),
     (
         "bascule.admin.v1.Cluster",
@@ -262,7 +262,7 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
 const STREAMS: &[&str] = &["Subscribe", "StreamEvents"];
 
 /// All server-streaming operations.
-const FOLLOWED: &[&str] = &["CreateBackup", "TailAuditRecords", "TailEvents"];
+const FOLLOWED: &[&str] = &["CreateBackup", "CreateEmergencyBackup", "TailAuditRecords", "TailEvents"];
 
 /// Stream messages that carry the stream's request id.
 const NAMES_OF_STREAMS: &[&str] = &[".bascule.v1.SubscribeStart"];
@@ -363,6 +363,7 @@ fn every_write_verb_is_declared_as_a_write() {
         "CanStop",
         "CheckPolicy",
         "CreateBackup",
+        "CreateEmergencyBackup",
         "Describe",
         "Get",
         "HoldUpgrade",

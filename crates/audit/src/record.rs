@@ -42,7 +42,7 @@ pub struct Record<'a> {
     pub node: u64,
     /// The cluster's region.
     pub region: &'a str,
-    /// `grpc`, `https`, `peer`, `join` or `admin`.
+    /// `grpc`, `https`, `peer`, `join` or `admin`; `local` for a command on a stopped node.
     pub listener: &'a str,
     /// The service, such as `events.amazonaws.com`.
     pub source: &'a str,

@@ -361,6 +361,12 @@ pub enum Error {
         /// The reason.
         why: String,
     },
+    /// `basculed recover` refused or failed.
+    #[error("the cluster was not recovered")]
+    Recovery {
+        /// The reason.
+        why: String,
+    },
     /// A rolling restart stopped early.
     #[error("the rolling restart stopped")]
     RestartHalted {

@@ -184,6 +184,7 @@ pub fn explain(error: &Error) -> ErrorReport {
         Error::NoDaemon { .. } | Error::DaemonNotRun { .. } | Error::SingleNode | Error::RestartHalted { .. } => {
             node(error)
         }
+        Error::Recovery { why } => here("RECOVERY_FAILED", why.clone(), hints::RECOVERY).with_exit(Exit::Negative),
         Error::Backup { why, .. } => here("BACKUP_FAILED", why.clone(), hints::BACKUP).with_exit(Exit::Negative),
         Error::Stopped => {
             here("STOPPED", String::new(), "resume from the first line that was not sent").with_exit(Exit::Negative)

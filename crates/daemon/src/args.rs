@@ -40,6 +40,9 @@ pub enum Verb {
     /// Verify or restore a backup, and print a report as JSON. `bascule backup` runs these commands.
     #[command(subcommand)]
     Backup(BackupVerb),
+    /// Make this stopped node the only member of a cluster that has lost its majority for good, and print a report as
+    /// JSON. `bascule cluster recover` runs this command.
+    Recover(Recover),
     /// Validate a configuration. Exits with 0 if it is valid and 78 if not.
     Check(ConfigArgs),
     /// Check the machine, disk, certificates and ports, and suggest fixes.
@@ -80,6 +83,17 @@ pub struct Join {
     /// process list.
     #[arg(long, value_name = "TOKEN")]
     pub token: String,
+}
+
+/// Arguments of `basculed recover`.
+#[derive(Debug, Args)]
+pub struct Recover {
+    /// The configuration.
+    #[command(flatten)]
+    pub configured: ConfigArgs,
+    /// Recover instead of only reporting what may be missing. This cannot be undone.
+    #[arg(long)]
+    pub yes: bool,
 }
 
 /// Arguments that locate the cluster CA: a configuration file or a `basculed dev` directory.

@@ -15,7 +15,8 @@ use crate::error::Error;
 
 pub mod create;
 mod file;
-mod offline;
+mod local_copy;
+pub mod offline;
 mod restore;
 mod verify;
 

@@ -8,9 +8,11 @@ use bascule_ingress::audit::Auditor;
 use bascule_ingress::key_status::KeyStatus;
 use bascule_pki::peering::PeerTls;
 use bascule_replication::groups::Groups;
+use bascule_replication::survivor::StoredReplicas;
 use bascule_routing::put::EventPublisher;
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::ports::query::LeaderQueries;
+use bascule_statemachine::ports::snapshots::Snapshots;
 
 use crate::node_audit::NodeAudit;
 
@@ -18,6 +20,10 @@ use crate::node_audit::NodeAudit;
 pub struct BaseServices {
     /// The groups.
     pub groups: Arc<Groups>,
+    /// The groups' logs and rows.
+    pub replicas: StoredReplicas,
+    /// Pins the rows.
+    pub snapshots: Arc<dyn Snapshots>,
     /// The view.
     pub view_store: Arc<ViewStore>,
     /// Routes queries to the group's leader, on this node or a peer.

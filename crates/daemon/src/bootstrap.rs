@@ -72,6 +72,7 @@ pub fn load(
 ) -> Result<Bootstrap, Error> {
     let identity = folder.identity()?;
     check_identity(settings, &identity)?;
+    crate::recovery::check_not_interrupted(folder.path())?;
     let root = RootKeys::load(&settings.root_key, folder.path(), Arc::clone(&env.entropy))?;
     let keys = NodeKeys::load(folder.path(), identity.cluster, &root)?;
     let handles = Arc::new(HandleKeys::new(&keys.index, None));

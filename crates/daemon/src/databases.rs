@@ -9,6 +9,7 @@ use std::time::Duration;
 use bascule_model::ambient::{Clock, Spawn};
 use bascule_model::uid::GroupId;
 use bascule_replication::encode;
+use bascule_replication::survivor::StoredReplicas;
 use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::control::{self, state};
 use bascule_statemachine::ports::tables::Tables;
@@ -149,6 +150,13 @@ impl Databases {
         rows.register_metrics(&meter);
         audit.store.register_metrics(&meter);
         Ok(Self { log: Arc::new(log), rows, tables, audit, disk: held, damage })
+    }
+
+    /// Returns the logs and rows of all groups.
+    #[must_use]
+    pub fn replicas(&self) -> StoredReplicas {
+        let (log, tables) = (Arc::clone(&self.log), Arc::clone(&self.rows));
+        StoredReplicas { log, tables, term_floors: self.term_floors.clone() }
     }
 
     /// Returns what the scrub checks.

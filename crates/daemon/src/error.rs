@@ -109,6 +109,12 @@ pub enum Error {
         /// The reason, and what to do.
         why: String,
     },
+    /// A quorum recovery was refused, has failed, or is unfinished.
+    #[error("{why} (see docs/recovery.md)")]
+    Recovery {
+        /// What happened, and what to do.
+        why: String,
+    },
     /// The data folder is incomplete or inconsistent.
     #[error("the data folder `{}` is incomplete or inconsistent: {why}", folder.display())]
     InconsistentDataDir {
@@ -349,6 +355,7 @@ impl Error {
             | Self::PathsExist { .. }
             | Self::NotAdmitted { .. }
             | Self::NotIssued { .. }
+            | Self::Recovery { .. }
             | Self::InconsistentDataDir { .. }
             | Self::NewerLevel { .. }
             | Self::IdentityMismatch { .. }

@@ -16,8 +16,8 @@ use bascule_model::ambient::Entropy;
 use bascule_model::id::ClusterId;
 
 use crate::args::{
-    Arguments, CaArgs, Config, ConfigArgs, ConfigVerb, Dev, Doctor, Issue, Join, OptionalConfigArgs, Print, Revoke,
-    Verb,
+    Arguments, CaArgs, Config, ConfigArgs, ConfigVerb, Dev, Doctor, Issue, Join, OptionalConfigArgs, Print, Recover,
+    Revoke, Verb,
 };
 use crate::certificates::{issue, propagation, revoke};
 use crate::config::keys::PREFIX;
@@ -70,6 +70,7 @@ mod notify;
 mod peer_addresses;
 mod peer_setup;
 mod readiness;
+mod recovery;
 mod renewal;
 mod revocations;
 mod rotation;
@@ -125,6 +126,9 @@ fn dispatch(arguments: Arguments) -> Result<(), Error> {
             write_stdout("the configuration is valid\n")
         }
         Some(Verb::Backup(verb)) => write_stdout(&backup::run(verb, variables()?)?),
+        Some(Verb::Recover(Recover { configured, yes })) => {
+            write_stdout(&recovery::run(&node_settings::read(&mut sources(configured)?)?, yes)?)
+        }
         Some(Verb::Doctor(args)) => run_doctor(args),
         Some(Verb::Health(OptionalConfigArgs { config, set })) => health::health(&sources_or_default(config, set)?),
         Some(Verb::Config(Config { what })) => configuration(what),

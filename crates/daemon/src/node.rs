@@ -165,6 +165,8 @@ impl BaseServices {
         let put = put_service(&view_store, bootstrap, auditor.wrap(Arc::clone(&groups) as _), air, meter);
         Ok(Self {
             groups,
+            replicas: databases.replicas(),
+            snapshots: Arc::clone(&databases.rows) as _,
             view_store,
             leaders,
             put: Arc::new(put),
@@ -517,7 +519,7 @@ fn serve_api(
         sessions: Arc::clone(&bootstrap.keys.sessions),
         audit_logs: audit_reader::connect(bootstrap.identity.node, reader, services, runtimes.tasks()),
         root_keys: Arc::clone(&bootstrap.keys.root),
-        backups: Arc::new(BackupService::new(bootstrap, &services.groups, env, meter, runtimes.tasks())),
+        backups: Arc::new(BackupService::new(bootstrap, services, env, meter, runtimes.tasks())),
         clock: Arc::clone(&env.clock),
         spawn: runtimes.tasks(),
         nodes: Arc::clone(&services.groups) as _,

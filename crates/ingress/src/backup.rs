@@ -1,13 +1,27 @@
 //! The port through which the API gets backups. The daemon implements it, since it needs storage and the root key.
 
+use std::sync::Arc;
+
 use bascule_api::admin::v1::CreateBackupResponse;
 use bascule_api::status::Refusal;
 use bascule_model::ambient::PortFuture;
+use bascule_routing::view::View;
 
 /// Starts backups.
 pub trait Backups: Send + Sync {
     /// Fixes the instant that the backup shows. `level` is the cluster's feature level, which must be at least 1.
     fn start(&self, level: u32) -> PortFuture<'_, Result<Box<dyn RunningBackup>, Refusal>>;
+
+    /// Like [`Backups::start`], but copies the groups that have no leader from this node's replicas.
+    fn start_emergency(&self, level: u32) -> PortFuture<'_, Result<EmergencyBackup, Refusal>>;
+}
+
+/// A backup that may lack acknowledged writes.
+pub struct EmergencyBackup {
+    /// The backup.
+    pub backup: Box<dyn RunningBackup>,
+    /// Set if the control group has no leader: its state after all log entries that this node has stored.
+    pub stored_view: Option<Arc<View>>,
 }
 
 /// A backup in progress. Dropping it cancels the backup.

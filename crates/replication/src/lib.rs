@@ -33,6 +33,7 @@ pub mod row_digest;
 pub mod runtime;
 pub mod snapshot;
 mod stop_gate;
+pub mod survivor;
 mod time;
 mod timestamp;
 pub mod transport;

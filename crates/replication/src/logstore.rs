@@ -123,14 +123,14 @@ impl LogStore {
     }
 }
 
-fn entry(record: &Record) -> Result<Entry, encode::EncodeError> {
+pub(crate) fn entry(record: &Record) -> Result<Entry, encode::EncodeError> {
     Ok(Entry {
         log_id: encode::read_log_id(&record.id)?,
         payload: encode::read_payload(&record.payload, record.clear)?,
     })
 }
 
-fn record(entry: &Entry) -> Record {
+pub(crate) fn record(entry: &Entry) -> Record {
     Record {
         index: entry.log_id.index(),
         id: encode::log_id(&entry.log_id),

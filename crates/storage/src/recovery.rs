@@ -3,6 +3,12 @@
 //! A power failure can leave unsynced writes torn, zeroed or missing. Recovery removes the damage and everything after
 //! it. It first checks, for RocksDB on a copy, that the remaining log still covers the `synced` marker and the tables;
 //! otherwise nothing is changed.
+//!
+//! In: the paths of a data folder, and its expected owner.
+//! Out: open databases, or the reason why they cannot be used.
+//! Never: truncates a write that is known to have been synced.
+
+pub mod read_only;
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -25,6 +25,7 @@ const TEXTLESS: &[&str] = &[
     "bascule.admin.v1.AuditProofs/GetAuditPublicKey",
     "bascule.admin.v1.AuditProofs/GetAuditManifest",
     "bascule.admin.v1.Backups/CreateBackup",
+    "bascule.admin.v1.Backups/CreateEmergencyBackup",
     "bascule.admin.v1.Certificates/ListRevokedCertificates",
     "bascule.admin.v1.Cluster/DescribeCluster",
     "bascule.admin.v1.Cluster/FinishUpgrade",

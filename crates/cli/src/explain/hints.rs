@@ -10,6 +10,9 @@ use crate::session::{FLAG, TokenLocation, VARIABLE};
 /// The hint for missing randomness, which request ids and retry jitter need.
 pub(super) const ENTROPY: &str = "check that /dev/urandom can be read";
 
+/// The hint for a recovery that was refused or has failed.
+pub(super) const RECOVERY: &str =
+    "run the command on the surviving node, as the daemon's user, while the node is stopped";
 /// The hint for a backup command that failed on this machine.
 pub(super) const BACKUP: &str = "fix the cause and run the command again; see docs/backup.md";
 

@@ -11,7 +11,8 @@ pub fn outage(status: &DescribeClusterResponse) -> Option<String> {
     let silent: Vec<u64> = silent.map(|node| node.id).collect();
     let own = status.seen_from_node_id;
     let advice = if !silent.is_empty() {
-        "Start the nodes that are down, or check the network"
+        "Start the nodes that are down, or check the network. If they are lost for good, save what is left with \
+         `bascule backup create`, then see `bascule cluster recover --help` and docs/recovery.md"
     } else if status.groups.iter().any(|group| group.leader_node_id != 0 && group.quorum_margin < 0) {
         "Too many replicas are behind: ask again in a few seconds, and check the nodes' disks"
     } else {
@@ -28,14 +29,13 @@ pub fn outage(status: &DescribeClusterResponse) -> Option<String> {
     (!stopped.is_empty()).then(|| format!("UNAVAILABLE: no leader or no majority in {}. {advice}", stopped.join(", ")))
 }
 
-/// Reports one node that does not respond.
-pub fn unresponsive(node: &Node, silent_ms: Option<u64>) -> String {
+/// Reports one node that does not respond. It can be replaced only while the cluster `has_majority`.
+pub fn unresponsive(node: &Node, silent_ms: Option<u64>, has_majority: bool) -> String {
     let Node { id, zone, .. } = node;
     let duration = silent_ms.map_or_else(|| "yet".to_owned(), |ms| format!("for {} s", ms / 1_000));
-    format!(
-        "node {id} in zone `{zone}` has not responded {duration}. Start it, or check the network. If it is lost, run \
-         `bascule cluster replace {id}`"
-    )
+    let if_lost =
+        if has_majority { format!(". If it is lost, run `bascule cluster replace {id}`") } else { String::new() };
+    format!("node {id} in zone `{zone}` has not responded {duration}. Start it, or check the network{if_lost}")
 }
 
 /// Reports each node that has stalled replicas.

@@ -224,7 +224,7 @@ pub fn find_problems(response: &DescribeClusterResponse) -> Vec<String> {
     for it in &response.nodes {
         let node = it.node.clone().unwrap_or_default();
         if !it.reachable && node.state() != NodeState::Joining {
-            lines.push(availability::unresponsive(&node, it.silent_ms));
+            lines.push(availability::unresponsive(&node, it.silent_ms, !response.majority_unconfirmed));
         }
         if it.clock_ahead_ms.is_some_and(|ahead| ahead.unsigned_abs() > CLOCK_LIMIT_MS) {
             let ahead = it.clock_ahead_ms.unwrap_or_default();

@@ -12,11 +12,14 @@ use clap::Subcommand;
 use crate::error::Error;
 use crate::output::record::Record;
 use crate::output::{CommandOutput, OutputBlock};
-use crate::verbs::{CliContext, CliOutcome};
+use crate::verbs::cluster::recover::incomplete_groups;
+use crate::verbs::{CliContext, CliOutcome, streaming};
 
 mod create;
 mod list;
 mod offline;
+
+const INCOMPLETE: &str = "warning: the backup was created without a majority, so it may lack acknowledged writes";
 
 /// The subcommands for backups.
 #[derive(Debug, Subcommand)]
@@ -25,6 +28,9 @@ pub enum Verb {
     Create {
         /// The file to create
         file: PathBuf,
+        /// Fail without a majority, instead of creating a backup that may lack acknowledged writes
+        #[arg(long)]
+        require_majority: bool,
     },
     /// Check a backup by restoring it into a temporary node that delivers nothing. Runs `basculed` on this machine
     Verify(offline::Verify),
@@ -44,8 +50,14 @@ pub enum Verb {
 /// Fails if a file cannot be used, or if the API call or `basculed` fails.
 pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let output = match verb {
-        Verb::Create { file } => {
-            let report = create::create(&file, ctx).await?;
+        Verb::Create { file, require_majority } => {
+            let report = create::create(&file, require_majority, ctx).await?;
+            if report.backup.as_ref().is_some_and(|backup| !backup.incomplete_groups.is_empty())
+                && !ctx.format.is_human_readable()
+            {
+                // The backup is already made: a warning that cannot be written does not make the command fail.
+                let _ = streaming::write_flushed(&mut ctx.stderr, format!("{INCOMPLETE}\n").as_bytes()).await;
+            }
             let key = report.backup.as_ref().map_or("", |backup| &backup.root_key_id);
             let advice = format!("restoring it needs root key {key}: keep a copy of `keys.root` apart from the backup");
             describe(&file, "created", &report, Some(advice))
@@ -72,7 +84,13 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
 
 fn describe(file: &Path, done: &str, report: &BackupReport, advice: Option<String>) -> CommandOutput {
     let record = with_file(Record::of(report), file);
-    let parts = [OutputBlock::Line(format!("backup `{}` {done}", file.display())), OutputBlock::Fields(record.flat())];
+    let mut fields = record.flat();
+    fields.retain(|(name, _)| !name.starts_with("Backup.IncompleteGroups"));
+    let mut parts = vec![OutputBlock::Line(format!("backup `{}` {done}", file.display())), OutputBlock::Fields(fields)];
+    if let Some(backup) = report.backup.as_ref().filter(|backup| !backup.incomplete_groups.is_empty()) {
+        parts.push(OutputBlock::Line(INCOMPLETE.to_owned()));
+        parts.extend(incomplete_groups(&backup.incomplete_groups));
+    }
     CommandOutput::new(parts.into_iter().chain(advice.map(OutputBlock::Line)).collect(), record)
 }
 

@@ -1,4 +1,4 @@
-//! `bascule cluster`: init, join, status, members, token, drain, resume, restart, upgrade, remove, replace, rotation.
+//! `bascule cluster`: init, join, status, members, token, drain, resume, restart, upgrade, remove, replace, recover, rotation.
 //!
 //! In: ids of nodes and tokens.
 //! Out: the cluster's status, and the replica moves that a change causes.
@@ -17,6 +17,7 @@ use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message};
 
 pub mod drain;
 pub mod offline;
+pub mod recover;
 pub mod replace;
 pub mod restart;
 pub mod rotation;
@@ -66,6 +67,9 @@ pub enum Verb {
     Upgrade(upgrade::Verb),
     /// Replace a node with another and wait until its replicas have moved; without `--yes`, only show the plan
     Replace(replace::Replace),
+    /// Continue with this node alone after a majority is lost for good (runs `basculed recover`); without `--yes`, only
+    /// show what may be missing
+    Recover(recover::Recover),
     /// Replace the root key, the cluster CA or the node certificates while the cluster runs
     #[command(subcommand)]
     Rotation(rotation::Verb),
@@ -111,6 +115,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         // These run locally and need no context.
         Verb::Init(it) => Err(offline::init(&it, &ctx.variable)),
         Verb::Join(it) => Err(offline::join(&it, &ctx.variable)),
+        Verb::Recover(it) => recover::run(&it, &ctx.variable),
         Verb::Status => {
             let client = ctx.connector.connect().await?;
             let response = client.read(DescribeClusterRequest {}).await?;

@@ -1,5 +1,6 @@
 //! Turns a snapshot of the cluster into a backup file, one chunk at a time as the caller reads it.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,16 +12,19 @@ use tokio::time::timeout;
 use bascule_api::admin::v1::{Backup, CreateBackupResponse};
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
-use bascule_ingress::backup::{Backups, RunningBackup};
+use bascule_ingress::backup::{Backups, EmergencyBackup, RunningBackup};
 use bascule_keyring::root_keys::RootKeys;
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_model::time::Millis;
+use bascule_model::uid::GroupId;
 use bascule_replication::groups::Groups;
-use bascule_replication::groups::backup::{ClusterSnapshot, CopyError};
+use bascule_replication::groups::backup::ClusterSnapshot;
 use bascule_storage::encryption::StorageCipher;
 use bascule_storage::snapshots::chunk_rows;
 
 use crate::backup::file::BackupWriter;
+use crate::backup::local_copy::{LocalCopies, LocalReplicas};
+use crate::base_services::BaseServices;
 use crate::bootstrap::Bootstrap;
 use crate::data_dir::NodeIdentity;
 use crate::system::Env;
@@ -35,6 +39,7 @@ pub struct BackupService {
     root: Arc<RootKeys>,
     cipher: Arc<dyn StorageCipher>,
     groups: Arc<Groups>,
+    replicas: LocalReplicas,
     env: Env,
     spawn: Arc<dyn Spawn>,
     slot: Arc<Semaphore>,
@@ -43,13 +48,20 @@ pub struct BackupService {
 
 impl BackupService {
     /// Creates the service.
-    pub fn new(bootstrap: &Bootstrap, groups: &Arc<Groups>, env: &Env, meter: &Meter, spawn: Arc<dyn Spawn>) -> Self {
+    pub fn new(
+        bootstrap: &Bootstrap,
+        services: &BaseServices,
+        env: &Env,
+        meter: &Meter,
+        spawn: Arc<dyn Spawn>,
+    ) -> Self {
         let last_success = meter.u64_gauge("bascule_backup_last_success_timestamp_seconds");
         Self {
             identity: bootstrap.identity.clone(),
             root: Arc::clone(&bootstrap.keys.root),
             cipher: Arc::clone(&bootstrap.cipher),
-            groups: Arc::clone(groups),
+            groups: Arc::clone(&services.groups),
+            replicas: LocalReplicas::of(services, Arc::clone(&spawn)),
             env: env.clone(),
             spawn,
             slot: Arc::new(Semaphore::new(1)),
@@ -57,14 +69,18 @@ impl BackupService {
         }
     }
 
-    async fn begin(&self, level: u32) -> Result<Box<dyn RunningBackup>, Refusal> {
+    /// Starts a backup that takes the groups in `leaderless` from this node's replicas.
+    async fn begin(&self, level: u32, leaderless: BTreeSet<GroupId>) -> Result<EmergencyBackup, Refusal> {
         let busy = "this node is already creating a backup; wait until that one has finished";
         let slot = timeout(SLOT_WAIT, Arc::clone(&self.slot).acquire_owned()).await;
         let slot = slot.map_err(|_| Refusal::new(Reason::Overloaded, busy))?.map_err(internal)?;
         let (began, mut random) = (self.env.clock.wall(), [0; 8]);
         self.env.entropy.fill(&mut random).map_err(internal)?;
         let snapshot =
-            ClusterSnapshot::take(&self.groups, &self.spawn, u64::from_be_bytes(random)).await.map_err(unavailable)?;
+            ClusterSnapshot::take_without(&self.groups, &self.spawn, u64::from_be_bytes(random), &leaderless);
+        let snapshot = snapshot.await.map_err(unavailable)?;
+        let (replicas, node) = (self.replicas.clone(), self.identity.node);
+        let mut local = self.blocking(move || replicas.copy(node, &leaderless).map_err(unavailable)).await?;
         // The root key is read after the snapshot, so it is at least as new as those that wrap the data keys in it.
         let root = self.root.newest();
         let NodeIdentity { cluster, groups, scope, .. } = &self.identity;
@@ -77,17 +93,33 @@ impl BackupService {
             partition: scope.partition().to_owned(),
             region: scope.region().to_owned(),
             account: scope.account().to_string(),
+            incomplete_groups: local.incomplete.clone(),
             ..Backup::default()
         };
         let (writer, header) = BackupWriter::start(backup, *cluster, &*root, &*self.env.entropy).map_err(internal)?;
         let (service, header, writer) = (self.clone(), Some(header), Some(writer));
-        Ok(Box::new(BackupStream { service, began, snapshot, header, writer, _slot: slot }))
+        let stored_view = local.view.take();
+        let backup = Box::new(BackupStream { service, began, snapshot, local, header, writer, _slot: slot });
+        Ok(EmergencyBackup { backup, stored_view })
+    }
+
+    async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
+    ) -> Result<T, Refusal> {
+        let (done, result) = oneshot::channel();
+        self.spawn.block(TaskKind::Call, Box::new(move || drop(done.send(work()))));
+        result.await.map_err(internal)?
     }
 }
 
 impl Backups for BackupService {
     fn start(&self, level: u32) -> PortFuture<'_, Result<Box<dyn RunningBackup>, Refusal>> {
-        Box::pin(self.begin(level))
+        Box::pin(async move { Ok(self.begin(level, BTreeSet::new()).await?.backup) })
+    }
+
+    fn start_emergency(&self, level: u32) -> PortFuture<'_, Result<EmergencyBackup, Refusal>> {
+        Box::pin(async move { self.begin(level, self.groups.leaderless_groups().await).await })
     }
 }
 
@@ -95,6 +127,8 @@ struct BackupStream {
     service: BackupService,
     began: Millis,
     snapshot: ClusterSnapshot,
+    /// The groups that the snapshot leaves out.
+    local: LocalCopies,
     /// The file's first bytes, until they are sent.
     header: Option<Vec<u8>>,
     /// `None` after the last record or a failure.
@@ -109,21 +143,38 @@ impl BackupStream {
         }
         let Some(mut writer) = self.writer.take() else { return Ok(None) };
         let Some((group, chunk)) = self.snapshot.next_chunk().await.map_err(unavailable)? else {
+            if !self.local.is_read() {
+                return self.next_local(writer).await.map(Some);
+            }
             let (data, report) = writer.finish().map_err(internal)?;
-            self.service.last_success.record(self.began.0 / 1_000, &[]);
+            // A backup that may lack writes must not silence the alert on missing backups.
+            if self.local.incomplete.is_empty() {
+                self.service.last_success.record(self.began.0 / 1_000, &[]);
+            }
             tracing::info!(backup = report.backup.as_ref().map(|it| it.backup_id.as_str()), "created a backup");
             return Ok(Some(CreateBackupResponse { data, report: Some(report) }));
         };
-        let (cipher, (done, result)) = (Arc::clone(&self.service.cipher), oneshot::channel());
+        let cipher = Arc::clone(&self.service.cipher);
         let encode = move || {
-            let rows = chunk_rows(&*cipher, group, &chunk).map_err(internal);
-            let data = rows.and_then(|rows| writer.write(&(group, rows)).map_err(internal));
-            drop(done.send(data.map(|data| (writer, data))));
+            let rows = chunk_rows(&*cipher, group, &chunk).map_err(internal)?;
+            let data = writer.write(&(group, rows)).map_err(internal)?;
+            Ok((writer, data))
         };
-        self.service.spawn.block(TaskKind::Call, Box::new(encode));
-        let (writer, data) = result.await.map_err(internal)??;
+        let (writer, data) = self.service.blocking(encode).await?;
         self.writer = Some(writer);
         Ok(Some(CreateBackupResponse { data, report: None }))
+    }
+
+    async fn next_local(&mut self, mut writer: BackupWriter) -> Result<CreateBackupResponse, Refusal> {
+        let (cipher, mut local) = (Arc::clone(&self.service.cipher), std::mem::take(&mut self.local));
+        let encode = move || {
+            let rows = local.next_rows(&*cipher).map_err(internal)?;
+            let data = rows.map(|rows| writer.write(&rows)).transpose().map_err(internal)?;
+            Ok((writer, local, data.unwrap_or_default()))
+        };
+        let (writer, local, data) = self.service.blocking(encode).await?;
+        (self.writer, self.local) = (Some(writer), local);
+        Ok(CreateBackupResponse { data, report: None })
     }
 }
 
@@ -133,7 +184,7 @@ impl RunningBackup for BackupStream {
     }
 }
 
-fn unavailable(error: CopyError) -> Refusal {
+fn unavailable(error: impl Display) -> Refusal {
     tracing::warn!(%error, "a backup failed");
     Refusal::new(Reason::NoLeader, format!("{error}; check the cluster's status, then start the backup again"))
 }

@@ -94,8 +94,9 @@ async fn read_back(
     let index = services.leaders.barrier().await.map_err(|error| source.error(error))?;
     let view = services.view_store.reached_within(index, VIEW_LIMIT_MS).await;
     let view = view.ok_or_else(|| source.error("the temporary node did not load the configuration in time"))?;
-    let mut check = PayloadCheck { bootstrap, view: &view, decrypted: 0, without_key: 0 };
     let (mut reader, _) = source.open(folder.path())?;
+    let may_lack_keys = reader.backup.incomplete_groups.iter().any(|group| group.id == GroupId::CONTROL.0);
+    let mut check = PayloadCheck { bootstrap, view: &view, may_lack_keys, decrypted: 0, without_key: 0 };
     while let Some((group, rows)) = reader.read().map_err(|error| source.error(error))? {
         let stored = node.databases.rows.view(group).map_err(|error| source.error(error))?;
         for (key, row) in rows.iter().filter(|_| group != GroupId::CONTROL) {
@@ -115,6 +116,8 @@ async fn read_back(
 struct PayloadCheck<'a> {
     bootstrap: &'a Bootstrap,
     view: &'a View,
+    /// Whether the control group may lack a data key that a shard group has already used.
+    may_lack_keys: bool,
     decrypted: u64,
     without_key: u64,
 }
@@ -130,6 +133,7 @@ impl PayloadCheck<'_> {
         match self.bootstrap.payload_crypto.decrypt_bytes(self.view, binding.ok_or("it is malformed")?, frame).await {
             Ok(_) => self.decrypted += 1,
             Err(PayloadCryptoError::CustomerKey { .. }) => self.without_key += 1,
+            Err(PayloadCryptoError::NoKey) if self.may_lack_keys => self.without_key += 1,
             Err(error) => return Err(error.to_string()),
         }
         Ok(())

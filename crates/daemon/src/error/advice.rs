@@ -78,6 +78,7 @@ impl Error {
             | Self::HalfJoined { .. }
             | Self::Backup { .. }
             | Self::NotIssued { .. }
+            | Self::Recovery { .. }
             | Self::Loss(_)
             | Self::LossOfMember { .. }
             | Self::LossInCluster { .. }

@@ -59,17 +59,17 @@ impl RequestAuthorizer {
     /// # Errors
     /// Fails with [`Reason::StaleView`] if the view is too old, since it could still contain revoked permissions.
     pub(super) fn snapshot(&self, authenticated: &Authenticated) -> Result<AuthzSnapshot, Refusal> {
-        // Operators need the status most when there is no majority, so the last known view authorizes this one call.
-        if authenticated.call().operation() != Operation::DescribeCluster {
+        // Operators need these calls most when there is no majority, so the last known view authorizes them. Neither
+        // changes anything or reveals readable data of an account.
+        if !matches!(authenticated.call().operation(), Operation::DescribeCluster | Operation::CreateEmergencyBackup) {
             self.check_freshness().inspect_err(|_| self.note_caller(authenticated))?;
         }
-        Ok(AuthzSnapshot::of(
-            self.view_store.current(),
-            authenticated.principal(),
-            authenticated.call().from(),
-            self.clock.wall(),
-            &self.scope,
-        ))
+        Ok(self.snapshot_of(authenticated, self.view_store.current()))
+    }
+
+    /// Resolves the caller against `view`, however old that is.
+    pub(super) fn snapshot_of(&self, authenticated: &Authenticated, view: Arc<View>) -> AuthzSnapshot {
+        AuthzSnapshot::of(view, authenticated.principal(), authenticated.call().from(), self.clock.wall(), &self.scope)
     }
 
     /// Names the caller in the record of a call that is refused before authorization.

@@ -6,9 +6,11 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_model::name::AccountId;
 use bascule_model::uid::ControlIndex;
+use bascule_pki::revoked::normalize_serial;
 use bascule_pki::server::ServerTls;
 use bascule_policy::Policy;
 use bascule_routing::authorizer::{self, Caller, UnknownPrincipal};
+use bascule_routing::view::View;
 use bascule_statemachine::codec::control::Epochs;
 
 use crate::audit;
@@ -64,6 +66,19 @@ impl Authorized {
     pub(super) fn recheck(&self, tls: &ServerTls) -> Result<(), Refusal> {
         self.authenticated.recheck(tls, self.authority.now())?;
         check_all(&self.authenticated, &self.accesses, &self.authority.snapshot(&self.authenticated)?).map(drop)
+    }
+
+    /// Checks that the caller would still be allowed if `view` were the current one.
+    ///
+    /// # Errors
+    /// Fails if that view revokes the caller's certificate or permission.
+    pub(crate) fn recheck_against(&self, view: Arc<View>) -> Result<(), Refusal> {
+        let peer = self.authenticated.call().client().peer.as_ref();
+        if peer.is_some_and(|peer| view.revocations.get(normalize_serial(&peer.serial)).is_some()) {
+            return Err(Refusal::new(Reason::AccessDenied, "the client certificate was revoked; use another one"));
+        }
+        let snapshot = self.authority.snapshot_of(&self.authenticated, view);
+        check_all(&self.authenticated, &self.accesses, &snapshot).map(drop)
     }
 
     /// Authorizes a later request on the same stream.

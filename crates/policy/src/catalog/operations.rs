@@ -134,6 +134,7 @@ operations! {
     UpdateQuotas "bascule:UpdateQuotas" changes [];
     DescribeCluster "bascule:DescribeCluster" reads [CLUSTER];
     CreateBackup "bascule:CreateBackup" reads [CLUSTER];
+    CreateEmergencyBackup "bascule:CreateEmergencyBackup" reads [CLUSTER];
     ListNodes "bascule:ListNodes" reads [CLUSTER];
     CreateJoinToken "bascule:CreateJoinToken" changes [CLUSTER];
     ListJoinTokens "bascule:ListJoinTokens" reads [CLUSTER];

@@ -7,7 +7,7 @@
 //! committed nothing since, and resumes. The pinned rows were then the state of all groups between the two steps. The
 //! confirmation alone guarantees this; the pause only lets it succeed under load.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +20,7 @@ use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::ports::snapshots::{Chunk, Cursor};
 
 use crate::groups::Groups;
+use crate::limits::LEADER_INFO_TTL_MS;
 use crate::runtime;
 
 /// How often taking the snapshot, or reading one chunk, is tried.
@@ -30,6 +31,10 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const PEER_STEP_LIMIT: Duration = Duration::from_secs(15);
 /// How often leaders are told to keep the rows that have not been read yet.
 const KEEP_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How long an emergency backup waits for elections.
+const ELECTIONS_LIMIT: Duration = Duration::from_secs(5);
+const ELECTIONS_POLL: Duration = Duration::from_millis(100);
 
 /// Why a group could not be copied.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -54,16 +59,28 @@ pub struct ClusterSnapshot {
 }
 
 impl ClusterSnapshot {
-    /// Takes the snapshot. `random` tells it from those that other nodes take. Needs feature level 1.
+    /// Takes the snapshot of all groups but those in `left_out`. `random` tells it from those that other nodes take.
+    /// Needs feature level 1.
     ///
     /// # Errors
     /// Fails if a group stays without a leader, or keeps changing.
-    pub async fn take(groups: &Arc<Groups>, spawn: &Arc<dyn Spawn>, random: u64) -> Result<Self, CopyError> {
-        retry(random, |count| Self::take_once(Arc::clone(groups), Arc::clone(spawn), random.wrapping_add(count))).await
+    pub async fn take_without(
+        groups: &Arc<Groups>,
+        spawn: &Arc<dyn Spawn>,
+        random: u64,
+        left_out: &BTreeSet<GroupId>,
+    ) -> Result<Self, CopyError> {
+        let once = |count| Self::take_once(Arc::clone(groups), Arc::clone(spawn), random.wrapping_add(count), left_out);
+        retry(random, once).await
     }
 
-    async fn take_once(groups: Arc<Groups>, spawn: Arc<dyn Spawn>, attempt: u64) -> Result<Self, CopyError> {
-        let unread = groups.backup_sources()?;
+    async fn take_once(
+        groups: Arc<Groups>,
+        spawn: Arc<dyn Spawn>,
+        attempt: u64,
+        left_out: &BTreeSet<GroupId>,
+    ) -> Result<Self, CopyError> {
+        let unread = groups.backup_sources(left_out)?;
         let snapshot = Self { groups, spawn, attempt, unread, cursor: Cursor::new(), last_kept: runtime::now() };
         snapshot.step_all(BackupStep::Prepare).await?;
         snapshot.step_all(BackupStep::Pin).await?;
@@ -143,12 +160,39 @@ async fn retry<T, F: Future<Output = Result<T, CopyError>>>(
 }
 
 impl Groups {
-    /// Returns every group with its leader.
-    fn backup_sources(&self) -> Result<VecDeque<Source>, CopyError> {
+    /// Returns every group with its leader, if known.
+    fn leaders_by_group(&self) -> impl Iterator<Item = (GroupId, Option<NodeId>)> {
         let control = (GroupId::CONTROL, self.live_leader(GroupId::CONTROL, &self.control.group, &self.control.heard));
-        let leaders = std::iter::once(control).chain(self.shards.keys().map(|id| (*id, self.shard_leader(*id))));
+        std::iter::once(control).chain(self.shards.keys().map(|id| (*id, self.shard_leader(*id))))
+    }
+
+    /// Returns the groups that are not left out, each with its leader.
+    fn backup_sources(&self, left_out: &BTreeSet<GroupId>) -> Result<VecDeque<Source>, CopyError> {
+        let leaders = self.leaders_by_group().filter(|(group, _)| !left_out.contains(group));
         let missing = |group| CopyError { group, why: "it has no leader".to_owned() };
         leaders.map(|(group, leader)| Ok((group, leader.ok_or_else(|| missing(group))?))).collect()
+    }
+
+    /// Returns the groups that have no leader, after allowing time for elections. A leader that no majority confirms
+    /// does not count.
+    pub async fn leaderless_groups(&self) -> BTreeSet<GroupId> {
+        let deadline = runtime::now() + ELECTIONS_LIMIT;
+        loop {
+            let confirmed = |group: GroupId| {
+                let elsewhere = || self.known.leader(group, self.clock.boot(), LEADER_INFO_TTL_MS).is_some();
+                let here = match self.shards.get(&group) {
+                    Some(shard) => shard.group.lease_term(),
+                    None => self.control.group.lease_term(),
+                };
+                here.is_some() || elsewhere()
+            };
+            let leaderless = self.leaders_by_group().filter(|(group, leader)| leader.is_none() || !confirmed(*group));
+            let leaderless: BTreeSet<GroupId> = leaderless.map(|(group, _)| group).collect();
+            if leaderless.is_empty() || runtime::now() >= deadline {
+                return leaderless;
+            }
+            sleep(ELECTIONS_POLL).await;
+        }
     }
 
     /// Takes one step of a backup in a group on this node.

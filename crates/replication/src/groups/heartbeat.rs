@@ -12,7 +12,6 @@ use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::control::topology::ClusterNode;
 use bascule_statemachine::level;
 
-use crate::group::Members;
 use crate::groups::Groups;
 use crate::groups::lost_entries::{AckClaim, unmet_claims};
 use crate::groups::rebalancer::Topology;
@@ -198,8 +197,8 @@ impl Groups {
         HeartbeatOutcome::Behind(behind)
     }
 
-    /// Whether to believe the peers in `by` that this node was removed. One peer is enough if the local rows show the
-    /// node as leaving or removed; otherwise a majority of voters is required.
+    /// Whether to believe the peers in `by` that this node was removed. One member is enough: after a quorum recovery
+    /// only the survivor knows, and the lost nodes must not continue as a second cluster if they come back.
     pub(super) fn is_removed(&self, by: &BTreeSet<NodeId>) -> bool {
         if by.is_empty() {
             return false;
@@ -208,32 +207,6 @@ impl Groups {
             let member = topology.nodes.into_iter().find(|member| member.id == self.node);
             member.is_some_and(|member| matches!(member.state, NodeState::Leaving | NodeState::Gone))
         };
-        let members = self.control.group.members();
-        self.topology().is_ok_and(leaves) || is_majority(by, &members)
-    }
-}
-
-/// Whether the given nodes are a majority of the voters.
-fn is_majority(those: &BTreeSet<NodeId>, members: &Members) -> bool {
-    members.voters.last().is_some_and(|voters| 2 * voters.intersection(those).count() > voters.len())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_node_is_removed_if_a_majority_of_the_voters_says_so() {
-        let check = |voters: &[u64], by: &[u64], expected: bool| {
-            let set = |ids: &[u64]| ids.iter().copied().map(NodeId).collect::<BTreeSet<NodeId>>();
-            let members = Members { voters: vec![set(voters)], learners: BTreeSet::new() };
-            assert_eq!(is_majority(&set(by), &members), expected, "{by:?} of {voters:?}");
-        };
-        check(&[1, 2, 3], &[1], false);
-        check(&[1, 2, 3], &[1, 2], true);
-        check(&[1, 2, 3], &[1, 4], false);
-        check(&[1, 2, 3, 4, 5], &[1, 2], false);
-        check(&[1, 2, 3, 4, 5], &[1, 2, 3], true);
-        check(&[], &[1], false);
+        self.topology().is_ok_and(leaves) || !self.others().is_disjoint(by)
     }
 }

@@ -30,6 +30,7 @@ mod organization;
 mod policy;
 mod principal;
 mod queue;
+pub mod recovery;
 mod refusal_code;
 mod released_reasons;
 mod replay;

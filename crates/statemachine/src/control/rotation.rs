@@ -53,7 +53,7 @@ pub(super) fn change_node(
 }
 
 /// The CA comes first, so that the new root key travels only between nodes that the new CA has authenticated.
-fn steps(scope: RotationScope) -> Vec<RotationStep> {
+pub(super) fn steps(scope: RotationScope) -> Vec<RotationStep> {
     let RotationScope { root_key, authority, node_certificates } = scope;
     let all = [
         (RotationStep::DistributeAuthority, authority),

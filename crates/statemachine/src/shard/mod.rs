@@ -18,6 +18,7 @@ pub mod new_events;
 pub mod payload_rows;
 mod queue;
 pub mod read;
+pub mod recovery;
 pub mod replay;
 pub mod reply;
 mod rows;

@@ -2,11 +2,11 @@
 //! error.
 
 use bascule_api::admin::v1::{
-    AuditCategory, AuditFilter, CanStopNodeRequest, CreateBackupRequest, CreateJoinTokenRequest,
-    DeleteJoinTokenRequest, DescribeClusterRequest, DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest,
-    GetAuditManifestRequest, GetAuditPublicKeyRequest, HoldUpgradeRequest, ListJoinTokensRequest, ListNodesRequest,
-    ListRevokedCertificatesRequest, LookupEventsRequest, ReadAuditLogRequest, RemoveNodeRequest, ResumeNodeRequest,
-    ResumeUpgradeRequest, RetireOldKeysRequest, RevokeCertificateRequest, StartRotationRequest,
+    AuditCategory, AuditFilter, CanStopNodeRequest, CreateBackupRequest, CreateEmergencyBackupRequest,
+    CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest, DescribeRotationRequest, DrainNodeRequest,
+    FinishUpgradeRequest, GetAuditManifestRequest, GetAuditPublicKeyRequest, HoldUpgradeRequest, ListJoinTokensRequest,
+    ListNodesRequest, ListRevokedCertificatesRequest, LookupEventsRequest, ReadAuditLogRequest, RemoveNodeRequest,
+    ResumeNodeRequest, ResumeUpgradeRequest, RetireOldKeysRequest, RevokeCertificateRequest, StartRotationRequest,
     TailAuditRecordsRequest,
 };
 use bascule_tests::Outcome;
@@ -31,7 +31,6 @@ pub fn rows(id: &str) -> Vec<Row> {
     let cluster = format!("bascule:cluster/{id}");
     let cluster = cluster.as_str();
     let nodes = vec![
-        row("bascule.admin.v1.Backups/CreateBackup", &CreateBackupRequest {}, &[("bascule:CreateBackup", cluster)]),
         row(
             "bascule.admin.v1.Cluster/DescribeCluster",
             &DescribeClusterRequest {},
@@ -90,11 +89,24 @@ pub fn rows(id: &str) -> Vec<Row> {
     ];
     nodes
         .into_iter()
+        .chain(backups(cluster))
         .chain(certificates(cluster))
         .chain(rotation(cluster))
         .chain(audit_proofs(cluster))
         .chain(audit(cluster))
         .collect()
+}
+
+/// Rows for both kinds of backup.
+fn backups(cluster: &str) -> [Row; 2] {
+    [
+        row("bascule.admin.v1.Backups/CreateBackup", &CreateBackupRequest {}, &[("bascule:CreateBackup", cluster)]),
+        row(
+            "bascule.admin.v1.Backups/CreateEmergencyBackup",
+            &CreateEmergencyBackupRequest {},
+            &[("bascule:CreateEmergencyBackup", cluster)],
+        ),
+    ]
 }
 
 /// Rows for reading both audit logs of all accounts.

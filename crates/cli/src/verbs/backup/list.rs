@@ -26,6 +26,10 @@ pub fn list(path: &Path) -> Result<CommandOutput, Error> {
             Err(error) => error.to_string(),
             Ok(_) if file.extension().is_some_and(|it| it == PARTIAL) => "it is incomplete".to_owned(),
             Ok((BackupHeader { backup, .. }, _)) => {
+                if !backup.incomplete_groups.is_empty() {
+                    let warning = "it was created without a majority, so it may lack acknowledged writes";
+                    warnings.push(OutputBlock::Line(format!("warning: `{}`: {warning}", file.display())));
+                }
                 let created = backup.creation_time.as_ref().and_then(bascule_api::time::millis);
                 found.push((created, with_file(Record::of(&backup), &file)));
                 continue;

@@ -2,14 +2,13 @@
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use bascule_api::admin::v1::BackupReport;
 use clap::Args;
 
 use crate::context::EnvLookup;
 use crate::error::Error;
-use crate::verbs::cluster::offline::find_daemon;
+use crate::verbs::cluster::offline::daemon_output;
 
 /// A backup and the key that opens it.
 #[derive(Debug, Args)]
@@ -71,15 +70,7 @@ impl BackupSource {
 }
 
 fn run_daemon(words: &[OsString], verb: &'static str, variable: &EnvLookup) -> Result<BackupReport, Error> {
-    let path = find_daemon(words, &[], variable)?;
-    let output = Command::new(&path).args(words).output().map_err(|source| Error::DaemonNotRun { path, source })?;
-    if !output.status.success() {
-        let why = match String::from_utf8_lossy(&output.stderr).trim().trim_start_matches("basculed: ") {
-            "" => format!("`basculed` ended with {}", output.status),
-            message => message.replace('\n', "; "),
-        };
-        return Err(Error::Backup { verb, why });
-    }
-    let report = bascule_api::json::decode(&mut serde_json::Deserializer::from_slice(&output.stdout));
+    let output = daemon_output(words, variable, &|why| Error::Backup { verb, why })?;
+    let report = bascule_api::json::decode(&mut serde_json::Deserializer::from_slice(&output));
     report.map_err(|_| Error::MissingResponseField { operation: "`basculed backup`", field: "report" })
 }

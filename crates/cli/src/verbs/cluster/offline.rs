@@ -15,7 +15,7 @@ use crate::quote;
 /// The name of the daemon's executable.
 const DAEMON: &str = "basculed";
 
-/// The configuration of the new node.
+/// The configuration of a node on this machine.
 #[derive(Debug, Args)]
 pub struct Init {
     /// The configuration file of the node
@@ -37,7 +37,8 @@ pub struct Join {
 }
 
 impl Init {
-    fn daemon_args(&self, verb: &str) -> Vec<OsString> {
+    /// Returns the arguments of the `basculed` command `verb` for this node.
+    pub fn daemon_args(&self, verb: &str) -> Vec<OsString> {
         let mut words = vec![OsString::from(verb), OsString::from("--config"), self.config.clone().into_os_string()];
         for setting in &self.set {
             words.extend([OsString::from("--set"), OsString::from(setting)]);
@@ -63,6 +64,26 @@ fn exec_daemon(words: Vec<OsString>, secret: &[OsString], variable: &EnvLookup) 
     };
     let source = Command::new(&program).args(words).args(secret).exec();
     Error::DaemonNotRun { path: program, source }
+}
+
+/// Runs `basculed` and returns its standard output.
+///
+/// # Errors
+/// Fails if it cannot be run, or with what `failed` makes of its error message.
+pub fn daemon_output(
+    words: &[OsString],
+    variable: &EnvLookup,
+    failed: &dyn Fn(String) -> Error,
+) -> Result<Vec<u8>, Error> {
+    let path = find_daemon(words, &[], variable)?;
+    let output = Command::new(&path).args(words).output().map_err(|source| Error::DaemonNotRun { path, source })?;
+    if output.status.success() {
+        return Ok(output.stdout);
+    }
+    Err(failed(match String::from_utf8_lossy(&output.stderr).trim().trim_start_matches("basculed: ") {
+        "" => format!("`basculed` ended with {}", output.status),
+        message => message.replace('\n', "; "),
+    }))
 }
 
 /// Returns the daemon's path.

@@ -103,6 +103,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("event put", "verbs::event::publish::tests and output::tests"),
     ("cluster init", "verbs::cluster::offline::tests, and tests/deploy"),
     ("cluster join", "verbs::cluster::offline::tests, and tests/deploy"),
+    ("cluster recover", "tests/recovery"),
     ("backup create", "tests/backup"),
     ("backup verify", "tests/backup"),
     ("backup restore", "tests/backup"),

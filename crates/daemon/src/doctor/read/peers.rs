@@ -85,7 +85,7 @@ impl PeerDirectory for Seeds {
 
 /// Performs a peer handshake between the node and itself. This verifies the chain, names, key usage, dates and
 /// revocation lists in both directions.
-async fn self_handshake(tls: &PeerTls, node: NodeId) -> Result<(), String> {
+pub async fn self_handshake(tls: &PeerTls, node: NodeId) -> Result<(), String> {
     let (near, far) = pair().await.map_err(|error| format!("cannot open a loopback connection: {error}"))?;
     let limit = Duration::from_millis(HANDSHAKE_LIMIT_MS);
     // The client considers itself accepted only after it receives data.

@@ -57,7 +57,8 @@ pub fn read(
     })
 }
 
-fn load_cipher(settings: &Settings, identity: &NodeIdentity, env: &Env) -> Result<Arc<dyn StorageCipher>, Error> {
+/// Loads the keys that decrypt the logs and rows.
+pub fn load_cipher(settings: &Settings, identity: &NodeIdentity, env: &Env) -> Result<Arc<dyn StorageCipher>, Error> {
     let data = &settings.node.data;
     let root = RootKeys::load(&settings.root_key, data, Arc::clone(&env.entropy))?;
     let keys = NodeKeys::load(data, identity.cluster, &root)?;

@@ -1,11 +1,12 @@
 //! Permissions required by admin requests: dead letters, delivery status, quotas, nodes, join tokens and revocations.
 
 use bascule_api::admin::v1::{
-    CanStopNodeRequest, CreateBackupRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
-    DescribeDeliveryRequest, DescribeQuotasRequest, DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest,
-    HoldUpgradeRequest, ListDeadLettersRequest, ListJoinTokensRequest, ListNodesRequest,
-    ListRevokedCertificatesRequest, RedriveDeadLettersRequest, RemoveNodeRequest, ResumeNodeRequest,
-    ResumeUpgradeRequest, RetireOldKeysRequest, RevokeCertificateRequest, StartRotationRequest, UpdateQuotasRequest,
+    CanStopNodeRequest, CreateBackupRequest, CreateEmergencyBackupRequest, CreateJoinTokenRequest,
+    DeleteJoinTokenRequest, DescribeClusterRequest, DescribeDeliveryRequest, DescribeQuotasRequest,
+    DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest, HoldUpgradeRequest, ListDeadLettersRequest,
+    ListJoinTokensRequest, ListNodesRequest, ListRevokedCertificatesRequest, RedriveDeadLettersRequest,
+    RemoveNodeRequest, ResumeNodeRequest, ResumeUpgradeRequest, RetireOldKeysRequest, RevokeCertificateRequest,
+    StartRotationRequest, UpdateQuotasRequest,
 };
 
 use crate::operation::OperationRequest;
@@ -19,6 +20,7 @@ requires_permission! {
     DescribeQuotasRequest |_request, asking| asking.everything();
     UpdateQuotasRequest |_request, asking| asking.cluster();
     CreateBackupRequest |_request, asking| asking.whole_cluster();
+    CreateEmergencyBackupRequest |_request, asking| asking.whole_cluster();
     DescribeClusterRequest |_request, asking| asking.whole_cluster();
     ListNodesRequest |_request, asking| asking.whole_cluster();
     CreateJoinTokenRequest |_request, asking| asking.whole_cluster();

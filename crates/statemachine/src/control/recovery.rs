@@ -1,0 +1,91 @@
+//! Rewrites the control rows for a node that continues alone after the cluster has lost its majority.
+
+use bascule_model::time::Millis;
+use bascule_model::uid::{ControlIndex, NodeId};
+
+use crate::codec;
+use crate::codec::control::rotation::{RotationScope, RotationState};
+use crate::codec::control::rows::{AssignmentRow, MetaRow, NodeRow};
+use crate::codec::control::{Assignment, NodeState};
+use crate::control::{Error, rotation, state};
+use crate::key::Range;
+use crate::level::Feature;
+use crate::overlay::Overlay;
+use crate::ports::tables::Read;
+use crate::table_ids::Table;
+
+/// Removes all nodes but `survivor`, as of the log entry `log_index`. Returns the new incarnation, which keeps new
+/// control indexes and uids above those that only the lost nodes know, or `None` if the cluster is not initialized.
+///
+/// # Errors
+/// Fails if a row is unreadable, or if no incarnation number is left.
+pub fn keep_only(rows: &mut Overlay<'_>, survivor: NodeId, log_index: u64, now: Millis) -> Result<Option<u16>, Error> {
+    let Some(meta) = state::meta(rows)? else { return Ok(None) };
+    let incarnation = u16::try_from(meta.incarnation).ok().and_then(|last| last.checked_add(1));
+    let incarnation = incarnation.ok_or(Error::Exhausted)?;
+    let changed_at = ControlIndex::new(incarnation, log_index).ok_or(Error::Exhausted)?.0;
+    for row in state::nodes(rows)? {
+        let wanted = if row.id == survivor.0 { NodeState::Active } else { NodeState::Gone };
+        if row.state() != wanted {
+            let key = state::node_key(row.id);
+            rows.put(key, codec::encode(&NodeRow { state: wanted.into(), changed_ms: now.0, changed_at, ..row }));
+        }
+    }
+    for Assignment { group, .. } in state::assignments(rows)?.into_iter().filter_map(|row| row.assignment) {
+        let assignment = Some(Assignment { group, voters: vec![survivor.0], learners: Vec::new() });
+        rows.put(state::assignment_key(group), codec::encode(&AssignmentRow { assignment, changed_at }));
+    }
+    // A token may have been used or deleted in an entry that is lost.
+    for (key, _) in rows.scan(&Range::all(Table::JoinTokens, []), usize::MAX)? {
+        rows.delete(key);
+    }
+    let rotation = Feature::Rotation.is_enabled_at(meta.level).then(|| {
+        // The lost nodes have the root key. A running rotation is dropped: its new keys may be lost, and retiring the
+        // old CA now would lock all clients out.
+        let steps = rotation::steps(RotationScope { root_key: true, authority: false, node_certificates: false });
+        Box::new(RotationState {
+            steps: steps.into_iter().map(i32::from).collect(),
+            step_at: changed_at,
+            started_ms: now.0,
+            transfer_files: meta.rotation.as_ref().map(|last| last.transfer_files.clone()).unwrap_or_default(),
+            ..RotationState::default()
+        })
+    });
+    state::put_meta(rows, &MetaRow { incarnation: incarnation.into(), placement_at: changed_at, rotation, ..meta });
+    Ok(Some(incarnation))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::codec::control::rotation::RotationStep;
+    use crate::overlay::InMemory;
+
+    #[test]
+    fn only_the_survivor_remains_and_no_key_is_retired() {
+        for (level, first_step) in [(0, None), (1, Some(RotationStep::DistributeRootKey))] {
+            let below = InMemory::default();
+            let mut rows = Overlay::over(&below);
+            let retiring = RotationState { steps: vec![RotationStep::Retire.into()], ..RotationState::default() };
+            let rotation = (level > 0).then(|| Box::new(retiring));
+            state::put_meta(&mut rows, &MetaRow { incarnation: 1, level, rotation, ..MetaRow::default() });
+            for (id, state) in [(1, NodeState::Active), (2, NodeState::Draining), (3, NodeState::Joining)] {
+                let row = NodeRow { id, state: state.into(), ..NodeRow::default() };
+                rows.put(state::node_key(id), codec::encode(&row));
+            }
+            let assignment = Some(Assignment { group: 4, voters: vec![1], learners: vec![3] });
+            rows.put(state::assignment_key(4), codec::encode(&AssignmentRow { assignment, changed_at: 0 }));
+            rows.put(state::join_token_key("token"), bytes::Bytes::new());
+
+            assert_eq!(keep_only(&mut rows, NodeId(2), 9, Millis(5)), Ok(Some(2)));
+            let states: Vec<_> = state::nodes(&rows).unwrap().iter().map(NodeRow::state).collect();
+            assert_eq!(states, [NodeState::Gone, NodeState::Active, NodeState::Gone]);
+            let alone = Assignment { group: 4, voters: vec![2], learners: Vec::new() };
+            assert_eq!(state::assignments(&rows).unwrap()[0].assignment, Some(alone));
+            assert_eq!(rows.get(&state::join_token_key("token")), Ok(None));
+            let rotation = state::meta(&rows).unwrap().unwrap().rotation.unwrap_or_default();
+            assert_eq!(rotation.step(), first_step);
+            assert!(rotation.steps().all(|step| step != RotationStep::Retire));
+        }
+    }
+}
