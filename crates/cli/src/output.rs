@@ -14,6 +14,7 @@ use crate::limits::CELL_MAX_CHARS;
 use crate::output::record::{Record, RecordValue};
 
 pub mod access_key;
+pub mod archive_gap;
 pub mod authorization;
 mod availability;
 pub mod bus;

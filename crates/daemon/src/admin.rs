@@ -17,6 +17,7 @@ use bascule_api::reasons::Reason;
 use bascule_ingress::audit::Auditor;
 use bascule_pki::revoked::parse_serial;
 
+use crate::archive_check::NodeGaps;
 use crate::readiness::Readiness;
 use crate::revocations::{RevocationScope, RevocationStatus};
 use crate::telemetry::metrics::MetricsRegistry;
@@ -49,6 +50,7 @@ pub async fn serve(socket: TcpListener, admin: Admin, mut stop: watch::Receiver<
 
 fn router(admin: Admin) -> Router {
     Router::new()
+        .route("/archives", get(archives))
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(ready))
         .route("/metrics", get(metrics))
@@ -65,6 +67,7 @@ async fn count(
     next: Next,
 ) -> Response {
     let name = match request.uri().path() {
+        "/archives" => "GetArchiveGaps",
         "/healthz" => "GetHealth",
         "/readyz" => "GetReadiness",
         "/metrics" => "GetMetrics",
@@ -87,6 +90,18 @@ async fn ready(State(admin): State<Admin>) -> Response {
     match admin.readiness.check() {
         Ok(()) => "ready\n".into_response(),
         Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
+    }
+}
+
+/// Reports the gaps in this node's archives, for `basculed doctor`. Callers are not authenticated, so it names none.
+async fn archives(State(admin): State<Admin>) -> Response {
+    let Some(gaps) = admin.readiness.groups().map(|groups| NodeGaps::of_running(&groups)) else {
+        return (StatusCode::SERVICE_UNAVAILABLE, "the node is starting\n").into_response();
+    };
+    match gaps.describe(None) {
+        Some(text) => (StatusCode::CONFLICT, format!("{text}\n")).into_response(),
+        None if gaps.is_complete => "no gaps\n".into_response(),
+        None => (StatusCode::SERVICE_UNAVAILABLE, "the node has not finished its check\n").into_response(),
     }
 }
 
@@ -143,6 +158,7 @@ mod tests {
             ("/healthz", "200", "ok\n"),
             ("/readyz", "503", "the node is starting\n"),
             ("/metrics", "200", ""),
+            ("/archives", "503", "the node is starting\n"),
             ("/revoked/4a01", "503", "the node is starting\n"),
             ("/revoked/client", "400", "invalid serial number\n"),
             ("/other", "404", ""),

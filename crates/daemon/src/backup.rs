@@ -30,6 +30,9 @@ pub enum BackupVerb {
         /// Where to keep the temporary node's data [default: $TMPDIR or /tmp].
         #[arg(long, value_name = "DIR")]
         scratch: Option<PathBuf>,
+        /// Succeed even if archives in the backup lack events.
+        #[arg(long)]
+        allow_archive_gaps: bool,
     },
     /// Create the first node of a new cluster from a backup. Fails if the node already has data or keys.
     Restore {
@@ -60,7 +63,12 @@ pub struct BackupSource {
 /// Fails if the backup, the key or the configuration cannot be used.
 pub fn run(verb: BackupVerb, variables: Vec<(String, String)>) -> Result<String, Error> {
     let report = match verb {
-        BackupVerb::Verify { source, scratch } => verify::verify(&source, &scratch.unwrap_or_else(std::env::temp_dir))?,
+        BackupVerb::Verify { source, scratch, allow_archive_gaps } => {
+            match verify::verify(&source, &scratch.unwrap_or_else(std::env::temp_dir))? {
+                (_, Some(gaps)) if !allow_archive_gaps => return Err(Error::BackupGaps { path: source.file, gaps }),
+                (report, _) => report,
+            }
+        }
         BackupVerb::Restore { source, config } => {
             let sources =
                 ConfigSources { file: Some(config), variables, flags: source.set.clone(), ..Default::default() };

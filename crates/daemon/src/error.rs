@@ -101,6 +101,18 @@ pub enum Error {
         /// The reason.
         why: String,
     },
+    /// Archives in a backup count events that it does not hold.
+    #[error(
+        "the backup `{}` is incomplete: {gaps}. The cluster lacked them when it was backed up: see \
+         docs/archives.md#gaps. The rest is intact and can be restored; `--allow-archive-gaps` accepts that",
+        path.display()
+    )]
+    BackupGaps {
+        /// The backup file.
+        path: PathBuf,
+        /// The missing events.
+        gaps: String,
+    },
     /// A backup cannot be verified or restored.
     #[error("cannot use the backup `{}`: {why}", path.display())]
     Backup {
@@ -377,6 +389,7 @@ impl Error {
             | Self::NoMember { .. }
             | Self::HalfJoined { .. }
             | Self::Backup { .. }
+            | Self::BackupGaps { .. }
             | Self::File { .. }
             | Self::Entropy(_)
             | Self::Storage(_)

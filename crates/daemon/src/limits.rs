@@ -95,6 +95,16 @@ pub const SCRUB_FIRST_PASS_MS: u64 = 10_000;
 pub const SCRUB_SLEEP_MIN_MS: u64 = 20;
 /// How long `doctor` spends verifying the rows of a stopped node.
 pub const READ_THROUGH_LIMIT_MS: u64 = 10_000;
+/// How much of its archives a node checks for gaps before it serves calls.
+pub const ARCHIVE_CHECK_START_BYTES: u64 = 32 << 20;
+/// How much it checks in each later step.
+pub const ARCHIVE_CHECK_STEP_BYTES: u64 = 4 << 20;
+/// The pause after a step that left work.
+pub const ARCHIVE_CHECK_BUSY_MS: u64 = 250;
+/// The pause after a step that left none.
+pub const ARCHIVE_CHECK_IDLE_MS: u64 = 1_000;
+/// Maximum archives that a message about gaps names.
+pub const NAMED_ARCHIVES_LIMIT_COUNT: usize = 10;
 /// Maximum number of syncs in the sync latency test.
 pub const PROBE_LIMIT_SYNCS: usize = 500;
 /// Bytes written before each test sync, about the size of a small log entry.

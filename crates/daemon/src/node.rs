@@ -234,6 +234,8 @@ impl RunningNode {
         let rotated = RotatedFiles::open(settings, bootstrap, &services, env)?;
         let enforcer = enforce_revocations(settings, bootstrap, &services, env, runtimes);
         watch_disk_space(settings, databases, &services, env, meter, runtimes);
+        let (shards, clock) = (bootstrap.identity.shards(), Arc::clone(&env.clock));
+        crate::archive_check::start(shards, &databases.tables, &services.groups, clock, meter, runtimes.tasks()).await;
         let open_api = async || {
             let (grpc_socket, grpc) = bind("listen.grpc", settings.listen.grpc).await?;
             let (aws_socket, aws) = match settings.listen.aws {

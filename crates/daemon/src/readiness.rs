@@ -64,6 +64,11 @@ impl Readiness {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner).0 = LifecyclePhase::Waiting(why);
     }
 
+    /// Returns the groups, from the end of startup until they stop.
+    pub fn groups(&self) -> Option<Arc<Groups>> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner).1.as_ref()?.groups.upgrade()
+    }
+
     /// Checks whether the node is ready.
     ///
     /// # Errors

@@ -91,6 +91,8 @@ pub const ARCHIVE_PAGE_LIMIT_BYTES: usize = 1_900_000;
 pub const ARCHIVE_TOKEN_LIMIT_CHARS: usize = 16_384;
 /// Maximum archived events requested from a leader at once.
 pub const ARCHIVE_FETCH_ROWS: usize = 128;
+/// Maximum archives with gaps in the cluster's status.
+pub const INCOMPLETE_ARCHIVES_LIMIT_COUNT: usize = 100;
 /// Maximum bytes of archived events requested from a leader at once. The last event may exceed it.
 pub const ARCHIVE_FETCH_BYTES: usize = 128 * 1024;
 /// Maximum queries to leaders per page of archived events, in addition to one for each group.

@@ -5,6 +5,7 @@
 //! Never: retries a proposal that may have been written.
 
 mod agreed_time;
+mod archive_reports;
 pub mod backup;
 mod disk_space;
 mod forwarding;
@@ -56,6 +57,7 @@ use bascule_statemachine::ports::shard_observer::ShardObserver;
 use bascule_statemachine::ports::snapshots::Snapshots;
 use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::ports::views::Views;
+use bascule_statemachine::shard::archive_check::ArchiveReport;
 use bascule_statemachine::shard::reply::Reply as ShardReply;
 
 use crate::counters::GroupCounters;
@@ -180,6 +182,7 @@ pub struct Groups {
     began_ms: u64,
     known: PeerTable,
     reported: Mutex<BTreeMap<NodeId, ReportedProgress>>,
+    archive_reports: Mutex<BTreeMap<GroupId, ArchiveReport>>,
     gate: Arc<HandshakeGate>,
     times: Arc<TimeSources>,
     control: Control,
@@ -281,6 +284,7 @@ impl Groups {
             began_ms: ports.clock.wall().0,
             known: PeerTable::default(),
             reported: Mutex::default(),
+            archive_reports: Mutex::default(),
             gate,
             times,
             control,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 
-use bascule_api::peer::v1::{DiskSpace, GreetAnswer, GreetRequest, GroupState};
+use bascule_api::peer::v1::{ArchiveReport, DiskSpace, GreetAnswer, GreetRequest, GroupState};
 use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::ports::disk_space::{DataDisk, DiskPressure};
@@ -72,6 +72,11 @@ impl PeerTable {
     pub(crate) fn space(&self, node: NodeId, now: BootMillis, limit_ms: u64) -> Option<DataDisk> {
         let known = self.0.lock();
         known.get(&node).filter(|heard| now.since(heard.clock.boot) <= limit_ms)?.space
+    }
+
+    /// Returns what a node last reported about its archives in a group.
+    pub(crate) fn archive_report(&self, node: NodeId, group: GroupId) -> Option<ArchiveReport> {
+        self.0.lock().get(&node)?.groups.iter().find(|state| state.group == group.0)?.archives.clone()
     }
 
     /// Returns a group's voters as reported by its latest leader.

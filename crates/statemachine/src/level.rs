@@ -33,6 +33,8 @@ pub const RELEASED: u32 = 1;
 pub enum Feature {
     /// Everything that release 0.1.0 does.
     Base,
+    /// Gaps in the pages of an archive. Older builds fail a read that meets one.
+    ArchiveGaps,
     /// Archives.
     Archives,
     /// The heads of the nodes' audit logs in the control state.
@@ -97,6 +99,7 @@ impl Feature {
     pub const fn level(self) -> u32 {
         match self {
             Self::Base => 0,
+            Self::ArchiveGaps => 2,
             // Release 0.2.0.
             Self::Archives
             | Self::AuditAnchors

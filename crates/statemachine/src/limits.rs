@@ -62,6 +62,16 @@ pub const ARCHIVE_CHUNK_BYTES: usize = 256 * 1024;
 pub const ARCHIVE_SCAN_LIMIT_ROWS: usize = 4_096;
 /// Maximum bytes of archived events examined per query. The last event may exceed it.
 pub const ARCHIVE_SCAN_LIMIT_BYTES: usize = 4 * 1024 * 1024;
+/// Maximum archives with gaps that one replica reports. The report is part of every heartbeat.
+pub const ARCHIVE_CHECK_LIMIT_ARCHIVES: usize = 100;
+/// What reading a row costs in the check for gaps, besides its event.
+pub const ARCHIVE_CHECK_ROW_BYTES: u64 = 512;
+/// The shortest pause before a replica checks an archive for gaps again.
+pub const ARCHIVE_CHECK_PAUSE_MS: u64 = 5_000;
+/// The longest such pause.
+pub const ARCHIVE_CHECK_PAUSE_LIMIT_MS: u64 = 86_400_000;
+/// The pause is one millisecond longer for this many bytes that the last check read.
+pub const ARCHIVE_RECHECK_BYTES_PER_MS: u64 = 16;
 /// Maximum shard commands per forwarded proposal. Equal to the limit per entry.
 pub const COMMANDS_LIMIT_COUNT: usize = 1_024;
 /// Maximum size of a forwarded shard or control proposal. Equal to the limit per entry.

@@ -154,6 +154,19 @@ pub fn examine(
     Ok(InspectionReport { cuts: cuts(&log, tables.as_ref()), is_read_through })
 }
 
+/// Passes a stopped node's tables to `read`, as the next start would find them. Returns `None` if there are none yet.
+///
+/// # Errors
+/// Fails like [`open`].
+pub fn read_tables<T>(
+    paths: &StoragePaths,
+    options: &RecoveryOptions<'_>,
+    read: impl FnOnce(&Database) -> T,
+) -> Result<Option<T>, Error> {
+    let (log, tables) = (InspectedLog::read(&paths.log)?, files::inspect_tables(&paths.tables)?);
+    Ok(try_truncation(paths, options, &log, tables.as_ref())?.map(|tried| read(&tried.tables)))
+}
+
 /// The databases after a trial truncation, opened read-only.
 struct TrialDatabases {
     disk: Arc<dyn Disk>,

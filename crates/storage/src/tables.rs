@@ -174,6 +174,18 @@ impl Database {
         Ok(GroupReader { group, cipher: &*self.cipher, damage: &self.damage, main, archive, view })
     }
 
+    /// Like [`Tables::view`], but records corruption in `damage`, so that the reader does not stop the node.
+    ///
+    /// # Errors
+    /// Fails on a storage error.
+    pub fn inspect<'db>(
+        &'db self,
+        group: GroupId,
+        damage: &'db DamageTracker,
+    ) -> Result<Box<dyn Read + 'db>, TableError> {
+        Ok(Box::new(GroupReader { damage, ..self.reader(group)? }))
+    }
+
     pub(crate) fn create(&self, group: GroupId, generation: u64) -> Result<(), TableError> {
         let options = self.settings.options(Family::Main);
         self.db.create_cf(Family::Main.name(group, generation), &options).map_err(self.damage.written(group))

@@ -9,7 +9,7 @@ use bascule_model::size;
 use bascule_model::time::Millis;
 
 use crate::output::record::{Record, RecordValue};
-use crate::output::{CommandOutput, OutputBlock, availability, rows};
+use crate::output::{CommandOutput, OutputBlock, archive_gap, availability, rows};
 
 /// A node whose clock is off by more than this gives up leadership of its groups.
 const CLOCK_LIMIT_MS: u64 = 2_000;
@@ -155,6 +155,7 @@ pub fn status(response: &DescribeClusterResponse) -> CommandOutput {
         true => OutputBlock::Line("no problems found".to_owned()),
         false => OutputBlock::Block(wrong.clone()),
     });
+    parts.extend(archive_gap::unchecked(response).map(OutputBlock::Line));
     if !nodes.is_empty() {
         parts.push(rows(&nodes, &NODE_COLUMNS));
     }
@@ -183,6 +184,9 @@ pub fn status(response: &DescribeClusterResponse) -> CommandOutput {
         // Nodes with an older build do not report upgrades.
         None => json,
     };
+    let archives = Record::all(&response.incomplete_archives).into_iter().map(RecordValue::Record);
+    let unchecked = response.unchecked_archive_node_ids.iter().copied().map(RecordValue::Number);
+    let json = json.list("IncompleteArchives", archives.collect()).list("UncheckedArchiveNodeIds", unchecked.collect());
     let json = json.list("Disks", Record::all(&response.disks).into_iter().map(RecordValue::Record).collect());
     CommandOutput::new(parts, json)
 }
@@ -220,6 +224,7 @@ const GROUP_COLUMNS: [(&str, &str); 7] = [
 pub fn find_problems(response: &DescribeClusterResponse) -> Vec<String> {
     let mut lines = Vec::from_iter(availability::outage(response));
     lines.extend(availability::stalled(response));
+    lines.extend(response.incomplete_archives.iter().map(archive_gap::problem));
     lines.extend(response.disks.iter().filter_map(disk_warning));
     for it in &response.nodes {
         let node = it.node.clone().unwrap_or_default();

@@ -19,6 +19,7 @@ use bascule_statemachine::key::Key;
 use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::shard::payload_rows::{self, StoredPayload};
 
+use crate::archive_check::NodeGaps;
 use crate::backup::BackupSource;
 use crate::backup::offline::{OfflineNode, with_node};
 use crate::backup::restore::{fixed_settings, write_node};
@@ -43,8 +44,8 @@ impl Drop for ScratchFolder {
     }
 }
 
-/// Verifies the backup, using a new folder inside `parent`.
-pub fn verify(source: &BackupSource, parent: &Path) -> Result<BackupReport, Error> {
+/// Verifies the backup, using a new folder inside `parent`. Also describes the gaps in its archives, if it has any.
+pub fn verify(source: &BackupSource, parent: &Path) -> Result<(BackupReport, Option<String>), Error> {
     let parent = parent.canonicalize().map_err(file("found", parent))?;
     let scratch = ScratchFolder(parent.join(format!("bascule-verify-{}", KeyId::generate(&System)?)));
     data_dir::create_dir(&scratch.0)?;
@@ -90,7 +91,7 @@ async fn read_back(
     folder: &DataDir,
     node: &OfflineNode,
     (bootstrap, services): (&Bootstrap, &BaseServices),
-) -> Result<BackupReport, Error> {
+) -> Result<(BackupReport, Option<String>), Error> {
     let index = services.leaders.barrier().await.map_err(|error| source.error(error))?;
     let view = services.view_store.reached_within(index, VIEW_LIMIT_MS).await;
     let view = view.ok_or_else(|| source.error("the temporary node did not load the configuration in time"))?;
@@ -109,7 +110,10 @@ async fn read_back(
         }
     }
     let (decrypted_payloads, payloads_without_key) = (Some(check.decrypted), Some(check.without_key));
-    Ok(BackupReport { decrypted_payloads, payloads_without_key, ..reader.report() })
+    let gaps = NodeGaps::read(&node.databases.tables, &|| true).map_err(|error| source.error(error))?;
+    let missing_archived_events = Some(gaps.events()).filter(|events| *events > 0);
+    let report = BackupReport { decrypted_payloads, payloads_without_key, missing_archived_events, ..reader.report() };
+    Ok((report, gaps.describe(Some(&*view))))
 }
 
 /// Decrypts payloads and counts the results.

@@ -4,6 +4,7 @@
 //! Out: one finding per check, in report order.
 //! Never: accesses a file, clock or socket, or prints file contents, keys or configuration lines.
 
+mod archives;
 mod disk;
 mod host;
 mod node;
@@ -36,6 +37,7 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
             findings.extend(disk::all(&node.disk, node.election_min_ms));
             findings.push(disk::audit(node.audit_disk.as_ref(), node.election_min_ms));
             findings.push(stored::evaluate(&node.stored));
+            findings.push(archives::evaluate(&node.archive_gaps));
             findings.push(sandbox::evaluate(&node.sandbox));
             findings.extend(trust::all(&node.trust, readings.host.wall, options));
         }
@@ -52,7 +54,7 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
 }
 
 /// The checks that need a valid configuration.
-const NODE_CHECKS: [Check; 22] = [
+const NODE_CHECKS: [Check; 23] = [
     Check::DataFolder,
     Check::LogFolder,
     Check::FileSystem,
@@ -63,6 +65,7 @@ const NODE_CHECKS: [Check; 22] = [
     Check::KeyFiles,
     Check::RootKey,
     Check::StoredData,
+    Check::Archives,
     Check::Certificates,
     Check::CertificateExpiry,
     Check::CertificateRenewal,

@@ -63,6 +63,8 @@ pub enum Check {
     RootKey,
     /// Whether the databases are intact, belong to this node, and are consistent with each other.
     StoredData,
+    /// Whether every event that an archive counts is stored.
+    Archives,
     /// Whether the API listener can load its certificates.
     Certificates,
     /// When certificates and revocation lists expire.
@@ -97,7 +99,7 @@ pub enum Check {
 
 impl Check {
     /// All checks, in report order.
-    pub const ALL: [Self; 29] = [
+    pub const ALL: [Self; 30] = [
         Self::Configuration,
         Self::DataFolder,
         Self::LogFolder,
@@ -112,6 +114,7 @@ impl Check {
         Self::KeyFiles,
         Self::RootKey,
         Self::StoredData,
+        Self::Archives,
         Self::Certificates,
         Self::CertificateExpiry,
         Self::CertificateRenewal,
@@ -147,6 +150,7 @@ impl Check {
             Self::KeyFiles => "key_files",
             Self::RootKey => "root_key",
             Self::StoredData => "stored_data",
+            Self::Archives => "archives",
             Self::Certificates => "certificates",
             Self::CertificateExpiry => "certificate_expiry",
             Self::CertificateRenewal => "certificate_renewal",
@@ -189,6 +193,7 @@ impl Check {
             Self::StoredData => {
                 "a node does not start if its databases are corrupt, mismatched, or missing acknowledged writes"
             }
+            Self::Archives => "reads and replays skip archived events that are missing",
             Self::Certificates => "the API listener does not start without usable certificates",
             Self::CertificateExpiry => {
                 "once a certificate or revocation list expires, all calls that depend on it are rejected"

@@ -4,6 +4,7 @@
 //! Out: readings, each either a value or the reason why it is unavailable.
 //! Never: evaluates a reading, takes a lock, retains a key, or changes files other than its own temporary probes.
 
+pub mod archives;
 pub mod disk;
 pub mod folder;
 pub mod host;
@@ -38,13 +39,15 @@ fn node(settings: &Settings, env: &Env) -> NodeReadings {
     let folder = folder::read(settings);
     let ports = ports::read(settings.listen);
     let root_key = folder::root_key(settings, &folder.state, env);
+    let stored = stored::read(settings, &folder, &root_key, env);
     NodeReadings {
         disk: disk::read(&settings.node.data, settings.space),
         audit_disk: (!settings.audit.dir.starts_with(&settings.node.data))
             .then(|| disk::read(&settings.audit.dir, settings.space)),
         log_folder: folder::log(settings),
         keys: folder::keys(settings),
-        stored: stored::read(settings, &folder, &root_key, env),
+        archive_gaps: archives::read(settings, &folder, &stored, env),
+        stored,
         root_key,
         trust: trust::read(settings, env),
         peers: peers::read(settings, env),

@@ -86,6 +86,8 @@ pub struct NodeReadings {
     pub root_key: Observation<RootKeyMatch>,
     /// Whether a node can start from the databases.
     pub stored: Observation<DatabaseHealth>,
+    /// A description of the events that archives lack, if any.
+    pub archive_gaps: Observation<Option<String>>,
     /// Certificates.
     pub trust: TlsReadings,
     /// The other nodes.

@@ -87,6 +87,7 @@ fn node() -> NodeReadings {
         keys: vec![key("/etc/bascule/keys/root.key", true), key("/etc/bascule/pki/operator.key", false)],
         root_key: Ok(RootKeyMatch::Yes),
         stored: Err("a basculed runs on it".to_owned()),
+        archive_gaps: Ok(None),
         trust: TlsReadings {
             external: false,
             listener: Ok(Ok(())),

@@ -77,6 +77,7 @@ impl Error {
             | Self::NoMember { .. }
             | Self::HalfJoined { .. }
             | Self::Backup { .. }
+            | Self::BackupGaps { .. }
             | Self::NotIssued { .. }
             | Self::Recovery { .. }
             | Self::Loss(_)

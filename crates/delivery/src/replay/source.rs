@@ -10,6 +10,7 @@ use bascule_routing::payload_crypto::FrameBinding;
 use bascule_statemachine::codec::replay::ReplayRecord;
 use bascule_statemachine::codec::shard::replay::{ReplayPosition, ReplayProgress};
 use bascule_statemachine::ports::tables::Read;
+use bascule_statemachine::shard::archive_gap::Gap;
 use bascule_statemachine::shard::archive_read::{self, ArchiveScan, Position, Window};
 use bascule_statemachine::shard::replay::STEP_LIMIT_EVENTS;
 use bascule_statemachine::shard::{Error, read};
@@ -33,7 +34,14 @@ pub(super) struct SourceEvent {
 /// Some events in order, and the position after them.
 pub(super) struct SourcePage {
     pub(super) events: Vec<SourceEvent>,
+    /// The events among them that are missing from the archive.
+    pub(super) gaps: Vec<Gap>,
     pub(super) next: ReplayPosition,
+}
+
+/// Converts a position in an archive.
+pub(super) const fn position(at: Position) -> ReplayPosition {
+    ReplayPosition { major: at.minute, minor: at.index }
 }
 
 fn scan(replay: &ReplayRecord, from: Position, limit_rows: usize) -> ArchiveScan {
@@ -57,7 +65,8 @@ pub(super) async fn measure(rows: &dyn Read, replay: &ReplayRecord) -> Result<(R
     let (mut total, mut next) = (0, Some(Position::default()));
     while let Some(from) = next {
         let page = archive_read::count(rows, &scan(replay, from, STEP_LIMIT_EVENTS))?;
-        (total, next) = (total + page.count, page.next);
+        let missing: u64 = page.gaps.iter().map(|gap| gap.events).sum();
+        (total, next) = (total + page.count + missing, page.next);
         tokio::task::yield_now().await;
     }
     Ok((end, total))
@@ -75,6 +84,7 @@ pub(super) fn page(
         _ => archived(rows, replay, progress, limit_rows)?,
     };
     page.events.retain(|event| event.position < progress.end);
+    page.gaps.retain(|gap| position(gap.position) < progress.end);
     Ok(page)
 }
 
@@ -84,7 +94,6 @@ fn archived(
     progress: &ReplayProgress,
     limit_rows: usize,
 ) -> Result<SourcePage, Error> {
-    let position = |at: Position| ReplayPosition { major: at.minute, minor: at.index };
     let from = Position { minute: progress.next.major, index: progress.next.minor };
     let page = archive_read::events(rows, &scan(replay, from, limit_rows))?;
     let events = page.events.into_iter().map(|event| SourceEvent {
@@ -94,7 +103,7 @@ fn archived(
         frame: event.frame,
         failed_target: None,
     });
-    Ok(SourcePage { events: events.collect(), next: page.next.map_or(progress.end, position) })
+    Ok(SourcePage { events: events.collect(), gaps: page.gaps, next: page.next.map_or(progress.end, position) })
 }
 
 fn dead_letters(rows: &dyn Read, bus: Uid, progress: &ReplayProgress) -> Result<SourcePage, Error> {
@@ -110,5 +119,5 @@ fn dead_letters(rows: &dyn Read, bus: Uid, progress: &ReplayProgress) -> Result<
         frame: letter.frame().clone(),
         failed_target: Some(target),
     });
-    Ok(SourcePage { events: events.collect(), next: next.unwrap_or(progress.end) })
+    Ok(SourcePage { events: events.collect(), gaps: Vec::new(), next: next.unwrap_or(progress.end) })
 }

@@ -15,9 +15,10 @@ use bascule_statemachine::codec::shard::replay::{ReplayCounts, ReplayPosition, R
 use bascule_statemachine::limits::{COMMANDS_LIMIT_BYTES, STAMP_UIDS_LIMIT_COUNT};
 use bascule_statemachine::ports::propose::ProposeError;
 use bascule_statemachine::shard;
+use bascule_statemachine::shard::archive_gap::Gap;
 
 use crate::context::DeliveryContext;
-use crate::replay::source::{SourceEvent, SourcePage};
+use crate::replay::source::{SourceEvent, SourcePage, position};
 use crate::replay::status;
 
 /// A step ends before the event that would exceed this size, unless that is its first.
@@ -102,7 +103,18 @@ impl StepBuilder<'_> {
             progress.counts.examined += 1;
             tokio::task::coop::consume_budget().await;
         }
+        self.skip(&mut progress, page.gaps);
         Ok(Step { events, progress })
+    }
+
+    /// Counts the missing events that the step has passed. The next step meets the others again.
+    fn skip(&self, progress: &mut ReplayProgress, gaps: Vec<Gap>) {
+        let passed = gaps.into_iter().filter(|gap| position(gap.position) < progress.next).reduce(Gap::merge);
+        let Some(gap) = passed else { return };
+        progress.counts.skipped += gap.events;
+        progress.counts.examined += gap.events;
+        let (replay, archive) = (self.replay.resource.uid.0, self.replay.record.archive);
+        tracing::warn!(replay, archive, group = %self.group, %gap, "a replay skips events that its archive lacks");
     }
 
     async fn select(&self, source: &SourceEvent) -> Result<Selection, StepError> {

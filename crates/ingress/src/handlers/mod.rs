@@ -5,6 +5,7 @@
 //! Never: handling a request that has bypassed the middleware stack.
 
 mod analysis;
+mod archive_gaps;
 mod audit;
 mod audit_bus;
 mod audit_proofs;

@@ -15,6 +15,7 @@ use bascule_routing::archiving;
 use bascule_statemachine::shard::archive_read::{ArchiveQuery, ArchiveScan, ArchivedEvent, Window};
 
 use crate::errors;
+use crate::handlers::archive_gaps::{KnownGaps, gap_to_api};
 use crate::handlers::read_archive::merge::{Merge, Step};
 use crate::handlers::resources::archive;
 use crate::handlers::{ApiService, handlers};
@@ -62,7 +63,15 @@ impl ApiService {
             cursor => Merge::resume(uid, cursor).ok_or_else(page::refused)?,
         };
         let mut response = ReadArchiveResponse::default();
-        let events = self.fetch_archived(uid, &input, &mut merge, &mut response).await?;
+        let only_counts = input.count_only && input.pattern.is_none();
+        // Leaders count from summaries, which include missing events.
+        let leaders_count =
+            only_counts && !KnownGaps::collect(&view, &*self.services.nodes).archives.contains_key(&uid);
+        let mut events = self.fetch_archived(uid, &input, leaders_count, &mut merge, &mut response).await?;
+        if only_counts {
+            response.event_count += events.len() as u64;
+            response.size_bytes += events.drain(..).map(|event| u64::from(event.bytes)).sum::<u64>();
+        }
         // Meanwhile a data key may have been added, or the archive may have been deleted and be missing events.
         let view = self.services.view(false).await?;
         if archive::find(&view, permit.account(), &input.name)?.uid != uid {
@@ -82,34 +91,38 @@ impl ApiService {
         Ok(response)
     }
 
-    /// Returns the next events in the window. If the leaders can count them, adds their counts to `response` instead.
+    /// Returns the next events in the window. If `leaders_count`, adds their counts to `response` instead. Gaps are
+    /// added to `response` too.
     async fn fetch_archived(
         &self,
         archive: Uid,
         input: &ReadInput,
+        leaders_count: bool,
         merge: &mut Merge,
         response: &mut ReadArchiveResponse,
     ) -> Result<Vec<ArchivedEvent>, Refusal> {
-        let leaders_count = input.count_only && input.pattern.is_none();
         let (limit_rows, limit_bytes) = (ARCHIVE_FETCH_ROWS.min(input.page.size()), ARCHIVE_FETCH_BYTES);
         // No event can be returned before every group has been asked once.
         let mut fetches_left = self.services.leaders.groups().len() + ARCHIVE_FETCHES_LIMIT_COUNT;
         let (mut events, mut bytes) = (Vec::new(), 0);
-        while events.len() < input.page.size() && bytes < ARCHIVE_PAGE_LIMIT_BYTES {
+        while events.len() + response.gaps.len() < input.page.size() && bytes < ARCHIVE_PAGE_LIMIT_BYTES {
             match merge.step() {
                 Some(Step::Event(event)) => {
                     bytes += event.frame.len();
                     events.push(event);
                 }
+                Some(Step::Gap(gap)) => response.gaps.push(gap_to_api(gap)),
                 Some(Step::Fetch(group, from)) if fetches_left > 0 => {
                     fetches_left -= 1;
                     let scan = ArchiveScan { archive, window: input.window, from, limit_rows, limit_bytes };
                     let query = if leaders_count { ArchiveQuery::Count(scan) } else { ArchiveQuery::Events(scan) };
                     let page = self.services.leaders.archive(group, query).await;
-                    let page = page.map_err(|error| errors::query_error(&error))?;
+                    let mut page = page.map_err(|error| errors::query_error(&error))?;
                     if leaders_count {
                         response.event_count += page.count;
                         response.size_bytes += page.bytes;
+                        // The page is counted whole, so the token must not point into it.
+                        response.gaps.extend(page.gaps.drain(..).map(gap_to_api));
                     }
                     merge.fetched(group, page);
                     // A local leader answers without yielding.

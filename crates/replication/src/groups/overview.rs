@@ -13,6 +13,7 @@ use bascule_statemachine::ports::cluster::{
 };
 use bascule_statemachine::ports::propose::ProposeError;
 use bascule_statemachine::ports::query::LeaderQueryError;
+use bascule_statemachine::shard::archive_check::ArchiveReport;
 
 use crate::groups::Groups;
 use crate::limits::{PEER_INFO_TTL_MS, QUERY_LIMIT_MS, REPLICAS_COUNT};
@@ -108,6 +109,14 @@ impl Cluster for Groups {
             self.barrier().await?;
             Ok(self.feature_level()?.0)
         })
+    }
+
+    fn local_node(&self) -> NodeId {
+        self.node
+    }
+
+    fn archive_report(&self, node: NodeId, group: GroupId) -> Option<ArchiveReport> {
+        self.last_archive_report(node, group)
     }
 
     fn plan(&self, change: PlanScenario) -> PortFuture<'_, Result<RebalancePlan, LeaderQueryError>> {

@@ -33,6 +33,7 @@ fn state<M: Machine>(id: GroupId, group: &Group<M>, node: NodeId) -> GroupState 
         replicas: if leads { group.replicas().into_iter().map(replica).collect() } else { Vec::new() },
         digest_index: digest.map_or(0, |digest| digest.index),
         digest: digest.map_or(0, |digest| digest.value),
+        archives: None,
     }
 }
 
@@ -79,6 +80,7 @@ impl Groups {
     pub fn states(&self) -> Vec<GroupState> {
         let control = state(GroupId::CONTROL, &self.control.group, self.node);
         let shards = self.shards.iter().map(|(id, shard)| state(*id, &shard.group, self.node));
+        let shards = shards.map(|it| GroupState { archives: self.archive_report_to_send(GroupId(it.group)), ..it });
         [control].into_iter().chain(shards).collect()
     }
 }

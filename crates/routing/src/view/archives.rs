@@ -99,6 +99,12 @@ impl View {
         self.resources.archives.by_uid.get(&uid)
     }
 
+    /// The resource of the archive with this uid, which has its name and account.
+    #[must_use]
+    pub fn archive_resource(&self, uid: Uid) -> Option<&Arc<Resource>> {
+        self.resources.by_uid(uid).filter(|resource| resource.kind == archive::KIND)
+    }
+
     /// Whether the archive receives events, which it does unless its own key was destroyed.
     #[must_use]
     pub fn is_archive_enabled(&self, uid: Uid) -> bool {

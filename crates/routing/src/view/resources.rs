@@ -108,6 +108,10 @@ impl Resources {
         self.rows.get(self.names.get(&(account, kind.to_owned(), name.to_owned()))?)
     }
 
+    pub(super) fn by_uid(&self, uid: Uid) -> Option<&Arc<Resource>> {
+        self.rows.get(&uid)
+    }
+
     /// Returns an account's resources of one kind, ordered by name.
     pub(super) fn list(&self, kind: &str, account: AccountId) -> impl Iterator<Item = &Arc<Resource>> {
         let (from, kind) = ((account, kind.to_owned(), String::new()), kind.to_owned());

@@ -81,6 +81,33 @@ pub struct ArchivePageMessage {
     /// No following event was accepted before this time.
     #[prost(uint64, tag = "5")]
     pub reached_ms: u64,
+    /// The missing events that were skipped. They are sent at any feature level: an older build refuses such a page,
+    /// and without them its read would have to fail as well.
+    #[prost(message, repeated, tag = "6")]
+    pub gaps: Vec<GapMessage>,
+}
+
+/// Events that are counted but not stored.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct GapMessage {
+    /// The position of the first one.
+    #[prost(message, required, tag = "1")]
+    pub position: PositionMessage,
+    /// How many are missing.
+    #[prost(uint64, tag = "2")]
+    pub events: u64,
+    /// None was accepted before this time.
+    #[prost(uint64, tag = "3")]
+    pub first_accepted_ms: u64,
+    /// None was accepted after this time.
+    #[prost(uint64, tag = "4")]
+    pub last_accepted_ms: u64,
+    /// None has an earlier event time.
+    #[prost(uint64, tag = "5")]
+    pub earliest_ms: u64,
+    /// None has a later event time.
+    #[prost(uint64, tag = "6")]
+    pub latest_ms: u64,
 }
 
 /// An archived event. Its minute follows from the time at which it was accepted.

@@ -8,7 +8,10 @@ levels! {
     oneof archive_query::ArchiveQueryKind: Archives { Totals, Count, Events };
     struct archive_query::ScanMessage: Archives { archive, from_ms, to_ms, from, limit_rows, limit_bytes };
     struct archive_query::PositionMessage: Archives { minute, index };
-    struct archive_query::ArchivePageMessage: Archives { events, count, bytes, next, reached_ms };
+    struct archive_query::ArchivePageMessage: Archives { events, count, bytes, next, reached_ms, gaps: ArchiveGaps };
+    struct archive_query::GapMessage: ArchiveGaps {
+        position, events, first_accepted_ms, last_accepted_ms, earliest_ms, latest_ms,
+    };
     struct archive_query::ArchivedEventMessage: Archives { index, row };
     struct Blank: Base {};
     struct payload::Payload: Base { body, trace_header, attributes: DirectSends };

@@ -11,6 +11,7 @@ use crate::codec::control as wire;
 use crate::codec::control::NodeState;
 use crate::ports::disk_space::DataDisk;
 use crate::ports::query::LeaderQueryError;
+use crate::shard::archive_check::ArchiveReport;
 
 /// The nodes that should host a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -259,6 +260,12 @@ pub trait Cluster: Send + Sync {
 
     /// Returns the feature level, including every raise that was committed before the call.
     fn confirmed_level(&self) -> PortFuture<'_, Result<u32, LeaderQueryError>>;
+
+    /// Returns the id of this node.
+    fn local_node(&self) -> NodeId;
+
+    /// Returns what a node last reported about its archives in a group, if anything. Reads no rows.
+    fn archive_report(&self, node: NodeId, group: GroupId) -> Option<ArchiveReport>;
 
     /// Computes the plan for a scenario from the current control state, without writing anything.
     fn plan(&self, change: PlanScenario) -> PortFuture<'_, Result<RebalancePlan, LeaderQueryError>>;

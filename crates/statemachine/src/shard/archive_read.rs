@@ -1,4 +1,5 @@
 //! Reads and counts an archive's events in one group, in the order of their ingestion. Each call does bounded work.
+//! Events that are counted but not stored are skipped, and returned as gaps.
 
 use bytes::Bytes;
 
@@ -13,6 +14,7 @@ use crate::limits::{
     ARCHIVE_CHUNK_BYTES, ARCHIVE_MINUTES_CHUNK_ROWS, ARCHIVE_SCAN_LIMIT_BYTES, ARCHIVE_SCAN_LIMIT_ROWS, SCAN_CHUNK_ROWS,
 };
 use crate::ports::tables::Read;
+use crate::shard::archive_gap::{Gap, TimeSpan};
 use crate::shard::read::meta;
 use crate::shard::{Error, rows};
 use crate::table_ids::Table;
@@ -129,6 +131,8 @@ pub struct ArchiveScan {
 pub struct ArchivePage {
     /// The events, if they were asked for.
     pub events: Vec<ArchivedEvent>,
+    /// The missing events that were skipped, in order. Some of them may have had a time outside the window.
+    pub gaps: Vec<Gap>,
     /// The number of events found.
     pub count: u64,
     /// The total length of their JSON texts.
@@ -154,7 +158,7 @@ impl ArchiveQuery {
     /// Answers the query from a group's rows.
     ///
     /// # Errors
-    /// Fails if a row is unreadable or missing.
+    /// Fails if a row is unreadable.
     pub fn answer(&self, read: &dyn Read) -> Result<ArchivePage, Error> {
         match self {
             Self::Totals(archive) => {
@@ -211,32 +215,46 @@ pub fn has_expired_rows(read: &dyn Read, archive: Uid, now: Millis, kept_ms: u64
 /// Returns the next events in the window.
 ///
 /// # Errors
-/// Fails if a row is unreadable or missing.
+/// Fails if a row is unreadable.
 pub fn events(read: &dyn Read, scan: &ArchiveScan) -> Result<ArchivePage, Error> {
-    Scanner::new(read, scan, true).run()
+    Scanner::new(read, scan, Purpose::Events).run()
 }
 
-/// Counts the next events in the window. Only minutes that are partly inside it are read.
+/// Counts the next events in the window. Only minutes that are partly inside it are read, so the count of the others
+/// includes their missing events.
 ///
 /// # Errors
-/// Fails if a row is unreadable or missing.
+/// Fails if a row is unreadable.
 pub fn count(read: &dyn Read, scan: &ArchiveScan) -> Result<ArchivePage, Error> {
-    Scanner::new(read, scan, false).run()
+    Scanner::new(read, scan, Purpose::Count).run()
+}
+
+/// Reads the next events, and returns only their count and the gaps between them.
+pub(super) fn verify(read: &dyn Read, archive: Uid, from: Position) -> Result<ArchivePage, Error> {
+    let scan = ArchiveScan { archive, window: Window::ALL, from, limit_rows: 0, limit_bytes: 0 };
+    Scanner::new(read, &scan, Purpose::Verify).run()
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Events,
+    Count,
+    Verify,
 }
 
 /// One step of a scan.
 struct Scanner<'a> {
     read: &'a dyn Read,
     scan: &'a ArchiveScan,
-    returns_events: bool,
+    purpose: Purpose,
     page: ArchivePage,
     examined_rows: usize,
     examined_bytes: usize,
 }
 
 impl<'a> Scanner<'a> {
-    fn new(read: &'a dyn Read, scan: &'a ArchiveScan, returns_events: bool) -> Self {
-        Self { read, scan, returns_events, page: ArchivePage::default(), examined_rows: 0, examined_bytes: 0 }
+    fn new(read: &'a dyn Read, scan: &'a ArchiveScan, purpose: Purpose) -> Self {
+        Self { read, scan, purpose, page: ArchivePage::default(), examined_rows: 0, examined_bytes: 0 }
     }
 
     fn run(mut self) -> Result<ArchivePage, Error> {
@@ -245,7 +263,7 @@ impl<'a> Scanner<'a> {
         for (minute, summary) in &found {
             let start = Position { minute: *minute, index: 0 }.max(from);
             let is_inside = window.contains(summary.earliest_ms) && window.contains(summary.latest_ms);
-            if is_inside && start.index == 0 && !self.returns_events {
+            if is_inside && start.index == 0 && self.purpose == Purpose::Count {
                 self.page.count += summary.events;
                 self.page.bytes += summary.bytes;
             } else if summary.latest_ms >= window.from.0 && summary.earliest_ms < window.to.0 {
@@ -267,20 +285,40 @@ impl<'a> Scanner<'a> {
         let chunk_rows = (ARCHIVE_CHUNK_BYTES / summary.largest_bytes.max(1) as usize).clamp(1, SCAN_CHUNK_ROWS);
         while next.index < summary.events {
             let minute = Range::all(Table::ArchiveEvents, [self.scan.archive.0, next.minute]);
-            let found = self.read.scan(&Range { from: Some(next.index), ..minute }, chunk_rows)?;
+            let range = Range { from: Some(next.index), to: Some(summary.events), ..minute };
+            let found = self.read.scan(&range, chunk_rows)?;
             if found.is_empty() {
-                return Err(INCONSISTENT);
+                self.skip(next, summary, None);
+                return Ok(self.is_full().then_some(Position { index: summary.events, ..next }));
             }
             for (key, bytes) in found {
                 let event = ArchivedEvent::from_row(rows::number(&key, 2)?, codec::decode(&bytes)?);
-                self.examine(event.filter(|event| event.position == next).ok_or(INCONSISTENT)?);
-                next.index += 1;
+                let event = event.filter(|event| event.position.minute == next.minute).ok_or(INCONSISTENT)?;
+                if event.position > next {
+                    self.skip(next, summary, Some(&event));
+                }
+                next.index = event.position.index + 1;
+                self.examine(event);
                 if self.is_full() {
                     return Ok(Some(next));
                 }
             }
         }
         Ok(None)
+    }
+
+    /// Records that the events from `position` up to `following`, or to the end of their minute, are missing.
+    fn skip(&mut self, position: Position, summary: &ArchiveMinuteRow, following: Option<&ArchivedEvent>) {
+        let start_ms = position.minute * MINUTE_MS;
+        let (end, last_ms) =
+            following.map_or((summary.events, start_ms + MINUTE_MS - 1), |it| (it.position.index, it.accepted.0));
+        self.examined_rows += 1;
+        self.page.gaps.push(Gap {
+            position,
+            events: end - position.index,
+            accepted: TimeSpan::from_ms(start_ms.max(self.page.reached.0), last_ms),
+            times: TimeSpan::from_ms(summary.earliest_ms, summary.latest_ms),
+        });
     }
 
     fn examine(&mut self, event: ArchivedEvent) {
@@ -290,14 +328,14 @@ impl<'a> Scanner<'a> {
         if self.scan.window.contains(event.time.0) {
             self.page.count += 1;
             self.page.bytes += u64::from(event.bytes);
-            self.page.events.extend(self.returns_events.then_some(event));
+            self.page.events.extend((self.purpose == Purpose::Events).then_some(event));
         }
     }
 
     fn is_full(&self) -> bool {
         let has_enough =
             self.page.events.len() >= self.scan.limit_rows || self.page.bytes >= self.scan.limit_bytes as u64;
-        (self.returns_events && has_enough)
+        (self.purpose == Purpose::Events && has_enough)
             || self.examined_rows >= ARCHIVE_SCAN_LIMIT_ROWS
             || self.examined_bytes >= ARCHIVE_SCAN_LIMIT_BYTES
     }

@@ -7,6 +7,8 @@
 mod append;
 mod apply_context;
 mod archive;
+pub mod archive_check;
+pub mod archive_gap;
 pub mod archive_read;
 mod checkpoint;
 mod delivery_outcome;

@@ -12,7 +12,7 @@ use crate::inputs::{pattern, time};
 use crate::limits::PAGE_MAX_COUNT;
 use crate::output::event::write_tailed_event;
 use crate::output::record::Record;
-use crate::output::{CommandOutput, OutputFormat};
+use crate::output::{CommandOutput, OutputFormat, archive_gap};
 use crate::verbs::streaming::{PipeState, write_flushed};
 use crate::verbs::{CliContext, CliOutcome};
 
@@ -54,12 +54,18 @@ pub(super) async fn run(args: ReadEvents, ctx: &mut CliContext) -> Result<CliOut
     };
     let mut left = args.limit.map_or(usize::MAX, |limit| limit as usize);
     let mut total = ReadArchiveResponse::default();
+    let mut missing_count = 0;
     loop {
         let mut page = client.read(request.clone()).await.map_err(locate)?;
         total.event_count += page.event_count;
         total.size_bytes += page.size_bytes;
         total.undecryptable_count += page.undecryptable_count;
         total.undecided_count += page.undecided_count;
+        for gap in &page.gaps {
+            missing_count += gap.event_count;
+            let line = format!("error: archive `{}` lacks {}\n", args.name, archive_gap::describe(gap));
+            write_flushed(&mut ctx.stderr, line.as_bytes()).await?;
+        }
         page.events.truncate(left);
         left -= page.events.len();
         if print(page.events, ctx).await? == PipeState::Closed || left == 0 || page.next_page_token.is_empty() {
@@ -68,11 +74,12 @@ pub(super) async fn run(args: ReadEvents, ctx: &mut CliContext) -> Result<CliOut
         request.page_token = page.next_page_token;
     }
     let output = if args.count {
-        CommandOutput::one(Record::new().number("EventCount", total.event_count).number("SizeBytes", total.size_bytes))
+        let counts = Record::new().number("EventCount", total.event_count).number("SizeBytes", total.size_bytes);
+        CommandOutput::one(if missing_count > 0 { counts.number("MissingEventCount", missing_count) } else { counts })
     } else {
         CommandOutput::already_streamed()
     };
-    Ok(CliOutcome { exit: report_omitted(&total, ctx).await?, ..CliOutcome::done(output) })
+    Ok(CliOutcome { exit: report_omitted(&total, missing_count, ctx).await?, ..CliOutcome::done(output) })
 }
 
 async fn print(events: Vec<ArchivedEvent>, ctx: &mut CliContext) -> Result<PipeState, Error> {
@@ -85,9 +92,10 @@ async fn print(events: Vec<ArchivedEvent>, ctx: &mut CliContext) -> Result<PipeS
 }
 
 /// Reports events that the result lacks, so that a script cannot mistake it for complete.
-async fn report_omitted(total: &ReadArchiveResponse, ctx: &mut CliContext) -> Result<Exit, Error> {
+async fn report_omitted(total: &ReadArchiveResponse, missing_count: u64, ctx: &mut CliContext) -> Result<Exit, Error> {
     let mut exit = Exit::Done;
     for (count, why) in [
+        (missing_count, "they are missing from the archive"),
         (total.undecryptable_count, "their key was destroyed or their data is damaged"),
         (total.undecided_count, "the pattern is too complex for them (simplify it)"),
     ] {

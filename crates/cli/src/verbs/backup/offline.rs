@@ -31,6 +31,9 @@ pub struct Verify {
     /// Where to keep the temporary node's data [default: $TMPDIR or /tmp]
     #[arg(long, value_name = "DIR")]
     scratch: Option<PathBuf>,
+    /// Succeed even if archives in the backup lack events
+    #[arg(long)]
+    allow_archive_gaps: bool,
 }
 
 /// The options of `backup restore`.
@@ -46,7 +49,12 @@ pub struct Restore {
 impl Verify {
     /// Verifies the backup.
     pub fn run(&self, variable: &EnvLookup) -> Result<BackupReport, Error> {
-        run_daemon(&self.source.words("verify", "--scratch", self.scratch.as_deref()), "verified", variable)
+        let mut words = self.source.words("verify", "--scratch", self.scratch.as_deref());
+        if self.allow_archive_gaps {
+            // After `backup verify`.
+            words.insert(2, "--allow-archive-gaps".into());
+        }
+        run_daemon(&words, "verified", variable)
     }
 }
 

@@ -17,6 +17,7 @@ use bascule_statemachine::ports::cluster::PlanScenario;
 
 use super::{stop_summary, to_api};
 use crate::errors;
+use crate::handlers::archive_gaps::KnownGaps;
 use crate::handlers::{ApiService, request_fields};
 use crate::limits::STATUS_MAJORITY_LIMIT_MS;
 use crate::page::Page;
@@ -102,7 +103,10 @@ impl ApiService {
         let status = self.services.nodes.status().await.map_err(|error| errors::query_error(&error))?;
         // Use the local view: the status is needed most when there is no leader to ask.
         let view = self.services.view_store.current();
-        let described = to_api::cluster(&view, &status, plan.as_ref())?;
+        let mut described = to_api::cluster(&view, &status, plan.as_ref())?;
+        let gaps = KnownGaps::collect(&view, &*self.services.nodes);
+        described.incomplete_archives = gaps.incomplete_archives(&view);
+        described.unchecked_archive_node_ids = gaps.unchecked.iter().map(|node| node.0).collect();
         let ending_certificates = self.services.expiring_certs.all().iter().map(to_api::expiring_certificate).collect();
         Ok(DescribeClusterResponse { ending_certificates, ..described })
     }

@@ -70,6 +70,8 @@ pub(super) fn cluster(
         seen_from_node_id: status.seen_from.0,
         nodes: rows.map(|row| node_status(&cluster.scope, row, status)).collect(),
         groups: status.groups.iter().map(|(id, group)| self::group(view, *id, group)).collect(),
+        incomplete_archives: Vec::new(),
+        unchecked_archive_node_ids: Vec::new(),
         plan: plan.map(self::plan),
         majority_unconfirmed: plan.is_none(),
         disks: status.nodes.iter().filter_map(|(id, seen)| Some(disk(*id, seen.space?))).collect(),

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, Uid};
+use bascule_statemachine::shard::archive_gap::Gap;
 use bascule_statemachine::shard::archive_read::{ArchivePage, ArchivedEvent, Position};
 
 /// What has been fetched from one group.
 struct Source {
     events: VecDeque<ArchivedEvent>,
+    gaps: VecDeque<Gap>,
     /// Where the next fetch starts, if more events may follow.
     next: Option<Position>,
     /// No unfetched event was accepted before this time.
@@ -17,12 +19,14 @@ struct Source {
 
 impl Source {
     const fn at(position: Position) -> Self {
-        Self { events: VecDeque::new(), next: Some(position), reached: Millis(0) }
+        Self { events: VecDeque::new(), gaps: VecDeque::new(), next: Some(position), reached: Millis(0) }
     }
 
     /// The first position that has not been returned, and the earliest time at which its event can have been accepted.
     fn head(&self) -> Option<(Millis, Position)> {
-        let fetched = self.events.front().map(|event| (event.accepted, event.position));
+        let event = self.events.front().map(|event| (event.accepted, event.position));
+        let gap = self.gaps.front().map(|gap| (gap.accepted.first, gap.position));
+        let fetched = event.into_iter().chain(gap).min_by_key(|(_, position)| *position);
         fetched.or(self.next.map(|next| (self.reached, next)))
     }
 }
@@ -33,6 +37,8 @@ pub(super) enum Step {
     Fetch(GroupId, Position),
     /// Take the oldest remaining event.
     Event(ArchivedEvent),
+    /// Report that the oldest remaining events are missing.
+    Gap(Gap),
 }
 
 /// A read of one archive across all groups.
@@ -70,11 +76,16 @@ impl Merge {
     /// Returns `None` once all groups are finished.
     pub(super) fn step(&mut self) -> Option<Step> {
         let (_, group, position) = self.heads().min()?;
-        Some(self.sources.get_mut(&group)?.events.pop_front().map_or(Step::Fetch(group, position), Step::Event))
+        let source = self.sources.get_mut(&group)?;
+        if let Some(gap) = source.gaps.pop_front_if(|gap| gap.position == position) {
+            return Some(Step::Gap(gap));
+        }
+        Some(source.events.pop_front().map_or(Step::Fetch(group, position), Step::Event))
     }
 
     pub(super) fn fetched(&mut self, group: GroupId, page: ArchivePage) {
-        self.sources.insert(group, Source { events: page.events.into(), next: page.next, reached: page.reached });
+        let (events, gaps) = (page.events.into(), page.gaps.into());
+        self.sources.insert(group, Source { events, gaps, next: page.next, reached: page.reached });
     }
 
     fn heads(&self) -> impl Iterator<Item = (Millis, GroupId, Position)> {
@@ -89,18 +100,21 @@ impl Merge {
 mod tests {
     use bascule_model::id::EventId;
     use bascule_model::uid::Sequence;
+    use bascule_statemachine::shard::archive_gap::TimeSpan;
 
     use super::*;
 
     const ACCEPTED: [&[u64]; 4] = [&[1, 2, 3, 4, 5, 6, 30], &[], &[4, 4, 4, 20], &[7, 8, 9, 10, 11, 12]];
 
-    /// Examines up to `rows` events. Only those with an even time are in the window.
+    /// Examines up to `rows` events. Only those with an even time are in the window. Those at 5 and 9 are missing.
     fn page(times: &[u64], from: Position, rows: usize) -> ArchivePage {
         let mut page = ArchivePage::default();
         for (index, time) in (0..).zip(times).skip_while(|(index, _)| *index < from.index).take(rows) {
             (page.next, page.reached) = (Some(Position { minute: 0, index: index + 1 }), Millis(*time));
+            let (position, span) = (Position { minute: 0, index }, TimeSpan::from_ms(*time, *time));
+            page.gaps.extend([5, 9].contains(time).then_some(Gap { position, events: 1, accepted: span, times: span }));
             page.events.extend(time.is_multiple_of(2).then(|| ArchivedEvent {
-                position: Position { minute: 0, index },
+                position,
                 sequence: Sequence(index),
                 id: EventId([0; 16]),
                 arrival: EventId([0; 16]).arrival(),
@@ -117,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn each_event_comes_once_and_in_order_wherever_a_read_is_resumed() {
+    fn each_event_and_gap_comes_once_and_in_order_wherever_a_read_is_resumed() {
         for (rows, steps) in (1..5).flat_map(|rows| (5..12).map(move |steps| (rows, steps))) {
             let (mut merge, mut times) = (Merge::new(Uid(9), Millis(20), &[0, 1, 2, 3].map(GroupId)), Vec::new());
             while let Some(cursor) = merge.cursor() {
@@ -129,11 +143,12 @@ mod tests {
                             merge.fetched(group, page(ACCEPTED[group.0 as usize], at, rows))
                         }
                         Some(Step::Event(event)) => times.push(event.accepted.0),
+                        Some(Step::Gap(gap)) => times.push(gap.accepted.first.0),
                         None => {}
                     }
                 }
             }
-            assert_eq!(times, [2, 4, 4, 4, 4, 6, 8, 10, 12, 20], "{rows} rows, {steps} steps");
+            assert_eq!(times, [2, 4, 4, 4, 4, 5, 6, 8, 9, 10, 12, 20], "{rows} rows, {steps} steps");
         }
     }
 }

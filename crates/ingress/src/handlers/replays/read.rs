@@ -10,11 +10,14 @@ use bascule_model::fault::Fault;
 use bascule_model::limits::NAME_LIMIT_CHARS;
 use bascule_model::name::{AccountId, DestinationName};
 use bascule_model::time::Millis;
+use bascule_model::uid::Uid;
 use bascule_routing::replay::{KIND, Replay};
 use bascule_routing::view::{Resource, View};
-use bascule_statemachine::codec::replay::ReplayState;
+use bascule_statemachine::codec::replay::{ReplayRecord, ReplayState};
+use bascule_statemachine::shard::archive_read::Window;
 
 use crate::errors;
+use crate::handlers::archive_gaps::KnownGaps;
 use crate::handlers::{ApiService, request_fields};
 use crate::page::Page;
 use crate::services::Services;
@@ -104,6 +107,16 @@ pub(super) fn to_api(view: &View, replay: Replay) -> Result<v1::Replay, Refusal>
     })
 }
 
+/// Adds to a replay's reason what its archive lacks in its window. The replay itself stores only a count.
+fn name_gap(record: &mut ReplayRecord, known: &KnownGaps) {
+    let window = Window { from: Millis(record.from_ms), to: Millis(record.to_ms) };
+    let gap = known.archives.get(&Uid(record.archive)).map(|missing| missing.gap);
+    if let Some(gap) = gap.filter(|gap| gap.times.overlaps(window)) {
+        let reason = format!("{} The archive `{}` lacks {gap}.", record.reason, record.source_arn);
+        reason.trim_start().clone_into(&mut record.reason);
+    }
+}
+
 pub(super) fn check_describe(_: &Authorized, request: DescribeReplayRequest) -> Result<DescribeReplayRequest, Refusal> {
     check_name(&request.name).map(|()| request)
 }
@@ -132,7 +145,10 @@ impl ApiService {
     ) -> Result<DescribeReplayResponse, Refusal> {
         let (permit, request) = validated.into_parts();
         let view = self.services.view(request.allow_stale).await?;
-        let replay = find(&view, permit.account(), &request.name)?.ok_or_else(|| not_found(KIND, &request.name))?;
+        let mut replay = find(&view, permit.account(), &request.name)?.ok_or_else(|| not_found(KIND, &request.name))?;
+        if replay.record.counts.skipped > 0 {
+            name_gap(&mut replay.record, &KnownGaps::collect(&view, &*self.services.nodes));
+        }
         Ok(DescribeReplayResponse { replay: Some(to_api(&view, replay)?) })
     }
 

@@ -24,6 +24,7 @@ use bascule_statemachine::shard::archive_read::{ArchivePage, ArchiveQuery};
 
 use super::{ResourceChange, ResourceDefinition, arn, check_create, check_delete, check_update, missing, to_api};
 use crate::errors;
+use crate::handlers::archive_gaps::{KnownGaps, gap_to_api};
 use crate::handlers::request_fields::{self, NameOrArn};
 use crate::handlers::{ApiService, RequestHandler, handlers, permissions};
 use crate::limits::{ARCHIVE_NAME_LIMIT_CHARS, ARCHIVE_RETENTION_LIMIT_DAYS, ARCHIVES_LIMIT_COUNT};
@@ -178,6 +179,13 @@ impl ApiService {
             let totals = self.archive_totals(resource.uid).await?;
             archive.event_count = Some(totals.iter().map(|totals| totals.count).sum());
             archive.size_bytes = Some(totals.iter().map(|totals| totals.bytes).sum());
+        }
+        let gaps = KnownGaps::collect(view, &*self.services.nodes);
+        archive.unchecked_node_count = u32::try_from(gaps.unchecked.len()).unwrap_or(u32::MAX);
+        if let Some(missing) = gaps.archives.get(&resource.uid) {
+            archive.missing = Some(gap_to_api(missing.gap));
+            let separator = if archive.state_reason.is_empty() { "" } else { "; " };
+            archive.state_reason = format!("{}{separator}{}", archive.state_reason, missing.reason());
         }
         Ok(archive)
     }

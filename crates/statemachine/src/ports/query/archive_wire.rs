@@ -4,11 +4,13 @@ use bascule_model::time::Millis;
 use bascule_model::uid::GroupId;
 
 use crate::codec::archive_query::{
-    ArchivePageMessage, ArchiveQueryKind, ArchiveQueryMessage, ArchivedEventMessage, PositionMessage, ScanMessage,
+    ArchivePageMessage, ArchiveQueryKind, ArchiveQueryMessage, ArchivedEventMessage, GapMessage, PositionMessage,
+    ScanMessage,
 };
 use crate::codec::validate::{self, InvalidMessage};
 use crate::limits::ARCHIVE_SCAN_LIMIT_ROWS;
 use crate::ports::query::forwarded::ForwardedQuery;
+use crate::shard::archive_gap::{Gap, TimeSpan};
 use crate::shard::archive_read::{ArchivePage, ArchiveQuery, ArchiveScan, ArchivedEvent, Position, Window};
 
 pub(super) fn query_to_wire(group: GroupId, query: ArchiveQuery) -> ArchiveQueryMessage {
@@ -57,11 +59,13 @@ pub(super) fn page_to_wire(page: &ArchivePage) -> ArchivePageMessage {
         bytes: page.bytes,
         next: page.next.map(position_to_wire),
         reached_ms: page.reached.0,
+        gaps: page.gaps.iter().map(gap_to_wire).collect(),
     }
 }
 
 pub(super) fn page_from_wire(query: &ArchiveQuery, page: ArchivePageMessage) -> Result<ArchivePage, InvalidMessage> {
     validate::check_limit("archived events", page.events.len() as u64, ARCHIVE_SCAN_LIMIT_ROWS as u64)?;
+    validate::check_limit("gaps in an archive", page.gaps.len() as u64, ARCHIVE_SCAN_LIMIT_ROWS as u64)?;
     let next = page.next.map(position_from_wire);
     // A position that does not advance would make a reader loop forever.
     if let ArchiveQuery::Count(scan) | ArchiveQuery::Events(scan) = query
@@ -73,7 +77,28 @@ pub(super) fn page_from_wire(query: &ArchiveQuery, page: ArchivePageMessage) -> 
         validate::required("a part of an archived event", row.and_then(|row| ArchivedEvent::from_row(index, row)))
     });
     let events = events.collect::<Result<_, _>>()?;
-    Ok(ArchivePage { events, count: page.count, bytes: page.bytes, next, reached: Millis(page.reached_ms) })
+    let gaps = page.gaps.iter().map(gap_from_wire).collect();
+    Ok(ArchivePage { events, gaps, count: page.count, bytes: page.bytes, next, reached: Millis(page.reached_ms) })
+}
+
+const fn gap_to_wire(gap: &Gap) -> GapMessage {
+    GapMessage {
+        position: position_to_wire(gap.position),
+        events: gap.events,
+        first_accepted_ms: gap.accepted.first.0,
+        last_accepted_ms: gap.accepted.last.0,
+        earliest_ms: gap.times.first.0,
+        latest_ms: gap.times.last.0,
+    }
+}
+
+const fn gap_from_wire(gap: &GapMessage) -> Gap {
+    Gap {
+        position: position_from_wire(gap.position),
+        events: gap.events,
+        accepted: TimeSpan::from_ms(gap.first_accepted_ms, gap.last_accepted_ms),
+        times: TimeSpan::from_ms(gap.earliest_ms, gap.latest_ms),
+    }
 }
 
 const fn position_to_wire(Position { minute, index }: Position) -> PositionMessage {

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use bascule_model::time::Millis;
+use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::{GroupId, Uid};
 
 use super::{append, entry, event, run};
@@ -11,9 +11,12 @@ use crate::limits::{ARCHIVE_EXPIRE_LIMIT_ROWS, ARCHIVE_MINUTES_CHUNK_ROWS, ARCHI
 use crate::overlay::{InMemory, Overlay};
 use crate::ports::query::forwarded::{ForwardedQuery, QueryResponse};
 use crate::ports::query::wire::write_response;
-use crate::shard::apply;
+use crate::ports::tables::Batch;
+use crate::shard::archive_check::{ArchiveChecker, check_all};
+use crate::shard::archive_gap::{Gap, TimeSpan};
 use crate::shard::archive_read::{self, ArchivePage, ArchiveQuery, ArchiveScan, MINUTE_MS, Position, Window};
 use crate::shard::reply::{Reply, ShardRejection};
+use crate::shard::{self, apply};
 use crate::table_ids::Table;
 
 fn archived(uids: &[u64], time_ms: u64, bytes: u32) -> Event {
@@ -142,6 +145,80 @@ fn scans_stop_at_their_limits_and_continue() {
         assert_eq!(counts(&pages(&rows, late(8), query)), [ARCHIVE_MINUTES_CHUNK_ROWS, 1]);
     }
     assert_eq!(counts(&pages(&rows, late(9), ArchiveQuery::Events)), [4, 1]);
+}
+
+/// Stores three events in each of three minutes, ten seconds apart. Their times are their numbers, 0 to 8.
+fn nine_events() -> InMemory {
+    let mut rows = InMemory::default();
+    for number in 0..9 {
+        reply(&mut rows, number / 3 * MINUTE_MS + (number % 3 + 1) * 10_000, append([archived(&[7, 8], number, 10)]));
+    }
+    rows
+}
+
+fn lose(rows: &mut InMemory, numbers: &[u64]) {
+    let changes = numbers.iter().map(|number| (shard::rows::archive_event(7, number / 3, number % 3), None));
+    rows.write(Batch { changes: changes.collect() });
+}
+
+#[test]
+fn reads_skip_any_set_of_missing_events_and_the_check_finds_it() {
+    for set in 0..512_u64 {
+        let (lost, kept): (Vec<u64>, Vec<u64>) = (0..9).partition(|number| (set >> number) & 1 == 1);
+        let mut rows = nine_events();
+        lose(&mut rows, &lost);
+        for limit_rows in [1, 9] {
+            let pages = pages(&rows, scan(7, Window::ALL, limit_rows), ArchiveQuery::Events);
+            let read: Vec<u64> = pages.iter().flat_map(|page| &page.events).map(|event| event.time.0).collect();
+            let gaps = pages.iter().flat_map(|page| &page.gaps);
+            let named =
+                gaps.flat_map(|gap| (0..gap.events).map(|nth| gap.position.minute * 3 + gap.position.index + nth));
+            assert_eq!((&read, &named.collect::<Vec<_>>()), (&kept, &lost), "pages of {limit_rows}");
+        }
+        let report = check_all(&rows, &|| true).unwrap();
+        let found: Vec<_> = report.gaps.iter().map(|(archive, gap)| (archive.0, gap.events)).collect();
+        assert_eq!((found, report.is_complete), (Vec::from_iter((set > 0).then_some((7, lost.len() as u64))), true));
+        reply(&mut rows, 9 * MINUTE_MS, expire(7, 1));
+        assert_eq!(ask(&rows, ArchiveQuery::Totals(Uid(7))).count, 0, "{lost:?} stops the expiry");
+        assert_eq!(row_count(&rows, Table::ArchiveEvents), 9, "{lost:?}");
+    }
+}
+
+#[test]
+fn a_gap_is_bounded_by_its_neighbours_and_its_minute() {
+    for (lost, index, accepted) in [
+        (&[3][..], 0, (60_000, 80_000)),
+        (&[4], 1, (70_000, 90_000)),
+        (&[4, 5], 1, (70_000, 119_999)),
+        (&[3, 4, 5], 0, (60_000, 119_999)),
+    ] {
+        let mut rows = nine_events();
+        lose(&mut rows, lost);
+        let (accepted, times) = (TimeSpan::from_ms(accepted.0, accepted.1), TimeSpan::from_ms(3, 5));
+        let expected = Gap { position: Position { minute: 1, index }, events: lost.len() as u64, accepted, times };
+        assert_eq!(ask(&rows, ArchiveQuery::Events(scan(7, Window::ALL, 9))).gaps, [expected]);
+        let later = Window { from: Millis(6), ..Window::ALL };
+        assert!(ask(&rows, ArchiveQuery::Events(scan(7, later, 9))).gaps.is_empty(), "it is outside the window");
+    }
+}
+
+#[test]
+fn the_check_pauses_between_passes_and_follows_repairs_and_expiry() {
+    let mut checker = ArchiveChecker::default();
+    assert!(!checker.report().is_complete && !check_all(&nine_events(), &|| false).unwrap().is_complete);
+    let mut check = |rows: &InMemory, now_ms| {
+        checker.refresh(rows).unwrap();
+        let pages = std::iter::from_fn(|| checker.advance(rows, BootMillis(now_ms)).unwrap()).count();
+        (pages, checker.report().gaps.get(&Uid(7)).map(|gap| gap.events))
+    };
+    let mut rows = nine_events();
+    assert_eq!(check(&rows, 0), (2, None));
+    lose(&mut rows, &[1, 7]);
+    assert_eq!(check(&rows, 1_000), (0, None), "no pass is due");
+    assert_eq!(check(&rows, 10_000), (2, Some(2)));
+    reply(&mut rows, 2 * MINUTE_MS + 30_000, expire(7, 1));
+    assert_eq!(check(&rows, 10_001), (1, Some(1)), "the older gap has expired");
+    assert_eq!(check(&nine_events(), 10_002), (1, None), "a snapshot has replaced the rows");
 }
 
 #[test]
