@@ -14,6 +14,7 @@ mod simulation {
     mod clock;
     mod delivery_worker;
     mod disk;
+    mod flush_stalls;
     mod history;
     mod injected_faults;
     mod invariants;

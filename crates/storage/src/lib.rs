@@ -12,6 +12,7 @@ pub mod error;
 mod families;
 pub mod files;
 mod flush;
+pub mod flush_gate;
 pub mod keys;
 pub mod limits;
 pub mod marker;

@@ -192,7 +192,7 @@ impl Database {
     }
 
     /// Creates a generation's archive family unless it exists. No flush of the generation may be running.
-    pub(crate) fn create_archive(&self, group: GroupId, generation: u64) -> Result<(), TableError> {
+    pub(crate) fn create_archive_family(&self, group: GroupId, generation: u64) -> Result<(), TableError> {
         let name = Family::Archive.name(group, generation);
         if self.db.cf_handle(&name).is_some() {
             return Ok(());
@@ -212,10 +212,8 @@ impl Database {
         if !needed.any(|family| family == Family::Archive) {
             return Ok([Arc::clone(&main), main]);
         }
+        self.flushes.gate.require_archive(self, group, generation)?;
         let name = Family::Archive.name(group, generation);
-        if self.db.cf_handle(&name).is_none() {
-            self.create_archive_between_flushes(group, generation)?;
-        }
         Ok([main, self.db.cf_handle(&name).ok_or_else(|| no_generation(group, generation))?])
     }
 

@@ -31,6 +31,8 @@ use super::rows::NodeRows;
 
 /// The uid of the queue used by direct targets.
 pub(crate) const QUEUE: u64 = 50;
+/// The uid of the archive.
+pub(crate) const ARCHIVE: u64 = 40;
 const NAMES: u64 = 4;
 
 /// The simulated nodes, shared by the clients and the fault injector (nemesis).
@@ -46,6 +48,8 @@ pub(crate) struct Client {
     pub(crate) shards: Vec<GroupId>,
     pub(crate) bug: InjectedBug,
     pub(crate) over: Arc<AtomicBool>,
+    /// Whether new events are archived.
+    pub(crate) archiving: Arc<AtomicBool>,
 }
 
 /// A handle to a running node, with a notification of its crash.
@@ -177,10 +181,12 @@ impl Client {
             let queued = rules.is_empty() || self.rng.per_mille(300);
             let (event, keyed) = (self.rng.bytes(), self.rng.per_mille(400));
             let began = self.history.tick();
-            let commands = [append(event, rules, queued, keyed), shard::Command::audit_record(event.to_vec().into())];
+            let archived = self.archiving.load(Ordering::Acquire) && self.rng.per_mille(700);
+            let append = append(event, rules, queued, keyed, archived);
+            let commands = [append, shard::Command::audit_record(event.to_vec().into())];
             let acked = if keyed { self.put_keyed(event, &commands).await } else { self.put_once(&commands).await };
             let (targets, ended) = (targets_of(rules), self.history.tick());
-            self.history.put(Put { event, targets, queued, keyed, began, ended, acked });
+            self.history.put(Put { event, targets, queued, archived, keyed, began, ended, acked });
         }
     }
 
@@ -263,12 +269,11 @@ fn acked(group: GroupId, replies: &[Reply]) -> Acked {
     }
 }
 
-fn append(event: [u8; 16], rules: &[u64], queued: bool, keyed: bool) -> shard::Command {
+fn append(event: [u8; 16], rules: &[u64], queued: bool, keyed: bool, archived: bool) -> shard::Command {
     let id = Bytes::copy_from_slice(&event);
     let direct = queued.then_some(DirectTarget { target: 31, queue: QUEUE, rule: 30 }).into_iter().collect();
     let rules: BTreeSet<u64> = rules.iter().copied().collect();
-    // Queued events are also archived, so that the comparison of replicas covers archives.
-    let archives = queued.then(|| shard::ArchiveStamp { uids: vec![40], bytes: 6, ..Default::default() });
+    let archives = archived.then(|| shard::ArchiveStamp { uids: vec![ARCHIVE], bytes: 6, ..Default::default() });
     let stamp = Stamp { control_index: 1, rules: rules.into_iter().collect(), direct, archives, ..Stamp::default() };
     let token = keyed.then(|| Token {
         bus: 5,

@@ -69,6 +69,7 @@ pub(crate) struct Put {
     pub(crate) event: [u8; 16],
     pub(crate) targets: BTreeSet<u64>,
     pub(crate) queued: bool,
+    pub(crate) archived: bool,
     #[expect(dead_code, reason = "read where the put is printed")]
     pub(crate) keyed: bool,
     pub(crate) began: u64,

@@ -20,10 +20,12 @@ pub(crate) enum InjectedBug {
     DroppedException,
     /// Rows are flushed before the audit log is synced.
     UnsyncedAudit,
+    /// The column family for archived events is created while a flush waits, which then leaves it out.
+    UnflushedArchive,
 }
 
 /// All injected faults.
-pub(crate) const INJECTED_BUGS: [InjectedBug; 7] = [
+pub(crate) const INJECTED_BUGS: [InjectedBug; 8] = [
     InjectedBug::AckBeforeSync,
     InjectedBug::AckBeforeQuorum,
     InjectedBug::LostVote,
@@ -31,6 +33,7 @@ pub(crate) const INJECTED_BUGS: [InjectedBug; 7] = [
     InjectedBug::StaleRead,
     InjectedBug::DroppedException,
     InjectedBug::UnsyncedAudit,
+    InjectedBug::UnflushedArchive,
 ];
 
 impl InjectedBug {
@@ -45,6 +48,7 @@ impl InjectedBug {
             Self::StaleRead => "a read is answered from what is there",
             Self::DroppedException => "checkpoints forget their exceptions",
             Self::UnsyncedAudit => "rows are flushed before their audit records",
+            Self::UnflushedArchive => "a flush leaves out the first archived events",
         }
     }
 }

@@ -4,6 +4,7 @@
 //! Out: a description of each violation.
 //! Never: inspecting intermediate node state.
 
+mod archived;
 mod audited;
 mod delivered;
 mod duplicates;
@@ -29,7 +30,7 @@ type Check = fn(&SimState) -> Vec<String>;
 
 /// Runs all checks and returns the violations.
 pub(crate) fn all(sim: &SimState) -> Vec<String> {
-    let checks: [(&str, Check); 10] = [
+    let checks: [(&str, Check); 11] = [
         ("I1", delivered::check),
         ("I2", no_spurious_delivery::check),
         ("I3", order::check),
@@ -39,6 +40,7 @@ pub(crate) fn all(sim: &SimState) -> Vec<String> {
         ("I6", linearizable::check),
         ("one leader", one_leader::check),
         ("queue", queue::check),
+        ("archive", archived::check),
         ("audit", audited::check),
     ];
     let named = |(name, check): &(&str, Check)| {

@@ -15,6 +15,7 @@ use bascule_statemachine::codec::control::{
 use bascule_statemachine::control::reply::{Outcome, Reply};
 use bascule_statemachine::control::state;
 use bascule_statemachine::ports::propose::{ControlChange, Propose};
+use bascule_statemachine::ports::snapshots::Snapshots;
 
 use super::clients::Client;
 use super::clock::{NodeClock, Time};
@@ -42,13 +43,14 @@ pub(crate) enum Fault {
     BreakStream,
     Pause,
     SlowDisk,
+    StallFlushes,
     ClockJump,
     Storm,
     Join,
     Leave,
 }
 
-const USUAL: [Fault; 15] = [
+const USUAL: [Fault; 16] = [
     Fault::Crash,
     Fault::Crash,
     Fault::CrashLeader,
@@ -63,6 +65,7 @@ const USUAL: [Fault; 15] = [
     Fault::BreakStream,
     Fault::Pause,
     Fault::SlowDisk,
+    Fault::StallFlushes,
     Fault::ClockJump,
 ];
 
@@ -95,6 +98,7 @@ impl Nemesis {
         for number in 0..count {
             self.wait(300, 2_500).await;
             let fault = match number {
+                0 if !self.client.archiving.load(Ordering::Acquire) => Fault::StallFlushes,
                 1 if membership => Fault::Join,
                 4 if membership => Fault::Leave,
                 _ if self.rng.per_mille(60) => Fault::Storm,
@@ -161,6 +165,7 @@ impl Nemesis {
                 self.wait(1_000, 5_000).await;
                 self.with(victim, |node| node.slowness.most_ms.store(0, Ordering::Release));
             }
+            Fault::StallFlushes => self.stall_flushes(victim).await,
             Fault::ClockJump => {
                 let off = i64::try_from(self.rng.within(0, 7_200_000)).unwrap() - 3_600_000;
                 self.with(victim, |node| node.clock.set_off(off));
@@ -186,6 +191,28 @@ impl Nemesis {
         let (group, fault) = (self.rng.pick(&groups(&self.env.shards)), self.rng.pick(&STREAM_FAULTS));
         self.client.history.line(&format!("{fault:?} of {group} to node {}", follower.0));
         self.env.network.stream_faults.arm(group, follower, fault, 1);
+    }
+
+    /// Makes a node's flushes wait while events arrive, and often crashes it as soon as they end. Archiving begins
+    /// during the wait, unless it has begun before.
+    async fn stall_flushes(&self, victim: NodeId) {
+        let rows = self.with(victim, |node| Some(node.running.as_ref()?.rows.clone())).flatten();
+        self.client.archiving.store(true, Ordering::Release);
+        let Some(rows) = rows else { return };
+        rows.stalls.begin();
+        for group in self.env.shards.iter().copied() {
+            // The daemon does this every minute. A crash makes it fail.
+            let flushed = rows.clone();
+            rows.stalls.run(Box::new(move || drop(flushed.flush(group))));
+        }
+        self.wait(1_000, 4_000).await;
+        // The buffer writes its rows whenever memory is short, also during a flush.
+        let _ = rows.buffered.write_all();
+        rows.stalls.finish_flushes();
+        if self.rng.per_mille(600) {
+            self.crash(&[victim], 50, 1_000).await;
+        }
+        rows.stalls.end();
     }
 
     /// Returns the leader of a random group.

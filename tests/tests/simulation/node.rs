@@ -29,6 +29,7 @@ use bascule_storage::raftlog::{LogOptions, Logs, SyncMode};
 use super::clock::{NodeClock, SyncThreadClock, Time};
 use super::delivery_worker::{self, Receiver};
 use super::disk::{NodeDisk, SimPlaintext};
+use super::flush_stalls::Stalls;
 use super::injected_faults::InjectedBug;
 use super::log::{DiskLatency, SlowLogs};
 use super::network::Network;
@@ -83,8 +84,7 @@ pub(crate) struct RunningSimNode {
 }
 
 /// A node's tasks, which a crash ends.
-#[derive(Default)]
-pub(crate) struct Tasks(Mutex<Vec<tokio::task::AbortHandle>>);
+pub(crate) struct Tasks(Mutex<Vec<tokio::task::AbortHandle>>, Arc<Stalls>);
 
 impl Spawn for Tasks {
     fn spawn(&self, _: TaskKind, work: PortFuture<'static, ()>) {
@@ -93,9 +93,9 @@ impl Spawn for Tasks {
         tasks.push(tokio::spawn(work).abort_handle());
     }
 
-    /// Waits for the work to finish, so that log syncs stay deterministic.
+    /// Waits for the work to finish or stall, so that log syncs stay deterministic.
     fn block(&self, _: TaskKind, work: Box<dyn FnOnce() + Send>) {
-        std::thread::spawn(work).join().unwrap();
+        self.1.run(work);
     }
 }
 
@@ -173,7 +173,8 @@ impl Node {
     pub(crate) async fn start(&mut self, formation: Formation) -> Result<(), String> {
         let up = Arc::new(AtomicBool::new(true));
         let rows = self.left.crash(Arc::clone(&up));
-        let tasks = Arc::new(Tasks::default());
+        rows.open(self.disk.clone(), self.rng.per_mille(500));
+        let tasks = Arc::new(Tasks(Mutex::default(), Arc::clone(&rows.stalls)));
         let options = LogOptions {
             disk: Arc::new(self.disk.open_log()?),
             marker: self.disk.marker(),
@@ -200,7 +201,7 @@ impl Node {
         let ports = GroupsPorts {
             log: Arc::new(log) as Arc<dyn Log>,
             tables: Arc::new(rows.clone()) as Arc<dyn Tables>,
-            snapshots: Arc::clone(&rows.buffered) as Arc<dyn Snapshots>,
+            snapshots: Arc::new(rows.clone()) as Arc<dyn Snapshots>,
             audit: Arc::clone(&rows.audit) as _,
             spawn: Arc::clone(&tasks) as Arc<dyn Spawn>,
             clock: Arc::new(self.clock.clone()) as Arc<dyn Clock>,
@@ -255,6 +256,7 @@ impl Node {
         running.up.store(false, Ordering::Release);
         self.env.network.unplug(self.id);
         self.disk = running.disk.crash(&self.rng);
+        running.rows.stalls.end();
         self.left = running.rows;
         for task in running.tasks.0.lock().drain(..) {
             task.abort();

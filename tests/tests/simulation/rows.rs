@@ -1,8 +1,9 @@
-//! A node's tables: the production layer of rows in memory, over a simulated database that a crash resets to the last flush.
+//! A node's tables: the production layer of rows in memory and flush gate, over a simulated database that a crash resets
+//! to the last flush.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -15,11 +16,15 @@ use bascule_statemachine::key::{Key, Range};
 use bascule_statemachine::overlay::InMemory;
 use bascule_statemachine::ports::snapshots::{Chunk, Cursor, PinnedSnapshot, SnapshotSink, Snapshots};
 use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, TableError, Tables};
+use bascule_statemachine::shard::archive_check::check_all;
 use bascule_statemachine::table_ids::Table;
 use bascule_storage::audited::AuditedTables;
 use bascule_storage::buffered::BufferedTables;
+use bascule_storage::flush_gate::{FamilyStore, FlushGate};
 
 use super::audit::SimAudit;
+use super::disk::NodeDisk;
+use super::flush_stalls::Stalls;
 use super::injected_faults::InjectedBug;
 
 /// The number of chunks per snapshot. There are several, so that a connection can break during a transfer.
@@ -28,6 +33,8 @@ const CHUNKS: u8 = 4;
 const ROW_MEMORY_BYTES: usize = 64 * 1024;
 /// Tables with more rows than this count as too large to list.
 const LISTED_LIMIT_ROWS: usize = 4;
+/// A snapshot replaces a group's rows in one step here, so the number of its generation never matters.
+const GENERATION: u64 = 1;
 
 #[derive(Clone, Default)]
 struct Rows {
@@ -39,6 +46,12 @@ struct Rows {
 struct Group {
     now: Rows,
     flushed: Rows,
+    /// Whether the column family for archived events exists.
+    has_archive: bool,
+}
+
+fn archived_keys(rows: &InMemory) -> impl Iterator<Item = &Key> {
+    rows.rows().map(|(key, _)| key).filter(|key| key.table == Table::ArchiveEvents)
 }
 
 /// The content of snapshots in transit, shared by all nodes.
@@ -62,25 +75,51 @@ pub(crate) struct NodeRows {
     pub(crate) audit: Arc<SimAudit>,
     /// Entries that survived a crash in the rows but not in the audit log.
     pub(crate) lost_records: Vec<String>,
+    /// The gaps that crashes left in archives. A later snapshot could hide them.
+    pub(crate) archive_gaps: Vec<String>,
+    pub(crate) stalls: Arc<Stalls>,
     database: Arc<SimDatabase>,
     bug: InjectedBug,
 }
 
 impl NodeRows {
     pub(crate) fn new(copies: Copies, up: Arc<AtomicBool>, bug: InjectedBug, audit: Arc<SimAudit>) -> Self {
-        let database = Arc::new(SimDatabase { groups: Mutex::default(), copies, up });
+        let stalls = Arc::new(Stalls::default());
+        let database = Arc::new(SimDatabase {
+            groups: Mutex::default(),
+            copies,
+            up,
+            gate: FlushGate::default(),
+            stalls: Arc::clone(&stalls),
+            allows_empty_archives: AtomicBool::new(false),
+            log: OnceLock::new(),
+            bug,
+        });
         let synced: Arc<SimAudit> = if bug == InjectedBug::UnsyncedAudit { Arc::default() } else { Arc::clone(&audit) };
         let audited = AuditedTables { below: Arc::clone(&database), audit: synced };
         let buffered = Arc::new(BufferedTables::new(Arc::new(audited), ROW_MEMORY_BYTES, Arc::new(Inline)));
-        Self { buffered, audit, lost_records: Vec::new(), database, bug }
+        Self { buffered, audit, lost_records: Vec::new(), archive_gaps: Vec::new(), stalls, database, bug }
+    }
+
+    /// Connects the database to the disk of the log. Empty archive families are allowed on a node that has stored
+    /// feature level 1.
+    pub(crate) fn open(&self, log: NodeDisk, allows_empty_archives: bool) {
+        let _ = self.database.log.set(log);
+        self.database.allows_empty_archives.store(allows_empty_archives, Ordering::Release);
     }
 
     /// Returns the rows that survive a crash.
     pub(crate) fn crash(&self, up: Arc<AtomicBool>) -> Self {
         let mut left = Self::new(Arc::clone(&self.database.copies), up, self.bug, Arc::new(self.audit.crash()));
         left.lost_records.clone_from(&self.lost_records);
-        let flushed: Vec<_> = self.database.groups.lock().iter().map(|(id, it)| (*id, it.flushed.clone())).collect();
-        for (id, mut kept) in flushed {
+        left.archive_gaps.clone_from(&self.archive_gaps);
+        let flushed: Vec<_> =
+            self.database.groups.lock().iter().map(|(id, it)| (*id, it.flushed.clone(), it.has_archive)).collect();
+        for (id, mut kept, has_archive) in flushed {
+            if id != GroupId::CONTROL {
+                let gaps = check_all(&*kept.rows, &|| true).unwrap().gaps;
+                left.archive_gaps.extend(gaps.values().map(|gap| format!("{gap} in {id}")));
+            }
             if let Some((index, _)) = self.audit.records(id).get(left.audit.records(id).len())
                 && read_log_id(&kept.applied.log_id).is_ok_and(|applied| applied.index() >= *index)
             {
@@ -90,7 +129,7 @@ impl NodeRows {
                 // Injected fault: keep the newer rows with the older applied position.
                 kept.rows = self.rows(id);
             }
-            left.database.groups.lock().insert(id, Group { now: kept.clone(), flushed: kept });
+            left.database.groups.lock().insert(id, Group { now: kept.clone(), flushed: kept, has_archive });
         }
         left
     }
@@ -134,11 +173,91 @@ impl Tables for NodeRows {
     }
 }
 
+/// Work that would block on the lock of a stalled flush waits where the simulation can resume it.
+impl Snapshots for NodeRows {
+    fn flush(&self, group: GroupId) -> Result<AppliedState, TableError> {
+        self.stalls.behind_flush(group);
+        self.buffered.flush(group)
+    }
+
+    fn pin(self: Arc<Self>, group: GroupId, spawn: &dyn Spawn) -> Result<Box<dyn PinnedSnapshot>, TableError> {
+        Arc::clone(&self.buffered).pin(group, spawn)
+    }
+
+    fn install(self: Arc<Self>, group: GroupId) -> Result<Box<dyn SnapshotSink>, TableError> {
+        let sink = Arc::clone(&self.buffered).install(group)?;
+        Ok(Box::new(WaitingSink { sink, group, stalls: Arc::clone(&self.stalls) }))
+    }
+}
+
+struct WaitingSink {
+    sink: Box<dyn SnapshotSink>,
+    group: GroupId,
+    stalls: Arc<Stalls>,
+}
+
+impl SnapshotSink for WaitingSink {
+    fn chunk(&mut self, chunk: Chunk) -> Result<(), TableError> {
+        self.sink.chunk(chunk)
+    }
+
+    fn cursor(&self) -> Cursor {
+        self.sink.cursor()
+    }
+
+    fn is_complete(&self) -> bool {
+        self.sink.is_complete()
+    }
+
+    fn finish(self: Box<Self>, applied: AppliedState) -> Result<(), TableError> {
+        self.stalls.behind_flush(self.group);
+        self.sink.finish(applied)
+    }
+}
+
 /// Takes the place of the table database.
 struct SimDatabase {
     groups: Mutex<BTreeMap<GroupId, Group>>,
     copies: Copies,
     up: Arc<AtomicBool>,
+    gate: FlushGate,
+    stalls: Arc<Stalls>,
+    allows_empty_archives: AtomicBool,
+    log: OnceLock<NodeDisk>,
+    bug: InjectedBug,
+}
+
+impl FamilyStore for SimDatabase {
+    fn has_archive(&self, group: GroupId, _: u64) -> bool {
+        self.groups.lock().entry(group).or_default().has_archive
+    }
+
+    fn allows_empty_archives(&self) -> bool {
+        self.allows_empty_archives.load(Ordering::Acquire) && self.bug != InjectedBug::UnflushedArchive
+    }
+
+    fn create_archive(&self, group: GroupId, _: u64) -> Result<(), TableError> {
+        self.groups.lock().entry(group).or_default().has_archive = true;
+        Ok(())
+    }
+
+    fn flush_families(&self, group: GroupId, generation: u64) -> Result<(), TableError> {
+        let lists_archive = self.has_archive(group, generation);
+        self.stalls.in_flush(group);
+        self.healthy(group)?;
+        let mut groups = self.groups.lock();
+        let group = groups.entry(group).or_default();
+        group.flushed = group.now.clone();
+        if !lists_archive && group.has_archive {
+            let changes = archived_keys(&group.now.rows).map(|key| (key.clone(), None)).collect();
+            Arc::make_mut(&mut group.flushed.rows).write(Batch { changes });
+        }
+        Ok(())
+    }
+
+    fn wait_for_flushes(&self, group: GroupId, _: u64) {
+        self.stalls.finish_flush(group);
+    }
 }
 
 impl SimDatabase {
@@ -177,6 +296,16 @@ impl Tables for SimDatabase {
 
     fn commit(&self, group: GroupId, batch: Batch, applied: AppliedState) -> Result<(), TableError> {
         self.healthy(group)?;
+        // As the real database does, for ST-6.
+        if let Some(log) = self.log.get().filter(|_| group != GroupId::CONTROL) {
+            log.synced(log.last_requested_sync());
+        }
+        if batch.changes.iter().any(|(key, _)| key.table == Table::ArchiveEvents) {
+            match self.bug {
+                InjectedBug::UnflushedArchive => self.create_archive(group, GENERATION)?,
+                _ => self.gate.require_archive(self, group, GENERATION)?,
+            }
+        }
         let mut groups = self.groups.lock();
         let now = &mut groups.entry(group).or_default().now;
         Arc::make_mut(&mut now.rows).write(batch);
@@ -238,8 +367,9 @@ impl SnapshotSink for Installing {
     fn finish(self: Box<Self>, applied: AppliedState) -> Result<(), TableError> {
         self.rows.healthy(self.group)?;
         let rows = self.rows.copies.lock().get(self.number).cloned().ok_or_else(|| self.damaged("no copy came"))?;
+        let has_archive = archived_keys(&rows).next().is_some() || self.rows.allows_empty_archives();
         let whole = Rows { rows, applied };
-        self.rows.groups.lock().insert(self.group, Group { now: whole.clone(), flushed: whole });
+        self.rows.groups.lock().insert(self.group, Group { now: whole.clone(), flushed: whole, has_archive });
         Ok(())
     }
 }
@@ -247,10 +377,9 @@ impl SnapshotSink for Installing {
 impl Snapshots for SimDatabase {
     fn flush(&self, group: GroupId) -> Result<AppliedState, TableError> {
         self.healthy(group)?;
-        let mut groups = self.groups.lock();
-        let group = groups.entry(group).or_default();
-        group.flushed = group.now.clone();
-        Ok(group.now.applied.clone())
+        let applied = self.applied(group)?;
+        self.gate.flush(self, group, GENERATION)?;
+        Ok(applied)
     }
 
     /// Each chunk contains only an index into the shared snapshot copies.

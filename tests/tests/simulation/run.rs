@@ -189,6 +189,8 @@ async fn play(shape: SimParameters) -> Report {
         shards,
         bug: shape.bug,
         over: Arc::new(AtomicBool::new(false)),
+        // In the other seeds, archiving begins while a flush waits.
+        archiving: Arc::new(AtomicBool::new(rng.per_mille(500))),
     };
     let nemesis = Nemesis { client: client.clone(), env: env.clone(), rng: rng.fork(), time, faults: Vec::new() };
     let sim = SimState { history, env, client, receiver };

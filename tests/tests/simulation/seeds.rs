@@ -106,6 +106,11 @@ fn entries_acknowledged_before_a_quorum_has_them_are_found() {
 }
 
 #[test]
+fn archived_events_left_out_by_a_flush_are_found() {
+    found(InjectedBug::UnflushedArchive, 10);
+}
+
+#[test]
 fn lost_vote_is_detected() {
     found(InjectedBug::LostVote, 40);
 }
