@@ -13,6 +13,7 @@ use bascule_tests::ledger::{LedgerReport, PutStatus};
 use bascule_tests::producers::{ProducerPlan, Producers};
 
 use crate::accept_loss;
+use crate::archived::ArchiveLedger;
 use crate::arguments::{Arguments, CampaignName};
 use crate::arrivals::Consumer;
 use crate::audit_records;
@@ -258,7 +259,9 @@ async fn round(number: u32, world: &mut CrashEnv, setup: &CrashSetup, rng: &mut 
     see_doomed_gone(&world.daemon, number).await?;
     let puts = producers.stop().await?;
     let began = Instant::now();
+    let mut archive = ArchiveLedger::default();
     for put in &puts {
+        archive.put(put);
         match put.fate {
             PutStatus::Acknowledged(_) => round.acknowledged += 1,
             PutStatus::Unknown(_) => round.unknown += 1,
@@ -273,6 +276,7 @@ async fn round(number: u32, world: &mut CrashEnv, setup: &CrashSetup, rng: &mut 
     }
     round.settled_ms = millis(began.elapsed());
     round.wrong.extend(audit_records::check(&world.daemon, since, &puts).await?);
+    round.wrong.extend(archive.check_since(&Client::operator(&world.daemon).await?, since).await);
     round.owed = (world.account().expected - owed_before) as u64;
     Ok(round)
 }
@@ -287,6 +291,7 @@ async fn end(world: &mut CrashEnv) -> Outcome<Vec<String>> {
     if !account.absent.is_empty() {
         wrong.push(format!("{} are nowhere although nothing is pending", account.absent.len()));
     }
+    wrong.extend(world.archive.check_all(&Client::operator(&world.daemon).await?).await);
     Ok(wrong)
 }
 

@@ -17,6 +17,7 @@ use crate::arguments::{Arguments, CampaignName};
 use crate::campaign::CampaignVerdict;
 
 mod accept_loss;
+mod archived;
 mod arguments;
 mod arrivals;
 mod audit_records;

@@ -103,7 +103,8 @@ fn text(page: &Page<'_>) -> String {
          Targets: webhooks that answer at once, after 250 ms, every fourth time with 500, with 410 (dead letters into a queue), with\n\
          503 (given up, the bus's own table); a queue with a consumer; a rule with a webhook and a queue; and a rule that is deleted\n\
          before, at or after the blow. After each round everything is waited for, and acknowledged ∧ matched = delivered ∪\n\
-         dead-lettered ∪ pending ∪ cancelled is checked event by event; queues are drained, dead letters read.\n\n\
+         dead-lettered ∪ pending ∪ cancelled is checked event by event; queues are drained, dead letters read.\n\
+         An archive must hold each acknowledged event once: after its round, and again at the end.\n\n\
          | | |\n|---|---|\n| commit | {}, {} |\n| command | `./x campaign {typed}` |\n| seed | {seed} |\n| machine | {} |\n| rounds | {}, in {} s |\n\n\
          {}\n**{}**\n{}",
         name.word(),

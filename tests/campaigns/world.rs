@@ -12,6 +12,7 @@ use bascule_tests::ledger::{Ledger, LedgerReport, Put, PutStatus, read_event};
 use bascule_tests::receiver::Receiver;
 use bascule_tests::wait;
 
+use crate::archived::{self, ArchiveLedger};
 use crate::arrivals::{Messages, Requests, drain, mark};
 use crate::lanes::{
     DOOMED, DOOMED_ENDS, DOOMED_PATH, ExpectedOutcome, LANES, LETTERS, Lane, LaneDestination, pattern, wants,
@@ -26,6 +27,8 @@ const FAILING_AGE_SECONDS: u32 = 60;
 pub struct CrashEnv {
     /// The daemon.
     pub daemon: Daemon,
+    /// The puts of all rounds, which the archive must hold.
+    pub archive: ArchiveLedger,
     _receiver: Receiver,
     requests: Requests,
     queues: BTreeMap<&'static str, Messages>,
@@ -42,6 +45,7 @@ impl CrashEnv {
         let daemon = Daemon::start(options)?;
         let receiver = Receiver::start(&daemon)?;
         let client = Client::operator(&daemon).await?;
+        archived::create(&client).await?;
         let connection = client.connection("receiver", signing()).await?;
         let letters = client.queue(LETTERS).await?;
         let doomed = client.destination_over("doomed", &receiver.url(DOOMED_PATH), &connection).await?;
@@ -69,7 +73,8 @@ impl CrashEnv {
         let requests = Requests::of(&receiver);
         let queues = LANES.iter().filter_map(|lane| queue_of(*lane)).chain([LETTERS]);
         let queues = queues.map(|queue| (queue, Messages::default())).collect();
-        Ok(Self { daemon, _receiver: receiver, requests, queues, doomed, ledger: Ledger::default() })
+        let (archive, ledger) = Default::default();
+        Ok(Self { daemon, archive, _receiver: receiver, requests, queues, doomed, ledger })
     }
 
     /// Creates the temporary rule that is deleted during this round.
@@ -87,6 +92,7 @@ impl CrashEnv {
     pub fn put(&mut self, round: u32, source: &str, puts: &[Put]) {
         let doomed = doomed(round);
         for put in puts {
+            self.archive.put(put);
             let own: Vec<&str> =
                 LANES.iter().filter(|lane| wants(lane.ends, &put.mark)).map(|lane| lane.name).collect();
             let put = Put { mark: mark(source, &put.mark), fate: put.fate.clone() };

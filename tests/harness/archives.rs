@@ -74,6 +74,7 @@ impl Client {
         loop {
             let page = self.session().archives().read_archive(request.clone()).await?.into_inner();
             ensure!(page.undecryptable_count + page.undecided_count == 0, "events were left out");
+            ensure!(page.gaps.is_empty(), "the archive has gaps: {:?}", page.gaps);
             request.page_token.clone_from(&page.next_page_token);
             take(page);
             if request.page_token.is_empty() {

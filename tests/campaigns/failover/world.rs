@@ -12,6 +12,7 @@ use bascule_tests::client::{signing, target};
 use bascule_tests::receiver::Receiver;
 use bascule_tests::wait;
 
+use crate::archived::{self, ArchiveLedger};
 use crate::arrivals::{Messages, Requests};
 use crate::failover::cluster::{Cluster, GROUPS, LaunchOptions, NODES};
 use crate::failover::load::{self, Load, PRODUCERS, QUEUE, SOURCE, STATUS_TIMEOUT_MS};
@@ -46,6 +47,7 @@ pub struct FailoverEnv {
     pub oracle: Oracle,
     /// A connection to each node.
     pub connections: Vec<LazyClient>,
+    archive: ArchiveLedger,
     rules: Vec<String>,
     requests: Requests,
     messages: Messages,
@@ -71,6 +73,7 @@ impl FailoverEnv {
         }
         let receiver = nodes.receiver()?;
         let client = nodes.client(1).await?;
+        archived::create(&client).await?;
         let hook = client.destination("hook", &receiver.url("/ok/hook"), signing()).await?;
         let queue = client.queue(QUEUE).await?;
         for (name, arn, lane) in [("hook", hook, Lane::Hook), ("queue", queue, Lane::Queue)] {
@@ -80,6 +83,13 @@ impl FailoverEnv {
         let mut rules = Vec::new();
         for number in 0..TAGGED {
             rules.push(client.rule("", &format!("tagged-{number}"), r#"{"source":["nobody"]}"#).await?);
+        }
+        for id in nodes.numbers() {
+            // A node that does not know the archive yet would acknowledge events without archiving them.
+            wait::until("every node knows the archive", HEAL_LIMIT, async || {
+                Ok(archived::is_known(&nodes.client(id).await?).await.then_some(()))
+            })
+            .await?;
         }
         let recorder = Arc::new(LoadRecorder::new(PRODUCERS, Instant::now()));
         let requests = Requests::of(&receiver);
@@ -92,6 +102,7 @@ impl FailoverEnv {
             recorder,
             oracle,
             connections,
+            archive: ArchiveLedger::default(),
             rules,
             requests,
             messages,
@@ -205,7 +216,10 @@ impl FailoverEnv {
     /// # Errors
     /// Fails if an arrival is not a campaign event.
     pub fn update_oracle(&mut self) -> Outcome {
-        self.recorder.puts().into_iter().for_each(|put| self.oracle.put(put));
+        for put in self.recorder.puts() {
+            self.archive.put(&put);
+            self.oracle.put(put);
+        }
         for (_, event) in self.requests.taken()? {
             self.oracle.arrived(Lane::Hook, event);
         }
@@ -278,7 +292,7 @@ impl FailoverEnv {
         Ok(told.visible_message_count + told.in_flight_message_count)
     }
 
-    /// Pauses the load, verifies every event and tag, and returns the findings.
+    /// Pauses the load, verifies every event, the archive and every tag, and returns the findings.
     ///
     /// # Errors
     /// Fails if the checks cannot be run.
@@ -297,6 +311,8 @@ impl FailoverEnv {
             wrong.push(format!("{error:#}"));
         }
         wrong.extend(self.oracle.wrong());
+        let client = self.connection()?.client().await?;
+        wrong.extend(self.archive.check_all(&client).await);
         for connection in &mut self.connections {
             match load::read_tags(connection, &self.rules).await {
                 Ok(held) => {
