@@ -10,6 +10,7 @@ mod archive_figures;
 mod cluster;
 mod commands;
 mod events;
+mod gaps;
 mod rights;
 
 #[tokio::test(flavor = "multi_thread")]
