@@ -82,6 +82,7 @@ pub fn load(
     let live = LiveKeys { root: Arc::new(root), at_rest: at_rest.clone(), handles, sessions };
     live.install(&live.root, &keys)?;
     let cipher: Arc<dyn StorageCipher> = Arc::new(KeyringCipher::new(at_rest, index));
+    crate::secret_files::check(settings)?;
     let key_providers = KeyProviders::load(settings, &identity, env, &spawn)?;
     let payload_crypto = PayloadCrypto::new(
         encryptor,

@@ -204,6 +204,14 @@ pub enum Error {
     /// `delivery.allow_private` contains an invalid range.
     #[error("`delivery.allow_private` is invalid")]
     Egress(#[from] bascule_targets::egress::Error),
+    /// A secret that the node reads while it runs is accessible to all users.
+    #[error("`{}` is open to all users: it has mode `{mode:04o}`; {}", path.display(), bascule_model::file_mode::CLOSE_ADVICE)]
+    SecretExposed {
+        /// The file.
+        path: PathBuf,
+        /// Its permission bits.
+        mode: u32,
+    },
     /// The file `keys.providers` is invalid.
     #[error("`keys.providers` (`{}`) is invalid: {why}", path.display())]
     KeyProviders {
@@ -379,6 +387,7 @@ impl Error {
             | Self::Listener { .. }
             | Self::Egress(_)
             | Self::KeyProviders { .. }
+            | Self::SecretExposed { .. }
             | Self::Damaged(_)
             | Self::DamageDetected { .. }
             | Self::Loss(_)

@@ -79,6 +79,7 @@ mod run;
 mod runtimes;
 mod sandbox;
 mod scrub;
+mod secret_files;
 mod signals;
 mod space;
 mod system;
@@ -123,7 +124,7 @@ fn dispatch(arguments: Arguments) -> Result<(), Error> {
             dev::dev(DevOptions { folder: data, grpc, admin, aws, emulator, set }, variables()?, read_injected_fault()?)
         }
         Some(Verb::Check(configured)) => {
-            key_providers::configured(&config::read(&sources(configured)?)?)?;
+            secret_files::check(&config::read(&sources(configured)?)?)?;
             write_stdout("the configuration is valid\n")
         }
         Some(Verb::Backup(verb)) => write_stdout(&backup::run(verb, variables()?)?),

@@ -107,8 +107,8 @@ pub enum Error {
         /// The data folder's canonical path.
         folder: PathBuf,
     },
-    /// The key file is accessible to users other than its owner.
-    #[error("key file `{}` must be readable only by its owner, but has mode `{mode:04o}`; run `chmod 0600` on it", path.display())]
+    /// The key file is accessible to all users.
+    #[error("key file `{}` is open to all users: it has mode `{mode:04o}`; {}", path.display(), bascule_model::file_mode::CLOSE_ADVICE)]
     KeyFileExposed {
         /// The file.
         path: PathBuf,

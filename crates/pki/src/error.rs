@@ -14,8 +14,8 @@ pub enum Error {
         /// The I/O error.
         source: io::Error,
     },
-    /// A private key file's mode is more permissive than 0600.
-    #[error("the key file `{}` must be readable only by its owner, but has mode `{mode:04o}`; run `chmod 0600` on it", path.display())]
+    /// A private key file is accessible to all users.
+    #[error("the key file `{}` is open to all users: it has mode `{mode:04o}`; {}", path.display(), bascule_model::file_mode::CLOSE_ADVICE)]
     KeyTooOpen {
         /// The key's file.
         path: PathBuf,

@@ -6,8 +6,8 @@ pub const SPIFFE_ID_MAX_BYTES: usize = 2_048;
 pub const TRUST_DOMAIN_MAX_BYTES: usize = 255;
 /// Largest PEM file read: a revocation list of about 100,000 entries fits.
 pub const PEM_FILE_MAX_BYTES: u64 = 8 * 1_024 * 1_024;
-/// The only permission bits that a private key's file may have.
-pub const KEY_FILE_MAX_MODE_BITS: u32 = 0o600;
+/// The mode of a new private key's file.
+pub const KEY_FILE_MODE_BITS: u32 = 0o600;
 
 /// Longest DNS name, RFC 1035.
 pub const DNS_NAME_MAX_BYTES: usize = 253;

@@ -21,7 +21,7 @@ use crate::secret::{PrivateKey, read_public};
 /// The source of TLS material. Each reload reads it again.
 #[derive(Debug, Clone)]
 pub enum TlsSource {
-    /// PEM files. The key file's mode must be `0600` or stricter.
+    /// PEM files. The key file must not be open to all users.
     Files {
         /// The chain, leaf first.
         chain: PathBuf,

@@ -3,10 +3,10 @@
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
-use bascule_model::file_mode::is_systemd_credential;
+use bascule_model::file_mode::is_open_to_all;
 use rcgen::KeyPair;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 
 use crate::error::Error;
 use crate::inventory;
-use crate::limits::{KEY_FILE_MAX_MODE_BITS, PEM_FILE_MAX_BYTES};
+use crate::limits::{KEY_FILE_MODE_BITS, PEM_FILE_MAX_BYTES};
 
 /// A private key as PEM (PKCS#8, SEC1 or PKCS#1). It never appears in `Debug` output or errors, and is zeroed on drop.
 #[derive(Clone)]
@@ -33,10 +33,10 @@ impl PrivateKey {
         Ok(key)
     }
 
-    /// Reads a key from a file that only its owner can read.
+    /// Reads a key from a file that only its owner and its group can access.
     ///
     /// # Errors
-    /// Fails with [`Error::KeyTooOpen`] if the mode is more permissive than `0600`, or with [`Error::File`],
+    /// Fails with [`Error::KeyTooOpen`] if all users have access, or with [`Error::File`],
     /// [`Error::TooLarge`] or [`Error::BadPem`].
     pub fn read(path: &Path) -> Result<Self, Error> {
         let failed = |source| Error::File { path: path.to_owned(), source };
@@ -44,7 +44,7 @@ impl PrivateKey {
         // Check the open file, not the path, so that the file cannot be swapped between the check and the read.
         let metadata = file.metadata().map_err(failed)?;
         let mode = metadata.permissions().mode() & 0o7777;
-        if mode & !KEY_FILE_MAX_MODE_BITS != 0 && !is_systemd_credential(mode, metadata.uid(), metadata.gid()) {
+        if is_open_to_all(mode) {
             return Err(Error::KeyTooOpen { path: path.to_owned(), mode });
         }
         Self::from_pem(read_capped(file, path)?)
@@ -82,7 +82,7 @@ pub fn matches_certificate(key: &PrivateKey, certificate_pem: &str) -> Result<bo
 pub fn write_private(path: &Path, key: &PrivateKey) -> Result<(), Error> {
     let failed = |source| Error::File { path: path.to_owned(), source };
     let mut file =
-        OpenOptions::new().write(true).create_new(true).mode(KEY_FILE_MAX_MODE_BITS).open(path).map_err(failed)?;
+        OpenOptions::new().write(true).create_new(true).mode(KEY_FILE_MODE_BITS).open(path).map_err(failed)?;
     file.write_all(key.pem.as_bytes()).map_err(failed)?;
     file.sync_all().map_err(failed)?;
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));

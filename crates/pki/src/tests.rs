@@ -329,15 +329,14 @@ fn ca_loads_only_with_its_own_key() {
 }
 
 #[test]
-fn key_file_is_accessible_only_to_its_owner() {
+fn key_file_is_never_open_to_all_users() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("key.pem");
     let key = authority("ours").key().clone();
     write_private(&path, &key).unwrap();
     assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o7777, 0o600);
     assert!(matches!(write_private(&path, &key), Err(Error::File { .. })), "nothing is overwritten");
-    for (mode, allowed) in
-        [(0o600, true), (0o400, true), (0o644, false), (0o640, false), (0o601, false), (0o700, false)]
+    for (mode, allowed) in [(0o600, true), (0o400, true), (0o644, false), (0o640, true), (0o660, true), (0o601, false)]
     {
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode)).unwrap();
         match PrivateKey::read(&path) {

@@ -53,7 +53,7 @@ impl KeyFolder {
     /// Returns a file's content, or `None` if it is missing or destroyed.
     ///
     /// # Errors
-    /// Fails if the file is unreadable or open to other users, or with [`ErrorKind::InvalidData`] if it is damaged.
+    /// Fails if the file is unreadable or open to all users, or with [`ErrorKind::InvalidData`] if it is damaged.
     pub fn read(&self, name: &str) -> io::Result<Option<SecretBytes>> {
         if self.is_destroyed(name)? {
             return Ok(None);

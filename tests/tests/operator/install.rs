@@ -100,9 +100,9 @@ fn the_sample_configuration_lets_a_second_node_join() -> Outcome {
 }
 
 #[test]
-fn keys_are_accepted_with_the_mode_of_systemd_credentials() -> Outcome {
+fn keys_are_accepted_with_the_modes_of_systemd_and_kubernetes() -> Outcome {
     if !is_root()? {
-        return Ok(skip("operator::keys_are_accepted_with_the_mode_of_systemd_credentials", "needs root")?);
+        return Ok(skip("operator::keys_are_accepted_with_the_modes_of_systemd_and_kubernetes", "needs root")?);
     }
     let mut nodes = Nodes::first(&Plan { ways: Ways::Straight, ..Plan::zones(1) })?;
     let node = nodes.node_mut(1)?;
@@ -111,7 +111,12 @@ fn keys_are_accepted_with_the_mode_of_systemd_credentials() -> Outcome {
     node.start_again()?;
     sh(node, "bascule bus list && basculed doctor --config node.toml | grep '^ok *key_files'", 0)?;
     node.terminate()?;
-    sh(node, "chgrp 1 root.key", 0)?;
-    let error = node.start_again().err().context("the node accepted a key that another group can read")?;
-    contains(&format!("{error:#}"), "440")
+    // This is what `fsGroup` does to a writable volume.
+    sh(node, "chgrp 1 root.key pki/*.key && chmod 0660 root.key pki/*.key", 0)?;
+    node.start_again()?;
+    sh(node, "basculed doctor --config node.toml | grep '^ok *key_files.*group 1 can read'", 0)?;
+    node.terminate()?;
+    sh(node, "chmod 0444 root.key", 0)?;
+    let error = node.start_again().err().context("the node accepted a key that all users can read")?;
+    contains(&format!("{error:#}"), "is open to all users: it has mode `0444`")
 }

@@ -89,7 +89,7 @@ pub const KEYS: &[ConfigKey] = &[
          connections. Defaults to `server.pem` in `tls.folder`.",
     ),
     ConfigKey::new("tls.key", Path, Unset).applies(Reload).about(
-        "The server's private key in PEM format, with file mode 0600. Defaults to `server.key` in `tls.folder`.",
+        "The server's private key in PEM format, closed to other users. Defaults to `server.key` in `tls.folder`.",
     ),
     ConfigKey::new("tls.authorities", Path, Unset).applies(Reload).about(
         "The CA certificates used to verify clients, in PEM format. Defaults to `authority.pem` in `tls.folder`.",
@@ -105,7 +105,7 @@ pub const KEYS: &[ConfigKey] = &[
          `spiffe://<cluster id>/operator`, for which `init` issues a certificate.",
     ),
     ConfigKey::new("keys.root", Path, Value("/etc/bascule/keys/root.key")).about(
-        "The root key file. It must have mode 0600 and be outside the data folder. The data cannot be \
+        "The root key file. It must be kept secret and be outside the data folder. The data cannot be \
          decrypted without it, so back it up separately from the data.",
     ),
     ConfigKey::new("keys.folder", Path, Unset).about(

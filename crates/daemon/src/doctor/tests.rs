@@ -272,8 +272,8 @@ fn folder_key_and_port_problems_are_reported() {
         (Check::LogFolder, Fail, "inside the data folder", |node| node.log_folder = log(true, Ok(None))),
         (Check::LogFolder, Skipped, "no", |node| node.log_folder = log(false, Err("no".to_owned()))),
         (Check::KeyFiles, Well, "2 found", |_| {}),
-        (Check::KeyFiles, Fail, "mode 0640", |node| {
-            node.keys[0].access = Ok(Some(FileAccess { mode: 0o640, owner: 990, group: 1 }))
+        (Check::KeyFiles, Well, "group 990 can read", |node| {
+            node.keys[0].access = Ok(Some(FileAccess { mode: 0o640, owner: 100, group: 990 }))
         }),
         (Check::KeyFiles, Fail, "mode 0604", |node| {
             node.keys[1].access = Ok(Some(FileAccess { mode: 0o604, owner: 0, group: 1 }))
@@ -433,7 +433,7 @@ fn mixed() -> DoctorReport {
         readings.host.swaps = Ok(vec!["/dev/dm-1".to_owned()]);
         readings.host.synchronised = Err("nobody says".to_owned());
         let node = readings.node.as_mut().unwrap();
-        node.keys[0].access = Ok(Some(FileAccess { mode: 0o640, owner: 990, group: 1 }));
+        node.keys[0].access = Ok(Some(FileAccess { mode: 0o644, owner: 990, group: 1 }));
     })
 }
 

@@ -37,8 +37,8 @@ impl Error {
             }
             Self::LogFolderInside { .. } => "Choose a directory outside the data folder",
             Self::Keys(_) => {
-                "Check that `keys.root` points to this cluster's root key, and that only the daemon's user \
-                 can read it (mode 0600)"
+                "Check that `keys.root` points to this cluster's root key, and that the daemon's user can read it, \
+                 but not all users"
             }
             Self::TargetTrust(bascule_pki::Error::NoSystemRoots) => {
                 "Install the system's CA certificates (Debian: `apt install ca-certificates`), or set `delivery.roots` \
@@ -53,6 +53,7 @@ impl Error {
                  reissues the node's certificates"
             }
             Self::KeyProviders { .. } => "Correct the file; docs/key-providers.md describes it",
+            Self::SecretExposed { .. } => "Replace the secret if another user may have read it",
             Self::Egress(_) => "Correct the ranges",
             Self::File { source, .. } => file_advice(source),
             Self::Socket { source, .. } => socket_advice(source),

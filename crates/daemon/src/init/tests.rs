@@ -163,14 +163,25 @@ fn walk(folder: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn keys_readable_by_others_prevent_startup() {
+fn only_secrets_that_are_open_to_all_users_prevent_startup() {
     let fixture = Fixture::initialized();
-    for (name, said) in [("keys/root.key", "has mode `0640`"), ("pki/server.key", "has mode `0640`")] {
-        fs::set_permissions(fixture.at(name), fs::Permissions::from_mode(0o640)).unwrap();
-        fixture.check(&[], said);
-        fs::set_permissions(fixture.at(name), fs::Permissions::from_mode(0o600)).unwrap();
+    let vault = "[v]\ntype = 'vault'\naccounts = ['*']\nendpoint = 'https://127.0.0.1:1'\ntoken_file = 'token'";
+    fs::write(fixture.at("providers.toml"), format!("{vault}\nca_file = 'pki/authority.pem'")).unwrap();
+    fs::create_dir(fixture.at("local")).unwrap();
+    let providers = format!("keys.providers={}", fixture.at("providers.toml").display());
+    let folder = format!("keys.folder={}", fixture.at("local").display());
+    let flags = [providers.as_str(), folder.as_str()];
+    // The program that writes the token may start after the node.
+    fixture.start(&flags).unwrap();
+    for name in ["keys/root.key", "pki/server.key", "pki/authority.key", "token", "local/a.key"] {
+        if !fixture.at(name).exists() {
+            fs::write(fixture.at(name), "secret").unwrap();
+        }
+        fs::set_permissions(fixture.at(name), fs::Permissions::from_mode(0o644)).unwrap();
+        fixture.check(&flags, &format!("{name}` is open to all users: it has mode `0644`"));
+        fs::set_permissions(fixture.at(name), fs::Permissions::from_mode(0o660)).unwrap();
     }
-    fixture.start(&[]).unwrap();
+    fixture.start(&flags).unwrap();
 }
 
 #[test]

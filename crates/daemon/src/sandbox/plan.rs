@@ -80,5 +80,11 @@ fn readable(settings: &Settings, config_file: Option<&Path>, providers: &[Provid
 /// The folder of a file, and of the file that it links to. A rule for the file itself would not cover its replacement.
 fn folders_of(file: &Path) -> Vec<PathBuf> {
     let paths = [std::path::absolute(file), file.canonicalize()];
-    paths.iter().flatten().filter_map(|path| path.parent()).map(Path::to_owned).collect()
+    paths.iter().flatten().filter_map(|path| path.parent()).map(lasting_folder).map(Path::to_owned).collect()
+}
+
+/// Kubernetes keeps a volume's files in a folder named `..TIME`, and replaces that folder with each update.
+fn lasting_folder(folder: &Path) -> &Path {
+    let is_replaced = |path: &&Path| path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b".."));
+    folder.ancestors().find(is_replaced).and_then(Path::parent).unwrap_or(folder)
 }

@@ -1,4 +1,4 @@
-//! The local key provider: an owner-only key file outside the data folder.
+//! The local key provider: a private key file outside the data folder.
 //!
 //! The file is one line: `bascule-key-1`, the key as 64 hex digits, and 32 hex digits derived from the key that serve
 //! as its checksum and public id.
@@ -6,12 +6,12 @@
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bascule_model::ambient::Entropy;
-use bascule_model::file_mode::is_systemd_credential;
+use bascule_model::file_mode::is_open_to_all;
 use zeroize::Zeroizing;
 
 use crate::cipher::{self, COMMITMENT_BYTES, Subkey, TAG_BYTES};
@@ -23,7 +23,7 @@ const HEAD: &[u8; 14] = b"bascule-key-1 ";
 const KEY_DIGITS: usize = 2 * Secret::LEN_BYTES;
 const ID_BYTES: usize = 16;
 pub(crate) const FILE_BYTES: usize = HEAD.len() + KEY_DIGITS + 1 + 2 * ID_BYTES + 1;
-/// The most permissive mode allowed for a key file.
+/// The mode of a new key file.
 const MODE: u32 = 0o600;
 const PERMISSION_BITS: u32 = 0o7777;
 
@@ -152,7 +152,7 @@ pub(crate) fn open_key_file(path: &Path, data_folder: &Path) -> Result<File, Err
         return Err(Error::NotAKeyFile { path: path.to_owned() });
     }
     let mode = facts.permissions().mode() & PERMISSION_BITS;
-    if mode & !MODE != 0 && !is_systemd_credential(mode, facts.uid(), facts.gid()) {
+    if is_open_to_all(mode) {
         return Err(Error::KeyFileExposed { path: path.to_owned(), mode });
     }
     Ok(file)

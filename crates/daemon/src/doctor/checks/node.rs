@@ -1,6 +1,6 @@
 //! Checks the data folder, the key files and the listen ports.
 
-use bascule_model::file_mode::is_systemd_credential;
+use bascule_model::file_mode::is_open_to_all;
 
 use crate::doctor::checks::peers;
 use crate::doctor::checks::port::port;
@@ -9,8 +9,8 @@ use crate::doctor::readings::{
     DataDirReadings, DataDirState, KeyFile, LockHolder, LogDirReadings, NodeReadings, Observation, RootKeyMatch,
 };
 
-/// The most permissive mode allowed for a key file.
-const KEY_MODE: u32 = 0o600;
+/// The bit that lets a file's group read it.
+const GROUP_READ: u32 = 0o040;
 /// The recommended mode of the data folder.
 const FOLDER_MODE: u32 = 0o700;
 
@@ -102,14 +102,12 @@ fn complaint(file: &KeyFile, made: bool, owner: Option<u32>) -> Option<(String, 
         let advice = format!("restore {path} from a backup: docs/troubleshooting.md#key-file");
         return missing.then(|| (format!("`{path}` is missing"), advice));
     };
-    if is_systemd_credential(access.mode, access.owner, access.group) {
-        return None;
-    }
-    if access.mode & !KEY_MODE != 0 {
+    if is_open_to_all(access.mode) {
         return Some((format!("`{path}` has mode {:04o}", access.mode), format!("chmod 0600 {path}")));
     }
-    // The daemon runs as the data folder's owner, so it cannot read another user's key unless it is root.
-    let owner = owner.filter(|owner| file.needed && *owner != 0 && *owner != access.owner)?;
+    // The daemon runs as the data folder's owner, so it reads another user's key only as root or through the group.
+    let is_private = access.mode & GROUP_READ == 0;
+    let owner = owner.filter(|owner| file.needed && is_private && *owner != 0 && *owner != access.owner)?;
     let seen = format!("`{path}` belongs to user {}, but the data folder belongs to user {owner}", access.owner);
     Some((seen, format!("chown {owner} {path}")))
 }
@@ -124,10 +122,18 @@ fn keys(files: &[KeyFile], made: bool, owner: Option<u32>) -> CheckResult {
     if let Some(why) = files.iter().find_map(|file| file.access.as_ref().err()) {
         return CheckResult::skipped(CHECK, why);
     }
+    let groups: Vec<String> = files.iter().filter_map(group_access).collect();
     match files.iter().filter(|file| file.access != Ok(None)).count() {
         0 => CheckResult::skipped(CHECK, "no key files exist yet"),
-        count => CheckResult::ok(CHECK, format!("{count} found, each readable only by its owner")),
+        count if groups.is_empty() => CheckResult::ok(CHECK, format!("{count} found, each readable only by its owner")),
+        count => CheckResult::ok(CHECK, format!("{count} found, none open to all users; {}", groups.join("; "))),
     }
+}
+
+/// Names the group that can read a key file. Only the operator knows who belongs in it.
+fn group_access(file: &KeyFile) -> Option<String> {
+    let Ok(Some(access)) = &file.access else { return None };
+    (access.mode & GROUP_READ != 0).then(|| format!("group {} can read `{}`", access.group, file.path.display()))
 }
 
 fn root_key(opened: &Observation<RootKeyMatch>) -> CheckResult {

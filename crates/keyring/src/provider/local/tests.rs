@@ -66,7 +66,7 @@ fn key_file_accessible_to_others_is_rejected() {
     let path = secrets.join("root.key");
     LocalProvider::create(&path, &data, Secret::new([1; 32]), steps(1)).unwrap();
     for (mode, taken) in
-        [(0o600, true), (0o400, true), (0o644, false), (0o640, false), (0o601, false), (0o700, false), (0o4600, false)]
+        [(0o600, true), (0o400, true), (0o644, false), (0o640, true), (0o660, true), (0o601, false), (0o602, false)]
     {
         set_mode(&path, mode);
         match LocalProvider::load(&path, &data, steps(1)) {
