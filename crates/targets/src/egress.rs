@@ -74,6 +74,17 @@ impl Egress {
         Ok(Self { allowed: ranges.collect::<Result<_, _>>()? })
     }
 
+    /// Allows every address. Only for addresses that the operator has chosen.
+    #[must_use]
+    pub fn anywhere() -> Self {
+        Self {
+            allowed: vec![
+                CidrRange::of(Ipv4Addr::UNSPECIFIED.into(), 0),
+                CidrRange::of(Ipv6Addr::UNSPECIFIED.into(), 0),
+            ],
+        }
+    }
+
     /// Whether a connection may be made to this address.
     ///
     /// # Errors

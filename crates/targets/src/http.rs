@@ -2,8 +2,8 @@
 //!
 //! In: a request.
 //! Out: the response, and the delivery outcome that it implies.
-//! Never: following redirects, using a proxy from the environment, connecting without TLS, or reading an unbounded
-//! response.
+//! Never: following redirects, using a proxy from the environment, calling a target without TLS, or reading an
+//! unbounded response.
 
 mod connect;
 mod response;
@@ -19,7 +19,7 @@ use bascule_pki::client::OutboundConfig;
 
 use crate::code::DeadLetterCode;
 use crate::egress::Egress;
-use crate::http::connect::HttpClient;
+use crate::http::connect::{HttpClient, Schemes};
 use crate::limits::{HTTP_BODY_LIMIT_MS, HTTP_LIMIT_MS};
 use crate::outcome::AttemptOutcome;
 
@@ -36,7 +36,13 @@ impl Http {
     /// A client without connections.
     #[must_use]
     pub fn new(outbound: OutboundConfig, egress: Egress, spawn: Arc<dyn Spawn>) -> Self {
-        Self { client: connect::client(outbound, egress.clone(), spawn), egress }
+        Self { client: connect::client(outbound, Schemes::HttpsOnly, egress.clone(), spawn), egress }
+    }
+
+    /// A client for the sources of AWS credentials, most of which are on the node's host and have no TLS.
+    pub(crate) fn unrestricted(outbound: OutboundConfig, spawn: Arc<dyn Spawn>) -> Self {
+        let egress = Egress::anywhere();
+        Self { client: connect::client(outbound, Schemes::AlsoHttp, egress.clone(), spawn), egress }
     }
 
     /// Sends one request and reads up to `limit_bytes` of the response body.
@@ -58,14 +64,14 @@ impl Http {
             Err(_) => return Err(HttpFailure::Timeout),
         };
         let (head, body) = response.into_parts();
-        let retry_after = head.headers.get(http::header::RETRY_AFTER);
-        let retry_after = retry_after.and_then(|value| value.to_str().ok()).map(str::to_owned);
+        let [retry_after, location] = [http::header::RETRY_AFTER, http::header::LOCATION]
+            .map(|name| head.headers.get(name).and_then(|value| value.to_str().ok()).map(str::to_owned));
         let status = head.status.as_u16();
         // The status determines the outcome. An oversized, slow or truncated body is ignored.
         let body = Limited::new(body, limit_bytes).collect();
         let body = tokio::time::timeout(Duration::from_millis(HTTP_BODY_LIMIT_MS), body).await;
         let body = body.ok().and_then(Result::ok).map(http_body_util::Collected::to_bytes).unwrap_or_default();
-        Ok(HttpResponse { status, retry_after, body })
+        Ok(HttpResponse { status, retry_after, location, body })
     }
 }
 

@@ -6,6 +6,7 @@
 //! that kind's module.
 
 pub mod authorization;
+pub mod aws_credentials;
 pub mod code;
 pub mod egress;
 pub mod http;

@@ -18,6 +18,16 @@ pub const TOKEN_EARLY_MS: u64 = 60_000;
 pub const TOKEN_DEFAULT_MS: u64 = 300_000;
 /// Maximum cached tokens.
 pub const TOKENS_LIMIT_COUNT: usize = 3_000;
+/// How long before their expiry an AWS role's credentials are renewed, unless that is more than half their lifetime.
+pub const ROLE_EARLY_MS: u64 = 900_000;
+/// How long before their expiry they are no longer used, unless that is more than a tenth of their lifetime.
+pub const ROLE_MARGIN_MS: u64 = 30_000;
+/// Assumed lifetime of a role's credentials that state none.
+pub const ROLE_DEFAULT_MS: u64 = 900_000;
+/// The pause after a failed renewal of a role's credentials.
+pub const ROLE_RETRY_MS: u64 = 10_000;
+/// Maximum size of a response with a role's credentials, and of the token that is exchanged for them.
+pub const ROLE_DOCUMENT_LIMIT_BYTES: usize = 64 * 1_024;
 /// Maximum concurrent DNS lookups.
 pub const LOOKUPS_LIMIT_COUNT: usize = 16;
 /// Maximum concurrent DNS lookups of the same name.

@@ -1,4 +1,4 @@
-//! Builds the HTTPS-only connector, which checks resolved addresses before connecting.
+//! Builds the connector, which checks resolved addresses before connecting.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -44,20 +44,28 @@ pub enum HttpFailure {
     Timeout,
 }
 
+/// The URL schemes that a client accepts.
+#[derive(Clone, Copy)]
+pub(super) enum Schemes {
+    HttpsOnly,
+    AlsoHttp,
+}
+
 /// The client of a node.
-pub(super) fn client(outbound: OutboundConfig, egress: Egress, spawn: Arc<dyn Spawn>) -> HttpClient {
+pub(super) fn client(outbound: OutboundConfig, schemes: Schemes, egress: Egress, spawn: Arc<dyn Spawn>) -> HttpClient {
     let resolver = Resolver { egress: Arc::new(egress), lookups: Arc::default(), spawn: Arc::clone(&spawn) };
     let mut connector = HttpConnector::new_with_resolver(resolver);
     connector.enforce_http(false);
     connector.set_nodelay(true);
     connector.set_connect_timeout(Some(Duration::from_millis(HTTP_LIMIT_MS)));
-    let connector = HttpsConnectorBuilder::new()
-        .with_tls_config((*outbound).clone())
-        .https_only()
-        // Use HTTP/1.1. With HTTP/2 all calls to a host would share one connection and its stream limit, and would
-        // stall together if it died.
-        .enable_http1()
-        .wrap_connector(connector);
+    let builder = HttpsConnectorBuilder::new().with_tls_config((*outbound).clone());
+    let builder = match schemes {
+        Schemes::HttpsOnly => builder.https_only(),
+        Schemes::AlsoHttp => builder.https_or_http(),
+    };
+    // Use HTTP/1.1. With HTTP/2 all calls to a host would share one connection and its stream limit, and would stall
+    // together if it died.
+    let connector = builder.enable_http1().wrap_connector(connector);
     Client::builder(SpawnExecutor(spawn))
         .pool_timer(TokioTimer::new())
         .pool_idle_timeout(Duration::from_millis(HTTP_IDLE_LIMIT_MS))

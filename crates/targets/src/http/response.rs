@@ -19,6 +19,8 @@ pub struct HttpResponse {
     pub status: u16,
     /// The header `Retry-After`.
     pub retry_after: Option<String>,
+    /// The header `Location`.
+    pub location: Option<String>,
     /// The body, as far as it was read.
     pub body: Bytes,
 }
