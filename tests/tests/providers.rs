@@ -1,4 +1,4 @@
-//! Tests the key providers against Vault, moto's KMS and SoftHSM, and the transfer of local keys between nodes.
+//! Tests the key providers against Vault, moto's KMS, SoftHSM and fakes, and the transfer of local keys between nodes.
 //!
 //! In: the programs named in `peers`; a test is skipped if its program is missing.
 //! Out: test results, and the figures of the outage test.
@@ -6,7 +6,10 @@
 
 mod cluster;
 mod contract;
+mod fake;
+mod faults;
 mod missing;
 mod outage;
 mod peers;
+mod roles;
 mod setup;

@@ -20,6 +20,7 @@ use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::query::LeaderQueries;
+use bascule_targets::aws_credentials::source::Variables;
 
 use crate::config::Settings;
 use crate::data_dir::NodeIdentity;
@@ -45,6 +46,12 @@ pub fn configured(settings: &Settings) -> Result<Vec<ProviderConfig>, Error> {
     settings.key_providers.as_deref().map_or(Ok(Vec::new()), config::load).map_err(|why| invalid(settings, why))
 }
 
+/// Reads the variables that say where an AWS role's credentials come from.
+#[must_use]
+pub fn aws_variables() -> Variables {
+    std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok())).collect()
+}
+
 fn invalid(settings: &Settings, why: String) -> Error {
     Error::KeyProviders { path: settings.key_providers.clone().unwrap_or_default(), why }
 }
@@ -67,8 +74,12 @@ impl KeyProviders {
         }
         let transfer = Arc::new(KeyTransfer::new(identity.node, KeyFolder::new(path), Arc::clone(spawn)));
         let files: Arc<dyn KeyFiles> = transfer.clone();
-        let env =
-            ProviderEnv { clock: Arc::clone(&env.clock), entropy: Arc::clone(&env.entropy), spawn: Arc::clone(spawn) };
+        let env = ProviderEnv {
+            clock: Arc::clone(&env.clock),
+            entropy: Arc::clone(&env.entropy),
+            spawn: Arc::clone(spawn),
+            aws_variables: aws_variables(),
+        };
         let registry = Registry::new(identity.cluster, configured(settings)?, Arc::clone(&files), &env);
         let registry = Arc::new(registry.map_err(|why| invalid(settings, why))?);
         Ok(Self { stores: registry.clone(), files, registry, transfer })

@@ -19,7 +19,8 @@ use crate::key_providers;
 /// Fails if the provider file is invalid, or if one of these files is open to all users.
 pub fn check(settings: &Settings) -> Result<(), Error> {
     let providers = key_providers::configured(settings)?;
-    let credentials: Vec<PathBuf> = providers.iter().map(ProviderConfig::credentials_file).map(PathBuf::from).collect();
+    let credentials: Vec<PathBuf> =
+        providers.iter().filter_map(ProviderConfig::credentials_file).map(PathBuf::from).collect();
     for path in &credentials {
         // The program that writes the file may start after the node. Opening a pipe would block.
         if !path.is_file() || File::open(path).is_err() {

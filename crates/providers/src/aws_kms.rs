@@ -1,6 +1,7 @@
 //! The provider for AWS KMS and servers with the same API.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
@@ -10,75 +11,119 @@ use bascule_keyring::provider::{KeyContext, WrappedKey};
 use bascule_keyring::secret::Secret;
 use bascule_keyring::signature::{sha256_hex, sigv4};
 use bascule_model::time::Millis;
+use bascule_targets::aws_credentials::Credentials;
 
-use crate::backend::{Backend, logged, malformed_response, refused, unavailable};
+use crate::aws_identity::Identity;
+use crate::backend::{Backend, malformed_response, refused, unavailable};
 use crate::config::KmsConfig;
-use crate::credentials;
-use crate::env::{ProviderEnv, blocking};
-use crate::https::{Document, JsonClient};
+use crate::env::ProviderEnv;
+use crate::https::{Document, JsonClient, Reply};
+use crate::retry::{Cause, Failure, Retry};
 
 /// The shortest waiting period that KMS allows. The key cannot be used during it.
 const PENDING_WINDOW_DAYS: u32 = 7;
 
+/// The only operation whose repetition can have a second effect.
+const CREATE_KEY: &str = "CreateKey";
+/// The errors that new credentials may cure.
+const STALE_CREDENTIALS: [&str; 2] = ["ExpiredTokenException", "UnrecognizedClientException"];
+
 pub(crate) struct AwsKms {
     config: KmsConfig,
+    identity: Identity,
     client: JsonClient,
+    retry: Retry,
     env: ProviderEnv,
 }
 
 impl AwsKms {
     pub(crate) fn open(config: KmsConfig, env: &ProviderEnv) -> Result<Arc<dyn Backend>, String> {
-        Ok(Arc::new(Self { client: JsonClient::new(&config.endpoint, env)?, config, env: env.clone() }))
+        let (identity, client) = (Identity::new(&config, env)?, JsonClient::new(&config.endpoint, env)?);
+        Ok(Arc::new(Self { config, identity, client, retry: Retry::new(env), env: env.clone() }))
     }
 
-    async fn send(&self, operation: &str, input: Value) -> Result<(u16, Document), StoreError> {
+    /// Makes one attempt.
+    async fn send(&self, operation: &str, input: Value) -> Result<Reply, Failure> {
         let body = Document(input).into_body();
-        let path = self.config.credentials_file.clone();
-        let text = blocking(&*self.env.spawn, move || credentials::read(&path)).await?;
-        let credentials = Credentials::parse(&text, &self.config.profile).ok_or_else(|| {
-            let (path, profile) = (self.config.credentials_file.display(), &self.config.profile);
-            let cause = format!("`{path}` needs `aws_access_key_id` and `aws_secret_access_key` under `[{profile}]`");
-            logged("its credentials are incomplete", cause)
-        })?;
+        let credentials = self.identity.credentials(&self.env).await?;
         let request = signed_request(&self.config, &credentials, operation, &body, self.env.clock.wall());
-        self.client.send(request, body).await
+        let reply = self.client.send(request, body).await.map_err(|error| unanswered(operation, error))?;
+        if error_code(&reply.document).is_some_and(|code| STALE_CREDENTIALS.contains(&code)) {
+            self.identity.discard(&credentials);
+        }
+        Ok(reply)
     }
 
-    async fn call(&self, operation: &str, input: Value) -> Result<Document, StoreError> {
-        match self.send(operation, input).await? {
-            (200, output) => Ok(output),
-            (_, output) => Err(failure(operation, &output)),
+    async fn call(&self, operation: &str, input: Value) -> Result<Document, Failure> {
+        let reply = self.send(operation, input).await?;
+        if reply.status == 200 { Ok(reply.document) } else { Err(failure(operation, &reply)) }
+    }
+
+    /// Once an attempt may have created a key, the next one uses another label, so that an operator can tell them apart.
+    async fn create_key(&self, name: &str, was_uncertain: &AtomicBool) -> Result<String, Failure> {
+        let label = if was_uncertain.load(Ordering::Relaxed) { format!("{name}-2") } else { name.to_owned() };
+        let input = json!({ "Description": label, "Tags": [{ "TagKey": "bascule:key", "TagValue": label }] });
+        let created = self.call(CREATE_KEY, input).await.and_then(|output| {
+            output.text("/KeyMetadata/Arn").map(str::to_owned).map_err(|error| unanswered(CREATE_KEY, error))
+        });
+        if matches!(created, Err(Failure(Cause::Uncertain, _))) {
+            was_uncertain.store(true, Ordering::Relaxed);
+            tracing::warn!(%label, "KMS did not confirm a new key; if it has one with this label, that key is unused");
         }
+        created
+    }
+
+    async fn encrypt(&self, key: &str, context: &KeyContext, secret: &Secret) -> Result<WrappedKey, Failure> {
+        let mut input = key_and_context(key, context);
+        input["Plaintext"] = BASE64_STANDARD.encode(secret.expose()).into();
+        let output = self.call("Encrypt", input).await?;
+        Ok(WrappedKey::new(output.bytes("/CiphertextBlob")?).ok_or_else(malformed_response)?)
+    }
+
+    async fn decrypt(&self, key: &str, context: &KeyContext, wrapped: &WrappedKey) -> Result<Secret, Failure> {
+        let mut input = key_and_context(key, context);
+        input["CiphertextBlob"] = BASE64_STANDARD.encode(wrapped.as_bytes()).into();
+        let output = self.call("Decrypt", input).await?;
+        // Some compatible servers ignore `KeyId` and use the key that the ciphertext names.
+        if output.text("/KeyId")? != key {
+            return Err(refused("the data key was wrapped by another key").into());
+        }
+        Ok(output.secret("/Plaintext")?)
+    }
+
+    /// Each attempt reads the key's state first, because KMS refuses to schedule a deletion twice.
+    async fn schedule_deletion(&self, key: &str) -> Result<Destruction, Failure> {
+        let reply = self.send("DescribeKey", json!({ "KeyId": key })).await?;
+        if reply.status != 200 {
+            return match error_code(&reply.document) {
+                Some("NotFoundException") => Ok(Destruction::NotFound),
+                _ => Err(failure("DescribeKey", &reply)),
+            };
+        }
+        if reply.document.text("/KeyMetadata/KeyState")? != "PendingDeletion" {
+            // Some compatible servers accept no ARN here.
+            let id = reply.document.text("/KeyMetadata/KeyId")?;
+            self.call("ScheduleKeyDeletion", json!({ "KeyId": id, "PendingWindowInDays": PENDING_WINDOW_DAYS }))
+                .await?;
+        }
+        Ok(Destruction::Done)
     }
 }
 
 impl Backend for AwsKms {
     fn create<'a>(&'a self, name: &'a str) -> StoreFuture<'a, String> {
         Box::pin(async move {
-            let input = json!({ "Description": name, "Tags": [{ "TagKey": "bascule:key", "TagValue": name }] });
-            Ok(self.call("CreateKey", input).await?.text("/KeyMetadata/Arn")?.to_owned())
+            let was_uncertain = AtomicBool::new(false);
+            self.retry.run(|| self.create_key(name, &was_uncertain)).await
         })
     }
 
     fn wrap<'a>(&'a self, key: &'a str, context: &'a KeyContext, secret: &'a Secret) -> StoreFuture<'a, WrappedKey> {
-        Box::pin(async move {
-            let mut input = key_and_context(key, context);
-            input["Plaintext"] = BASE64_STANDARD.encode(secret.expose()).into();
-            WrappedKey::new(self.call("Encrypt", input).await?.bytes("/CiphertextBlob")?).ok_or_else(malformed_response)
-        })
+        Box::pin(self.retry.run(move || self.encrypt(key, context, secret)))
     }
 
     fn unwrap<'a>(&'a self, key: &'a str, context: &'a KeyContext, wrapped: &'a WrappedKey) -> StoreFuture<'a, Secret> {
-        Box::pin(async move {
-            let mut input = key_and_context(key, context);
-            input["CiphertextBlob"] = BASE64_STANDARD.encode(wrapped.as_bytes()).into();
-            let output = self.call("Decrypt", input).await?;
-            // Some compatible servers ignore `KeyId` and use the key that the ciphertext names.
-            if output.text("/KeyId")? != key {
-                return Err(refused("the data key was wrapped by another key"));
-            }
-            output.secret("/Plaintext")
-        })
+        Box::pin(self.retry.run(move || self.decrypt(key, context, wrapped)))
     }
 
     fn destroy<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Destruction> {
@@ -89,20 +134,7 @@ impl Backend for AwsKms {
                     "the key is in another region than the provider's; correct the provider's settings",
                 ));
             }
-            let (status, output) = self.send("DescribeKey", json!({ "KeyId": key })).await?;
-            if status != 200 {
-                return match error_code(&output) {
-                    Some("NotFoundException") => Ok(Destruction::NotFound),
-                    _ => Err(failure("DescribeKey", &output)),
-                };
-            }
-            if output.text("/KeyMetadata/KeyState")? != "PendingDeletion" {
-                // Some compatible servers accept no ARN here.
-                let id = output.text("/KeyMetadata/KeyId")?;
-                self.call("ScheduleKeyDeletion", json!({ "KeyId": id, "PendingWindowInDays": PENDING_WINDOW_DAYS }))
-                    .await?;
-            }
-            Ok(Destruction::Done)
+            self.retry.run(|| self.schedule_deletion(key)).await
         })
     }
 }
@@ -116,45 +148,34 @@ fn error_code(output: &Document) -> Option<&str> {
     (code.len() <= 64 && code.bytes().all(|byte| byte.is_ascii_alphabetic())).then_some(code)
 }
 
+/// The failure of a request that may have taken effect.
+fn unanswered(operation: &str, error: StoreError) -> Failure {
+    Failure(if operation == CREATE_KEY { Cause::Uncertain } else { Cause::Outage }, error)
+}
+
 /// Uses only the error's code, because its message may name the operator's identities or repeat the request.
-fn failure(operation: &str, output: &Document) -> StoreError {
-    let Some(code) = error_code(output) else { return malformed_response() };
+fn failure(operation: &str, reply: &Reply) -> Failure {
+    if let Some(error) = reply.outage() {
+        return if reply.status >= 500 { unanswered(operation, error) } else { error.into() };
+    }
+    let Some(code) = error_code(&reply.document) else { return malformed_response().into() };
     let why = format!("{operation} failed with {code}");
     match code {
         "ThrottlingException" | "ExpiredTokenException" | "InvalidSignatureException" | "KeyUnavailableException" => {
-            unavailable(why)
+            unavailable(why).into()
         }
-        _ => refused(why),
-    }
-}
-
-struct Credentials<'a> {
-    key_id: &'a str,
-    secret: &'a str,
-    session_token: Option<&'a str>,
-}
-
-impl<'a> Credentials<'a> {
-    /// Reads one profile from a file in the format of `~/.aws/credentials`.
-    fn parse(text: &'a str, profile: &str) -> Option<Self> {
-        let heading = format!("[{profile}]");
-        let find = |wanted: &str| {
-            let section = text.lines().map(str::trim).skip_while(|line| *line != heading).skip(1);
-            let mut pairs = section.take_while(|line| !line.starts_with('[')).filter_map(|line| line.split_once('='));
-            let (_, value) = pairs.find(|(name, _)| name.trim().eq_ignore_ascii_case(wanted))?;
-            Some(value.trim()).filter(|value| !value.is_empty())
-        };
-        Some(Self {
-            key_id: find("aws_access_key_id")?,
-            secret: find("aws_secret_access_key")?,
-            session_token: find("aws_session_token"),
-        })
+        "KMSInternalException" | "DependencyTimeoutException" => unanswered(operation, unavailable(why)),
+        "UnrecognizedClientException" | "AccessDeniedException" => Failure(Cause::Denied, refused(why)),
+        // KMS gives these two for a key that it has just created.
+        "NotFoundException" => Failure::key_not_found(),
+        "KMSInvalidStateException" => Failure(Cause::Lag, refused(why)),
+        _ => refused(why).into(),
     }
 }
 
 fn signed_request(
     config: &KmsConfig,
-    credentials: &Credentials<'_>,
+    credentials: &Credentials,
     operation: &str,
     body: &[u8],
     now: Millis,
@@ -165,14 +186,17 @@ fn signed_request(
     // The signature needs the headers in alphabetical order.
     let mut headers =
         vec![("content-type", "application/x-amz-json-1.1"), ("host", host), ("x-amz-date", time.as_str())];
-    headers.extend(credentials.session_token.map(|token| ("x-amz-security-token", token)));
+    headers.extend(credentials.session_token.as_ref().map(|token| ("x-amz-security-token", token.reveal())));
     headers.push(("x-amz-target", target.as_str()));
     let names = headers.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(";");
     let lines = headers.iter().map(|(name, value)| format!("{name}:{value}")).collect::<Vec<_>>().join("\n");
     let digest = sha256_hex(format!("POST\n/\n\n{lines}\n\n{names}\n{}", sha256_hex(body)).as_bytes());
     let scope = format!("{}/{}/kms/aws4_request", time.get(..8).unwrap_or_default(), config.region);
-    let signature =
-        hex::encode(sigv4(credentials.secret, &scope, &format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{digest}")));
+    let signature = hex::encode(sigv4(
+        credentials.secret.reveal(),
+        &scope,
+        &format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{digest}"),
+    ));
     let authorization = format!(
         "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={names}, Signature={signature}",
         credentials.key_id
@@ -186,21 +210,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_named_profile_is_read() {
-        let text = "[a]\r\naws_access_key_id=A\r\n[b]\r\n# note\r\naws_access_key_id = B\r\nAWS_SECRET_ACCESS_KEY = s==\r\n[c]\r\naws_session_token=t";
-        let found = Credentials::parse(text, "b").unwrap();
-        assert_eq!((found.key_id, found.secret, found.session_token), ("B", "s==", None));
-        assert!(Credentials::parse(text, "a").is_none() && Credentials::parse(text, "default").is_none());
-    }
-
-    #[test]
-    fn errors_show_only_their_code() {
-        for (code, expected) in [
-            ("com.amazonaws.kms#DisabledException", refused("Decrypt failed with DisabledException")),
-            ("ThrottlingException", unavailable("Decrypt failed with ThrottlingException")),
-            ("<html>", malformed_response()),
+    fn errors_show_only_their_code_and_say_whether_to_repeat() {
+        let status = |status: u16| unavailable(format!("it responded with HTTP status {status}"));
+        let disabled = refused("Decrypt failed with DisabledException");
+        let unrecognized = refused("Decrypt failed with UnrecognizedClientException");
+        let throttled = unavailable("CreateKey failed with ThrottlingException");
+        for (operation, status, code, expected) in [
+            ("Decrypt", 400, "com.amazonaws.kms#DisabledException", Failure(Cause::Final, disabled)),
+            ("Decrypt", 400, "UnrecognizedClientException", Failure(Cause::Denied, unrecognized)),
+            ("Decrypt", 400, "NotFoundException", Failure::key_not_found()),
+            ("Decrypt", 400, "<html>", Failure(Cause::Outage, malformed_response())),
+            ("Decrypt", 500, "KMSInternalException", Failure(Cause::Outage, status(500))),
+            (CREATE_KEY, 500, "KMSInternalException", Failure(Cause::Uncertain, status(500))),
+            (CREATE_KEY, 307, "", Failure(Cause::Outage, status(307))),
+            (CREATE_KEY, 400, "ThrottlingException", Failure(Cause::Outage, throttled)),
         ] {
-            assert_eq!(failure("Decrypt", &Document(json!({ "__type": code, "message": "private" }))), expected);
+            let document = Document(json!({ "__type": code, "message": "private" }));
+            assert_eq!(failure(operation, &Reply { status, location: None, document }), expected);
         }
     }
 }

@@ -7,6 +7,7 @@ use toml::{Table, Value};
 
 use bascule_keyring::key_store::LOCAL_PROVIDER;
 use bascule_model::limits::NAME_LIMIT_CHARS;
+use bascule_targets::aws_credentials::source::SourceKind;
 
 use crate::credentials::read_text;
 use crate::folder::is_valid_name;
@@ -39,13 +40,25 @@ pub(crate) struct Endpoint {
 pub(crate) struct KmsConfig {
     pub(crate) endpoint: Endpoint,
     pub(crate) region: String,
-    pub(crate) credentials_file: PathBuf,
-    pub(crate) profile: String,
+    pub(crate) identity: IdentityConfig,
+}
+
+/// Where the credentials for AWS come from.
+#[derive(Debug, Clone)]
+pub(crate) enum IdentityConfig {
+    File {
+        path: PathBuf,
+        profile: String,
+    },
+    /// With `None`, the variables of the process choose the source.
+    Role(Option<SourceKind>),
 }
 
 #[derive(Debug, Clone)]
 pub(crate) struct VaultConfig {
     pub(crate) endpoint: Endpoint,
+    /// The other servers that may get the token, each as `host` or `host:port`.
+    pub(crate) redirect_authorities: Vec<String>,
     pub(crate) mount: String,
     pub(crate) namespace: Option<String>,
     pub(crate) token_file: PathBuf,
@@ -65,6 +78,12 @@ impl ProviderConfig {
         matches!(self.kind, KindConfig::Pkcs11(_))
     }
 
+    /// Whether the provider uses the credentials of an AWS role, and so the files that the `AWS_*` variables name.
+    #[must_use]
+    pub const fn uses_role(&self) -> bool {
+        matches!(self.kind, KindConfig::Kms(KmsConfig { identity: IdentityConfig::Role(_), .. }))
+    }
+
     /// The files that the provider's settings name.
     pub fn files(&self) -> impl Iterator<Item = &Path> {
         let other = match &self.kind {
@@ -72,16 +91,17 @@ impl ProviderConfig {
             KindConfig::Vault(config) => config.endpoint.ca_file.as_deref(),
             KindConfig::Pkcs11(config) => Some(config.module.as_path()),
         };
-        other.into_iter().chain([self.credentials_file()])
+        other.into_iter().chain(self.credentials_file())
     }
 
     /// The file with the provider's credentials, token or PIN.
     #[must_use]
-    pub fn credentials_file(&self) -> &Path {
+    pub fn credentials_file(&self) -> Option<&Path> {
         match &self.kind {
-            KindConfig::Kms(config) => &config.credentials_file,
-            KindConfig::Vault(config) => &config.token_file,
-            KindConfig::Pkcs11(config) => &config.pin_file,
+            KindConfig::Kms(KmsConfig { identity: IdentityConfig::File { path, .. }, .. }) => Some(path.as_path()),
+            KindConfig::Kms(_) => None,
+            KindConfig::Vault(config) => Some(config.token_file.as_path()),
+            KindConfig::Pkcs11(config) => Some(config.pin_file.as_path()),
         }
     }
 }
@@ -125,11 +145,11 @@ fn provider(name: &str, value: Value, folder: &Path) -> Result<ProviderConfig, S
         "aws-kms" => KindConfig::Kms(KmsConfig {
             endpoint: fields.endpoint()?,
             region: required("region", fields.identifier("region")?)?,
-            credentials_file: required("credentials_file", fields.path("credentials_file")?)?,
-            profile: fields.text("profile")?.unwrap_or_else(|| "default".to_owned()),
+            identity: fields.identity()?,
         }),
         "vault" => KindConfig::Vault(VaultConfig {
             endpoint: fields.endpoint()?,
+            redirect_authorities: fields.redirect_authorities()?,
             mount: fields.identifier("mount")?.unwrap_or_else(|| "transit".to_owned()),
             namespace: fields.identifier("namespace")?,
             token_file: required("token_file", fields.path("token_file")?)?,
@@ -150,6 +170,15 @@ fn provider(name: &str, value: Value, folder: &Path) -> Result<ProviderConfig, S
 
 fn required<T>(name: &str, value: Option<T>) -> Result<T, String> {
     value.ok_or_else(|| format!("`{name}` is required"))
+}
+
+/// Returns `HOST` or `HOST:PORT` of an HTTPS URL that has no other parts.
+fn authority_of(url: &str) -> Option<String> {
+    let text = url.trim_end_matches('/').strip_prefix("https://")?;
+    let parsed = text.parse::<http::uri::Authority>().ok()?;
+    let is_valid =
+        !text.contains('@') && !parsed.host().is_empty() && (parsed.host() == text || parsed.port().is_some());
+    is_valid.then(|| text.to_owned())
 }
 
 /// The settings of a provider that have not been read yet.
@@ -188,16 +217,37 @@ impl Fields<'_> {
 
     fn endpoint(&mut self) -> Result<Endpoint, String> {
         let url = required("endpoint", self.text("endpoint")?)?;
-        let is_valid = |text: &&str| {
-            let parsed = text.parse::<http::uri::Authority>();
-            !text.contains('@')
-                && parsed.is_ok_and(|parsed| {
-                    !parsed.host().is_empty() && (parsed.host() == *text || parsed.port().is_some())
-                })
-        };
-        let authority = url.trim_end_matches('/').strip_prefix("https://").filter(is_valid);
-        let authority = authority.ok_or("`endpoint` must be `https://HOST` or `https://HOST:PORT`")?.to_owned();
+        let authority = authority_of(&url).ok_or("`endpoint` must be `https://HOST` or `https://HOST:PORT`")?;
         Ok(Endpoint { authority, ca_file: self.path("ca_file")? })
+    }
+
+    fn redirect_authorities(&mut self) -> Result<Vec<String>, String> {
+        let Some(value) = self.table.remove("redirect_endpoints") else { return Ok(Vec::new()) };
+        let all: Option<Vec<String>> =
+            value.as_array().and_then(|urls| urls.iter().map(|url| authority_of(url.as_str()?)).collect());
+        all.ok_or_else(|| "`redirect_endpoints` must be a list of `https://HOST` or `https://HOST:PORT`".to_owned())
+    }
+
+    fn identity(&mut self) -> Result<IdentityConfig, String> {
+        let kind = match self.text("credential_source")?.as_deref() {
+            None => None,
+            Some("web-identity") => Some(SourceKind::WebIdentity),
+            Some("container") => Some(SourceKind::Container),
+            Some("instance") => Some(SourceKind::Instance),
+            Some(other) => {
+                return Err(format!(
+                    "`credential_source` is `{other}`, but must be `web-identity`, `container` or `instance`"
+                ));
+            }
+        };
+        match (self.path("credentials_file")?, self.text("profile")?) {
+            (Some(_), _) if kind.is_some() => Err("set `credentials_file` or `credential_source`, not both".to_owned()),
+            (Some(path), profile) => {
+                Ok(IdentityConfig::File { path, profile: profile.unwrap_or_else(|| "default".to_owned()) })
+            }
+            (None, Some(_)) => Err("`profile` needs `credentials_file`".to_owned()),
+            (None, None) => Ok(IdentityConfig::Role(kind)),
+        }
     }
 
     fn accounts(&mut self) -> Result<Option<BTreeSet<u64>>, String> {
@@ -222,7 +272,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, format!("\u{feff}{}", VAULT.replace('\n', "\r\n"))).unwrap();
         let provider = load(file.path()).unwrap().remove(0);
-        assert_eq!(provider.credentials_file(), file.path().with_file_name("token"));
+        assert_eq!(provider.credentials_file().unwrap(), file.path().with_file_name("token"));
         assert_eq!(provider.accounts, Some(BTreeSet::from([7])));
         let KindConfig::Vault(vault) = provider.kind else { panic!("not Vault") };
         assert_eq!((vault.endpoint.authority.as_str(), vault.mount.as_str()), ("localhost:8200", "transit"));
@@ -238,6 +288,10 @@ mod tests {
             ("[v]", "[v]\nmount = 'a?b'", "`mount` is `a?b`"),
             ("'vault'", "'tpm'", "`type` is `tpm`"),
             ("'vault'", "'aws-kms'", "`region` is required"),
+            ("'vault'", "'aws-kms'\nregion = 'r'\ncredential_source = 'ec2'", "`credential_source` is `ec2`"),
+            ("'vault'", "'aws-kms'\nregion = 'r'\nprofile = 'p'", "`profile` needs"),
+            ("'vault'", "'aws-kms'\nregion = 'r'\ncredential_source = 'container'\ncredentials_file = 'c'", "not both"),
+            ("[v]", "[v]\nredirect_endpoints = ['http://other']", "`redirect_endpoints` must"),
             ("https", "http", "`endpoint` must be"),
             ("8200", "82000", "`endpoint` must be"),
             ("8200", "8200/v1", "`endpoint` must be"),

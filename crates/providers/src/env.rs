@@ -6,6 +6,7 @@ use tokio::sync::oneshot;
 
 use bascule_keyring::key_store::StoreError;
 use bascule_model::ambient::{Clock, Entropy, Spawn, TaskKind};
+use bascule_targets::aws_credentials::source::Variables;
 
 /// What providers need from the process.
 #[derive(Clone)]
@@ -16,14 +17,16 @@ pub struct ProviderEnv {
     pub entropy: Arc<dyn Entropy>,
     /// Spawns tasks.
     pub spawn: Arc<dyn Spawn>,
+    /// The variables that say where an AWS role's credentials come from.
+    pub aws_variables: Variables,
 }
 
 /// Runs `work` on a thread that may block.
-pub(crate) async fn blocking<T: Send + 'static>(
+pub(crate) async fn blocking<T: Send + 'static, E: From<StoreError> + Send + 'static>(
     spawn: &dyn Spawn,
-    work: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
-) -> Result<T, StoreError> {
+    work: impl FnOnce() -> Result<T, E> + Send + 'static,
+) -> Result<T, E> {
     let (done, result) = oneshot::channel();
     spawn.block(TaskKind::Call, Box::new(move || drop(done.send(work()))));
-    result.await.map_err(|_| StoreError::Unavailable("the call was interrupted".to_owned()))?
+    result.await.unwrap_or_else(|_| Err(StoreError::Unavailable("the call was interrupted".to_owned()).into()))
 }

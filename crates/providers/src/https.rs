@@ -1,5 +1,6 @@
 //! Exchanges JSON with a provider over HTTPS.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -56,30 +57,47 @@ impl Drop for Document {
     }
 }
 
+/// A provider's response.
+pub(crate) struct Reply {
+    pub(crate) status: u16,
+    /// The header `Location`.
+    pub(crate) location: Option<String>,
+    /// `null` unless the body is JSON.
+    pub(crate) document: Document,
+}
+
+impl Reply {
+    /// The error for a status that says nothing about the request: a redirect, a throttle, a timeout or a server error.
+    pub(crate) fn outage(&self) -> Option<StoreError> {
+        let is_answer = matches!(self.status, 200..=299 | 400..=405);
+        (!is_answer).then(|| unavailable(format!("it responded with HTTP status {}", self.status)))
+    }
+}
+
+/// Reads the CA certificates in the file that `setting` names.
+pub(crate) fn read_bundle(setting: &str, path: Option<&Path>) -> Result<Option<String>, String> {
+    let read = |path: &Path| {
+        bascule_pki::pem::read(path).map_err(|error| format!("cannot read `{setting}` `{}`: {error}", path.display()))
+    };
+    path.map(read).transpose()
+}
+
 /// The client for one provider. It follows no redirects and uses no proxy.
 pub(crate) struct JsonClient(Http);
 
 impl JsonClient {
     pub(crate) fn new(endpoint: &Endpoint, env: &ProviderEnv) -> Result<Self, String> {
-        let read = |path: &std::path::PathBuf| {
-            bascule_pki::pem::read(path).map_err(|error| format!("cannot read `ca_file` `{}`: {error}", path.display()))
-        };
-        let bundle = endpoint.ca_file.as_ref().map(read).transpose()?;
+        let bundle = read_bundle("ca_file", endpoint.ca_file.as_deref())?;
         let roots = bundle.as_deref().map_or(Roots::System, Roots::Only);
         let tls = outbound(roots, &env.clock).map_err(|error| {
             format!("{error}; check `ca_file`, or install the system's CA certificates (ca-certificates)")
         })?;
         // Unlike a target's address, this one comes from the operator, so it may be private.
-        let egress = Egress::new(vec!["0.0.0.0/0".to_owned(), "::/0".to_owned()]).map_err(|error| error.to_string())?;
-        Ok(Self(Http::new(tls, egress, Arc::clone(&env.spawn))))
+        Ok(Self(Http::new(tls, Egress::anywhere(), Arc::clone(&env.spawn))))
     }
 
-    /// Returns the status and the body, which is `null` unless it is JSON. A status that may pass by itself is an error.
-    pub(crate) async fn send(
-        &self,
-        request: http::request::Builder,
-        body: Bytes,
-    ) -> Result<(u16, Document), StoreError> {
+    /// Sends one request.
+    pub(crate) async fn send(&self, request: http::request::Builder, body: Bytes) -> Result<Reply, StoreError> {
         let request =
             request.body(Full::new(body)).map_err(|_| unavailable("its credentials contain invalid characters"))?;
         let host = request.uri().host().unwrap_or_default().to_owned();
@@ -90,11 +108,7 @@ impl JsonClient {
             }
             HttpFailure::PrivateAddress(address) => logged("it cannot be reached", address),
         })?;
-        match response.status {
-            status @ (200..=299 | 400..=405) => {
-                Ok((status, Document(serde_json::from_slice(&response.body).unwrap_or_default())))
-            }
-            status => Err(unavailable(format!("it responded with HTTP status {status}"))),
-        }
+        let document = Document(serde_json::from_slice(&response.body).unwrap_or_default());
+        Ok(Reply { status: response.status, location: response.location, document })
     }
 }

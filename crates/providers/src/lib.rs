@@ -2,9 +2,10 @@
 //!
 //! In: the operator's provider file; data keys to wrap or unwrap; key files from other members.
 //! Out: the `KeyStores` and `KeyFiles` ports of `bascule_keyring::key_store`.
-//! Never: uses a key of another account, looks for credentials outside the configured files, caches a key, or accepts
-//! a key file again after it was destroyed.
+//! Never: uses a key of another account, sends credentials to a server that the operator has not named, caches a key, or
+//! accepts a key file again after it was destroyed.
 
+mod aws_identity;
 mod aws_kms;
 mod backend;
 pub mod config;
@@ -16,6 +17,8 @@ mod limits;
 mod local;
 mod marker;
 mod pkcs11;
+mod pkcs11_module;
 pub mod registry;
+mod retry;
 pub mod transfer;
 mod vault;

@@ -1,8 +1,28 @@
 //! The limits of this crate. Each name ends with its unit.
 
-/// Timeout of one operation of a provider, including the wait for a free slot.
-pub(crate) const CALL_LIMIT_MS: u64 = 10_000;
-/// Maximum concurrent operations per provider and node.
+/// Timeout of one operation of an external provider, including its repetitions and the wait for a free slot.
+pub(crate) const CALL_LIMIT_MS: u64 = 8_000;
+/// The same for the local provider.
+pub(crate) const LOCAL_CALL_LIMIT_MS: u64 = 10_000;
+/// The longest pause after the first failed attempt. It doubles with each further one.
+pub(crate) const FIRST_PAUSE_MS: u64 = 100;
+/// The longest pause between any two attempts.
+pub(crate) const PAUSE_LIMIT_MS: u64 = 1_000;
+/// Maximum attempts of a request while the provider is down. They span more than a second, a common period of quotas.
+pub(crate) const OUTAGE_LIMIT_ATTEMPTS: usize = 6;
+/// Maximum attempts of a request whose credentials are rejected.
+pub(crate) const DENIED_LIMIT_ATTEMPTS: usize = 3;
+/// Maximum attempts of a request that may leave an unused key each time.
+pub(crate) const UNCERTAIN_LIMIT_ATTEMPTS: usize = 2;
+/// How long to wait for a key that the provider does not find.
+pub(crate) const LAG_LIMIT_MS: u64 = 6_000;
+/// The shortest pause between two restarts of a PKCS#11 module.
+pub(crate) const MODULE_PAUSE_MS: u64 = 500;
+/// The pause grows by this many times the duration of the last restart.
+pub(crate) const MODULE_PAUSE_FACTOR: u64 = 10;
+/// How long such a restart waits for the calls in progress.
+pub(crate) const MODULE_WAIT_LIMIT_MS: u64 = 200;
+/// Maximum concurrent requests per provider and node.
 pub(crate) const PROVIDER_LIMIT_CALLS: usize = 16;
 /// Maximum number of external providers.
 pub(crate) const PROVIDERS_LIMIT_COUNT: usize = 256;
@@ -24,3 +44,7 @@ pub(crate) const PAGE_LIMIT_NAMES: usize = 1_000;
 pub(crate) const LISTING_LIMIT_PAGES: usize = 1_000;
 /// Maximum length of a provider's identifier for a key.
 pub(crate) const IDENTIFIER_LIMIT_BYTES: usize = 256;
+
+// A caller with the default deadline learns why the provider failed, and a missing key is not reported as a timeout.
+const _: () = assert!(CALL_LIMIT_MS < bascule_api::limits::ATTEMPT_DEADLINE_MS);
+const _: () = assert!(LAG_LIMIT_MS + PAUSE_LIMIT_MS < CALL_LIMIT_MS);

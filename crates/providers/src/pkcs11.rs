@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use cryptoki::context::{CInitializeArgs, CInitializeFlags, Pkcs11};
+use cryptoki::context::Pkcs11;
 use cryptoki::error::{Error, RvError};
 use cryptoki::mechanism::Mechanism;
 use cryptoki::mechanism::aead::GcmParams;
 use cryptoki::object::{Attribute, ObjectClass, ObjectHandle};
 use cryptoki::session::{Session, SessionState, UserType};
+use cryptoki::slot::Slot;
 use cryptoki::types::{AuthPin, Ulong};
 use tokio::sync::Mutex;
 use zeroize::Zeroizing;
@@ -15,63 +16,98 @@ use zeroize::Zeroizing;
 use bascule_keyring::key_store::{Destruction, StoreError, StoreFuture};
 use bascule_keyring::provider::{KeyContext, WrappedKey};
 use bascule_keyring::secret::Secret;
+use bascule_model::ambient::Clock;
 
 use crate::backend::{Backend, logged, malformed_response, refused, unavailable};
 use crate::config::Pkcs11Config;
 use crate::credentials;
 use crate::env::{ProviderEnv, blocking};
 use crate::marker::{self, NamedKeys};
+use crate::pkcs11_module::Module;
+use crate::retry::{Failure, Retry};
 
 const NONCE_BYTES: usize = 12;
-
-/// Providers may share a module, and a module must not be initialized by two threads at once.
-static INITIALIZING: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
 
 pub(crate) struct Hsm {
     /// Calls take turns, so a module that hangs blocks only one thread.
     token: Arc<Mutex<Token>>,
+    retry: Retry,
     env: ProviderEnv,
 }
 
 struct Token {
     config: Pkcs11Config,
-    module: Option<Pkcs11>,
-    session: Option<Session>,
+    module: Arc<Module>,
+    login: Option<Login>,
+    /// Whether the token failed in the last attempt, so that the module should look for it again.
+    has_failed: bool,
     /// Never tried again, because tokens lock after a few wrong PINs.
     rejected_pin: Option<Zeroizing<String>>,
 }
 
+/// A session in which the user has logged in.
+struct Login {
+    session: Session,
+    library: Pkcs11,
+    slot: Slot,
+    generation: u64,
+}
+
+/// Work in a session. It must be safe to repeat.
+type Work<T> = dyn Fn(&Login) -> Result<T, Failure> + Send + Sync;
+
 impl Token {
-    fn module(&mut self) -> Result<Pkcs11, StoreError> {
-        if let Some(module) = &self.module {
-            return Ok(module.clone());
+    /// Makes one attempt. After a failure, the next one opens a new session.
+    fn attempt<T>(&mut self, clock: &dyn Clock, work: &Work<T>) -> Result<T, Failure> {
+        let module = Arc::clone(&self.module);
+        if std::mem::take(&mut self.has_failed) {
+            module.restart(clock)?;
         }
-        let _turn = INITIALIZING.lock();
-        let module = Pkcs11::new(&self.config.module).map_err(|error| logged("its module cannot be loaded", error))?;
-        match module.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)) {
-            Ok(()) | Err(Error::Pkcs11(RvError::CryptokiAlreadyInitialized, _)) => {}
-            Err(error) => return Err(failure(error)),
-        }
-        // Never unload it: the module may have threads of its own.
-        std::mem::forget(module.clone());
-        Ok(self.module.insert(module).clone())
+        module.with(|library, generation| -> Result<T, Failure> {
+            let login = match self.resume(generation) {
+                Some(login) => Ok(login),
+                None => {
+                    let pin = credentials::read(&self.config.pin_file)?;
+                    self.log_in(library, generation, pin)
+                }
+            };
+            let result = login.map_err(Failure::from).and_then(|login| {
+                let value = work(&login)?;
+                self.login = Some(login);
+                Ok(value)
+            });
+            self.has_failed = matches!(result, Err(Failure(_, StoreError::Unavailable(_))));
+            result
+        })?
     }
 
-    fn log_in(&mut self) -> Result<Session, StoreError> {
+    fn resume(&mut self, generation: u64) -> Option<Login> {
+        let login = self.login.take()?;
+        if login.generation != generation {
+            // The restart ended this session. Closing it could close another provider's that has the same handle now.
+            std::mem::forget(login.session);
+            return None;
+        }
+        // A session that was logged out sees no private keys, which would look as if they were destroyed.
+        let is_logged_in = login.session.get_session_info().is_ok_and(|it| it.session_state() == SessionState::RwUser);
+        is_logged_in.then_some(login)
+    }
+
+    fn log_in(&mut self, library: &Pkcs11, generation: u64, pin: Zeroizing<String>) -> Result<Login, StoreError> {
         let wrong_pin = || refused("the token rejected the PIN; an operator must correct the PIN file");
-        let pin = credentials::read(&self.config.pin_file)?;
         if self.rejected_pin.as_ref() == Some(&pin) {
             return Err(wrong_pin());
         }
-        let module = self.module()?;
-        let mut slots = module.get_slots_with_token().map_err(failure)?;
-        slots.retain(|slot| module.get_token_info(*slot).is_ok_and(|token| token.label() == self.config.token_label));
+        let mut slots = library.get_slots_with_token().map_err(failure)?;
+        slots.retain(|slot| library.get_token_info(*slot).is_ok_and(|token| token.label() == self.config.token_label));
         let [slot] = slots[..] else {
             return Err(unavailable(format!("{} tokens have the configured label, but exactly one must", slots.len())));
         };
-        let session = module.open_rw_session(slot).map_err(failure)?;
+        let session = library.open_rw_session(slot).map_err(failure)?;
         match session.login(UserType::User, Some(&AuthPin::from(pin.as_str()))) {
-            Ok(()) | Err(Error::Pkcs11(RvError::UserAlreadyLoggedIn, _)) => Ok(session),
+            Ok(()) | Err(Error::Pkcs11(RvError::UserAlreadyLoggedIn, _)) => {
+                Ok(Login { session, library: library.clone(), slot, generation })
+            }
             Err(Error::Pkcs11(RvError::PinIncorrect | RvError::PinInvalid | RvError::PinLenRange, _)) => {
                 self.rejected_pin = Some(pin);
                 Err(wrong_pin())
@@ -84,37 +120,46 @@ impl Token {
 impl Hsm {
     /// The module is loaded on first use, so that a node starts while its device is away.
     pub(crate) fn open(config: Pkcs11Config, env: &ProviderEnv) -> Result<Arc<dyn Backend>, String> {
-        if !config.module.is_file() {
+        let Some(module) = Module::at(&config.module) else {
             return Err(format!("`module` is `{}`, which is not a file", config.module.display()));
-        }
-        let token = Token { config, module: None, session: None, rejected_pin: None };
-        Ok(Arc::new(Self { token: Arc::new(Mutex::new(token)), env: env.clone() }))
+        };
+        let token = Token { config, module, login: None, has_failed: false, rejected_pin: None };
+        Ok(Arc::new(Self { token: Arc::new(Mutex::new(token)), retry: Retry::new(env), env: env.clone() }))
     }
 
-    /// Runs `work` in a session. After a failure, the next call opens a new one.
-    fn with_session<T: Send + 'static>(
+    fn with_login<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&Session) -> Result<T, StoreError> + Send + 'static,
+        work: impl Fn(&Login) -> Result<T, Failure> + Send + Sync + 'static,
     ) -> StoreFuture<'_, T> {
-        Box::pin(async move {
-            let mut token = Arc::clone(&self.token).lock_owned().await;
-            let call = move || {
-                let session = match token.session.take().filter(is_logged_in) {
-                    Some(session) => session,
-                    None => token.log_in()?,
-                };
-                let result = work(&session)?;
-                token.session = Some(session);
-                Ok(result)
-            };
-            blocking(&*self.env.spawn, call).await
-        })
+        let work: Arc<Work<T>> = Arc::new(work);
+        Box::pin(self.retry.run(move || {
+            let (work, clock) = (Arc::clone(&work), Arc::clone(&self.env.clock));
+            async move {
+                let mut token = Arc::clone(&self.token).lock_owned().await;
+                blocking(&*self.env.spawn, move || token.attempt(&*clock, &*work)).await
+            }
+        }))
     }
 }
 
-/// A session that was logged out sees no private keys, which would look as if they were destroyed.
-fn is_logged_in(session: &Session) -> bool {
-    session.get_session_info().is_ok_and(|info| info.session_state() == SessionState::RwUser)
+impl Login {
+    fn find_all(&self, label: &str) -> Result<Vec<ObjectHandle>, StoreError> {
+        let template = [Attribute::Class(ObjectClass::SECRET_KEY), Attribute::Label(label.as_bytes().to_vec())];
+        let keys = self.session.find_objects(&template).map_err(failure)?;
+        // The session of a token that is away may stay open and find nothing.
+        if keys.is_empty() {
+            self.library.get_token_info(self.slot).map_err(failure)?;
+        }
+        Ok(keys)
+    }
+
+    fn find(&self, label: &str) -> Result<ObjectHandle, Failure> {
+        match self.find_all(label)?[..] {
+            [key] => Ok(key),
+            [] => Err(Failure::key_not_found()),
+            _ => Err(refused("several keys on the token have this key's label").into()),
+        }
+    }
 }
 
 fn failure(error: Error) -> StoreError {
@@ -127,20 +172,6 @@ fn failure(error: Error) -> StoreError {
     }
 }
 
-fn find_all(session: &Session, label: String) -> Result<Vec<ObjectHandle>, StoreError> {
-    session
-        .find_objects(&[Attribute::Class(ObjectClass::SECRET_KEY), Attribute::Label(label.into_bytes())])
-        .map_err(failure)
-}
-
-fn find(session: &Session, label: String) -> Result<ObjectHandle, StoreError> {
-    match find_all(session, label)?[..] {
-        [key] => Ok(key),
-        [] => Err(refused("the key does not exist")),
-        _ => Err(refused("several keys on the token have this key's label")),
-    }
-}
-
 fn gcm<'a>(nonce: &'a mut [u8], context: &'a [u8]) -> Result<Mechanism<'a>, StoreError> {
     GcmParams::new(nonce, context, Ulong::from(128)).map(Mechanism::AesGcm).map_err(failure)
 }
@@ -148,14 +179,18 @@ fn gcm<'a>(nonce: &'a mut [u8], context: &'a [u8]) -> Result<Mechanism<'a>, Stor
 impl NamedKeys for Hsm {
     fn exists<'a>(&'a self, name: &'a str) -> StoreFuture<'a, bool> {
         let label = name.to_owned();
-        self.with_session(move |session| Ok(!find_all(session, label)?.is_empty()))
+        self.with_login(move |login| Ok(!login.find_all(&label)?.is_empty()))
     }
 
     fn add<'a>(&'a self, name: &'a str) -> StoreFuture<'a, ()> {
         let label = name.to_owned();
-        self.with_session(move |session| {
+        self.with_login(move |login| {
+            // An attempt that failed may still have created it.
+            if !login.find_all(&label)?.is_empty() {
+                return Ok(());
+            }
             let template = [
-                Attribute::Label(label.into_bytes()),
+                Attribute::Label(label.as_bytes().to_vec()),
                 Attribute::ValueLen(Ulong::from(32)),
                 Attribute::Token(true),
                 Attribute::Private(true),
@@ -167,14 +202,18 @@ impl NamedKeys for Hsm {
                 Attribute::Unwrap(false),
                 Attribute::Derive(false),
             ];
-            session.generate_key(&Mechanism::AesKeyGen, &template).map(drop).map_err(failure)
+            login.session.generate_key(&Mechanism::AesKeyGen, &template).map_err(failure)?;
+            Ok(())
         })
     }
 
     fn delete<'a>(&'a self, name: &'a str) -> StoreFuture<'a, ()> {
         let label = name.to_owned();
-        self.with_session(move |session| {
-            find_all(session, label)?.into_iter().try_for_each(|key| session.destroy_object(key)).map_err(failure)
+        self.with_login(move |login| {
+            for key in login.find_all(&label)? {
+                login.session.destroy_object(key).map_err(failure)?;
+            }
+            Ok(())
         })
     }
 }
@@ -187,24 +226,24 @@ impl Backend for Hsm {
     fn wrap<'a>(&'a self, key: &'a str, context: &'a KeyContext, secret: &'a Secret) -> StoreFuture<'a, WrappedKey> {
         let (label, context, secret) = (key.to_owned(), context.encode(), Secret::new(*secret.expose()));
         let entropy = Arc::clone(&self.env.entropy);
-        self.with_session(move |session| {
+        self.with_login(move |login| {
             let mut nonce = [0; NONCE_BYTES];
             entropy.fill(&mut nonce).map_err(unavailable)?;
-            let ciphertext = session
-                .encrypt(&gcm(&mut nonce, &context)?, find(session, label)?, secret.expose())
-                .map_err(failure)?;
-            WrappedKey::new([&nonce[..], &ciphertext[..]].concat()).ok_or_else(malformed_response)
+            let key = login.find(&label)?;
+            let ciphertext =
+                login.session.encrypt(&gcm(&mut nonce, &context)?, key, secret.expose()).map_err(failure)?;
+            Ok(WrappedKey::new([&nonce[..], &ciphertext[..]].concat()).ok_or_else(malformed_response)?)
         })
     }
 
     fn unwrap<'a>(&'a self, key: &'a str, context: &'a KeyContext, wrapped: &'a WrappedKey) -> StoreFuture<'a, Secret> {
-        let (label, context, mut wrapped) = (key.to_owned(), context.encode(), wrapped.as_bytes().to_vec());
-        self.with_session(move |session| {
+        let (label, context, wrapped) = (key.to_owned(), context.encode(), wrapped.as_bytes().to_vec());
+        self.with_login(move |login| {
             let (nonce, ciphertext) =
-                wrapped.split_at_mut_checked(NONCE_BYTES).ok_or_else(|| refused("the wrapped key is too short"))?;
-            let plaintext =
-                session.decrypt(&gcm(nonce, &context)?, find(session, label)?, ciphertext).map_err(failure)?;
-            Secret::from_slice(&Zeroizing::new(plaintext)).ok_or_else(malformed_response)
+                wrapped.split_first_chunk::<NONCE_BYTES>().ok_or_else(|| refused("the wrapped key is too short"))?;
+            let (mut nonce, key) = (*nonce, login.find(&label)?);
+            let plaintext = login.session.decrypt(&gcm(&mut nonce, &context)?, key, ciphertext).map_err(failure)?;
+            Ok(Secret::from_slice(&Zeroizing::new(plaintext)).ok_or_else(malformed_response)?)
         })
     }
 

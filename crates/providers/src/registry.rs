@@ -20,7 +20,9 @@ use crate::aws_kms::AwsKms;
 use crate::backend::{Backend, malformed_response, refused, unavailable};
 use crate::config::{KindConfig, ProviderConfig};
 use crate::env::ProviderEnv;
-use crate::limits::{CALL_LIMIT_MS, IDENTIFIER_LIMIT_BYTES, NAME_LIMIT_BYTES, PROVIDER_LIMIT_CALLS};
+use crate::limits::{
+    CALL_LIMIT_MS, IDENTIFIER_LIMIT_BYTES, LOCAL_CALL_LIMIT_MS, NAME_LIMIT_BYTES, PROVIDER_LIMIT_CALLS,
+};
 use crate::local::Local;
 use crate::pkcs11::Hsm;
 use crate::vault::Vault;
@@ -32,7 +34,9 @@ struct Provider {
     name: String,
     accounts: Option<BTreeSet<u64>>,
     backend: Arc<dyn Backend>,
-    slots: Semaphore,
+    /// Limits the local provider's operations. An external provider limits its attempts instead.
+    slots: Option<Semaphore>,
+    limit_ms: u64,
     cluster: ClusterId,
     clock: Arc<dyn Clock>,
     metrics: OnceLock<(Counter<u64>, Histogram<f64>)>,
@@ -42,7 +46,7 @@ impl Registry {
     /// Sets up the local provider and the external ones, without contacting any.
     ///
     /// # Errors
-    /// Fails if a provider's CA file or module is missing or invalid.
+    /// Fails if a provider's CA file, module or source of credentials is missing or invalid.
     pub fn new(
         cluster: ClusterId,
         external: Vec<ProviderConfig>,
@@ -51,10 +55,23 @@ impl Registry {
     ) -> Result<Self, String> {
         let mut providers = BTreeMap::new();
         let mut add = |name: String, accounts, backend: Arc<dyn Backend>| {
-            let (slots, clock) = (Semaphore::new(PROVIDER_LIMIT_CALLS), Arc::clone(&env.clock));
+            let (slots, limit_ms) = match name.as_str() {
+                LOCAL_PROVIDER => (Some(Semaphore::new(PROVIDER_LIMIT_CALLS)), LOCAL_CALL_LIMIT_MS),
+                _ => (None, CALL_LIMIT_MS),
+            };
+            let clock = Arc::clone(&env.clock);
             providers.insert(
                 name.clone(),
-                Arc::new(Provider { name, accounts, backend, slots, cluster, clock, metrics: OnceLock::new() }),
+                Arc::new(Provider {
+                    name,
+                    accounts,
+                    backend,
+                    slots,
+                    limit_ms,
+                    cluster,
+                    clock,
+                    metrics: OnceLock::new(),
+                }),
             );
         };
         add(LOCAL_PROVIDER.to_owned(), None, Arc::new(Local { files, entropy: Arc::clone(&env.entropy) }));
@@ -103,10 +120,13 @@ impl Provider {
     async fn call<T>(&self, operation: &'static str, work: StoreFuture<'_, T>) -> Result<T, StoreError> {
         let (name, began) = (&self.name, self.clock.boot());
         let limited = async {
-            let _slot = self.slots.acquire().await;
+            let _slot = match &self.slots {
+                Some(slots) => slots.acquire().await.ok(),
+                None => None,
+            };
             work.await
         };
-        let result = tokio::time::timeout(Duration::from_millis(CALL_LIMIT_MS), limited).await;
+        let result = tokio::time::timeout(Duration::from_millis(self.limit_ms), limited).await;
         let (outcome, result) = match result.unwrap_or_else(|_| Err(unavailable("it did not respond in time"))) {
             Ok(value) => ("ok", Ok(value)),
             Err(StoreError::Refused(why)) => ("refused", Err(refused(format!("key provider `{name}` refused: {why}")))),

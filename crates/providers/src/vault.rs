@@ -3,88 +3,160 @@
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use http::Method;
+use bytes::Bytes;
+use http::{Method, Uri};
 use serde_json::{Value, json};
 
 use bascule_keyring::key_store::{Destruction, StoreError, StoreFuture};
 use bascule_keyring::provider::{KeyContext, WrappedKey};
 use bascule_keyring::secret::Secret;
 
-use crate::backend::{Backend, malformed_response, refused, unavailable};
+use crate::backend::{Backend, logged, malformed_response, refused, unavailable};
 use crate::config::VaultConfig;
 use crate::credentials;
 use crate::env::{ProviderEnv, blocking};
-use crate::https::{Document, JsonClient};
+use crate::https::{Document, JsonClient, Reply};
 use crate::marker::{self, NamedKeys};
+use crate::retry::{Cause, Failure, Retry};
 
+/// Every request here is safe to repeat: creating a key that exists leaves it as it is.
 pub(crate) struct Vault {
     config: VaultConfig,
     client: JsonClient,
+    retry: Retry,
     env: ProviderEnv,
 }
 
 impl Vault {
     pub(crate) fn open(config: VaultConfig, env: &ProviderEnv) -> Result<Arc<dyn Backend>, String> {
-        Ok(Arc::new(Self { client: JsonClient::new(&config.endpoint, env)?, config, env: env.clone() }))
+        let client = JsonClient::new(&config.endpoint, env)?;
+        Ok(Arc::new(Self { client, config, retry: Retry::new(env), env: env.clone() }))
     }
 
-    async fn send(&self, method: Method, path: String, input: Value) -> Result<(u16, Document), StoreError> {
-        let body = Document(input).into_body();
-        let VaultConfig { endpoint, mount, namespace, token_file } = self.config.clone();
-        let token = blocking(&*self.env.spawn, move || credentials::read(&token_file)).await?;
-        let mut request = http::Request::builder()
+    fn request(&self, authority: &str, method: &Method, path: &str, token: &str) -> http::request::Builder {
+        let request = http::Request::builder()
             .method(method)
-            .uri(format!("https://{}/v1/{mount}/{path}", endpoint.authority))
+            .uri(format!("https://{authority}/v1/{}/{path}", self.config.mount))
             .header("content-type", "application/json")
             .header("x-vault-request", "true")
-            .header("x-vault-token", token.as_str());
-        if let Some(namespace) = namespace {
-            request = request.header("x-vault-namespace", namespace);
+            .header("x-vault-token", token);
+        match &self.config.namespace {
+            Some(namespace) => request.header("x-vault-namespace", namespace.as_str()),
+            None => request,
         }
-        self.client.send(request, body).await
     }
 
-    async fn call(&self, method: Method, path: String, input: Value) -> Result<Document, StoreError> {
-        match self.send(method, path, input).await? {
-            (200..=299, output) => Ok(output),
-            (status, _) => Err(failure(status)),
+    /// Makes one attempt. A standby that does not forward requests redirects them to the active server.
+    async fn send(&self, method: Method, path: &str, body: Bytes) -> Result<Reply, Failure> {
+        let token_file = self.config.token_file.clone();
+        let token = blocking(&*self.env.spawn, move || credentials::read(&token_file)).await?;
+        let request = self.request(&self.config.endpoint.authority, &method, path, &token);
+        let mut reply = self.client.send(request, body.clone()).await?;
+        if matches!(reply.status, 307 | 308) {
+            let authority = redirect_target(&self.config, reply.location.as_deref().unwrap_or_default())?;
+            reply = self.client.send(self.request(authority, &method, path, &token), body).await?;
+        }
+        match reply.outage() {
+            Some(error) => Err(error.into()),
+            None => Ok(reply),
+        }
+    }
+
+    async fn call(&self, method: Method, path: String, input: Value) -> Result<Document, Failure> {
+        let reply = self.send(method, &path, Document(input).into_body()).await?;
+        if reply.status < 300 { Ok(reply.document) } else { Err(failure(&reply)) }
+    }
+
+    async fn look_up(&self, name: &str) -> Result<bool, Failure> {
+        let reply = self.send(Method::GET, &format!("keys/{name}"), Bytes::new()).await?;
+        match reply.status {
+            200 => Ok(true),
+            // A wrong mount path gives 404 too, but with an error message.
+            404 if reply.document.0["errors"].as_array().is_some_and(Vec::is_empty) => Ok(false),
+            _ => Err(failure(&reply)),
+        }
+    }
+
+    async fn remove(&self, name: &str) -> Result<(), Failure> {
+        let reply = self.send(Method::DELETE, &format!("keys/{name}"), Bytes::new()).await?;
+        // An earlier attempt may have deleted it. Only the active server answers a deletion, so this is not lag.
+        let is_gone = reply.status == 400 && says(&reply, "could not delete key; not found");
+        if reply.status < 300 || is_gone { Ok(()) } else { Err(failure(&reply)) }
+    }
+
+    async fn encrypt(&self, key: &str, context: &KeyContext, secret: &Secret) -> Result<WrappedKey, Failure> {
+        // Given enough permissions, `encrypt` would silently replace a deleted key with a new one.
+        if !self.look_up(key).await? {
+            return Err(Failure::key_not_found());
+        }
+        let mut input = json!({ "context": BASE64_STANDARD.encode(context.encode()) });
+        input["plaintext"] = BASE64_STANDARD.encode(secret.expose()).into();
+        let output = match self.call(Method::POST, format!("encrypt/{key}"), input).await {
+            // A server that does not know the key yet asks for the permission to create it.
+            Err(Failure(Cause::Denied, error)) => return Err(Failure(Cause::Lag, error)),
+            output => output?,
+        };
+        Ok(WrappedKey::new(output.text("/data/ciphertext")?.into()).ok_or_else(malformed_response)?)
+    }
+
+    async fn decrypt(&self, key: &str, context: &KeyContext, wrapped: &WrappedKey) -> Result<Secret, Failure> {
+        let ciphertext = String::from_utf8_lossy(wrapped.as_bytes());
+        let input = json!({ "context": BASE64_STANDARD.encode(context.encode()), "ciphertext": ciphertext });
+        Ok(self.call(Method::POST, format!("decrypt/{key}"), input).await?.secret("/data/plaintext")?)
+    }
+}
+
+/// Returns the configured server that a redirect names. The request keeps its own path, so a redirect can give neither
+/// the token nor a data key to anyone else.
+fn redirect_target<'a>(config: &'a VaultConfig, location: &str) -> Result<&'a str, StoreError> {
+    let url = location.parse::<Uri>().unwrap_or_default();
+    let Some(named) = url.authority() else { return Ok(config.endpoint.authority.as_str()) };
+    let is_named = |authority: &&String| {
+        authority.trim_end_matches(":443").eq_ignore_ascii_case(named.as_str().trim_end_matches(":443"))
+    };
+    match config.redirect_authorities.iter().chain([&config.endpoint.authority]).find(is_named) {
+        Some(authority) if url.scheme_str() == Some("https") => Ok(authority.as_str()),
+        _ => {
+            let port = named.port().map(|port| format!(":{port}")).unwrap_or_default();
+            let cause = format!("{}://{}{port}", url.scheme_str().unwrap_or_default(), named.host());
+            Err(logged("it redirects to a server that is not in `redirect_endpoints`", cause))
         }
     }
 }
 
-fn failure(status: u16) -> StoreError {
-    let why = match status {
-        401 | 403 => "its token has expired or lacks permission",
-        404 | 405 => return unavailable(format!("no Transit engine answers at its path (HTTP status {status})")),
-        _ => "the key is missing or does not match the data key",
-    };
-    refused(format!("{why} (HTTP status {status})"))
+fn says(reply: &Reply, words: &str) -> bool {
+    reply.document.text("/errors/0").is_ok_and(|text| text.contains(words))
+}
+
+fn failure(reply: &Reply) -> Failure {
+    let status = reply.status;
+    let refusal = |why: &str| refused(format!("{why} (HTTP status {status})"));
+    match status {
+        401 | 403 => Failure(Cause::Denied, refusal("its token has expired or lacks permission")),
+        404 | 405 => unavailable(format!("no Transit engine answers at its path (HTTP status {status})")).into(),
+        _ if says(reply, "key not found") => Failure::key_not_found(),
+        _ => refusal("the key is missing or does not match the data key").into(),
+    }
 }
 
 impl NamedKeys for Vault {
     fn exists<'a>(&'a self, name: &'a str) -> StoreFuture<'a, bool> {
-        Box::pin(async move {
-            match self.send(Method::GET, format!("keys/{name}"), Value::Null).await? {
-                (200, _) => Ok(true),
-                // A wrong mount path gives 404 too, but with an error message.
-                (404, output) if output.0["errors"].as_array().is_some_and(Vec::is_empty) => Ok(false),
-                (status, _) => Err(failure(status)),
-            }
-        })
+        Box::pin(self.retry.run(move || self.look_up(name)))
     }
 
     fn add<'a>(&'a self, name: &'a str) -> StoreFuture<'a, ()> {
         Box::pin(async move {
             // Derivation binds each ciphertext to its context.
             let input = json!({ "type": "aes256-gcm96", "derived": true, "exportable": false });
-            self.call(Method::POST, format!("keys/{name}"), input).await.map(drop)
+            self.retry.run(|| self.call(Method::POST, format!("keys/{name}"), input.clone())).await.map(drop)
         })
     }
 
     fn delete<'a>(&'a self, name: &'a str) -> StoreFuture<'a, ()> {
         Box::pin(async move {
-            self.call(Method::POST, format!("keys/{name}/config"), json!({ "deletion_allowed": true })).await?;
-            self.call(Method::DELETE, format!("keys/{name}"), Value::Null).await.map(drop)
+            let input = json!({ "deletion_allowed": true });
+            self.retry.run(|| self.call(Method::POST, format!("keys/{name}/config"), input.clone())).await?;
+            self.retry.run(|| self.remove(name)).await
         })
     }
 }
@@ -95,24 +167,11 @@ impl Backend for Vault {
     }
 
     fn wrap<'a>(&'a self, key: &'a str, context: &'a KeyContext, secret: &'a Secret) -> StoreFuture<'a, WrappedKey> {
-        Box::pin(async move {
-            // Given enough permissions, `encrypt` would silently replace a deleted key with a new one.
-            if !self.exists(key).await? {
-                return Err(refused("the key does not exist"));
-            }
-            let mut input = json!({ "context": BASE64_STANDARD.encode(context.encode()) });
-            input["plaintext"] = BASE64_STANDARD.encode(secret.expose()).into();
-            let output = self.call(Method::POST, format!("encrypt/{key}"), input).await?;
-            WrappedKey::new(output.text("/data/ciphertext")?.into()).ok_or_else(malformed_response)
-        })
+        Box::pin(self.retry.run(move || self.encrypt(key, context, secret)))
     }
 
     fn unwrap<'a>(&'a self, key: &'a str, context: &'a KeyContext, wrapped: &'a WrappedKey) -> StoreFuture<'a, Secret> {
-        Box::pin(async move {
-            let ciphertext = String::from_utf8_lossy(wrapped.as_bytes());
-            let input = json!({ "context": BASE64_STANDARD.encode(context.encode()), "ciphertext": ciphertext });
-            self.call(Method::POST, format!("decrypt/{key}"), input).await?.secret("/data/plaintext")
-        })
+        Box::pin(self.retry.run(move || self.decrypt(key, context, wrapped)))
     }
 
     fn destroy<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Destruction> {
@@ -121,5 +180,35 @@ impl Backend for Vault {
 
     fn remove_marker<'a>(&'a self, key: &'a str) -> StoreFuture<'a, ()> {
         Box::pin(marker::remove(self, key))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Endpoint;
+
+    #[test]
+    fn redirects_lead_only_to_configured_servers() {
+        let config = VaultConfig {
+            endpoint: Endpoint { authority: "vault:8200".to_owned(), ca_file: None },
+            redirect_authorities: vec!["active".to_owned()],
+            mount: "transit".to_owned(),
+            namespace: None,
+            token_file: "token".into(),
+        };
+        for (location, expected) in [
+            ("https://vault:8200/v1/x", Some("vault:8200")),
+            ("/v1/x", Some("vault:8200")),
+            ("", Some("vault:8200")),
+            ("https://ACTIVE:443/v1/x", Some("active")),
+            ("https://active:8200/v1/x", None),
+            ("http://active/v1/x", None),
+            ("https://vault/v1/x", None),
+            ("https://active.example/v1/x", None),
+            ("https://active@other/v1/x", None),
+        ] {
+            assert_eq!(redirect_target(&config, location).ok(), expected, "{location}");
+        }
     }
 }

@@ -129,9 +129,10 @@ async fn destroy_with_one_node_down(kind: Kind) -> Outcome {
         nodes.node_mut(number)?.kill9()?;
     }
 
-    check_unreadable(&restore("after")?).await?;
+    let restored = restore("after")?;
     start_from_copy(&mut nodes, copies.path())?;
-    check_unreadable(nodes.node(3)?).await?;
+    // Each waits some seconds, in case the key is only too new to be visible.
+    tokio::try_join!(Box::pin(check_unreadable(&restored)), Box::pin(check_unreadable(nodes.node(3)?)))?;
     nodes.end()
 }
 

@@ -1,6 +1,6 @@
 //! What every external provider must do, tested without a daemon.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::{env, fs};
@@ -17,11 +17,11 @@ use serde_json::json;
 
 use super::peers::{Kind, NAME, Peer, SOFTHSM_CONF, registry};
 
-fn id(number: u8) -> KeyId {
+pub fn id(number: u8) -> KeyId {
     KeyId::from_random([number; 12])
 }
 
-fn context(owner: u64) -> KeyContext {
+pub fn context(owner: u64) -> KeyContext {
     KeyContext { cluster: ClusterId([1; 16]), owner: Uid(owner), key: id(0), purpose: KeyPurpose::Data }
 }
 
@@ -79,8 +79,11 @@ async fn check(home: &Path, kind: Kind) -> Outcome<(Arc<dyn KeyStore>, String)> 
     store.wrap(&second, &context(1), &secret).await?;
     // Unlike AWS, moto still uses a key that is pending deletion.
     if kind != Kind::Kms {
-        ensure!(matches!(store.wrap(&key, &context(1), &secret).await, Err(StoreError::Refused(_))));
-        ensure!(matches!(store.unwrap(&key, &context(1), &wrapped).await, Err(StoreError::Refused(_))));
+        let bound = context(1);
+        let (wrap, unwrap) = tokio::join!(store.wrap(&key, &bound, &secret), store.unwrap(&key, &bound, &wrapped));
+        for error in [wrap.err(), unwrap.err()] {
+            ensure!(matches!(&error, Some(StoreError::Refused(why)) if why.contains("not find the key")), "{error:?}");
+        }
     }
     Ok((store, key))
 }
@@ -107,20 +110,53 @@ async fn kms() -> Outcome {
     Ok(())
 }
 
-/// SoftHSM finds its tokens through the environment, so the test runs itself again in a child process.
 #[tokio::test]
 async fn pkcs11() -> Outcome {
+    let Some(home) = token_home("pkcs11").await? else { return Ok(()) };
+    check(&home, Kind::Hsm).await.map(drop)
+}
+
+#[tokio::test]
+async fn a_token_that_was_away_works_again() -> Outcome {
+    let Some(home) = token_home("a_token_that_was_away_works_again").await? else { return Ok(()) };
+    let open = || anyhow::Ok(registry(&home.join("providers.toml"))?.get(NAME, 1)?);
+    let (store, neighbour, secret) = (open()?, open()?, Secret::new([7; 32]));
+    let present = fs::read_dir(home.join("tokens"))?.next().context("no token")??.path();
+    let away = home.join("away");
+
+    fs::rename(&present, &away)?;
+    let early = store.create(id(1)).await;
+    ensure!(matches!(early, Err(StoreError::Unavailable(_))), "{early:?}");
+    fs::rename(&away, &present)?;
+    let key = store.create(id(1)).await?;
+    let wrapped = neighbour.wrap(&key, &context(1), &secret).await?;
+
+    // An open session must not report the key as missing.
+    fs::rename(&present, &away)?;
+    let destroyed = store.destroy(&key).await;
+    ensure!(matches!(destroyed, Err(StoreError::Unavailable(_))), "{destroyed:?}");
+    fs::rename(&away, &present)?;
+    // The two providers share the module, so its restart ended the sessions of both.
+    for provider in [&store, &neighbour, &store] {
+        ensure!(provider.unwrap(&key, &context(1), &wrapped).await?.expose() == secret.expose());
+    }
+    Ok(())
+}
+
+/// SoftHSM finds its tokens through the environment, so a test runs itself again in a child process. Only there does
+/// this return the token's folder.
+async fn token_home(test: &str) -> Outcome<Option<PathBuf>> {
     const HOME: &str = "BASCULE_TEST_TOKEN_HOME";
     if let Some(home) = env::var_os(HOME) {
-        return check(Path::new(&home), Kind::Hsm).await.map(drop);
+        return Ok(Some(home.into()));
     }
-    let Some(peer) = Peer::start(Kind::Hsm, "contract").await? else { return Ok(()) };
+    let Some(peer) = Peer::start(Kind::Hsm, "contract").await? else { return Ok(None) };
     let mut child = Command::new(env::current_exe()?);
     child
-        .args(["--exact", "providers::contract::pkcs11"])
+        .args(["--exact", &format!("providers::contract::{test}")])
         .env(HOME, peer.home.path())
         .env(SOFTHSM_CONF, peer.path("softhsm.conf"));
     let output = child.output()?;
     ensure!(output.status.success() && String::from_utf8_lossy(&output.stdout).contains("1 passed"), "{output:?}");
-    Ok(())
+    Ok(None)
 }

@@ -23,6 +23,7 @@ use bascule_providers::env::ProviderEnv;
 use bascule_providers::folder::KeyFolder;
 use bascule_providers::registry::Registry;
 use bascule_providers::transfer::KeyTransfer;
+use bascule_targets::aws_credentials::source::Variables;
 use bascule_targets::egress::Egress;
 use bascule_targets::http::Http;
 use bascule_tests::chance::SystemAmbient;
@@ -228,14 +229,22 @@ impl Spawn for Tasks {
     }
 }
 
-fn provider_env() -> ProviderEnv {
-    ProviderEnv { clock: Arc::new(SystemAmbient), entropy: Arc::new(SystemAmbient), spawn: Arc::new(Tasks) }
+pub fn provider_env() -> ProviderEnv {
+    ProviderEnv {
+        clock: Arc::new(SystemAmbient),
+        entropy: Arc::new(SystemAmbient),
+        spawn: Arc::new(Tasks),
+        aws_variables: Variables::default(),
+    }
 }
 
 /// Loads a provider file without a daemon.
 pub fn registry(file: &Path) -> Outcome<Registry> {
+    registry_in(file, &provider_env())
+}
+
+pub fn registry_in(file: &Path, env: &ProviderEnv) -> Outcome<Registry> {
     let files = KeyTransfer::new(NodeId(1), KeyFolder::new(file.with_file_name("managed")), Arc::new(Tasks));
-    let registry =
-        config::load(file).and_then(|all| Registry::new(ClusterId([1; 16]), all, Arc::new(files), &provider_env()));
+    let registry = config::load(file).and_then(|all| Registry::new(ClusterId([1; 16]), all, Arc::new(files), env));
     registry.map_err(anyhow::Error::msg)
 }

@@ -120,7 +120,7 @@ pub fn keys(settings: &Settings) -> Vec<KeyFile> {
         paths.extend(certificates::spare_keys(&settings.tls.folder).into_iter().map(|path| (path, false)));
     }
     let providers = crate::key_providers::configured(settings).unwrap_or_default();
-    paths.extend(providers.iter().map(|provider| (provider.credentials_file().to_owned(), true)));
+    paths.extend(providers.iter().filter_map(|provider| Some((provider.credentials_file()?.to_owned(), true))));
     paths.into_iter().map(|(path, needed)| key(path, needed)).collect()
 }
 
