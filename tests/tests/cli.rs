@@ -9,5 +9,6 @@ mod contexts;
 mod folders;
 mod full_export;
 mod patterns;
+mod plans;
 mod subscribe;
 mod terminal;

@@ -412,4 +412,10 @@ impl Error {
             _ => None,
         }
     }
+
+    /// The cluster's refusal of a call, if this is one.
+    pub fn refusal(&self) -> Option<&bascule_api::status::Refusal> {
+        let Self::Call(failed) = self else { return None };
+        if let Failure::Refused(refusal) = &failed.source { Some(refusal) } else { None }
+    }
 }

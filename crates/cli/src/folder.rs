@@ -4,7 +4,7 @@
 //! Out: deterministic files, and the steps from one setup to another.
 //! Never: writes a secret to a file; files hold only references that `apply` resolves.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -18,6 +18,7 @@ use crate::folder::generic::Definitions;
 use crate::folder::ids::IdPlaceholders;
 use crate::folder::listing::Listing;
 use crate::folder::message::FileMessage;
+use crate::folder::references::Named;
 use crate::folder::resource::{FileResource, SetupSection};
 use crate::folder::values::PatternText;
 use crate::inputs;
@@ -29,8 +30,8 @@ use crate::verbs::RESOURCE_TYPES;
 pub mod caller;
 pub mod cluster;
 pub mod current;
-pub mod dangling_references;
 pub mod document;
+pub mod forecast;
 pub mod generic;
 pub mod ids;
 pub mod listing;
@@ -38,11 +39,15 @@ pub mod message;
 pub mod parse;
 pub mod plan;
 pub mod quota;
+pub mod references;
 pub mod report;
 pub mod resource;
 pub mod secret;
+pub mod statements;
 pub mod step;
+pub mod validation;
 pub mod values;
+pub mod weakening;
 
 /// The first line of exported files. It marks them as safe for a later export to replace or remove.
 const FILE_HEADER: &str = "# Written by `bascule export`.\n";
@@ -92,6 +97,8 @@ pub struct Setup {
     pub roles: SetupSection<Role>,
     /// Users.
     pub users: SetupSection<User>,
+    /// The resources that were copied from the cluster, because the folder only refers to them.
+    pub referred: BTreeSet<Named>,
 }
 
 impl Setup {
@@ -108,7 +115,12 @@ impl Setup {
         let (mut setup, mut places) = (Self::default(), BTreeMap::new());
         for path in &listing.files {
             let text = inputs::text("file", path, FOLDER_FILE_MAX_BYTES)?;
-            for document in parse::documents(path, &text)? {
+            let is_imported = text.lines().next() == IMPORT_HEADER.lines().next();
+            for mut document in parse::documents(path, &text)? {
+                // Release 0.2.0 imported a bus that a template only names as a bus without settings.
+                if let Some(bus) = document.0.event_bus.as_mut().filter(|bus| is_imported && !bus.has_settings()) {
+                    bus.reference_only.get_or_insert(true);
+                }
                 setup.add(document, path, &mut places)?;
             }
         }

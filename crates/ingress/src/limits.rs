@@ -78,7 +78,7 @@ pub const RECEIVE_LIMIT_BYTES: usize = 3 * 1_024 * 1_024;
 pub const DEAD_LETTERS_LIMIT_BYTES: usize = 3 * 1_024 * 1_024;
 
 /// Maximum archives per account.
-pub const ARCHIVES_LIMIT_COUNT: u32 = 100;
+pub const ARCHIVES_LIMIT_COUNT: u32 = bascule_model::limits::ACCOUNT_ARCHIVES_LIMIT_COUNT;
 /// Maximum length of an archive's name, as in EventBridge.
 pub const ARCHIVE_NAME_LIMIT_CHARS: usize = 48;
 /// Maximum retention period of an archive: the largest integer that AWS SDKs can read.

@@ -117,6 +117,8 @@ pub const SESSION_LIMIT_SECONDS: u32 = 43_200;
 pub const ACCOUNT_ROLES_LIMIT_COUNT: u32 = 1_000;
 /// Maximum users per account (`reference_iam-quotas`).
 pub const ACCOUNT_USERS_LIMIT_COUNT: u32 = 5_000;
+/// Maximum archives per account.
+pub const ACCOUNT_ARCHIVES_LIMIT_COUNT: u32 = 100;
 /// Maximum managed policies per account (`reference_iam-quotas`).
 pub const ACCOUNT_POLICIES_LIMIT_COUNT: u32 = 1_500;
 /// Maximum versions of a managed policy (`reference_iam-quotas`). Also applies to control policies, which have only one

@@ -138,6 +138,7 @@ fn bus(bus: v1::EventBus, rules: Vec<RuleDocument>, tags: BTreeMap<String, Strin
     });
     let bus = BusDocument {
         name: bus.name,
+        reference_only: None,
         description: bus.description,
         kms_key_identifier: bus.kms_key_identifier,
         dead_letter_config: bus.dead_letter_config.map(|it| BusDeadLetterDocument { arn: it.arn }),

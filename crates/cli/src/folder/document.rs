@@ -69,6 +69,9 @@ pub struct ResourceFile {
 pub struct BusDocument {
     /// Name.
     pub name: String,
+    /// True if the folder only adds its rules and policy statements to the bus, and leaves the rest as it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reference_only: Option<bool>,
     /// Description.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub description: String,
@@ -322,6 +325,14 @@ impl BusDocument {
             rule.targets.iter_mut().for_each(Target::normalise);
         }
         self
+    }
+
+    /// Whether anything but the rules and the policy differs from a new bus.
+    pub fn has_settings(&self) -> bool {
+        !(self.description.is_empty() && self.kms_key_identifier.is_empty() && self.tags.is_empty())
+            || self.dead_letter_config.is_some()
+            || self.log_config.is_some()
+            || self.audit_full_events
     }
 
     /// Returns a copy without the rules.

@@ -130,6 +130,29 @@ impl Definition {
         })
     }
 
+    fn field(&self, key: &str) -> Option<&Value> {
+        self.fields.iter().find(|(other, _)| *other == key).map(|(_, value)| value)
+    }
+
+    /// The text of the field with this key; empty if it has none.
+    pub fn text(&self, key: &str) -> &str {
+        if let Some(Value::Text(text)) = self.field(key) { text } else { "" }
+    }
+
+    /// The number in the field with this key; zero if it has none.
+    pub fn number(&self, key: &str) -> u64 {
+        if let Some(Value::Unsigned(number)) = self.field(key) { *number } else { 0 }
+    }
+
+    /// The number of its tags.
+    pub fn tag_count(&self) -> usize {
+        match self.field("Tags").and_then(|tags| serde_json::to_value(tags).ok()) {
+            Some(serde_json::Value::Object(tags)) => tags.len(),
+            Some(serde_json::Value::Array(tags)) => tags.len(),
+            _ => 0,
+        }
+    }
+
     /// Converts the definition back to a create request.
     ///
     /// # Errors
@@ -163,6 +186,16 @@ impl Definitions {
     /// The resource with the same type and name as `other`.
     pub fn find(&self, other: &Definition) -> Option<&Definition> {
         self.by_section.get(other.kind.section)?.get(&other.name)
+    }
+
+    /// The resource with this name, of the type with this title.
+    pub fn named(&self, title: &str, name: &str) -> Option<&Definition> {
+        self.by_section.values().filter_map(|all| all.get(name)).find(|it| it.kind.title == title)
+    }
+
+    /// The number of resources of one type.
+    pub fn count(&self, kind: &ResourceType) -> usize {
+        self.by_section.get(kind.section).map_or(0, BTreeMap::len)
     }
 
     /// The resources of one type, in name order.

@@ -60,6 +60,12 @@ fn document(node: &Node, folder: &Path) -> Result<ResourceFile, Problem> {
             reference.resolve_path(folder);
         }
     }
+    if let Some(bus) = document.event_bus.as_ref().filter(|bus| bus.reference_only == Some(true) && bus.has_settings())
+    {
+        let problem = format!("bus `{}`: with `ReferenceOnly`, a bus can only have `Rules` and `Policy`", bus.name);
+        let hint = "remove its other settings, or remove `ReferenceOnly` and give all of them";
+        return Err(Problem::new(line_of(node, &bus.name), problem).with_hint(hint));
+    }
     for policy in policies(&mut document) {
         if let Err(invalid) = Policy::parse_within(policy.kind, "", &policy.text, DOCUMENT_LIMIT_BYTES) {
             return Err(Problem::new(

@@ -12,6 +12,7 @@ use crate::folder::document::{BusDocument, ConnectionDocument, QueueDocument, Ru
 use crate::folder::generic::Definition;
 use crate::folder::message::FileMessage;
 use crate::folder::quota;
+use crate::folder::references::Named;
 use crate::folder::resource::{FileResource, SetupSection, StringKind, compact};
 use crate::folder::values::PatternText;
 use crate::verbs::RESOURCE_TYPES;
@@ -132,9 +133,16 @@ pub struct ApplyStep {
     pub thing: StepResource,
     /// The fields that an update changes.
     pub changes: Vec<String>,
+    /// The ways in which the step weakens protection.
+    pub weakens: Vec<String>,
 }
 
 impl ApplyStep {
+    /// Creates a step that has not been checked for weakening protection yet.
+    pub const fn new(action: StepAction, thing: StepResource, changes: Vec<String>) -> Self {
+        Self { action, thing, changes, weakens: Vec::new() }
+    }
+
     /// Returns the connection if this step needs its secrets.
     pub fn needs_secrets(&self) -> Option<&ConnectionDocument> {
         match (&self.thing, self.action) {
@@ -155,6 +163,8 @@ pub struct ApplyPlan {
     pub steps: Vec<ApplyStep>,
     /// The number of resources that are kept although they are not in the folder.
     pub left_alone_count: usize,
+    /// The resources that are not pruned, because the folder refers to them.
+    pub referred: Vec<Named>,
 }
 
 /// Options for pruning resources and for rewriting secrets. Changed secrets cannot be detected by comparison.
@@ -185,10 +195,10 @@ pub fn plan(wanted: &Setup, live: &Setup, options: PlanOptions) -> Result<ApplyP
     quota::lower(wanted.quotas.as_ref(), live.quotas.as_ref(), &mut steps);
     let surplus = surplus(wanted, live);
     if !options.prune {
-        return Ok(ApplyPlan { steps, left_alone_count: surplus.len() });
+        return Ok(ApplyPlan { steps, left_alone_count: surplus.len(), referred: Vec::new() });
     }
-    steps.extend(surplus.into_iter().map(|thing| ApplyStep { action: StepAction::Delete, thing, changes: Vec::new() }));
-    Ok(ApplyPlan { steps, left_alone_count: 0 })
+    steps.extend(surplus.into_iter().map(|thing| ApplyStep::new(StepAction::Delete, thing, Vec::new())));
+    Ok(ApplyPlan { steps, left_alone_count: 0, referred: wanted.referred.iter().cloned().collect() })
 }
 
 /// Adds the steps for all resources of one type, in name order.
@@ -253,7 +263,8 @@ fn resources(steps: &mut Vec<ApplyStep>, wanted: &Setup, live: &Setup, options: 
     for connection in wanted.connections.values() {
         let before = live.connections.get(&connection.name).map(ConnectionDocument::without_secrets);
         let mut changes = changed_fields(before.as_ref(), &connection.without_secrets());
-        let renews = options.renew_secrets && !connection.is_deauthorized();
+        let is_own = !wanted.referred.contains(&("connection", connection.name.clone()));
+        let renews = options.renew_secrets && is_own && !connection.is_deauthorized();
         if let Some(changes) = changes.as_mut().filter(|it| renews && !it.iter().any(|it| it == AUTH)) {
             changes.push(AUTH.to_owned());
         }
@@ -302,9 +313,9 @@ fn in_redrive_order(queues: &BTreeMap<String, QueueDocument>) -> Vec<&QueueDocum
 /// Adds a step unless `changes` is empty. `None` means that the resource must be created.
 fn push_step(steps: &mut Vec<ApplyStep>, changes: Option<Vec<String>>, thing: StepResource) {
     match changes {
-        None => steps.push(ApplyStep { action: StepAction::Create, thing, changes: Vec::new() }),
+        None => steps.push(ApplyStep::new(StepAction::Create, thing, Vec::new())),
         Some(changes) if changes.is_empty() => {}
-        Some(changes) => steps.push(ApplyStep { action: StepAction::Update, thing, changes }),
+        Some(changes) => steps.push(ApplyStep::new(StepAction::Update, thing, changes)),
     }
 }
 

@@ -58,7 +58,7 @@ fn add(before: QuotaValues, wanted: QuotaValues, steps: &mut Vec<ApplyStep>) {
     let changes = changed_fields(Some(&FileMessage(before)), &FileMessage(wanted)).unwrap_or_default();
     if !changes.is_empty() {
         let thing = StepResource::Quotas(Box::new(ResourceDiff { before: Some(before), wanted }));
-        steps.push(ApplyStep { action: StepAction::Update, thing, changes });
+        steps.push(ApplyStep::new(StepAction::Update, thing, changes));
     }
 }
 

@@ -91,6 +91,17 @@ impl Secrets {
         }
     }
 
+    /// Makes up secrets that fit every use, so that the rest of a connection can be validated without the real ones.
+    pub fn stand_ins(connections: &[ConnectionDocument]) -> Self {
+        let mut all = Self::default();
+        for mut connection in connections.iter().cloned() {
+            for (_, reference) in connection.secrets_mut() {
+                all.0.insert(reference.clone(), Secret { value: format!("whsec_{:A>44}", all.0.len()) });
+            }
+        }
+        all
+    }
+
     /// The secret of a reference, if it was found.
     pub fn get(&self, reference: &SecretReference) -> Option<Secret> {
         self.0.get(reference).cloned()

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use bascule_api::reasons::Reason;
 use bascule_api::v1::{
     CreateEventBusRequest, CreateQueueRequest, DeadLetterConfig, DeleteEventBusRequest, DeleteQueueRequest,
     DeleteRuleRequest, DescribeEventBusRequest, DescribeRuleRequest, LogConfig, LogDetail, PolicyWarning,
@@ -68,9 +69,21 @@ pub async fn execute(
         }
         _ => {
             let mut warnings = execute_resource(step, mode, &cluster.client).await?;
-            warnings.extend(policy::apply(step, &writing, cluster).await?);
+            let is_new: &[Reason] = if step.action == StepAction::Create { &[Reason::ResourceNotFound] } else { &[] };
+            warnings.extend(excusing(policy::apply(step, &writing, cluster).await, &writing, is_new)?);
             Ok(warnings)
         }
+    }
+}
+
+/// In validation, the step's earlier calls had no effect, so a refusal for one of `reasons` does not mean that applying
+/// fails. The cluster has still checked the permission and the values; the forecast checks the limits.
+fn excusing<T: Default>(result: Result<T, Error>, writing: &WriteArgs, reasons: &[Reason]) -> Result<T, Error> {
+    match result {
+        Err(error) if writing.validate_only && error.reason().is_some_and(|it| reasons.contains(&it)) => {
+            Ok(T::default())
+        }
+        result => result,
     }
 }
 

@@ -1,5 +1,8 @@
 //! Tests of folder round trips, invalid files and planning.
 
+use bascule_model::arn::Scope;
+use bascule_model::name::AccountId;
+
 use super::*;
 use crate::explain::explain;
 use crate::folder::plan::{PlanOptions, plan};
@@ -33,6 +36,38 @@ fn setup(text: &str) -> Result<Setup, Error> {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("all.yml"), text).unwrap();
     Setup::read(folder.path()).map(|(setup, _)| setup)
+}
+
+/// The account and region of the ARNs in [`parsed`].
+pub(super) fn home() -> Scope {
+    Scope::new("aws", "us-east-1", AccountId::from_number(1).unwrap()).unwrap()
+}
+
+/// Reads a folder in which `SQS:`, `EVENTS:` and `IAM:` stand for the beginnings of ARNs.
+pub(super) fn parsed(text: &str) -> Setup {
+    let text = text
+        .replace("SQS:", "arn:aws:sqs:us-east-1:000000000001:")
+        .replace("EVENTS:", "arn:aws:events:us-east-1:000000000001:")
+        .replace("IAM:", "arn:aws:iam::000000000001:");
+    setup(&text).unwrap()
+}
+
+#[test]
+fn an_imported_bus_without_settings_is_a_reference_unless_it_says_otherwise() {
+    for (header, bus, expected) in [
+        (IMPORT_HEADER, "Name: b", Some(true)),
+        (IMPORT_HEADER, "Name: b, ReferenceOnly: false", Some(false)),
+        (IMPORT_HEADER, "Name: b, Description: d", None),
+        (FILE_HEADER, "Name: b", None),
+    ] {
+        assert_eq!(
+            parsed(&format!("{header}EventBus: {{{bus}}}")).buses["b"].reference_only,
+            expected,
+            "{header}{bus}"
+        );
+    }
+    let both = told("EventBus: {Name: b, ReferenceOnly: true, Tags: {a: b}}");
+    assert!(both.starts_with("line 1: bus `b`: with `ReferenceOnly`"), "{both}");
 }
 
 fn told(text: &str) -> String {

@@ -128,6 +128,11 @@ pub fn setup(
     roles::note_roles_without_policies(&mut converter);
     let mut setup = converter.setup;
     setup.buses = setup.buses.into_iter().map(|(name, bus)| (name, bus.normalized())).collect();
+    // In an imported file, a bus without settings counts as a reference unless it says otherwise. Every account has a
+    // default bus, so listing it defines nothing.
+    for bus in setup.buses.values_mut().filter(|bus| !bus.has_settings()) {
+        bus.reference_only.get_or_insert(bus.name == BusName::DEFAULT);
+    }
     setup.roles.iter_mut().flatten().for_each(|(_, role)| role.normalise());
     setup.policies.iter_mut().flatten().for_each(|(_, policy)| policy.normalise());
     secret::assign_variable_names(&mut setup.connections);

@@ -47,6 +47,7 @@ pub fn steps(plan: &ApplyPlan, statuses: &[StepResult], warnings: &[Vec<String>]
             .text("State", state)
             .text("Note", note)
             .texts("Warnings", warnings_of(at))
+            .texts("WeakensProtection", &step.weakens)
     };
     let records = plan.steps.iter().zip(statuses).enumerate().map(record).collect();
     let columns = [
@@ -65,18 +66,32 @@ pub fn steps(plan: &ApplyPlan, statuses: &[StepResult], warnings: &[Vec<String>]
             view.add(OutputBlock::Line(warning::line(&text)));
         }
     }
+    for step in &plan.steps {
+        for text in &step.weakens {
+            let text = format!("weakens protection: {} `{}`: {text}", step.thing.kind(), step.thing.name());
+            view.add(OutputBlock::Line(text));
+        }
+    }
+    add_totals(&mut view, plan, statuses);
+    view
+}
+
+fn add_totals(view: &mut CommandOutput, plan: &ApplyPlan, statuses: &[StepResult]) {
     let count = |action: StepAction| plan.steps.iter().filter(|step| step.action == action).count();
     let (create, update, delete) = (count(StepAction::Create), count(StepAction::Update), count(StepAction::Delete));
+    let weakening = plan.steps.iter().filter(|step| !step.weakens.is_empty()).count();
     if !plan.steps.is_empty() {
-        view.add(OutputBlock::Line(
-            match statuses.iter().any(|status| matches!(status, StepResult::Done | StepResult::NotDone)) {
-                false => format!("{create} to create, {update} to update, {delete} to delete"),
-                true => {
-                    let done = statuses.iter().filter(|status| **status == StepResult::Done).count();
-                    format!("{done} of {} steps done", plan.steps.len())
-                }
-            },
-        ));
+        let totals = match statuses.iter().any(|status| matches!(status, StepResult::Done | StepResult::NotDone)) {
+            false => format!("{create} to create, {update} to update, {delete} to delete"),
+            true => {
+                let done = statuses.iter().filter(|status| **status == StepResult::Done).count();
+                format!("{done} of {} steps done", plan.steps.len())
+            }
+        };
+        view.add(OutputBlock::Line(match weakening {
+            0 => totals,
+            _ => format!("{totals}; steps that weaken protection: {weakening}"),
+        }));
     }
     if plan.left_alone_count > 0 {
         view.add(OutputBlock::Line(format!(
@@ -84,13 +99,17 @@ pub fn steps(plan: &ApplyPlan, statuses: &[StepResult], warnings: &[Vec<String>]
             plan.left_alone_count
         )));
     }
-    view.json = view
-        .json
+    let referred: Vec<String> = plan.referred.iter().map(|(kind, name)| format!("{kind} `{name}`")).collect();
+    if !referred.is_empty() {
+        view.add(OutputBlock::Line(format!("kept because the folder refers to them: {}", referred.join(", "))));
+    }
+    view.json = std::mem::take(&mut view.json)
         .number("CreateCount", create as u64)
         .number("UpdateCount", update as u64)
         .number("DeleteCount", delete as u64)
-        .number("LeftAloneCount", plan.left_alone_count as u64);
-    view
+        .number("LeftAloneCount", plan.left_alone_count as u64)
+        .number("WeakeningCount", weakening as u64)
+        .texts("KeptReferences", &referred);
 }
 
 /// Shows the resource counts and files of an export.
@@ -103,7 +122,7 @@ pub fn exported(setup: &Setup, paths: &[PathBuf]) -> CommandOutput {
         setup.connections.len()
     );
     for kind in crate::verbs::RESOURCE_TYPES {
-        let count = setup.generic.of(kind).count();
+        let count = setup.generic.count(kind);
         if count > 0 || !kind.is_optional {
             text += &format!(", {}: {count}", kind.plural);
         }

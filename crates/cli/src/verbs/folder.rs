@@ -6,22 +6,19 @@
 
 use std::path::PathBuf;
 
-use bascule_api::reasons::Reason;
 use bascule_api::v1::Warning;
 use clap::Args;
 
 use crate::client::ApiClient;
 use crate::error::Error;
 use crate::explain::{Exit, explain};
-use crate::folder::cluster::ApplyContext;
 use crate::folder::current::CurrentSetup;
-use crate::folder::dangling_references::PredictedState;
-use crate::folder::document::QueueDocument;
 use crate::folder::listing::Listing;
 use crate::folder::plan::{ApplyPlan as Steps, ApplyStep, PlanOptions, StepAction, StepResource, plan};
 use crate::folder::secret::Secrets;
 use crate::folder::step::{ApplyMode, execute};
-use crate::folder::{OverwriteMode, Setup, current, ids, report};
+use crate::folder::validation::{error_summary, validate};
+use crate::folder::{OverwriteMode, Setup, current, references, report, weakening};
 use crate::inputs::{self, pattern};
 use crate::output::escape_controls;
 use crate::output::folder::{StepResult, exported, steps};
@@ -52,7 +49,7 @@ pub struct Apply {
 pub struct FolderArgs {
     /// Folder of `.yaml` files in the format written by `bascule export`
     dir: PathBuf,
-    /// Delete resources that exist in the cluster but not in the folder
+    /// Delete the resources that the folder neither defines nor refers to
     #[arg(long)]
     prune: bool,
     /// Rewrite the secrets of all connections. Use this after changing a secret, because such changes cannot be
@@ -72,23 +69,26 @@ pub struct Export {
 }
 
 impl FolderArgs {
-    /// Reads the cluster and returns the plan, the predicted result and the cluster handle.
+    /// Reads the cluster. Returns the plan, the folder with what it refers to, and the cluster's state.
     async fn steps(
         &self,
         wanted: Setup,
         listing: &Listing,
         client: ApiClient,
-    ) -> Result<(Steps, PredictedState, ApplyContext), Error> {
+    ) -> Result<(Steps, Setup, CurrentSetup), Error> {
         let options = PlanOptions { prune: self.prune, renew_secrets: self.renew_secrets };
-        let CurrentSetup { setup, cluster, caller, .. } = current::read(client, Some(&wanted)).await?;
-        let wanted = wanted.with_placeholders(&cluster.ids);
-        let plan = plan(&wanted, &setup, options)?;
+        let live = current::read(client, Some(&wanted)).await?;
+        let home = live.cluster.home.as_ref();
+        let wanted = references::resolve(wanted.with_placeholders(&live.cluster.ids), &live.setup, home);
+        let mut plan = plan(&wanted, &live.setup, options)?;
         if plan.steps.iter().any(|step| step.action == StepAction::Delete) {
             listing.check_prune()?;
         }
-        caller.map_or(Ok(()), |caller| caller.check(&plan))?;
-        let after = PredictedState::of(&wanted, &setup, self.prune, cluster.home.clone());
-        Ok((plan, after, cluster))
+        live.caller.as_ref().map_or(Ok(()), |caller| caller.check(&plan))?;
+        for step in &mut plan.steps {
+            step.weakens = weakening::of(step, &wanted, &live.setup, home);
+        }
+        Ok((plan, wanted, live))
     }
 }
 
@@ -115,97 +115,13 @@ async fn dry_run(given: &PlanArgs, ctx: &mut CliContext) -> Result<CliOutcome, E
     // Read the folder first, so that its errors are reported even without a cluster.
     let (wanted, listing) = Setup::read(&inputs::expand_home(&given.given.dir))?;
     let client = ctx.connector.connect().await?;
-    let (plan, after, mut cluster) = given.given.steps(wanted, &listing, client).await?;
-    cluster.record_planned_policies(&plan.steps)?;
-    let (mut statuses, mut warnings, mut exit) = (Vec::new(), Vec::new(), Exit::Done);
-    for step in &plan.steps {
-        let (status, told) = validate_step(step, &plan.steps, ctx, &mut cluster).await?;
-        // Earlier steps may resolve "not found" and "in use" warnings, so drop those.
-        let lasting = told.into_iter().filter(|it| {
-            let code = Reason::from_name(&it.warning_code);
-            !matches!(code, Some(Reason::ResourceNotFound | Reason::ResourceInUse))
-        });
-        warnings.push(after.warnings(step).into_iter().chain(lasting.map(|it| it.warning_message)).collect());
-        if let StepResult::Refused(_) = status {
-            exit = Exit::Refused;
-        }
-        statuses.push(status);
-    }
+    let (plan, wanted, CurrentSetup { setup, mut cluster, caller, .. }) =
+        given.given.steps(wanted, &listing, client).await?;
+    let caller = caller.map(|caller| caller.arn).unwrap_or_default();
+    let (statuses, warnings) = validate(&plan.steps, (&wanted, &setup), &caller, &mut cluster, ctx).await?;
+    let is_refused = statuses.iter().any(|status| matches!(status, StepResult::Refused(_)));
+    let exit = if is_refused { Exit::Refused } else { Exit::Done };
     Ok(CliOutcome { exit, ..report_steps(&plan, &statuses, warnings, &listing) })
-}
-
-/// Asks the cluster to validate a step. A step that fails only because it depends on an earlier one is reported as
-/// unchecked.
-async fn validate_step(
-    step: &ApplyStep,
-    steps: &[ApplyStep],
-    ctx: &mut CliContext,
-    cluster: &mut ApplyContext,
-) -> Result<(StepResult, Vec<Warning>), Error> {
-    let needed: Vec<_> = step.needs_secrets().cloned().into_iter().collect();
-    let secrets = match Secrets::find(&needed, &*ctx.variable, &mut ctx.inputs) {
-        Ok(secrets) => secrets,
-        Err(error) => return Ok((StepResult::Unchecked(explain(&error).why), Vec::new())),
-    };
-    match execute(step, ApplyMode::Validate, &secrets, cluster).await {
-        Ok(warnings) => Ok((StepResult::Planned, warnings)),
-        Err(error) => {
-            let told = explain(&error);
-            let reason = error.reason();
-            let waits = match step.action {
-                StepAction::Delete => matches!(
-                    reason,
-                    // `InvalidState` covers attached policies and non-empty units.
-                    Some(Reason::BusHasRules | Reason::RuleHasTargets | Reason::ResourceInUse | Reason::InvalidState)
-                ),
-                _ if needs_unit(&error, steps) => true,
-                _ if needs_earlier(step, steps) => true,
-                _ => reason == Some(Reason::ResourceNotFound) && steps.iter().any(|it| it.action == StepAction::Create),
-            };
-            match told.exit {
-                _ if waits => {
-                    Ok((StepResult::Unchecked("not validated yet: depends on earlier steps".to_owned()), Vec::new()))
-                }
-                Exit::Refused => Ok((StepResult::Refused(error_summary(&error)), Vec::new())),
-                _ => Err(error),
-            }
-        }
-    }
-}
-
-/// Whether the step can be validated only after an earlier step has run. This applies to a queue with a new dead-letter
-/// queue, and to a target with a new or changed role.
-fn needs_earlier(step: &ApplyStep, steps: &[ApplyStep]) -> bool {
-    match &step.thing {
-        StepResource::Queue(QueueDocument { redrive_policy: Some(redrive), .. }) => {
-            let name = redrive.dead_letter_target_arn.rsplit(':').next().unwrap_or_default();
-            let is_it = |other: &ApplyStep| matches!(&other.thing, StepResource::Queue(queue) if queue.name == name);
-            steps.iter().any(|other| other.action == StepAction::Create && is_it(other))
-        }
-        StepResource::Target(_, _, target) => {
-            let name = target.role_arn().rsplit('/').next().unwrap_or_default();
-            steps.iter().any(|other| matches!(&other.thing, StepResource::Role(role) if role.wanted.role_name == name))
-        }
-        _ => false,
-    }
-}
-
-/// Whether the error is an unresolved placeholder for a unit that the plan creates.
-fn needs_unit(error: &Error, steps: &[ApplyStep]) -> bool {
-    let Error::IdUnknown { word } = error else { return false };
-    let path = ids::unit_path(word);
-    steps.iter().any(|step| matches!(&step.thing, StepResource::Unit(_)) && Some(step.thing.name().as_str()) == path)
-}
-
-fn error_summary(error: &Error) -> String {
-    let told = explain(error);
-    let more = told.violations.iter().filter(|it| !told.why.contains(&it.description));
-    let more = more.map(|it| format!("`{}`: {}", it.subject, it.description));
-    let all: Vec<String> = Some(told.why.clone()).filter(|why| !why.is_empty()).into_iter().chain(more).collect();
-    match all.is_empty() {
-        true => told.what,
-        false => all.join("; "),
-    }
 }
 
 /// Applies the folder to the cluster.
@@ -216,7 +132,7 @@ fn error_summary(error: &Error) -> String {
 pub async fn apply(apply: Apply, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let (wanted, listing) = Setup::read(&inputs::expand_home(&apply.given.dir))?;
     let client = ctx.connector.connect().await?;
-    let (plan, _, mut cluster) = apply.given.steps(wanted, &listing, client).await?;
+    let (plan, _, CurrentSetup { mut cluster, .. }) = apply.given.steps(wanted, &listing, client).await?;
     let needed: Vec<_> = plan.steps.iter().filter_map(ApplyStep::needs_secrets).cloned().collect();
     let secrets = Secrets::find(&needed, &*ctx.variable, &mut ctx.inputs)?;
     let (mut statuses, mut warnings, mut stop_error) = (Vec::new(), Vec::new(), None);

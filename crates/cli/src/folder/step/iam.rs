@@ -7,6 +7,7 @@ use bascule_api::iam::v1::{
     DeletePolicyVersionRequest, DeleteRoleRequest, DeleteUserRequest, GetPolicyRequest, InlinePolicy, Policy, Role,
     SetUserIdentitiesRequest, UpdateAssumeRolePolicyRequest, UpdateRoleRequest, UpdateUserRequest, User,
 };
+use bascule_api::reasons::Reason;
 use bascule_api::v1::Warning;
 use bascule_model::limits::{POLICY_VERSIONS_LIMIT_COUNT, PRINCIPAL_ATTACHED_LIMIT_COUNT};
 
@@ -16,7 +17,7 @@ use crate::folder::cluster::ApplyContext;
 use crate::folder::plan::ResourceDiff;
 use crate::folder::resource::{MAX_SESSION_SECONDS, compact};
 use crate::folder::step::attachments::{AttachmentChange, attachment_changes};
-use crate::folder::step::to_warnings;
+use crate::folder::step::{excusing, to_warnings};
 use crate::verbs::principal::calls::UserOrRole;
 use crate::verbs::{WriteArgs, required_field};
 
@@ -43,18 +44,20 @@ pub(super) async fn put_policy(
     if let Some(oldest) = found.versions.into_iter().find(|version| is_full && !version.is_default_version) {
         let (policy_arn, version_id) = (policy_arn.clone(), oldest.version_id);
         send_change!(*client, *writing, DeletePolicyVersionRequest { policy_arn, version_id });
-        if writing.validate_only {
-            // Validation did not delete the oldest version, so the cluster would reject a new one.
-            return Ok(Vec::new());
-        }
     }
-    let policy_document = policy.policy_document;
-    let response = send_change!(
-        *client,
-        *writing,
-        CreatePolicyVersionRequest { policy_arn, policy_document, set_as_default: true }
-    );
-    Ok(to_warnings(response.warnings))
+    let request = CreatePolicyVersionRequest {
+        policy_arn,
+        policy_document: policy.policy_document,
+        set_as_default: true,
+        request_id: client.request_id(None)?,
+        validate_only: writing.validate_only,
+    };
+    let has_too_many = |error: &Error| error.refusal().is_some_and(|it| it.message.starts_with("versions of"));
+    match client.write(request).await {
+        // Validation did not delete the oldest version. The cluster checks the document first.
+        Err(error) if writing.validate_only && has_too_many(&error) => Ok(Vec::new()),
+        response => Ok(to_warnings(response?.warnings)),
+    }
 }
 
 /// Deletes a managed policy with its versions.
@@ -211,22 +214,27 @@ impl PoliciesAndTags {
     ) -> Result<Vec<Warning>, Error> {
         let (client, mut warnings) = (&cluster.client, Vec::new());
         let none = Self { inline: Vec::new(), attached: Vec::new(), tags: self.tags.clone() };
-        // During validation a new principal does not exist yet, so it cannot receive policies.
-        let is_planned = before.is_none() && writing.validate_only;
+        // The principal or the policy may not exist yet, and room may not have been made.
+        let excused = [Reason::ResourceNotFound, Reason::LimitExceeded];
         let before = before.unwrap_or(&none);
         let has = |all: &[InlinePolicy], it: &InlinePolicy| {
             let same = |other: &&InlinePolicy| other.policy_name == it.policy_name;
             all.iter().find(same).map(|other| compact(&other.policy_document))
         };
         let changed = |it: &&InlinePolicy| has(&before.inline, it) != Some(compact(&it.policy_document));
-        for it in self.inline.iter().filter(changed).filter(|_| !is_planned) {
+        for it in self.inline.iter().filter(changed) {
             let policy = (it.policy_name.as_str(), it.policy_document.clone());
-            warnings.extend(to_warnings(to.put_policy(client, writing, name, policy).await?.0));
+            let put = to.put_policy(client, writing, name, policy).await;
+            warnings.extend(to_warnings(excusing(put, writing, &excused)?.0));
         }
         for swap in attachment_changes(&before.attached, &self.attached, PRINCIPAL_ATTACHED_LIMIT_COUNT) {
             match swap {
-                AttachmentChange::Attach(arn) if writing.validate_only => cluster.require_policy(arn).await?,
-                AttachmentChange::Attach(arn) => drop(to.attach(client, writing, name, arn).await?),
+                AttachmentChange::Attach(arn) => {
+                    if writing.validate_only {
+                        cluster.require_policy(arn).await?;
+                    }
+                    excusing(to.attach(client, writing, name, arn).await, writing, &excused)?;
+                }
                 AttachmentChange::Detach(arn) => drop(to.detach(client, writing, name, arn).await?),
             }
         }

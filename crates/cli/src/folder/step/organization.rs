@@ -7,6 +7,7 @@ use bascule_api::iam::v1::{
     DeleteOrganizationalUnitRequest, DetachControlPolicyRequest, MoveAccountRequest, Organization, OrganizationalUnit,
     ReopenAccountRequest, UpdateControlPolicyRequest,
 };
+use bascule_api::reasons::Reason;
 use bascule_api::v1::Warning;
 use bascule_model::limits::NODE_ATTACHED_LIMIT_COUNT;
 
@@ -17,7 +18,7 @@ use crate::folder::ids::ROOT;
 use crate::folder::plan::ResourceDiff;
 use crate::folder::resource::FULL_ACCESS;
 use crate::folder::step::attachments::{AttachmentChange, attachment_changes};
-use crate::folder::step::to_warnings;
+use crate::folder::step::{excusing, to_warnings};
 use crate::verbs::{WriteArgs, required_field};
 
 /// Sets all quotas.
@@ -173,16 +174,23 @@ async fn attach(
         // The built-in resource control policy is always attached and takes one slot.
         let max_count = NODE_ATTACHED_LIMIT_COUNT - usize::from(kind.starts_with("/resource"));
         for swap in attachment_changes(&of_kind(before), &of_kind(wanted), max_count) {
-            let target_id = target.to_owned();
+            let (target_id, validate_only) = (target.to_owned(), writing.validate_only);
+            let request_id = cluster.client.request_id(None)?;
             match swap {
-                AttachmentChange::Attach(arn) if writing.validate_only => cluster.require_policy(arn).await?,
                 AttachmentChange::Attach(arn) => {
-                    let policy_arn = arn.to_owned();
-                    send_change!(cluster.client, *writing, AttachControlPolicyRequest { policy_arn, target_id });
+                    if validate_only {
+                        cluster.require_policy(arn).await?;
+                    }
+                    let request =
+                        AttachControlPolicyRequest { policy_arn: arn.to_owned(), target_id, request_id, validate_only };
+                    let attached = cluster.client.write(request).await.map(drop);
+                    excusing(attached, writing, &[Reason::ResourceNotFound, Reason::LimitExceeded])?;
                 }
                 AttachmentChange::Detach(arn) => {
-                    let policy_arn = arn.to_owned();
-                    send_change!(cluster.client, *writing, DetachControlPolicyRequest { policy_arn, target_id });
+                    let request =
+                        DetachControlPolicyRequest { policy_arn: arn.to_owned(), target_id, request_id, validate_only };
+                    // In validation, it may still be the last of its type.
+                    excusing(cluster.client.write(request).await.map(drop), writing, &[Reason::InvalidState])?;
                 }
             }
         }

@@ -24,8 +24,7 @@ pub(super) async fn apply(
     };
     let Some(policy) = policy else { return Ok(Vec::new()) };
     let differs = match step.action {
-        // During validation a new resource does not exist yet, so it cannot receive a policy.
-        StepAction::Create => !policy.0.is_empty() && !writing.validate_only,
+        StepAction::Create => !policy.0.is_empty(),
         StepAction::Update => step.changes.iter().any(|field| field == POLICY),
         StepAction::Delete => false,
     };

@@ -27,7 +27,7 @@ pub(super) fn bus(converter: &mut Converter<'_>, properties: &mut Properties) ->
     converter.add(&json!({"EventBus": bus}))
 }
 
-/// Takes `EventBusName`. A folder holds rules and policies inside their bus, so a missing bus is added.
+/// Takes `EventBusName`. A folder holds rules and policies inside their bus, so a missing bus is added as a reference.
 fn enclosing_bus(converter: &mut Converter<'_>, properties: &mut Properties) -> Converted<String> {
     let bus = converter.relocation.arn(properties.optional("EventBusName")?.as_deref().unwrap_or("default"));
     let (name, home) = (bus_name(&bus).to_owned(), &converter.relocation.destination);
@@ -41,8 +41,10 @@ fn enclosing_bus(converter: &mut Converter<'_>, properties: &mut Properties) -> 
         return unsupported(format!("its bus `{name}` was skipped"));
     }
     if !converter.setup.buses.contains_key(&name) {
-        converter.note(format!("its bus `{name}` is not in the input; `apply` gives that bus the default settings"));
-        converter.add(&json!({"EventBus": {"Name": name}}))?;
+        converter.note(format!(
+            "its bus `{name}` is not in the input; `apply` leaves that bus's settings alone, and creates it if it is missing"
+        ));
+        converter.add(&json!({"EventBus": {"Name": name, "ReferenceOnly": true}}))?;
     }
     Ok(name)
 }

@@ -21,7 +21,7 @@ async fn applying_a_full_or_partial_export_changes_nothing() {
     );
     let (out, code, seen) = run_line(&format!("plan {at} --prune --detailed-exitcode -o jsonl"), "").await;
     assert_eq!(code, 2, "{out}");
-    let first = "{\"Action\":\"delete\",\"Kind\":\"queue\",\"Name\":\"two\",\"State\":\"planned\"}";
+    let first = "{\"Action\":\"delete\",\"Kind\":\"queue\",\"Name\":\"two\",\"State\":\"planned\",\"WeakensProtection\":[\"deletes its messages\"]}";
     assert_eq!(out.lines().next(), Some(first));
     assert!(seen.last().unwrap().contains("validate_only: true"), "{seen:?}");
 }

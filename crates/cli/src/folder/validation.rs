@@ -1,0 +1,169 @@
+//! Validates the steps of a plan, with the cluster's dry runs and the forecast of what earlier steps change.
+//!
+//! In: the steps, and the secrets that can be found.
+//! Out: for each step whether `apply` would get past it, and warnings.
+//! Never: changes the cluster.
+
+use bascule_api::admin::v1::{DescribeQuotasRequest, QuotaValues};
+use bascule_api::iam::v1::GetPolicyRequest;
+use bascule_api::reasons::Reason;
+use bascule_api::v1::{ArchiveState, ListArchivesRequest, Warning};
+
+use crate::client::{ApiClient, list_all};
+use crate::error::Error;
+use crate::explain::{Exit, explain};
+use crate::folder::cluster::ApplyContext;
+use crate::folder::forecast::Forecast;
+use crate::folder::plan::{ApplyStep, StepAction, StepResource};
+use crate::folder::secret::Secrets;
+use crate::folder::step::{ApplyMode, execute};
+use crate::folder::{Setup, references};
+use crate::output::folder::StepResult;
+use crate::verbs::{CliContext, archive};
+
+/// Returns the result and the warnings of each step.
+///
+/// # Errors
+/// Fails if a call fails for another reason than a refusal.
+pub async fn validate(
+    steps: &[ApplyStep],
+    (wanted, live): (&Setup, &Setup),
+    caller: &str,
+    cluster: &mut ApplyContext,
+    ctx: &mut CliContext,
+) -> Result<(Vec<StepResult>, Vec<Vec<String>>), Error> {
+    cluster.record_planned_policies(steps)?;
+    let quotas = quotas(steps, live, &cluster.client).await?;
+    let mut forecast = Forecast::new(wanted, live, cluster.home.clone(), caller, quotas);
+    let (mut results, mut all_warnings) = (Vec::new(), Vec::new());
+    for step in steps {
+        let mut warnings = references::warnings(step, wanted, cluster.home.as_ref());
+        let needed: Vec<_> = step.needs_secrets().cloned().into_iter().collect();
+        let (secrets, unusable) = match Secrets::find(&needed, &*ctx.variable, &mut ctx.inputs) {
+            Ok(secrets) => (secrets, None),
+            Err(error) => (Secrets::stand_ins(&needed), Some(error)),
+        };
+        let (result, told) = validate_step(step, &forecast, &secrets, cluster).await?;
+        results.push(match (result, unusable) {
+            (result @ StepResult::Refused(_), _) | (result, None) => result,
+            // A plan is often made where the secrets are not available.
+            (_, Some(error @ (Error::SecretsMissing { .. } | Error::Unreadable { .. }))) => {
+                let report = explain(&error);
+                warnings.push(format!("`apply` will not start here: {}: {}", report.what, report.why));
+                StepResult::Unchecked(report.why)
+            }
+            (_, Some(error)) => StepResult::Refused(error_summary(&error)),
+        });
+        // Earlier steps may resolve "not found" and "in use" warnings, so drop those.
+        let lasting = told.into_iter().filter(|it| {
+            !matches!(Reason::from_name(&it.warning_code), Some(Reason::ResourceNotFound | Reason::ResourceInUse))
+        });
+        warnings.extend(lasting.map(|it| it.warning_message));
+        if forecast.changes_own_rights(step) && steps.len() > results.len() {
+            warnings.push("this may change your own permissions, so the later steps may be denied".to_owned());
+        }
+        all_warnings.push(warnings);
+        forecast.record(step);
+    }
+    Ok((results, all_warnings))
+}
+
+/// Turns a refusal into `None`, for reads that the caller need not be allowed.
+fn unless_refused<T>(read: Result<T, Error>) -> Result<Option<T>, Error> {
+    match read {
+        Err(error) if explain(&error).exit == Exit::Refused => Ok(None),
+        read => read.map(Some),
+    }
+}
+
+async fn quotas(steps: &[ApplyStep], live: &Setup, client: &ApiClient) -> Result<QuotaValues, Error> {
+    // A single step is checked by the cluster.
+    if live.quotas.is_some() || steps.iter().filter(|step| step.action == StepAction::Create).count() < 2 {
+        return Ok(live.quotas.unwrap_or_default());
+    }
+    let response = unless_refused(client.read(DescribeQuotasRequest { allow_stale: false }).await)?;
+    Ok(response.and_then(|it| it.quotas).unwrap_or_default())
+}
+
+async fn validate_step(
+    step: &ApplyStep,
+    forecast: &Forecast<'_>,
+    secrets: &Secrets,
+    cluster: &mut ApplyContext,
+) -> Result<(StepResult, Vec<Warning>), Error> {
+    let is_denied =
+        |result: &Result<_, Error>| result.as_ref().is_err_and(|it| it.reason() == Some(Reason::AccessDenied));
+    let mut result = execute(step, ApplyMode::Validate, secrets, cluster).await;
+    let is_whole = result.is_ok();
+    if let Some(rest) = forecast.without_new_references(step).filter(|_| !is_whole && !is_denied(&result)) {
+        result = execute(&rest, ApplyMode::Validate, secrets, cluster).await;
+        // A policy can demand the very setting that was left out.
+        if is_denied(&result) {
+            result = Ok(Vec::new());
+        }
+    }
+    let warnings = match result {
+        Ok(warnings) => warnings,
+        Err(error) if forecast.excuses(step, &error) => Vec::new(),
+        Err(error) if explain(&error).exit == Exit::Refused => {
+            return Ok((StepResult::Refused(error_summary(&error)), Vec::new()));
+        }
+        Err(error) => return Err(error),
+    };
+    let obstacle = match forecast.obstacle(step) {
+        None if step.action == StepAction::Delete && !is_whole => {
+            unless_refused(unknown_user(&step.thing, forecast, cluster).await)?.flatten()
+        }
+        obstacle => obstacle,
+    };
+    let result = match obstacle {
+        Some(why) => StepResult::Refused(why),
+        None if is_whole => StepResult::Planned,
+        None => StepResult::Unchecked("partly validated: depends on earlier steps".to_owned()),
+    };
+    Ok((result, warnings))
+}
+
+/// Looks for users of a deleted resource in the sections that the folder does not have.
+async fn unknown_user(
+    thing: &StepResource,
+    forecast: &Forecast<'_>,
+    cluster: &ApplyContext,
+) -> Result<Option<String>, Error> {
+    match thing {
+        StepResource::Bus(bus) => {
+            let archives = list_all!(
+                cluster.client,
+                ListArchivesRequest {
+                    name_prefix: String::new(),
+                    event_bus_arn: bus.name.clone(),
+                    state: ArchiveState::Unspecified.into(),
+                    allow_stale: false,
+                },
+                archives
+            );
+            let kept = archives.iter().find(|it| !forecast.is_deleted(&(archive::file::TYPE.title, it.name.clone())));
+            Ok(kept.map(|it| format!("the archive `{}` still uses it; delete the archive first", it.name)))
+        }
+        StepResource::Policy(it) => {
+            let policy_arn = cluster.policy_arn(&it.wanted.path, &it.wanted.policy_name)?;
+            let policy = cluster.client.read(GetPolicyRequest { policy_arn, allow_stale: false }).await?.policy;
+            let count = policy.map_or(0, |it| it.attachment_count + it.permissions_boundary_usage_count);
+            let is_used = count as usize > forecast.known_use_count(&it.wanted.policy_name);
+            Ok(is_used.then(|| "a user or role that is not in the folder still uses it".to_owned()))
+        }
+        _ => Ok(None),
+    }
+}
+
+/// Says in one line why a step failed.
+pub fn error_summary(error: &Error) -> String {
+    let told = explain(error);
+    let more = told.violations.iter().filter(|it| !told.why.contains(&it.description));
+    let more = more.map(|it| format!("`{}`: {}", it.subject, it.description));
+    let all: Vec<String> = Some(told.why.clone()).filter(|why| !why.is_empty()).into_iter().chain(more).collect();
+    match all.is_empty() {
+        true => told.what,
+        false => all.join("; "),
+    }
+}

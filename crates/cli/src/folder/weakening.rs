@@ -1,0 +1,213 @@
+//! Finds the ways in which a step weakens protection: of encryption, of the audit log, against access, or against loss.
+//!
+//! In: a step, and the setups before and after the plan.
+//! Out: one sentence for each way.
+//! Never: passes over a changed policy that it could not analyze.
+
+use bascule_api::iam::v1::{AccountState, InlinePolicy};
+use bascule_model::arn::Scope;
+use bascule_policy::DocumentKind;
+
+use crate::folder::Setup;
+use crate::folder::document::{BusDocument, MESSAGE_RETENTION_SECONDS, QueueDocument};
+use crate::folder::generic::Definition;
+use crate::folder::plan::{ApplyStep, StepAction, StepResource};
+use crate::folder::resource::{FileResource, MAX_SESSION_SECONDS};
+use crate::folder::values::PatternText;
+use crate::verbs::archive::file::TYPE as ARCHIVE;
+
+mod policies;
+#[cfg(test)]
+mod tests;
+
+/// Collects the findings about one step.
+struct Review<'a> {
+    wanted: &'a Setup,
+    live: &'a Setup,
+    home: Option<&'a Scope>,
+    found: Vec<String>,
+}
+
+/// Returns how a step weakens protection; nothing if it does not.
+pub fn of(step: &ApplyStep, wanted: &Setup, live: &Setup, home: Option<&Scope>) -> Vec<String> {
+    let mut review = Review { wanted, live, home, found: Vec::new() };
+    match (&step.thing, step.action) {
+        (StepResource::Queue(_), StepAction::Delete) => review.add("deletes its messages"),
+        (StepResource::Bus(_), StepAction::Delete) => review.add("deletes its dead letters"),
+        (StepResource::Generic(it), StepAction::Delete) if *it.kind == ARCHIVE => review.add("deletes its events"),
+        (_, StepAction::Delete) => {}
+        (thing, _) => {
+            review.resource(thing);
+            review.principal(thing);
+            review.organization(thing);
+        }
+    }
+    review.found
+}
+
+impl Review<'_> {
+    fn add(&mut self, text: impl Into<String>) {
+        self.found.push(text.into());
+    }
+
+    fn resource(&mut self, thing: &StepResource) {
+        let live = self.live;
+        let rule = |bus: &str, name: &str| live.buses.get(bus)?.rules.iter().find(|it| it.name == name);
+        match thing {
+            StepResource::Bus(it) => self.bus(live.buses.get(&it.name), it),
+            StepResource::Queue(it) => self.queue(live.queues.get(&it.name), it),
+            StepResource::Generic(it) => self.generic(live.generic.find(it), it),
+            StepResource::Connection(it) => {
+                let Some(old) = live.connections.get(&it.name) else { return };
+                self.replaced("encryption key", &old.kms_key_identifier, &it.kms_key_identifier);
+                let [old, new] = [old, it].map(|it| it.auth_parameters.oauth_parameters.as_ref());
+                if let Some((old, new)) = old.zip(new) {
+                    self.endpoint(&old.authorization_endpoint, &new.authorization_endpoint);
+                }
+            }
+            StepResource::Rule(bus, it) => {
+                self.removed("role", rule(bus, &it.name).map_or("", |old| &old.role_arn), &it.role_arn);
+            }
+            StepResource::Target(bus, name, it) => {
+                let old = rule(bus, name).and_then(|rule| rule.targets.iter().find(|old| old.id == it.id));
+                let Some(old) = old else { return };
+                self.removed("role", old.role_arn(), it.role_arn());
+                self.removed("dead-letter queue", old.dead_letters(), it.dead_letters());
+            }
+            _ => {}
+        }
+    }
+
+    fn bus(&mut self, old: Option<&BusDocument>, new: &BusDocument) {
+        self.resource_policy(old.map(|it| &it.policy), new.policy.as_ref());
+        let Some(old) = old else { return };
+        self.replaced("encryption key", &old.kms_key_identifier, &new.kms_key_identifier);
+        if old.audit_full_events && !new.audit_full_events {
+            self.add("stops recording whole events in the audit log");
+        }
+        let [old, new] = [old, new].map(|bus| bus.dead_letter_config.as_ref().map_or("", |it| &it.arn));
+        self.removed("dead-letter queue", old, new);
+    }
+
+    fn queue(&mut self, old: Option<&QueueDocument>, new: &QueueDocument) {
+        self.resource_policy(old.map(|it| &it.policy), new.policy.as_ref());
+        let Some(old) = old else { return };
+        self.replaced("encryption key", &old.kms_key_identifier, &new.kms_key_identifier);
+        let [before, after] = [old, new].map(|it| it.message_retention_period.unwrap_or(MESSAGE_RETENTION_SECONDS));
+        if after < before {
+            self.add(format!("shortens its retention from {before} to {after} seconds"));
+        }
+        let [old, new] = [old, new].map(|it| it.redrive_policy.as_ref().map_or("", |it| &it.dead_letter_target_arn));
+        self.removed("dead-letter queue", old, new);
+    }
+
+    /// `old` is `None` for a new resource, and `new` if the folder leaves the policy alone.
+    fn resource_policy(&mut self, old: Option<&Option<PatternText>>, new: Option<&PatternText>) {
+        let old = old.map(|policy| policy.as_ref().map_or("", |it| &it.0));
+        if let Some(new) = new {
+            self.policy("its policy", DocumentKind::Resource, old, &new.0);
+        }
+    }
+
+    fn generic(&mut self, old: Option<&Definition>, new: &Definition) {
+        self.policy("its policy", DocumentKind::Resource, old.map(|it| it.text("Policy")), new.text("Policy"));
+        let Some(old) = old else { return };
+        self.replaced("encryption key", old.text("KmsKeyIdentifier"), new.text("KmsKeyIdentifier"));
+        self.endpoint(old.text("InvocationEndpoint"), new.text("InvocationEndpoint"));
+        // Zero days mean for ever.
+        let (before, after) = (old.number("RetentionDays"), new.number("RetentionDays"));
+        if after > 0 && (before == 0 || after < before) {
+            self.add(format!("shortens its retention to {after} days"));
+        }
+    }
+
+    fn principal(&mut self, thing: &StepResource) {
+        match thing {
+            StepResource::Policy(it) => {
+                let Some(old) = &it.before else { return };
+                self.policy("it", DocumentKind::Identity, Some(&old.policy_document), &it.wanted.policy_document);
+            }
+            StepResource::Role(it) => {
+                let (new, trust) = (&it.wanted, it.before.as_ref().map(|old| old.assume_role_policy_document.as_str()));
+                self.policy("its trust policy", DocumentKind::Trust, trust, &new.assume_role_policy_document);
+                let Some(old) = &it.before else { return };
+                self.replaced("permissions boundary", &old.permissions_boundary, &new.permissions_boundary);
+                self.inline(&old.inline_policies, &new.inline_policies);
+                self.attached(&old.attached_policy_arns, &new.attached_policy_arns);
+                let [before, after] = [old, new].map(|it| it.max_session_duration_seconds.max(MAX_SESSION_SECONDS));
+                if after > before {
+                    self.add(format!("lengthens its sessions from {before} to {after} seconds"));
+                }
+            }
+            StepResource::User(it) => {
+                let (Some(old), new) = (&it.before, &it.wanted) else { return };
+                self.replaced("permissions boundary", &old.permissions_boundary, &new.permissions_boundary);
+                self.inline(&old.inline_policies, &new.inline_policies);
+                self.attached(&old.attached_policy_arns, &new.attached_policy_arns);
+                for identity in new.identities.iter().filter(|it| !old.identities.contains(it)) {
+                    self.add(format!("lets `{identity}` act as this user"));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn inline(&mut self, old: &[InlinePolicy], new: &[InlinePolicy]) {
+        let gone = old.iter().filter(|it| new.iter().all(|other| other.policy_name != it.policy_name));
+        for name in new.iter().chain(gone).map(|it| &it.policy_name) {
+            let [old, new] = [old, new]
+                .map(|all| all.iter().find(|it| it.policy_name == *name).map_or("", |it| &it.policy_document));
+            self.policy(&format!("its inline policy `{name}`"), DocumentKind::Identity, Some(old), new);
+        }
+    }
+
+    fn organization(&mut self, thing: &StepResource) {
+        match thing {
+            StepResource::ControlPolicy(it) => {
+                let Some(old) = &it.before else { return };
+                let kind = if old.name().starts_with("resource") { DocumentKind::Rcp } else { DocumentKind::Scp };
+                self.policy("it", kind, Some(&old.content), &it.wanted.content);
+            }
+            StepResource::Organization(it) => {
+                let Some(old) = &it.before else { return };
+                self.controls(&old.attached_policy_arns, &it.wanted.attached_policy_arns);
+            }
+            StepResource::Unit(it) => {
+                let Some(old) = &it.before else { return };
+                self.controls(&old.attached_policy_arns, &it.wanted.attached_policy_arns);
+            }
+            StepResource::Account(it) => {
+                let Some(old) = &it.before else { return };
+                self.controls(&old.attached_policy_arns, &it.wanted.attached_policy_arns);
+                self.moved(&old.parent_id, &it.wanted.parent_id);
+                if old.state() == AccountState::Closed && it.wanted.state() != AccountState::Closed {
+                    self.add("reopens it");
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn removed(&mut self, what: &str, old: &str, new: &str) {
+        if !old.is_empty() && new.is_empty() {
+            self.add(format!("removes its {what} `{old}`"));
+        }
+    }
+
+    /// For settings where another value may protect less. A name and an ARN that ends in it are the same value.
+    fn replaced(&mut self, what: &str, old: &str, new: &str) {
+        self.removed(what, old, new);
+        let is_name_in = |name: &str, arn: &str| arn.rsplit('/').next() == Some(name);
+        if !old.is_empty() && !new.is_empty() && old != new && !is_name_in(old, new) && !is_name_in(new, old) {
+            self.add(format!("replaces its {what} `{old}` with `{new}`"));
+        }
+    }
+
+    fn endpoint(&mut self, old: &str, new: &str) {
+        // A user name and password can precede the host.
+        let [old, new] = [old, new].map(|url| url.split(['/', '?']).nth(2).and_then(|it| it.rsplit('@').next()));
+        if let Some(host) = new.filter(|_| old != new) {
+            self.add(format!("sends its credentials to another host, `{host}`"));
+        }
+    }
+}
