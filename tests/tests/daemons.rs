@@ -18,6 +18,7 @@ mod canary;
 mod cli;
 mod cluster;
 mod crash;
+mod damage;
 mod deploy;
 mod encryption_keys;
 mod end_to_end;

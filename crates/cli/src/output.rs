@@ -21,6 +21,7 @@ pub mod bus;
 pub mod certificate;
 pub mod cluster;
 pub mod connection;
+mod damage;
 pub mod dead_letter;
 pub mod delivery;
 pub mod destination;

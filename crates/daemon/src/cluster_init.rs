@@ -65,6 +65,8 @@ pub async fn ensure_initialized(
         }
         // A node that has just joined receives the control state from its peers.
         (None, InitState::Joined) => {}
+        // So does a node that is being repaired.
+        (None, _) if !databases.term_floors.is_empty() => {}
         (None, InitState::Formed | InitState::Member) => {
             let why = "the cluster was already initialized, but the control group has no data".to_owned();
             return Err(Error::InconsistentDataDir { folder: folder.path().to_owned(), why });

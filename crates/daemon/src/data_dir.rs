@@ -12,10 +12,12 @@ use bascule_model::uid::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, file};
+use crate::file_copies;
 use crate::limits::{GROUPS_LIMIT_COUNT, IDENTITY_LIMIT_BYTES};
 
 const LOCK: &str = "lock";
-const IDENTITY: &str = "identity";
+/// The name of the identity file.
+pub const IDENTITY: &str = "identity";
 const LOG: &str = "log";
 const TABLES: &str = "tables";
 const MARKER: &str = "synced";
@@ -68,6 +70,12 @@ pub struct NodeIdentity {
     pub begun: InitState,
 }
 
+/// What every format of the identity file has.
+#[derive(Deserialize)]
+struct Head {
+    format: u32,
+}
+
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct IdentityFile {
@@ -105,10 +113,6 @@ impl NodeIdentity {
     }
 
     fn parse(bytes: &[u8]) -> Result<Self, String> {
-        #[derive(Deserialize)]
-        struct Head {
-            format: u32,
-        }
         let head: Head = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
         if head.format != FORMAT {
             return Err(format!("unsupported format {}; this build reads {FORMAT}", head.format));
@@ -158,7 +162,11 @@ impl DataDir {
         }
     }
 
-    fn lock(path: &Path) -> Result<Self, Error> {
+    /// Locks an existing folder, whatever is in it.
+    ///
+    /// # Errors
+    /// Fails with [`Error::InUse`] or [`Error::File`].
+    pub fn lock(path: &Path) -> Result<Self, Error> {
         let at = path.join(LOCK);
         let opened = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&at);
         let lock = opened.map_err(file("opened", &at))?;
@@ -220,7 +228,9 @@ impl DataDir {
     pub fn set_identity(&self, identity: &NodeIdentity) -> Result<(), Error> {
         let (path, next) = (self.path.join(IDENTITY), self.path.join(format!("{IDENTITY}.next")));
         let bytes = identity.render().map_err(|error| file("written", &path)(error.into()))?;
-        replace(&path, &next, &bytes).map_err(file("written", &path))
+        file_copies::forget(&self.path, IDENTITY)
+            .and_then(|()| replace(&path, &next, &bytes))
+            .map_err(file("written", &path))
     }
 }
 
@@ -230,6 +240,37 @@ impl DataDir {
 /// # Errors
 /// Fails with [`Error::NotInitialised`], [`Error::InconsistentDataDir`] or [`Error::File`].
 pub fn identity(folder: &Path) -> Result<NodeIdentity, Error> {
+    let identity = read_identity(folder)?;
+    let Some(part) = missing_database(folder, &identity) else { return Ok(identity) };
+    let why = format!("the node has run before, but there is no database in `{part}`");
+    Err(Error::InconsistentDataDir { folder: folder.to_owned(), why })
+}
+
+/// Returns the name of a database that is missing although the node has started before. The storage crate handles a
+/// missing marker, because `--accept-loss` can override that.
+#[must_use]
+pub fn missing_database(folder: &Path, identity: &NodeIdentity) -> Option<&'static str> {
+    let has_started = identity.begun == identity.begun.started();
+    [LOG, TABLES].into_iter().find(|part| has_started && !folder.join(part).join("CURRENT").exists())
+}
+
+/// Whether the bytes are a valid identity file.
+#[must_use]
+pub fn is_identity(bytes: &[u8]) -> bool {
+    NodeIdentity::parse(bytes).is_ok()
+}
+
+/// Returns the format of an identity file that a newer build has written.
+#[must_use]
+pub fn newer_format(bytes: &[u8]) -> Option<u32> {
+    serde_json::from_slice::<Head>(bytes).ok().map(|head| head.format).filter(|format| *format > FORMAT)
+}
+
+/// Reads the identity file alone.
+///
+/// # Errors
+/// Fails like [`identity`], or with [`Error::NewerLevel`].
+pub fn read_identity(folder: &Path) -> Result<NodeIdentity, Error> {
     let path = folder.join(IDENTITY);
     let mut bytes = Vec::new();
     let opened = File::open(&path).map_err(|error| match error.kind() {
@@ -238,16 +279,14 @@ pub fn identity(folder: &Path) -> Result<NodeIdentity, Error> {
     })?;
     opened.take(IDENTITY_LIMIT_BYTES).read_to_end(&mut bytes).map_err(file("read", &path))?;
     let broken = |why: String| Error::InconsistentDataDir { folder: folder.to_owned(), why };
-    let identity = NodeIdentity::parse(&bytes).map_err(|why| broken(format!("invalid `{IDENTITY}` file: {why}")))?;
-    if identity.begun == identity.begun.started() {
-        // The storage crate handles a missing marker, because `--accept-loss` can override that.
-        for part in [LOG, TABLES] {
-            if !folder.join(part).join("CURRENT").exists() {
-                return Err(broken(format!("the node has run before, but there is no database in `{part}`")));
-            }
-        }
+    if let Some(format) = newer_format(&bytes) {
+        let why = format!(
+            "it was written by a newer version of basculed: `{IDENTITY}` has format {format}, and this build reads \
+             {FORMAT}. Install that version"
+        );
+        return Err(Error::NewerLevel { folder: folder.to_owned(), why });
     }
-    Ok(identity)
+    NodeIdentity::parse(&bytes).map_err(|why| broken(format!("invalid `{IDENTITY}` file: {why}")))
 }
 
 /// Returns the paths of the log database, table database, sync marker and trial recovery directory.

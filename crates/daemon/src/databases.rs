@@ -1,13 +1,14 @@
 //! Opens and closes the node's two databases and its audit logs in the correct order.
 
 use std::cell::Cell;
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::Duration;
 
 use bascule_model::ambient::{Clock, Spawn};
-use bascule_model::uid::GroupId;
+use bascule_model::uid::{GroupId, NodeId};
 use bascule_replication::encode;
 use bascule_replication::survivor::StoredReplicas;
 use bascule_statemachine::codec::control::NodeState;
@@ -19,8 +20,9 @@ use bascule_storage::damage::DamageTracker;
 use bascule_storage::encryption::StorageCipher;
 use bascule_storage::error::Error as StorageError;
 use bascule_storage::marker::MarkerFile;
-use bascule_storage::raftlog::{Disk, LogOptions, Logs, SyncMode};
+use bascule_storage::raftlog::{Disk, LogOptions, Logs, SyncMode, format, term_floors};
 use bascule_storage::recovery::{OpenDatabases, RecoveryOptions, StoragePaths};
+use bascule_storage::scrub::{Pace, Verdict};
 use bascule_storage::stamp::StorageOwner;
 use bascule_storage::tables::{Compression, Database};
 use bytes::Bytes;
@@ -31,10 +33,13 @@ use crate::error::Error;
 use crate::limits::{CLOSE_POLL_LIMIT_COUNT, CLOSE_POLL_MS, DAMAGE_POLL_MS};
 use crate::log_format;
 use crate::node_audit::NodeAudit;
-use crate::scrub::Part;
+use crate::scrub::{Check, Part};
 
 /// The first feature level at which events are archived.
 const ARCHIVES_LEVEL: u32 = 1;
+
+/// The names of the scrub's parts for the Raft log and the tables, which a repair replaces.
+pub const REPLICA_PARTS: [&str; 2] = ["log", "tables"];
 
 /// What to do if the log lacks writes that the sync marker records as durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,6 +60,9 @@ pub struct Databases {
     pub tables: Arc<Database>,
     /// The audit logs.
     pub audit: Arc<NodeAudit>,
+    /// The terms from which the replicas may vote, if a repair created the log.
+    pub term_floors: BTreeMap<GroupId, u64>,
+    log_folder: PathBuf,
     disk: Weak<dyn Disk>,
     damage: [DamageTracker; 2],
 }
@@ -111,17 +119,14 @@ impl Databases {
             several.set(known || has_peers(tables, identity).unwrap_or(accept_loss));
             several.get()
         };
-        let refused = |error: StorageError| match error {
-            StorageError::LossOfMember => Error::LossInCluster { node },
-            error if error.is_loss() && several.get() => Error::LossOfMember { node, source: error },
-            error if error.is_loss() => Error::Loss(error),
-            error if error.is_permanent() => Error::Damaged(error),
-            error => Error::Storage(error),
-        };
+        let refused = |error: StorageError| refusal(error, folder, several.get(), node);
         let terms = open_options(identity, cipher, (accept_loss, compression), &is_multi_node);
         let OpenDatabases { log: disk, log_damage, tables, stamp } =
             log_format::open(&storage_paths(folder.path()), &terms, identity.begun).map_err(refused)?;
         check_feature_level(&tables, folder)?;
+        let term_floors = term_floors::read(&*disk, identity.groups).map_err(refused)?;
+        // An older build writes no checkpoint after a purge.
+        disk.checkpoint().map_err(|error| Error::Disk { why: error.to_string() })?;
         tables.expect_archives_when(|tables| {
             tables.groups().contains(&GroupId::CONTROL)
                 && log_format::stored_level(tables).is_some_and(|level| level >= ARCHIVES_LEVEL)
@@ -149,7 +154,7 @@ impl Databases {
         let rows = Arc::new(BufferedTables::new(Arc::new(audited), row_memory_bytes, Arc::clone(spawn)));
         rows.register_metrics(&meter);
         audit.store.register_metrics(&meter);
-        Ok(Self { log: Arc::new(log), rows, tables, audit, disk: held, damage })
+        Ok(Self { log: Arc::new(log), rows, tables, audit, term_floors, log_folder: folder.log(), disk: held, damage })
     }
 
     /// Returns the logs and rows of all groups.
@@ -161,7 +166,13 @@ impl Databases {
 
     /// Returns what the scrub checks.
     pub fn scrubbed_parts(&self) -> Vec<Part> {
-        Vec::new()
+        let (disk, folder, tables) = (Weak::clone(&self.disk), self.log_folder.clone(), Arc::clone(&self.tables));
+        let log = move |pace: &mut Pace<'_>| {
+            disk.upgrade().map_or(Verdict::Incomplete, |disk| scrub_log(&*disk, &folder, pace))
+        };
+        let tables = move |pace: &mut Pace<'_>| tables.scrub(pace);
+        let checks: [Check; 2] = [Box::new(log), Box::new(tables)];
+        REPLICA_PARTS.into_iter().zip(checks).collect()
     }
 
     /// Returns the first corruption error that either database has reported since startup.
@@ -178,7 +189,8 @@ impl Databases {
     }
 
     /// Waits for other users to release the databases, then syncs the log, writes the marker and closes both.
-    pub fn close(self) {
+    /// Returns `false` if they are still in use.
+    pub fn close(self) -> bool {
         let Self { log, rows, tables, audit, disk, .. } = self;
         audit.stopping();
         if let Err(error) = rows.write_all() {
@@ -208,14 +220,48 @@ impl Databases {
         if disk.strong_count() == 0 {
             tracing::debug!("the databases are closed");
         }
+        (logs, rows) == (1, 1)
     }
+}
+
+/// Converts an error that prevents a start.
+fn refusal(error: StorageError, folder: &DataDir, is_multi_node: bool, node: NodeId) -> Error {
+    match error {
+        StorageError::LossOfMember => Error::LossInCluster { node },
+        StorageError::NewerFormat { .. } => {
+            Error::NewerLevel { folder: folder.path().to_owned(), why: format!("{error}. Install that version") }
+        }
+        error if error.is_loss() && is_multi_node => Error::LossOfMember { node, source: error },
+        error if error.is_loss() => Error::Loss(error),
+        error if error.is_permanent() => Error::Damaged(error),
+        error => Error::Storage(error),
+    }
+}
+
+/// Checks the open log in `folder`.
+fn scrub_log(disk: &dyn Disk, folder: &Path, pace: &mut Pace<'_>) -> Verdict {
+    let verdict = disk.scrub(pace);
+    // Only a segment log completes a check, so it is known what its file `CURRENT` must say.
+    if verdict != Verdict::Incomplete && !matches!(format::of(folder), Ok(Some(format::LogFormat::Segments))) {
+        match format::select_segments(folder) {
+            Ok(()) => tracing::warn!(folder = %folder.display(), "rewrote the damaged file `CURRENT`"),
+            Err(error) => {
+                tracing::warn!(%error, "cannot rewrite the file `CURRENT` of the Raft log");
+                return Verdict::Incomplete;
+            }
+        }
+    }
+    verdict
 }
 
 /// Rejects tables from a later feature level before they are read, because they may contain fields unknown to this
 /// build.
 fn check_feature_level(tables: &Database, folder: &DataDir) -> Result<(), Error> {
     let group = GroupId::CONTROL;
-    let broken = |why: String| Error::Rows { group, why };
+    let broken = |why: String| match tables.damage().first() {
+        Some(what) => Error::DamageDetected { what: what.to_owned() },
+        None => Error::Rows { group, why },
+    };
     let rows = tables.view(group).map_err(|error| broken(error.to_string()))?;
     state::check_level_supported(&*rows).map_err(|error| match error {
         control::Error::NewerLevel { .. } => {

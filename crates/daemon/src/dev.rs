@@ -24,6 +24,7 @@ use crate::data_dir::{self, DataDir};
 use crate::databases::LossPolicy;
 use crate::error::{Error, file};
 use crate::fault_injection::InjectedFault;
+use crate::file_copies;
 use crate::init::{self, InitializedNode};
 use crate::run::{self, RunOptions};
 use crate::system::System;
@@ -78,13 +79,22 @@ pub fn dev(options: DevOptions, variables: Vec<(String, String)>, injected_fault
             return Err(Error::NotLoopback { address });
         }
     }
+    let restored = file_copies::restore(&settings.node.data);
     let folder = open(&home.path, &settings)?;
     let secret = aws_env::secret(&home.path)?;
     settings.dev_folder = Some(home.path.clone());
     settings.dev_access = Some(DevAccess { administrator: ADMINISTRATOR, secret, emulator: options.emulator });
     let (path, region) = (home.path.clone(), folder.identity()?.scope.region().to_owned());
     let bound = Box::new(move |addresses: &run::BoundAddresses| print_next_steps(&path, &region, addresses));
-    run::run(RunOptions { settings, sources, folder, loss: LossPolicy::Refuse, injected_fault, bound: Some(bound) })
+    run::run(RunOptions {
+        settings,
+        sources,
+        folder,
+        restored,
+        loss: LossPolicy::Refuse,
+        injected_fault,
+        bound: Some(bound),
+    })
 }
 
 /// Takes port 6471 only next to the default gRPC port, so that several nodes can run without an `--aws` flag.

@@ -273,7 +273,7 @@ pub enum Error {
         /// The reason.
         why: String,
     },
-    /// The data was written at a feature level that this build does not support.
+    /// The data was written at a feature level, or in a format, that this build does not support.
     #[error("this build cannot open the data in `{folder}`: {why}")]
     NewerLevel {
         /// The data folder.

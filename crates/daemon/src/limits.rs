@@ -93,6 +93,18 @@ pub const DAMAGE_POLL_MS: u64 = 1_000;
 pub const SCRUB_FIRST_PASS_MS: u64 = 10_000;
 /// The scrub's shortest pause between reads.
 pub const SCRUB_SLEEP_MIN_MS: u64 = 20;
+/// Maximum length of a description of damage in heartbeats and in the record of repairs.
+pub const DAMAGE_TEXT_LIMIT_CHARS: usize = 512;
+/// For how many polls the other nodes must look sound before a node stops to repair what its scrub found.
+pub const REPAIR_READY_TIMES: u32 = 3;
+/// Interval at which a stopped node with damaged data asks its peers.
+pub const REPAIR_POLL_MS: u64 = 250;
+/// How long it asks before it tries to start with that data again.
+pub const REPAIR_WAIT_LIMIT_MS: u64 = 20_000;
+/// After this many repairs in a row that were not completed, the node gives up.
+pub const REPAIR_LIMIT_ATTEMPTS: u32 = 5;
+/// How long the damaged data is kept after a repair is complete.
+pub const SET_ASIDE_KEEP_MS: u64 = 24 * 60 * 60 * 1_000;
 /// How long `doctor` spends verifying the rows of a stopped node.
 pub const READ_THROUGH_LIMIT_MS: u64 = 10_000;
 /// How much of its archives a node checks for gaps before it serves calls.

@@ -1,7 +1,10 @@
 //! Chooses the format of the Raft log. It stays on RocksDB for as long as a build without segments can be put back.
 
 use std::path::Path;
+use std::{fs, io};
 
+use bascule_keyring::node_keys;
+use bascule_model::id::ClusterId;
 use bascule_model::uid::GroupId;
 use bascule_statemachine::control::topology;
 use bascule_statemachine::level::{self, Feature};
@@ -10,7 +13,8 @@ use bascule_storage::error::Error;
 use bascule_storage::raftlog::format::{self, LogFormat};
 use bascule_storage::recovery::{self, OpenDatabases, RecoveryOptions, StoragePaths};
 
-use crate::data_dir::InitState;
+use crate::data_dir::{self, DataDir, InitState};
+use crate::file_copies;
 
 fn allows_segments(level: u32) -> bool {
     Feature::SegmentLog.is_enabled_at(level)
@@ -49,6 +53,22 @@ pub fn open(paths: &StoragePaths, options: &RecoveryOptions<'_>, begun: InitStat
         ),
     }
     recovery::open(paths, options)
+}
+
+/// Makes 0.1.0 refuse a folder with a segment log for its format. That build would call the log corrupt, but it reads
+/// the `keys` file first. Every build that knows segments also reads format 2 of that file.
+///
+/// # Errors
+/// Fails if the file cannot be read or written.
+pub fn mark_keys_file(folder: &DataDir, cluster: ClusterId) -> io::Result<()> {
+    let path = folder.path().join(node_keys::FILE_NAME);
+    if matches!(format::of(&folder.log()), Ok(Some(LogFormat::Segments)))
+        && let Some(bytes) = node_keys::in_second_format(&fs::read(&path)?, cluster)
+    {
+        file_copies::forget(folder.path(), node_keys::FILE_NAME)?;
+        data_dir::replace(&path, &path.with_extension("next"), &bytes)?;
+    }
+    Ok(())
 }
 
 /// Returns the stored feature level if it is readable and supported. Later startup checks report the other cases.

@@ -55,6 +55,7 @@ mod dev;
 mod doctor;
 mod error;
 mod fault_injection;
+mod file_copies;
 mod health;
 mod init;
 mod join;
@@ -69,10 +70,12 @@ mod node_audit;
 mod node_settings;
 mod notify;
 mod peer_addresses;
+mod peer_probe;
 mod peer_setup;
 mod readiness;
 mod recovery;
 mod renewal;
+mod repair;
 mod revocations;
 mod rotation;
 mod run;
@@ -151,10 +154,11 @@ fn dispatch(arguments: Arguments) -> Result<(), Error> {
 fn run_node(configured: ConfigArgs, loss: LossPolicy) -> Result<(), Error> {
     let injected_fault = read_injected_fault()?;
     let mut sources = sources(configured)?;
+    let restored = file_copies::restore(&config::read(&sources)?.node.data);
     let settings = node_settings::read(&mut sources)?;
     node_settings::check_data_present(&settings)?;
     let folder = DataDir::open(&settings.node.data)?;
-    run::run(RunOptions { settings, sources, folder, loss, injected_fault, bound: None })
+    run::run(RunOptions { settings, sources, folder, restored, loss, injected_fault, bound: None })
 }
 
 fn run_doctor(args: Doctor) -> Result<(), Error> {

@@ -131,7 +131,7 @@ impl BaseServices {
         peer_setup.inject(bootstrap.injected_fault);
         watch_peer_certificates(&peer_setup, air, meter, runtimes);
         let address = peer_setup.peer_address.as_ref().map(|(_, said)| said.clone()).unwrap_or_default();
-        let shape = groups_settings(settings, identity, address);
+        let shape = groups_settings(settings, identity, databases, address);
         let ports = groups::GroupsPorts {
             log: Arc::clone(&databases.log) as _,
             tables: leads.observe_commits(Arc::clone(&databases.rows) as _),
@@ -181,7 +181,12 @@ impl BaseServices {
 }
 
 /// Returns the settings of the node's groups. `address` is the one that it advertises to peers.
-fn groups_settings(settings: &Settings, identity: &NodeIdentity, address: String) -> groups::GroupsSettings {
+fn groups_settings(
+    settings: &Settings,
+    identity: &NodeIdentity,
+    databases: &Databases,
+    address: String,
+) -> groups::GroupsSettings {
     // Only the first node forms groups, on its first start. Any other node with an empty log gets the log from its
     // peers.
     let formation = if identity.begun == InitState::New { Formation::Initialized } else { Formation::Joined };
@@ -198,6 +203,7 @@ fn groups_settings(settings: &Settings, identity: &NodeIdentity, address: String
         retention: LogRetention::default(),
         shards: identity.shards(),
         start_limit: settings.start_limit,
+        term_floors: databases.term_floors.clone(),
     }
 }
 

@@ -11,7 +11,7 @@ use crate::error::Error;
 /// The configuration is invalid. Problems with the data folder are reported when it is opened.
 pub fn read(sources: &mut ConfigSources) -> Result<Settings, InvalidConfig> {
     let settings = config::read(sources)?;
-    match data_dir::identity(&settings.node.data) {
+    match data_dir::read_identity(&settings.node.data) {
         Ok(identity) if identity.begun.has_joined() => {
             let assigned = [("node.id", identity.node.0.to_string()), ("node.groups", identity.groups.to_string())];
             sources.defaults.extend(assigned);

@@ -1,4 +1,4 @@
-//! Keeps the members' addresses in a text file, because `doctor` cannot open the databases of a running node.
+//! Keeps the members' addresses in a text file, because `doctor` and a repair cannot open the databases.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -10,11 +10,12 @@ use std::time::Duration;
 use bascule_model::uid::NodeId;
 use bascule_routing::view_store::ViewStore;
 
+use crate::config::Settings;
 use crate::data_dir;
 use crate::limits::{PEER_ADDRESSES_INTERVAL_MS, PEER_ADDRESSES_LIMIT_BYTES};
 
-/// The file's name in the data folder. It has one `ID=host:port` line per member. The node does not use it to connect
-/// to peers.
+/// The file's name in the data folder. It has one `ID=host:port` line per member. The node uses it to connect to
+/// peers only while its databases are damaged.
 const FILE: &str = "peers";
 
 /// Peer addresses by node.
@@ -33,6 +34,14 @@ pub fn read(data: &Path) -> PeerAddresses {
     pairs.filter_map(|(id, address)| Some((NodeId(id.parse().ok()?), address.to_owned()))).collect()
 }
 
+/// The addresses of the members except `node`: the recorded ones, overridden by `peers.seeds`.
+pub fn of_others(settings: &Settings, node: NodeId) -> PeerAddresses {
+    let mut addresses = read(&settings.node.data);
+    addresses.extend(settings.peers.seeds.clone());
+    addresses.remove(&node);
+    addresses
+}
+
 /// Replaces the file atomically.
 ///
 /// # Errors
@@ -43,15 +52,13 @@ pub fn write(data: &Path, addresses: &PeerAddresses) -> io::Result<()> {
     data_dir::replace(&path, &path.with_extension("next"), lines.concat().as_bytes())
 }
 
-/// Rewrites the file whenever the members or their addresses change, until the node stops.
+/// Rewrites the file whenever the members or their addresses change, or it is damaged, until the node stops.
 pub async fn keep_current(data: PathBuf, view_store: Weak<ViewStore>) {
-    let mut recorded = read(&data);
     while let Some(current) = view_store.upgrade().map(|view_store| members(&view_store)) {
-        if current != recorded {
-            match write(&data, &current) {
-                Ok(()) => recorded = current,
-                Err(error) => tracing::debug!(%error, "cannot record the peer addresses; retrying"),
-            }
+        if current != read(&data)
+            && let Err(error) = write(&data, &current)
+        {
+            tracing::debug!(%error, "cannot record the peer addresses; retrying");
         }
         tokio::time::sleep(Duration::from_millis(PEER_ADDRESSES_INTERVAL_MS)).await;
     }

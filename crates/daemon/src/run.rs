@@ -24,11 +24,15 @@ use crate::data_dir::DataDir;
 use crate::databases::{self, Databases, LossPolicy};
 use crate::error::Error;
 use crate::fault_injection::InjectedFault;
+use crate::file_copies;
 use crate::limits::{ADMIN_STOP_LIMIT_MS, FULL_STOP_LIMIT_MS, RELEASE_LIMIT_MS, START_ERROR_LIMIT_MS};
+use crate::log_format;
 use crate::node::RunningNode;
 use crate::node_audit::NodeAudit;
 use crate::notify::SystemdNotifier;
 use crate::readiness::Readiness;
+use crate::repair::monitor::RepairMonitor;
+use crate::repair::{self, RepairOutcome};
 use crate::revocations::RevocationStatus;
 use crate::runtimes::Runtimes;
 use crate::sandbox;
@@ -49,6 +53,8 @@ pub struct RunOptions {
     pub sources: ConfigSources,
     /// The locked data folder.
     pub folder: DataDir,
+    /// The files of the data folder that were restored from their copies before it could be opened.
+    pub restored: Vec<&'static str>,
     /// What to do if the log is missing synced writes.
     pub loss: LossPolicy,
     /// The injected fault, if any.
@@ -82,6 +88,7 @@ pub fn run(options: RunOptions) -> Result<(), Error> {
     let version = env!("CARGO_PKG_VERSION");
     tracing::info!(version, data = %options.folder.path().display(), "starting");
     options.injected_fault.warn();
+    options.restored.iter().copied().for_each(file_copies::log_restored);
     match run_with_restarts(options, &air, &levels) {
         Ok(signal) => {
             tracing::info!("stopped by {signal}; shutdown complete");
@@ -94,7 +101,7 @@ pub fn run(options: RunOptions) -> Result<(), Error> {
     }
 }
 
-/// Runs the node, restarting it when a full disk has space again. Returns the name of the stop signal.
+/// Runs the node, restarting it after a full disk or damage. Returns the name of the stop signal.
 fn run_with_restarts(mut options: RunOptions, env: &Env, levels: &LogLevelHandle) -> Result<&'static str, Error> {
     sandbox::enter(&options.settings, options.sources.file.as_deref())?;
     loop {
@@ -104,8 +111,10 @@ fn run_with_restarts(mut options: RunOptions, env: &Env, levels: &LogLevelHandle
             Err(error) => error,
         };
         let why = error.chain();
-        // Do not wait for disk space after a stop signal.
-        if state.signaled || !space::is_full(&why) {
+        let damage =
+            repair::cause(&error, options.folder.path()).filter(|_| repair::has_enough_peers(&options.settings));
+        // Do not wait for disk space or peers after a stop signal.
+        if state.signaled || (damage.is_none() && !space::is_full(&why)) {
             return Err(error);
         }
         if let Some(addresses) = state.addresses {
@@ -115,6 +124,17 @@ fn run_with_restarts(mut options: RunOptions, env: &Env, levels: &LogLevelHandle
             (*grpc, *admin, *peer) = (addresses.grpc, addresses.admin, state.peer.or(*peer));
             // `--accept-loss` applies only to the first start.
             options.loss = LossPolicy::Refuse;
+        }
+        if let Some(cause) = damage {
+            if state.is_still_open {
+                // Only a new process can be sure that nothing uses the old data any more.
+                return Err(Error::Disk { why: cause });
+            }
+            match repair::run(&options.settings, &options.folder, env, &cause)? {
+                RepairOutcome::Restart => continue,
+                RepairOutcome::GiveUp => return Err(error),
+                RepairOutcome::Signal(signal) => return Ok(signal),
+            }
         }
         match wait::for_space(&options.settings, &why)? {
             WaitOutcome::SpaceAvailable => {}
@@ -131,6 +151,8 @@ struct RunState {
     peer: Option<SocketAddr>,
     /// Whether a signal stopped the run.
     signaled: bool,
+    /// Whether a thread kept the databases from closing.
+    is_still_open: bool,
 }
 
 fn run_once(
@@ -156,7 +178,7 @@ fn run_once(
     let damage = state.databases.as_ref().and_then(Databases::damage);
     let failure = state.databases.as_ref().and_then(Databases::failure);
     if let Some(databases) = state.databases.take() {
-        databases.close();
+        state.is_still_open = !databases.close();
     }
     match (damage, result.map_err(|error| error.with_root_cause(failure, ending.cause(), telemetry::panic()))) {
         (Some(what), Err(error)) => {
@@ -245,14 +267,15 @@ impl NodeRun<'_> {
         context.notify.ready();
         let ended = tokio::select! {
             ended = self.serve(&mut signals, &context, &started) => ended,
-            // Exit on corruption: readers would otherwise retry forever, and peers can take over.
+            // Stop on corruption: readers would otherwise retry forever, and peers can take over.
             what = databases::wait_for_corruption(state.databases.as_ref()) => ShutdownReason::Damaged(what),
         };
         let full = state.databases.as_ref().and_then(Databases::failure).is_some_and(|why| space::is_full(&why));
         state.signaled = matches!(ended, ShutdownReason::Signal(_));
         context.readiness.stopping();
-        if state.signaled || !full {
-            // Not sent for a full disk, because the process stays up and resumes later.
+        let damaged = state.databases.as_ref().and_then(Databases::damage).is_some();
+        if state.signaled || !(full || (damaged && repair::has_enough_peers(&self.options.settings))) {
+            // Not sent for a full disk or a repair, because the process stays up and resumes later.
             context.notify.stopping();
         }
         self.runtimes.monitor.stopping();
@@ -340,12 +363,37 @@ impl NodeRun<'_> {
             },
         )?);
         tracing::info!("the databases are open");
+        if let Err(error) = log_format::mark_keys_file(&self.options.folder, identity.cluster) {
+            tracing::warn!(%error, "cannot update the format of the file `keys`; the next start tries again");
+        }
         let storage = (&bootstrap, &*databases);
         let running_node =
             RunningNode::build(settings, &self.options.folder, storage, &context.env, &meter, &self.runtimes).await?;
-        let clock = Arc::clone(&context.env.clock);
-        let scrub = Scrub::start(settings.scrub, databases.scrubbed_parts(), clock, &meter, &*tasks);
+        let scrub = self.watch_for_damage(context, storage, &running_node);
         Ok(StartedNode { bootstrap, running_node, reload_failures, _scrub: scrub })
+    }
+
+    /// Starts the scrub, and the task that acts on its findings.
+    fn watch_for_damage(
+        &self,
+        context: &ProcessContext,
+        (bootstrap, databases): (&Bootstrap, &Databases),
+        node: &RunningNode,
+    ) -> Scrub {
+        let (data, tasks, meter) = (self.options.folder.path(), self.runtimes.tasks(), context.metrics.meter());
+        let mut parts = databases.scrubbed_parts();
+        let mut files =
+            file_copies::check(data.to_owned(), Arc::clone(&bootstrap.renewal), Arc::clone(&databases.tables));
+        // The copies must exist even if the scrub is off, or the node stops before its first pass.
+        files(&mut |_| true);
+        parts.push(("files", files));
+        let clock = &context.env.clock;
+        let scrub = Scrub::start(self.options.settings.scrub, parts, Arc::clone(clock), &meter, &*tasks);
+        let (watched, findings) = ((&node.services().groups, databases), scrub.findings.clone());
+        let monitor =
+            RepairMonitor::start(data.to_owned(), watched, findings, Arc::clone(clock), Arc::clone(&tasks), &meter);
+        tasks.spawn(TaskKind::Maintenance, Box::pin(monitor.run()));
+        scrub
     }
 
     /// Prints the ready line, the only output on stdout.

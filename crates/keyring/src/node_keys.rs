@@ -234,6 +234,22 @@ impl NodeKeys {
     }
 }
 
+/// Whether the contents of a `keys` file have their checksum.
+#[must_use]
+pub fn has_valid_checksum(bytes: &[u8]) -> bool {
+    bytes.split_last_chunk::<CHECK_BYTES>().is_some_and(|(body, sum)| check(body) == *sum)
+}
+
+/// Rewrites the contents of an intact file of format 1 in format 2, with the same keys. Returns `None` for any other.
+#[must_use]
+pub fn in_second_format(bytes: &[u8], cluster: ClusterId) -> Option<Vec<u8>> {
+    let (_, generations) = parse(bytes, cluster).ok()?.filter(|_| bytes.get(MAGIC.len()) == Some(&FORMAT))?;
+    let entries = bytes.get(MAGIC.len() + 1..bytes.len() - CHECK_BYTES)?;
+    let mut rewritten = [&MAGIC[..], &[ROTATED_FORMAT], entries, &generations.first_root[..], &[0; 4]].concat();
+    rewritten.extend_from_slice(&check(&rewritten));
+    Some(rewritten)
+}
+
 const fn context(cluster: ClusterId, key: KeyId, purpose: KeyPurpose) -> KeyContext {
     KeyContext { cluster, owner: Uid(0), key, purpose }
 }

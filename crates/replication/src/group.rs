@@ -125,7 +125,7 @@ impl<M: Machine> Group<M> {
         machine: GroupMachine<M>,
         peers: Arc<dyn Peers>,
     ) -> Result<Self, StartError> {
-        let config = config(id, timing)?;
+        let config = openraft::Config { enable_elect: log.has_reached_term_floor(), ..config(id, timing)? };
         let network =
             RaftNetworkAdapter::new(peers, id, node, Duration::from_millis(timing.election_max_ms), machine.tally());
         let (snapshots, stop_gate, transfers) = (machine.snapshots(), network.stop_gate(), network.transfers());

@@ -22,6 +22,7 @@ pub mod metrics;
 mod overview;
 mod progress_checks;
 mod rebalancer;
+mod repair;
 mod states;
 pub mod stop_cause;
 mod suspend_detector;
@@ -49,6 +50,7 @@ use bascule_statemachine::control::reply::Reply as ControlReply;
 use bascule_statemachine::level::NeedsLevel;
 use bascule_statemachine::overlay::Overlay;
 use bascule_statemachine::ports::audit::EntryAudit;
+use bascule_statemachine::ports::cluster::StorageHealth;
 use bascule_statemachine::ports::disk_space::{DiskPressure, DiskShortage};
 use bascule_statemachine::ports::log::Log;
 use bascule_statemachine::ports::propose::{ControlChange, LedGroup, Propose, ProposeError};
@@ -76,7 +78,6 @@ use crate::groups::upgrade::UpgradeTracker;
 use crate::limits::{
     CONTROL_OPEN_LIMIT_COMMANDS, ENTRY_LIMIT_BYTES, GROUP_WAITING_LIMIT_BYTES, LEADER_INFO_TTL_MS, PEER_INFO_TTL_MS,
 };
-use crate::logstore::LogStore;
 use crate::machine::{ApplyReply, GroupMachine, Machine};
 use crate::machines::{ControlMachine, ShardMachine};
 use crate::peer_table::PeerTable;
@@ -128,6 +129,8 @@ pub struct GroupsSettings {
     pub shards: Vec<GroupId>,
     /// How long a group may take to elect a leader at startup.
     pub start_limit: Duration,
+    /// The term floors of a log that a repair has created; see [`crate::repair`].
+    pub term_floors: BTreeMap<GroupId, u64>,
 }
 
 /// The dependencies of the groups.
@@ -200,6 +203,7 @@ pub struct Groups {
     sleep: SuspendDetector,
     upgrade: UpgradeTracker,
     spaces: Arc<DiskSpaceState>,
+    storage: Mutex<Option<StorageHealth>>,
     ending: StopCauseSlot,
     stop: watch::Sender<bool>,
 }
@@ -222,8 +226,9 @@ fn rebuild(ports: &GroupsPorts) -> Result<ControlIndex, StartError> {
 }
 
 /// Wraps the transport in a handshake gate that starts closed for all peers.
-fn gated(ports: GroupsPorts, timing: Timing) -> (Arc<HandshakeGate>, GroupsPorts) {
-    let gate = Arc::new(HandshakeGate::new(Arc::clone(&ports.clock), timing.election_max_ms));
+fn gated(ports: GroupsPorts, settings: &GroupsSettings) -> (Arc<HandshakeGate>, GroupsPorts) {
+    let (lease_ms, floors) = (settings.timing.election_max_ms, settings.term_floors.clone());
+    let gate = Arc::new(HandshakeGate::new(Arc::clone(&ports.clock), lease_ms, floors));
     let peers = GatedPeers { gate: Arc::clone(&gate), peers: Arc::clone(&ports.peers) };
     (gate, GroupsPorts { peers: Arc::new(peers), ..ports })
 }
@@ -237,7 +242,7 @@ impl Groups {
     pub async fn start(settings: &GroupsSettings, ports: GroupsPorts) -> Result<Arc<Self>, StartError> {
         let at = rebuild(&ports)?;
         let times = TimeSources::new(Arc::clone(&ports.clock), Arc::clone(&ports.tables));
-        let (gate, ports) = gated(ports, settings.timing);
+        let (gate, ports) = gated(ports, settings);
         let machine = ControlMachine::new(Arc::clone(&ports.views), at);
         let control = start(settings, &ports, GroupId::CONTROL, machine).await?;
         let node_waiting = Arc::new(AtomicUsize::new(0));
@@ -251,18 +256,20 @@ impl Groups {
             ports.spawn.spawn(TaskKind::Proposer, Box::pin(proposer.run()));
             shards.insert(*id, Shard { group, handle, heard: Arc::default() });
         }
-        if wait_if_only_voter(&control, settings).await? {
+        if wait_if_only_voter(&control, settings, &ports.log).await? {
             times.set_peer_time(PeerTime::Alone);
         }
         for shard in shards.values() {
-            wait_if_only_voter(&shard.group, settings).await?;
+            wait_if_only_voter(&shard.group, settings, &ports.log).await?;
             // Leadership is reported only after an entry of the new term is applied, so rows lost in a crash have been
             // restored from the log by then.
             let watched = shard.group.clone().watch_leadership(Arc::clone(&ports.observer));
-            ports
-                .spawn
-                .spawn(TaskKind::Leading, Box::pin(record_failure(watched, shard.group.clone(), ports.ending.clone())));
+            let ended = record_failure(watched, shard.group.clone(), ports.ending.clone());
+            ports.spawn.spawn(TaskKind::Leading, Box::pin(ended));
         }
+        // The node also exits if the control group stops, because its view would no longer be updated.
+        let ended = record_failure(control.clone().wait_until_stopped(), control.clone(), ports.ending.clone());
+        ports.spawn.spawn(TaskKind::Leading, Box::pin(ended));
         let (stop, stopped) = watch::channel(false);
         let control = Control {
             group: control,
@@ -271,15 +278,11 @@ impl Groups {
             open: Semaphore::new(CONTROL_OPEN_LIMIT_COMMANDS),
             audit: ports.audit,
         };
-        // The node also exits if the control group stops, because its view would no longer be updated.
-        let ended =
-            record_failure(control.group.clone().wait_until_stopped(), control.group.clone(), ports.ending.clone());
-        ports.spawn.spawn(TaskKind::Leading, Box::pin(ended));
-        let sleep = SuspendDetector::new(ports.clock.boot(), runtime::now());
         let groups = Arc::new(Self {
             node: settings.node,
             silence_limit_ms: settings.timing.election_min_ms,
             started: ports.clock.boot(),
+            sleep: SuspendDetector::new(ports.clock.boot(), runtime::now()),
             advertised: settings.advertised.clone(),
             began_ms: ports.clock.wall().0,
             known: PeerTable::default(),
@@ -297,9 +300,9 @@ impl Groups {
             offers: Mutex::default(),
             query_handler: OnceLock::new(),
             audit_log_handler: OnceLock::new(),
-            sleep,
             upgrade: UpgradeTracker::new(ports.upgrade),
             spaces: Arc::default(),
+            storage: Mutex::default(),
             ending: ports.ending,
             stop,
         });
@@ -527,8 +530,14 @@ async fn record_failure<M: Machine>(work: impl Future<Output = ()>, group: Group
 }
 
 /// If this node is the group's only voter, waits until it is the leader and returns true.
-async fn wait_if_only_voter<M: Machine>(group: &Group<M>, settings: &GroupsSettings) -> Result<bool, StartError> {
-    let alone = group.members().is_only_voter(settings.node);
+async fn wait_if_only_voter<M: Machine>(
+    group: &Group<M>,
+    settings: &GroupsSettings,
+    log: &Arc<dyn Log>,
+) -> Result<bool, StartError> {
+    // During a repair, the log may end at a time when the cluster had only this node.
+    let alone = group.members().is_only_voter(settings.node)
+        && repair::log_of(group.id(), log, settings).has_reached_term_floor();
     if alone {
         group.wait_for_leadership(settings.node, settings.start_limit).await?;
     }
@@ -542,12 +551,16 @@ async fn start<M: Machine>(
     machine: M,
 ) -> Result<Group<M>, StartError> {
     let counters = Arc::new(GroupCounters::default());
-    let log = LogStore::new(Arc::clone(&ports.log), id).with_counters(settings.node, Arc::clone(&counters));
+    let log = repair::log_of(id, &ports.log, settings).with_counters(settings.node, Arc::clone(&counters));
+    let repaired = (!log.has_reached_term_floor()).then(|| log.clone());
     let (tables, snapshots) = (Arc::clone(&ports.tables), Arc::clone(&ports.snapshots));
     let machine = GroupMachine::new(tables, snapshots, Arc::clone(&ports.spawn), id, machine).with_log(&log);
     let machine = machine.with_counters(Arc::clone(&counters)).with_audit(Arc::clone(&ports.audit));
     let peers = Arc::clone(&ports.peers);
     let group = Group::start(id, settings.node, settings.timing, log, machine, peers).await?.with_counters(counters);
+    if let Some(log) = repaired {
+        ports.spawn.spawn(TaskKind::Maintenance, Box::pin(repair::allow_elections_at_floor(group.clone(), log)));
+    }
     if settings.formation == Formation::Initialized {
         group.initialize(settings.node, settings.peer.clone()).await?;
     }

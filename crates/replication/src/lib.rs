@@ -28,6 +28,7 @@ mod progress;
 mod proposer;
 pub mod raft;
 mod read_index_batch;
+pub mod repair;
 pub mod restore;
 pub mod row_digest;
 pub mod runtime;

@@ -138,6 +138,8 @@ pub const REPLICAS_COUNT: usize = 3;
 /// The format version of logs, tables, commands and peer RPCs in this build. Nodes with different versions reject
 /// each other.
 pub const FORMAT: u32 = 1;
+/// Interval at which a repaired replica checks whether its log has reached the term floor.
+pub const TERM_FLOOR_POLL_MS: u64 = 100;
 /// Interval for polling a group that has no leader.
 pub const LEADER_POLL_MS: u64 = 25;
 

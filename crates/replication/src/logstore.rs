@@ -34,6 +34,8 @@ pub struct LogStore {
     counters: Arc<GroupCounters>,
     /// Only the control group has one. The rows of shard groups wait for the sync in memory.
     sync: Option<LogSync>,
+    /// The term of which the log must have an entry before this node may campaign. Zero unless it was repaired.
+    term_floor: u64,
 }
 
 /// A cache of the newest log entries. The state machine and each follower's replication task read them right away.
@@ -100,7 +102,7 @@ impl LogStore {
     #[must_use]
     pub fn new(log: Arc<dyn Log>, group: GroupId) -> Self {
         let sync = (group == GroupId::CONTROL).then(LogSync::default);
-        Self { log, group, recent: Arc::default(), node: NodeId(0), counters: Arc::default(), sync }
+        Self { log, group, recent: Arc::default(), node: NodeId(0), counters: Arc::default(), sync, term_floor: 0 }
     }
 
     /// Returns the sync for which the group's apply must wait, if any.
@@ -112,6 +114,17 @@ impl LogStore {
     #[must_use]
     pub fn with_counters(self, node: NodeId, counters: Arc<GroupCounters>) -> Self {
         Self { node, counters, ..self }
+    }
+
+    /// Sets the group's term floor.
+    pub(crate) fn with_term_floor(self, term_floor: u64) -> Self {
+        Self { term_floor, ..self }
+    }
+
+    /// Whether the log has again all committed entries that it had before a repair.
+    pub(crate) fn has_reached_term_floor(&self) -> bool {
+        let last = || encode::read_log_id(&self.log.state(self.group).ok()?.last?.1).ok();
+        self.term_floor == 0 || last().is_some_and(|last| last.committed_leader_id().term >= self.term_floor)
     }
 
     fn read(&self, from: u64, to: u64, limit_bytes: usize) -> io::Result<Vec<Entry>> {

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 
-use bascule_api::peer::v1::{ArchiveReport, DiskSpace, GreetAnswer, GreetRequest, GroupState};
+use bascule_api::peer::v1::{self as peer, ArchiveReport, DiskSpace, GreetAnswer, GreetRequest, GroupState};
 use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::{GroupId, NodeId};
+use bascule_statemachine::ports::cluster::StorageHealth;
 use bascule_statemachine::ports::disk_space::{DataDisk, DiskPressure};
 
 use crate::clocks::ClockReading;
@@ -28,6 +29,8 @@ pub struct PeerInfo {
     pub highest_level: u32,
     /// The peer's disk space, if reported.
     pub space: Option<DataDisk>,
+    /// Damage and repairs of the peer's files, if reported.
+    pub storage: Option<StorageHealth>,
 }
 
 /// The heartbeat data of all peers. Bounded by the number of members.
@@ -105,6 +108,7 @@ impl PeerInfo {
             groups: request.groups.clone(),
             highest_level: request.highest_level,
             space: request.disk.as_ref().map(read_space),
+            storage: request.storage.clone().map(read_storage),
         }
     }
 
@@ -114,8 +118,8 @@ impl PeerInfo {
         let clock = ClockReading { wall: Millis(answer.clock_ms), boot };
         let began = Millis(answer.began_ms);
         let (highest_level, space) = (answer.highest_level, answer.disk.as_ref().map(read_space));
-        let GreetAnswer { address, build, groups, .. } = answer;
-        Self { address, build, clock, began, groups, highest_level, space }
+        let GreetAnswer { address, build, groups, storage, .. } = answer;
+        Self { address, build, clock, began, groups, highest_level, space, storage: storage.map(read_storage) }
     }
 }
 
@@ -128,6 +132,19 @@ pub(crate) fn write_space(space: DataDisk) -> DiskSpace {
 fn read_space(disk: &DiskSpace) -> DataDisk {
     let DiskSpace { free_bytes, total_bytes, refuse_below_bytes, stage } = *disk;
     DataDisk { free_bytes, total_bytes, refuse_below_bytes, stage: DiskPressure::of_number(stage) }
+}
+
+/// Converts the health of a node's storage to its wire format.
+pub(crate) fn write_storage(it: StorageHealth) -> peer::StorageHealth {
+    let StorageHealth { damage, replicas_damaged, scrubbed, repairing, repairs, repair_began, repair_cause } = it;
+    let [scrubbed_ms, repair_began_ms] = [scrubbed, repair_began].map(|time| time.map_or(0, |time| time.0));
+    peer::StorageHealth { damage, replicas_damaged, scrubbed_ms, repairing, repairs, repair_began_ms, repair_cause }
+}
+
+fn read_storage(it: peer::StorageHealth) -> StorageHealth {
+    let [scrubbed, repair_began] = [it.scrubbed_ms, it.repair_began_ms].map(|ms| (ms > 0).then_some(Millis(ms)));
+    let peer::StorageHealth { damage, replicas_damaged, repairing, repairs, repair_cause, .. } = it;
+    StorageHealth { damage, replicas_damaged, scrubbed, repairing, repairs, repair_began, repair_cause }
 }
 
 #[cfg(test)]
@@ -145,6 +162,7 @@ mod tests {
             groups: vec![GroupState { group, term, leads, ..GroupState::default() }],
             highest_level: 0,
             space: None,
+            storage: None,
         };
         let check = |now, expected: Option<u64>| {
             assert_eq!(known.leader(GroupId(7), BootMillis(now), 1_000), expected.map(NodeId), "at {now}");

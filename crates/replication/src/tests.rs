@@ -371,6 +371,24 @@ async fn single_node_group_replies_and_recovers_its_rows() {
 }
 
 #[tokio::test]
+async fn only_voter_does_not_elect_itself_below_its_term_floor() {
+    let log = Arc::new(MemoryLog::default());
+    let group = group_over(&log, &MemoryTables::default()).await;
+    group.initialize(NODE, Peer::default()).await.unwrap();
+    let term = group.wait_for_leadership(NODE, LIMIT).await.unwrap();
+    group.stop().await;
+    for (floor, leads) in [(term + 1, false), (term, true)] {
+        let store = LogStore::new(Arc::clone(&log) as Arc<dyn Log>, GROUP).with_term_floor(floor);
+        let timing = Timing { heartbeat_ms: 20, election_min_ms: 60, election_max_ms: 120 };
+        let machine = machine(&MemoryTables::default(), Recorder::default());
+        let group = Group::start(GROUP, NODE, timing, store, machine, Arc::new(NoPeers)).await.unwrap();
+        let elected = group.wait_for_leadership(NODE, if leads { LIMIT } else { Duration::from_millis(500) }).await;
+        assert_eq!(elected.is_ok(), leads, "floor {floor}: {elected:?}");
+        group.stop().await;
+    }
+}
+
+#[tokio::test]
 async fn entries_applied_before_startup_do_not_count_as_flushed() {
     let (log, tables) = (Arc::new(MemoryLog::default()), MemoryTables::default());
     let group = group_over(&log, &tables).await;

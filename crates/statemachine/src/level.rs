@@ -89,6 +89,8 @@ pub enum Feature {
     Tags,
     /// The stored reply to a refused request holds a code instead of a sentence.
     RefusalCodes,
+    /// A node sets damaged replicas aside and fetches them again, and keeps copies of its small files.
+    Repair,
     /// Stands for anything that was given no feature. No cluster enables it.
     Unassigned,
 }
@@ -128,6 +130,7 @@ impl Feature {
             | Self::Tags => 1,
             Self::RefusalCodes => 2,
             Self::RuleDigests => 2,
+            Self::Repair => 2,
             Self::Unassigned => HIGHEST + 1,
         }
     }

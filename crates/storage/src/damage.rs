@@ -19,7 +19,8 @@ impl DamageTracker {
         self.0.get().map(String::as_str)
     }
 
-    pub(crate) fn record(&self, why: &str) {
+    /// Records an error, unless there is one already.
+    pub fn record(&self, why: &str) {
         let _ = self.0.set(why.to_owned());
     }
 
@@ -57,6 +58,8 @@ pub(crate) fn is_damage(error: &rocksdb::Error) -> bool {
     match error.kind() {
         rocksdb::ErrorKind::Corruption => true,
         rocksdb::ErrorKind::IOError => error.as_ref().contains("No such file or directory"),
+        // A damaged footer can name a format or checksum type that does not exist.
+        rocksdb::ErrorKind::NotSupported => error.as_ref().contains(".sst"),
         _ => false,
     }
 }

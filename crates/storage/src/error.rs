@@ -29,6 +29,14 @@ pub enum Error {
         /// The kind of damage.
         why: String,
     },
+    /// An intact file has a format that this build does not know.
+    #[error("`{}` was written by a newer version of basculed: {why}", file.display())]
+    NewerFormat {
+        /// The file or folder.
+        file: PathBuf,
+        /// What is unknown.
+        why: String,
+    },
     /// RocksDB reported corruption.
     #[error("the {what} is damaged: {why}")]
     Corrupt {
@@ -178,6 +186,7 @@ impl Error {
     pub fn is_permanent(&self) -> bool {
         match self {
             Self::Damaged { .. }
+            | Self::NewerFormat { .. }
             | Self::Corrupt { .. }
             | Self::WrongOwner { .. }
             | Self::WrongKeys { .. }

@@ -2,7 +2,8 @@
 //!
 //! In: records, votes, batches of rows and chunks of snapshots, through the ports of `statemachine`.
 //! Out: the stored data, verified on every read; callbacks when writes are durable.
-//! Never: interprets rows, uses its own clock or threads, stores a name in plain text, or skips a damaged record.
+//! Never: interprets rows, uses its own clock or threads, stores a name in plain text, or skips a damaged record
+//! that may still be needed.
 
 pub mod audited;
 pub mod buffered;
@@ -22,8 +23,10 @@ pub mod record;
 pub mod recovery;
 pub mod row;
 pub mod scrub;
+pub mod set_aside;
 pub mod snapshots;
 pub mod stamp;
+mod table_scrub;
 pub mod tables;
 #[cfg(test)]
 mod test_rng;

@@ -62,6 +62,12 @@ pub const STORED_KEYS_LIMIT_ROWS: usize = 1_024;
 pub const STORED_KEYS_LIMIT_BYTES: usize = 2 * 1024 * 1024;
 /// Maximum consecutive deleted rows skipped to list a table's keys.
 pub const STORED_KEYS_SKIP_LIMIT_ROWS: u64 = 16_384;
+/// How much the scrub reads of a column family before it opens the table database anew.
+pub const SCRUB_SLICE_BYTES: usize = 64 * 1024 * 1024;
+/// Maximum number of table files that the scrub keeps open.
+pub const SCRUB_OPEN_FILES: i32 = 32;
+/// How often the scrub tries a column family whose files compactions keep deleting.
+pub const SCRUB_RETRIES_COUNT: u32 = 5;
 
 const _: () = assert!(SYNC_ROUND_JOBS <= SYNC_QUEUE_JOBS);
 const _: () = assert!(TABLE_MEMTABLE_BYTES * 13 <= TABLE_MEMTABLES_BYTES);

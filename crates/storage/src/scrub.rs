@@ -14,3 +14,8 @@ pub enum Verdict {
     /// Not everything was read, so the previous result still holds.
     Incomplete,
 }
+
+/// Whether an error message says that the disk could not read a sector. Rust has no error kind for it.
+pub(crate) fn is_unreadable(message: &str) -> bool {
+    message.contains("Input/output error")
+}

@@ -91,7 +91,7 @@ impl Database {
         } else {
             vec!["default".to_owned()]
         };
-        let (current, stale) = sort_generations(&*switch, &names)?;
+        let (current, stale) = sort_generations(folder, &*switch, &names)?;
         let settings = FamilySettings::new(compression);
         let families = names.iter().map(|name| {
             let family = Family::parse(name).map_or(Family::Main, |(family, ..)| family);
@@ -283,11 +283,18 @@ impl Database {
 }
 
 /// Returns each group's active generation and the names of all stale column families.
-fn sort_generations(switch: &dyn Disk, names: &[String]) -> Result<(BTreeMap<GroupId, u64>, Vec<String>), Error> {
+fn sort_generations(
+    folder: &Path,
+    switch: &dyn Disk,
+    names: &[String],
+) -> Result<(BTreeMap<GroupId, u64>, Vec<String>), Error> {
     let mut found: BTreeMap<GroupId, Vec<(Family, u64)>> = BTreeMap::new();
     for name in names.iter().filter(|name| *name != "default") {
         let Some((family, group, generation)) = Family::parse(name) else {
-            return Err(Error::Open { what: "table database", why: format!("unexpected column family `{name}`") });
+            return Err(Error::NewerFormat {
+                file: folder.to_owned(),
+                why: format!("it has the unknown column family `{name}`"),
+            });
         };
         found.entry(group).or_default().push((family, generation));
     }

@@ -91,6 +91,8 @@ async fn too_late(nodes: &mut Nodes, number: u64, released: &Path, today: &Path)
     let _starting = node.launch(&[])?;
     wait::until("a build that is too old ends", END_LIMIT, async || Ok((!node.is_running()?).then_some(()))).await?;
     ensure!(!node.await_exit()?.success(), "a build that is too old ended well");
+    let said = node.log_tail();
+    ensure!(!said.contains("Corruption"), "a build that is too old calls the data corrupt:\n{said}");
     node.run_program(today);
     node.start_again()?;
     nodes.whole(FORM_LIMIT).await

@@ -242,6 +242,7 @@ impl Node {
             retention: RETENTION,
             shards: self.env.shards.clone(),
             start_limit: Duration::from_secs(20),
+            term_floors: Default::default(),
         }
     }
 

@@ -9,7 +9,7 @@ use bascule_model::size;
 use bascule_model::time::Millis;
 
 use crate::output::record::{Record, RecordValue};
-use crate::output::{CommandOutput, OutputBlock, archive_gap, availability, rows};
+use crate::output::{CommandOutput, OutputBlock, archive_gap, availability, damage, rows};
 
 /// A node whose clock is off by more than this gives up leadership of its groups.
 const CLOCK_LIMIT_MS: u64 = 2_000;
@@ -65,7 +65,7 @@ fn describe_step(step: &PlanStep) -> String {
     }
 }
 
-fn date(seconds: i64) -> String {
+pub(super) fn date(seconds: i64) -> String {
     Millis(u64::try_from(seconds).unwrap_or_default().saturating_mul(1_000)).rfc3339_seconds()
 }
 
@@ -162,6 +162,9 @@ pub fn status(response: &DescribeClusterResponse) -> CommandOutput {
     if !response.disks.is_empty() {
         parts.push(rows(&response.disks.iter().map(disk).collect::<Vec<Record>>(), &DISK_COLUMNS));
     }
+    if !response.storage.is_empty() {
+        parts.push(OutputBlock::Block(response.storage.iter().map(damage::summary).collect()));
+    }
     parts.push(rows(&groups, &GROUP_COLUMNS));
     let moves = response.plan.as_ref().map(plan_lines).unwrap_or_default();
     if !moves.is_empty() {
@@ -188,6 +191,7 @@ pub fn status(response: &DescribeClusterResponse) -> CommandOutput {
     let unchecked = response.unchecked_archive_node_ids.iter().copied().map(RecordValue::Number);
     let json = json.list("IncompleteArchives", archives.collect()).list("UncheckedArchiveNodeIds", unchecked.collect());
     let json = json.list("Disks", Record::all(&response.disks).into_iter().map(RecordValue::Record).collect());
+    let json = json.list("Storage", Record::all(&response.storage).into_iter().map(RecordValue::Record).collect());
     CommandOutput::new(parts, json)
 }
 
@@ -226,6 +230,7 @@ pub fn find_problems(response: &DescribeClusterResponse) -> Vec<String> {
     lines.extend(availability::stalled(response));
     lines.extend(response.incomplete_archives.iter().map(archive_gap::problem));
     lines.extend(response.disks.iter().filter_map(disk_warning));
+    lines.extend(damage::problems(response));
     for it in &response.nodes {
         let node = it.node.clone().unwrap_or_default();
         if !it.reachable && node.state() != NodeState::Joining {

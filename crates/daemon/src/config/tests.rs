@@ -282,7 +282,7 @@ fn schema_bounds_match_the_parser() {
         match said["type"].as_str().unwrap() {
             "integer" => {
                 let least = said["minimum"].as_u64().unwrap();
-                assert!(reads(&least.to_string()) && !reads(&(least - 1).to_string()), "{}", key.name);
+                assert!(reads(&least.to_string()) && !reads(&(i128::from(least) - 1).to_string()), "{}", key.name);
                 if let Some(most) = said["maximum"].as_u64() {
                     assert!(reads(&most.to_string()) && !reads(&(most + 1).to_string()), "{}", key.name);
                 }

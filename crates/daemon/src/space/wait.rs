@@ -52,7 +52,7 @@ pub fn for_space(settings: &Settings, why: &str) -> Result<WaitOutcome, Error> {
         let answering = tokio::select! {
             name = signals.stop() => Some(name),
             () = poll_space(settings) => None,
-            () = serve_not_ready(settings, &folder, stopped) => None,
+            () = serve_not_ready(settings, full(&folder), stopped) => None,
         };
         stop.send_replace(true);
         Ok(answering.map_or(WaitOutcome::SpaceAvailable, WaitOutcome::Signal))
@@ -84,10 +84,10 @@ fn has_space(space: &DataDisk) -> bool {
 }
 
 /// Serves a not-ready status on the admin listener. Never returns, even if the address cannot be bound.
-async fn serve_not_ready(settings: &Settings, folder: &Path, stopped: watch::Receiver<bool>) {
+pub async fn serve_not_ready(settings: &Settings, why: String, stopped: watch::Receiver<bool>) {
     if let (Ok(socket), Ok(metrics)) = (TcpListener::bind(settings.listen.admin).await, MetricsRegistry::start()) {
         let readiness = Arc::new(Readiness::default());
-        readiness.waiting(full(folder));
+        readiness.waiting(why);
         let admin =
             Admin { readiness, metrics: Arc::new(metrics), revocations: Arc::default(), auditor: Arc::default() };
         let served = admin::serve(socket, admin, stopped).await;

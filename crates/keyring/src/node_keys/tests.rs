@@ -45,6 +45,19 @@ fn keys_survive_a_restart_and_a_new_root_key() {
 }
 
 #[test]
+fn second_format_holds_the_same_keys() {
+    let (data, entropy) = (tempfile::tempdir().unwrap(), CounterEntropy::new(7));
+    let (keys, path) = (NodeKeys::generate(&entropy).unwrap(), data.path().join(FILE_NAME));
+    keys.create(data.path(), CLUSTER, &root(1), &entropy).unwrap();
+    let rewritten = in_second_format(&fs::read(&path).unwrap(), CLUSTER).unwrap();
+    assert!(has_valid_checksum(&rewritten) && !has_valid_checksum(&rewritten[1..]));
+    assert_eq!((rewritten[MAGIC.len()], in_second_format(&rewritten, CLUSTER)), (ROTATED_FORMAT, None));
+    fs::write(&path, rewritten).unwrap();
+    let loaded = NodeKeys::load(data.path(), CLUSTER, &root(1)).unwrap();
+    assert!(same(&keys, &loaded) && loaded.active_root() == root(1).id);
+}
+
+#[test]
 fn an_altered_file_is_refused() {
     let data = tempfile::tempdir().unwrap();
     let entropy = CounterEntropy::new(7);

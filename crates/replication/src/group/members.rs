@@ -153,6 +153,16 @@ impl<M: Machine> Group<M> {
         }
     }
 
+    /// Returns the term of the last applied entry, or zero.
+    pub(crate) fn applied_term(&self) -> u64 {
+        self.raft.metrics().borrow_watched().last_applied.map_or(0, |last| last.committed_leader_id().term)
+    }
+
+    /// Lets a group that was started without elections hold them.
+    pub(crate) fn allow_elections(&self) {
+        self.raft.runtime_config().elect(true);
+    }
+
     /// Returns this node's current vote.
     pub(crate) fn current_vote(&self) -> Vote {
         self.raft.metrics().borrow_watched().vote

@@ -4,7 +4,7 @@
 //! openraft stops the leader's group if a follower's log shrinks.
 //!
 //! Votes are also blocked for one lease after startup, because a restarted node has forgotten which leader's lease it
-//! confirmed.
+//! confirmed. After a repair, they are blocked for candidates whose log ends below the group's term floor.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use bascule_api::peer::v1::{
 };
 use bascule_model::ambient::{Clock, PortFuture};
 use bascule_model::time::BootMillis;
-use bascule_model::uid::NodeId;
+use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::ports::propose::ControlChange;
 use bascule_statemachine::ports::query::forwarded::ForwardedQuery;
 
@@ -40,14 +40,15 @@ pub(super) struct HandshakeGate {
     clock: Arc<dyn Clock>,
     /// The time from which this node may vote and start elections.
     votes_from: BootMillis,
+    term_floors: BTreeMap<GroupId, u64>,
 }
 
 impl HandshakeGate {
     /// Creates a gate that is closed for all peers. `lease_ms` is the length of a leader's lease.
-    pub(super) fn new(clock: Arc<dyn Clock>, lease_ms: u64) -> Self {
+    pub(super) fn new(clock: Arc<dyn Clock>, lease_ms: u64, term_floors: BTreeMap<GroupId, u64>) -> Self {
         let votes_from = BootMillis(clock.boot().0 + lease_ms);
         let (open, wanted, refusals) = Default::default();
-        Self { open, opened: Notify::new(), wanted, asked: Notify::new(), refusals, clock, votes_from }
+        Self { open, opened: Notify::new(), wanted, asked: Notify::new(), refusals, clock, votes_from, term_floors }
     }
 
     /// Allows Raft RPCs to and from this peer.
@@ -132,8 +133,15 @@ impl HandshakeGate {
     /// Like `pass`, for vote requests. During the first lease after startup, only leadership transfers are allowed.
     ///
     /// # Errors
-    /// Fails with [`PeerError::Unreachable`] if the gate stays closed or it is too early to vote.
+    /// Fails with [`PeerError::Unreachable`] if the gate stays closed, it is too early to vote, or the candidate may
+    /// lack entries that this node has forgotten.
     pub(super) async fn pass_to_vote(&self, peer: NodeId, request: &VoteRequest) -> Result<(), PeerError> {
+        // INVARIANT RE-2: this holds for the node's own requests too.
+        let floor = self.term_floors.get(&GroupId(request.group)).copied().unwrap_or_default();
+        if request.last.map_or(0, |last| last.term) < floor {
+            let why = format!("this node was repaired, and votes only for a log that has an entry of term {floor}");
+            return Err(PeerError::Unreachable { peer, why });
+        }
         let early_ms = self.votes_from.since(self.clock.boot());
         if early_ms > 0 && !request.transfer {
             let why =
@@ -254,7 +262,19 @@ mod tests {
     }
 
     fn gate() -> Arc<HandshakeGate> {
-        Arc::new(HandshakeGate::new(Arc::new(Paused(tokio::time::Instant::now())), LEASE_MS))
+        let floors = BTreeMap::from([(GroupId(7), 5)]);
+        Arc::new(HandshakeGate::new(Arc::new(Paused(tokio::time::Instant::now())), LEASE_MS, floors))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn repaired_node_votes_only_for_a_log_that_reaches_the_term_floor() {
+        let gate = gate();
+        gate.open(PEER);
+        for (group, term, passes) in [(7, None, false), (7, Some(4), false), (7, Some(5), true), (8, None, true)] {
+            let last = term.map(|term| bascule_api::peer::v1::LogId { term, index: 1_000 });
+            let request = VoteRequest { group, last, transfer: true, ..VoteRequest::default() };
+            assert_eq!(gate.pass_to_vote(PEER, &request).await.is_ok(), passes, "{request:?}");
+        }
     }
 
     #[tokio::test(start_paused = true)]

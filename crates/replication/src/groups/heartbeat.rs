@@ -64,6 +64,7 @@ impl Groups {
             upgrade_held: hold.held,
             upgrade_held_changed_ms: hold.changed.0,
             disk: self.space(self.node).map(peer_table::write_space),
+            storage: self.storage_health().map(peer_table::write_storage),
         }
     }
 
@@ -145,6 +146,7 @@ impl Groups {
             level,
             level_build,
             disk: self.space(self.node).map(peer_table::write_space),
+            storage: self.storage_health().map(peer_table::write_storage),
         }
     }
 

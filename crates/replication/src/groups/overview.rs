@@ -81,7 +81,15 @@ impl Groups {
             let build = self.advertised.build.to_owned();
             let began = Some(Millis(self.began_ms));
             let (now, space) = (Some(0), self.space(node));
-            return NodeStatus { reachable: true, silent_ms: now, clock_ahead_ms: Some(0), build, began, space };
+            return NodeStatus {
+                reachable: true,
+                silent_ms: now,
+                clock_ahead_ms: Some(0),
+                build,
+                began,
+                space,
+                storage: self.storage_health(),
+            };
         }
         let Some(heard) = heard else { return NodeStatus::default() };
         let (wall, boot) = (self.clock.wall(), self.clock.boot());
@@ -95,6 +103,7 @@ impl Groups {
             build: heard.build.clone(),
             began: Some(heard.began).filter(|began| began.0 > 0),
             space: heard.space,
+            storage: heard.storage.clone(),
         }
     }
 }

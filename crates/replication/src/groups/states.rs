@@ -31,6 +31,7 @@ fn state<M: Machine>(id: GroupId, group: &Group<M>, node: NodeId) -> GroupState 
         committed: standing.committed,
         applied: standing.applied,
         replicas: if leads { group.replicas().into_iter().map(replica).collect() } else { Vec::new() },
+        applied_term: group.applied_term(),
         digest_index: digest.map_or(0, |digest| digest.index),
         digest: digest.map_or(0, |digest| digest.value),
         archives: None,

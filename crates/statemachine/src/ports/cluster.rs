@@ -142,6 +142,27 @@ pub struct NodeStatus {
     pub began: Option<Millis>,
     /// The last reported space on the data disk.
     pub space: Option<DataDisk>,
+    /// The last reported damage and repairs.
+    pub storage: Option<StorageHealth>,
+}
+
+/// What a node knows about damage in its files.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct StorageHealth {
+    /// Damage that the scrub has found and that remains. Empty if there is none.
+    pub damage: String,
+    /// Whether that damage is in the Raft log or the tables.
+    pub replicas_damaged: bool,
+    /// When the part that was checked longest ago was checked, or `None` if one has not been since the start.
+    pub scrubbed: Option<Millis>,
+    /// Whether the node is fetching its replicas again.
+    pub repairing: bool,
+    /// How many repairs the node has begun.
+    pub repairs: u32,
+    /// When the last one began.
+    pub repair_began: Option<Millis>,
+    /// The damage that led to it.
+    pub repair_cause: String,
 }
 
 /// The status of the upgrade to a higher feature level ([`crate::level`]).

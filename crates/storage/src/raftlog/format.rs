@@ -17,6 +17,9 @@ use crate::raftlog::{Disk, DiskOp};
 
 const CURRENT: &str = "CURRENT";
 const SEGMENTS: &[u8] = b"bascule segment log, format 1\n";
+/// What precedes the number in [`SEGMENTS`].
+const SEGMENTS_PREFIX: &str = "bascule segment log, format ";
+const CURRENT_LIMIT_BYTES: u64 = 64;
 
 /// The format of a log folder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,14 +33,25 @@ pub enum LogFormat {
 /// Returns the format of the log in `folder`, or `None` if there is no log yet.
 ///
 /// # Errors
-/// Fails with [`Error::Open`].
+/// Fails with [`Error::NewerFormat`] or [`Error::Open`].
 pub fn of(folder: &Path) -> Result<Option<LogFormat>, Error> {
     let (path, mut text) = (folder.join(CURRENT), Vec::new());
-    match File::open(&path).and_then(|file| file.take(SEGMENTS.len() as u64 + 1).read_to_end(&mut text)) {
-        Ok(_) => Ok(Some(if text == SEGMENTS { LogFormat::Segments } else { LogFormat::RocksDb })),
+    match File::open(&path).and_then(|file| file.take(CURRENT_LIMIT_BYTES).read_to_end(&mut text)) {
+        Ok(_) if text == SEGMENTS => Ok(Some(LogFormat::Segments)),
+        Ok(_) => match segment_format(&text) {
+            Some(number @ 2..) => Err(Error::NewerFormat {
+                file: path,
+                why: format!("the log has format {number}, and this build reads 1"),
+            }),
+            _ => Ok(Some(LogFormat::RocksDb)),
+        },
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(failed(&path)(error)),
     }
+}
+
+fn segment_format(text: &[u8]) -> Option<u32> {
+    str::from_utf8(text).ok()?.strip_prefix(SEGMENTS_PREFIX)?.strip_suffix('\n')?.parse().ok()
 }
 
 /// Creates an empty segment log in `folder`, unless it has a log of either format.
@@ -52,7 +66,11 @@ pub fn create_segment_log(folder: &Path) -> Result<(), Error> {
     select_segments(folder)
 }
 
-fn select_segments(folder: &Path) -> Result<(), Error> {
+/// Records that the log in `folder` consists of segments.
+///
+/// # Errors
+/// Fails with [`Error::Open`].
+pub fn select_segments(folder: &Path) -> Result<(), Error> {
     let path = folder.join(CURRENT);
     MarkerFile::at(&path).create(SEGMENTS).map_err(failed(&path))
 }

@@ -12,6 +12,8 @@ pub const PURGED: u8 = 2;
 pub const COMMITTED: u8 = 3;
 /// Key kind for the active generation of the group's tables.
 pub const GENERATION: u8 = 4;
+/// Key kind for the term from which a repaired replica may vote again.
+pub const TERM_FLOOR: u8 = 5;
 
 /// The key of `kind` at `index`; every kind but [`ENTRY`] has only index 0.
 #[must_use]

@@ -327,7 +327,7 @@ impl Log for Logs {
         let range = DiskOp::DeleteRange(layout::key(group, ENTRY, 0), end);
         self.write(group, vec![DiskOp::Put(key, value), range])?;
         tail.last = tail.last.max(Some(through));
-        Ok(())
+        self.disk.checkpoint().map_err(disk_error(group))
     }
 }
 

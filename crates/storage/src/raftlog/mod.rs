@@ -14,10 +14,13 @@ pub mod segments;
 pub mod simulated;
 pub(crate) mod state;
 mod sync;
+pub mod term_floors;
 #[cfg(test)]
 mod tests;
 
 use bytes::Bytes;
+
+use crate::scrub::{Pace, Verdict};
 
 pub use layout::generation_key;
 pub use logs::{LogOptions, Logs, SyncMode};
@@ -71,6 +74,19 @@ pub trait Disk: Send + std::marker::Sync {
     /// Fails on a disk error.
     fn maintain(&self) -> Result<bool, DiskError> {
         Ok(false)
+    }
+
+    /// Writes what a start needs to ignore damage in the data that has been deleted or replaced so far.
+    ///
+    /// # Errors
+    /// Fails on a disk error.
+    fn checkpoint(&self) -> Result<(), DiskError> {
+        Ok(())
+    }
+
+    /// Verifies all files, if the implementation can. [`Disk::maintain`] then removes damage that is harmless.
+    fn scrub(&self, _pace: &mut Pace<'_>) -> Verdict {
+        Verdict::Incomplete
     }
 
     /// Sets whether [`Disk::maintain`] should free all the space that it can.

@@ -1,16 +1,12 @@
 //! Probes the peer port, the node certificate, and the peers at known addresses.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bascule_api::peer::v1::GreetRequest;
 use bascule_model::uid::NodeId;
 use bascule_pki::peering::{AcceptedConnection, PeerTls};
-use bascule_replication::limits::FORMAT;
 use bascule_replication::peers::Peers as _;
-use bascule_replication::transport::connections::{self, PeerConnections, PeerDirectory};
-use bascule_statemachine::level;
+use bascule_replication::transport::connections::PeerConnections;
 use tokio::io::AsyncWriteExt;
 
 use crate::config::Settings;
@@ -20,9 +16,8 @@ use crate::doctor::read::{error_chain, ports};
 use crate::doctor::readings::{Observation, PeerProbe, PeerReadings, ProbeResponse};
 use crate::error::Error;
 use crate::limits::{HANDSHAKE_LIMIT_MS, SEED_LIMIT_MS, SEEDS_LIMIT_COUNT};
-use crate::system::Env;
-use crate::system::{self, LeaderTaskLifetime, TaskMonitor, TaskSpawner};
-use crate::{peer_addresses, peer_setup};
+use crate::system::{self, Env};
+use crate::{peer_addresses, peer_probe, peer_setup};
 
 /// Collects all readings about peers.
 pub fn read(settings: &Settings, env: &Env) -> PeerReadings {
@@ -51,17 +46,8 @@ pub fn read(settings: &Settings, env: &Env) -> PeerReadings {
     let certificate = runtime.block_on(self_handshake(&tls, identity.node));
     let seeds = match &certificate {
         Ok(_) => {
-            let mut addresses = peer_addresses::read(&settings.node.data);
-            addresses.extend(settings.peers.seeds.clone());
-            addresses.remove(&identity.node);
-            let tasks = Arc::new(TaskSpawner::on(runtime.handle(), &TaskMonitor::default(), LeaderTaskLifetime::Terms));
-            let peers = PeerConnections::new(connections::ConnectionPorts {
-                tls,
-                directory: Arc::new(Seeds(addresses.clone())),
-                spawn: tasks,
-                clock: Arc::clone(&env.clock),
-                entropy: Arc::clone(&env.entropy),
-            });
+            let addresses = peer_addresses::of_others(settings, identity.node);
+            let peers = peer_probe::connections(tls, addresses.clone(), runtime.handle(), env);
             let seeds = addresses.iter().take(SEEDS_LIMIT_COUNT);
             Ok(seeds
                 .map(|(node, address)| runtime.block_on(probe_peer(&peers, &identity, (*node, address), env)))
@@ -72,15 +58,6 @@ pub fn read(settings: &Settings, env: &Env) -> PeerReadings {
     // Shutting down the runtime closes the connections.
     runtime.shutdown_background();
     PeerReadings { port, certificate: Ok(certificate.map(|()| identity.node.0)), seeds }
-}
-
-/// The addresses of the peers to check.
-struct Seeds(BTreeMap<NodeId, String>);
-
-impl PeerDirectory for Seeds {
-    fn addresses(&self, peer: NodeId) -> Vec<String> {
-        self.0.get(&peer).cloned().into_iter().collect()
-    }
 }
 
 /// Performs a peer handshake between the node and itself. This verifies the chain, names, key usage, dates and
@@ -112,15 +89,7 @@ async fn probe_peer(
     (node, address): (NodeId, &str),
     air: &Env,
 ) -> PeerProbe {
-    let request = GreetRequest {
-        cluster: identity.cluster.0.to_vec().into(),
-        node: identity.node.0,
-        format: FORMAT,
-        build: env!("CARGO_PKG_VERSION").to_owned(),
-        only_asks: true,
-        highest_level: level::HIGHEST,
-        ..GreetRequest::default()
-    };
+    let request = peer_probe::request(identity);
     let began = air.clock.boot();
     let answer = tokio::time::timeout(Duration::from_millis(SEED_LIMIT_MS), peers.heartbeat(node, request)).await;
     let answer: Observation<ProbeResponse> = match answer {

@@ -29,7 +29,9 @@ pub fn read(
         (DataDirState::Invalid(_), _) => return Err("the data_folder check failed".to_owned()),
         (DataDirState::Initialized { .. }, LockHolder::Unlocked) => {}
         (DataDirState::Initialized { .. }, _) => {
-            return Err("basculed is using the data; it exits with code 78 if it finds corruption".to_owned());
+            return Err(
+                "basculed is using the data; `bascule cluster status` shows what its scrub has found".to_owned()
+            );
         }
     }
     if *root_key != Ok(RootKeyMatch::Yes) {

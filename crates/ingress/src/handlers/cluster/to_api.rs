@@ -2,7 +2,7 @@
 
 use bascule_api::admin::v1::{
     CertificateOwner, DescribeClusterResponse, DiskStage, EndingCertificate, Group, GroupAssignment, GroupReplica,
-    Node, NodeDisk, NodeSight, NodeState as Shown, Plan, PlanAction, PlanStep, Upgrade,
+    Node, NodeDisk, NodeSight, NodeState as Shown, NodeStorage, Plan, PlanAction, PlanStep, Upgrade,
 };
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
@@ -75,6 +75,7 @@ pub(super) fn cluster(
         plan: plan.map(self::plan),
         majority_unconfirmed: plan.is_none(),
         disks: status.nodes.iter().filter_map(|(id, seen)| Some(disk(*id, seen.space?))).collect(),
+        storage: status.nodes.iter().filter_map(|(id, seen)| Some(storage(*id, seen.storage.clone()?))).collect(),
         upgrade: Some(upgrade(&status.upgrade)),
         ending_certificates: Vec::new(),
     })
@@ -117,6 +118,18 @@ fn disk(node: NodeId, space: DataDisk) -> NodeDisk {
     };
     let DataDisk { free_bytes, total_bytes, refuse_below_bytes, .. } = space;
     NodeDisk { node_id: node.0, free_bytes, total_bytes, refuse_below_bytes, stage: stage.into() }
+}
+
+fn storage(node: NodeId, it: port::StorageHealth) -> NodeStorage {
+    NodeStorage {
+        node_id: node.0,
+        damage: it.damage,
+        scrub_time: it.scrubbed.map(timestamp),
+        repairing: it.repairing,
+        repair_count: it.repairs,
+        repair_time: it.repair_began.map(timestamp),
+        repair_cause: it.repair_cause,
+    }
 }
 
 fn node_status(scope: &Scope, row: &ClusterNode, status: &Status) -> NodeSight {
@@ -240,6 +253,7 @@ mod tests {
             clock_ahead_ms: Some(-3),
             build: "new".to_owned(),
             began: None,
+            storage: None,
             space: Some(DataDisk {
                 free_bytes: 9,
                 total_bytes: 90,

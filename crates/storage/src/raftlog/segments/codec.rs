@@ -114,6 +114,8 @@ pub struct SegmentRecord<'a> {
     pub previous: u32,
     /// The offset up to which its segment was synced when it was encoded.
     pub synced: usize,
+    /// Its own offset.
+    pub offset: usize,
     body: &'a [u8],
 }
 
@@ -131,7 +133,12 @@ impl<'a> SegmentRecord<'a> {
         if crc32c::crc32c_append(crc32c::crc32c(&header[4..]), body) != number(0) {
             return Err("a record has a wrong checksum");
         }
-        Ok(Self { checksum: number(0), previous: number(16), synced: number(20) as usize, body })
+        Ok(Self { checksum: number(0), previous: number(16), synced: number(20) as usize, offset: at.offset, body })
+    }
+
+    /// Returns the encoded size.
+    pub const fn size(&self) -> usize {
+        HEADER_BYTES + self.body.len()
     }
 
     /// Returns the intact records that start after `at`, whatever lies between them.

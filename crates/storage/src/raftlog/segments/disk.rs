@@ -18,9 +18,11 @@ use crate::raftlog::segments::folder::{FileName, Folder};
 use crate::raftlog::segments::index::Location;
 use crate::raftlog::segments::replay::{LogEnd, Replayed, open_failed, replay};
 use crate::raftlog::segments::writer::SegmentWriter;
+use crate::raftlog::segments::{checkpoint, scrub};
 use crate::raftlog::state::binding;
 use crate::raftlog::{Disk, DiskError, DiskOp};
 use crate::record;
+use crate::scrub::{Pace, Verdict};
 
 /// The part of the log that is in memory. Its lock is never held during I/O.
 struct Memory {
@@ -43,6 +45,14 @@ impl Memory {
             self.encode(&[Operation::EndOfSegment]);
         }
         self.encode(operations);
+    }
+
+    /// Appends a checkpoint, which also states that segments before `first_needed` are no longer needed.
+    fn checkpoint(&mut self, first_needed: u64, segment_bytes: usize) {
+        let changes = checkpoint::changes(&self.contents);
+        let first = Operation::FirstSegment(first_needed.max(self.contents.first_needed).to_be_bytes());
+        let operations: Vec<_> = changes.iter().map(operation).chain([first]).collect();
+        self.append(&operations, segment_bytes);
     }
 
     fn encode(&mut self, operations: &[Operation<'_>]) {
@@ -152,19 +162,60 @@ impl SegmentDisk {
         if start.plus(size) > written {
             self.flush()?;
         }
-        let name = FileName::Segment(start.segment);
-        let why = match self.folder.read(name, start.offset, size) {
+        self.read_entry(key, Location { start, size })?.map_err(|why| {
+            self.damage.record(&why);
+            DiskError(why)
+        })
+    }
+
+    /// Reads an entry from its file. The inner error describes damage.
+    fn read_entry(&self, key: &[u8], Location { start, size }: Location) -> Result<Result<Bytes, String>, DiskError> {
+        let why = match self.folder.read(FileName::Segment(start.segment), start.offset, size) {
             Ok(value) => match record::read(&binding(key), &value) {
-                Ok(_) => return Ok(Bytes::from(value)),
+                Ok(_) => return Ok(Ok(Bytes::from(value))),
                 Err(error) => error.to_string(),
             },
             Err(error) if error.kind() == ErrorKind::NotFound => "the file is missing".to_owned(),
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => "the file is cut short".to_owned(),
+            Err(error) if scrub::is_damage(&error) => "the disk cannot read it".to_owned(),
             Err(error) => return Err(DiskError(error.to_string())),
         };
-        let why = FileOffset { file: self.folder.path(name), position: start.offset as u64 }.damaged(why).to_string();
-        self.damage.record(&why);
-        Err(DiskError(why))
+        Ok(Err(self.describe(start, why)))
+    }
+
+    fn describe(&self, at: Position, why: impl Into<String>) -> String {
+        let file = self.folder.path(FileName::Segment(at.segment));
+        FileOffset { file, position: at.offset as u64 }.damaged(why).to_string()
+    }
+
+    /// Verifies a segment up to `end`. If its damage has spared all entries, has the segment removed.
+    fn scrub_segment(&self, end: Position) -> Verdict {
+        let start = Position::start_of(end.segment);
+        let (offset, why) = match scrub::find_damage(&*self.folder, end) {
+            Ok(None) => return Verdict::Intact,
+            Ok(Some(found)) => found,
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                return Verdict::Damaged(self.describe(start, "the file is missing"));
+            }
+            Err(_) => return Verdict::Incomplete,
+        };
+        let entries: Vec<_> = self.memory.lock().contents.entries.entries_in(end.segment).collect();
+        for (key, location) in entries.into_iter().filter(|(_, location)| location.start < end) {
+            match self.read_entry(&key, location) {
+                Ok(Ok(_)) => {}
+                Ok(Err(what)) => return Verdict::Damaged(what),
+                Err(_) => return Verdict::Incomplete,
+            }
+        }
+        let mut memory = self.memory.lock();
+        if memory.contents.has_segment(end.segment) {
+            memory.contents.discard_through = memory.contents.discard_through.max(Some(end.segment));
+            memory.checkpoint(0, self.segment_bytes);
+            drop(memory);
+            let what = self.describe(start.plus(offset), why);
+            tracing::warn!(what, "the scrub found damage in log data that is no longer needed; removing the file");
+        }
+        Verdict::Intact
     }
 
     /// Copies some of the entries in `segment` to the end of the log.
@@ -194,10 +245,7 @@ impl SegmentDisk {
     /// Turns the oldest segment, which holds no entries, into a spare file.
     fn remove_oldest(&self, segment: u64) -> Result<(), DiskError> {
         let mut memory = self.memory.lock();
-        let metadata = memory.contents.metadata.clone();
-        let mut operations: Vec<_> = metadata.iter().map(|(key, value)| Operation::Put(key, value)).collect();
-        operations.push(Operation::FirstSegment((segment + 1).to_be_bytes()));
-        memory.append(&operations, self.segment_bytes);
+        memory.checkpoint(segment + 1, self.segment_bytes);
         memory.contents.forget_oldest();
         drop(memory);
         // INVARIANT ST-4: what replaces the segment is on disk before the segment is removed.
@@ -287,7 +335,10 @@ impl Disk for SegmentDisk {
         if self.delete_spare(if is_space_low { 0 } else { SEGMENT_SPARE_FILES })? {
             return Ok(true);
         }
-        let memory = self.memory.lock();
+        let mut memory = self.memory.lock();
+        if memory.contents.discard_through == Some(memory.contents.end.segment) {
+            memory.encode(&[Operation::EndOfSegment]);
+        }
         let Some(segment) = memory.contents.segment_to_remove(self.segment_bytes, is_space_low) else {
             return Ok(false);
         };
@@ -295,6 +346,31 @@ impl Disk for SegmentDisk {
         drop(memory);
         let step = if has_entries { self.copy_entries(segment) } else { self.remove_oldest(segment) };
         step.map(|()| true)
+    }
+
+    fn checkpoint(&self) -> Result<(), DiskError> {
+        self.healthy()?;
+        self.memory.lock().checkpoint(0, self.segment_bytes);
+        Ok(())
+    }
+
+    fn scrub(&self, pace: &mut Pace<'_>) -> Verdict {
+        let ends: Vec<Position> = {
+            let memory = self.memory.lock();
+            let complete = memory.contents.segment_ends().filter(|end| end.segment < memory.written.segment);
+            complete.chain([memory.written]).filter(|end| end.offset > 0).collect()
+        };
+        for end in ends {
+            let verdict = self.scrub_segment(end);
+            // The segment may have been removed, and its file reused, while it was read.
+            if verdict != Verdict::Intact && self.memory.lock().contents.has_segment(end.segment) {
+                return verdict;
+            }
+            if !pace(end.offset) {
+                return Verdict::Incomplete;
+            }
+        }
+        Verdict::Intact
     }
 
     fn set_space_low(&self, is_low: bool) {

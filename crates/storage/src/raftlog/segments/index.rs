@@ -69,12 +69,19 @@ const fn stored_size(size: usize) -> usize {
     OPERATION_BYTES + size_of::<EntryKey>() + size
 }
 
+/// Returns an entry's share of [`EntryIndex::digest`].
+fn share(key: &EntryKey, Location { start, size }: Location) -> u64 {
+    let numbers = [start.segment, start.offset as u64, size as u64].map(u64::to_be_bytes);
+    u64::from(crc32c::crc32c_append(crc32c::crc32c(key), numbers.as_flattened()))
+}
+
 /// The locations of all entries that were neither purged nor truncated.
 #[derive(Default)]
 pub struct EntryIndex {
     runs: BTreeMap<EntryKey, Run>,
     bytes_by_segment: BTreeMap<u64, usize>,
     bytes: usize,
+    digest: u64,
 }
 
 impl EntryIndex {
@@ -85,6 +92,7 @@ impl EntryIndex {
             self.remove(&key, &layout::successor(&key));
         }
         self.bytes += stored_size(size);
+        self.digest += share(&key, Location { start, size });
         *self.bytes_by_segment.entry(start.segment).or_default() += stored_size(size);
         let value = (start.offset as u32, size as u32);
         if let Some((_, run)) = self.runs.range_mut(..key).next_back()
@@ -111,6 +119,8 @@ impl EntryIndex {
             let Some(run) = self.runs.remove(&key) else { continue };
             let bytes: usize = run.values.iter().map(|(_, size)| stored_size(*size as usize)).sum();
             self.bytes -= bytes;
+            let entries = (0..run.values.len()).filter_map(|nth| run.get(nth));
+            self.digest -= entries.map(|(key, location)| share(&key, location)).sum::<u64>();
             let left = self.bytes_by_segment.entry(run.segment).or_default();
             *left -= bytes;
             if *left == 0 {
@@ -149,6 +159,11 @@ impl EntryIndex {
     pub fn entries_in(&self, segment: u64) -> impl Iterator<Item = (EntryKey, Location)> {
         let runs = self.runs.values().filter(move |run| run.segment == segment);
         runs.flat_map(|run| (0..run.values.len()).filter_map(move |nth| run.get(nth)))
+    }
+
+    /// Returns a digest of all keys and their locations.
+    pub const fn digest(&self) -> u64 {
+        self.digest
     }
 
     /// Returns the stored size of all entries.

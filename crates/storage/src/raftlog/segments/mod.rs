@@ -8,12 +8,14 @@
 //! Out: the stored values; the position where the log ends or is damaged.
 //! Never: decides whether a damaged end may be removed, or changes a file before it is told to start writing.
 
+mod checkpoint;
 mod codec;
 mod contents;
 mod disk;
 mod folder;
 mod index;
 mod replay;
+mod scrub;
 mod simulated;
 #[cfg(test)]
 mod tests;

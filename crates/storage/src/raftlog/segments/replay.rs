@@ -1,4 +1,4 @@
-//! Reads the segments in order, up to the first position without a valid record, and finds out what follows it.
+//! Reads the segments in order, up to the first damage that may have hit needed data, and finds out what follows it.
 
 use std::io;
 
@@ -45,19 +45,16 @@ pub fn replay(folder: &dyn Folder) -> Result<Replayed, Error> {
     let number = |name: &FileName| if let FileName::Segment(number) = name { Some(*number) } else { None };
     let segments: Vec<u64> = names.iter().filter_map(number).collect();
     let start = segments.first().map_or(Position::FIRST, |first| Position::start_of(*first));
-    let end = LogEnd { place: place(folder, start), damage: None, was_synced: false };
-    let mut log = Replayed { contents: Contents::starting_at(start), synced: start, end };
-    for segment in segments {
-        if log.contents.end != Position::start_of(segment) {
-            // INVARIANT ST-3: this segment exists, so all earlier ones were complete and synced.
-            let exists = names.contains(&FileName::Segment(log.contents.end.segment));
-            log.end.damage.get_or_insert(if exists { "later records are missing" } else { "the file is missing" });
-            log.end.was_synced = true;
-            break;
+    let mut log = Replayed::read(folder, &segments, start, start)?;
+    if log.end.was_synced {
+        // INVARIANT ST-8: damage is skipped only up to a checkpoint that confirms the result.
+        let all = Replayed::read(folder, &segments, start, Position::start_of(u64::MAX));
+        if let Some(confirmed) = all.ok().and_then(|all| all.contents.confirmed).filter(|at| *at > log.contents.end) {
+            let (file, position) = (log.end.place.file.display(), log.end.place.position);
+            tracing::warn!(%file, position, "ignoring damage in log data that is no longer needed");
+            log = Replayed::read(folder, &segments, start, confirmed)?;
         }
-        log.read_segment(folder, segment)?;
     }
-    log.end.place = place(folder, log.contents.end);
     // Either an old segment was lost, or the records that took over its contents were.
     if log.contents.first_needed < start.segment {
         let missing = folder.path(FileName::Segment(start.segment - 1));
@@ -71,7 +68,25 @@ pub fn replay(folder: &dyn Folder) -> Result<Replayed, Error> {
 }
 
 impl Replayed {
-    fn read_segment(&mut self, folder: &dyn Folder, segment: u64) -> Result<(), Error> {
+    /// Reads up to the first damage that is not before `skip_before`.
+    fn read(folder: &dyn Folder, segments: &[u64], start: Position, skip_before: Position) -> Result<Self, Error> {
+        let end = LogEnd { place: place(folder, start), damage: None, was_synced: false };
+        let mut log = Self { contents: Contents::starting_at(start), synced: start, end };
+        for &segment in segments {
+            if log.contents.end != Position::start_of(segment) {
+                // INVARIANT ST-3: this segment exists, so all earlier ones were complete and synced.
+                let exists = segments.contains(&log.contents.end.segment);
+                log.end.damage.get_or_insert(if exists { "later records are missing" } else { "the file is missing" });
+                log.end.was_synced = true;
+                break;
+            }
+            log.read_segment(folder, segment, skip_before)?;
+        }
+        log.end.place = place(folder, log.contents.end);
+        Ok(log)
+    }
+
+    fn read_segment(&mut self, folder: &dyn Folder, segment: u64, skip_before: Position) -> Result<(), Error> {
         let name = FileName::Segment(segment);
         let size = folder.size(name).map_err(open_failed)?.min(SEGMENT_BYTES + SEGMENT_RECORD_BYTES);
         let file = folder.read(name, 0, size).map_err(open_failed)?;
@@ -80,6 +95,10 @@ impl Replayed {
             let at = self.contents.end;
             let record = match SegmentRecord::read(&file, at) {
                 Ok(record) => record,
+                Err(_) if at < skip_before => {
+                    self.contents.skip_damage(SegmentRecord::find_after(&file, at).next().map(|next| next.offset));
+                    continue;
+                }
                 Err(why) => {
                     let synced = SegmentRecord::find_after(&file, at).map(|later| later.synced).max();
                     // Every write ends with zeros in place of the next header.
@@ -93,7 +112,8 @@ impl Replayed {
                 return Err(place(folder, at).damaged("this record and the one before it belong to different logs"));
             }
             let Some(operations) = record.operations() else {
-                return Err(place(folder, at).damaged("a record has a format that this build does not know"));
+                let why = format!("the record at byte {} has an unknown operation", at.offset);
+                return Err(Error::NewerFormat { file: folder.path(name), why });
             };
             self.synced.offset = record.synced.min(at.offset);
             self.contents.apply(&operations, record.checksum);

@@ -13,6 +13,7 @@ use crate::raftlog::simulated::apply;
 use crate::raftlog::state::binding;
 use crate::raftlog::{Disk, DiskError, DiskOp};
 use crate::record;
+use crate::scrub::Verdict;
 use crate::test_rng::TestRng;
 
 const SMALL_BYTES: usize = 8_192;
@@ -105,6 +106,9 @@ impl Trace {
             2..=4 => {
                 disk.set_space_low(rng.below(6) == 0);
                 disk.maintain()?;
+                if rng.below(4) == 0 {
+                    disk.checkpoint()?;
+                }
             }
             5 => {
                 let mut bound = || key(rng.below(3) as u32, rng.below(3) as u8, 245 + rng.below(30));
@@ -291,4 +295,90 @@ fn concurrent_writes_reads_and_maintenance_keep_every_entry() {
         threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
     });
     assert_eq!(all(&open(SystemFolder::at(folder.path()), SMALL_BYTES)), expected);
+}
+
+/// Where a record is, and whether it holds anything that is still needed.
+type RecordPlace = (FileName, std::ops::Range<usize>, bool);
+
+/// Returns a log of several segments in which group 1 has purged the first 30 of its 40 entries, and group 2 has
+/// replaced its only entry. Also returns all its records.
+fn partly_purged() -> (SimulatedFolder, SegmentDisk, Vec<RecordPlace>) {
+    let folder = SimulatedFolder::default();
+    let disk = open(folder.clone(), 1_500);
+    let mut writes = vec![(vec![entry(2, 0, 30)], false), (vec![DiskOp::Put(key(2, VOTE, 0), vec![1])], false)];
+    writes.extend((0..20).map(|index| (vec![entry(1, index, 40)], false)));
+    writes.push((vec![DiskOp::DeleteRange(key(2, ENTRY, 0), layout::entries_end(GroupId(2)))], false));
+    writes.push((vec![entry(2, 0, 31)], true));
+    writes.extend((20..40).map(|index| (vec![entry(1, index, 40)], index >= 30)));
+    writes.push((vec![DiskOp::Put(key(1, PURGED, 0), vec![29]), purge(1, 30)], false));
+    let end = || {
+        let segments = folder.list().unwrap();
+        let offset = SegmentDisk::open(folder.clone(), 1_500).unwrap().1.place.position as usize;
+        (segments.last().copied().unwrap_or(FileName::Segment(1)), offset)
+    };
+    let mut records = Vec::new();
+    for (changes, is_needed) in writes {
+        let before = end();
+        disk.write(changes).unwrap();
+        disk.sync().unwrap();
+        let after = end();
+        if after.0 != before.0 {
+            records.push((before.0, before.1..before.1 + 37, false));
+        }
+        records.push((after.0, if after.0 == before.0 { before.1..after.1 } else { 0..after.1 }, is_needed));
+    }
+    disk.checkpoint().unwrap();
+    disk.sync().unwrap();
+    (folder, disk, records)
+}
+
+#[test]
+fn start_ignores_damage_exactly_if_it_spares_everything_that_is_needed() {
+    let (folder, disk, records) = partly_purged();
+    let whole = all(&disk);
+    for (name, bytes, is_needed) in records {
+        for offset in bytes.step_by(7) {
+            flip(&folder, name, offset);
+            let (opened, end) = SegmentDisk::open(folder.clone(), 1_500).unwrap();
+            assert_eq!((end.damage.is_some(), end.was_synced), (is_needed, is_needed), "{name} {offset}: {end:?}");
+            assert!(is_needed || all(&opened) == whole, "{name} {offset}: other contents");
+            flip(&folder, name, offset);
+        }
+    }
+}
+
+#[test]
+fn ignored_damage_is_removed_from_the_log() {
+    let zeros = |folder: &SimulatedFolder| folder.write(FileName::Segment(1), 0, &[0; 700]);
+    let short = |folder: &SimulatedFolder| folder.truncate(FileName::Segment(1), 333);
+    for harm in [zeros, short] {
+        let (folder, disk, _) = partly_purged();
+        let whole = all(&disk);
+        harm(&folder).unwrap();
+        let opened = open(folder.clone(), 1_500);
+        commit(&opened, Vec::new());
+        assert!(!folder.list().unwrap().contains(&FileName::Segment(1)));
+        assert_eq!(opened.scrub(&mut |_| true), Verdict::Intact);
+        assert_eq!(all(&open(folder, 1_500)), whole);
+    }
+}
+
+#[test]
+fn scrub_reports_damaged_entries_and_has_other_damage_removed() {
+    for nth in 0..partly_purged().2.len() {
+        let (folder, disk, records) = partly_purged();
+        let (whole, (name, bytes, is_needed)) = (all(&disk), records[nth].clone());
+        flip(&folder, name, bytes.end - 1);
+        match disk.scrub(&mut |_| true) {
+            Verdict::Damaged(what) => assert!(is_needed && what.contains(&name.to_string()), "record {nth}: {what}"),
+            verdict => {
+                assert!(!is_needed && verdict == Verdict::Intact, "record {nth}: {verdict:?}");
+                commit(&disk, Vec::new());
+                assert!(!folder.list().unwrap().contains(&name), "record {nth}: {name} is still there");
+                assert_eq!(all(&open(folder, 1_500)), whole, "record {nth}");
+            }
+        }
+        assert_eq!(disk.damage().first(), None, "the scrub must not stop the node");
+    }
+    assert_eq!(partly_purged().1.scrub(&mut |_| false), Verdict::Incomplete);
 }

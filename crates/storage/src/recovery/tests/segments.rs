@@ -2,6 +2,9 @@
 
 use super::*;
 use crate::raftlog::format::{self, LogFormat};
+use crate::raftlog::term_floors::{self, TermFloor};
+use crate::scrub::Verdict;
+use crate::set_aside;
 
 const SEGMENT: &str = "log/000000000001.segment";
 
@@ -102,4 +105,74 @@ fn conversion_keeps_everything_and_survives_interruption() {
         check(&folder, LogFormat::Segments);
         assert_eq!(fs::read_dir(&log).unwrap().count(), 2, "only `CURRENT` and the segment remain");
     }
+}
+
+#[test]
+fn formats_of_a_newer_version_are_not_called_damage() {
+    for (text, is_newer) in [("format 2\n", true), ("format 10\n", true), ("format 0\n", false), ("fOrmat 1\n", false)]
+    {
+        let (folder, _) = stopped(1);
+        fs::write(folder.path().join("log/CURRENT"), format!("bascule segment log, {text}")).unwrap();
+        let error = start(folder.path()).err().unwrap();
+        assert_eq!(error.to_string().contains("written by a newer version"), is_newer, "{error}");
+        assert!(error.is_permanent() && !error.is_loss(), "{error}");
+    }
+}
+
+#[test]
+fn replaced_databases_hold_only_the_floors_and_the_old_files_can_be_put_back() {
+    let (folder, _) = stopped(5);
+    start(folder.path()).unwrap().apply(3);
+    let paths = places(folder.path());
+    let floor = TermFloor { group: ONE, term: 7, vote: Bytes::from_static(b"vote") };
+    // A crash may repeat each step.
+    (0..2).for_each(|_| set_aside::move_databases(&paths).unwrap());
+    for _ in 0..2 {
+        set_aside::create_empty(&paths, std::slice::from_ref(&floor)).unwrap();
+        let node = start(folder.path()).unwrap();
+        assert_eq!((node.indexes(), node.tables.groups()), (Vec::new(), Vec::new()));
+        assert_eq!(node.logs.state(ONE).unwrap().vote, Some(floor.vote.clone()));
+        assert_eq!(term_floors::read(&*node.tables.switch, 3).unwrap(), BTreeMap::from([(ONE, 7)]));
+        node.append(0..2);
+    }
+    let (old, [tables, log, marker]) = (tempfile::tempdir().unwrap(), set_aside::places(&paths));
+    copy(&tables, &old.path().join("tables"));
+    copy(&log, &old.path().join("log"));
+    fs::copy(marker, old.path().join("synced")).unwrap();
+    assert_eq!(start(old.path()).unwrap().indexes(), [0, 1, 2, 3, 4]);
+    set_aside::delete(&paths).unwrap();
+    assert!(!set_aside::places(&paths).iter().any(|place| place.exists()));
+    assert_eq!(start(folder.path()).unwrap().indexes(), [0, 1]);
+}
+
+#[test]
+fn scrub_finds_damage_in_tables_that_reads_from_the_cache_would_miss() {
+    let (folder, _) = stopped(5);
+    let node = start(folder.path()).unwrap();
+    node.apply(3);
+    // A compaction would append to the manifest while the test overwrites it.
+    node.tables.db.wait_for_compact(&rocksdb::WaitForCompactOptions::default()).unwrap();
+    let tables = folder.path().join("tables");
+    let live = node.tables.db.live_files().unwrap();
+    let rows = live.iter().find(|file| file.column_family_name != "default").unwrap();
+    let table = tables.join(rows.name.trim_start_matches('/'));
+    let scrub = || node.tables.scrub(&mut |_| true);
+    assert!(node.tables.read_through(&|| true).unwrap());
+    assert_eq!((scrub(), node.tables.scrub(&mut |_| false)), (Verdict::Intact, Verdict::Incomplete));
+    let (manifest, current) = (files::manifest::read(&tables).unwrap().unwrap().path, tables.join("CURRENT"));
+    let last = |path: &Path| fs::read(path).unwrap().len() - 1;
+    for (path, offset) in
+        [(&table, 9), (&table, last(&table)), (&manifest, 20), (&manifest, last(&manifest)), (&current, 0)]
+    {
+        let whole = fs::read(path).unwrap();
+        let mut bytes = whole.clone();
+        bytes[offset] ^= 1;
+        fs::write(path, bytes).unwrap();
+        let (verdict, name) = (scrub(), path.file_name().unwrap().to_str().unwrap());
+        assert!(matches!(&verdict, Verdict::Damaged(what) if what.contains(name)), "{name} {offset}: {verdict:?}");
+        fs::write(path, whole).unwrap();
+    }
+    assert_eq!((scrub(), node.tables.damage().first()), (Verdict::Intact, None));
+    fs::remove_file(&table).unwrap();
+    assert!(matches!(scrub(), Verdict::Damaged(what) if what.contains("missing")));
 }

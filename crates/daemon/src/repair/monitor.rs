@@ -1,0 +1,149 @@
+//! Watches a running node: reports damage and repairs, stops the node for a repair, and notices the end of one.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use opentelemetry::metrics::{Gauge, Meter};
+
+use bascule_model::ambient::{Clock, Spawn, TaskKind};
+use bascule_model::time::Millis;
+use bascule_model::uid::GroupId;
+use bascule_replication::groups::Groups;
+use bascule_replication::repair::{can_spare, is_complete};
+use bascule_statemachine::level::Feature;
+use bascule_statemachine::ports::cluster::{Cluster as _, Status, StorageHealth};
+use bascule_statemachine::ports::disk_space::DiskPressure;
+use bascule_storage::damage::DamageTracker;
+use bascule_storage::set_aside;
+
+use crate::databases::{self, Databases, REPLICA_PARTS};
+use crate::limits::{DAMAGE_POLL_MS, REPAIR_READY_TIMES, SET_ASIDE_KEEP_MS};
+use crate::repair::history::{History, Phase, shorten};
+use crate::scrub::Findings;
+
+/// The task's state.
+pub struct RepairMonitor {
+    data: PathBuf,
+    groups: Weak<Groups>,
+    findings: Findings,
+    term_floors: BTreeMap<GroupId, u64>,
+    /// Recording damage here stops the node.
+    damage: DamageTracker,
+    clock: Arc<dyn Clock>,
+    spawn: Arc<dyn Spawn>,
+    history: History,
+    has_old_files: bool,
+    /// For how many polls in a row the cluster could have done without this node.
+    spared_times: u32,
+    repairing: Gauge<u64>,
+    last_repair: Gauge<u64>,
+}
+
+impl RepairMonitor {
+    /// Creates the monitor and reports once, so that the first status already shows a repair.
+    pub fn start(
+        data: PathBuf,
+        (groups, databases): (&Arc<Groups>, &Databases),
+        findings: Findings,
+        clock: Arc<dyn Clock>,
+        spawn: Arc<dyn Spawn>,
+        meter: &Meter,
+    ) -> Self {
+        let gauge = |name: &'static str, about: &'static str| meter.u64_gauge(name).with_description(about).build();
+        let monitor = Self {
+            history: History::read(&data),
+            has_old_files: set_aside::places(&databases::storage_paths(&data)).iter().any(|place| place.exists()),
+            data,
+            groups: Arc::downgrade(groups),
+            findings,
+            term_floors: databases.term_floors.clone(),
+            damage: databases.tables.damage().clone(),
+            clock,
+            spawn,
+            spared_times: 0,
+            repairing: gauge("bascule_repair_in_progress", "1 while the node fetches its replicas again after damage."),
+            last_repair: gauge("bascule_repair_last_timestamp_seconds", "When the last repair began; 0 if never."),
+        };
+        monitor.report(groups);
+        monitor
+    }
+
+    /// Polls until the groups are dropped.
+    pub async fn run(mut self) {
+        loop {
+            tokio::time::sleep(Duration::from_millis(DAMAGE_POLL_MS)).await;
+            let Some(groups) = self.groups.upgrade() else { return };
+            if (self.history.phase != Phase::Done || self.has_old_files || self.replica_damage().is_some())
+                && let Ok(status) = groups.status().await
+            {
+                if is_complete(&status, &groups.states(), &self.term_floors) {
+                    self.finish(&status);
+                }
+                self.stop_if_damaged(&status);
+            }
+            self.report(&groups);
+        }
+    }
+
+    fn replica_damage(&self) -> Option<String> {
+        let mut findings = self.findings.get();
+        REPLICA_PARTS.iter().find_map(|part| findings.remove(part)?.damage)
+    }
+
+    fn report(&self, groups: &Groups) {
+        let (findings, history) = (self.findings.get(), &self.history);
+        let damage: Vec<&str> = findings.values().filter_map(|finding| finding.damage.as_deref()).collect();
+        let repairing = history.phase != Phase::Done;
+        self.repairing.record(u64::from(repairing), &[]);
+        self.last_repair.record(history.began_ms / 1_000, &[]);
+        groups.set_storage_health(StorageHealth {
+            damage: shorten(&damage.join("; ")),
+            replicas_damaged: self.replica_damage().is_some(),
+            scrubbed: findings.values().map(|finding| finding.checked).min().flatten(),
+            repairing,
+            repairs: history.repairs,
+            repair_began: (history.repairs > 0).then_some(Millis(history.began_ms)),
+            repair_cause: history.cause.clone(),
+        });
+    }
+
+    /// Records the end of a repair, and deletes the old files when they are due.
+    fn finish(&mut self, status: &Status) {
+        let now = self.clock.wall();
+        if self.history.phase != Phase::Done {
+            let ended = self.history.clone().end(now);
+            if let Err(error) = ended.write(&self.data) {
+                return tracing::warn!(error = error.chain(), "cannot record the end of the repair; retrying");
+            }
+            self.history = ended;
+            tracing::info!("the repair is complete: this node has all its replicas again");
+        }
+        let own = status.nodes.iter().find(|(node, _)| *node == status.seen_from);
+        let is_space_low = own.and_then(|(_, seen)| seen.space).is_some_and(|space| space.stage >= DiskPressure::Low);
+        if self.has_old_files && (is_space_low || now.0.saturating_sub(self.history.ended_ms) >= SET_ASIDE_KEEP_MS) {
+            self.has_old_files = false;
+            let paths = databases::storage_paths(&self.data);
+            let delete = move || match set_aside::delete(&paths) {
+                Ok(()) => tracing::info!("deleted the damaged data that a repair had set aside"),
+                Err(error) => tracing::warn!(%error, "cannot delete the damaged data that a repair had set aside"),
+            };
+            self.spawn.block(TaskKind::Maintenance, Box::new(delete));
+        }
+    }
+
+    /// Damage that only the scrub has met harms nothing yet, so the node keeps serving until it is not needed. Waiting
+    /// for several heartbeats lets two nodes that find damage at the same time learn of each other.
+    fn stop_if_damaged(&mut self, status: &Status) {
+        let is_possible = Feature::Repair.is_enabled_at(status.upgrade.level) && can_spare(status, status.seen_from);
+        let Some(what) = self.replica_damage().filter(|_| is_possible) else {
+            self.spared_times = 0;
+            return;
+        };
+        self.spared_times += 1;
+        if self.spared_times >= REPAIR_READY_TIMES {
+            self.damage.record(&what);
+        }
+    }
+}
