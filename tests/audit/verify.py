@@ -17,6 +17,7 @@ from notes import decode_base64, open_note
 from tiles import Tiles, read
 
 HEADER = "bascule audit manifest v1"
+RESTORED_STEP = 1_000_000
 Head = namedtuple("Head", "origin size root")
 Log = namedtuple("Log", "name state first head anchor mismatch")
 
@@ -42,6 +43,8 @@ def parse_manifest(lines):
         name, state, first, size, root, anchor_size, anchor_root, mismatch = row.split(" ")
         origin = f"{prefix}/{name}"
         head, anchor = parse_head(origin, size, root), parse_head(origin, anchor_size, anchor_root)
+        if state == "unavailable" and logs and logs[-1].name == name:
+            state = "gap"
         logs.append(Log(name, state, int(first), head, anchor, int(mismatch)))
     return logs
 
@@ -53,8 +56,22 @@ def earlier_heads(path, key):
     return [log.head for log in parse_manifest(lines) if log.state == "present"]
 
 
+def after_restore(head, logs):
+    """Gives the head of an earlier incarnation's log the origin that a restore has given that log."""
+    cluster, incarnation, node, kind = head.origin.rsplit("/", 3)
+    number = int(node.removeprefix("node-"))
+    name = f"node-{number if number >= RESTORED_STEP else number + RESTORED_STEP * int(incarnation)}/{kind}"
+    for log in logs:
+        own_cluster, own_incarnation, _, _ = log.head.origin.rsplit("/", 3)
+        if log.name == name and own_cluster == cluster and own_incarnation != incarnation:
+            return head._replace(origin=log.head.origin)
+    return head
+
+
 def checkpoint_problem(folder, log, key):
     path = folder / log.name / "checkpoint"
+    if log.state == "gap":
+        return "gap"
     if log.state != "present" or not path.is_file():
         return "missing-log"
     try:
@@ -132,10 +149,11 @@ def verify(folder, key, earlier_paths):
         logs = parse_manifest(open_note(read(folder / "manifest"), key))
     except ValueError:
         return [finding("", "bad-signature")]
+    earlier = [after_restore(head, logs) for head in earlier]
     absent = {head.origin for head in earlier} - {log.head.origin for log in logs}
     findings = [finding("/".join(origin.split("/")[-2:]), "missing-log") for origin in sorted(absent)]
     trees = {}
-    for log in (log for log in logs if log.state != "removed"):
+    for log in (log for log in logs if log.state != "removed" or log.first < log.anchor.size):
         if problem := checkpoint_problem(folder, log, key):
             findings.append(finding(log.name, problem))
         else:

@@ -5,6 +5,7 @@
 //! Never: takes an expected finding from a verifier.
 
 mod changes;
+mod copies;
 mod exports;
 mod generated;
 mod nodes;

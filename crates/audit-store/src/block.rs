@@ -14,6 +14,7 @@ use bascule_model::time::Millis;
 use bascule_model::uid::GroupId;
 
 use crate::fields::{Fields, put_bytes, put_key, put_numbers};
+use crate::limits::GAPS_LIMIT_COUNT;
 
 /// A stored record.
 pub(crate) struct Entry<'a> {
@@ -75,11 +76,25 @@ pub(crate) type Position = (u64, u64);
 pub(crate) struct Progress {
     /// Retention has deleted the records before this index.
     pub first: u64,
-    /// The last record from each Raft group.
+    /// The last record from each Raft group. Gaps are stored under group numbers that no cluster has, so that every
+    /// build reads the files and carries the gaps along.
     pub positions: BTreeMap<GroupId, Position>,
 }
 
+const FIRST_GAP: GroupId = GroupId(u32::MAX - GAPS_LIMIT_COUNT);
+
 impl Progress {
+    /// The indexes before which records were lost, as far as retention has kept them.
+    pub(crate) fn gaps(&self) -> Vec<u64> {
+        self.positions.range(FIRST_GAP..).map(|(_, (index, _))| *index).filter(|index| *index >= self.first).collect()
+    }
+
+    /// Returns the change that adds a gap before the record `index`.
+    pub(crate) fn next_gap(&self, index: u64) -> Self {
+        let number = (self.positions.range(FIRST_GAP..).count() as u32).min(GAPS_LIMIT_COUNT - 1);
+        Self { first: 0, positions: [(GroupId(FIRST_GAP.0 + number), (index, 0))].into() }
+    }
+
     pub(crate) fn merge(&mut self, later: Self) {
         self.first = self.first.max(later.first);
         self.positions.extend(later.positions);

@@ -4,13 +4,15 @@
 //! the frame was made (8), ciphertext length (8), ciphertext. The checksum also covers the frame's offset. The
 //! encryption binds the frame to its offset, file, log and node, so a misplaced file is never taken for a torn write.
 
+use std::collections::BTreeSet;
 use std::io;
-use std::ops::Range;
+use std::ops::{Deref, Range};
 use std::sync::Arc;
 
 use bascule_keyring::at_rest::{AtRestCipher, RowLocation};
 use bascule_model::uid::NodeId;
 use bascule_storage::raftlog::segments::{FileName, Folder};
+use parking_lot::Mutex;
 
 use crate::fields::{Fields, put_numbers};
 use crate::limits::READ_LIMIT_BYTES;
@@ -36,8 +38,9 @@ pub(crate) enum Kind {
 /// A frame whose checksum is right.
 pub(crate) struct Frame<'a> {
     name: FileName,
-    offset: usize,
-    header: &'a [u8],
+    pub offset: usize,
+    /// The format, the kind and the synced size.
+    pub header: &'a [u8],
     ciphertext: &'a [u8],
     pub synced: usize,
 }
@@ -59,6 +62,8 @@ pub(crate) struct Files {
     pub log: &'static str,
     pub folder: Arc<dyn Folder>,
     pub cipher: AtRestCipher,
+    /// The segments in which a reader has met damage, until they are checked.
+    pub suspects: Arc<Mutex<BTreeSet<u64>>>,
 }
 
 impl Files {
@@ -74,11 +79,21 @@ impl Files {
         let compressed = (kind == Kind::Block).then(|| lz4_flex::block::compress_prepend_size(plain));
         let mut header = vec![FORMAT, kind as u8];
         put_numbers(&mut header, [synced as u64]);
-        let context = self.context(name, offset, &header);
-        let ciphertext = self.cipher.encrypt(&RowLocation::Encoded(&context), compressed.as_deref().unwrap_or(plain));
-        let ciphertext = ciphertext.map_err(io::Error::other)?;
+        self.encrypt(name, offset, &header, compressed.as_deref().unwrap_or(plain))
+    }
+
+    /// Makes a frame from its header and its stored content, which for a block is compressed.
+    pub(crate) fn encrypt(&self, name: FileName, offset: usize, header: &[u8], content: &[u8]) -> io::Result<Vec<u8>> {
+        let context = self.context(name, offset, header);
+        let ciphertext = self.cipher.encrypt(&RowLocation::Encoded(&context), content).map_err(io::Error::other)?;
         let length = (ciphertext.len() as u64).to_le_bytes();
-        Ok([&MAGIC[..], &checksum(offset, &header, &ciphertext), &header, &length, &ciphertext].concat())
+        Ok([&MAGIC[..], &checksum(offset, header, &ciphertext), header, &length, &ciphertext].concat())
+    }
+
+    /// Returns a frame's stored content, or `None` if the frame is not authentic.
+    pub(crate) fn decrypt(&self, frame: &Frame<'_>) -> Option<impl Deref<Target = Vec<u8>> + use<>> {
+        let context = self.context(frame.name, frame.offset, frame.header);
+        self.cipher.decrypt(&RowLocation::Encoded(&context), frame.ciphertext).ok()
     }
 
     /// Returns the intact frame, if any, at the start of `bytes`, which were read at `offset`.
@@ -100,11 +115,9 @@ impl Files {
         if !frame.is(kind) {
             return Err(damaged("has a format that this build does not know"));
         }
-        let context = self.context(frame.name, frame.offset, frame.header);
-        let plain = self.cipher.decrypt(&RowLocation::Encoded(&context), frame.ciphertext);
         let why =
             "cannot be decrypted: the key files are outdated, or it was changed or belongs to another log or node";
-        let plain = plain.map_err(|_| damaged(why))?;
+        let plain = self.decrypt(frame).ok_or_else(|| damaged(why))?;
         let value = match kind {
             Kind::Block => {
                 lz4_flex::block::decompress_size_prepended(&plain).ok().and_then(|block| read(Fields(&block)))
@@ -164,12 +177,26 @@ impl Files {
     }
 
     pub(crate) fn damaged(&self, name: FileName, offset: usize, why: &str) -> io::Error {
+        self.suspect(name);
         let path = self.folder.path(name);
         io::Error::new(io::ErrorKind::InvalidData, format!("the data at byte {offset} of `{}` {why}", path.display()))
     }
 
     pub(crate) fn missing(&self, name: FileName) -> io::Error {
+        self.suspect(name);
         io::Error::new(io::ErrorKind::InvalidData, format!("`{}` is missing", self.folder.path(name).display()))
+    }
+
+    fn suspect(&self, name: FileName) {
+        if let FileName::Segment(first) = name {
+            self.suspects.lock().insert(first);
+        }
+    }
+
+    /// Lists the segments, oldest first.
+    pub(crate) fn segments(&self) -> io::Result<Vec<u64>> {
+        let number = |name| if let FileName::Segment(first) = name { Some(first) } else { None };
+        Ok(self.folder.list()?.into_iter().filter_map(number).collect())
     }
 
     fn context(&self, name: FileName, offset: usize, header: &[u8]) -> Vec<u8> {

@@ -38,3 +38,15 @@ pub(crate) const PAGE_WORK_BYTES: usize = 32 << 20;
 
 /// Further reads wait.
 pub(crate) const CONCURRENT_READS: usize = 4;
+
+/// Another node fetches this much of a segment at a time.
+pub(crate) const PART_BYTES: usize = 1 << 20;
+/// A copy fetches its last bytes again. They include a frame's authentication tag, so they show whether the source
+/// still has the same frames.
+pub(crate) const OVERLAP_BYTES: usize = 32;
+
+/// The pause after a failed repair doubles from the first to the second.
+pub(crate) const REPAIR_PAUSE_MS: (u64, u64) = (2_000, 600_000);
+
+/// A log remembers this many gaps. A further one replaces the newest.
+pub(crate) const GAPS_LIMIT_COUNT: u32 = 256;

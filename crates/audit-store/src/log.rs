@@ -14,7 +14,7 @@ use crate::fields::put_numbers;
 use crate::frame::{Files, Kind};
 use crate::index::Summary;
 use crate::limits::{RETENTION_INTERVAL_MS, SEGMENT_BYTES, SEGMENT_MS, SEGMENT_RECORDS, SEGMENTS_PER_RETENTION};
-use crate::recovery::{recover, write_marker};
+use crate::recovery::{recover, summaries, write_marker};
 use crate::segment::OpenSegment;
 use crate::snapshot::Snapshot;
 
@@ -78,6 +78,17 @@ impl SegmentLog {
         if self.position(group) > Some((index, u64::MAX)) {
             self.progress.positions.insert(group, (index, u64::MAX));
         }
+    }
+
+    /// Reads the summaries again, because a damaged segment was replaced. The next sync shows them to readers.
+    pub(crate) fn reload(&mut self) -> io::Result<()> {
+        if self.closed.iter().any(|summary| summary.index_offset.is_none()) {
+            let (first, end) = (self.closed[0].bounds.first, self.open.summary.bounds.first);
+            self.closed = Arc::new(summaries(&self.files, &self.files.segments()?, first, end)?);
+            // Only a sync that writes something makes a snapshot.
+            self.progress.positions.insert(GroupId::CONTROL, self.position(GroupId::CONTROL).unwrap_or_default());
+        }
+        Ok(())
     }
 
     fn position(&self, group: GroupId) -> Option<Position> {
@@ -147,7 +158,7 @@ impl SegmentLog {
     }
 
     fn mark_synced(&self) {
-        if let Err(error) = write_marker(&self.files, &self.open) {
+        if let Err(error) = write_marker(&self.files, self.open.summary.bounds.first, self.open.end()) {
             tracing::debug!(%error, "cannot update the file `synced` of an audit log");
         }
     }
@@ -233,7 +244,7 @@ impl SegmentLog {
 }
 
 /// Returns an empty segment and its header frame.
-fn new_segment(files: &Files, tree: Tree, progress: Progress) -> io::Result<(OpenSegment, Vec<u8>)> {
+pub(crate) fn new_segment(files: &Files, tree: Tree, progress: Progress) -> io::Result<(OpenSegment, Vec<u8>)> {
     let header = files.encode(FileName::Segment(tree.size()), 0, 0, Kind::Header, &encode_header(&tree, &progress))?;
     Ok((OpenSegment::new(tree, progress, header.len()), header))
 }

@@ -13,10 +13,12 @@ use crate::fields::{Fields, put_bytes, put_numbers};
 use crate::limits::{QUEUE_APPLY_BYTES, QUEUE_BATCH_BYTES, QUEUE_CALL_BYTES, QUEUE_LIMIT_BYTES};
 
 pub(crate) const STOPPING: &str = "the node is stopping";
+pub(crate) const SEALED: &str = "the node is being removed from the cluster";
 
 const LOCAL: u8 = 0;
 const APPLIED: u8 = 1;
 const REWIND: u8 = 2;
+const RELOAD: u8 = 3;
 
 /// Whether a log can be written. It recovers without a restart.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -34,6 +36,7 @@ pub(crate) enum Item<'a> {
     Local(&'a [u8]),
     Applied { group: GroupId, position: Position, error: &'a [u8], record: &'a [u8] },
     Rewind { group: GroupId, index: u64 },
+    Reload,
 }
 
 impl<'a> Item<'a> {
@@ -41,6 +44,9 @@ impl<'a> Item<'a> {
         let [kind] = fields.array()?;
         if kind == LOCAL {
             return fields.bytes().map(Self::Local);
+        }
+        if kind == RELOAD {
+            return Some(Self::Reload);
         }
         let (group, index) = (GroupId(fields.number()?.try_into().ok()?), fields.number()?);
         if kind == REWIND {
@@ -64,6 +70,8 @@ struct State {
     /// Whether any item, queued or taken, is not yet durable.
     unsynced: bool,
     health: Health,
+    /// Whether the log has ended. It then takes no more items.
+    sealed: bool,
     closing: bool,
     stopped: bool,
 }
@@ -98,6 +106,7 @@ impl Queue {
     pub(crate) fn admit(&self, priority: Priority) -> Result<(), Unwritable> {
         let state = self.state.lock();
         match (&state.health, priority) {
+            _ if state.sealed => Err(Unwritable(SEALED.into())),
             (Health::Failed(reason), _) | (Health::Low(reason), Priority::Normal) => Err(Unwritable(reason.clone())),
             _ if state.items.len() >= QUEUE_CALL_BYTES => {
                 Err(Unwritable("too many records are waiting for the disk".into()))
@@ -135,8 +144,23 @@ impl Queue {
         });
     }
 
+    pub(crate) fn push_reload(&self) {
+        self.push(|state| state.items.push(RELOAD));
+    }
+
+    pub(crate) fn seal(&self) {
+        self.state.lock().sealed = true;
+    }
+
+    pub(crate) fn is_sealed(&self) -> bool {
+        self.state.lock().sealed
+    }
+
     fn push(&self, write: impl FnOnce(&mut State)) {
         let mut state = self.state.lock();
+        if state.sealed {
+            return;
+        }
         let before = state.items.len();
         write(&mut state);
         if !state.unsynced || (before < QUEUE_BATCH_BYTES && state.items.len() >= QUEUE_BATCH_BYTES) {

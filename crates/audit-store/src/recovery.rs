@@ -11,11 +11,11 @@ use crate::fields::put_numbers;
 use crate::frame::{Files, Kind, is_damage};
 use crate::index::Summary;
 use crate::segment::OpenSegment;
+use crate::segment_bytes::used_bytes;
 
 /// Returns the closed segments and the open one, all synced, or `None` for a new log.
 pub(crate) fn recover(files: &Files) -> io::Result<Option<(Vec<Summary>, OpenSegment)>> {
-    let number = |name| if let FileName::Segment(first) = name { Some(first) } else { None };
-    let mut segments: Vec<u64> = files.folder.list()?.into_iter().filter_map(number).collect();
+    let mut segments = files.segments()?;
     let marker = read_marker(files)?;
     if let Some((segment, _)) = marker.filter(|(segment, _)| Some(segment) > segments.last()) {
         return Err(files.missing(FileName::Segment(segment)));
@@ -40,9 +40,9 @@ pub(crate) fn recover(files: &Files) -> io::Result<Option<(Vec<Summary>, OpenSeg
 
 /// Notes that the segment is synced up to its end. The marker is not synced each time, so it can be old or torn after a
 /// power failure.
-pub(crate) fn write_marker(files: &Files, open: &OpenSegment) -> io::Result<()> {
+pub(crate) fn write_marker(files: &Files, segment: u64, end: usize) -> io::Result<()> {
     let mut content = Vec::new();
-    put_numbers(&mut content, [open.summary.bounds.first, open.end() as u64]);
+    put_numbers(&mut content, [segment, end as u64]);
     let frame = files.encode(FileName::Synced, 0, 0, Kind::Marker, &content)?;
     files.folder.write(FileName::Synced, 0, &frame).or_else(|_| {
         files.folder.create(FileName::Synced)?;
@@ -50,7 +50,7 @@ pub(crate) fn write_marker(files: &Files, open: &OpenSegment) -> io::Result<()> 
     })
 }
 
-fn read_marker(files: &Files) -> io::Result<Option<(u64, usize)>> {
+pub(crate) fn read_marker(files: &Files) -> io::Result<Option<(u64, usize)>> {
     match files.load(FileName::Synced, 0, Kind::Marker, |mut fields| Some((fields.number()?, fields.size()?))) {
         Err(error) if is_damage(&error) => Ok(None),
         marker => marker.map(Some),
@@ -62,10 +62,7 @@ fn replay(files: &Files, name: FileName, synced: usize) -> io::Result<Option<Ope
     let mut bytes = files.read(name, 0..files.folder.size(name)?)?;
     let open = read_blocks(files, name, &bytes)?;
     let end = open.as_ref().map_or(0, OpenSegment::end);
-    let zeros = [0; 512];
-    let unused: usize =
-        bytes[end..].rchunks(zeros.len()).take_while(|chunk| zeros.starts_with(chunk)).map(<[u8]>::len).sum();
-    let used = bytes.len() - unused;
+    let used = end + used_bytes(&bytes[end..]);
     let mut later_frames = (end..used).filter_map(|offset| files.parse(name, offset, &bytes[offset..]));
     if synced > end || later_frames.any(|frame| frame.synced > end) {
         return Err(files.damaged(name, end, "was synced, but is now missing or fails its checksum"));
@@ -80,7 +77,8 @@ fn replay(files: &Files, name: FileName, synced: usize) -> io::Result<Option<Ope
     Ok(open)
 }
 
-fn read_blocks(files: &Files, name: FileName, bytes: &[u8]) -> io::Result<Option<OpenSegment>> {
+/// Reads a segment up to its first frame that is not an intact block. Returns `None` if it has no intact header.
+pub(crate) fn read_blocks(files: &Files, name: FileName, bytes: &[u8]) -> io::Result<Option<OpenSegment>> {
     let Some(header) = files.parse(name, 0, bytes) else { return Ok(None) };
     let (tree, progress) = files.decode(&header, Kind::Header, decode_header)?;
     let mut open = OpenSegment::new(tree, progress, header.end());
@@ -100,13 +98,13 @@ fn read_blocks(files: &Files, name: FileName, bytes: &[u8]) -> io::Result<Option
 }
 
 /// Describes the records from `first` to `end` without a gap. Damage here does not prevent appending.
-fn summaries(files: &Files, segments: &[u64], first: u64, end: u64) -> io::Result<Vec<Summary>> {
+pub(crate) fn summaries(files: &Files, segments: &[u64], first: u64, end: u64) -> io::Result<Vec<Summary>> {
     let (mut summaries, mut next) = (Vec::new(), first);
     while next < end {
         let summary = match read_summary(files, next) {
             Err(error) if is_damage(&error) => {
                 let later = segments.iter().copied().find(|segment| *segment > next).unwrap_or(end);
-                tracing::error!(%error, from = next, to = later - 1, "audit records are unreadable; restore the file from a copy and restart");
+                tracing::error!(%error, from = next, to = later - 1, "audit records are unreadable until they are fetched from another node");
                 Summary::unreadable(next, later, files.folder.size(FileName::Segment(next)).unwrap_or(0) as u64)
             }
             summary => summary?,

@@ -18,9 +18,9 @@ use crate::segment::OpenSegment;
 const BLOCK_WORK_BYTES: usize = 2048;
 
 pub(crate) struct Snapshot {
-    files: Files,
+    pub files: Files,
     closed: Arc<Vec<Summary>>,
-    open: OpenSegment,
+    pub open: OpenSegment,
     head: OnceLock<LogHead>,
 }
 
@@ -41,11 +41,18 @@ impl Snapshot {
     }
 
     pub(crate) fn head(&self) -> LogHead {
-        *self.head.get_or_init(|| {
+        let head = self.head.get_or_init(|| {
             let readable = self.closed.iter().filter(|it| it.index_offset.is_some()).chain([&self.open.summary]);
             let oldest = readable.filter(|it| it.bounds.count() > 0).map(|it| it.bounds.min.time).min();
-            LogHead { first: self.first(), oldest, size: self.size(), root: self.open.tree.root() }
-        })
+            LogHead {
+                first: self.first(),
+                oldest,
+                size: self.size(),
+                root: self.open.tree.root(),
+                gaps: self.open.progress.gaps(),
+            }
+        });
+        head.clone()
     }
 
     pub(crate) fn segments(&self) -> impl Iterator<Item = &Summary> {

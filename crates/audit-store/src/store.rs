@@ -20,8 +20,9 @@ use crate::frame::{Files, is_damage};
 use crate::limits::{CONCURRENT_READS, PAGE_WORK_BYTES, RESERVE_BYTES};
 use crate::log::{SegmentLog, Settings};
 use crate::lookup::lookup;
-use crate::queue::{Health, Queue, STOPPING};
+use crate::queue::{Health, Queue, SEALED, STOPPING};
 use crate::snapshot::Snapshot;
+use crate::stopped::StoppedLogs;
 use crate::writer::Writer;
 
 /// Whose logs these are, and how long records are kept.
@@ -38,6 +39,7 @@ pub struct Options {
 }
 
 /// One log, as other threads than its writer see it.
+#[derive(Clone)]
 pub(crate) struct Handle {
     pub queue: Arc<Queue>,
     pub snapshot: watch::Receiver<Arc<Snapshot>>,
@@ -53,10 +55,11 @@ pub struct AuditStore {
 }
 
 impl AuditStore {
-    /// Opens or creates the logs in `dir`, and starts a thread for each. A full disk only affects their health.
+    /// Opens or creates the logs in `dir`, and starts a thread for each. A full disk only affects their health. If a
+    /// log's newest segment is damaged, it is set aside, and the log continues with its intact records and a gap.
     ///
     /// # Errors
-    /// Fails if the folder is unusable, in use or from another node, or if a log's newest segment is damaged.
+    /// Fails if the folder is unusable, in use or from another node, or if a log's Merkle tree is lost.
     pub fn open(
         dir: &Path,
         options: Options,
@@ -64,11 +67,17 @@ impl AuditStore {
         clock: Arc<dyn Clock>,
         spawn: Arc<dyn Spawn>,
     ) -> io::Result<Arc<Self>> {
-        let lock = create_and_lock(dir)
-            .map_err(|error| io::Error::new(error.kind(), format!("`{}`: {error}", dir.display())))?;
-        let folders = Log::ALL.map(|log| Arc::new(SystemFolder::at(&dir.join(log.name()))) as Arc<dyn Folder>);
-        let mut store = Self::on(folders, options, cipher, clock, spawn).map_err(with_advice)?;
-        store.lock = Some(lock);
+        let logs = StoppedLogs::lock(dir, options.node, &cipher)?;
+        let open = || {
+            let folders = Log::ALL.map(|log| Arc::new(SystemFolder::at(&dir.join(log.name()))) as Arc<dyn Folder>);
+            Self::on(folders, options, cipher.clone(), Arc::clone(&clock), Arc::clone(&spawn))
+        };
+        let opened = match open() {
+            Err(error) if is_damage(&error) => logs.continue_with_gaps(clock.wall()).and_then(|()| open()),
+            opened => opened,
+        };
+        let mut store = opened.map_err(with_advice)?;
+        store.lock = Some(logs.lock);
         Ok(Arc::new(store))
     }
 
@@ -80,7 +89,8 @@ impl AuditStore {
         spawn: Arc<dyn Spawn>,
     ) -> io::Result<Self> {
         let open = |log: Log, folder, retention_ms, limit_bytes| {
-            let files = Files { node: options.node, log: log.name(), folder, cipher: cipher.clone() };
+            let files =
+                Files { node: options.node, log: log.name(), folder, cipher: cipher.clone(), suspects: Arc::default() };
             SegmentLog::open(files, Settings { retention_ms, limit_bytes, reserve_bytes: RESERVE_BYTES })
                 .map(|it| (log.name(), it))
         };
@@ -146,6 +156,11 @@ impl AuditStore {
         self.sync_all()
     }
 
+    /// Ends both logs, so that they can be handed over whole. Calls are refused from now on.
+    pub fn seal(&self) {
+        self.logs.iter().for_each(|log| log.queue.seal());
+    }
+
     /// Writes what is queued, and blocks until the threads have stopped. Reading remains possible.
     pub fn close(&self) {
         self.logs.iter().for_each(|log| log.queue.close());
@@ -197,8 +212,12 @@ impl Recorder for AuditStore {
     }
 
     fn sync(&self, log: Log) -> PortFuture<'_, Result<(), Unwritable>> {
-        let (done, result) = oneshot::channel();
-        self.handle(log).queue.when_synced(Box::new(move |synced| drop(done.send(synced))));
+        let (queue, (done, result)) = (&self.handle(log).queue, oneshot::channel());
+        if queue.is_sealed() {
+            // The caller's record may have come too late.
+            return Box::pin(std::future::ready(Err(Unwritable(SEALED.into()))));
+        }
+        queue.when_synced(Box::new(move |synced| drop(done.send(synced))));
         Box::pin(async move { result.await.unwrap_or_else(stopped) })
     }
 }
@@ -242,7 +261,7 @@ fn stopped<E>(_: E) -> Result<(), Unwritable> {
     Err(Unwritable(STOPPING.into()))
 }
 
-fn create_and_lock(dir: &Path) -> io::Result<File> {
+pub(crate) fn create_and_lock(dir: &Path) -> io::Result<File> {
     let dir = std::path::absolute(dir)?;
     let created = dir.ancestors().take_while(|folder| !folder.exists()).count();
     Log::ALL.iter().try_for_each(|log| fs::create_dir_all(dir.join(log.name())))?;
@@ -259,7 +278,7 @@ fn with_advice(error: io::Error) -> io::Error {
     if !is_damage(&error) {
         return error;
     }
-    let advice =
-        "Restore the file, or move its folder away to begin a new log, which `bascule audit verify` will report";
+    let advice = "Restore the file, or move its folder away. The node then fetches the log from another node, or begins \
+                  a new one; `bascule audit verify` reports both";
     io::Error::new(error.kind(), format!("{error}. {advice}"))
 }

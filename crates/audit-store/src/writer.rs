@@ -70,6 +70,12 @@ impl Writer {
                         record
                     })
                 }
+                Item::Reload => {
+                    if let Err(error) = self.log.reload() {
+                        tracing::warn!(log = self.name, %error, "cannot read a repaired audit segment");
+                    }
+                    continue;
+                }
                 Item::Rewind { group, index } => {
                     self.log.rewind(group, index);
                     continue;

@@ -60,7 +60,7 @@ pub struct Batch {
 }
 
 /// The synced part of a log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogHead {
     /// The index of the oldest record that retention has kept.
     pub first: u64,
@@ -70,6 +70,8 @@ pub struct LogHead {
     pub size: u64,
     /// The RFC 6962 root hash of those records.
     pub root: Hash,
+    /// The indexes before which records may have been lost to damage.
+    pub gaps: Vec<u64>,
 }
 
 /// Why a log could not be read.

@@ -9,7 +9,8 @@ use opentelemetry::metrics::{Gauge, Meter};
 
 use bascule_audit::reader::{LogReader, ReadError};
 use bascule_audit::record::Log;
-use bascule_model::ambient::TaskKind;
+use bascule_model::ambient::{Clock, TaskKind};
+use bascule_model::time::BootMillis;
 use bascule_model::uid::NodeId;
 use bascule_replication::groups::Groups;
 use bascule_routing::view_store::ViewStore;
@@ -21,6 +22,9 @@ use bascule_statemachine::ports::propose::{ControlChange, Propose};
 
 use crate::base_services::BaseServices;
 use crate::runtimes::Runtimes;
+
+/// How long damage may keep a log from being compared with its anchor.
+const REPAIR_LIMIT_MS: u64 = 600_000;
 
 /// Starts a task for each log. The view must be current.
 pub fn start(node: NodeId, interval: Duration, services: &BaseServices, meter: &Meter, runtimes: &Runtimes) {
@@ -42,6 +46,8 @@ pub fn start(node: NodeId, interval: Duration, services: &BaseServices, meter: &
             mismatch: mismatch.clone(),
             anchored: anchored.clone(),
             compared: None,
+            clock: Arc::clone(&services.audit_copies.clock),
+            damaged_since: None,
         };
         runtimes.tasks().spawn(TaskKind::Maintenance, Box::pin(task.run(interval)));
     }
@@ -57,6 +63,8 @@ struct AnchorTask {
     anchored: Gauge<u64>,
     /// The latest anchor, and whether the log matches it. A running node only appends, so the answer cannot change.
     compared: Option<(AnchoredHead, bool)>,
+    clock: Arc<dyn Clock>,
+    damaged_since: Option<BootMillis>,
 }
 
 impl AnchorTask {
@@ -92,9 +100,15 @@ impl AnchorTask {
         if head.is_none() && (!mismatch || anchor.mismatch_size == anchor.size()) {
             return Ok(());
         }
-        let change =
-            AnchorAuditLog { node: self.node.0, data, compared_size: anchor.size(), mismatch, head: head.clone() };
-        self.propose(cluster.scope.account().number(), change).await?;
+        let change = AnchorAuditLog {
+            node: self.node.0,
+            data,
+            compared_size: anchor.size(),
+            mismatch,
+            head: head.clone(),
+            ..AnchorAuditLog::default()
+        };
+        propose(&self.groups, cluster.scope.account().number(), change).await?;
         if let Some(head) = head {
             self.anchored.record(head.size, &labels);
             self.compared = Some((head, true));
@@ -106,9 +120,16 @@ impl AnchorTask {
         if let Some((_, matches)) = self.compared.as_ref().filter(|(known, _)| known == anchor) {
             return Ok(*matches);
         }
+        let now = self.clock.boot();
         let matches = match self.reader.tree_at(self.log, anchor.size).await {
             Ok(tree) => tree.root()[..] == anchor.root[..],
             Err(ReadError::Expired { .. }) => true,
+            // A mismatch is never forgotten, so damage first gets time to be repaired.
+            Err(error @ ReadError::Damaged { .. })
+                if now.since(*self.damaged_since.get_or_insert(now)) < REPAIR_LIMIT_MS =>
+            {
+                return Err(error);
+            }
             Err(ReadError::PastEnd { .. } | ReadError::Damaged { .. }) => false,
             Err(error @ ReadError::Unavailable(_)) => return Err(error),
         };
@@ -120,18 +141,22 @@ impl AnchorTask {
                  and find out what changed it"
             );
         }
-        self.compared = Some((anchor.clone(), matches));
+        (self.compared, self.damaged_since) = (Some((anchor.clone(), matches)), None);
         Ok(matches)
     }
+}
 
-    async fn propose(&self, account: u64, change: AnchorAuditLog) -> Result<(), String> {
-        let groups = self.groups.upgrade().ok_or("the node is stopping")?;
-        let command = Command { account, kind: Some(Kind::AnchorAuditLog(change)), ..Command::default() };
-        let change = ControlChange { command, record: Bytes::new(), only_in_term: None };
-        match Propose::control(&*groups, change).await.map_err(|error| error.to_string())?.outcome {
-            Outcome::Done(_) => Ok(()),
-            Outcome::Refused(fault) => Err(fault.to_string()),
-            Outcome::Dropped => Err("the leader changed".to_owned()),
-        }
+/// Changes an anchor in the name of the cluster's account.
+///
+/// # Errors
+/// Says why the change was not made.
+pub async fn propose(groups: &Weak<Groups>, account: u64, change: AnchorAuditLog) -> Result<(), String> {
+    let groups = groups.upgrade().ok_or("the node is stopping")?;
+    let command = Command { account, kind: Some(Kind::AnchorAuditLog(change)), ..Command::default() };
+    let change = ControlChange { command, record: Bytes::new(), only_in_term: None };
+    match Propose::control(&*groups, change).await.map_err(|error| error.to_string())?.outcome {
+        Outcome::Done(_) => Ok(()),
+        Outcome::Refused(fault) => Err(fault.to_string()),
+        Outcome::Dropped => Err("the leader changed".to_owned()),
     }
 }

@@ -1,66 +1,91 @@
-//! Connects readers of audit records to this node's logs and to those of its peers.
+//! Connects readers of audit records to this node's logs, to those of its peers, and to the copies of ended logs.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Weak};
 
 use bascule_api::peer::v1::{AuditLogAnswer, AuditLogRequest};
-use bascule_audit::reader::LogReader;
-use bascule_ingress::audit_logs::{self, AuditLogs, AuditNodes};
-use bascule_model::ambient::{PortFuture, Spawn};
+use bascule_audit_store::LogId;
+use bascule_ingress::audit_logs::{AuditNodes, EndedLog, EndedState};
+use bascule_model::ambient::PortFuture;
 use bascule_model::uid::NodeId;
-use bascule_replication::groups::Groups;
 use bascule_replication::peers::AuditLogHandler;
-use bascule_routing::view_store::ViewStore;
-use bascule_statemachine::codec::control::NodeState;
 
-use crate::base_services::BaseServices;
+use crate::audit_copies::{AuditCopies, anchor_of, ended_at, ended_logs, wire};
 
-/// Lets peers read this node's logs, and returns the logs of all nodes.
-pub fn connect(
-    node: NodeId,
-    reader: Arc<dyn LogReader>,
-    services: &BaseServices,
-    spawn: Arc<dyn Spawn>,
-) -> Arc<AuditLogs> {
-    let (view_store, groups) = (Arc::clone(&services.view_store), Arc::downgrade(&services.groups));
-    let nodes = Arc::new(ClusterNodes { node, reader, view_store, groups });
-    services.groups.set_audit_log_handler(Arc::clone(&nodes) as _);
-    AuditLogs::new(nodes, spawn)
+impl AuditCopies {
+    /// Asks the members with the longest copy in turn, until one is not hindered by damage.
+    async fn read_copy(&self, id: LogId, request: AuditLogRequest) -> Result<AuditLogAnswer, String> {
+        let holders = self.recent_catalog().await.holders(id);
+        let longest = holders.first().map(|(_, extent)| extent.end);
+        let mut best = Err("its node is no longer a member, and no node that answers has a copy of the log".to_owned());
+        for (holder, extent) in holders {
+            if Some(extent.end) != longest {
+                break;
+            }
+            let answer = self.call_node(holder, AuditLogRequest { owner: id.node.0, ..request.clone() }).await;
+            if answer.as_ref().is_ok_and(|answer| answer.error.is_none() && answer.damage.is_none()) {
+                return answer;
+            }
+            best = best.or(answer);
+        }
+        best
+    }
+
+    async fn list_ended(&self) -> Vec<EndedLog> {
+        let (view, mut ended) = (self.views.current(), Vec::new());
+        for id in ended_logs(&view) {
+            let anchor = anchor_of(&view, id);
+            let state = if self.has_expired(&view, id) {
+                EndedState::Expired
+            } else if (anchor.ended_ms > 0 && !anchor.proves_end(0))
+                || !self.recent_catalog().await.holders(id).is_empty()
+            {
+                EndedState::Kept
+            } else if anchor.proves_end(0) {
+                EndedState::Expired
+            } else {
+                EndedState::Lost
+            };
+            ended.push(EndedLog { node: id.node, log: id.log, state });
+        }
+        ended
+    }
 }
 
-struct ClusterNodes {
-    node: NodeId,
-    reader: Arc<dyn LogReader>,
-    view_store: Arc<ViewStore>,
-    /// Weak, because the groups hold this handler.
-    groups: Weak<Groups>,
-}
-
-impl AuditNodes for ClusterNodes {
+impl AuditNodes for AuditCopies {
     fn members(&self) -> Vec<NodeId> {
-        let view = self.view_store.current();
-        let members = view.members.nodes().filter(|node| node.state != NodeState::Gone).map(|node| node.id);
+        let view = self.views.current();
+        let members = view.members.nodes().map(|node| node.id).filter(|id| view.members.is_member(*id));
         Vec::from_iter(BTreeSet::from_iter(members.chain([self.node])))
     }
 
+    fn ended(&self) -> PortFuture<'_, Vec<EndedLog>> {
+        Box::pin(self.list_ended())
+    }
+
+    fn removal_warning(&self, node: NodeId) -> PortFuture<'_, Option<String>> {
+        Box::pin(self.describe_loss(node))
+    }
+
     fn call(&self, node: NodeId, request: AuditLogRequest) -> PortFuture<'_, Result<AuditLogAnswer, String>> {
-        Box::pin(async move {
-            if node == self.node {
-                return Ok(audit_logs::answer(&*self.reader, request).await);
-            }
-            let groups = self.groups.upgrade().ok_or("this node is stopping")?;
-            groups.read_audit_log_of(node, request).await.map_err(|error| error.to_string())
-        })
+        let id = LogId { node, log: wire::decode_log(&request.log).unwrap_or_default() };
+        if node != self.node && ended_at(&self.views.current(), id).is_some() {
+            return Box::pin(self.read_copy(id, request));
+        }
+        self.call_node(node, request)
     }
 }
 
-impl AuditLogHandler for ClusterNodes {
+impl AuditLogHandler for AuditCopies {
     fn serve(&self, caller: NodeId, request: AuditLogRequest) -> PortFuture<'_, Result<AuditLogAnswer, String>> {
         Box::pin(async move {
-            if !self.view_store.current().members.may_be_member(caller) {
+            if !self.views.current().members.may_be_member(caller) {
                 return Err("the caller is not a cluster member".to_owned());
             }
-            self.call(self.node, request).await
+            self.answer(caller, request).await
         })
+    }
+
+    fn hand_over(&self, node: NodeId) -> bool {
+        self.request_hand_over(node)
     }
 }

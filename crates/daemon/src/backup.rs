@@ -13,6 +13,8 @@ use bascule_api::json::{self, Style};
 use crate::config::{self, ConfigSources};
 use crate::error::Error;
 
+mod audit;
+mod audit_part;
 pub mod create;
 mod file;
 mod local_copy;

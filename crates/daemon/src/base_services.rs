@@ -14,6 +14,7 @@ use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::ports::query::LeaderQueries;
 use bascule_statemachine::ports::snapshots::Snapshots;
 
+use crate::audit_copies::AuditCopies;
 use crate::node_audit::NodeAudit;
 
 /// The Raft groups and the services built directly on them.
@@ -38,6 +39,8 @@ pub struct BaseServices {
     pub peer_tls: Option<Arc<PeerTls>>,
     /// The audit logs.
     pub audit: Arc<NodeAudit>,
+    /// Reaches the audit logs of all nodes, and keeps copies of them.
+    pub audit_copies: Arc<AuditCopies>,
     /// Records calls.
     pub auditor: Arc<Auditor>,
     /// Which groups this node leads.

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bascule_audit::record::Log;
+use bascule_audit_store::COPIES_FOLDER;
 use bascule_keyring::node_keys::NodeKeys;
 use bascule_keyring::provider::local::LocalProvider;
 use bascule_keyring::secret::Secret;
@@ -155,8 +156,8 @@ pub fn existing_paths(settings: &Settings) -> Vec<PathBuf> {
 }
 
 /// Returns the folders of the audit logs. A new node must not continue those of another.
-pub fn audit_logs(settings: &Settings) -> [PathBuf; 2] {
-    Log::ALL.map(|log| settings.audit.dir.join(log.name()))
+pub fn audit_logs(settings: &Settings) -> [PathBuf; 3] {
+    [Log::Management.name(), Log::Data.name(), COPIES_FOLDER].map(|name| settings.audit.dir.join(name))
 }
 
 #[cfg(test)]

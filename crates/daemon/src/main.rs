@@ -40,6 +40,7 @@ mod archive_check;
 mod args;
 mod audit_anchors;
 mod audit_bus;
+mod audit_copies;
 mod audit_reader;
 mod backup;
 mod base_services;

@@ -14,6 +14,7 @@ use bascule_delivery::leader_queries::{self, LocalQueries};
 use bascule_delivery::leadership::Leadership;
 use bascule_delivery::service::{self, Service};
 use bascule_ingress::audit::Auditor;
+use bascule_ingress::audit_logs::AuditLogs;
 use bascule_ingress::key_status::KeyStatus;
 use bascule_ingress::listener::{ConnectionLimits, grpc};
 use bascule_ingress::services::Services;
@@ -35,7 +36,7 @@ use bascule_targets::http::Http;
 
 use crate::admission::JoinHandler;
 use crate::audit_bus::AuditBusPublisher;
-use crate::audit_reader;
+use crate::audit_copies::AuditCopies;
 use crate::backup::create::BackupService;
 use crate::base_services::BaseServices;
 use crate::bootstrap::Bootstrap;
@@ -117,15 +118,7 @@ impl BaseServices {
         let view_store = ViewStore::start(runtimes.tasks());
         let leads = Leadership::new();
         let identity = &bootstrap.identity;
-        let (recorder, region) = (Arc::clone(&databases.audit.store) as _, identity.scope.region());
-        let auditor = Auditor::new(
-            recorder,
-            identity.node,
-            region,
-            Arc::clone(&view_store),
-            Arc::clone(&air.clock),
-            &*air.entropy,
-        )?;
+        let auditor = databases.audit.auditor(identity, &view_store, air)?;
         let mut peer_setup = PeerSetup::prepare(settings, identity, &view_store, air, runtimes).await?;
         #[cfg(debug_assertions)]
         peer_setup.inject(bootstrap.injected_fault);
@@ -150,6 +143,8 @@ impl BaseServices {
         let panicked =
             |_| StartError::Stopped { group: GroupId::CONTROL, why: "it panicked during startup".to_owned() };
         let groups = started.map_err(panicked)??;
+        let audit = (&databases.audit, &auditor);
+        let audit_copies = AuditCopies::connect(identity.node, settings, audit, (&groups, &view_store), air, runtimes);
         let leader_queries: Arc<dyn LeaderQueries> = LocalQueries::new(leader_queries::QueryPorts {
             leadership: Arc::clone(&leads),
             tables: Arc::clone(&databases.rows) as _,
@@ -174,6 +169,7 @@ impl BaseServices {
             key_status: KeyStatus::new(Arc::clone(&air.clock)),
             peer_tls: peer_setup.tls,
             audit: Arc::clone(&databases.audit),
+            audit_copies,
             auditor,
             leads,
         })
@@ -279,6 +275,7 @@ impl RunningNode {
             meter,
             runtimes,
         );
+        services.audit_copies.start(meter);
         flag_first_peer(folder, &services.groups, runtimes);
         let recorder = peer_addresses::keep_current(folder.path().to_owned(), Arc::downgrade(&services.view_store));
         runtimes.tasks().spawn(TaskKind::Maintenance, Box::pin(recorder));
@@ -308,6 +305,7 @@ impl RunningNode {
         let mut orderly = log_stop("calls", ingress.stop(eighth * 5).await);
         orderly &= log_stop("deliveries", delivery.stop(eighth * 2).await);
         freshness.stop.send_replace(true);
+        services.audit_copies.before_stop().await;
         // Transfer leadership so that peers need not wait for an election timeout.
         services.groups.step_down_all().await;
         let stopped = tokio::time::timeout(eighth, services.groups.stop()).await.is_ok();
@@ -516,7 +514,6 @@ fn serve_api(
         bus_events_per_second: settings.limits.bus_events_per_second,
     };
     let view_store = Arc::clone(&services.view_store);
-    let reader = Arc::clone(&services.audit.store) as _;
     let api_services = Services {
         view_store: Arc::clone(&services.view_store),
         put: Arc::clone(&services.put),
@@ -525,7 +522,7 @@ fn serve_api(
         leaders: Arc::clone(&services.leaders),
         handles: Arc::clone(&bootstrap.keys.handles),
         sessions: Arc::clone(&bootstrap.keys.sessions),
-        audit_logs: audit_reader::connect(bootstrap.identity.node, reader, services, runtimes.tasks()),
+        audit_logs: AuditLogs::new(Arc::clone(&services.audit_copies) as _, runtimes.tasks()),
         root_keys: Arc::clone(&bootstrap.keys.root),
         backups: Arc::new(BackupService::new(bootstrap, services, env, meter, runtimes.tasks())),
         clock: Arc::clone(&env.clock),

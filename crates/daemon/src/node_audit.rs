@@ -1,22 +1,24 @@
 //! Opens the node's audit logs, and stores the records of applied Raft entries in them.
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bascule_audit::record::Log;
 use bascule_audit::recorder::Recorder;
-use bascule_audit_store::{AuditStore, Health, Options};
-use bascule_ingress::audit::error_code;
+use bascule_audit_store::{AuditFolder, AuditStore, Health, Options};
+use bascule_ingress::audit::{Auditor, error_code};
 use bascule_keyring::at_rest::{AtRestCipher, RowLocation};
 use bascule_model::ambient::{PortFuture, Spawn};
 use bascule_model::uid::{GroupId, NodeId};
+use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::ports::audit::{AppliedRecord, EntryAudit};
 use bascule_statemachine::ports::log::Log as RaftLog;
 
 use crate::config::settings::AuditConfig;
-use crate::data_dir;
+use crate::data_dir::{self, NodeIdentity};
 use crate::error::{Error, file};
 use crate::system::Env;
 
@@ -27,6 +29,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub struct NodeAudit {
     /// Both logs.
     pub store: Arc<AuditStore>,
+    /// Their files, and the copies of other nodes' logs.
+    pub folder: Arc<AuditFolder>,
     cipher: AtRestCipher,
     is_stopping: AtomicBool,
 }
@@ -44,17 +48,24 @@ impl NodeAudit {
         spawn: Arc<dyn Spawn>,
     ) -> Result<Arc<Self>, Error> {
         let AuditConfig { ref dir, management_retention_ms, data_retention_ms, data_limit_bytes, .. } = *config;
-        if !dir.exists() {
-            data_dir::create_dir(dir)?;
-            data_dir::sync_parent(dir).map_err(file("created", dir))?;
-        }
+        create_folder(dir)?;
         let options = Options { node, management_retention_ms, data_retention_ms, data_limit_bytes };
         let opened = AuditStore::open(dir, options, cipher.clone(), Arc::clone(&env.clock), spawn);
         let store = opened.map_err(|error| match error.kind() {
             io::ErrorKind::InvalidData => Error::AuditFolder { folder: dir.clone(), why: error.to_string() },
             _ => file("opened", dir)(error),
         })?;
-        Ok(Arc::new(Self { store, cipher: cipher.clone(), is_stopping: AtomicBool::new(false) }))
+        let folder = Arc::new(AuditFolder::new(dir, &store, cipher));
+        Ok(Arc::new(Self { store, folder, cipher: cipher.clone(), is_stopping: AtomicBool::new(false) }))
+    }
+
+    /// Returns the service that records this node's calls in the logs.
+    ///
+    /// # Errors
+    /// Fails if no random bytes are available.
+    pub fn auditor(&self, identity: &NodeIdentity, views: &Arc<ViewStore>, env: &Env) -> Result<Arc<Auditor>, Error> {
+        let (recorder, region) = (Arc::clone(&self.store) as _, identity.scope.region());
+        Ok(Auditor::new(recorder, identity.node, region, Arc::clone(views), Arc::clone(&env.clock), &*env.entropy)?)
     }
 
     /// Makes the audit logs accept the entries that follow the end of each Raft log. A single node reuses indexes
@@ -78,6 +89,18 @@ impl NodeAudit {
     pub fn has_failed(&self) -> bool {
         Log::ALL.into_iter().any(|log| matches!(self.store.health(log), Health::Failed(_)))
     }
+}
+
+/// Creates `audit.dir` if it is missing, for the daemon's user alone.
+///
+/// # Errors
+/// Fails with [`Error::File`].
+pub fn create_folder(dir: &Path) -> Result<(), Error> {
+    if !dir.exists() {
+        data_dir::create_dir(dir)?;
+        data_dir::sync_parent(dir).map_err(file("created", dir))?;
+    }
+    Ok(())
 }
 
 /// No table has the number 0, so the records cannot be mistaken for a row.

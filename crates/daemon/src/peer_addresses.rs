@@ -15,7 +15,7 @@ use crate::data_dir;
 use crate::limits::{PEER_ADDRESSES_INTERVAL_MS, PEER_ADDRESSES_LIMIT_BYTES};
 
 /// The file's name in the data folder. It has one `ID=host:port` line per member. The node uses it to connect to
-/// peers only while its databases are damaged.
+/// peers only while its databases are damaged or not yet open.
 const FILE: &str = "peers";
 
 /// Peer addresses by node.

@@ -16,6 +16,7 @@ use bascule_model::ambient::TaskKind;
 use bascule_replication::groups::stop_cause::StopCauseSlot;
 
 use crate::admin::{self, Admin};
+use crate::audit_copies;
 use crate::bootstrap::{self, Bootstrap};
 use crate::cert_watcher::CertWatcher;
 use crate::config::settings::ListenConfig;
@@ -342,6 +343,7 @@ impl NodeRun<'_> {
         tasks.spawn(TaskKind::Listener, Box::pin(watcher.watch()));
         let identity = &bootstrap.identity;
         tracing::info!(cluster = %identity.cluster, groups = identity.groups, "loaded keys and certificates");
+        audit_copies::startup::complete_own_logs(settings, &bootstrap, &context.env, &self.runtimes).await?;
         let how =
             (self.options.loss, self.options.injected_fault.sync(), settings.compression, settings.row_memory_bytes);
         let clock = Arc::clone(&context.env.clock);
@@ -387,6 +389,7 @@ impl NodeRun<'_> {
         // The copies must exist even if the scrub is off, or the node stops before its first pass.
         files(&mut |_| true);
         parts.push(("files", files));
+        parts.push(audit_copies::scrubbing::part(&databases.audit.folder));
         let clock = &context.env.clock;
         let scrub = Scrub::start(self.options.settings.scrub, parts, Arc::clone(clock), &meter, &*tasks);
         let (watched, findings) = ((&node.services().groups, databases), scrub.findings.clone());

@@ -10,6 +10,7 @@ mod merge;
 mod tests;
 mod wire;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_model::uid::NodeId;
 
 pub use merge::{MergedPage, MergedRecord};
-pub use wire::answer;
+pub use wire::{answer, encode_head};
 
 /// The most records in a page.
 pub(crate) const PAGE_LIMIT_RECORDS: usize = 1_000;
@@ -35,12 +36,44 @@ const LOOKUPS_LIMIT_COUNT: usize = 8;
 /// Further tails are refused.
 pub(crate) const TAILS_LIMIT_COUNT: usize = 16;
 
+/// The log of a removed node, or one that a restore has brought back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EndedLog {
+    /// The node that wrote it.
+    pub node: NodeId,
+    /// Which of its logs it is.
+    pub log: Log,
+    /// What has become of its records.
+    pub state: EndedState,
+}
+
+/// What has become of the records of an [`EndedLog`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum EndedState {
+    /// Members should have copies of them.
+    Kept,
+    /// All have expired, or there never were any.
+    Expired,
+    /// The node was removed without a hand-over, and no copy was found.
+    Lost,
+}
+
 /// The port through which requests reach the nodes' logs.
 pub trait AuditNodes: Send + Sync {
     /// The cluster's members in ascending order, including this node.
     fn members(&self) -> Vec<NodeId>;
 
-    /// Has `node`, which may be this one, run [`answer`].
+    /// The logs that no member writes.
+    fn ended(&self) -> PortFuture<'_, Vec<EndedLog>> {
+        Box::pin(std::future::ready(Vec::new()))
+    }
+
+    /// Says which audit records may be lost if `node` is removed now.
+    fn removal_warning(&self, _node: NodeId) -> PortFuture<'_, Option<String>> {
+        Box::pin(std::future::ready(None))
+    }
+
+    /// Has `node`, which may be this one, run [`answer`]. For a log that has ended, a node with a copy answers.
     fn call(&self, node: NodeId, request: AuditLogRequest) -> PortFuture<'_, Result<AuditLogAnswer, String>>;
 }
 
@@ -64,6 +97,16 @@ impl AuditLogs {
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeId> {
         self.nodes.members()
+    }
+
+    /// The logs that no member writes.
+    pub async fn ended(&self) -> Vec<EndedLog> {
+        self.nodes.ended().await
+    }
+
+    /// Says which audit records may be lost if `node` is removed now.
+    pub async fn removal_warning(&self, node: NodeId) -> Option<String> {
+        self.nodes.removal_warning(node).await
     }
 
     /// Returns the head of a node's log.
@@ -100,16 +143,19 @@ impl AuditLogs {
         self.call(node, request, |answer| Tree::from_bytes(&answer.tree)).await
     }
 
-    /// Finds the newest `limit` matches on all nodes whose keys are less than `before`.
+    /// Finds the newest `limit` matches in the logs of all present and former nodes whose keys are less than `before`.
     pub async fn lookup(&self, logs: &[Log], filter: &Filter, before: Option<SortKey>, limit: usize) -> MergedPage {
         let _turn = self.lookups.acquire().await;
+        // Members come first, so that a node that is removed meanwhile is in both lists and not in neither.
+        let mut searched: BTreeSet<_> = self.nodes().into_iter().flat_map(|it| Log::ALL.map(|log| (it, log))).collect();
+        let ended = self.ended().await;
+        searched.extend(ended.iter().filter(|it| it.state == EndedState::Kept).map(|it| (it.node, it.log)));
+        searched.retain(|(_, log)| logs.contains(log));
         let mut pages = Vec::new();
-        for node in self.nodes() {
-            for &log in logs {
-                let request = wire::request(AuditLogAction::Lookup, log, filter.clone());
-                let request = AuditLogRequest { before: before.map(wire::encode_key), limit: limit as u64, ..request };
-                pages.push(async move { (node, self.call::<Page>(node, request, wire::decode_page).await) });
-            }
+        for (node, log) in searched {
+            let request = wire::request(AuditLogAction::Lookup, log, filter.clone());
+            let request = AuditLogRequest { before: before.map(wire::encode_key), limit: limit as u64, ..request };
+            pages.push(async move { (node, self.call::<Page>(node, request, wire::decode_page).await) });
         }
         merge::merge(join_all(pages).await, limit)
     }

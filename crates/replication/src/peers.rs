@@ -95,6 +95,9 @@ pub trait KeyFileHandler: Send + Sync + 'static {
 pub trait AuditLogHandler: Send + Sync + 'static {
     /// `caller` is authenticated, but may have been removed from the cluster.
     fn serve(&self, caller: NodeId, request: AuditLogRequest) -> PortFuture<'_, Result<AuditLogAnswer, String>>;
+
+    /// Whether the audit logs of a leaving node that has no replicas left are handed over. If not, starts that.
+    fn hand_over(&self, node: NodeId) -> bool;
 }
 
 /// RPCs between nodes. `peer` is the recipient of an outgoing call, or the sender of an incoming one.

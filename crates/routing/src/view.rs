@@ -117,6 +117,11 @@ impl View {
         self.audit_anchors.get(&(node, data))
     }
 
+    /// Returns all anchors, ordered by node.
+    pub fn audit_anchors(&self) -> impl Iterator<Item = &AuditAnchor> {
+        self.audit_anchors.values()
+    }
+
     /// Applies one effect.
     pub fn apply_effect(&mut self, effect: Effect) {
         self.apply_effects([effect]);

@@ -39,6 +39,8 @@ pub enum Feature {
     Archives,
     /// The heads of the nodes' audit logs in the control state.
     AuditAnchors,
+    /// Copies of audit logs on other nodes and in backups, and the hand-over before a node is removed.
+    AuditCopies,
     /// Audit records in Raft entries, the audit bus, and the audit settings of a bus.
     AuditRecords,
     /// Backups.
@@ -131,6 +133,7 @@ impl Feature {
             Self::RefusalCodes => 2,
             Self::RuleDigests => 2,
             Self::Repair => 2,
+            Self::AuditCopies => 2,
             Self::Unassigned => HIGHEST + 1,
         }
     }

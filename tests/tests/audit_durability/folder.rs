@@ -59,7 +59,7 @@ async fn separate_folder_outlives_the_data_and_serves_one_node() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn records_outlast_a_root_key_rotation_but_are_not_in_backups() -> Outcome {
+async fn records_outlast_a_root_key_rotation_and_a_restore() -> Outcome {
     let mut daemon = Daemon::start(&Options::default())?;
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", PATTERN).await?;
@@ -76,6 +76,6 @@ async fn records_outlast_a_root_key_rotation_but_are_not_in_backups() -> Outcome
     let backup = TestBackup::create(&daemon, &folder.path().join("backup"))?;
     let restored = Daemon::start(&backup.restore(&folder.path().join("restored"))?)?;
     let client = Client::operator(&restored).await?;
-    ensure!(successes(&client, "PutEvents").await?.is_empty(), "the backup has records");
-    ensure_replicated(&client, &put(&client, 1).await?).await
+    events.extend(put(&client, 1).await?);
+    ensure_replicated(&client, &events).await
 }

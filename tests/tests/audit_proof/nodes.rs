@@ -19,7 +19,7 @@ use super::python::Python;
 const ANCHOR_OFTEN: &str = "audit.anchor_interval_s=1";
 
 /// Keeps exports and the public key outside the nodes.
-struct Auditor {
+pub struct Auditor {
     folder: TempDir,
     key: String,
     python: Option<Python>,
@@ -31,22 +31,22 @@ fn public_key(node: &Daemon, flags: &[&str]) -> Outcome<String> {
 }
 
 impl Auditor {
-    fn new(node: &Daemon) -> Outcome<Self> {
+    pub fn new(node: &Daemon) -> Outcome<Self> {
         Ok(Self { folder: tempfile::tempdir()?, key: public_key(node, &[])?, python: Python::start("nodes")? })
     }
 
-    fn path(&self, name: &str) -> String {
+    pub fn path(&self, name: &str) -> String {
         self.folder.path().join(name).to_string_lossy().into_owned()
     }
 
-    fn export(&self, node: &Daemon, name: &str, flags: &[&str], code: i32) -> Outcome {
+    pub fn export(&self, node: &Daemon, name: &str, flags: &[&str], code: i32) -> Outcome {
         let said = command::run(node, &[&["audit", "export-tiles", &self.path(name)], flags].concat())?;
         ensure!(said.code == Some(code), "{name}: {said:?}");
         Ok(())
     }
 
     /// Runs without a context, and with the key as an editor on Windows saves it.
-    fn run_verify(&self, name: &str, flags: &[&str]) -> Outcome<CliOutput> {
+    pub fn run_verify(&self, name: &str, flags: &[&str]) -> Outcome<CliOutput> {
         let (folder, key) = (self.path(name), self.path("audit.pub"));
         fs::write(&key, format!("\u{feff}{}\r\n", self.key))?;
         let words = [&["audit", "verify", &folder, "--public-key", &key], flags].concat();
@@ -54,7 +54,7 @@ impl Auditor {
     }
 
     /// Checks that both verifiers give exactly the `expected` findings, as `KIND LOG`. Returns the list of logs.
-    fn verify(&mut self, name: &str, earlier: Option<&str>, expected: &[&str]) -> Outcome<Vec<Value>> {
+    pub fn verify(&mut self, name: &str, earlier: Option<&str>, expected: &[&str]) -> Outcome<Vec<Value>> {
         let (folder, earlier) = (self.path(name), earlier.map(|name| self.path(&format!("{name}/manifest"))));
         let said = self.run_verify(name, &earlier.iter().flat_map(|path| ["--earlier", path]).collect::<Vec<_>>())?;
         let report: Value = serde_json::from_str(&said.output).with_context(|| format!("{said:?}"))?;
@@ -69,7 +69,7 @@ impl Auditor {
     }
 }
 
-async fn await_metric(node: &Daemon, name: &str, log: &str, least: f64) -> Outcome {
+pub async fn await_metric(node: &Daemon, name: &str, log: &str, least: f64) -> Outcome {
     wait::until_every(wait::LONG_PAUSE, name, FORM_LIMIT, async || {
         let reached =
             node.metrics()?.iter().any(|(key, value)| key.starts_with(name) && key.contains(log) && *value >= least);
@@ -174,14 +174,16 @@ async fn one_key_verifies_all_nodes_through_a_join_a_removal_and_its_rotation() 
         Ok(Some(public_key(nodes.node(1)?, &["--current"])?).filter(|_| status["RemovedNodeId"] == 3))
     })
     .await?;
+    // The node was down, so nothing shows that its copies reach to the end of its logs.
+    let gaps = ["gap node-3/data", "gap node-3/management"];
     auditor.export(nodes.node(1)?, "after", &[], 0)?;
-    let logs = auditor.verify("after", Some("before"), &[])?;
-    ensure!(logs.len() == 8 && logs[4]["State"] == "removed" && logs[4]["Anchored"] != 0, "{logs:?}");
+    let logs = auditor.verify("after", Some("before"), &gaps)?;
+    ensure!(logs.len() == 8 && logs[4]["State"] == "present" && logs[4]["Anchored"] != 0, "{logs:?}");
     let joined =
         nodes.client(4).await?.session().audit_proofs().get_audit_public_key(GetAuditPublicKeyRequest {}).await?;
     ensure!(joined.get_ref().public_key == auditor.key && joined.get_ref().current_public_key == current);
     auditor.key = current;
-    auditor.verify("after", None, &[])?;
+    auditor.verify("after", None, &gaps)?;
     auditor.verify("down", None, &["bad-signature "])?;
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bascule_api::admin::v1::RemoveNodeRequest;
-use bascule_api::peer::v1::ReadIndexRequest;
+use bascule_api::peer::v1::{AuditLogAction, AuditLogRequest, ReadIndexRequest};
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_model::id::ClusterId;
 use bascule_model::uid::NodeId;
@@ -99,9 +99,14 @@ async fn certificate_of_a_removed_node_is_rejected() -> Outcome {
         clock: Arc::new(SystemAmbient),
         entropy: Arc::new(SystemAmbient),
     });
+    let fetch = async |owner| {
+        let (action, log) = (AuditLogAction::Fetch.into(), "management".to_owned());
+        calls.read_audit_log(NodeId(owner), AuditLogRequest { action, owner, log, ..AuditLogRequest::default() }).await
+    };
     let mut open = Vec::new();
     for number in nodes.others(REMOVED_NODE) {
         calls.read_index(NodeId(number), ReadIndexRequest {}).await?;
+        ensure!(fetch(number).await?.part.is_some_and(|part| !part.data.is_empty()), "no audit file of node {number}");
         open.push((number, hold(&tls, &nodes, number).await?));
     }
     let request = RemoveNodeRequest { node_id: REMOVED_NODE, request_id: "remove".to_owned(), validate_only: false };
@@ -123,6 +128,7 @@ async fn certificate_of_a_removed_node_is_rejected() -> Outcome {
         });
         let told = told.await?;
         ensure!(matches!(told, PeerError::Removed { .. } | PeerError::Unreachable { .. }), "node {number}: {told}");
+        ensure!(fetch(number).await.is_err(), "node {number} sends its audit files");
     }
     Ok(())
 }

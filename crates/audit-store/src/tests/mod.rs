@@ -1,5 +1,6 @@
 //! Records, disks and ports for the tests of the audit logs.
 
+mod copies;
 mod reading;
 mod recovery;
 mod store;
@@ -73,7 +74,13 @@ fn cipher(key: u8) -> AtRestCipher {
 }
 
 fn files(folder: &(impl Folder + Clone + 'static)) -> Files {
-    Files { node: NodeId(1), log: "management", folder: Arc::new(folder.clone()), cipher: cipher(1) }
+    Files {
+        node: NodeId(1),
+        log: "management",
+        folder: Arc::new(folder.clone()),
+        cipher: cipher(1),
+        suspects: Arc::default(),
+    }
 }
 
 fn open(folder: &(impl Folder + Clone + 'static)) -> io::Result<SegmentLog> {

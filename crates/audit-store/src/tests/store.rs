@@ -150,12 +150,12 @@ async fn a_folder_has_one_writer_and_closing_loses_nothing() {
 }
 
 #[test]
-fn deleting_the_open_segment_stops_the_log() {
+fn deleting_the_open_segment_stops_the_log_and_leaves_a_gap() {
     let dir = tempfile::tempdir().unwrap();
     let store = start_in(&dir).unwrap();
     std::fs::remove_file(dir.path().join("audit/management/000000000000.segment")).unwrap();
     store.append(&record(0));
     store.sync_all().unwrap_err();
     drop(store);
-    assert!(start_in(&dir).err().unwrap().to_string().contains("000000000000.segment` is missing. Restore"));
+    assert_eq!(start_in(&dir).unwrap().head(Management).gaps, [0]);
 }

@@ -24,6 +24,8 @@ pub enum FindingKind {
     Swapped,
     /// A whole log is missing.
     MissingLog,
+    /// The signed log itself lacks records, or may lack its end.
+    Gap,
     /// A head is older than another signed one.
     OldHead,
     /// Two signed heads disagree about the same records.
@@ -49,6 +51,7 @@ impl FindingKind {
             Self::Reordered => "reordered",
             Self::Swapped => "swapped",
             Self::MissingLog => "missing-log",
+            Self::Gap => "gap",
             Self::OldHead => "old-head",
             Self::Forked => "forked",
             Self::AnchorMismatch => "anchor-mismatch",

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use super::comparison::Comparison;
 use super::finding::{FindingKind, Findings};
-use super::manifest::{CHECKPOINT_FILE, Checkpoint, ListedLog, LogState, MANIFEST_FILE, Manifest, TreeHead};
+use super::manifest::{CHECKPOINT_FILE, Checkpoint, Gap, ListedLog, LogState, MANIFEST_FILE, Manifest, TreeHead};
 use super::note::{NoteError, PublicKey};
 pub use super::tile_reader::ExportFiles;
 use super::tile_reader::{TileError, TileReader};
@@ -65,6 +65,12 @@ pub fn verify(files: &dyn ExportFiles, expected: Expectations<'_>) -> io::Result
             return Ok(Report { manifest: None, findings });
         }
     };
+    let renamed = |head: &Checkpoint| Checkpoint {
+        origin: whole.restored_origin(&head.origin).unwrap_or_else(|| head.origin.clone()),
+        head: head.head,
+    };
+    let earlier: Vec<Checkpoint> = expected.earlier.iter().map(renamed).collect();
+    let expected = Expectations { earlier: &earlier, ..expected };
     let mut manifest = whole.clone();
     manifest.logs.retain(|log| log.name.ends_with(expected.suffix));
     let mut verifier = Verifier { files, expected, findings, comparison: Comparison::default(), malformed: Vec::new() };
@@ -100,9 +106,13 @@ struct Verifier<'a> {
 
 impl<'a> Verifier<'a> {
     fn check_log(&mut self, log: &'a ListedLog, listed: &Checkpoint) -> io::Result<()> {
+        self.report_gaps(log);
         let problem = match log.state {
-            LogState::Removed => return Ok(()),
-            LogState::Unavailable => Some((FindingKind::MissingLog, "its node did not answer".to_owned())),
+            LogState::Removed if log.first >= log.anchor.size => return Ok(()),
+            LogState::Removed => Some((FindingKind::MissingLog, "it was lost with its removed node".to_owned())),
+            LogState::Unavailable => {
+                Some((FindingKind::MissingLog, "its node did not answer, or was removed and left no copy".to_owned()))
+            }
             LogState::Present => {
                 self.checkpoint_problem(self.files.read(&format!("{}/{CHECKPOINT_FILE}", log.name))?, listed)
             }
@@ -122,6 +132,18 @@ impl<'a> Verifier<'a> {
             self.check_earlier(log, &mut reader, earlier.head)?;
         }
         Ok(())
+    }
+
+    fn report_gaps(&mut self, log: &ListedLog) {
+        for gap in &log.gaps {
+            let (index, detail) = match *gap {
+                Gap::Before(index) => (index, "records may be missing before this one: a file was damaged or lost"),
+                Gap::End => {
+                    (log.head.size, "this and later records may be missing: the node did not hand over its log")
+                }
+            };
+            self.findings.add(FindingKind::Gap, &log.name, index..index + 1, detail);
+        }
     }
 
     fn checkpoint_problem(&self, note: Option<Vec<u8>>, listed: &Checkpoint) -> Option<(FindingKind, String)> {

@@ -85,12 +85,13 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
 fn describe(file: &Path, done: &str, report: &BackupReport, advice: Option<String>) -> CommandOutput {
     let record = with_file(Record::of(report), file);
     let mut fields = record.flat();
-    fields.retain(|(name, _)| !name.starts_with("Backup.IncompleteGroups"));
+    fields.retain(|(name, _)| !name.starts_with("Backup.IncompleteGroups") && !name.starts_with("AuditGaps"));
     let mut parts = vec![OutputBlock::Line(format!("backup `{}` {done}", file.display())), OutputBlock::Fields(fields)];
     if let Some(backup) = report.backup.as_ref().filter(|backup| !backup.incomplete_groups.is_empty()) {
         parts.push(OutputBlock::Line(INCOMPLETE.to_owned()));
         parts.extend(incomplete_groups(&backup.incomplete_groups));
     }
+    parts.extend(report.audit_gaps.iter().map(|gap| OutputBlock::Line(crate::output::warning::line(gap))));
     CommandOutput::new(parts.into_iter().chain(advice.map(OutputBlock::Line)).collect(), record)
 }
 

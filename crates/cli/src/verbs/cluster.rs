@@ -149,7 +149,8 @@ async fn remove(it: Remove, client: &ApiClient) -> Result<CliOutcome, Error> {
     let writing = WriteArgs { validate_only: it.writing.validate_only || !it.yes, ..it.writing };
     let response = send_change!(client, writing, RemoveNodeRequest { node_id: it.node });
     let text = change_message(&writing, "node", &it.node.to_string(), "removed");
-    let mut outcome = plan_outcome(text, response.node.as_ref(), response.plan.as_ref(), response.control_index);
+    let mut outcome = plan_outcome(text, response.node.as_ref(), response.plan.as_ref(), response.control_index)
+        .with_warnings(&response.warnings);
     if !writing.validate_only {
         outcome.view.add(cleanup_notice());
     }

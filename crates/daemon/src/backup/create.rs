@@ -19,9 +19,12 @@ use bascule_model::time::Millis;
 use bascule_model::uid::GroupId;
 use bascule_replication::groups::Groups;
 use bascule_replication::groups::backup::ClusterSnapshot;
+use bascule_statemachine::level::Feature;
 use bascule_storage::encryption::StorageCipher;
 use bascule_storage::snapshots::chunk_rows;
 
+use crate::audit_copies::AuditCopies;
+use crate::backup::audit::AuditExport;
 use crate::backup::file::BackupWriter;
 use crate::backup::local_copy::{LocalCopies, LocalReplicas};
 use crate::base_services::BaseServices;
@@ -40,6 +43,7 @@ pub struct BackupService {
     cipher: Arc<dyn StorageCipher>,
     groups: Arc<Groups>,
     replicas: LocalReplicas,
+    audit_copies: Arc<AuditCopies>,
     env: Env,
     spawn: Arc<dyn Spawn>,
     slot: Arc<Semaphore>,
@@ -62,6 +66,7 @@ impl BackupService {
             cipher: Arc::clone(&bootstrap.cipher),
             groups: Arc::clone(&services.groups),
             replicas: LocalReplicas::of(services, Arc::clone(&spawn)),
+            audit_copies: Arc::clone(&services.audit_copies),
             env: env.clone(),
             spawn,
             slot: Arc::new(Semaphore::new(1)),
@@ -81,6 +86,10 @@ impl BackupService {
         let snapshot = snapshot.await.map_err(unavailable)?;
         let (replicas, node) = (self.replicas.clone(), self.identity.node);
         let mut local = self.blocking(move || replicas.copy(node, &leaderless).map_err(unavailable)).await?;
+        let audit = match Feature::AuditCopies.is_enabled_at(level) {
+            true => Some(AuditExport::start(&self.audit_copies).await),
+            false => None,
+        };
         // The root key is read after the snapshot, so it is at least as new as those that wrap the data keys in it.
         let root = self.root.newest();
         let NodeIdentity { cluster, groups, scope, .. } = &self.identity;
@@ -99,7 +108,7 @@ impl BackupService {
         let (writer, header) = BackupWriter::start(backup, *cluster, &*root, &*self.env.entropy).map_err(internal)?;
         let (service, header, writer) = (self.clone(), Some(header), Some(writer));
         let stored_view = local.view.take();
-        let backup = Box::new(BackupStream { service, began, snapshot, local, header, writer, _slot: slot });
+        let backup = Box::new(BackupStream { service, began, snapshot, local, audit, header, writer, _slot: slot });
         Ok(EmergencyBackup { backup, stored_view })
     }
 
@@ -129,6 +138,8 @@ struct BackupStream {
     snapshot: ClusterSnapshot,
     /// The groups that the snapshot leaves out.
     local: LocalCopies,
+    /// Follows the rows. `None` below feature level 2.
+    audit: Option<AuditExport>,
     /// The file's first bytes, until they are sent.
     header: Option<Vec<u8>>,
     /// `None` after the last record or a failure.
@@ -145,6 +156,12 @@ impl BackupStream {
         let Some((group, chunk)) = self.snapshot.next_chunk().await.map_err(unavailable)? else {
             if !self.local.is_read() {
                 return self.next_local(writer).await.map(Some);
+            }
+            if let Some(audit) = &mut self.audit
+                && let Some(data) = audit.write_next(&mut writer).await.map_err(internal)?
+            {
+                self.writer = Some(writer);
+                return Ok(Some(CreateBackupResponse { data, report: None }));
             }
             let (data, report) = writer.finish().map_err(internal)?;
             // A backup that may lack writes must not silence the alert on missing backups.

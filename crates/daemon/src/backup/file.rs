@@ -3,6 +3,7 @@
 //! A file is a header (see `bascule_api::backup`) and encrypted records, each after its length (4 bytes, big-endian). A
 //! record holds a group's number (4) and rows of that group: the canonical key and the value, each after its length
 //! (4). An empty record ends the file. Rows are in their logical form, so the format does not depend on storage.
+//! Other records hold audit logs (see `audit_part`).
 
 use std::io::{self, ErrorKind, Read};
 
@@ -21,6 +22,9 @@ use bascule_statemachine::key::Key;
 use bascule_statemachine::level;
 use bascule_statemachine::table_ids::Table;
 use bascule_storage::{keys, record};
+
+use crate::backup::audit::AuditImport;
+use crate::backup::audit_part::{AuditPart, AuditTotals};
 
 /// A record holds one snapshot chunk, which is about 1 MiB or a single larger row.
 const RECORD_LIMIT_BYTES: usize = 16 << 20;
@@ -51,6 +55,9 @@ pub enum FileError {
     /// The file continues after its last record.
     #[error("it is damaged: other data follows its end at byte {0}. Use another copy")]
     Trailing(u64),
+    /// An audit segment cannot be stored.
+    #[error("its audit logs cannot be restored: {0}")]
+    Audit(io::Error),
     /// Reading failed.
     #[error("it cannot be read: {0}")]
     Io(io::Error),
@@ -60,6 +67,7 @@ pub enum FileError {
 pub struct BackupWriter {
     backup: Backup,
     contents: BackupContents,
+    audit: AuditTotals,
     cipher: BackupCipher,
 }
 
@@ -75,7 +83,15 @@ impl BackupWriter {
         let backup = Backup { backup_id: id.to_string(), cluster_id: cluster.to_string(), ..backup };
         let wrapped_key = root.wrap(&key_context(cluster, id), &key)?.as_bytes().to_vec();
         let header = BackupHeader { backup: backup.clone(), wrapped_key }.encode().ok_or(KeyError::CipherRefused)?;
-        Ok((Self { backup, contents: BackupContents::default(), cipher: BackupCipher::new(key, &header)? }, header))
+        Ok((
+            Self {
+                backup,
+                contents: BackupContents::default(),
+                audit: AuditTotals::default(),
+                cipher: BackupCipher::new(key, &header)?,
+            },
+            header,
+        ))
     }
 
     /// Returns the record for some rows of a group.
@@ -89,9 +105,15 @@ impl BackupWriter {
         Ok(record::field(&self.cipher.encrypt(plain)?))
     }
 
+    /// Returns the record for a part of the audit logs.
+    pub fn write_audit(&mut self, part: &AuditPart) -> Result<Vec<u8>, KeyError> {
+        self.audit.count(part);
+        Ok(record::field(&self.cipher.encrypt(part.encode())?))
+    }
+
     /// Returns the last record, and what was written.
     pub fn finish(mut self) -> Result<(Vec<u8>, BackupReport), KeyError> {
-        Ok((record::field(&self.cipher.encrypt(Vec::new())?), report(self.backup, self.contents)))
+        Ok((record::field(&self.cipher.encrypt(Vec::new())?), self.audit.add_to(report(self.backup, self.contents))))
     }
 }
 
@@ -101,6 +123,9 @@ pub struct BackupReader<R> {
     pub backup: Backup,
     /// The cluster that was backed up.
     pub cluster: ClusterId,
+    /// Takes the audit logs. Without it, they are only authenticated and counted.
+    pub audit_import: Option<AuditImport>,
+    audit: AuditTotals,
     contents: BackupContents,
     cipher: BackupCipher,
     from: R,
@@ -120,7 +145,17 @@ impl<R: Read> BackupReader<R> {
             _ => HeaderError::Damaged.into(),
         })?;
         let (contents, position) = (BackupContents::default(), header.len() as u64);
-        let mut reader = Self { backup, cluster, contents, cipher, from, position, first_record: None };
+        let mut reader = Self {
+            backup,
+            cluster,
+            audit_import: None,
+            audit: AuditTotals::default(),
+            contents,
+            cipher,
+            from,
+            position,
+            first_record: None,
+        };
         reader.first_record = Some(reader.read_record()?);
         if reader.backup.feature_level > level::HIGHEST {
             return Err(FileError::Newer(reader.backup.build));
@@ -130,10 +165,15 @@ impl<R: Read> BackupReader<R> {
 
     /// Returns the next rows. `None` means that the whole file is intact.
     pub fn read(&mut self) -> Result<Option<GroupRows>, FileError> {
-        let plain = match self.first_record.take() {
+        let mut plain = match self.first_record.take() {
             Some(first) => first,
             None => self.read_record()?,
         };
+        while let Some(part) = AuditPart::decode(&plain) {
+            self.audit.count(&part);
+            self.audit_import.as_mut().map_or(Ok(()), |import| import.add(part)).map_err(FileError::Audit)?;
+            plain = self.read_record()?;
+        }
         if plain.is_empty() {
             return match self.fill(&mut [0]) {
                 Ok(()) => Err(FileError::Trailing(self.position)),
@@ -149,7 +189,7 @@ impl<R: Read> BackupReader<R> {
 
     /// Describes what was read.
     pub fn report(&self) -> BackupReport {
-        report(self.backup.clone(), self.contents)
+        self.audit.add_to(report(self.backup.clone(), self.contents))
     }
 
     fn read_record(&mut self) -> Result<Bytes, FileError> {

@@ -26,6 +26,7 @@ use bascule_statemachine::ports::tables::{Batch, Tables};
 use bascule_storage::raftlog::format::create_segment_log;
 
 use crate::backup::BackupSource;
+use crate::backup::audit::AuditImport;
 use crate::backup::file::BackupReader;
 use crate::backup::offline::with_node;
 use crate::config::Settings;
@@ -67,7 +68,10 @@ pub fn write_node(
     let NodeConfig { id: node, groups, ref scope, .. } = settings.node;
     let identity =
         NodeIdentity { cluster: reader.cluster, node, groups, scope: scope.clone(), begun: InitState::Formed };
-    NodeKeys::generate(&System)?.create(folder.path(), identity.cluster, root, &System)?;
+    let keys = NodeKeys::generate(&System)?;
+    keys.create(folder.path(), identity.cluster, root, &System)?;
+    reader.audit_import =
+        Some(AuditImport::new(&settings.audit.dir, &keys.cipher(identity.cluster, Arc::new(System))?));
     init::create_certificates(settings, identity.cluster, &System, &System)?;
     create_segment_log(&folder.log())?;
     with_node(settings, (folder, &identity), root, async |node| {

@@ -5,6 +5,7 @@
 //! Never: accesses a file, clock or socket, or prints file contents, keys or configuration lines.
 
 mod archives;
+mod audit_files;
 mod disk;
 mod host;
 mod node;
@@ -36,6 +37,7 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
             findings.extend(node::all(node));
             findings.extend(disk::all(&node.disk, node.election_min_ms));
             findings.push(disk::audit(node.audit_disk.as_ref(), node.election_min_ms));
+            findings.push(audit_files::evaluate(&node.audit_files));
             findings.push(stored::evaluate(&node.stored));
             findings.push(archives::evaluate(&node.archive_gaps));
             findings.push(sandbox::evaluate(&node.sandbox));
@@ -54,7 +56,7 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
 }
 
 /// The checks that need a valid configuration.
-const NODE_CHECKS: [Check; 23] = [
+const NODE_CHECKS: [Check; 24] = [
     Check::DataFolder,
     Check::LogFolder,
     Check::FileSystem,
@@ -62,6 +64,7 @@ const NODE_CHECKS: [Check; 23] = [
     Check::DiskSpace,
     Check::Inodes,
     Check::AuditDisk,
+    Check::AuditFiles,
     Check::KeyFiles,
     Check::RootKey,
     Check::StoredData,

@@ -51,6 +51,8 @@ pub enum Check {
     Inodes,
     /// The disk of the audit logs.
     AuditDisk,
+    /// Whether the audit logs and the copies of others are intact.
+    AuditFiles,
     /// The limit on open files.
     OpenFiles,
     /// Whether the system time is plausible.
@@ -99,7 +101,7 @@ pub enum Check {
 
 impl Check {
     /// All checks, in report order.
-    pub const ALL: [Self; 30] = [
+    pub const ALL: [Self; 31] = [
         Self::Configuration,
         Self::DataFolder,
         Self::LogFolder,
@@ -108,6 +110,7 @@ impl Check {
         Self::DiskSpace,
         Self::Inodes,
         Self::AuditDisk,
+        Self::AuditFiles,
         Self::OpenFiles,
         Self::Clock,
         Self::ClockSync,
@@ -144,6 +147,7 @@ impl Check {
             Self::DiskSpace => "disk_space",
             Self::Inodes => "inodes",
             Self::AuditDisk => "audit_disk",
+            Self::AuditFiles => "audit_files",
             Self::OpenFiles => "open_files",
             Self::Clock => "clock",
             Self::ClockSync => "clock_sync",
@@ -183,6 +187,7 @@ impl Check {
             Self::DiskSpace => "a node with a full disk rejects events and cannot start",
             Self::Inodes => "the databases constantly create and delete files",
             Self::AuditDisk => "a node that cannot write its audit logs refuses calls",
+            Self::AuditFiles => "records in a damaged audit segment cannot be found or verified",
             Self::OpenFiles => "each connection and each database file needs a file descriptor",
             Self::Clock => "certificates, signatures, schedules and retention depend on the system time",
             Self::ClockSync => "an unsynchronized clock drifts by seconds a day, until certificates are rejected",

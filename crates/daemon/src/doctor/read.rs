@@ -5,6 +5,7 @@
 //! Never: evaluates a reading, takes a lock, retains a key, or changes files other than its own temporary probes.
 
 pub mod archives;
+pub mod audit_files;
 pub mod disk;
 pub mod folder;
 pub mod host;
@@ -44,6 +45,7 @@ fn node(settings: &Settings, env: &Env) -> NodeReadings {
         disk: disk::read(&settings.node.data, settings.space),
         audit_disk: (!settings.audit.dir.starts_with(&settings.node.data))
             .then(|| disk::read(&settings.audit.dir, settings.space)),
+        audit_files: audit_files::read(settings, &root_key, env),
         log_folder: folder::log(settings),
         keys: folder::keys(settings),
         archive_gaps: archives::read(settings, &folder, &stored, env),

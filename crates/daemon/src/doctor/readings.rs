@@ -80,6 +80,8 @@ pub struct NodeReadings {
     pub disk: DiskReadings,
     /// The disk of `audit.dir`, if that is outside the data folder.
     pub audit_disk: Option<DiskReadings>,
+    /// The audit logs, and the copies of others.
+    pub audit_files: Observation<bascule_audit_store::Inspection>,
     /// The key files.
     pub keys: Vec<KeyFile>,
     /// Whether the root key decrypts the node keys.

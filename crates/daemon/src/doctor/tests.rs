@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use bascule_audit_store::Inspection;
 use bascule_model::time::Millis;
 use bascule_pki::inventory::CertInfo;
 
@@ -44,11 +45,8 @@ fn host() -> HostReadings {
 }
 
 fn node() -> NodeReadings {
-    let key = |path: &str, needed| KeyFile {
-        path: path.into(),
-        needed,
-        access: Ok(Some(FileAccess { mode: 0o600, owner: 990, group: 1 })),
-    };
+    let access = FileAccess { mode: 0o600, owner: 990, group: 1 };
+    let key = |path: &str, needed| KeyFile { path: path.into(), needed, access: Ok(Some(access)) };
     let port = |key, address: &str| PortReadings {
         key,
         address: address.parse().unwrap(),
@@ -71,6 +69,7 @@ fn node() -> NodeReadings {
         },
         log_folder: None,
         audit_disk: None,
+        audit_files: Ok(Inspection { segments: 2, damage: Vec::new(), is_complete: true }),
         disk: DiskReadings {
             at: "/var/lib/bascule".into(),
             kind: Ok(0xEF53),
@@ -149,6 +148,19 @@ fn check(check: Check, status: CheckStatus, words: &str, change: impl FnOnce(&mu
 
 fn of_node(change: impl FnOnce(&mut NodeReadings)) -> impl FnOnce(&mut Readings) {
     |readings| change(readings.node.as_mut().unwrap())
+}
+
+#[test]
+fn audit_files_are_ok_only_if_all_were_read() {
+    for (segments, damaged, is_complete, status, seen) in [
+        (2, 0, true, CheckStatus::Ok, "all 2 segments"),
+        (2, 0, false, CheckStatus::Skipped, "time limit"),
+        (0, 0, true, CheckStatus::Skipped, "no audit files"),
+        (9, 4, false, CheckStatus::Fail, "4 of 9"),
+    ] {
+        let files = Inspection { segments, damage: vec!["a".to_owned(); damaged], is_complete };
+        check(Check::AuditFiles, status, seen, of_node(move |node| node.audit_files = Ok(files)));
+    }
 }
 
 #[test]

@@ -35,11 +35,13 @@ struct Cursor {
     size: u64,
     /// Whether the current outage has been reported.
     is_down: bool,
+    /// Whether the node had been removed when the current read began.
+    is_removed: bool,
 }
 
 impl Cursor {
     const fn new(node: NodeId, log: Log) -> Self {
-        Self { node, log, has_position: false, next: 0, size: 0, is_down: false }
+        Self { node, log, has_position: false, next: 0, size: 0, is_down: false, is_removed: false }
     }
 
     async fn read_head(&mut self, logs: &AuditLogs) -> Result<(), ReadError> {
@@ -112,7 +114,7 @@ impl Follower {
     /// The first call finds the end of each log. Later ones return the result of one read, which is often empty.
     pub(crate) async fn next(&mut self) -> MergedPage {
         let Some((mut cursor, result)) = self.reads.next().await else { return self.start().await };
-        let mut page = MergedPage::default();
+        let (mut page, is_idle) = (MergedPage::default(), result.as_ref().is_ok_and(Vec::is_empty));
         match result {
             Ok(records) => {
                 cursor.is_down = false;
@@ -125,8 +127,10 @@ impl Follower {
             }
             Err(error) => page.gaps.extend(cursor.failed(&error)),
         }
-        // A removed node is read until that fails, so that it is reported.
-        if !cursor.is_down || self.source.nodes().contains(&cursor.node) {
+        // A removed node's log is read to its end from a copy, or until that fails and is reported.
+        let is_member = self.source.nodes().contains(&cursor.node);
+        let is_at_end = mem::replace(&mut cursor.is_removed, !is_member) && is_idle && cursor.next >= cursor.size;
+        if is_member || !(cursor.is_down || is_at_end) {
             self.schedule(cursor);
         }
         for cursor in self.new_cursors() {

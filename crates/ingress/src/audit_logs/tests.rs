@@ -32,7 +32,7 @@ impl MemoryLog {
 
 impl LogReader for MemoryLog {
     fn head(&self, _: Log) -> LogHead {
-        LogHead { first: self.first, oldest: None, size: self.numbers.len() as u64, root: [0; 32] }
+        LogHead { first: self.first, oldest: None, size: self.numbers.len() as u64, root: [0; 32], gaps: Vec::new() }
     }
 
     fn wait_for_more(&self, _: Log, _: u64) -> PortFuture<'_, ()> {

@@ -25,7 +25,12 @@ async fn try_answer(reader: &dyn LogReader, request: AuditLogRequest) -> Result<
     let limit = usize::try_from(request.limit).unwrap_or(usize::MAX);
     let mut answer = AuditLogAnswer::default();
     match request.action() {
-        AuditLogAction::Unspecified => return Err(unknown()),
+        AuditLogAction::Unspecified
+        | AuditLogAction::List
+        | AuditLogAction::Sync
+        | AuditLogAction::Seal
+        | AuditLogAction::Fetch
+        | AuditLogAction::Copy => return Err(unknown()),
         AuditLogAction::Head => answer.head = Some(encode_head(&reader.head(log))),
         AuditLogAction::Lookup => {
             let before = request.before.map(|key| decode_key(key).ok_or_else(unknown)).transpose()?;
@@ -79,19 +84,22 @@ fn decode_record(record: AuditLogRecord) -> Option<StoredRecord> {
     Some(StoredRecord { index: record.index, key: decode_key(record.key?)?, json: record.json.into() })
 }
 
-fn encode_head(head: &LogHead) -> AuditLogHead {
+/// Encodes the head of a log.
+#[must_use]
+pub fn encode_head(head: &LogHead) -> AuditLogHead {
     AuditLogHead {
         first: head.first,
         oldest_ms: head.oldest.map(|time| time.0),
         size: head.size,
         root: Bytes::copy_from_slice(&head.root),
+        gaps: head.gaps.clone(),
     }
 }
 
 pub(super) fn decode_head(answer: AuditLogAnswer) -> Option<LogHead> {
-    let AuditLogHead { first, oldest_ms, size, root } = answer.head?;
+    let AuditLogHead { first, oldest_ms, size, root, gaps } = answer.head?;
     let root = root[..].try_into().ok()?;
-    Some(LogHead { first, oldest: oldest_ms.map(Millis), size, root })
+    Some(LogHead { first, oldest: oldest_ms.map(Millis), size, root, gaps })
 }
 
 pub(super) fn decode_page(answer: AuditLogAnswer) -> Option<Page> {

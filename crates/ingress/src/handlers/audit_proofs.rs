@@ -1,6 +1,6 @@
 //! Signs the heads of all nodes' audit logs, and serves their records for verification.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 
@@ -10,7 +10,7 @@ use bascule_api::admin::v1::{
 };
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
-use bascule_audit::proof::manifest::{ListedLog, LogState, Manifest, TreeHead, log_name};
+use bascule_audit::proof::manifest::{Gap, ListedLog, LogState, Manifest, TreeHead, log_name};
 use bascule_audit::proof::note::{self, SigningKey};
 use bascule_audit::reader::{Filter, ReadError};
 use bascule_audit::record::Log;
@@ -20,6 +20,7 @@ use bascule_model::id::ClusterId;
 use bascule_model::uid::NodeId;
 use bascule_routing::view::View;
 
+use crate::audit_logs::EndedState;
 use crate::errors;
 use crate::handlers::{ApiService, handlers};
 use crate::services::Services;
@@ -56,28 +57,37 @@ impl ApiService {
         let (_, allow_stale) = validated.into_parts();
         // The view comes first, so that no anchor is newer than its log's head.
         let view = self.services.view(allow_stale).await?;
-        let nodes: BTreeSet<NodeId> =
-            view.members.nodes().map(|node| node.id).chain(self.services.audit_logs.nodes()).collect();
+        let members = self.services.audit_logs.nodes().into_iter();
+        let mut all: BTreeMap<_, _> = members.flat_map(|node| Log::ALL.map(|log| ((node, log), None))).collect();
+        all.extend(self.services.audit_logs.ended().await.iter().map(|it| ((it.node, it.log), Some(it.state))));
         let mut asked = Vec::new();
-        for node in nodes {
-            asked.extend(Log::ALL.map(|log| self.list_audit_log(&view, node, log)));
+        for ((node, log), ended) in all {
+            asked.push(self.list_audit_log(&view, node, log, ended));
         }
         let answers = join_all(asked).await;
         let id = Services::cluster(&view)?.id;
         let (keys, cluster) = (self.audit_signing_keys(id)?, format!("bascule/{id}/{}", view.index.incarnation()));
         let mut manifest = Manifest { cluster, time_ms: self.services.clock.wall().0, logs: Vec::new() };
         let mut logs = Vec::new();
-        for (listed, mut head) in answers {
-            if listed.state == LogState::Present {
-                head.checkpoint = note::sign(&manifest.checkpoint(&listed).to_string(), &keys);
+        for (listed, head) in answers {
+            if let Some(mut head) = head {
+                if listed.state == LogState::Present {
+                    head.checkpoint = note::sign(&manifest.checkpoint(&listed).to_string(), &keys);
+                }
+                logs.push(head);
             }
-            logs.extend((listed.state != LogState::Removed).then_some(head));
             manifest.logs.push(listed);
         }
         Ok(GetAuditManifestResponse { manifest: note::sign(&manifest.to_string(), &keys), logs })
     }
 
-    async fn list_audit_log(&self, view: &View, node: NodeId, log: Log) -> (ListedLog, AuditLogHead) {
+    async fn list_audit_log(
+        &self,
+        view: &View,
+        node: NodeId,
+        log: Log,
+        ended: Option<EndedState>,
+    ) -> (ListedLog, Option<AuditLogHead>) {
         let mut listed = ListedLog { name: log_name(node.0, log == Log::Data), ..ListedLog::default() };
         let mut problem = String::new();
         if let Some(anchor) = view.audit_anchor(node, log == Log::Data)
@@ -86,16 +96,28 @@ impl ApiService {
             listed.anchor = TreeHead { size: head.size, root: head.root[..].try_into().unwrap_or_default() };
             listed.mismatch_size = anchor.mismatch_size;
         }
-        if view.members.node(node).is_some() && !view.members.is_member(node) {
-            listed.state = LogState::Removed;
+        if ended == Some(EndedState::Expired) {
+            (listed.state, listed.first, listed.head) = (LogState::Removed, listed.anchor.size, listed.anchor);
         } else {
             match self.services.audit_logs.head(node, log).await {
-                Ok(head) => (listed.first, listed.head) = (head.first, TreeHead { size: head.size, root: head.root }),
+                Ok(head) => {
+                    (listed.first, listed.head) = (head.first, TreeHead { size: head.size, root: head.root });
+                    // The log may have ended since `view` was taken.
+                    let anchor = self.services.view_store.current().audit_anchor(node, log == Log::Data).cloned();
+                    let lacks_end = ended.is_some() && !anchor.is_some_and(|anchor| anchor.proves_end(head.size));
+                    listed.gaps = head.gaps.into_iter().map(Gap::Before).chain(lacks_end.then_some(Gap::End)).collect();
+                }
                 Err(error) => (listed.state, problem) = (LogState::Unavailable, error.to_string()),
             }
         }
         let (log, first_index, size) = (log.name().to_owned(), listed.first, listed.head.size);
-        (listed, AuditLogHead { node_id: node.0, log, first_index, size, checkpoint: String::new(), problem })
+        let (checkpoint, has_gaps) = (String::new(), !listed.gaps.is_empty());
+        // An export does not fail for a log that can never be read again. The manifest names it.
+        let is_read = listed.state == LogState::Present || matches!(ended, None | Some(EndedState::Kept));
+        (
+            listed,
+            is_read.then_some(AuditLogHead { node_id: node.0, log, first_index, size, checkpoint, problem, has_gaps }),
+        )
     }
 
     async fn handle_read_audit_log(
@@ -103,7 +125,8 @@ impl ApiService {
         validated: Validated<(Log, ReadAuditLogRequest)>,
     ) -> Result<ReadAuditLogResponse, Refusal> {
         let (_, (log, request)) = validated.into_parts();
-        if !self.services.audit_logs.nodes().contains(&NodeId(request.node_id)) {
+        let (logs, node) = (&self.services.audit_logs, NodeId(request.node_id));
+        if !logs.nodes().contains(&node) && !logs.ended().await.iter().any(|ended| ended.node == node) {
             return Err(errors::fault(Fault::not_found(Kind::Node, request.node_id.to_string())));
         }
         self.read_audit_range(log, &request).await.or_else(|error| match error {

@@ -105,7 +105,10 @@ impl Groups {
         for row in topology.in_state(NodeState::Leaving) {
             let node = row.id;
             let named = topology.assignments.iter().any(|assignment| assignment.includes(node));
-            if !named && !self.has_replicas(node) {
+            if !named
+                && !self.has_replicas(node)
+                && self.audit_log_handler.get().is_none_or(|logs| logs.hand_over(node))
+            {
                 self.change_node(topology, row, NodeState::Gone).await;
             }
         }

@@ -1,4 +1,4 @@
-//! Sends outgoing peer RPCs over one connection per peer, plus a second one for snapshots.
+//! Sends outgoing peer RPCs over one connection per peer, plus a second one for snapshots and audit files.
 //!
 //! Snapshots use their own TCP connection, because a heartbeat queued behind megabytes of rows would arrive late and
 //! trigger an election.
@@ -13,9 +13,10 @@ use tokio::sync::{Semaphore, oneshot};
 use tonic::{Response, Status};
 
 use bascule_api::peer::v1::{
-    AppendAnswer, AppendRequest, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest, BackupStep, GreetAnswer,
-    GreetRequest, HandOverAnswer, HandOverRequest, KeyFileAnswer, KeyFileRequest, ReadIndexAnswer, ReadIndexRequest,
-    SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+    AppendAnswer, AppendRequest, AuditLogAction, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest,
+    BackupStep, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, KeyFileAnswer, KeyFileRequest,
+    ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer,
+    VoteRequest,
 };
 use bascule_model::ambient::{Clock, Entropy, PortFuture, Spawn};
 use bascule_model::uid::NodeId;
@@ -253,6 +254,13 @@ impl Peers for PeerConnections {
         peer: NodeId,
         request: AuditLogRequest,
     ) -> PortFuture<'_, Result<AuditLogAnswer, PeerError>> {
+        if request.action() == AuditLogAction::Fetch {
+            return Box::pin(async move {
+                let wire = self.link(peer, LinkPurpose::Snapshots)?.wire().await?;
+                let answer = wire.backbone().read_audit_log(request).await;
+                answer.map(Response::into_inner).map_err(|status| outcome::error(peer, &status))
+            });
+        }
         Box::pin(self.unary_call(peer, request, |wire, request| async move {
             wire.backbone().read_audit_log(request).await.map_err(|status| match status.code() {
                 tonic::Code::Unimplemented => Status::failed_precondition("its version keeps no audit log; upgrade it"),

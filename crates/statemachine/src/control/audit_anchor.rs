@@ -9,6 +9,7 @@ use crate::control::command_context::{CommandAbort, CommandContext};
 use crate::control::membership;
 use crate::control::reply::CommandSuccess;
 use crate::control::state::StoredRow;
+use crate::level::Feature;
 use crate::table_ids::Table;
 
 /// INVARIANT CO-21: an anchor's size never decreases, its root changes only with its size, and a mismatch stays.
@@ -34,16 +35,32 @@ pub(super) fn store(
             return Err(Fault::invalid("Head", must, &head.size.to_string()).into());
         }
         anchor.head = Some(head.clone());
+        anchor.is_complete = false;
+    }
+    if command.ends {
+        anchor.ended_ms = ctx.now_ms.max(1);
+        anchor.is_complete |= command.is_complete;
     }
     ctx.put(anchor);
     Ok(CommandSuccess::default())
+}
+
+/// Notes that a node which leaves before it became active has served no calls, so that its logs are not missed.
+pub(super) fn store_unused(ctx: &mut CommandContext<'_, '_>, node: u64) -> Result<(), CommandAbort> {
+    for data in [false, true] {
+        let unused = AuditAnchor { node, data, is_complete: true, ..AuditAnchor::default() };
+        if ctx.has(Feature::AuditCopies) && ctx.get::<AuditAnchor>(&unused.key())?.is_none() {
+            ctx.put(unused);
+        }
+    }
+    Ok(())
 }
 
 fn is_member(ctx: &CommandContext<'_, '_>, node: u64) -> Result<bool, CommandAbort> {
     let nodes = ctx.list::<NodeRow>(Table::Nodes)?;
     if nodes.is_empty() {
         // A single node without a peer listener has no row.
-        return Ok(ctx.list::<AuditAnchor>(Table::AuditAnchors)?.iter().all(|anchor| anchor.node == node));
+        return Ok(ctx.list::<AuditAnchor>(Table::AuditAnchors)?.iter().all(|it| it.node == node || it.is_restored));
     }
     Ok(nodes.iter().any(|row| row.id == node && row.state() != NodeState::Gone))
 }

@@ -13,7 +13,7 @@ use crate::control::organization::digits;
 use crate::control::refusal_code::RefusalCode;
 use crate::control::reply::CommandSuccess;
 use crate::control::state::node_key;
-use crate::control::{Error, assignment};
+use crate::control::{Error, assignment, audit_anchor};
 use crate::table_ids::Table;
 
 /// Records the first node and assigns all groups to it. Later nodes join with a token.
@@ -111,6 +111,7 @@ pub(super) fn change(
     }
     match to {
         NodeState::Leaving if is_usable(&row) => check_enough_remain(ctx, &row)?,
+        NodeState::Leaving => audit_anchor::store_unused(ctx, row.id)?,
         NodeState::Gone => assignment::check_unassigned(ctx, &row)?,
         _ => {}
     }

@@ -3,7 +3,9 @@
 use bytes::Bytes;
 
 use crate::codec;
+use crate::codec::control::audit_anchors::AuditAnchor;
 use crate::codec::control::rows::{DataKeyRow, MetaRow};
+use crate::control::state::StoredRow;
 use crate::control::{Error, encryption_key};
 use crate::key::Key;
 use crate::table_ids::Table;
@@ -15,11 +17,18 @@ use crate::table_ids::Table;
 pub fn restored_row(key: &Key, row: Bytes) -> Result<Option<Bytes>, Error> {
     match key.table {
         // The new cluster must not know the original's nodes, or admit one with the original's tokens.
-        Table::Nodes | Table::JoinTokens | Table::Assignments | Table::AuditAnchors => Ok(None),
+        Table::Nodes | Table::JoinTokens | Table::Assignments => Ok(None),
+        Table::AuditAnchors => Ok(codec::decode::<AuditAnchor>(&row)?.is_restored.then_some(row)),
         Table::Meta => Ok(Some(codec::encode(&restored_meta(codec::decode(&row)?)?))),
         Table::Resources => Ok(Some(codec::encode(&encryption_key::restored(codec::decode(&row)?)))),
         _ => Ok(Some(row)),
     }
+}
+
+/// Returns the row that a backup adds for an audit log that it holds.
+#[must_use]
+pub fn audit_anchor_row(anchor: &AuditAnchor) -> (Key, Bytes) {
+    (anchor.key(), codec::encode(anchor))
 }
 
 /// Returns the id and the wrapped form of the data key in this row, if it has one that a root key wraps.

@@ -51,8 +51,12 @@ levels! {
     struct RejectedTarget: Base { id, fault };
     struct Reply: Base { index, uid, failed, fault, dropped };
     struct audit_anchors::AnchoredHead: AuditAnchors { size, root };
-    struct audit_anchors::AnchorAuditLog: AuditAnchors { node, data, compared_size, mismatch, head };
-    struct audit_anchors::AuditAnchor: AuditAnchors { node, data, head, mismatch_size };
+    struct audit_anchors::AnchorAuditLog: AuditAnchors {
+        node, data, compared_size, mismatch, head, ends: AuditCopies, is_complete: AuditCopies,
+    };
+    struct audit_anchors::AuditAnchor: AuditAnchors {
+        node, data, head, mismatch_size, ended_ms: AuditCopies, is_complete: AuditCopies, is_restored: AuditCopies,
+    };
     struct RevokedCertificate: Revocations { serial, identity, reason };
     struct RevokeCertificates: Revocations { certificates };
     struct Entry: Base { time_ms, only_in_term, command, record };

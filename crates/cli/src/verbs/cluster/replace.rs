@@ -45,7 +45,7 @@ enum ReplaceStage {
     Leaderless(Vec<String>),
     /// The node can be removed.
     Ready,
-    /// The node still has replicas in these groups. If the list is empty, it is about to be marked as removed.
+    /// The node still has replicas in these groups. If the list is empty, it is handing over its audit logs.
     Leaving(Vec<String>),
     /// The node was removed.
     Gone,
@@ -101,7 +101,9 @@ impl ReplaceStage {
                 groups.join(", ")
             )],
             Self::Ready => vec![format!("node {old} can be removed")],
-            Self::Leaving(groups) if groups.is_empty() => vec![format!("node {old} has no replicas left")],
+            Self::Leaving(groups) if groups.is_empty() => {
+                vec![format!("node {old} has no replicas left, and is handing over its audit logs")]
+            }
             Self::Leaving(groups) => vec![format!("node {old} still has a replica of {}", groups.join(", "))],
             Self::Gone => vec![format!("node {old} was removed, and every group has its voters on other nodes")],
         }
@@ -131,7 +133,7 @@ impl ReplaceStage {
 pub(super) async fn run(it: Replace, client: &ApiClient, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let only_shown = !it.yes || it.writing.validate_only;
     let writing = WriteArgs { validate_only: only_shown, ..it.writing.clone() };
-    let mut asked = false;
+    let (mut asked, mut warnings) = (false, Vec::new());
     let mut told = Vec::new();
     let mut left_ms = it.wait * 1_000;
     loop {
@@ -143,22 +145,23 @@ pub(super) async fn run(it: Replace, client: &ApiClient, ctx: &mut CliContext) -
                 let outcome =
                     plan_outcome(text, response.node.as_ref(), response.plan.as_ref(), response.control_index);
                 if only_shown {
-                    return Ok(with_hint(outcome, it.yes));
+                    return Ok(with_hint(outcome.with_warnings(&response.warnings), it.yes));
                 }
-                asked = true;
+                (asked, warnings) = (true, response.warnings);
                 // Check the result immediately, without sleeping first.
                 continue;
             }
             ReplaceStage::Gone => {
                 let mut gone = CommandOutput::line(stage.lines(it.node).join("\n"), stage.record(it.node));
                 gone.add(cleanup_notice());
-                return Ok(CliOutcome::done(gone));
+                return Ok(CliOutcome::done(gone).with_warnings(&warnings));
             }
             _ if only_shown => {
                 return Ok(CliOutcome { exit: Exit::Negative, ..stage_outcome(&stage, it.node, NOT_READY_HINT) });
             }
             _ if left_ms == 0 => {
-                return Ok(CliOutcome { exit: Exit::Negative, ..stage_outcome(&stage, it.node, TIMEOUT_HINT) });
+                let outcome = stage_outcome(&stage, it.node, TIMEOUT_HINT).with_warnings(&warnings);
+                return Ok(CliOutcome { exit: Exit::Negative, ..outcome });
             }
             _ => {}
         }

@@ -62,7 +62,8 @@ impl RequestHandler<RemoveNodeRequest> for ApiService {
     fn handle(&self, request: Incoming<RemoveNodeRequest>) -> Answer<'_, RemoveNodeRequest> {
         let work = async |validated| {
             let nodes::NodeStateResult { node, plan, control_index } = self.handle_change_node(validated).await?;
-            Ok(RemoveNodeResponse { node, plan, control_index })
+            let warnings = self.removal_warnings(node.as_ref().map_or(0, |node| node.id)).await;
+            Ok(RemoveNodeResponse { node, plan, warnings, control_index })
         };
         self.stack.run(request, nodes::check_remove, work)
     }

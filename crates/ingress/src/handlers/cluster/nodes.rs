@@ -7,7 +7,9 @@ use bascule_api::admin::v1::{
     self as admin, CanStopNodeRequest, CanStopNodeResponse, DescribeClusterResponse, DrainNodeRequest,
     ListNodesRequest, ListNodesResponse, RemoveNodeRequest, ResumeNodeRequest,
 };
+use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
+use bascule_api::v1::Warning;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::uid::NodeId;
 use bascule_routing::view::View;
@@ -139,6 +141,16 @@ impl ApiService {
         let scope = &Services::cluster(&changed.view)?.scope;
         let node = changed.view.members.node(node).map(|row| to_api::node(scope, row));
         Ok(NodeStateResult { node, plan: Some(to_api::plan(&plan)), control_index: changed.index.0 })
+    }
+
+    pub(super) async fn removal_warnings(&self, node: u64) -> Vec<Warning> {
+        let warning = |warning_message| Warning {
+            warning_code: Reason::InvalidState.name().to_owned(),
+            subject: node.to_string(),
+            warning_message,
+            ..Warning::default()
+        };
+        self.services.audit_logs.removal_warning(NodeId(node)).await.map(warning).into_iter().collect()
     }
 
     pub(super) async fn handle_can_stop_node(

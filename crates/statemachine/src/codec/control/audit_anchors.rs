@@ -32,6 +32,12 @@ pub struct AnchorAuditLog {
     /// The new head, which must be larger.
     #[prost(message, optional, tag = "5")]
     pub head: Option<AnchoredHead>,
+    /// Whether the log ends here, because its node is about to be removed.
+    #[prost(bool, tag = "6")]
+    pub ends: bool,
+    /// Whether other nodes have the log up to its last record.
+    #[prost(bool, tag = "7")]
+    pub is_complete: bool,
 }
 
 /// Row of `AuditAnchors`.
@@ -49,6 +55,15 @@ pub struct AuditAnchor {
     /// The size of the latest anchor that the log did not match, or zero. It is never reset.
     #[prost(uint64, tag = "4")]
     pub mismatch_size: u64,
+    /// When the log ended, or zero.
+    #[prost(uint64, tag = "5")]
+    pub ended_ms: u64,
+    /// Whether no record came after `head`.
+    #[prost(bool, tag = "6")]
+    pub is_complete: bool,
+    /// Whether the log came from a backup. Its node is then not one of this cluster.
+    #[prost(bool, tag = "7")]
+    pub is_restored: bool,
 }
 
 impl AuditAnchor {
@@ -56,5 +71,12 @@ impl AuditAnchor {
     #[must_use]
     pub fn size(&self) -> u64 {
         self.head.as_ref().map_or(0, |head| head.size)
+    }
+
+    /// Whether a log that has ended is known to have no more than `size` records.
+    #[must_use]
+    pub fn proves_end(&self, size: u64) -> bool {
+        // A backup reads a log's files just after its head.
+        self.is_complete && (size == self.size() || (self.is_restored && size > self.size()))
     }
 }

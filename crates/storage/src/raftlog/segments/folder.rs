@@ -151,7 +151,7 @@ impl Folder for SystemFolder {
 
     fn rename(&self, from: FileName, to: FileName) -> io::Result<()> {
         self.close(from);
-        self.on(from, || fs::rename(self.path(from), self.path(to)))
+        self.on(from, || fs::rename(self.path(from), self.path(to))).map(|()| self.close(to))
     }
 
     fn remove(&self, name: FileName) -> io::Result<()> {

@@ -57,7 +57,11 @@ impl ExportTiles {
         write(&self.folder.join(MANIFEST_FILE), signed.manifest.as_bytes())?;
         let complete = downloads.iter().all(|download| download.head.problem.is_empty());
         let logs: Vec<Record> = downloads.iter().map(Download::record).collect();
-        let state = if complete { "written" } else { "incomplete, which `verify` will report" };
+        let state = match (complete, downloads.iter().any(|download| download.head.has_gaps)) {
+            (true, false) => "written",
+            (true, true) => "written, but a log has a gap, which `verify` will report",
+            (false, _) => "incomplete, which `verify` will report",
+        };
         let summary = OutputBlock::Line(format!("export `{}` is {state}", self.folder.display()));
         let parts = vec![output::whole_rows(&logs, COLUMNS), summary];
         let json = Record::new().text("Folder", &self.folder.to_string_lossy()).flag("Complete", complete);
@@ -120,8 +124,12 @@ impl Download {
         Ok(files)
     }
 
+    fn problem(&self) -> &str {
+        if self.head.problem.is_empty() && self.head.has_gaps { "the log has a gap" } else { &self.head.problem }
+    }
+
     fn record(&self) -> Record {
-        Record::new().text("Log", &self.name).number("Records", self.records).text("Problem", &self.head.problem)
+        Record::new().text("Log", &self.name).number("Records", self.records).text("Problem", self.problem())
     }
 }
 

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
-use bascule_audit::proof::finding::Finding;
+use bascule_audit::proof::finding::{Finding, FindingKind};
 use bascule_audit::proof::manifest::{Checkpoint, ListedLog};
 use bascule_audit::proof::note::PublicKey;
 use bascule_audit::proof::tiles::FILE_LIMIT_BYTES;
@@ -38,6 +38,10 @@ pub struct Verify {
     /// Check only this log of each node
     #[arg(long, value_parser = ["management", "data"])]
     log: Option<String>,
+    /// Exit with 0 despite this known gap, missing log or anchor mismatch: its LOG, and its LAST if it has one; can be
+    /// repeated
+    #[arg(long, value_name = "LOG[:LAST]")]
+    accept_loss: Vec<String>,
 }
 
 impl Verify {
@@ -53,11 +57,16 @@ impl Verify {
         let earlier = self.earlier_heads(inputs, &key)?;
         let expected = Expectations { key: &key, earlier: &earlier, suffix: self.log.as_deref().unwrap_or_default() };
         let report = fs::read_dir(&self.folder).and_then(|_| verify(&Folder(&self.folder), expected));
-        Ok(describe(&report.map_err(|source| Error::Unreadable {
-            what: "export",
-            path: self.folder.clone(),
-            source,
-        })?))
+        let report =
+            report.map_err(|source| Error::Unreadable { what: "export", path: self.folder.clone(), source })?;
+        let is_accepted = report.findings.omitted == 0 && report.findings.listed.iter().all(|it| self.accepts(it));
+        Ok(describe(&report, is_accepted))
+    }
+
+    fn accepts(&self, Finding { kind, log, records, .. }: &Finding) -> bool {
+        let name = if records.is_empty() { log.clone() } else { format!("{log}:{}", records.end - 1) };
+        matches!(kind, FindingKind::Gap | FindingKind::MissingLog | FindingKind::AnchorMismatch)
+            && self.accept_loss.contains(&name)
     }
 
     fn earlier_heads(&self, inputs: &mut Inputs, key: &PublicKey) -> Result<Vec<Checkpoint>, Error> {
@@ -74,7 +83,7 @@ impl Verify {
     }
 }
 
-fn describe(Report { manifest, findings }: &Report) -> CliOutcome {
+fn describe(Report { manifest, findings }: &Report, is_accepted: bool) -> CliOutcome {
     let verified = findings.listed.is_empty();
     let (mut parts, mut json) = (Vec::new(), Record::new().flag("Verified", verified));
     if let Some(manifest) = manifest {
@@ -89,12 +98,13 @@ fn describe(Report { manifest, findings }: &Report) -> CliOutcome {
     parts.extend((!verified).then(|| output::whole_rows(&listed, FINDING_COLUMNS)));
     parts.push(OutputBlock::Line(match (verified, findings.omitted) {
         (true, _) => "verified: the records are those that were signed".to_owned(),
+        _ if is_accepted => "the logs are incomplete, but only by the losses that you have accepted".to_owned(),
         (false, 0) => "verification failed".to_owned(),
         (false, omitted) => format!("verification failed; {omitted} more findings are not shown"),
     }));
     json = json.items("Findings", listed.into_iter().map(RecordValue::Record).collect());
     let view = CommandOutput::new(parts, json.number("OmittedFindings", findings.omitted));
-    CliOutcome { exit: if verified { Exit::Done } else { Exit::Negative }, ..CliOutcome::done(view) }
+    CliOutcome { exit: if is_accepted { Exit::Done } else { Exit::Negative }, ..CliOutcome::done(view) }
 }
 
 fn log_record(log: &ListedLog) -> Record {

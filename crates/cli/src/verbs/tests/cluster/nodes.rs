@@ -138,7 +138,7 @@ answers! { Cluster:
     delete_join_token(DeleteJoinTokenRequest) -> DeleteJoinTokenResponse = |it| gone("join token", &it.token_id, DeleteJoinTokenResponse::default());
     drain_node(DrainNodeRequest) -> DrainNodeResponse = |it| unless_needed(it.node_id, DrainNodeResponse { node: Some(node(it.node_id, NodeState::Draining)), plan: plan(), control_index: 7 });
     resume_node(ResumeNodeRequest) -> ResumeNodeResponse = |it| unless_needed(it.node_id, ResumeNodeResponse { node: Some(node(it.node_id, NodeState::Active)), plan: None, control_index: 7 });
-    remove_node(RemoveNodeRequest) -> RemoveNodeResponse = |it| unless_needed(it.node_id, RemoveNodeResponse { node: Some(node(it.node_id, NodeState::Leaving)), plan: plan(), control_index: 7 });
+    remove_node(RemoveNodeRequest) -> RemoveNodeResponse = |it| unless_needed(it.node_id, RemoveNodeResponse { node: Some(node(it.node_id, NodeState::Leaving)), plan: plan(), warnings: Vec::new(), control_index: 7 });
     can_stop_node(CanStopNodeRequest) -> CanStopNodeResponse = |it| match it.node_id {
         1 => Ok(CanStopNodeResponse { can_stop: false, obstacles: vec!["it leads control".into()], summary: Vec::new() }),
         _ => Ok(CanStopNodeResponse { can_stop: true, ..Default::default() }),
