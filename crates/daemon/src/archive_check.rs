@@ -84,6 +84,8 @@ impl NodeGaps {
 /// The check of one group.
 struct Replica {
     group: GroupId,
+    /// The generation of the tables that `checker` has read.
+    generation: Option<u64>,
     checker: ArchiveChecker,
     reported: ArchiveReport,
     is_failing: bool,
@@ -110,6 +112,7 @@ pub async fn start(
 ) {
     let replica = |group| Replica {
         group,
+        generation: None,
         checker: ArchiveChecker::default(),
         reported: ArchiveReport::default(),
         is_failing: false,
@@ -145,6 +148,11 @@ impl ArchiveCheck {
     fn step(&mut self, limit_bytes: u64) -> Option<u64> {
         let (tables, now) = (self.tables.upgrade()?, self.clock.boot());
         for replica in &mut self.replicas {
+            let generation = tables.generation(replica.group).ok();
+            if std::mem::replace(&mut replica.generation, generation) != generation {
+                // A snapshot brings the gaps of its sender.
+                replica.checker = ArchiveChecker::default();
+            }
             replica.with_rows(&tables, |checker, rows| checker.refresh(rows).map(|()| None));
         }
         let (mut read_bytes, mut idle) = (0, 0);

@@ -115,6 +115,8 @@ pub const ARCHIVE_CHECK_STEP_BYTES: u64 = 4 << 20;
 pub const ARCHIVE_CHECK_BUSY_MS: u64 = 250;
 /// The pause after a step that left none.
 pub const ARCHIVE_CHECK_IDLE_MS: u64 = 1_000;
+/// How long a node alone must have a gap before it is repaired. Nodes that have just joined report the same gap by then.
+pub const ARCHIVE_REPAIR_WAIT_MS: u64 = 5_000;
 /// Maximum archives that a message about gaps names.
 pub const NAMED_ARCHIVES_LIMIT_COUNT: usize = 10;
 /// Maximum number of syncs in the sync latency test.

@@ -4,6 +4,7 @@
 //! Out: empty databases with term floors, the old files beside them, and a record of the repair.
 //! Never: a change before every group has committed without this node, or more than one copy of old files.
 
+mod archives;
 mod history;
 pub mod monitor;
 mod peers;

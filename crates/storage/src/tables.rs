@@ -259,8 +259,11 @@ impl Database {
         })
     }
 
-    /// Returns the group's active generation, creating it for a new group.
-    pub(crate) fn generation(&self, group: GroupId) -> Result<u64, TableError> {
+    /// Returns the group's active generation, creating it for a new group. Installing a snapshot raises it.
+    ///
+    /// # Errors
+    /// Fails on a storage error.
+    pub fn generation(&self, group: GroupId) -> Result<u64, TableError> {
         if let Some(generation) = self.generations.read().get(&group) {
             return Ok(*generation);
         }

@@ -210,3 +210,29 @@ async fn gaps_on_some_replicas_and_on_all_are_reported_by_every_node() -> Outcom
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_alone_lacks_events_repairs_itself() -> Outcome {
+    let mut nodes = Nodes::form(&Plan { groups: 3, ..Plan::zones(3) }).await?;
+    let mut ids = fill(&nodes.client(1).await?).await?;
+    nodes.whole(FORM_LIMIT).await?;
+    ensure!(nodes.node_mut(1)?.terminate()?.success(), "node 1 did not stop in order");
+    Loss::Family.inflict(nodes.node(1)?, &ids)?;
+    nodes.node_mut(1)?.start_again()?;
+    let log = nodes.node(1)?.log_path();
+    until("the repair is complete", FORM_LIMIT, async || {
+        Ok(fs::read_to_string(&log)?.contains("the repair is complete").then_some(()))
+    })
+    .await?;
+    nodes.whole(FORM_LIMIT).await?;
+    reported(&nodes, 1, (0, 0, 0)).await?;
+    ensure!(nodes.node_mut(1)?.terminate()?.success(), "node 1 did not stop in order");
+    // This fails unless node 1 stores the events again.
+    Loss::Events(&[0, 1, 2, 3, 4, 5, 6, 7, 8]).inflict(nodes.node(1)?, &ids)?;
+    let client = nodes.client(2).await?;
+    let (mut found, missing) = until("a read", FORM_LIMIT, async || Ok(read(&client).await.ok())).await?;
+    found.sort();
+    ids.sort();
+    assert_eq!((found, missing), (ids, 0));
+    Ok(())
+}

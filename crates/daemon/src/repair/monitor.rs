@@ -15,11 +15,14 @@ use bascule_replication::repair::{can_spare, is_complete};
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::cluster::{Cluster as _, Status, StorageHealth};
 use bascule_statemachine::ports::disk_space::DiskPressure;
+use bascule_storage::buffered::BufferedTables;
 use bascule_storage::damage::DamageTracker;
 use bascule_storage::set_aside;
 
+use crate::archive_check::NodeGaps;
 use crate::databases::{self, Databases, REPLICA_PARTS};
-use crate::limits::{DAMAGE_POLL_MS, REPAIR_READY_TIMES, SET_ASIDE_KEEP_MS};
+use crate::limits::{ARCHIVE_REPAIR_WAIT_MS, DAMAGE_POLL_MS, REPAIR_READY_TIMES, SET_ASIDE_KEEP_MS};
+use crate::repair::archives::repairable_gap;
 use crate::repair::history::{History, Phase, shorten};
 use crate::scrub::Findings;
 
@@ -28,6 +31,9 @@ pub struct RepairMonitor {
     data: PathBuf,
     groups: Weak<Groups>,
     findings: Findings,
+    rows: Weak<BufferedTables>,
+    /// A gap in an archive that a repair would fill, and for how long that has been so.
+    archive_gap: Option<(String, u64)>,
     term_floors: BTreeMap<GroupId, u64>,
     /// Recording damage here stops the node.
     damage: DamageTracker,
@@ -58,6 +64,8 @@ impl RepairMonitor {
             data,
             groups: Arc::downgrade(groups),
             findings,
+            rows: Arc::downgrade(&databases.rows),
+            archive_gap: None,
             term_floors: databases.term_floors.clone(),
             damage: databases.tables.damage().clone(),
             clock,
@@ -75,6 +83,7 @@ impl RepairMonitor {
         loop {
             tokio::time::sleep(Duration::from_millis(DAMAGE_POLL_MS)).await;
             let Some(groups) = self.groups.upgrade() else { return };
+            self.watch_archives(&groups).await;
             if (self.history.phase != Phase::Done || self.has_old_files || self.replica_damage().is_some())
                 && let Ok(status) = groups.status().await
             {
@@ -87,9 +96,21 @@ impl RepairMonitor {
         }
     }
 
+    async fn watch_archives(&mut self, groups: &Groups) {
+        let waited_ms = self.archive_gap.take().map_or(0, |(_, waited_ms)| waited_ms + DAMAGE_POLL_MS);
+        if NodeGaps::of_running(groups).events() > 0
+            && let Ok(status) = groups.status().await
+            && Feature::Repair.is_enabled_at(status.upgrade.level)
+            && let Some(rows) = self.rows.upgrade()
+        {
+            self.archive_gap = repairable_gap(&status, groups, &*rows).map(|gap| (gap, waited_ms));
+        }
+    }
+
     fn replica_damage(&self) -> Option<String> {
         let mut findings = self.findings.get();
-        REPLICA_PARTS.iter().find_map(|part| findings.remove(part)?.damage)
+        let gap = self.archive_gap.clone().filter(|(_, waited_ms)| *waited_ms >= ARCHIVE_REPAIR_WAIT_MS);
+        REPLICA_PARTS.iter().find_map(|part| findings.remove(part)?.damage).or(gap.map(|(gap, _)| gap))
     }
 
     fn report(&self, groups: &Groups) {

@@ -150,7 +150,10 @@ pub fn check_all(read: &dyn Read, should_continue: &dyn Fn() -> bool) -> Result<
 }
 
 /// Whether the archive counts an event at `position` that it does not store.
-fn is_missing(read: &dyn Read, archive: Uid, Position { minute, index }: Position) -> Result<bool, Error> {
+///
+/// # Errors
+/// Fails if a row is unreadable.
+pub fn is_missing(read: &dyn Read, archive: Uid, Position { minute, index }: Position) -> Result<bool, Error> {
     let summary: Option<ArchiveMinuteRow> = rows::fetch(read, &rows::archive_minute(archive.0, minute))?;
     let is_counted = summary.is_some_and(|summary| index < summary.events);
     Ok(is_counted && read.get(&rows::archive_event(archive.0, minute, index))?.is_none())

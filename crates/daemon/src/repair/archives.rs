@@ -1,0 +1,74 @@
+//! Decides whether a repair would fill a gap in this node's archives, without opening another one.
+
+use bascule_model::uid::{GroupId, Uid};
+use bascule_statemachine::ports::cluster::{Cluster, Status};
+use bascule_statemachine::ports::tables::Tables;
+use bascule_statemachine::shard::archive_check::{ArchiveReport, is_missing};
+use bascule_statemachine::shard::archive_gap::Gap;
+
+/// Describes a gap that this node alone has, unless another replica may lack events that this node stores.
+pub fn repairable_gap(status: &Status, cluster: &dyn Cluster, tables: &dyn Tables) -> Option<String> {
+    let (here, mut found) = (status.seen_from, None);
+    for (id, group) in status.groups.iter().filter(|(id, _)| *id != GroupId::CONTROL) {
+        if group.leader.is_none() || group.replicas.iter().any(|replica| !replica.caught_up) {
+            return None;
+        }
+        if group.replicas.iter().all(|replica| replica.node != here) {
+            continue;
+        }
+        let report = |node| cluster.archive_report(node, *id).unwrap_or_default();
+        let others = group.replicas.iter().filter(|replica| replica.node != here);
+        let others: Vec<ArchiveReport> = others.map(|replica| report(replica.node)).collect();
+        // Reports lag behind the rows in memory, so a gap that has expired everywhere is last reported by one node.
+        let remains = |(archive, gap): &(Uid, Gap)| {
+            tables.view(*id).is_ok_and(|rows| is_missing(&*rows, *archive, gap.position) == Ok(true))
+        };
+        if let Some((archive, gap)) = own_gaps(&report(here), &others)?.into_iter().find(remains) {
+            found = Some(format!("in {id}, the archive with uid {} lacks {gap}", archive.0));
+        }
+    }
+    found
+}
+
+/// Returns the gaps that no other replica has. Returns `None` if a copy from one of them might have a new gap.
+fn own_gaps(own: &ArchiveReport, others: &[ArchiveReport]) -> Option<Vec<(Uid, Gap)>> {
+    let is_safe = |other: &ArchiveReport| {
+        other.is_complete && other.gaps.iter().all(|(archive, gap)| own.gaps.get(archive) == Some(gap))
+    };
+    let is_own = |archive: &Uid| others.iter().all(|other| !other.gaps.contains_key(archive));
+    let gaps = own.gaps.iter().filter(|(archive, _)| is_own(archive)).map(|(archive, gap)| (*archive, *gap));
+    (!others.is_empty() && others.iter().all(is_safe)).then(|| gaps.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use bascule_statemachine::shard::archive_gap::TimeSpan;
+    use bascule_statemachine::shard::archive_read::Position;
+
+    use super::*;
+
+    /// A complete report, from archives and their numbers of missing events.
+    fn lacks(gaps: &[(u64, u64)]) -> ArchiveReport {
+        let span = TimeSpan::from_ms(0, 0);
+        let gap = |events| Gap { position: Position::default(), events, accepted: span, times: span };
+        let gaps = gaps.iter().map(|(archive, events)| (Uid(*archive), gap(*events))).collect();
+        ArchiveReport { gaps, is_complete: true }
+    }
+
+    #[test]
+    fn a_gap_is_repaired_only_if_every_other_replica_is_known_to_be_better() {
+        let whole = || lacks(&[]);
+        for (own, others, expected) in [
+            (whole(), vec![whole(), whole()], Some(0)),
+            (lacks(&[(7, 5)]), vec![whole(), whole()], Some(1)),
+            (lacks(&[(7, 5), (8, 1)]), vec![lacks(&[(8, 1)]), lacks(&[(8, 1)])], Some(1)),
+            (lacks(&[(7, 5)]), vec![whole(), lacks(&[(7, 5)])], Some(0)),
+            (lacks(&[(7, 5)]), vec![whole(), lacks(&[(7, 2)])], None),
+            (lacks(&[(7, 5)]), vec![whole(), lacks(&[(8, 1)])], None),
+            (lacks(&[(7, 5)]), vec![whole(), ArchiveReport::default()], None),
+            (lacks(&[(7, 5)]), vec![], None),
+        ] {
+            assert_eq!(own_gaps(&own, &others).map(|gaps| gaps.len()), expected, "{own:?} and {others:?}");
+        }
+    }
+}
