@@ -17,8 +17,9 @@ const QUEUE_MESSAGES_LEAST: u32 = 1_000;
 
 /// Default certificate lifetime in the `rotation` campaign.
 const LIFE_SECONDS: u32 = 60;
-/// Minimum certificate lifetime. Less would leave no time between two rotations.
-const LIFE_LEAST_SECONDS: u32 = 6;
+/// Minimum certificate lifetime. A node drains a connection in the last quarter of that time, and checks once a second.
+/// Less would leave a busy machine no time to end the streams before the certificate expires.
+const LIFE_LEAST_SECONDS: u32 = 12;
 
 /// Default fault counts in the `failover` campaign.
 const FAULTS: FaultCounts = FaultCounts { kills: 200, cuts: 60, power: 30 };
@@ -230,7 +231,7 @@ mod tests {
         assert_eq!(read("queue").unwrap().messages, 100_000);
         let rotation = read("rotation --minutes 10").unwrap();
         assert_eq!((rotation.rounds, rotation.life_seconds, rotation.planted), (u32::MAX, 60, false));
-        assert_eq!(read("rotation --rounds 4 --life 6").unwrap().life_seconds, 6);
+        assert_eq!(read("rotation --rounds 4 --life 12").unwrap().life_seconds, 12);
         let failover = read("failover --cuts 3 --minutes 5").unwrap();
         assert_eq!(failover.faults, FaultCounts { kills: 200, cuts: 3, power: 30 });
         let planted = read("failover --planted").unwrap();
@@ -255,7 +256,7 @@ mod tests {
             "queue --planted --forgetful",
             "crash --forgetful",
             "crash --life 6",
-            "rotation --life 5",
+            "rotation --life 11",
             "rotation --planted",
             "rotation --messages 2000",
         ] {

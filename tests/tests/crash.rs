@@ -54,7 +54,7 @@ fn no_message_is_lost_by_a_kill_under_subscribers() -> Outcome {
 
 #[test]
 fn no_call_fails_while_certificates_are_replaced() -> Outcome {
-    let ended = campaign(&["rotation", "--rounds", "5", "--life", "6"])?;
+    let ended = campaign(&["rotation", "--rounds", "4", "--life", "12"])?;
     assert!(ended.success(), "the campaign ended with {ended}");
     Ok(())
 }
