@@ -1,7 +1,8 @@
 //! Runs a few rounds of each campaign, so that the campaigns keep working between long runs.
 //!
-//! `./x test` kills the daemon in two rounds under load and once with subscribers, and rotates certificates with a
-//! six-second lifetime. `./x test --long` also simulates power loss and checks that injected faults are detected.
+//! `./x test` kills the daemon in two rounds under load, once with subscribers and once in a cluster, and rotates
+//! certificates with a six-second lifetime. `./x test --long` also simulates power loss and checks that injected faults
+//! are detected.
 
 use std::env;
 use std::process::{Command, ExitStatus, Stdio};
@@ -41,6 +42,13 @@ fn long(name: &str, words: &[&str]) -> Outcome {
 #[test]
 fn nothing_is_lost_by_kills() -> Outcome {
     let ended = campaign(&["crash", "--rounds", if is_long() { "3" } else { "2" }])?;
+    assert!(ended.success(), "the campaign ended with {ended}");
+    Ok(())
+}
+
+#[test]
+fn nothing_is_lost_by_a_failover() -> Outcome {
+    let ended = campaign(&["failover", "--kills", "1", "--cuts", "0", "--power", "0", "--seed", "1"])?;
     assert!(ended.success(), "the campaign ended with {ended}");
     Ok(())
 }
