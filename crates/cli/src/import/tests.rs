@@ -143,6 +143,14 @@ fn targets_are_rewritten_or_reported() {
 }
 
 #[test]
+fn a_bus_target_gets_the_role_of_its_rule() {
+    let rule = "ScheduleExpression: rate(1 day), RoleArn: 'arn:aws:iam::111122223333:role/r', \
+                Targets: [{Id: t, Arn: 'arn:aws:events:eu-west-1:111122223333:event-bus/b'}]";
+    let result = resource("Events::Rule", rule, "");
+    assert_eq!(result.matches("RoleArn: arn:aws:iam::000000000001:role/r").count(), 2, "{result}");
+}
+
+#[test]
 fn a_deny_is_never_dropped() {
     for (statement, expected) in [
         ("Effect: Allow, Resource: !Ref Topic", "skipped: It: policy statement 1"),

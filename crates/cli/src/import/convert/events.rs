@@ -97,7 +97,7 @@ pub(super) fn rule(converter: &mut Converter<'_>, properties: &mut Properties) -
         if !ids.insert(id.clone()) {
             return invalid(format!("two targets have the ID `{id}`"));
         }
-        let converted = target(converter, &id, properties, !rule["RoleArn"].is_null());
+        let converted = target(converter, &id, properties, &rule["RoleArn"]);
         targets.extend(converter.part(&format!("target `{id}`"), converted)?);
     }
     if targets.is_empty() && !ids.is_empty() {
@@ -139,18 +139,17 @@ fn pattern(converter: &mut Converter<'_>, original: Value) -> Converted<Value> {
     Ok(relocated)
 }
 
-fn target(
-    converter: &mut Converter<'_>,
-    id: &str,
-    mut properties: Properties,
-    rule_has_role: bool,
-) -> Converted<Value> {
+fn target(converter: &mut Converter<'_>, id: &str, mut properties: Properties, rule_role: &Value) -> Converted<Value> {
     let arn = converter.dependency(&properties.required("Arn")?)?;
     let mut target = properties.extract(&["Input", "InputPath", "InputTransformer", "RetryPolicy", "HttpParameters"]);
     check_resolved(&target)?;
     target["RoleArn"] = role_arn(converter, &mut properties)?;
-    if arn.contains(":event-bus/") && target["RoleArn"].is_null() && !rule_has_role {
-        return unsupported("a target that is an event bus needs a `RoleArn`");
+    if arn.contains(":event-bus/") && target["RoleArn"].is_null() {
+        if rule_role.is_null() {
+            return unsupported("a target that is an event bus needs a `RoleArn`");
+        }
+        // The cluster wants the role on such a target itself.
+        target["RoleArn"] = rule_role.clone();
     }
     if arn.contains(":log-group:") {
         converter
