@@ -25,6 +25,7 @@ use openraft::raft::{
 use openraft::{OptionalSend, RaftNetworkFactory};
 
 use bascule_api::peer::v1::{SnapshotAnswer, SnapshotHead, SnapshotMissing, SnapshotPart};
+use bascule_model::ambient::PortFuture;
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::ports::snapshots::{Chunk, Cursor};
 use bascule_statemachine::ports::tables::TableError;
@@ -128,6 +129,26 @@ impl RaftConnection {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(error)) => Err(failed(error)),
             Err(_) => Err(self.timeout_error(action, limit)),
+        }
+    }
+
+    /// Waits for the peer to accept an append stream. Version 0.2.0 does that only once it has the first request.
+    ///
+    /// The time before that request does not count. openraft spends it on its backoff, which grows to a second and is
+    /// reset only by a response. With a shorter timeout, no request would ever be sent to this peer again.
+    async fn wait_until_open<T>(
+        &self,
+        mut call: PortFuture<'_, Result<T, PeerError>>,
+        requests: &RequestActivity,
+    ) -> Result<T, RPCError<Types>> {
+        let limit = self.network.append_limit;
+        loop {
+            let was_idle = requests.sent() == 0;
+            match tokio::time::timeout(limit, &mut call).await {
+                Ok(opened) => return opened.map_err(failed),
+                Err(_) if was_idle && requests.probe() && !requests.is_aborted() => {}
+                Err(_) => return Err(self.timeout_error(RPCTypes::AppendEntries, limit)),
+            }
         }
     }
 
@@ -298,7 +319,7 @@ impl RaftNetworkV2<Types> for RaftConnection {
             let (requests, activity) = RequestActivity::observe(requests);
             self.network.transfers.opened(self.target, &activity);
             let call = self.network.peers.append(self.target, requests);
-            let opened = self.within(limit, RPCTypes::AppendEntries, call).await;
+            let opened = self.wait_until_open(call, &activity).await;
             // openraft backs off only while the request stream is polled, so it would retry this failure at once.
             if opened.is_err() {
                 tokio::time::sleep(Duration::from_millis(APPEND_PAUSE_MS)).await;
@@ -434,6 +455,33 @@ mod tests {
             let next = tokio::time::timeout(100 * limit, answers.next()).await;
             assert_eq!(matches!(next, Ok(Some(Err(RPCError::Timeout(_))))), fails, "{case}");
             assert_eq!(runtime::now() - start, if fails { 2 * limit } else { 100 * limit }, "{case}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn time_before_the_first_request_does_not_count_towards_opening_a_stream() {
+        let limit = Duration::from_millis(100);
+        let network = RaftNetworkAdapter::new(Arc::new(NoPeers), GroupId(1), NodeId(1), limit, Arc::default());
+        let connection = network.connect(NodeId(2), None);
+        for (case, connects, accepts, expected) in [
+            ("the peer accepts", true, true, (true, 1_050)),
+            ("the peer is silent", true, false, (false, 1_200)),
+            ("there is no connection", false, false, (false, 100)),
+        ] {
+            let start = runtime::now();
+            let backoff = stream::once(tokio::time::sleep(Duration::from_millis(1_050)));
+            let (mut requests, activity) = RequestActivity::observe(Box::pin(backoff));
+            let call = Box::pin(async move {
+                if connects {
+                    requests.next().await;
+                }
+                if !accepts {
+                    std::future::pending::<()>().await;
+                }
+                Ok::<(), PeerError>(())
+            });
+            let is_open = connection.wait_until_open(call, &activity).await.is_ok();
+            assert_eq!((is_open, (runtime::now() - start).as_millis()), expected, "{case}");
         }
     }
 

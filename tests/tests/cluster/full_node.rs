@@ -12,12 +12,12 @@ use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::wait::{WAIT_TIMEOUT, until_every};
 
 /// A free-space threshold that no disk can meet.
-const ALL: &str = "4096TiB";
+pub(super) const ALL: &str = "4096TiB";
 /// Pause between two probes, each of which opens a connection.
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// Restarts a node with new free-space thresholds for rejecting events and for pausing writes.
-fn limit(nodes: &mut Nodes, number: u64, refuse: &str, pause: &str) -> Outcome {
+pub(super) fn limit(nodes: &mut Nodes, number: u64, refuse: &str, pause: &str) -> Outcome {
     let path = nodes.node(number)?.home().join("node.toml");
     let text = fs::read_to_string(&path)?;
     let before = text.split("\n[storage]\n").next().unwrap_or_default();

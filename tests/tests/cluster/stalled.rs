@@ -9,9 +9,10 @@ use bascule_api::admin::v1::Group;
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::command::run;
-use bascule_tests::nodes::{Nodes, Plan};
-use bascule_tests::wait::until_every;
+use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
+use bascule_tests::wait::{let_pass, until_every};
 
+use super::full_node::{ALL, limit};
 use super::metrics::{samples, scrape};
 
 /// How long a stall may take to be noticed, or to end.
@@ -70,7 +71,8 @@ async fn stalled_replica_is_reported_and_recovers() -> Outcome {
     let stalled: Vec<_> = stalled.iter().filter(|(_, value)| *value > 0.0).map(|(labels, _)| labels).collect();
     ensure!(matches!(stalled[..], [it] if it["group"] == group.name && it["node"] == "3"), "{stalled:?}");
     let refusal = run(nodes.node(1)?, &["node", "can-stop", "2"])?;
-    ensure!(refusal.code == Some(1) && format!("{refusal:?}").contains("stalled on node 3"), "{refusal:?}");
+    let obstacle = format!("{} would be left with `1` voters", group.name);
+    ensure!(refusal.code == Some(1) && refusal.output.contains(&obstacle), "{refusal:?}");
     let status = run(nodes.node(1)?, &["cluster", "status"])?;
     ensure!(status.output.contains("STALLED: node 3"), "{status:?}");
     recovered(&nodes, &group).await
@@ -83,4 +85,22 @@ async fn group_that_needs_a_stalled_replica_passes_puts_on_and_recovers() -> Out
     nodes.node_mut(2)?.kill9()?;
     until_every(PAUSE, "a put is acknowledged", LIMIT, async || Ok(put(&client).await?.then_some(()))).await?;
     recovered(&nodes, &group).await
+}
+
+/// Each refusal doubles the leader's backoff, until that is longer than its timeout for opening a stream.
+#[tokio::test(flavor = "multi_thread")]
+async fn replica_that_refused_entries_catches_up_without_a_stall() -> Outcome {
+    let mut nodes = Nodes::form(&Plan::zones(3)).await?;
+    let client = nodes.client(1).await?;
+    client.queued("kept", r#"{"source":["test.stalled"]}"#).await?;
+    limit(&mut nodes, 3, ALL, ALL)?;
+    until_every(PAUSE, "a put is acknowledged", LIMIT, async || Ok(put(&client).await?.then_some(()))).await?;
+    let_pass(Duration::from_secs(3), "the leader's backoff reaches its maximum").await;
+    limit(&mut nodes, 3, "0", "0")?;
+    nodes.whole(FORM_LIMIT).await?;
+    for number in [1, 2] {
+        let stalls = samples(&scrape(&nodes, number)?, "bascule_raft_stalls_total");
+        ensure!(!stalls.is_empty() && stalls.iter().all(|(_, count)| *count == 0.0), "node {number}: {stalls:?}");
+    }
+    nodes.end()
 }

@@ -341,8 +341,11 @@ impl Peers for SimEndpoint {
             let requests = self.carry(self.node, peer, Box::pin(requests));
             let (send, mut receive) = mpsc::channel(STREAM_LIMIT_MESSAGES);
             let node = self.node;
+            let (accept, accepted) = oneshot::channel::<()>();
             tokio::spawn(async move {
-                match groups.append(node, requests).await {
+                let opened = groups.append(node, requests).await;
+                drop(accept);
+                match opened {
                     Ok(mut answers) => loop {
                         let answer = tokio::select! {
                             biased;
@@ -359,6 +362,8 @@ impl Peers for SimEndpoint {
             });
             let answers = stream::poll_fn(move |context| receive.poll_recv(context));
             let answers = self.carry(peer, self.node, Box::pin(answers));
+            // Like a peer that runs version 0.2.0, accept the stream only with its first request.
+            let _ = accepted.await;
             let end = stream::once(async move {
                 drop(wanted);
                 links.iter().any(|(age, link)| link.age() != *age).then(|| Err(broken(peer, "the connection broke")))

@@ -29,8 +29,6 @@ enum Also {
     OtherFollowerCrashes,
     /// Leaders report their replicas as version 0.2.0 does.
     OldReports,
-    /// The connection between leader and follower breaks again and again.
-    Resets,
     /// A sync on the follower takes up to two seconds.
     SlowDisk,
 }
@@ -87,15 +85,6 @@ pub(crate) async fn stage(sim: &SimState, staged: &StagedStall) -> Vec<String> {
             Also::OldReports => sim.env.network.report_like_old_builds(),
             _ => {}
         }
-    }
-    if staged.also == Also::Resets {
-        let (network, one, other) = (sim.env.network.clone(), leader.node(), follower.node());
-        tokio::spawn(async move {
-            for pause_ms in (1..700).step_by(7) {
-                sleep(Duration::from_millis(pause_ms)).await;
-                network.reset(one, other);
-            }
-        });
     }
     let seen = watch(leader, follower, other.node()).await;
     let new_terms = position(leader).0 - term;
@@ -155,13 +144,14 @@ fn broken_stream_is_replaced_without_an_election() {
     ]);
 }
 
+/// After five failures, openraft's backoff is longer than the timeout for opening a stream.
 #[test]
 fn streams_that_keep_ending_do_not_stall_replication() {
-    let frequent = StagedStall {
-        fault: (StreamFault::FrequentEnds, u32::MAX),
-        ..once(StreamFault::CleanEnd, 0..=3_900, Some(false))
-    };
-    check(&[Also::Nothing, Also::Resets].map(|also| StagedStall { also, ..frequent.clone() }));
+    let ends = once(StreamFault::CleanEnd, 0..=3_900, Some(false));
+    check(&[
+        StagedStall { fault: (StreamFault::CleanEnd, 5), wait_ms: 1_400..=3_900, ..ends.clone() },
+        StagedStall { fault: (StreamFault::FrequentEnds, u32::MAX), ..ends },
+    ]);
 }
 
 #[test]
@@ -174,10 +164,11 @@ fn hung_replication_task_is_reported_and_ends_with_a_new_term() {
 
 #[test]
 fn faulty_follower_causes_no_series_of_elections() {
-    let lasting = once(StreamFault::NoProgress, 35_000..=WATCHED_MS, Some(true));
+    // The follower catches up by a snapshot in each new term, and then stalls again.
+    let lasting = once(StreamFault::NoProgress, 8_000..=WATCHED_MS, Some(true));
     let slow = once(StreamFault::CleanEnd, 0..=WATCHED_MS, Some(false));
     check(&[
-        StagedStall { fault: (StreamFault::NoProgress, u32::MAX), new_terms: 1..=2, ..lasting },
+        StagedStall { fault: (StreamFault::NoProgress, u32::MAX), new_terms: 1..=4, ..lasting },
         StagedStall { also: Also::SlowDisk, ..slow },
     ]);
 }

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::{StreamExt, future, stream};
+use futures_util::{StreamExt, TryStreamExt, future, stream};
 use hyper::body::Incoming;
 use parking_lot::Mutex;
 use tonic::body::Body;
@@ -117,9 +117,11 @@ impl Raft for MemberHandler {
     async fn append(&self, request: Request<Streaming<AppendRequest>>) -> PeerRpcResult<Self::AppendStream> {
         // End the stream at the first error. Requests received before it remain valid.
         let whole = request.into_inner().take_while(|part| future::ready(part.is_ok()));
-        let requests = whole.filter_map(|part| future::ready(part.ok()));
-        let answers =
-            self.peers.append(self.caller, Box::pin(requests)).await.map_err(|error| outcome::status(&error))?;
+        let requests: PeerStream<AppendRequest> = Box::pin(whole.filter_map(|part| future::ready(part.ok())));
+        let (peers, caller) = (Arc::clone(&self.peers), self.caller);
+        // Accept the stream before its first request. A leader that runs version 0.2.0 would otherwise give up during
+        // its own backoff, every time, and never send this replica another entry.
+        let answers = stream::once(async move { peers.append(caller, requests).await }).try_flatten();
         Ok(Response::new(Box::pin(answers.map(|answer| answer.map_err(|error| outcome::status(&error))))))
     }
 

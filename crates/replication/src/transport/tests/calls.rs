@@ -87,6 +87,15 @@ async fn appends_of_many_groups_keep_their_order_on_one_connection() {
 }
 
 #[tokio::test]
+async fn append_stream_is_accepted_before_its_first_request() {
+    let world = World::new();
+    let one = world.listens(1, RecordingPeer { waits_for_request: true, ..RecordingPeer::default() }).await;
+    let two = world.calls(world.tls(2));
+    drop(soon("an open stream", two.append(ONE, Box::pin(stream::pending()))).await.unwrap());
+    one.stops().await;
+}
+
+#[tokio::test]
 async fn dropped_call_is_cancelled_on_the_peer() {
     let world = World::new();
     let one = world.listens(1, RecordingPeer::default()).await;

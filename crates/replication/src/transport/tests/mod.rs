@@ -93,6 +93,8 @@ struct RecordingPeer {
     open: AtomicUsize,
     /// If set, append requests are never read.
     deaf: bool,
+    /// If set, `append` does not return, as if it waited for the first request.
+    waits_for_request: bool,
     /// Number of snapshots started.
     snapshots_begun: AtomicUsize,
     snapshots_go: watch::Sender<bool>,
@@ -157,7 +159,12 @@ impl Peers for Inner {
                 Ok(matched(request.group, index))
             }))
         };
-        Box::pin(future::ready(Ok(answers)))
+        Box::pin(async move {
+            if self.0.waits_for_request {
+                future::pending::<()>().await;
+            }
+            Ok(answers)
+        })
     }
 
     fn vote(&self, peer: NodeId, request: VoteRequest) -> PortFuture<'_, Result<VoteAnswer, PeerError>> {
