@@ -44,7 +44,7 @@ help() {
                      fuzz the matcher under AddressSanitizer; failing inputs are kept
 ./x bench [NAME]     measure a release build against a peer or the machine's limit
 ./x bench cluster [--rounds N] [--only throughput,latency] [--kills N] [--pauses N] [--help]
-                     compare three nodes with three NATS JetStream nodes
+                     compare three nodes, built as for the package, with three NATS JetStream nodes
 ./x bench aws [--events N] [--processes N] [--timeout SECONDS]
                      put 100,000 events from 16 processes with boto3, then with gRPC
 ./x sample SEED      print 100 random comments, errors and help texts for a readability check
@@ -463,8 +463,8 @@ bench() {
 bench_cluster() {
     peer
     say "building for release (the first build takes minutes)"
-    cargo build --release --locked --bin basculed $PROGRAM_PACKAGES
-    export BASCULED="$CARGO_TARGET_DIR/release/basculed"
+    cargo build --profile dist --locked --bin basculed -p bascule-daemon -p bascule-cli
+    export BASCULED="$CARGO_TARGET_DIR/dist/basculed"
     cargo bench --manifest-path benches/cluster/Cargo.toml --locked -- --evidence "$CARGO_TARGET_DIR/reports" "$@"
 }
 
