@@ -71,7 +71,7 @@ async fn emergency_backup_needs_its_own_right_and_honours_the_last_revocation() 
         Client::connect(&nodes.at(survivor, &context)?).await
     };
     let ordinary = user("ordinary", "bascule:CreateBackup").await?;
-    let revoked = user("revoked", "bascule:CreateEmergencyBackup").await?;
+    let revoked = user("revoked", "bascule:Create*Backup").await?;
     // The survivor stores this entry, but usually does not learn in time that it is committed.
     operator.allow("revoked", &allow("events:*", "*")).await?;
     nodes.node_mut(lost)?.kill9()?;

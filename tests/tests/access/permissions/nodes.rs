@@ -104,7 +104,7 @@ fn backups(cluster: &str) -> [Row; 2] {
         row(
             "bascule.admin.v1.Backups/CreateEmergencyBackup",
             &CreateEmergencyBackupRequest {},
-            &[("bascule:CreateEmergencyBackup", cluster)],
+            &[("bascule:CreateEmergencyBackup", cluster), ("bascule:CreateBackup", cluster)],
         ),
     ]
 }

@@ -9,7 +9,7 @@ use bascule_api::admin::v1::{
     StartRotationRequest, UpdateQuotasRequest,
 };
 
-use crate::operation::OperationRequest;
+use crate::operation::{Operation, OperationRequest};
 use crate::stack::access::{
     Access, Accesses, ConditionKeyValue, NamedResource, RequestScope, RequiresPermissions, requires_permission,
 };
@@ -20,7 +20,6 @@ requires_permission! {
     DescribeQuotasRequest |_request, asking| asking.everything();
     UpdateQuotasRequest |_request, asking| asking.cluster();
     CreateBackupRequest |_request, asking| asking.whole_cluster();
-    CreateEmergencyBackupRequest |_request, asking| asking.whole_cluster();
     DescribeClusterRequest |_request, asking| asking.whole_cluster();
     ListNodesRequest |_request, asking| asking.whole_cluster();
     CreateJoinTokenRequest |_request, asking| asking.whole_cluster();
@@ -38,6 +37,18 @@ requires_permission! {
     RetireOldKeysRequest |_request, asking| asking.whole_cluster();
     RevokeCertificateRequest |_request, asking| asking.whole_cluster();
     ListRevokedCertificatesRequest |_request, asking| asking.whole_cluster();
+}
+
+impl RequiresPermissions for CreateEmergencyBackupRequest {
+    fn resource(&self, scope: &RequestScope) -> NamedResource {
+        scope.whole_cluster()
+    }
+
+    /// With a majority this is an ordinary backup, so a policy that denies those must deny it too.
+    fn accesses(&self, scope: &RequestScope) -> Accesses {
+        let ordinary = Access::of(Operation::CreateBackup, self.resource(scope));
+        Accesses::one(Access::of(Self::OPERATION, self.resource(scope))).and([ordinary])
+    }
 }
 
 impl RequiresPermissions for ListDeadLettersRequest {
