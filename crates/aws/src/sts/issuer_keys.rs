@@ -37,10 +37,12 @@ impl CachedKeys {
     /// How long a call with this token waits for a download, or `None` if it needs none.
     fn wait(&self, token: &WebToken<'_>, now: BootMillis) -> Option<Duration> {
         let known = self.downloaded.as_ref().filter(|(keys, _)| keys.has_key_for(token));
+        // An old failure says nothing about the issuer now, which may have withdrawn the key since.
+        let has_just_failed = self.is_down && self.last_attempt.is_some_and(|at| now.since(at) < ISSUER_KEYS_LIMIT_MS);
         match known.map_or(u64::MAX, |(_, at)| now.since(*at)) {
             ..ISSUER_KEYS_LIMIT_MS => None,
             ISSUER_OUTAGE_LIMIT_MS.. => Some(Duration::from_millis(CALL_LIMIT_MS)),
-            _ if self.is_down => Some(Duration::ZERO),
+            _ if has_just_failed => Some(Duration::ZERO),
             _ => Some(Duration::from_millis(ISSUER_REFRESH_WAIT_MS)),
         }
     }
@@ -160,9 +162,12 @@ mod tests {
             let text = format!("{}.e30.", URL_SAFE_NO_PAD.encode(json!({"kid": key}).to_string()));
             let (token, now) = (WebToken::parse(&text).ok().unwrap(), BootMillis(age_ms));
             let downloaded = Some((Arc::clone(&keys), BootMillis(0)));
-            let cached = CachedKeys { downloaded, last_attempt: None, is_down };
+            let cached = CachedKeys { downloaded, last_attempt: Some(now), is_down };
             let found = (cached.wait(&token, now), cached.usable(&token, now).is_some());
             assert_eq!(found, (wait_ms.map(Duration::from_millis), is_usable), "{key} {age_ms} {is_down}");
+
+            let failed_long_ago = CachedKeys { last_attempt: Some(BootMillis(0)), ..cached };
+            assert_ne!(failed_long_ago.wait(&token, now), Some(Duration::ZERO), "{key} {age_ms} {is_down}");
         }
     }
 }

@@ -67,12 +67,15 @@ impl WebIdentity {
         decide(format!("arn:{partition}:iam::{}:oidc-provider/{provider}", role.account), observe)
     }
 
-    /// Leaves out the keys of the catalog, or a provider named `aws` could forge what control policies test.
+    /// A provider with a name such as `aws` gets only `sub` and `aud`, or it could forge what control policies test.
     fn claim_keys(&self) -> Vec<(String, Vec<&str>)> {
-        let keys = self.claims.iter().map(|(claim, values)| {
-            (format!("{}:{claim}", self.provider), values.iter().map(String::as_str).collect::<Vec<_>>())
-        });
-        keys.filter(|(key, _)| !catalog::KEYS.iter().any(|own| own.eq_ignore_ascii_case(key))).collect()
+        let prefix = self.provider.split(':').next().unwrap_or_default();
+        let mut services = catalog::KEYS.iter().filter_map(|key| key.split(':').next());
+        let is_service = services.any(|service| service.eq_ignore_ascii_case(prefix));
+        let claims = self.claims.iter().filter(|(claim, _)| !is_service || matches!(claim.as_str(), "sub" | "aud"));
+        claims
+            .map(|(claim, values)| (format!("{}:{claim}", self.provider), values.iter().map(String::as_str).collect()))
+            .collect()
     }
 }
 
@@ -82,8 +85,17 @@ mod tests {
 
     #[test]
     fn a_claim_cannot_pose_as_another_condition_key() {
-        let claims = ["sourceaccount", "actor"].map(|claim| (claim.to_owned(), vec!["1".to_owned()])).into();
-        let token = WebIdentity { provider: "aws".to_owned(), subject: String::new(), audience: String::new(), claims };
-        assert_eq!(token.claim_keys(), [("aws:actor".to_owned(), vec!["1"])]);
+        for (provider, expected) in [
+            ("aws", "aws:sub"),
+            ("STS", "STS:sub"),
+            ("aws:443/x", "aws:443/x:sub"),
+            ("idp", "idp:sourceaccount idp:SourceVpc idp:sub"),
+        ] {
+            let claims = ["sourceaccount", "SourceVpc", "sub"].map(|claim| (claim.to_owned(), Vec::new())).into();
+            let (subject, audience) = (String::new(), String::new());
+            let token = WebIdentity { provider: provider.to_owned(), subject, audience, claims };
+            let keys: Vec<String> = token.claim_keys().into_iter().map(|(key, _)| key).collect();
+            assert_eq!(keys.join(" "), expected);
+        }
     }
 }
