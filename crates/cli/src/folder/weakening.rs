@@ -111,6 +111,7 @@ impl Review<'_> {
 
     fn generic(&mut self, old: Option<&Definition>, new: &Definition) {
         self.policy("its policy", DocumentKind::Resource, old.map(|it| it.text("Policy")), new.text("Policy"));
+        self.connection(old, new);
         let Some(old) = old else { return };
         self.replaced("encryption key", old.text("KmsKeyIdentifier"), new.text("KmsKeyIdentifier"));
         self.endpoint(old.text("InvocationEndpoint"), new.text("InvocationEndpoint"));
@@ -118,6 +119,19 @@ impl Review<'_> {
         let (before, after) = (old.number("RetentionDays"), new.number("RetentionDays"));
         if after > 0 && (before == 0 || after < before) {
             self.add(format!("shortens its retention to {after} days"));
+        }
+    }
+
+    /// Marks a resource that starts to use an existing connection, unless its credentials already go to that host.
+    fn connection(&mut self, old: Option<&Definition>, new: &Definition) {
+        let name = connection_name(new);
+        let Some(to) = host(new.text("InvocationEndpoint")) else { return };
+        if !self.live.connections.contains_key(name) || old.is_some_and(|old| connection_name(old) == name) {
+            return;
+        }
+        let is_known = |it: &Definition| connection_name(it) == name && host(it.text("InvocationEndpoint")) == Some(to);
+        if !self.live.generic.of(new.kind).any(is_known) {
+            self.add(format!("sends the credentials of connection `{name}` to another host, `{to}`"));
         }
     }
 
@@ -204,10 +218,20 @@ impl Review<'_> {
     }
 
     fn endpoint(&mut self, old: &str, new: &str) {
-        // A user name and password can precede the host.
-        let [old, new] = [old, new].map(|url| url.split(['/', '?']).nth(2).and_then(|it| it.rsplit('@').next()));
+        let [old, new] = [old, new].map(host);
         if let Some(host) = new.filter(|_| old != new) {
             self.add(format!("sends its credentials to another host, `{host}`"));
         }
     }
+}
+
+/// A user name and password can precede the host.
+fn host(url: &str) -> Option<&str> {
+    url.split(['/', '?']).nth(2)?.rsplit('@').next()
+}
+
+/// A resource refers to its connection by name or by ARN.
+fn connection_name(resource: &Definition) -> &str {
+    let reference = resource.text("ConnectionArn");
+    reference.split('/').nth(1).unwrap_or(reference)
 }

@@ -62,6 +62,12 @@ fn only_steps_that_weaken_protection_are_marked() {
         ("RetentionDays: 30,", "", ""),
         ("here/path", "there/path", "another host, `there`"),
         ("here/path", "here/other", ""),
+        ("PUT}", "PUT}, {Name: e, ConnectionArn: c, InvocationEndpoint: 'https://here/e', HttpMethod: PUT}", ""),
+        (
+            "PUT}",
+            "PUT}, {Name: e, ConnectionArn: 'EVENTS:connection/c', InvocationEndpoint: 'https://there', HttpMethod: PUT}",
+            "credentials of connection `c` to another host, `there`",
+        ),
         ("{AWS: '000000000002'}", "'*'", "its policy: the change allows new requests for events:PutEvents"),
         ("Action: 'events:PutRule'", "Action: 'events:DeleteRule'", "stops denying requests for events:PutRule"),
         ("Action: 'events:PutRule'", "Action: ['events:PutRule', 'events:DeleteRule']", ""),
