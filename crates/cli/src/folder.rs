@@ -99,6 +99,8 @@ pub struct Setup {
     pub users: SetupSection<User>,
     /// The resources that were copied from the cluster, because the folder only refers to them.
     pub referred: BTreeSet<Named>,
+    /// The buses that count as references although their files do not say so.
+    pub assumed_references: BTreeSet<String>,
 }
 
 impl Setup {
@@ -118,8 +120,11 @@ impl Setup {
             let is_imported = text.lines().next() == IMPORT_HEADER.lines().next();
             for mut document in parse::documents(path, &text)? {
                 // Release 0.2.0 imported a bus that a template only names as a bus without settings.
-                if let Some(bus) = document.0.event_bus.as_mut().filter(|bus| is_imported && !bus.has_settings()) {
-                    bus.reference_only.get_or_insert(true);
+                if let Some(bus) = document.0.event_bus.as_mut().filter(|bus| is_imported && !bus.has_settings())
+                    && bus.reference_only.is_none()
+                {
+                    bus.reference_only = Some(true);
+                    setup.assumed_references.insert(bus.name.clone());
                 }
                 setup.add(document, path, &mut places)?;
             }

@@ -165,6 +165,8 @@ pub struct ApplyPlan {
     pub left_alone_count: usize,
     /// The resources that are not pruned, because the folder refers to them.
     pub referred: Vec<Named>,
+    /// Warnings about buses that were taken for references.
+    pub assumptions: Vec<String>,
 }
 
 /// Options for pruning resources and for rewriting secrets. Changed secrets cannot be detected by comparison.
@@ -195,10 +197,10 @@ pub fn plan(wanted: &Setup, live: &Setup, options: PlanOptions) -> Result<ApplyP
     quota::lower(wanted.quotas.as_ref(), live.quotas.as_ref(), &mut steps);
     let surplus = surplus(wanted, live);
     if !options.prune {
-        return Ok(ApplyPlan { steps, left_alone_count: surplus.len(), referred: Vec::new() });
+        return Ok(ApplyPlan { steps, left_alone_count: surplus.len(), ..ApplyPlan::default() });
     }
     steps.extend(surplus.into_iter().map(|thing| ApplyStep::new(StepAction::Delete, thing, Vec::new())));
-    Ok(ApplyPlan { steps, left_alone_count: 0, referred: wanted.referred.iter().cloned().collect() })
+    Ok(ApplyPlan { steps, referred: wanted.referred.iter().cloned().collect(), ..ApplyPlan::default() })
 }
 
 /// Adds the steps for all resources of one type, in name order.

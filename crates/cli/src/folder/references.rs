@@ -62,6 +62,26 @@ pub fn resolve(mut wanted: Setup, live: &Setup, home: Option<&Scope>) -> Setup {
     }
 }
 
+/// Warns about each assumed reference that keeps rules or policy statements which the folder lacks. Somebody may have
+/// deleted them from the file to revoke access. Call this before [`resolve`].
+pub fn assumption_warnings(wanted: &Setup, live: &Setup) -> Vec<String> {
+    let statements_of = |bus: &BusDocument| statements::of(bus.policy.as_ref().map_or("", |policy| &policy.0));
+    let keeps_more = |name: &&String| {
+        wanted.buses.get(*name).zip(live.buses.get(*name)).is_some_and(|(own, there)| {
+            let all = added_to(there, own);
+            all.rules.len() > own.rules.len() || statements_of(&all).len() > statements_of(own).len()
+        })
+    };
+    let warning = |name| {
+        format!(
+            "bus `{name}` keeps rules or policy statements that the folder lacks, because an imported bus without \
+             settings counts as a reference. Add `ReferenceOnly: false` to manage the whole bus, or \
+             `ReferenceOnly: true` to keep them"
+        )
+    };
+    wanted.assumed_references.iter().filter(keeps_more).map(warning).collect()
+}
+
 /// Returns the cluster's bus with the rules and policy statements of the folder.
 fn added_to(there: &BusDocument, own: &BusDocument) -> BusDocument {
     let others = there.rules.iter().filter(|rule| own.rules.iter().all(|it| it.name != rule.name));
@@ -230,6 +250,21 @@ Roles:
             ),
         ] {
             assert_eq!(steps(&folder), expected, "{folder}");
+        }
+    }
+
+    #[test]
+    fn an_assumed_reference_that_keeps_more_than_its_file_causes_a_warning() {
+        let rules = "Rules: [{Name: theirs, EventPattern: {source: [a]}}]";
+        for (bus, expected) in [
+            ("Name: b".to_owned(), 1),
+            (format!("Name: b, {rules}, Policy: ''"), 1),
+            (format!("Name: b, {rules}"), 0),
+            ("Name: b, ReferenceOnly: true".to_owned(), 0),
+            ("Name: new".to_owned(), 0),
+        ] {
+            let folder = parsed(&format!("{}EventBus: {{{bus}}}", crate::folder::IMPORT_HEADER));
+            assert_eq!(assumption_warnings(&folder, &parsed(LIVE)).len(), expected, "{bus}");
         }
     }
 

@@ -79,8 +79,9 @@ impl FolderArgs {
         let options = PlanOptions { prune: self.prune, renew_secrets: self.renew_secrets };
         let live = current::read(client, Some(&wanted)).await?;
         let home = live.cluster.home.as_ref();
+        let assumptions = references::assumption_warnings(&wanted, &live.setup);
         let wanted = references::resolve(wanted.with_placeholders(&live.cluster.ids), &live.setup, home);
-        let mut plan = plan(&wanted, &live.setup, options)?;
+        let mut plan = Steps { assumptions, ..plan(&wanted, &live.setup, options)? };
         if plan.steps.iter().any(|step| step.action == StepAction::Delete) {
             listing.check_prune()?;
         }
@@ -178,7 +179,12 @@ fn report_steps(
         ),
         ..Warning::default()
     });
-    CliOutcome::done(steps(plan, statuses, &warnings)).with_warnings(&skipped.collect::<Vec<_>>())
+    let assumed = plan.assumptions.iter().map(|message| Warning {
+        warning_code: "REFERENCE_ASSUMED".to_owned(),
+        warning_message: message.clone(),
+        ..Warning::default()
+    });
+    CliOutcome::done(steps(plan, statuses, &warnings)).with_warnings(&skipped.chain(assumed).collect::<Vec<_>>())
 }
 
 fn done(step: &ApplyStep) -> &'static str {
