@@ -40,6 +40,11 @@ pub fn has_enough_peers(settings: &Settings) -> bool {
     settings.listen.peer.is_some() && peer_addresses::of_others(settings, settings.node.id).len() >= 2
 }
 
+/// Whether a repair has set this node's data aside, and has not fetched all of it again.
+pub fn is_unfinished(data: &Path) -> bool {
+    History::read(data).phase != Phase::Done
+}
+
 /// Describes the damage if `error` is one that a repair can remove. The data of another node or build is left alone.
 pub fn cause(error: &Error, data: &Path) -> Option<String> {
     match error {

@@ -95,6 +95,11 @@ async fn survivor_keeps_its_whole_log_and_lost_nodes_cannot_return() -> Outcome 
     .await?;
     nodes.node_mut(2)?.kill9()?;
 
+    let repairs = nodes.node(2)?.home().join("data/repairs.json");
+    fs::write(&repairs, r#"{"phase":"fetching","repairs":1,"attempts":1,"began_ms":1,"ended_ms":0,"cause":""}"#)?;
+    expect_refusal(&nodes, 2, "has not finished repairing")?;
+    fs::remove_file(repairs)?;
+
     let before = files(nodes.node(2)?.home())?;
     let dry = report(&nodes, 2, &[])?;
     ensure!(dry["Recovered"] == false && dry["RemovedNodeIds"] == json!([1, 3]), "{dry}");

@@ -13,12 +13,12 @@ use bascule_storage::recovery::read_only;
 
 use crate::config::Settings;
 use crate::data_dir::NodeIdentity;
-use crate::databases;
 use crate::doctor::read::stored::load_cipher;
 use crate::error::Error;
 use crate::recovery::probe::Addresses;
 use crate::recovery::{incomplete, refused};
 use crate::system::{self, Env, LeaderTaskLifetime, TaskMonitor, TaskSpawner};
+use crate::{databases, repair};
 
 const NO_DATA: &str = "this node never received the cluster's data. Recover another node, or restore a backup";
 
@@ -36,8 +36,9 @@ pub fn inspect(settings: &Settings, identity: &NodeIdentity, env: &Env) -> Resul
     let opened = opened.ok_or_else(|| refused(NO_DATA))?;
     let (log, tables) = (Arc::clone(&opened.log), Arc::clone(&opened.tables));
     let replicas = StoredReplicas { log, tables, term_floors: opened.term_floors.clone() };
-    if replicas.end(GroupId::CONTROL).map_err(unreadable(GroupId::CONTROL))?.is_being_repaired {
-        // Its control state may be arbitrarily old, and lack the keys of the data.
+    let control = replicas.end(GroupId::CONTROL).map_err(unreadable(GroupId::CONTROL))?;
+    if control.is_being_repaired || repair::is_unfinished(&settings.node.data) {
+        // Its groups may be arbitrarily old or empty, and a start would later delete the files that were set aside.
         return Err(refused(
             "this node has not finished repairing its data. Recover another node, or restore a backup",
         ));

@@ -1,4 +1,4 @@
-//! Decides whether a repair would fill a gap in this node's archives, without opening another one.
+//! Decides whether a repair would fill a gap in this node's archives, or open another one.
 
 use bascule_model::uid::{GroupId, Uid};
 use bascule_statemachine::ports::cluster::{Cluster, Status};
@@ -30,11 +30,33 @@ pub fn repairable_gap(status: &Status, cluster: &dyn Cluster, tables: &dyn Table
     found
 }
 
+/// Whether another replica lacks archived events that this node has. A repair could then copy that gap.
+pub fn has_more_than_another(status: &Status, cluster: &dyn Cluster) -> bool {
+    reports(status, cluster).any(|(own, other)| !lacks_all_of(&own, &other))
+}
+
+/// Whether any replica of this node's groups lacks archived events. The files that a repair set aside may have them.
+pub fn has_any_gap(status: &Status, cluster: &dyn Cluster) -> bool {
+    reports(status, cluster).any(|(_, report)| !report.gaps.is_empty())
+}
+
+/// Pairs this node's report of each of its groups with that of every replica, its own included.
+fn reports<'a>(status: &'a Status, cluster: &'a dyn Cluster) -> impl Iterator<Item = (ArchiveReport, ArchiveReport)> {
+    let here = status.seen_from;
+    let groups = status.groups.iter().filter(move |(_, group)| group.replicas.iter().any(|it| it.node == here));
+    groups.flat_map(move |(id, group)| {
+        let report = move |node| cluster.archive_report(node, *id).unwrap_or_default();
+        group.replicas.iter().map(move |replica| (report(here), report(replica.node)))
+    })
+}
+
+fn lacks_all_of(own: &ArchiveReport, other: &ArchiveReport) -> bool {
+    other.gaps.iter().all(|(archive, gap)| own.gaps.get(archive) == Some(gap))
+}
+
 /// Returns the gaps that no other replica has. Returns `None` if a copy from one of them might have a new gap.
 fn own_gaps(own: &ArchiveReport, others: &[ArchiveReport]) -> Option<Vec<(Uid, Gap)>> {
-    let is_safe = |other: &ArchiveReport| {
-        other.is_complete && other.gaps.iter().all(|(archive, gap)| own.gaps.get(archive) == Some(gap))
-    };
+    let is_safe = |other: &ArchiveReport| other.is_complete && lacks_all_of(own, other);
     let is_own = |archive: &Uid| others.iter().all(|other| !other.gaps.contains_key(archive));
     let gaps = own.gaps.iter().filter(|(archive, _)| is_own(archive)).map(|(archive, gap)| (*archive, *gap));
     (!others.is_empty() && others.iter().all(is_safe)).then(|| gaps.collect())

@@ -4,11 +4,12 @@ use std::fs;
 use std::path::Path;
 
 use bascule_model::time::Millis;
+use bascule_statemachine::ports::disk_space::DiskPressure;
 use serde::{Deserialize, Serialize};
 
 use crate::data_dir;
 use crate::error::{Error, file};
-use crate::limits::DAMAGE_TEXT_LIMIT_CHARS;
+use crate::limits::{DAMAGE_TEXT_LIMIT_CHARS, SET_ASIDE_KEEP_MS};
 
 const FILE: &str = "repairs.json";
 
@@ -58,6 +59,16 @@ impl History {
         Self { repairs, attempts, began_ms: now.0, cause: shorten(cause), ..self }
     }
 
+    /// Whether to delete the files that were set aside. `has_sound_majority` is about the other nodes.
+    pub fn are_old_files_due(&self, now: Millis, pressure: DiskPressure, has_sound_majority: bool) -> bool {
+        if self.phase == Phase::Done {
+            pressure >= DiskPressure::Low || now.0.saturating_sub(self.ended_ms) >= SET_ASIDE_KEEP_MS
+        } else {
+            // Without room for both copies, the repair would never end.
+            pressure >= DiskPressure::Refusing && has_sound_majority
+        }
+    }
+
     /// Marks the repair as complete.
     pub fn end(self, now: Millis) -> Self {
         Self { phase: Phase::Done, attempts: 0, ended_ms: now.0, ..self }
@@ -67,4 +78,25 @@ impl History {
 /// Limits a description of damage, which every heartbeat carries.
 pub fn shorten(text: &str) -> String {
     text.chars().take(DAMAGE_TEXT_LIMIT_CHARS).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_files_go_after_a_day_or_when_their_room_is_needed() {
+        for (phase, now, pressure, has_sound_majority, expected) in [
+            (Phase::Done, SET_ASIDE_KEEP_MS - 1, DiskPressure::Ample, true, false),
+            (Phase::Done, SET_ASIDE_KEEP_MS, DiskPressure::Ample, false, true),
+            (Phase::Done, 0, DiskPressure::Low, false, true),
+            (Phase::Fetching, SET_ASIDE_KEEP_MS, DiskPressure::Low, true, false),
+            (Phase::Fetching, 0, DiskPressure::Refusing, true, true),
+            (Phase::Fetching, 0, DiskPressure::Paused, false, false),
+        ] {
+            let is_due =
+                History { phase, ..History::default() }.are_old_files_due(Millis(now), pressure, has_sound_majority);
+            assert_eq!(is_due, expected, "{phase:?} {now} {pressure:?}");
+        }
+    }
 }

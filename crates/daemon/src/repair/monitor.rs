@@ -21,8 +21,8 @@ use bascule_storage::set_aside;
 
 use crate::archive_check::NodeGaps;
 use crate::databases::{self, Databases, REPLICA_PARTS};
-use crate::limits::{ARCHIVE_REPAIR_WAIT_MS, DAMAGE_POLL_MS, REPAIR_READY_TIMES, SET_ASIDE_KEEP_MS};
-use crate::repair::archives::repairable_gap;
+use crate::limits::{ARCHIVE_REPAIR_WAIT_MS, DAMAGE_POLL_MS, REPAIR_READY_TIMES};
+use crate::repair::archives::{has_any_gap, has_more_than_another, repairable_gap};
 use crate::repair::history::{History, Phase, shorten};
 use crate::scrub::Findings;
 
@@ -88,9 +88,10 @@ impl RepairMonitor {
                 && let Ok(status) = groups.status().await
             {
                 if is_complete(&status, &groups.states(), &self.term_floors) {
-                    self.finish(&status);
+                    self.finish();
                 }
-                self.stop_if_damaged(&status);
+                self.delete_old_files_if_due(&status, &groups);
+                self.stop_if_damaged(&status, &groups);
             }
             self.report(&groups);
         }
@@ -130,20 +131,23 @@ impl RepairMonitor {
         });
     }
 
-    /// Records the end of a repair, and deletes the old files when they are due.
-    fn finish(&mut self, status: &Status) {
-        let now = self.clock.wall();
+    /// Records the end of a repair.
+    fn finish(&mut self) {
         if self.history.phase != Phase::Done {
-            let ended = self.history.clone().end(now);
+            let ended = self.history.clone().end(self.clock.wall());
             if let Err(error) = ended.write(&self.data) {
                 return tracing::warn!(error = error.chain(), "cannot record the end of the repair; retrying");
             }
             self.history = ended;
             tracing::info!("the repair is complete: this node has all its replicas again");
         }
+    }
+
+    fn delete_old_files_if_due(&mut self, status: &Status, groups: &Groups) {
         let own = status.nodes.iter().find(|(node, _)| *node == status.seen_from);
-        let is_space_low = own.and_then(|(_, seen)| seen.space).is_some_and(|space| space.stage >= DiskPressure::Low);
-        if self.has_old_files && (is_space_low || now.0.saturating_sub(self.history.ended_ms) >= SET_ASIDE_KEEP_MS) {
+        let pressure = own.and_then(|(_, seen)| seen.space).map_or(DiskPressure::Ample, |space| space.stage);
+        let is_due = self.history.are_old_files_due(self.clock.wall(), pressure, can_spare(status, status.seen_from));
+        if self.has_old_files && is_due && !has_any_gap(status, groups) {
             self.has_old_files = false;
             let paths = databases::storage_paths(&self.data);
             let delete = move || match set_aside::delete(&paths) {
@@ -156,8 +160,10 @@ impl RepairMonitor {
 
     /// Damage that only the scrub has met harms nothing yet, so the node keeps serving until it is not needed. Waiting
     /// for several heartbeats lets two nodes that find damage at the same time learn of each other.
-    fn stop_if_damaged(&mut self, status: &Status) {
-        let is_possible = Feature::Repair.is_enabled_at(status.upgrade.level) && can_spare(status, status.seen_from);
+    fn stop_if_damaged(&mut self, status: &Status, groups: &Groups) {
+        let is_possible = Feature::Repair.is_enabled_at(status.upgrade.level)
+            && can_spare(status, status.seen_from)
+            && !has_more_than_another(status, groups);
         let Some(what) = self.replica_damage().filter(|_| is_possible) else {
             self.spared_times = 0;
             return;
