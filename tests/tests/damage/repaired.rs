@@ -104,6 +104,9 @@ async fn heals(cases: &[Case]) -> Outcome {
 
     // From here on, every majority needs the vote and the log of the repaired node.
     nodes.node_mut(2)?.kill9()?;
+    for group in 0..=3 {
+        nodes.leader(group, &[VICTIM, 3]).await?;
+    }
     load.await_progress("without node 2").await?;
     load.end(&nodes.client(VICTIM).await?).await.map(drop)
 }
