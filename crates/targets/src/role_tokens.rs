@@ -198,7 +198,7 @@ impl TokenIssuer {
             "rule": rule.to_string(),
             "target": lane.target.arn.to_string(),
         });
-        let stored = keys.get(schedule::signing(&keys, now)).ok_or_else(|| unavailable("there is none"));
+        let stored = keys.get(schedule::signing(&keys, now)).ok_or_else(|| unavailable("no key is stored"));
         let key = stored.and_then(|stored| self.open(cluster(&view)?.id, stored)).map_err(AttemptOutcome::internal)?;
         documents::token(&key, &claims).map_err(AttemptOutcome::internal)
     }

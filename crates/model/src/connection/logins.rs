@@ -61,7 +61,7 @@ fn is_visible(text: &str, limit: usize) -> bool {
     (1..=limit).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
-/// Whoever gets a token for AWS can assume the roles that trust it, so only AWS may get one.
+/// The holder of a token for AWS can assume the roles that trust it, so only AWS may get one.
 pub(super) fn check_audience(audience: &str, goes_to_aws: bool) -> Result<(), Fault> {
     if !goes_to_aws && audience.eq_ignore_ascii_case(super::AWS_AUDIENCE) {
         let reason = "a token with this audience is sent only to AWS's own STS; name the service that gets it instead";

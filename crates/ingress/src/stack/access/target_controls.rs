@@ -23,7 +23,7 @@ impl RequiresPermissions for TestTargetRequest {
         request_scope.rule(&self.event_bus_name, &self.rule)
     }
 
-    /// The caller chooses what the target gets, as whoever puts the target can with a constant input.
+    /// The caller chooses what the target gets, as PutTargets does with a constant input.
     fn accesses(&self, request_scope: &RequestScope) -> Accesses {
         let test = Access::of(Self::OPERATION, self.resource(request_scope));
         Accesses::one(test).updating(Some(Update::UseTarget(self.target_id.clone())))

@@ -148,7 +148,7 @@ fn pass_role(user: &User<'_>, scope: &RequestScope) -> Vec<Access> {
 }
 
 /// If `connection` sends role tokens, the destination `on` decides who gets those of its targets' roles. A deauthorized
-/// connection counts too, so that new credentials do not start to send them to an address that nobody has approved.
+/// connection counts too, so that new credentials do not start to send them to an address that was never approved.
 fn token_accesses(
     on: &NamedResource,
     connection: Option<&Arc<Connection>>,
