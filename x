@@ -463,7 +463,7 @@ bench() {
         real_peers
     fi
     if [ $# -gt 0 ]; then
-        cargo bench --locked -p bascule-benches --bench "$1"
+        cargo bench --locked $PROGRAM_PACKAGES -p bascule-benches --bench "$1"
     else
         cargo bench --locked -p bascule-benches --benches
         bench pattern

@@ -12,10 +12,13 @@ use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::peers::proxy::Mode;
 use bascule_tests::peers::{self, KINDS, Reachable};
 use bascule_tests::{Outcome, command, wait};
+use tokio::task::JoinSet;
 
 const MEASURED: [&str; 6] = ["sqs", "kinesis", "kafka", "nats", "rabbitmq", "grpc"];
 /// The size of one backlog.
-const EVENTS: usize = 5_000;
+const EVENTS: usize = 20_000;
+/// The number of clients that fill it.
+const PRODUCERS: usize = 8;
 /// None, and a round trip between two zones.
 const DELAYS_MS: [u64; 2] = [0, 2];
 const LIMIT: Duration = Duration::from_secs(600);
@@ -60,17 +63,38 @@ impl Backlog<'_> {
         let call_settings = Some(CallSettings { max_batch_size, ..CallSettings::default() });
         self.client.targets("", self.to.name, vec![Target { call_settings, ..self.target.clone() }]).await?;
         self.command("pause")?;
-        let event = entry("bench", "put", &format!(r#"{{"text":"{}"}}"#, "x".repeat(200)));
-        for _ in 0..EVENTS / 10 {
-            self.client.put(vec![event.clone(); 10]).await?;
-        }
+        self.fill().await?;
         self.command("resume")?;
         let began = Instant::now();
+        // The last outcomes wait up to 250 ms for a checkpoint, which is not part of the rate.
+        let pending = self.wait_for(EVENTS as u64 / 10).await?;
+        let rate = (EVENTS as f64 - pending as f64) / began.elapsed().as_secs_f64();
+        self.wait_for(0).await?;
+        Ok(rate)
+    }
+
+    async fn fill(&self) -> Outcome {
+        let event = entry("bench", "put", &format!(r#"{{"text":"{}"}}"#, "x".repeat(200)));
+        let mut producers = JoinSet::<Outcome>::new();
+        for _ in 0..PRODUCERS {
+            let (client, batch) = (self.client.clone(), vec![event.clone(); 10]);
+            producers.spawn(async move {
+                for _ in 0..EVENTS / PRODUCERS / batch.len() {
+                    client.put(batch.clone()).await?;
+                }
+                Ok(())
+            });
+        }
+        producers.join_all().await.into_iter().collect()
+    }
+
+    /// Waits until at most `limit` events are pending, and returns how many are.
+    async fn wait_for(&self, limit: u64) -> Outcome<u64> {
         wait::until_every(Duration::from_millis(50), "the backlog is delivered", LIMIT, async || {
-            Ok(self.client.deliveries("", self.to.name).await?.iter().all(|it| it.pending == 0).then_some(()))
+            let pending = self.client.deliveries("", self.to.name).await?.iter().map(|it| it.pending).sum();
+            Ok(Some(pending).filter(|pending| *pending <= limit))
         })
-        .await?;
-        Ok(EVENTS as f64 / began.elapsed().as_secs_f64())
+        .await
     }
 
     fn command(&self, verb: &str) -> Outcome {
