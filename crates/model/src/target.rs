@@ -125,6 +125,8 @@ pub enum Route {
     },
     /// A resource in AWS whose events the emulator records instead of sending them.
     Recorded,
+    /// A bus in another region, reached through the link that is named after the ARN's region.
+    Region,
 }
 
 impl Route {
@@ -133,7 +135,7 @@ impl Route {
     pub const fn connection(self) -> Option<Uid> {
         match self {
             Self::Aws { connection } => Some(connection),
-            Self::Local | Self::Recorded => None,
+            Self::Local | Self::Recorded | Self::Region => None,
         }
     }
 }

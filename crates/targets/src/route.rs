@@ -24,7 +24,7 @@ pub fn resolve(
     is_emulator: bool,
 ) -> Option<Route> {
     let kept = stored.filter(|stored| stored.arn == *arn).map(|stored| stored.route).filter(|route| match route {
-        Route::Local => true,
+        Route::Local | Route::Region => true,
         Route::Aws { connection } => claims::reaching(view, *connection, arn).is_some(),
         Route::Recorded => is_emulator,
     });

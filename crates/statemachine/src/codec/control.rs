@@ -366,6 +366,9 @@ pub struct Target {
     /// Whether the emulator records the events instead of sending them to AWS.
     #[prost(bool, tag = "20")]
     pub is_recorded: bool,
+    /// Whether it is a bus in a linked region.
+    #[prost(bool, tag = "21")]
+    pub is_forwarder: bool,
 }
 
 impl Target {
@@ -373,6 +376,7 @@ impl Target {
     #[must_use]
     pub const fn route(&self) -> Route {
         match (self.connection_uid, self.is_recorded) {
+            _ if self.is_forwarder => Route::Region,
             (0, false) => Route::Local,
             (0, true) => Route::Recorded,
             (uid, _) => Route::Aws { connection: Uid(uid) },

@@ -39,7 +39,7 @@ levels! {
         id, arn, role, input, input_path, input_paths, template, retry_attempts, retry_age_s, dead_letter, path_values,
         headers, query, message_group_id: OutsideTargets, partition_key_path: OutsideTargets,
         timeout_ms: OutsideTargets, max_concurrent: OutsideTargets, max_batch: OutsideTargets,
-        connection_uid: OutsideTargets, is_recorded: OutsideTargets,
+        connection_uid: OutsideTargets, is_recorded: OutsideTargets, is_forwarder: Regions,
     };
     struct PutTargets: Base { rule, targets };
     struct RemoveTargets: Base { rule, ids };

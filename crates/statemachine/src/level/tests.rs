@@ -60,6 +60,7 @@ fn control_commands_need_the_level_of_their_newest_part() {
         (target(wire::Target::default()), 0),
         (target(wire::Target { timeout_ms: Some(100), ..wire::Target::default() }), 2),
         (target(wire::Target { connection_uid: 1, ..wire::Target::default() }), 2),
+        (target(wire::Target { is_forwarder: true, ..wire::Target::default() }), 2),
         (Kind::PutResource(put("api-destination", Bytes::new())), 1),
         (Kind::PutResource(put("key", key(1))), 1),
         (Kind::PutResource(put("key", key(99))), never),

@@ -98,6 +98,7 @@ pub(super) fn to_stored(target: &Target) -> control::Target {
         max_batch: target.calls.max_batch,
         connection_uid: target.route.connection().map_or(0, |uid| uid.0),
         is_recorded: target.route == Route::Recorded,
+        is_forwarder: target.route == Route::Region,
         ..control::Target::default()
     };
     match target.input.clone() {
