@@ -20,6 +20,9 @@ const PACKAGES: [&str; 3] = ["bascule/v1", "bascule/admin/v1", "bascule/iam/v1"]
 /// The private node-to-node package, which is excluded from the public descriptors and reflection.
 const PEER: &str = "bascule/peer/v1";
 
+/// The protocol between regions, which is private too.
+const REGION: &str = "bascule/region/v1";
+
 /// The service that users implement. Nodes do not serve it, so it is excluded from the descriptors and the operations.
 const RECEIVER: &str = "bascule/v1/receiver.proto";
 
@@ -48,6 +51,9 @@ const REDACTED_PEER: [&str; 5] = [
     ".bascule.peer.v1.KeyFileAnswer",
 ];
 
+/// Messages between regions that contain a secret or user content.
+const REDACTED_REGION: [&str; 2] = [".bascule.region.v1.HelloResponse", ".bascule.region.v1.TransferEvent"];
+
 fn main() -> Result<(), Box<dyn Error>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../proto");
     let files = contract(&root, &PACKAGES)?;
@@ -67,6 +73,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     client::generate(&out, &PACKAGES)?;
     let peer = protox::compile(contract(&root, &[PEER])?, [&root])?;
     tonic_prost_build::configure().bytes(".").skip_debug(REDACTED_PEER).compile_fds(peer)?;
+    let region = protox::compile(contract(&root, &[REGION])?, [&root])?;
+    tonic_prost_build::configure().bytes(".").skip_debug(REDACTED_REGION).compile_fds(region)?;
     // Its package is also that of the main API, so its code needs a folder of its own.
     std::fs::create_dir_all(out.join("receiver"))?;
     let messages = tonic_prost_build::configure().build_client(false).build_server(false).out_dir(out.join("receiver"));

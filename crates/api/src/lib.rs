@@ -60,6 +60,15 @@ pub mod peer {
     }
 }
 
+/// The protocol between regions, which is not part of the public API.
+pub mod region {
+    /// The messages of `bascule.region.v1`, generated from `proto/bascule/region/v1`.
+    pub mod v1 {
+        #![allow(missing_docs, clippy::all)]
+        tonic::include_proto!("bascule.region.v1");
+    }
+}
+
 include!(concat!(env!("OUT_DIR"), "/methods.rs"));
 
 /// An encoded `google.protobuf.FileDescriptorSet` of the public API with its imports and comments, for reflection.

@@ -6,6 +6,7 @@ use crate::admin::v1::{AuditRecord, CreateJoinTokenResponse, DeadLetter};
 use crate::iam::v1::{AssumeRoleRequest, AssumeRoleResponse};
 use crate::peer::v1::{AuditLogRecord, JoinAnswer, JoinRequest, KeyFileAnswer, KeyFileRequest};
 use crate::receiver::ReceiverEvent;
+use crate::region::v1::{HelloResponse, TransferEvent};
 use crate::v1::{
     ArchivedEvent, MessageAttribute, PutEventsRequestEntry, QueueMessage, Secret, SendMessageEntry,
     TestEventPatternRequest,
@@ -75,6 +76,19 @@ impl fmt::Debug for JoinAnswer {
     // Omit the keys, which give full control of the cluster.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("JoinAnswer").field("node", &self.node).field("members", &self.members).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for HelloResponse {
+    // Omit the link token's secret.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("HelloResponse").field("refusal", &self.refusal).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for TransferEvent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TransferEvent").field("sequence", &self.sequence).finish_non_exhaustive()
     }
 }
 

@@ -46,6 +46,8 @@ pub struct BaseServices {
     pub audit_copies: Arc<AuditCopies>,
     /// Records calls.
     pub auditor: Arc<Auditor>,
+    /// The client for other regions, and the last contacts with them.
+    pub regions: crate::regions::Regions,
     /// Which groups this node leads.
     pub leads: Arc<Leadership>,
 }

@@ -76,6 +76,7 @@ mod peer_probe;
 mod peer_setup;
 mod readiness;
 mod recovery;
+mod regions;
 mod renewal;
 mod repair;
 mod revocations;

@@ -39,6 +39,10 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     ("providers", &["egress", "api", "keyring", "pki", "model"]),
     ("aws", &["ingress", "egress", "routing", "api", "keyring", "pki", "model"]),
+    (
+        "regions",
+        &["ingress", "targets", "egress", "routing", "api", "statemachine", "audit", "keyring", "pki", "model"],
+    ),
     ("delivery", &["targets", "egress", "routing", "api", "statemachine", "keyring", "audit", "model"]),
     ("cli", &["api", "audit", "pattern", "policy", "pki", "model"]),
 ];

@@ -46,7 +46,11 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("crc32c", Only(&["storage", "audit-store"]), "checksums of records at rest"),
     ("openraft", Only(&["replication"]), "an alpha release; confined to one crate so that it can be replaced"),
     ("rand", Only(&["replication"]), "openraft's runtime needs its trait; our own randomness comes from a port"),
-    ("prost", Only(&["adapters", "statemachine", "api", "replication", "targets"]), "canonical encoding and the API"),
+    (
+        "prost",
+        Only(&["regions", "adapters", "statemachine", "api", "replication", "targets"]),
+        "canonical encoding and the API",
+    ),
     ("prost-types", Only(&["aws", "api"]), "well-known protobuf types of the API"),
     ("tonic", Only(&["api", "ingress", "replication", "targets", "cli"]), "where gRPC is spoken"),
     ("tonic-prost", Only(&["api"]), "generated code names it"),
@@ -58,14 +62,22 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("tonic-reflection", Only(&["ingress"]), "the standard reflection service"),
     ("tower", Only(&["egress", "ingress"]), "the stack's bytes tier, and the connector of the HTTP client"),
     ("axum", Only(&["ingress", "console", "daemon"]), "HTTP listeners, pages, the admin listener"),
-    ("http", Only(&["adapters", "egress", "providers", "aws", "ingress", "targets"]), "where HTTP is spoken"),
-    ("http-body-util", Only(&["adapters", "egress", "providers", "aws", "ingress", "targets"]), "where HTTP is spoken"),
+    (
+        "http",
+        Only(&["regions", "adapters", "egress", "providers", "aws", "ingress", "targets"]),
+        "where HTTP is spoken",
+    ),
+    (
+        "http-body-util",
+        Only(&["regions", "adapters", "egress", "providers", "aws", "ingress", "targets"]),
+        "where HTTP is spoken",
+    ),
     (
         "hyper",
-        Only(&["egress", "aws", "ingress", "replication"]),
+        Only(&["regions", "egress", "aws", "ingress", "replication"]),
         "where HTTP is spoken, to peers by connections of our own",
     ),
-    ("hyper-util", Only(&["egress", "aws", "ingress", "replication"]), "where HTTP is spoken"),
+    ("hyper-util", Only(&["regions", "egress", "aws", "ingress", "replication"]), "where HTTP is spoken"),
     ("kafka-protocol", Only(&["adapters"]), "Kafka's requests and record batches"),
     ("flate2", Only(&["cli"]), "CloudTrail files are gzipped"),
     ("httpdate", Only(&["targets"]), "`Retry-After` may be a date"),
@@ -73,6 +85,7 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     (
         "serde_json",
         Only(&[
+            "regions",
             "adapters",
             "egress",
             "providers",

@@ -1,0 +1,11 @@
+//! Links this cluster with clusters in other regions, and moves events between them.
+//!
+//! In: links and acceptances from the view; deliveries to forwarders; requests from linked clusters.
+//! Out: transfers to other regions; accepted events on local buses; the status of each link.
+//! Never: trusting a cluster without a paired acceptance, or sending an event to a cluster that is not pinned.
+
+pub mod client;
+pub mod contacts;
+pub mod limits;
+pub mod server;
+pub mod wire;
