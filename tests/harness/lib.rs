@@ -31,6 +31,7 @@ pub mod peers;
 pub mod principals;
 pub mod producers;
 pub mod receiver;
+pub mod regions;
 pub mod released;
 pub mod signature;
 pub mod small_disk;

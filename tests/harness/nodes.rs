@@ -71,6 +71,10 @@ pub struct Plan {
     pub binary: Option<PathBuf>,
     /// How the nodes connect to each other.
     pub ways: Ways,
+    /// The region's name.
+    pub region: String,
+    /// Whether the nodes set `listen.region`. Other regions cannot reach it with [`Ways::Wired`].
+    pub has_region_listener: bool,
 }
 
 impl Plan {
@@ -86,6 +90,8 @@ impl Plan {
             home: None,
             binary: None,
             ways: Ways::Wired,
+            region: "us-east-1".to_owned(),
+            has_region_listener: false,
         }
     }
 
@@ -106,6 +112,7 @@ struct NodeLayout {
     grpc: SocketAddr,
     peer: SocketAddr,
     admin: SocketAddr,
+    region: SocketAddr,
 }
 
 /// A test cluster, whose nodes are killed on drop.
@@ -199,6 +206,14 @@ impl Nodes {
     /// Fails if there is no such node.
     pub fn zone(&self, number: u64) -> Outcome<&str> {
         Ok(&self.place(number)?.zone)
+    }
+
+    /// A node's `listen.region`.
+    ///
+    /// # Errors
+    /// Fails if there is no such node.
+    pub fn region_address(&self, number: u64) -> Outcome<SocketAddr> {
+        Ok(self.place(number)?.region)
     }
 
     /// The network links between the nodes.
@@ -432,10 +447,11 @@ impl Nodes {
     }
 
     fn configure(&self, place: &NodeLayout) -> Outcome {
-        let NodeLayout { number, zone, home, grpc, peer, admin } = place;
+        let NodeLayout { number, zone, home, grpc, peer, admin, region } = place;
         fs::create_dir_all(home)?;
         // The cluster assigns the id of a joining node.
         let id = if *number == 1 { "id = 1\n" } else { "" };
+        let listener = if self.plan.has_region_listener { format!("region = \"{region}\"\n") } else { String::new() };
         let mut seeds = Vec::new();
         for other in self.places.iter().filter(|other| other.number != *number) {
             let place = match self.plan.ways {
@@ -445,14 +461,15 @@ impl Nodes {
             seeds.push(format!("\"{}={place}\"", other.number));
         }
         let text = format!(
-            "[node]\ndata = \"{home}/data\"\nzone = \"{zone}\"\nregion = \"us-east-1\"\naccount = \"000000000000\"\ngroups = {groups}\n{id}\
-             [listen]\ngrpc = \"{grpc}\"\npeer = \"{peer}\"\nadmin = \"{admin}\"\n\
+            "[node]\ndata = \"{home}/data\"\nzone = \"{zone}\"\nregion = \"{name}\"\naccount = \"000000000000\"\ngroups = {groups}\n{id}\
+             [listen]\ngrpc = \"{grpc}\"\npeer = \"{peer}\"\nadmin = \"{admin}\"\n{listener}\
              [peers]\nseeds = [{seeds}]\n\
              [tls]\nfolder = \"{home}/pki\"\nnames = [\"localhost\", \"127.0.0.1\"]\n\
              [keys]\nroot = \"{home}/root.key\"\n\
              [delivery]\nallow_private = [\"127.0.0.0/8\"]\nroots = \"{home}/pki/authority.pem\"\n\
              [log]\nformat = \"text\"\n",
             home = home.display(),
+            name = self.plan.region,
             groups = self.plan.groups,
             seeds = seeds.join(", "),
         );
@@ -522,14 +539,15 @@ fn create_links(places: &[NodeLayout], wires: LinkKind) -> Outcome<Links> {
 }
 
 fn places(home: &Path, zones: &[String], wires: LinkKind, ports: &mut ReservedPorts) -> Outcome<Vec<NodeLayout>> {
-    let addresses = (0..zones.len() * 3).map(|_| ports.reserve()).collect::<Outcome<Vec<SocketAddr>>>()?;
-    let places = zones.iter().zip(addresses.chunks_exact(3)).zip(1..).map(|((zone, addresses), number)| NodeLayout {
+    let addresses = (0..zones.len() * 4).map(|_| ports.reserve()).collect::<Outcome<Vec<SocketAddr>>>()?;
+    let places = zones.iter().zip(addresses.chunks_exact(4)).zip(1..).map(|((zone, addresses), number)| NodeLayout {
         number,
         zone: zone.clone(),
         home: home.join(format!("node-{number}")),
         grpc: addresses[0],
         peer: wires.address(number, 0, addresses[1].port()),
         admin: addresses[2],
+        region: addresses[3],
     });
     Ok(places.collect())
 }

@@ -31,6 +31,7 @@ mod operator;
 mod providers;
 mod put_streams;
 mod recovery;
+mod regions;
 mod releases;
 mod replay;
 mod role_tokens;

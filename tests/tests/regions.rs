@@ -1,0 +1,5 @@
+//! Tests links between regions: trust, rights, what arrives, and what happens when a link or a node fails.
+//!
+//! In: two clusters with the same account number, and proxies between them.
+//! Out: the events that crossed, the refusals, and the status of both sides.
+//! Never: an address outside this machine.
