@@ -152,6 +152,8 @@ stubs! {
     archives v1::archives_client::ArchivesClient;
     /// Brokers and gRPC services.
     service_destinations v1::service_destinations_client::ServiceDestinationsClient;
+    /// Links between regions.
+    region_links v1::region_links_client::RegionLinksClient;
     /// API destinations.
     api_destinations v1::api_destinations_client::ApiDestinationsClient;
     /// Connections.

@@ -122,6 +122,29 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("DeleteReplay", true),
         ],
     ),
+    (
+        "bascule.v1.RegionLinks",
+        &[
+            ("CreateRegionLink", true),
+            ("DescribeRegionLink", false),
+            ("UpdateRegionLink", true),
+            ("DeleteRegionLink", true),
+            ("ListRegionLinks", false),
+            ("IssueRegionLinkToken", true),
+            ("PauseRegionLink", true),
+            ("ResumeRegionLink", true),
+            ("GetRegionLinkStatus", false),
+            ("CreateRegionAcceptance", true),
+            ("DescribeRegionAcceptance", false),
+            ("UpdateRegionAcceptance", true),
+            ("DeleteRegionAcceptance", true),
+            ("ListRegionAcceptances", false),
+            ("RedeemRegionLinkToken", true),
+            ("PauseRegionAcceptance", true),
+            ("ResumeRegionAcceptance", true),
+            ("GetRegionAcceptanceStatus", false),
+        ],
+    ),
     ("bascule.admin.v1.DeadLetters", &[("ListDeadLetters", false), ("RedriveDeadLetters", true)]),
     ("bascule.admin.v1.Audit", &[("LookupEvents", false), ("TailAuditRecords", false)]),
     ("bascule.admin.v1.Backups", &[("CreateBackup", false), ("CreateEmergencyBackup", false)]),
@@ -461,7 +484,8 @@ fn responses_contain_no_secrets_except_a_generated_one() {
     };
     for message in fields().keys().filter(|name| name.ends_with("Response")) {
         // A secret that the cluster generates must be returned once.
-        let shown = message == ".bascule.iam.v1.CreateAccessKeyResponse";
+        let shown = [".bascule.iam.v1.CreateAccessKeyResponse", ".bascule.v1.IssueRegionLinkTokenResponse"];
+        let shown = shown.contains(&message.as_str());
         assert_eq!(reachable(message).contains(".bascule.v1.Secret"), shown, "{message}");
     }
     for message in ["CreateConnectionRequest", "UpdateConnectionRequest"] {

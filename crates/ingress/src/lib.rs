@@ -19,6 +19,7 @@ pub mod listener;
 pub mod operation;
 mod page;
 mod policy_review;
+pub mod region_status;
 pub mod services;
 pub mod signed;
 pub mod stack;

@@ -35,6 +35,7 @@ use crate::errors;
 use crate::key_status::KeyStatus;
 use crate::limits::CONFLICTS_LIMIT_COUNT;
 use crate::policy_review::PolicyReview;
+use crate::region_status::RegionStatus;
 use crate::stack::Authorized;
 
 /// The services and ports available to handlers.
@@ -70,6 +71,8 @@ pub struct Services {
     pub probe: Arc<dyn TargetProbe>,
     /// Reports the status of nodes and groups.
     pub nodes: Arc<dyn Nodes>,
+    /// Reports the status of links between regions.
+    pub regions: Arc<dyn RegionStatus>,
     /// Describes this node's root key and CAs.
     pub key_status: Arc<KeyStatus>,
     /// Tracks certificates that expire soon.

@@ -139,6 +139,12 @@ pub enum Error {
         /// The reason.
         reason: &'static str,
     },
+    /// A link token is malformed. The error never includes the token's text.
+    #[error("invalid link token: {reason}")]
+    BadLinkToken {
+        /// The reason.
+        reason: &'static str,
+    },
     /// A certificate or revocation list could not be generated.
     #[error("cannot issue the certificate or revocation list")]
     Issue(#[source] rcgen::Error),

@@ -29,6 +29,7 @@ pub mod payload_crypto;
 pub mod persistent;
 pub mod put;
 pub mod queue_space;
+pub mod regions;
 pub mod replay;
 pub mod revocations;
 pub mod rule_matcher;

@@ -17,7 +17,7 @@ use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, NodeId, Uid};
 use bascule_pattern::matcher::{Merge, MergeResult};
 use bascule_statemachine::codec::control::audit_anchors::AuditAnchor;
-use bascule_statemachine::codec::control::rows::{BusRow, ConnectionRow, QueueRow, RuleRow, TargetRow};
+use bascule_statemachine::codec::control::rows::{BusRow, ConnectionRow, QueueRow, ResourceRow, RuleRow, TargetRow};
 use bascule_statemachine::control::destination;
 use bascule_statemachine::control::state::{Effect, Row, State};
 use bascule_statemachine::control::topology::Cluster;
@@ -25,6 +25,7 @@ use bascule_statemachine::control::topology::Cluster;
 use crate::iam_index::IamIndex;
 use crate::membership::Members;
 use crate::persistent::Map;
+use crate::regions::{Regions, Side};
 use crate::revocations::Revocations;
 use crate::transform::Transform;
 
@@ -57,6 +58,7 @@ pub struct View {
     pub revocations: Revocations,
     /// Customer-managed keys and data keys.
     pub keys: KeyIndex,
+    pub(crate) regions: Regions,
     audit_anchors: Map<(NodeId, bool), AuditAnchor>,
     buses: Map<Uid, Arc<Bus>>,
     bus_names: Map<(AccountId, String), Uid>,
@@ -194,7 +196,7 @@ impl View {
                 let (partition, region) = scope.map_or(("", ""), |scope| (scope.partition(), scope.region()));
                 self.resources.put(destination::as_resource(&row, partition, region));
             }
-            Row::Resource(row) => self.resources.put(row),
+            Row::Resource(row) => self.put_resource(row),
             Row::Queue(row) => self.put_queue(row),
             Row::Deleted(row) => {
                 if let Some(tombstone) = Tombstone::from_row(row) {
@@ -213,6 +215,22 @@ impl View {
             Row::Assignment(row) => self.members.put_assignment(&row),
             Row::RevokedCertificate(row) => self.revocations.put(row),
             Row::AuditAnchor(row) => drop(self.audit_anchors.insert((NodeId(row.node), row.data), row)),
+        }
+    }
+
+    fn put_resource(&mut self, row: ResourceRow) {
+        let linked = Side::of_kind(&row.kind).map(|side| (side, row.name.clone()));
+        self.resources.put(row);
+        if let Some((side, region)) = linked {
+            self.update_region(side, region);
+        }
+    }
+
+    fn delete_resource(&mut self, uid: Uid) {
+        let linked = self.resources.by_uid(uid).and_then(|old| Some((Side::of_kind(&old.kind)?, old.name.clone())));
+        self.resources.delete(uid);
+        if let Some((side, region)) = linked {
+            self.update_region(side, region);
         }
     }
 
@@ -322,7 +340,7 @@ impl View {
                     self.connection_names.remove(&(connection.account, connection.name.to_string()));
                 }
             }
-            Kind::Destination | Kind::Resource => self.resources.delete(uid),
+            Kind::Destination | Kind::Resource => self.delete_resource(uid),
             Kind::Queue => {
                 if let Some(queue) = self.queues.remove(&uid) {
                     self.queue_names.remove(&(queue.account, queue.settings.name.to_string()));

@@ -79,6 +79,8 @@ pub enum Feature {
     ReceiptTimes,
     /// Redelivery of dead letters.
     Redrive,
+    /// Links between regions, forwarders, and buses whose events stay in the region.
+    Regions,
     /// Replays.
     Replays,
     /// Certificate revocations that apply to all nodes.
@@ -115,6 +117,7 @@ impl Feature {
     pub const fn level(self) -> u32 {
         match self {
             Self::Base => 0,
+            Self::Regions => 2,
             Self::RoleTokens => 2,
             Self::ServiceDestinations => 2,
             Self::ArchiveGaps => 2,

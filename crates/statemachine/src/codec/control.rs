@@ -14,6 +14,7 @@ mod membership;
 mod organization;
 mod policies;
 mod principals;
+pub mod regions;
 mod resources;
 pub mod rotation;
 pub mod rows;

@@ -56,6 +56,9 @@ levels! {
     struct Fault: Base { number, kind, texts, numbers, code: RefusalCodes, values: RefusalCodes };
     struct RejectedTarget: Base { id, fault };
     struct Reply: Base { index, uid, failed, fault, dropped };
+    struct regions::Pairing: Regions {
+        owner_uid, paused, peer_cluster, peer_ca, secret, secret_hash, secret_expires_ms, peer_rate,
+    };
     struct token_keys::TokenKeys: RoleTokens { keys };
     struct token_keys::StoredTokenKey: RoleTokens { key_id, public, wrapped, signs_from_ms };
     struct audit_anchors::AnchoredHead: AuditAnchors { size, root };

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message;
 
-use crate::codec::control::{PutResource, keys, token_keys};
+use crate::codec::control::{PutResource, keys, regions, token_keys};
 use crate::codec::{self, replay};
 use crate::control::{archive, destination};
 use crate::level::{Feature, NeedsLevel};
@@ -125,14 +125,38 @@ pub const SERVICE_DESTINATION: ResourceLevels = ResourceLevels {
     )],
 };
 
+/// Links to other regions.
+pub const REGION_LINK: ResourceLevels = ResourceLevels {
+    kind: regions::LINK_KIND,
+    feature: Feature::Regions,
+    request: "bascule.v1.CreateRegionLinkRequest",
+    settings: &[(
+        Feature::Regions,
+        &["name", "description", "endpoints", "accounts", "buses", "max_events_per_second", "max_event_age_seconds"],
+    )],
+};
+
+/// Acceptances of events from other regions.
+pub const REGION_ACCEPTANCE: ResourceLevels = ResourceLevels {
+    kind: regions::ACCEPTANCE_KIND,
+    feature: Feature::Regions,
+    request: "bascule.v1.CreateRegionAcceptanceRequest",
+    settings: &[(
+        Feature::Regions,
+        &["name", "description", "accounts", "buses", "max_events_per_second", "event_pattern"],
+    )],
+};
+
 /// All kinds whose settings are an API request. A kind that is missing here cannot be stored.
-pub const API_KINDS: &[ResourceLevels] = &[API_DESTINATION, ARCHIVE, OIDC_PROVIDER, SERVICE_DESTINATION];
+pub const API_KINDS: &[ResourceLevels] =
+    &[API_DESTINATION, ARCHIVE, OIDC_PROVIDER, SERVICE_DESTINATION, REGION_LINK, REGION_ACCEPTANCE];
 
 /// The level of a resource's kind. `ingress` checks settings that are an API request, because it has their descriptors.
 pub(super) fn put_level(put: &PutResource) -> u32 {
     match put.kind.as_str() {
         keys::KIND => spec_level::<keys::KeySpec>(&put.spec),
         token_keys::KIND => spec_level::<token_keys::TokenKeys>(&put.spec),
+        regions::LINK_PAIRING_KIND | regions::ACCEPTANCE_PAIRING_KIND => spec_level::<regions::Pairing>(&put.spec),
         replay::KIND => spec_level::<replay::ReplayRecord>(&put.spec),
         kind => API_KINDS.iter().find(|it| it.kind == kind).map_or(Feature::Unassigned, |it| it.feature).level(),
     }
