@@ -42,7 +42,7 @@ pub struct Record<'a> {
     pub node: u64,
     /// The cluster's region.
     pub region: &'a str,
-    /// `grpc`, `https`, `peer`, `join` or `admin`; `local` for a command on a stopped node.
+    /// `grpc`, `https`, `peer`, `join`, `region` or `admin`; `local` for a command on a stopped node.
     pub listener: &'a str,
     /// The service, such as `events.amazonaws.com`.
     pub source: &'a str,
@@ -85,7 +85,7 @@ pub struct Record<'a> {
 /// The caller.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Identity<'a> {
-    /// `IAMUser`, `AssumedRole`, `WebIdentityUser` or `AWSService`. Empty is written as `Unknown`.
+    /// `IAMUser`, `AssumedRole`, `WebIdentityUser`, `AWSService` or `LinkedRegion`. Empty is written as `Unknown`.
     pub kind: &'a str,
     /// The principal's unique id.
     pub principal_id: &'a str,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bascule_delivery::leadership::Leadership;
 use bascule_ingress::audit::Auditor;
 use bascule_ingress::key_status::KeyStatus;
+use bascule_ingress::stack::BusRates;
 use bascule_pki::peering::PeerTls;
 use bascule_replication::groups::Groups;
 use bascule_replication::survivor::StoredReplicas;
@@ -32,6 +33,8 @@ pub struct BaseServices {
     pub leaders: Arc<dyn LeaderQueries>,
     /// Accepts and routes events.
     pub put: Arc<EventPublisher>,
+    /// Limits the events of each bus.
+    pub bus_rates: Arc<BusRates>,
     /// Issues role tokens, if `delivery.token_issuer` is set.
     pub token_issuer: Option<Arc<TokenIssuer>>,
     /// The bound and advertised peer addresses, or `None` without a peer listener.

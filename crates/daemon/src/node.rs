@@ -165,6 +165,7 @@ impl BaseServices {
             view_store,
             leaders,
             put: Arc::new(put),
+            bus_rates: Arc::new(bascule_ingress::stack::BusRates::new(settings.limits.bus_events_per_second)),
             peer: peer_setup.peer_address,
             key_status: KeyStatus::new(Arc::clone(&air.clock)),
             peer_tls: peer_setup.tls,
@@ -510,7 +511,7 @@ fn serve_api(
         auditor: Arc::clone(&services.auditor),
         calls_limit: settings.limits.calls,
         principal_calls_per_second: settings.limits.principal_calls_per_second,
-        bus_events_per_second: settings.limits.bus_events_per_second,
+        bus_rates: Arc::clone(&services.bus_rates),
     };
     let view_store = Arc::clone(&services.view_store);
     let api_services = Services {

@@ -7,6 +7,7 @@
 //! A listener creates a [`CallAudit`] and makes it the task's current one. The stack adds the caller, parameters and
 //! decisions, and the [`RecordingProposer`] attaches the record to each command, so handlers need no audit code.
 
+mod attached;
 mod auditor;
 mod call;
 mod connection;
@@ -23,6 +24,7 @@ pub use auditor::Auditor;
 pub use call::CallAudit;
 pub(crate) use call::{begin, note, note_decision, required};
 pub(crate) use connection::Connection;
+pub use facts::clean;
 pub(crate) use operations::is_data;
 pub(crate) use outcome::Failure;
 pub use outcome::error_code;

@@ -4,8 +4,10 @@
 //! Out: transfers to other regions; accepted events on local buses; the status of each link.
 //! Never: trusting a cluster without a paired acceptance, or sending an event to a cluster that is not pinned.
 
+pub mod audit;
 pub mod client;
 pub mod contacts;
 pub mod limits;
+pub mod receiver;
 pub mod server;
 pub mod wire;

@@ -10,3 +10,12 @@ pub const TRANSFER_TARGET_BYTES: usize = 512 * 1_024;
 pub const TRANSFER_LIMIT_BYTES: usize = 1_536 * 1_024;
 /// How old a view may be when it lets an event cross. This bounds how long a revocation takes.
 pub const VIEW_LIMIT_MS: u64 = 3_000;
+
+/// Maximum length of a sender's organization id, and of its path.
+pub const ORGANIZATION_LIMIT_BYTES: usize = 1_024;
+/// A refusal or an attempt that keeps repeating gets one audit record in this time.
+pub const AUDIT_REPEAT_INTERVAL_MS: u64 = 600_000;
+/// Maximum combinations of principal, bus and error whose refusals a node counts separately.
+pub const AUDIT_LIMIT_REFUSAL_KINDS: usize = 256;
+/// Maximum lanes whose last transfer a node remembers.
+pub const AUDIT_LIMIT_LANES: usize = 16_384;

@@ -9,7 +9,7 @@ use crate::limits::DETAIL_LIMIT_LEVELS;
 /// Returns the object's text without surrounding whitespace.
 pub(crate) fn check(detail: &str) -> Result<&str, EntryRefusal> {
     // Check the depth first, so that the JSON parser's work is bounded.
-    if opening_brackets(detail) > DETAIL_LIMIT_LEVELS && levels(detail) > DETAIL_LIMIT_LEVELS {
+    if is_too_deep(detail) {
         let reason = format!("Detail must have at most {DETAIL_LIMIT_LEVELS} levels.");
         return Err(EntryRefusal::argument("Detail", &reason));
     }
@@ -18,6 +18,12 @@ pub(crate) fn check(detail: &str) -> Result<&str, EntryRefusal> {
     };
     let text = raw.get();
     if text.starts_with('{') { Ok(text) } else { Err(EntryRefusal::malformed_detail()) }
+}
+
+/// Whether a detail has more than [`DETAIL_LIMIT_LEVELS`] levels.
+#[must_use]
+pub fn is_too_deep(detail: &str) -> bool {
+    opening_brackets(detail) > DETAIL_LIMIT_LEVELS && levels(detail) > DETAIL_LIMIT_LEVELS
 }
 
 /// Returns an upper bound of [`levels`]. Sums that fit a byte let the compiler use vector instructions.

@@ -14,7 +14,7 @@ pub mod builtin_policies;
 pub mod claims;
 pub mod credentials;
 pub mod customer_keys;
-mod detail;
+pub mod detail;
 pub mod envelope;
 pub mod error;
 pub mod event_tail;

@@ -15,7 +15,8 @@ const ALL_TEXT_LIMIT_BYTES: usize = 6 * 1_024;
 const DECISIONS_LIMIT_COUNT: usize = 32;
 
 /// Makes a client's text safe to record: without recognizable secrets, bounded, and with nothing that JSON must escape.
-pub(super) fn clean(text: &str) -> Cow<'_, str> {
+#[must_use]
+pub fn clean(text: &str) -> Cow<'_, str> {
     let is_plain = |byte: u8| (0x20..0x7f).contains(&byte) && byte != b'"' && byte != b'\\';
     let text = secret_scan::redact(&text[..text.floor_char_boundary(8 * TEXT_LIMIT_BYTES)]);
     if text.len() <= TEXT_LIMIT_BYTES && text.bytes().all(is_plain) {

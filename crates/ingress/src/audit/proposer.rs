@@ -18,6 +18,7 @@ use bascule_statemachine::ports::disk_space::DiskShortage;
 use bascule_statemachine::ports::propose::{ControlChange, LedGroup, Propose, ProposeError};
 use bascule_statemachine::shard::reply::Reply as ShardReply;
 
+use crate::audit::attached::Attached;
 use crate::audit::auditor::Auditor;
 use crate::audit::call::{CallAudit, current};
 use crate::audit::puts;
@@ -83,7 +84,10 @@ impl Propose for RecordingProposer {
         only_in_term: Option<u64>,
         mut commands: Vec<Command>,
     ) -> PortFuture<'_, Result<Vec<ShardReply>, ProposeError>> {
-        let Some(call) = current() else { return self.0.shard(group, only_in_term, commands) };
+        let Some(call) = current() else {
+            let Some(attached) = Attached::current() else { return self.0.shard(group, only_in_term, commands) };
+            return Box::pin(async move { attached.propose(&*self.0, (group, only_in_term), commands).await });
+        };
         Box::pin(async move {
             call.note_event_ids(&commands);
             let record = call.before_proposal(group, commands.is_empty()).await?;

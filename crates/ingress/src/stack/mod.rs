@@ -61,6 +61,7 @@ pub use authorization::{PolicySimulation, SimulatedPrincipal};
 pub use authorized::Authorized;
 pub use call::Call;
 pub use incoming::{ClientInfo, Incoming, RequestStream, ResponseStream};
+pub use rate_limits::BusRates;
 pub use session::{Claims, SessionTokenError};
 pub(crate) use signer::{Signer, Subject};
 pub use streams::{OpenStream, OpeningStream, StreamPermit};
@@ -79,8 +80,8 @@ pub struct StackSettings {
     pub calls_limit: usize,
     /// Maximum calls per second for one certificate identity, including its sessions; 0 means unlimited.
     pub principal_calls_per_second: u32,
-    /// Maximum events per second for one bus; 0 means unlimited.
-    pub bus_events_per_second: u32,
+    /// The rate limits of buses.
+    pub bus_rates: Arc<BusRates>,
 }
 
 /// The stack of one node; all listeners share it.
@@ -94,7 +95,7 @@ pub struct Stack {
     clock: Arc<dyn Clock>,
     simulations: Semaphore,
     callers: KeyedRateLimiter<String>,
-    buses: KeyedRateLimiter<String>,
+    buses: Arc<BusRates>,
     open: Semaphore,
     receives: Semaphore,
     put_streams: Semaphore,
@@ -152,7 +153,7 @@ impl Stack {
             receives: Semaphore::new(NODE_LIMIT_RECEIVES),
             simulations: Semaphore::new(SIMULATIONS_LIMIT_COUNT),
             callers: KeyedRateLimiter::new(settings.principal_calls_per_second),
-            buses: KeyedRateLimiter::new(settings.bus_events_per_second),
+            buses: Arc::clone(&settings.bus_rates),
             open,
             slots: Arc::default(),
             stalls: Arc::default(),
@@ -212,7 +213,7 @@ impl Stack {
     /// # Errors
     /// Fails with [`Reason::Throttled`] if the limit is exceeded.
     pub(crate) fn check_bus_rate(&self, bus: &str, events: u32) -> Result<(), Refusal> {
-        let taken = self.buses.take(bus.to_owned(), events, self.clock.boot());
+        let taken = self.buses.0.take(bus.to_owned(), events, self.clock.boot());
         taken.map_err(|wait| throttled("events of one bus in a second", bus, wait))
     }
 }

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use crate::limits::RATES_LIMIT_KEYS;
 
 /// A rate limiter with one token bucket per key.
+#[derive(Debug)]
 pub(super) struct KeyedRateLimiter<K> {
     /// 0 means unlimited.
     per_second: u32,
@@ -34,9 +35,33 @@ impl<K: Eq + Hash> KeyedRateLimiter<K> {
     }
 }
 
+/// The rate limit of each bus, by ARN. Puts and transfers from other regions share it.
+#[derive(Debug)]
+pub struct BusRates(pub(super) KeyedRateLimiter<String>);
+
+impl BusRates {
+    /// Allows `per_second` events on each bus; 0 means unlimited.
+    #[must_use]
+    pub fn new(per_second: u32) -> Self {
+        Self(KeyedRateLimiter::new(per_second))
+    }
+
+    /// Takes up to `count` events. If fewer pass, returns their number and the time until the next one can.
+    pub fn take_up_to(&self, bus: &str, count: usize, now: BootMillis) -> Option<(usize, Duration)> {
+        (0..count).find_map(|passed| self.0.take(bus.to_owned(), 1, now).err().map(|wait| (passed, wait)))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_batch_passes_the_rate_of_its_bus_in_part() {
+        let rates = BusRates::new(10);
+        assert_eq!(rates.take_up_to("a", 4, BootMillis(5)), None);
+        assert_eq!(rates.take_up_to("a", 8, BootMillis(5)), Some((6, Duration::from_millis(100))));
+    }
 
     #[test]
     fn zero_rate_means_unlimited() {
