@@ -6,14 +6,16 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::PolicyWarning;
 use bascule_model::ambient::Spawn;
-use bascule_policy::DocumentKind;
 use bascule_policy::analysis::{self, Attachment, Budget, Code, Document, Finding};
+use bascule_policy::{DocumentKind, Policy};
 use bascule_routing::authorizer::analysis::AccountAnalysis;
 use bascule_routing::authorizer::analysis::subjects::{Subject, resource_arn};
 use bascule_statemachine::codec::control::keys::{self, KeyChange, KeyOwner};
 use bascule_statemachine::codec::control::{Kind, PolicyKind, ResourceKind};
+use bascule_statemachine::level::Feature;
 
 use crate::analysis_threads::{QUERIES, WRITES};
+use crate::services::Services;
 use crate::{errors, warnings};
 
 /// How long the reply to a change waits for the analyzer's warnings.
@@ -33,12 +35,14 @@ pub(crate) struct PolicyReview<'a> {
 }
 
 impl PolicyReview<'_> {
-    /// Refuses a command that would leave the account with both the block and a policy that may be public.
+    /// Refuses a command that would leave the account with both the block and a policy that may be public, or that
+    /// names principals of other regions where it must not.
     ///
     /// The view must be at least as new as the command's epochs. The setting and the policies both advance the account's
     /// epoch, so a command that races with either is rejected and checked again.
     pub(crate) async fn enforce(&self, command: &Kind) -> Result<(), Refusal> {
         let account = &self.account;
+        self.check_regional_principals(command)?;
         if matches!(command, Kind::SetAccountSettings(settings) if settings.block_public_access) {
             return self.require_none_public().await;
         }
@@ -55,6 +59,26 @@ impl PolicyReview<'_> {
         Err(Refusal::new(Reason::PolicyInvalid, message.as_str())
             .with_field(field, message.as_str())
             .with_metadata("finding", finding.code.name()))
+    }
+
+    fn check_regional_principals(&self, command: &Kind) -> Result<(), Refusal> {
+        let Some(stored) = self.stored_by(command).filter(|it| it.kind == DocumentKind::Resource) else {
+            return Ok(());
+        };
+        // The handler has validated the policy, and checked its size.
+        let Ok(policy) = Policy::parse_within(stored.kind, "", &stored.text, usize::MAX) else { return Ok(()) };
+        let is_bus = stored.resource.is_some_and(|arn| arn.contains(":event-bus/"));
+        for account in policy.regional_accounts() {
+            let refused = |reason: &str| Err(errors::policy_value("Policy", "Principal", account, reason));
+            if !is_bus {
+                return refused("only the policy of a bus can name a principal of another region");
+            }
+            if account.split(':').next() == Some(self.account.scope.region()) {
+                return refused("this is the cluster's own region; name a principal of this region without it");
+            }
+            Services::require_feature(&self.account.view, Feature::Regions)?;
+        }
+        Ok(())
     }
 
     async fn require_none_public(&self) -> Result<(), Refusal> {

@@ -324,7 +324,9 @@ fn is_partition(text: &str) -> bool {
     text.starts_with("aws") && text.bytes().all(is_word)
 }
 
-fn is_region(text: &str) -> bool {
+/// Whether the text has the form of a region's name.
+#[must_use]
+pub fn is_region(text: &str) -> bool {
     let mut parts = text.splitn(3, '-');
     let mut letters =
         || parts.next().is_some_and(|part| !part.is_empty() && part.bytes().all(|b| b.is_ascii_lowercase()));

@@ -30,12 +30,13 @@ pub use answer::{Answer, Budget, Undecided};
 pub use attachment::{Attachment, Document, applies_to};
 pub use change::compare;
 pub use example::{CallerType, Example};
-pub use exposure::{exposure, outside_callers, public_access};
+pub use exposure::{exposure, other_regions, outside_callers, public_access};
 pub use finding::{Code, Finding};
 pub use space::{DELIVERY_ACTIONS, Space, USE_CONNECTION};
 pub use statements::{ineffective_statements, statement_findings};
 
 /// Returns all findings about one document: whom it admits from outside, and what in it has no effect.
 pub fn review(document: &Document, attachment: &Attachment, budget: &mut Budget) -> Vec<Finding> {
-    exposure(document, attachment, budget).into_iter().chain(statement_findings(document, attachment, budget)).collect()
+    let outside = exposure(document, attachment, budget).into_iter().chain(other_regions(document, attachment, budget));
+    outside.chain(statement_findings(document, attachment, budget)).collect()
 }

@@ -84,6 +84,7 @@ pub const RESOURCES: &[&ResourceType] = &[
 const OTHER_ACTIONS: &[(&str, &[&ResourceType])] = &[
     ("bascule:PutArchivePolicy", &[ARCHIVE]),
     ("bascule:PutConnectionPolicy", &[CONNECTION]),
+    ("bascule:RemoveRegionOnly", &[BUS]),
     ("bascule:UseConnection", &[CONNECTION]),
     ("events:InvokeApiDestination", &[DESTINATION]),
     ("kms:PutKeyPolicy", &[ENCRYPTION_KEY]),

@@ -61,8 +61,11 @@ fn evaluate<'a>(request: &Request<'_>, layers: &Layers<'a>) -> Result<Grant<'a>,
         request: MeteredRequest::of(request, layers.boundary.is_some()),
         request_hashes: RequestHashes::of(request),
     };
-    // Federated callers are decided like services: they have no account and no policies.
-    let is_service = matches!(request.principal.kind, PrincipalKind::Service { .. } | PrincipalKind::Federated { .. });
+    // Federated callers and senders in other regions are decided like services: they have no account or policies here.
+    let is_service = matches!(
+        request.principal.kind,
+        PrincipalKind::Service { .. } | PrincipalKind::Federated { .. } | PrincipalKind::Regional { .. }
+    );
     // Service control policies do not apply to service principals.
     let scps = if is_service { &[][..] } else { layers.scps };
     // Evaluate every layer first, because an explicit deny overrides all allows.

@@ -66,6 +66,7 @@ impl RequestHashes {
             PrincipalKind::User { arn, .. } => [Some(arn), None],
             PrincipalKind::Session { role_arn, session_arn, .. } => [Some(role_arn), Some(session_arn)],
             PrincipalKind::Service { name } | PrincipalKind::Federated { provider_arn: name } => [Some(name), None],
+            PrincipalKind::Regional { account, .. } => [Some(account), None],
         };
         let text = |text: &str| hash_text(NAMED, text);
         let account = who.account.map(|account| hash_number(account.number()));
@@ -93,7 +94,8 @@ fn principal_hashes(statement: &Statement) -> Vec<u64> {
 
 fn principal_hash(pattern: &PrincipalPattern) -> u64 {
     match pattern {
-        PrincipalPattern::Any => ANYBODY,
+        PrincipalPattern::Any | PrincipalPattern::AnyLocal => ANYBODY,
+        PrincipalPattern::Regional { account, .. } => hash_text(NAMED, account),
         PrincipalPattern::Account(account) => hash_number(account.number()),
         PrincipalPattern::Arn(text) | PrincipalPattern::Service(text) | PrincipalPattern::Federated(text) => {
             hash_text(NAMED, text)

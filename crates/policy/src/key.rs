@@ -33,11 +33,12 @@ pub enum KeySource {
     ResourceTag,
     RequestTag,
     TagKeys,
+    SourceRegion,
     Listed,
 }
 
 /// The built-in keys (`reference_policies_condition-keys`).
-const BUILTIN_KEYS: [(&str, KeySource); 17] = [
+const BUILTIN_KEYS: [(&str, KeySource); 18] = [
     ("aws:CurrentTime", KeySource::CurrentTime),
     ("aws:EpochTime", KeySource::EpochTime),
     ("aws:TokenIssueTime", KeySource::TokenIssueTime),
@@ -56,6 +57,14 @@ const BUILTIN_KEYS: [(&str, KeySource); 17] = [
     ("aws:ResourceOrgID", KeySource::ResourceOrgId),
     ("aws:ResourceOrgPaths", KeySource::ResourceOrgPaths),
     ("aws:TagKeys", KeySource::TagKeys),
+    ("bascule:SourceRegion", KeySource::SourceRegion),
+];
+
+/// The rule and the role of a sender in another region are in one account, so these keys describe the principal.
+const REGIONAL_KEYS: [(&str, KeySource); 3] = [
+    ("aws:SourceAccount", KeySource::PrincipalAccount),
+    ("aws:SourceOrgID", KeySource::PrincipalOrgId),
+    ("aws:SourceOrgPaths", KeySource::PrincipalOrgPaths),
 ];
 
 /// Key prefixes that are followed by a tag key.
@@ -86,8 +95,13 @@ impl ConditionKey {
         &self.name
     }
 
-    pub const fn source(&self) -> KeySource {
-        self.source
+    /// Returns where the value comes from, for a local caller or for a sender in another region.
+    pub fn source_for(&self, is_regional: bool) -> KeySource {
+        if !is_regional {
+            return self.source;
+        }
+        let regional = REGIONAL_KEYS.iter().find(|(name, _)| name.eq_ignore_ascii_case(&self.name));
+        regional.map_or(self.source, |(_, source)| *source)
     }
 
     /// Looks up the key's values in `request`.
@@ -95,7 +109,9 @@ impl ConditionKey {
         let who = &request.principal;
         let owner = &request.resource;
         let text = |text: Option<&'r str>| text.map_or(KeyLookup::Missing, |text| KeyLookup::One(Value::Text(text)));
-        match self.source {
+        let regional = who.kind.regional_account();
+        match self.source_for(regional.is_some()) {
+            KeySource::SourceRegion => text(regional.and_then(|account| account.split(':').next())),
             KeySource::CurrentTime => KeyLookup::One(Value::Time(request.now)),
             KeySource::EpochTime => KeyLookup::One(Value::Epoch(request.now)),
             KeySource::TokenIssueTime => match who.kind {
@@ -103,9 +119,7 @@ impl ConditionKey {
                 _ => KeyLookup::Missing,
             },
             KeySource::PrincipalArn => text(who.kind.arn()),
-            KeySource::PrincipalAccount => {
-                who.account.map_or(KeyLookup::Missing, |id| KeyLookup::One(Value::Account(id)))
-            }
+            KeySource::PrincipalAccount => who.account.map_or(text(regional), |id| KeyLookup::One(Value::Account(id))),
             KeySource::PrincipalOrgId => text(who.org.map(|org| org.id)),
             KeySource::PrincipalOrgPaths => text(who.org.map(|org| org.path).filter(|path| !path.is_empty())),
             KeySource::PrincipalType => text(who.kind.type_name()),

@@ -37,6 +37,7 @@ mod piece;
 pub mod policy;
 mod principal;
 mod read;
+pub mod regional;
 pub mod request;
 pub mod statement;
 mod template;

@@ -53,6 +53,17 @@ impl Policy {
         read::has_short_arn(text)
     }
 
+    /// Returns `REGION:ACCOUNT` for each principal of another region in `Principal` or `NotPrincipal`. Builds before
+    /// feature level 2 cannot parse a policy that has one.
+    pub fn regional_accounts(&self) -> impl Iterator<Item = &str> {
+        self.statements.iter().flat_map(Statement::regional_accounts)
+    }
+
+    /// Whether any statement is about senders in other regions. A resource policy admits none otherwise.
+    pub(crate) fn mentions_region(&self) -> bool {
+        self.statements.iter().any(Statement::mentions_region)
+    }
+
     /// Creates a placeholder for a stored policy that this build cannot parse. It denies every request, because the
     /// original might contain any `Deny`.
     #[must_use]
@@ -218,6 +229,10 @@ fn match_principal(pattern: &PrincipalPattern, request: &Request<'_>) -> Option<
     let who = &request.principal;
     match (pattern, who.kind) {
         (PrincipalPattern::Any, _) => Some(PrincipalMatch::Direct),
+        (PrincipalPattern::AnyLocal, kind) => kind.regional_account().is_none().then_some(PrincipalMatch::Direct),
+        (PrincipalPattern::Regional { account: own, role }, PrincipalKind::Regional { role_arn, account }) => {
+            (**own == *account && role.as_deref().is_none_or(|own| own == role_arn)).then_some(PrincipalMatch::Direct)
+        }
         (PrincipalPattern::Account(account), kind) if who.account == Some(*account) => {
             Some(if matches!(kind, PrincipalKind::Root { .. }) {
                 PrincipalMatch::Direct
@@ -252,6 +267,8 @@ fn is_exempt(items: &[PrincipalPattern], request: &Request<'_>) -> bool {
             PrincipalKind::Root { .. } => account(),
             PrincipalKind::User { arn, .. } => account() && has(arn),
             PrincipalKind::Session { role_arn, session_arn, .. } => account() && has(role_arn) && has(session_arn),
+            // It has no session, and its account is not evaluated by itself, so either name is enough.
+            PrincipalKind::Regional { .. } => items.iter().any(|item| match_principal(item, request).is_some()),
             PrincipalKind::Federated { provider_arn } => {
                 items.iter().any(|item| matches!(item, PrincipalPattern::Federated(own) if **own == *provider_arn))
             }

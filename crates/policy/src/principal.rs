@@ -3,11 +3,15 @@
 use bascule_model::arn::Arn;
 use bascule_model::name::AccountId;
 
+use crate::regional;
+
 /// A principal named in a statement (`reference_policies_elements_principal`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PrincipalPattern {
     /// `*`.
     Any,
+    /// `*` in a statement that admits no sender of another region; see [`regional`].
+    AnyLocal,
     /// All principals of an account, subject to that account's own policies.
     Account(AccountId),
     /// A user, a role or a role session, by its ARN.
@@ -16,6 +20,8 @@ pub enum PrincipalPattern {
     Service(Box<str>),
     /// An OpenID Connect provider, by its ARN.
     Federated(Box<str>),
+    /// An account of another region, as `REGION:ACCOUNT`, or only one of its roles, by an ARN with the region.
+    Regional { account: Box<str>, role: Option<Box<str>> },
 }
 
 /// Reads an entry of `Principal.AWS`: `*`, twelve digits, or the ARN of an account's root, a user, a role or a role session.
@@ -27,12 +33,18 @@ pub fn read_principal(text: &str) -> Result<PrincipalPattern, String> {
         let account = AccountId::parse(text).map_err(|fault| fault.to_string())?;
         return Ok(PrincipalPattern::Account(account));
     }
+    if regional::split_account(text).is_some() {
+        return Ok(PrincipalPattern::Regional { account: text.into(), role: None });
+    }
     const FORM: &str = "it must be `*`, twelve digits, or the ARN of an account, user, role or role session";
     if text.contains(['*', '?', '$']) {
         return Err(format!("{FORM}, without wildcards or variables"));
     }
     let arn = Arn::parse("Principal", text).map_err(|_| FORM.to_owned())?;
-    let account = arn.account().filter(|_| arn.region().is_empty()).ok_or_else(|| FORM.to_owned())?;
+    let account = arn.account().ok_or_else(|| FORM.to_owned())?;
+    if !arn.region().is_empty() {
+        return regional::read_principal(&arn, account, text);
+    }
     let resource: Vec<&str> = arn.resource().split('/').collect();
     if resource.iter().any(|step| step.is_empty()) {
         return Err(FORM.to_owned());

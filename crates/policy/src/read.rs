@@ -138,10 +138,13 @@ impl StatementParser {
         };
         let principals = self.principals(members, effect, path)?;
         let resources = self.resources(members, path)?;
-        let statement =
+        let mut statement =
             Statement { sid, effect, principals, actions: self.actions(members, path)?, resources, conditions };
         if self.kind == DocumentKind::Rcp {
             rcp_allows_all_or_nothing(&statement, path)?;
+        }
+        if self.kind == DocumentKind::Resource && effect == Effect::Allow {
+            statement.keep_wildcard_local();
         }
         Ok(statement)
     }
@@ -284,7 +287,11 @@ fn principal_map(
         };
         let patterns = items(node, &path.field(kind), |node, path| {
             let text = string(node, path)?;
-            read(text).map_err(|reason| path.invalid_value(text, reason))
+            let pattern = read(text).map_err(|reason| path.invalid_value(text, reason))?;
+            if document == DocumentKind::Trust && matches!(pattern, PrincipalPattern::Regional { .. }) {
+                return Err(path.invalid_value(text, "a principal of another region cannot assume a role"));
+            }
+            Ok(pattern)
         })?;
         all.extend(patterns);
     }

@@ -35,7 +35,7 @@ pub struct Request<'a> {
 pub struct Principal<'a> {
     /// The principal's type and ARNs.
     pub kind: PrincipalKind<'a>,
-    /// The principal's account, or `None` for a service.
+    /// The principal's account, or `None` for a service and for a sender in another region.
     pub account: Option<AccountId>,
     /// The account's position in its organization.
     pub org: Option<OrgMembership<'a>>,
@@ -79,6 +79,13 @@ pub enum PrincipalKind<'a> {
         /// `arn:aws:iam::ACCOUNT:oidc-provider/HOST/PATH`.
         provider_arn: &'a str,
     },
+    /// A role of another region that forwards events.
+    Regional {
+        /// `arn:aws:iam:REGION:ACCOUNT:role/PATH/NAME`.
+        role_arn: &'a str,
+        /// `REGION:ACCOUNT`.
+        account: &'a str,
+    },
 }
 
 impl<'a> PrincipalKind<'a> {
@@ -87,8 +94,16 @@ impl<'a> PrincipalKind<'a> {
     pub const fn arn(&self) -> Option<&'a str> {
         match *self {
             Self::Root { arn } | Self::User { arn, .. } => Some(arn),
-            Self::Session { role_arn, .. } => Some(role_arn),
+            Self::Session { role_arn, .. } | Self::Regional { role_arn, .. } => Some(role_arn),
             Self::Service { .. } | Self::Federated { .. } => None,
+        }
+    }
+
+    /// Returns `REGION:ACCOUNT` for a sender in another region.
+    pub(crate) const fn regional_account(&self) -> Option<&'a str> {
+        match *self {
+            Self::Regional { account, .. } => Some(account),
+            _ => None,
         }
     }
 
@@ -97,7 +112,7 @@ impl<'a> PrincipalKind<'a> {
         match self {
             Self::Root { .. } => Some("Account"),
             Self::User { .. } => Some("User"),
-            Self::Session { .. } => Some("AssumedRole"),
+            Self::Session { .. } | Self::Regional { .. } => Some("AssumedRole"),
             Self::Service { .. } | Self::Federated { .. } => None,
         }
     }

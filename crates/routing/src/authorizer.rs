@@ -10,6 +10,7 @@ pub mod analysis;
 mod audit_bus;
 pub mod cross_account;
 mod key_use;
+pub mod regional;
 mod resolved_resource;
 pub mod target_authz;
 pub mod web_identity;
@@ -69,6 +70,7 @@ enum CallerKind {
     Session { role_arn: String, session_arn: String, issued: Millis },
     Service { name: &'static str },
     Federated { provider_arn: String },
+    Regional { role_arn: String, account: String },
 }
 
 /// An account's position in the organization.
@@ -331,6 +333,7 @@ impl Caller {
         match &self.who {
             CallerKind::User { arn, .. } | CallerKind::Federated { provider_arn: arn } => arn,
             CallerKind::Session { session_arn, .. } => session_arn,
+            CallerKind::Regional { role_arn, .. } => role_arn,
             CallerKind::Service { name } => name,
         }
     }
@@ -340,7 +343,7 @@ impl Caller {
     pub fn user_name(&self) -> Option<&str> {
         match &self.who {
             CallerKind::User { name, .. } => Some(name),
-            CallerKind::Session { .. } | CallerKind::Service { .. } | CallerKind::Federated { .. } => None,
+            _ => None,
         }
     }
 
@@ -358,6 +361,7 @@ impl Caller {
             }
             CallerKind::Service { name } => PrincipalKind::Service { name },
             CallerKind::Federated { provider_arn } => PrincipalKind::Federated { provider_arn },
+            CallerKind::Regional { role_arn, account } => PrincipalKind::Regional { role_arn, account },
         }
     }
 }

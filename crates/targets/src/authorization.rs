@@ -1,4 +1,4 @@
-//! Authorizes target invocations by passing each kind's action to `routing`.
+//! Authorizes target invocations by passing each kind's action to `routing`, and holds the events of region-only buses.
 
 use bascule_model::arn::Arn;
 use bascule_model::target::Route;
@@ -7,14 +7,15 @@ use bascule_routing::authorizer::AuthzDenial;
 use bascule_routing::authorizer::target_authz::{self, DeliveryPermission, EventAttributes};
 use bascule_routing::view::{Lane, View};
 
-use crate::kinds;
+use crate::{kinds, region_only};
 
 /// Returns which events may currently be delivered to the lane's target.
 #[must_use]
 pub fn permission(view: &View, lane: &Lane, now: Millis) -> DeliveryPermission {
-    match kinds::of(&lane.target) {
-        Some(kind) => target_authz::permission(view, lane, kind.action(), now),
-        None => DeliveryPermission::Never(unknown(&lane.target.arn)),
+    let Some(kind) = kinds::of(&lane.target) else { return DeliveryPermission::Never(unknown(&lane.target.arn)) };
+    match target_authz::permission(view, lane, kind.action(), now) {
+        denied @ DeliveryPermission::Never(_) => denied,
+        allowed => leaves_region(view, lane).map_or(allowed, DeliveryPermission::Never),
     }
 }
 
@@ -29,7 +30,14 @@ pub fn authorize_delivery(
     now: Millis,
 ) -> Result<(), AuthzDenial> {
     let kind = kinds::of(&lane.target).ok_or_else(|| unknown(&lane.target.arn))?;
-    target_authz::authorize_delivery(view, lane, kind.action(), about, now)
+    target_authz::authorize_delivery(view, lane, kind.action(), about, now)?;
+    leaves_region(view, lane).map_or(Ok(()), Err)
+}
+
+/// Asked after the policies, so that only a rule that another account's bus admits learns anything about that bus.
+fn leaves_region(view: &View, lane: &Lane) -> Option<AuthzDenial> {
+    let why = region_only::refusal(view, view.bus_by_uid(lane.bus)?, &lane.target)?;
+    Some(AuthzDenial { public_reason: why.clone(), why })
 }
 
 /// Like [`permission`], for a target that need not exist yet. Without a `role`, the events service acts as itself.

@@ -20,6 +20,7 @@ pub mod message_key;
 pub mod outcome;
 pub mod probe;
 pub mod recorder;
+pub mod region_only;
 pub mod role_tokens;
 pub mod route;
 pub mod service;

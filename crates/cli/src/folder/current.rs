@@ -145,6 +145,7 @@ fn bus(bus: v1::EventBus, rules: Vec<RuleDocument>, tags: BTreeMap<String, Strin
         dead_letter_config: bus.dead_letter_config.map(|it| BusDeadLetterDocument { arn: it.arn }),
         log_config: log,
         audit_full_events: bus.audit_full_events,
+        region_only: bus.region_only,
         policy: None,
         tags,
         rules,

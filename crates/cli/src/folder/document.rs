@@ -88,6 +88,9 @@ pub struct BusDocument {
     /// Whether the audit log records events in full.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub audit_full_events: bool,
+    /// Whether its rules may deliver only within the region.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub region_only: bool,
     /// The resource policy. Empty removes the policy; `None` leaves it unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<PatternText>,
@@ -355,6 +358,7 @@ impl BusDocument {
             || self.dead_letter_config.is_some()
             || self.log_config.is_some()
             || self.audit_full_events
+            || self.region_only
     }
 
     /// Returns a copy without the rules.

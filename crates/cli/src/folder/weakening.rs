@@ -79,6 +79,9 @@ impl Review<'_> {
         if old.audit_full_events && !new.audit_full_events {
             self.add("stops recording whole events in the audit log");
         }
+        if old.region_only && !new.region_only {
+            self.add("lets its events leave the region");
+        }
         let [old, new] = [old, new].map(|bus| bus.dead_letter_config.as_ref().map_or("", |it| &it.arn));
         self.removed("dead-letter queue", old, new);
     }

@@ -5,8 +5,8 @@
 //! Never: modifies a policy before sending it.
 
 use bascule_api::v1::{
-    CreateEventBusRequest, DeadLetterConfig, DeleteEventBusRequest, DescribeEventBusRequest, ListEventBusesRequest,
-    LogConfig, LogDetail, LogLevel, UpdateEventBusRequest,
+    CreateEventBusRequest, DeadLetterConfig, DeleteEventBusRequest, DescribeEventBusRequest, EventBus,
+    ListEventBusesRequest, LogConfig, LogDetail, LogLevel, UpdateEventBusRequest,
 };
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
@@ -85,6 +85,9 @@ pub struct BusSettingsArgs {
     /// Record each event in the audit log, not only a hash; not possible with a customer-managed key
     #[arg(long, value_name = "BOOL")]
     audit_full_events: Option<bool>,
+    /// Let the bus's rules deliver only within this region; `--region-only=false` ends that
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    region_only: Option<bool>,
 }
 
 impl BusSettingsArgs {
@@ -148,7 +151,7 @@ pub struct Describe {
 /// The bus settings to update.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true)
-    .args(["description", "kms_key_identifier", "dead_letter_arn", "log_level", "audit_full_events"]))]
+    .args(["description", "kms_key_identifier", "dead_letter_arn", "log_level", "audit_full_events", "region_only"]))]
 pub struct Update {
     /// Name or ARN
     name: String,
@@ -208,6 +211,7 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         dead_letter_config: create.settings.dead_letters(),
         log_config: create.settings.log(),
         audit_full_events: create.settings.audit_full_events.unwrap_or_default(),
+        region_only: create.settings.region_only.unwrap_or_default(),
         description: create.settings.description.unwrap_or_default(),
         kms_key_identifier: create.settings.kms_key_identifier.unwrap_or_default(),
         tags,
@@ -215,6 +219,7 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         validate_only: create.writing.validate_only,
     };
     let response = client.write(request).await?;
+    confirm_region_only(create.settings.region_only, &create.writing, response.event_bus.as_ref())?;
     let bus =
         written_resource(&create.writing, response.event_bus.as_ref().map(Record::of), "CreateEventBus", "event_bus")?;
     let text = change_message(&create.writing, "bus", &create.name, "created");
@@ -230,16 +235,28 @@ async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         dead_letter_config: update.settings.dead_letters(),
         log_config: update.settings.log(),
         audit_full_events: update.settings.audit_full_events,
+        region_only: update.settings.region_only,
         description: update.settings.description,
         kms_key_identifier: update.settings.kms_key_identifier,
         request_id: client.request_id(update.writing.request_id.as_ref())?,
         validate_only: update.writing.validate_only,
     };
     let response = client.write(request).await?;
+    confirm_region_only(update.settings.region_only, &update.writing, response.event_bus.as_ref())?;
     let bus =
         written_resource(&update.writing, response.event_bus.as_ref().map(Record::of), "UpdateEventBus", "event_bus")?;
     let text = change_message(&update.writing, "bus", &update.name, "changed");
     Ok(CliOutcome::changed(text, bus, response.control_index).with_warnings(&response.warnings))
+}
+
+/// A node with an older build ignores the setting, and the bus would seem to be protected.
+fn confirm_region_only(wanted: Option<bool>, writing: &WriteArgs, bus: Option<&EventBus>) -> Result<(), Error> {
+    if wanted != Some(true) || writing.validate_only || bus.is_some_and(|bus| bus.region_only) {
+        return Ok(());
+    }
+    let problem = "the bus was written, but is not region-only, because the node runs a build without this setting; \
+                   upgrade the cluster, then run `bascule bus update NAME --region-only`";
+    Err(Error::Argument { flag: "--region-only", problem: problem.to_owned() })
 }
 
 async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {

@@ -23,7 +23,7 @@ use bascule_statemachine::level::Feature;
 use crate::errors;
 use crate::handlers::in_use::DeletedResource;
 use crate::handlers::reachability::{self, SendingRule};
-use crate::handlers::{ApiService, audit_bus, handlers, permissions, request_fields, tags};
+use crate::handlers::{ApiService, audit_bus, handlers, permissions, region_only, request_fields, tags};
 use crate::page::Page;
 use crate::services::{Services, WriteOptions};
 use crate::stack::{Authorized, Validated};
@@ -75,6 +75,7 @@ fn check_create(_: &Authorized, request: CreateEventBusRequest) -> Result<BusCha
         dead_letter: request_fields::text(dead_letter.as_ref()),
         data_key: None,
         tags: tags::pairs(request.tags)?,
+        region_only: request.region_only,
         audit_full_events: request.audit_full_events,
     };
     Ok(BusChange {
@@ -103,6 +104,7 @@ fn check_update(_: &Authorized, request: UpdateEventBusRequest) -> Result<BusCha
         key_identifier: None,
         dead_letter,
         data_key: None,
+        region_only: request.region_only,
         audit_full_events: request.audit_full_events,
     };
     Ok(BusChange {
@@ -145,6 +147,7 @@ fn to_api(view: &View, bus: &Bus) -> Result<EventBus, Refusal> {
         dead_letter_config: dead_letter,
         log_config: None,
         audit_full_events: bus.audit_full_events,
+        region_only: bus.region_only,
         policy: bus.document.clone(),
         creation_time: Some(timestamp(bus.created)),
         last_modified_time: Some(timestamp(bus.changed)),
@@ -180,13 +183,22 @@ impl ApiService {
         // Below feature level 1 the setting is always off, and commands cannot contain it.
         let has_setting = Services::cluster(&self.services.view_store.current())?.has(Feature::AuditRecords);
         kind.audit_full_events = kind.audit_full_events.filter(|on| *on || has_setting);
+        // The same holds for this one below level 2.
+        let has_regions = Services::cluster(&self.services.view_store.current())?.has(Feature::Regions);
+        kind.region_only = kind.region_only.filter(|on| *on || has_regions);
+        let is_region_only = kind.region_only == Some(true);
         let (name, dead_letter) = (kind.name.clone(), kind.dead_letter.clone().unwrap_or_default());
         reachability::check_dead_letters(&self.services.view_store.current(), &dead_letter)?;
         let owner = |view: &View| view.bus(permit.account(), &name).map(|bus| bus.uid);
         let (content, kind) = self.update_with_key(&permit, key, owner, Kind::UpdateBus(kind)).await?;
         let changed = self.services.change(&permit, write_options, content, kind).await?;
         let event_bus = changed.view.bus(permit.account(), &name).map(|bus| to_api(&changed.view, bus)).transpose()?;
-        let warnings = self.dead_letter_warnings(&permit, &changed.view, &name, &dead_letter)?;
+        let mut warnings = self.dead_letter_warnings(&permit, &changed.view, &name, &dead_letter)?;
+        if let Some(bus) = changed.view.bus(permit.account(), &name).filter(|_| is_region_only) {
+            // The view of a dry run does not have the change.
+            let bus = Bus { region_only: true, ..Bus::clone(bus) };
+            warnings.extend(region_only::bus_warnings(&changed.view, &bus, self.services.clock.wall()));
+        }
         Ok(UpdateEventBusResponse { event_bus, warnings, control_index: changed.index.0 })
     }
 

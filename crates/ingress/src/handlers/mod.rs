@@ -34,6 +34,7 @@ mod read_archive;
 mod receipts;
 mod recorded_deliveries;
 mod redrive;
+mod region_only;
 mod replays;
 mod request_fields;
 pub(crate) mod resources;

@@ -14,13 +14,13 @@ use bascule_api::v1::{
     DeleteQueuePolicyRequest, PermissionCondition, PutPermissionRequest, PutPermissionResponse, PutQueuePolicyRequest,
     RemovePermissionRequest, RemovePermissionResponse,
 };
-use bascule_model::arn::{Arn, Scope};
+use bascule_model::arn::{Arn, Scope, is_region};
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::id;
 use bascule_model::name::{AccountId, BusName, QueueName};
 use bascule_model::organization::OrganizationId;
 use bascule_policy::analysis::USE_CONNECTION;
-use bascule_policy::{DocumentKind as Document, Policy};
+use bascule_policy::{DocumentKind as Document, Policy, regional};
 use bascule_statemachine::codec::control::{Kind, PutResourcePolicy, ResourceKind, ResourceName};
 
 use crate::errors;
@@ -75,9 +75,9 @@ enum PolicyInput {
 /// A statement in PutPermission's shorthand form.
 struct Shorthand {
     sid: String,
-    /// `None` means any principal.
-    account: Option<AccountId>,
-    organization: Option<OrganizationId>,
+    /// `None` means any principal. The region is empty for an account of this one.
+    account: Option<(String, AccountId)>,
+    organization: Option<String>,
 }
 
 pub(super) struct RemovePermissionInput {
@@ -269,9 +269,11 @@ impl Shorthand {
         }
         let account = match request.principal.as_str() {
             "*" => None,
-            digits => {
-                let refused = |_| errors::field("Principal", "it must be twelve digits or `*`", digits);
-                Some(AccountId::parse(digits).map_err(refused)?)
+            text => {
+                let found = regional::split_account(text).or_else(|| Some(("", AccountId::parse(text).ok()?)));
+                let reason = "it must be twelve digits or `*`, or `REGION:ACCOUNT` for an account of another region";
+                let (region, account) = found.ok_or_else(|| errors::field("Principal", reason, text))?;
+                Some((region.to_owned(), account))
             }
         };
         let sid = &request.statement_id;
@@ -291,8 +293,8 @@ impl Shorthand {
     /// Builds the statement in the same form as EventBridge.
     fn statement(&self, scope: &Scope, bus: &str) -> Value {
         let partition = scope.partition();
-        let principal = match self.account {
-            Some(account) => json!({"AWS": format!("arn:{partition}:iam::{account}:root")}),
+        let principal = match &self.account {
+            Some((region, account)) => json!({"AWS": format!("arn:{partition}:iam:{region}:{account}:root")}),
             None => json!("*"),
         };
         let mut statement = json!({
@@ -306,7 +308,7 @@ impl Shorthand {
     }
 }
 
-fn organization(condition: &PermissionCondition) -> Result<OrganizationId, Refusal> {
+fn organization(condition: &PermissionCondition) -> Result<String, Refusal> {
     let (operator, key) = ORGANIZATION;
     if condition.r#type != operator {
         return Err(errors::field("Condition.Type", format!("it must be `{operator}`"), &condition.r#type));
@@ -314,7 +316,10 @@ fn organization(condition: &PermissionCondition) -> Result<OrganizationId, Refus
     if condition.key != key {
         return Err(errors::field("Condition.Key", format!("it must be `{key}`"), &condition.key));
     }
-    OrganizationId::parse(&condition.value)
+    let value = condition.value.as_str();
+    let id = value.split_once(':').filter(|(region, _)| is_region(region)).map_or(value, |(_, id)| id);
+    OrganizationId::parse(id)
+        .map(|_| value.to_owned())
         .map_err(|_| errors::field("Condition.Value", "it must match `o-[a-z0-9]{10}`", &condition.value))
 }
 

@@ -98,10 +98,17 @@ enum ResolvedPrincipal {
 impl ResolvedPrincipal {
     fn find(view: &View, permit: &Authorized, wanted: &mut SimulationInput, now: Millis) -> Result<Self, Refusal> {
         let arn = &wanted.principal;
-        let account = Arn::parse("PolicySourceArn", arn).ok().and_then(|arn| arn.account());
-        if account.is_none_or(|account| account == permit.account()) {
+        let parsed = Arn::parse("PolicySourceArn", arn).ok();
+        let is_regional = parsed.as_ref().is_some_and(|arn| arn.service() == "iam" && !arn.region().is_empty());
+        if !is_regional && parsed.and_then(|arn| arn.account()).is_none_or(|account| account == permit.account()) {
             let caller = principal(view, permit, arn, now)?;
             return Ok(Self::Own(Box::new(caller.with_identity_policies(std::mem::take(&mut wanted.policies)))));
+        }
+        // The permission to simulate goes by the principal's account number, which means nothing in another region.
+        let owner = |arn: &str| Arn::parse("ResourceArns", arn).ok().and_then(|arn| arn.account());
+        if let Some(foreign) = wanted.resources.iter().find(|arn| owner(arn).is_some_and(|it| it != permit.account())) {
+            let reason = "it must be in your account when simulating a principal of another account or region";
+            return Err(errors::field("ResourceArns", reason, foreign));
         }
         if !wanted.policies.is_empty() {
             let reason = "it must be empty when simulating a principal of another account";

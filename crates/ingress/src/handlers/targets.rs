@@ -31,7 +31,7 @@ use crate::errors;
 use crate::handlers::bus_loops::LoopSearch;
 use crate::handlers::reachability::{self, SendingRule};
 use crate::handlers::targets::forms::GivenTarget;
-use crate::handlers::{ApiService, handlers, request_fields};
+use crate::handlers::{ApiService, handlers, region_only, request_fields};
 use crate::page::Page;
 use crate::services::{Services, WriteOptions};
 use crate::stack::{Authorized, Validated};
@@ -129,6 +129,7 @@ impl TargetRule<'_> {
             Services::require_feature(view, Feature::OutsideTargets)?;
         }
         kind.check_location(&target.arn, &self.location).map_err(errors::fault)?;
+        region_only::check_target(view, self.arn, self.location.bus, &target, self.now)?;
         reachability::check_dead_letters(view, &request_fields::text(target.dead_letter.as_ref()))?;
         // This comes late, so that `bascule plan` sees the other faults of a target whose connection it has yet to create.
         route.ok_or_else(|| errors::fault(route::unreachable(view, &target.arn)))?;
@@ -243,7 +244,9 @@ impl ApiService {
                 targets.iter().filter(|target| failed.iter().all(|failure| failure.target_id != target.id.as_str()));
             let sender = SendingRule { rule: &arn, role, now };
             warnings.extend(written.clone().flat_map(|target| sender.warnings(&changed.view, target)));
-            let stored = changed.view.bus(permit.account(), bus).and_then(|bus| bus.rules.get(rule.as_str()));
+            let on = changed.view.bus(permit.account(), bus);
+            warnings.extend(written.clone().filter_map(|target| region_only::target_warning(on?, target)));
+            let stored = on.and_then(|bus| bus.rules.get(rule.as_str()));
             if let Some(mut loops) = stored.and_then(|it| LoopSearch::new(&changed.view, &permit, &it.settings, now)) {
                 warnings.extend(written.filter_map(|target| loops.target(target)));
             }

@@ -27,7 +27,7 @@ pub fn find_allowed(space: Space, layers: &Layers<'_>, budget: &mut Budget) -> A
 fn allowed<'a>(goal: &mut Goal<'a, '_>, layers: &Layers<'a>) -> Formula {
     use PrincipalMatch::{Account, Direct, Role};
     let caller = goal.space.base.caller;
-    let is_service = matches!(caller, CallerType::Service | CallerType::Federated);
+    let is_service = matches!(caller, CallerType::Service | CallerType::Federated | CallerType::Regional);
     let scps: &[ControlLevel] = if is_service { &[] } else { layers.scps };
     let boundary = layers.boundary.map(|policy| goal.allows(policy, Account));
     let session = layers.session.map(|policies| any_allows(goal, policies, Account));

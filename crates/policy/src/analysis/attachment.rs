@@ -10,7 +10,7 @@ use crate::analysis::answer::{Budget, Undecided};
 use crate::analysis::example::{CallerType, Example, arn_field};
 use crate::analysis::goal;
 use crate::analysis::patterns::{form, literal};
-use crate::analysis::space::{DELIVERY_ACTIONS, Space, USE_CONNECTION, groups_of, resource_forms};
+use crate::analysis::space::{DELIVERY_ACTIONS, OTHER_REGION, Space, USE_CONNECTION, groups_of, resource_forms};
 use crate::catalog::{ACTIONS, ActionGroup, ResourceType};
 use crate::index::RequestHashes;
 use crate::json::{self, JsonNode};
@@ -20,6 +20,8 @@ use crate::policy::PolicyResult;
 use crate::principal::PrincipalPattern;
 use crate::{DocumentKind, InvalidPolicy, Policy};
 
+/// The only action of a sender in another region.
+pub(super) const PUT_EVENTS: &str = "events:PutEvents";
 const ASSUME_ROLE: &str = "sts:AssumeRole";
 const WEB_IDENTITY: &str = "sts:AssumeRoleWithWebIdentity";
 /// Actions whose callers or condition keys differ from the rest of their group.
@@ -209,6 +211,11 @@ fn by_caller(space: &Space, action: &str, kind: DocumentKind, policies: &[&Polic
         && ([ASSUME_ROLE, USE_CONNECTION].contains(&action) || DELIVERY_ACTIONS.contains(&action))
     {
         spaces.insert(1, with(CallerType::Service, "events.amazonaws.com"));
+    }
+    let is_about_regions = || kind == DocumentKind::Resource && policies.iter().any(|policy| policy.mentions_region());
+    if action == PUT_EVENTS && (kind == DocumentKind::Rcp || is_about_regions()) {
+        let (partition, account) = (space.scope.partition(), space.scope.account());
+        spaces.push(with(CallerType::Regional, &format!("arn:{partition}:iam:{OTHER_REGION}:{account}:role/x")));
     }
     spaces
 }

@@ -22,6 +22,8 @@ pub enum CallerType {
     Federated,
     /// An account's root user.
     Root,
+    /// A role of another region that forwards events.
+    Regional,
 }
 
 /// A complete request.
@@ -63,6 +65,7 @@ impl Example {
             }
             PrincipalKind::Service { name } => (CallerType::Service, name, "", request.now),
             PrincipalKind::Federated { provider_arn } => (CallerType::Federated, provider_arn, "", request.now),
+            PrincipalKind::Regional { role_arn, .. } => (CallerType::Regional, role_arn, "", request.now),
         };
         let owned = |tags: &[Tag<'_>]| -> Vec<(String, String)> {
             tags.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
@@ -98,6 +101,8 @@ impl Example {
         let arn = self.principal.as_str();
         let (partition, account, name) = (arn_field(arn, 1), arn_field(arn, 4), last_segment(arn));
         let session_arn = format!("arn:{partition}:sts::{account}:assumed-role/{name}/{}", self.session);
+        let is_regional = self.caller == CallerType::Regional;
+        let regional = if is_regional { format!("{}:{account}", arn_field(arn, 3)) } else { String::new() };
         let kind = match self.caller {
             CallerType::Root => PrincipalKind::Root { arn },
             CallerType::User => PrincipalKind::User { arn, name },
@@ -106,6 +111,7 @@ impl Example {
             }
             CallerType::Service => PrincipalKind::Service { name: arn },
             CallerType::Federated => PrincipalKind::Federated { provider_arn: arn },
+            CallerType::Regional => PrincipalKind::Regional { role_arn: arn, account: &regional },
         };
         let lists: Vec<Vec<&str>> =
             self.context.iter().map(|(_, list)| list.iter().map(String::as_str).collect()).collect();
@@ -114,7 +120,7 @@ impl Example {
         then(&Request {
             principal: Principal {
                 kind,
-                account: kind.arn().and_then(|_| AccountId::parse(account).ok()),
+                account: kind.arn().filter(|_| !is_regional).and_then(|_| AccountId::parse(account).ok()),
                 org: membership(&self.organization),
                 tags: &borrowed(&self.principal_tags),
                 id: &self.user_id,
@@ -157,7 +163,9 @@ impl Example {
             Variable::IssueTime => self.issued = self.show_time("aws:TokenIssueTime", time),
             Variable::Source => {
                 self.add_context("aws:SourceArn", values.to_vec());
-                self.add_context("aws:SourceAccount", vec![arn_field(text, 4).to_owned()]);
+                if self.caller != CallerType::Regional {
+                    self.add_context("aws:SourceAccount", vec![arn_field(text, 4).to_owned()]);
+                }
             }
             Variable::SourceOrganization => {
                 self.add_context("aws:SourceOrgID", vec![first_segment(text).to_owned()]);

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::analysis::answer::{Answer, Budget};
-use crate::analysis::attachment::{Attachment, Document};
+use crate::analysis::attachment::{Attachment, Document, PUT_EVENTS};
 use crate::analysis::example::{CallerType, first_segment};
 use crate::analysis::finding::{Code, Finding};
 use crate::analysis::formula::Formula;
@@ -28,11 +28,17 @@ struct Audience {
     code: Code,
     claim: String,
     conditions: Vec<Condition>,
+    /// Whether it consists of senders in other regions, or of all other callers.
+    is_regional: bool,
 }
 
 impl Audience {
     fn new(code: Code, who: &str) -> Self {
-        Self { code, claim: format!("the policy admits {who}"), conditions: Vec::new() }
+        Self { code, claim: format!("the policy admits {who}"), conditions: Vec::new(), is_regional: false }
+    }
+
+    fn regional(code: Code, who: &str) -> Self {
+        Self { is_regional: true, ..Self::new(code, who) }
     }
 
     fn with(mut self, operator: &str, keys: &[&str], values: &BTreeSet<String>) -> Self {
@@ -65,6 +71,18 @@ impl Audience {
             .without_named_ids(document)
     }
 
+    /// Senders in other regions whose account and organization the policy does not mention.
+    fn regional_public(document: &Document, attachment: &Attachment) -> Self {
+        let accounts = named_accounts(document, attachment);
+        let in_any_region = |names: &BTreeSet<String>, rest: &str| -> BTreeSet<String> {
+            names.iter().map(|name| format!("*:{name}{rest}")).collect()
+        };
+        Self::regional(Code::Public, "senders in another region whose account or organization it does not name")
+            .without(&["aws:PrincipalAccount"], &in_any_region(&accounts, ""))
+            .without(&["aws:SourceArn"], &in_any_region(&accounts, ":*"))
+            .without(&["aws:PrincipalOrgID"], &in_any_region(&words(document, |word| word.starts_with("o-")), ""))
+    }
+
     fn outside_organization(document: &Document, attachment: &Attachment) -> Self {
         let mut accounts = named_accounts(document, attachment);
         if let Some(members) = &attachment.members {
@@ -85,7 +103,9 @@ impl Audience {
         budget: &mut Budget,
     ) -> Option<Finding> {
         let kind = document.policy.kind();
-        if !matches!(kind, DocumentKind::Resource | DocumentKind::Trust) {
+        if !matches!(kind, DocumentKind::Resource | DocumentKind::Trust)
+            || self.is_regional && !document.policy.mentions_region()
+        {
             return None;
         }
         let answer = attachment.cases(kind, &[&document.policy], action, budget).map(|cases| {
@@ -98,6 +118,7 @@ impl Audience {
 
     fn search(&self, document: &Document, space: &Space, budget: &mut Budget) -> Answer {
         match (space.base.caller, self.code) {
+            _ if space.is_regional() != self.is_regional => Answer::No,
             // The service assumes a role only for rules of the role's account.
             (CallerType::Service, _) if document.policy.kind() == DocumentKind::Trust => Answer::No,
             (CallerType::Federated, Code::OtherAccount) => Answer::No,
@@ -161,16 +182,30 @@ fn own_organization(attachment: &Attachment) -> BTreeSet<String> {
 
 /// Returns a finding unless the policy is proven not to be public.
 pub fn public_access(document: &Document, attachment: &Attachment, budget: &mut Budget) -> Option<Finding> {
-    Audience::public(document, attachment).find(document, attachment, None, budget)
+    let audiences = [Audience::public(document, attachment), Audience::regional_public(document, attachment)];
+    audiences.iter().find_map(|audience| audience.find(document, attachment, None, budget))
 }
 
 /// Returns the widest group of outside callers that the policy admits, or may admit.
 pub fn exposure(document: &Document, attachment: &Attachment, budget: &mut Budget) -> Option<Finding> {
     let owner = BTreeSet::from([attachment.scope.account().to_string()]);
     let others = Audience::new(Code::OtherAccount, "callers from another account").without(&ACCOUNT_KEYS, &owner);
-    let audiences =
-        [Audience::public(document, attachment), Audience::outside_organization(document, attachment), others];
-    audiences.iter().find_map(|audience| audience.find(document, attachment, None, budget))
+    let audiences = [Audience::outside_organization(document, attachment), others];
+    public_access(document, attachment, budget)
+        .or_else(|| audiences.iter().find_map(|audience| audience.find(document, attachment, None, budget)))
+}
+
+/// Returns the senders in other regions that the policy admits: each account that it lists as a principal, and the rest.
+pub fn other_regions(document: &Document, attachment: &Attachment, budget: &mut Budget) -> Vec<Finding> {
+    let listed: BTreeSet<String> = document.policy.regional_accounts().map(str::to_owned).collect();
+    let one = |account: &String| {
+        let audience = Audience::regional(Code::OtherRegion, &format!("senders from account {account}"));
+        audience.with("StringLike", &["aws:PrincipalAccount"], &BTreeSet::from([account.clone()]))
+    };
+    let rest = Audience::regional(Code::OtherRegion, "senders in another region by a condition")
+        .without(&["aws:PrincipalAccount"], &listed);
+    let audiences = listed.iter().map(one).chain([rest]);
+    audiences.filter_map(|audience| audience.find(document, attachment, Some(PUT_EVENTS), budget)).collect()
 }
 
 /// Returns who the policy admits for one action: the widest group that it does not name by account, and each account that
@@ -195,6 +230,10 @@ pub fn outside_callers(
     for account in accounts {
         let audience = Audience::new(Code::OtherAccount, &format!("callers from account {account}"));
         findings.extend(find(audience.with("StringLikeIfExists", &ACCOUNT_KEYS, &BTreeSet::from([account]))));
+    }
+    if action == PUT_EVENTS {
+        findings.extend(find(Audience::regional_public(document, attachment)));
+        findings.extend(other_regions(document, attachment, budget));
     }
     findings
 }

@@ -15,6 +15,8 @@ pub enum Code {
     OutsideOrganization,
     /// The policy admits another account.
     OtherAccount,
+    /// The policy admits senders in another region.
+    OtherRegion,
     /// A change allows a request.
     NewAccess,
     /// A change stops denying a request, which other policies can then allow.
@@ -40,6 +42,7 @@ impl Code {
             Self::Public => "PUBLIC_ACCESS",
             Self::OutsideOrganization => "OUTSIDE_ORGANIZATION",
             Self::OtherAccount => "OTHER_ACCOUNT",
+            Self::OtherRegion => "OTHER_REGION",
             Self::NewAccess => "NEW_ACCESS",
             Self::DenyRemoved => "DENY_REMOVED",
             Self::NeverApplies => "NEVER_APPLIES",

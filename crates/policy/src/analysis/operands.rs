@@ -61,12 +61,18 @@ fn of_principal(principal: &PrincipalPattern) -> Vec<Pattern> {
             vec![[form(&format!("arn:~:iam::{}:role*/", arn_field(arn, 4))), literal(role)].concat()]
         }
         PrincipalPattern::Arn(arn) => vec![literal(arn)],
-        PrincipalPattern::Any | PrincipalPattern::Service(_) | PrincipalPattern::Federated(_) => Vec::new(),
+        PrincipalPattern::Regional { role: Some(arn), .. } => vec![literal(arn)],
+        PrincipalPattern::Regional { account, role: None } => vec![within(Part::RegionAndAccount, literal(account))],
+        PrincipalPattern::Any
+        | PrincipalPattern::AnyLocal
+        | PrincipalPattern::Service(_)
+        | PrincipalPattern::Federated(_) => Vec::new(),
     }
 }
 
 fn of_condition(condition: &Condition, request: &MeteredRequest<'_, '_>) -> Boundaries {
-    let part = Variable::of(&condition.key).map_or(Part::Whole, |(_, part)| part);
+    let is_regional = request.principal.kind.regional_account().is_some();
+    let part = Variable::of(&condition.key, is_regional).map_or(Part::Whole, |(_, part)| part);
     let templates = || resolved(Check::Condition(condition), request);
     let patterns: Vec<Pattern> = match (&condition.operands, condition.operator.test) {
         (Operands::Nulls(_), _) => return Boundaries::Presence,
@@ -90,8 +96,8 @@ fn of_condition(condition: &Condition, request: &MeteredRequest<'_, '_>) -> Boun
         }
         (Operands::Texts(_), _) => {
             let wildcard = match part {
-                Part::Whole => Class::Any,
-                Part::Account => Class::NoColon,
+                Part::Whole | Part::RegionAndAccount => Class::Any,
+                Part::Account | Part::Region => Class::NoColon,
                 Part::First | Part::Last => Class::NoSlash,
             };
             templates().iter().map(|template| tokens(template, wildcard)).collect()
@@ -138,6 +144,8 @@ fn within(part: Part, pattern: Pattern) -> Pattern {
     let (before, after) = match part {
         Part::Whole => return pattern,
         Part::Account => ("arn:~:~:~:", ":*"),
+        Part::Region => ("arn:~:~:", ":~:~"),
+        Part::RegionAndAccount => ("arn:~:~:", ":~"),
         Part::First => ("", "/*"),
         Part::Last => ("*/", ""),
     };

@@ -19,6 +19,9 @@ pub const USE_CONNECTION: &str = "bascule:UseConnection";
 
 const ANY_ACCOUNT: &str = "############";
 
+/// The region of a sender in an example, if the policy names none.
+pub(super) const OTHER_REGION: &str = "other-region-1";
+
 /// All requests for one action by one type of caller, now or later.
 #[derive(Debug, Clone)]
 pub struct Space {
@@ -58,7 +61,11 @@ impl Space {
 
     /// Returns what a key reads, or `None` if it is the same in all requests.
     pub(super) fn variable(&self, key: &ConditionKey) -> Option<(Variable, Part)> {
-        Variable::of(key).filter(|(variable, _)| self.is_unknown(variable))
+        Variable::of(key, self.is_regional()).filter(|(variable, _)| self.is_unknown(variable))
+    }
+
+    pub(super) fn is_regional(&self) -> bool {
+        self.base.caller == CallerType::Regional
     }
 
     pub(super) fn is_unknown(&self, variable: &Variable) -> bool {
@@ -67,6 +74,7 @@ impl Space {
         let delivers = self.base.caller == CallerType::Service
             || is_session && (self.is_delivery() || self.base.action == USE_CONNECTION);
         match variable {
+            Variable::Principal | Variable::Organization | Variable::Source if self.is_regional() => self.is_generic,
             Variable::Principal | Variable::Organization => any_principal,
             Variable::UserId => any_principal || is_session,
             Variable::PrincipalTag(_) => any_principal || self.has_session_tags,
@@ -109,6 +117,7 @@ impl Space {
 
     pub(super) fn can_be_missing(&self, variable: &Variable) -> bool {
         match variable {
+            Variable::Organization => self.is_regional(),
             Variable::Source | Variable::SourceOrganization => self.base.caller != CallerType::Service,
             Variable::PrincipalTag(_) | Variable::ResourceTag(_) | Variable::RequestTag(_) | Variable::TagKeys => true,
             Variable::Context(_) => !variable.is_key("aws:RequestedRegion"),
@@ -135,6 +144,13 @@ impl Space {
         let (partition, region, account) = (self.scope.partition(), self.scope.region(), self.scope.account());
         let texts = match variable {
             Variable::Resource => return Some(self.resources.clone()),
+            Variable::Principal if self.is_regional() => Vec::from(
+                [OTHER_REGION, "%"].map(|region| format!("arn:{partition}:iam:{region}:{ANY_ACCOUNT}:role/%~")),
+            ),
+            Variable::Organization if self.is_regional() => {
+                vec!["%:o-##########/r-root/".to_owned(), "%:o-%/*".to_owned()]
+            }
+            Variable::Source if self.is_regional() => vec![format!("arn:{partition}:events:%:{ANY_ACCOUNT}:rule/%~")],
             Variable::Principal => {
                 let kind = if self.base.caller == CallerType::User { "user" } else { "role" };
                 let any = format!("arn:{partition}:iam::{ANY_ACCOUNT}:{kind}");

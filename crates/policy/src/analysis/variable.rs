@@ -41,6 +41,10 @@ pub enum Part {
     Whole,
     /// The account in an ARN.
     Account,
+    /// The region in the ARN of a role of another region.
+    Region,
+    /// `REGION:ACCOUNT` in such an ARN.
+    RegionAndAccount,
     /// The text before the first slash.
     First,
     /// The text after the last slash.
@@ -71,9 +75,12 @@ impl Candidate {
 
 impl Variable {
     /// Returns what a key reads, or `None` if it depends only on the type of caller.
-    pub fn of(key: &ConditionKey) -> Option<(Self, Part)> {
+    pub fn of(key: &ConditionKey, is_regional: bool) -> Option<(Self, Part)> {
         let tag = || Name(key.name().split_once('/').unwrap_or_default().1.to_owned());
-        Some(match key.source() {
+        Some(match key.source_for(is_regional) {
+            KeySource::SourceRegion if is_regional => (Self::Principal, Part::Region),
+            KeySource::SourceRegion => return None,
+            KeySource::PrincipalAccount if is_regional => (Self::Principal, Part::RegionAndAccount),
             KeySource::PrincipalType | KeySource::PrincipalIsService | KeySource::PrincipalServiceName => return None,
             KeySource::CurrentTime | KeySource::EpochTime => (Self::Time, Part::Whole),
             KeySource::TokenIssueTime => (Self::IssueTime, Part::Whole),

@@ -13,6 +13,7 @@ use bascule_model::time::Millis;
 use bascule_policy::explain::{Explanation, explain};
 use bascule_policy::{Decision, DocumentKind, Layers, Policy, decide};
 
+use crate::authorizer::regional::RegionalSender;
 use crate::authorizer::{AuthzDenial, AuthzRequest, Caller, CallerKind, OrgPosition, with_request};
 use crate::builtin_policies;
 use crate::view::View;
@@ -20,7 +21,7 @@ use crate::view::View;
 /// Name of the sessions that are simulated.
 pub const SIMULATED_SESSION: &str = "simulation";
 
-/// A principal of another account.
+/// A principal of another account or region.
 #[derive(Debug)]
 pub struct ForeignPrincipal {
     account: AccountId,
@@ -45,6 +46,14 @@ impl ForeignPrincipal {
     pub fn of(view: &View, arn: &str, claimed: ClaimedAttributes, now: Millis) -> Option<Self> {
         let parsed = Arn::parse("PolicySourceArn", arn).ok().filter(|parsed| parsed.service() == "iam")?;
         let account = parsed.account()?;
+        if !parsed.region().is_empty() {
+            let region = parsed.region();
+            let organization_path = claimed.path.strip_prefix(&format!("{region}:")).unwrap_or(&claimed.path);
+            let organization = organization_path.split('/').next().unwrap_or_default();
+            let sender =
+                RegionalSender { region, account, role_arn: arn, organization, organization_path, rule_arn: "" };
+            return Some(Self { account, known: Caller::of_region(parsed.partition(), &sender)?, real: None });
+        }
         let (kind, path) = parsed.resource().split_once('/')?;
         let name = path.rsplit('/').next().filter(|name| !name.is_empty())?;
         let iam = &view.iam;
@@ -95,6 +104,9 @@ impl ForeignPrincipal {
                 Decision::Allowed(grant) => {
                     let by = grant.resource.map_or_else(|| "this account".to_owned(), |source| source.to_string());
                     match is_let {
+                        _ if matches!(self.known.who, CallerKind::Regional { .. }) => {
+                            Ok(format!("allowed by {by}; the acceptance and the sender's own policies are not checked"))
+                        }
                         true => Ok(format!("allowed by {by}, and by account `{account}`")),
                         false => Err(format!(
                             "{by} allows it, but account `{account}` does not: its policies must allow it as well, and the principal must exist"

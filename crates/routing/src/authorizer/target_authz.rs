@@ -361,7 +361,10 @@ const fn is_implicit_only(denial: &Denial<'_>) -> bool {
 }
 
 /// Whether a denial made without an event would apply to every event.
-fn applies_to_all_events<'a>(denial: &Denial<'_>, statements: impl FnOnce() -> Vec<EvaluatedStatement<'a>>) -> bool {
+pub(super) fn applies_to_all_events<'a>(
+    denial: &Denial<'_>,
+    statements: impl FnOnce() -> Vec<EvaluatedStatement<'a>>,
+) -> bool {
     match *denial {
         Denial::Explicit(_) | Denial::Unusable { .. } => true,
         Denial::Indeterminate(_) => false,
@@ -386,7 +389,7 @@ fn might_allow(one: &EvaluatedStatement<'_>) -> bool {
 
 /// Returns the event's condition keys. Without an event each key is listed twice, so that conditions on it cannot be
 /// evaluated and never allow too much.
-fn of_event(about: Option<&EventAttributes>) -> Vec<ContextPair<'_>> {
+pub(super) fn of_event(about: Option<&EventAttributes>) -> Vec<ContextPair<'_>> {
     let (source, detail_type, times) =
         about.map_or(("", "", 2), |about| (about.source.as_str(), about.detail_type.as_str(), 1));
     let text = |text| Values::One(Value::Text(text));

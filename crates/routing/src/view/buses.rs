@@ -36,6 +36,8 @@ pub struct Bus {
     pub settings: bus::Bus,
     /// Whether the audit log records its events in full.
     pub audit_full_events: bool,
+    /// Whether its rules may deliver only within this region.
+    pub region_only: bool,
     /// Its tags.
     pub tags: BTreeMap<String, String>,
     /// The text of its resource policy; empty if it has none.
@@ -78,6 +80,7 @@ impl Bus {
             tags: tags(row.tags),
             document: row.policy,
             audit_full_events: row.audit_full_events,
+            region_only: row.region_only,
             policy,
             is_audit_bus: row.is_audit_bus,
             key: KeyId::from_slice(&row.key_id)?,

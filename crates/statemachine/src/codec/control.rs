@@ -193,6 +193,9 @@ pub struct Bus {
     /// Whether the audit log records its events in full. Since feature level 1.
     #[prost(bool, tag = "8")]
     pub audit_full_events: bool,
+    /// Whether its rules may deliver only within this region. Since feature level 2.
+    #[prost(bool, tag = "9")]
+    pub region_only: bool,
 }
 
 /// Updates a bus. Absent fields are left unchanged.
@@ -216,6 +219,9 @@ pub struct UpdateBus {
     /// Whether the audit log records its events in full. Since feature level 1.
     #[prost(bool, optional, tag = "6")]
     pub audit_full_events: Option<bool>,
+    /// Whether its rules may deliver only within this region. Since feature level 2.
+    #[prost(bool, optional, tag = "7")]
+    pub region_only: Option<bool>,
 }
 
 /// The stored form of `model::rule::RuleState`.

@@ -36,6 +36,7 @@ pub(super) fn create(ctx: &mut CommandContext<'_, '_>, bus: &wire::Bus) -> Resul
         changed_at: ctx.index.0,
         tags: bus.tags.clone(),
         audit_full_events: bus.audit_full_events,
+        region_only: bus.region_only,
         policy: String::new(),
         // Earlier builds let anyone set this tag.
         is_audit_bus: ctx.has(Feature::AuditRecords) && bus.tags.iter().any(|tag| tag.name == AUDIT_TAG),
@@ -64,6 +65,7 @@ pub(super) fn update(
         row.key_identifier.clone_from(key_identifier);
     }
     row.audit_full_events = update.audit_full_events.unwrap_or(row.audit_full_events);
+    row.region_only = update.region_only.unwrap_or(row.region_only);
     check_audit_and_key(&row, &row.key_identifier)?;
     if update.data_key.is_some() {
         row.key_id = ctx.put_data_key(update.data_key.as_ref(), row.uid, &row.key_identifier)?;

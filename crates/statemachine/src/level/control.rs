@@ -24,9 +24,10 @@ levels! {
     struct ByName: Base { name };
     struct Bus: Base {
         name, description, key_identifier, dead_letter, data_key, tags, audit_full_events: AuditRecords,
+        region_only: Regions,
     };
     struct UpdateBus: Base {
-        name, description, key_identifier, dead_letter, data_key, audit_full_events: AuditRecords,
+        name, description, key_identifier, dead_letter, data_key, audit_full_events: AuditRecords, region_only: Regions,
     };
     enum RuleState: Base { Unspecified, Enabled, Disabled, EnabledWithAllManagementEvents };
     struct Rule: Base {

@@ -51,6 +51,8 @@ fn control_commands_need_the_level_of_their_newest_part() {
         (Kind::CreateBus(wire::Bus { audit_full_events: true, ..wire::Bus::default() }), 1),
         (Kind::UpdateBus(wire::UpdateBus::default()), 0),
         (Kind::UpdateBus(wire::UpdateBus { audit_full_events: Some(false), ..wire::UpdateBus::default() }), 1),
+        (Kind::CreateBus(wire::Bus { region_only: true, ..wire::Bus::default() }), 2),
+        (Kind::UpdateBus(wire::UpdateBus { region_only: Some(false), ..wire::UpdateBus::default() }), 2),
         (Kind::CreateQueue(wire::Queue::default()), 0),
         (Kind::CreateQueue(wire::Queue { receive_wait_s: 1, ..wire::Queue::default() }), 1),
         (Kind::UpdateQueue(wire::UpdateQueue::default()), 1),

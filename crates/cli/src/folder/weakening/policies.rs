@@ -39,7 +39,10 @@ impl<'a> Review<'a> {
         };
         let findings = match old {
             Some(_) => analysis::compare(earlier.as_ref(), &later, &attachment, &mut Budget::default()),
-            None => Vec::from_iter(analysis::exposure(&later, &attachment, &mut Budget::default())),
+            None => {
+                let widest = analysis::exposure(&later, &attachment, &mut Budget::default());
+                widest.into_iter().chain(analysis::other_regions(&later, &attachment, &mut Budget::default())).collect()
+            }
         };
         let prefix = if what == "it" { String::new() } else { format!("{what}: ") };
         for finding in findings.iter().take(SHOWN_FINDINGS_COUNT) {

@@ -10,6 +10,7 @@ EventBus:
   Description: one
   KmsKeyIdentifier: bus-key
   AuditFullEvents: true
+  RegionOnly: true
   DeadLetterConfig: {Arn: 'SQS:bus-dead'}
   Policy:
     Statement:
@@ -72,6 +73,7 @@ fn only_steps_that_weaken_protection_are_marked() {
         ("ClientCertificate: own", "ClientCertificate: renewed", ""),
         ("ClientCertificate: own", "ClientCertificate: own, ServerName: other", "another name, `other`"),
         ("AuditFullEvents: true", "", "stops recording"),
+        ("RegionOnly: true", "", "leave the region"),
         ("DeadLetterConfig: {Arn: 'SQS:bus-dead'}", "", "removes its dead-letter queue"),
         (", DeadLetterConfig: {Arn: 'SQS:d'}", "", "removes its dead-letter queue"),
         (", RoleArn: 'IAM:role/r'", "", "removes its role"),

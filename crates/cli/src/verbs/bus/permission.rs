@@ -25,13 +25,13 @@ pub struct Add {
     /// Id of the statement, 1 to 64 characters from `A-Za-z0-9_-`
     #[arg(long, value_name = "ID")]
     statement_id: String,
-    /// 12-digit account id, or `*` for all accounts (consider restricting this with `--organization`)
+    /// 12-digit account id, `REGION:ACCOUNT` for one in a linked region, or `*` for all accounts of this region (consider restricting this with `--organization`)
     #[arg(long, value_name = "ACCOUNT")]
     principal: String,
     /// Action that is allowed
     #[arg(long, default_value = "events:PutEvents")]
     action: String,
-    /// Allow only callers in this organization; the id is `o-` followed by 10 characters from `a-z0-9`
+    /// Allow only callers in this organization; the id is `o-` followed by 10 characters from `a-z0-9`, after `REGION:` for a linked region
     #[arg(long, value_name = "ID")]
     organization: Option<String>,
     #[command(flatten)]

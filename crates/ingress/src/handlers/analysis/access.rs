@@ -84,9 +84,7 @@ impl ApiService {
                 listing::select(&subjects, &arn)?.iter().filter(|one| one.grants.is_some() || !one.document.is_empty())
             {
                 listing.add(&subject.arn, |budget| match kind {
-                    FindingType::ExternalAccess | FindingType::Unspecified => {
-                        Vec::from_iter(account.exposure(subject, budget))
-                    }
+                    FindingType::ExternalAccess | FindingType::Unspecified => account.exposure(subject, budget),
                     FindingType::Statements => account.statements(subject, budget),
                     FindingType::Escalation => escalations(&account, &subjects, &subject.arn, budget),
                 });

@@ -22,7 +22,6 @@ requires_permission! {
     ListRecordedDeliveriesRequest |request, asking| asking.bus(&request.event_bus_name);
     GetEventRequest |request, asking| asking.bus(&request.event_bus_name);
     DescribeEventBusRequest |request, asking| asking.bus(&request.name);
-    DeleteEventBusRequest |request, asking| asking.bus_named(&request.name);
     ListEventBusesRequest |_request, asking| asking.everything();
     PutPermissionRequest |request, asking| asking.bus(&request.event_bus_name);
     RemovePermissionRequest |request, asking| asking.bus(&request.event_bus_name);
@@ -118,8 +117,20 @@ impl RequiresPermissions for UpdateEventBusRequest {
             self.dead_letter_config.as_ref().and_then(|config| Access::send_to_queue(&config.arn, request_scope));
         let bus = self.resource(request_scope);
         let key = use_key(self.kms_key_identifier.as_deref(), &bus, request_scope);
-        let update = Update::BusOrQueue { keeps_dead_letter_queue: self.dead_letter_config.is_none() };
-        let update = has_settings(&Fields::of(self)).then_some(update);
+        let (keeps_dead_letter_queue, ends_region_only) =
+            (self.dead_letter_config.is_none(), self.region_only == Some(false));
+        let update = Update::BusOrQueue { keeps_dead_letter_queue, ends_region_only };
+        let update = (ends_region_only || has_settings(&Fields::of(self))).then_some(update);
         Accesses::one(Access::of(Self::OPERATION, bus)).and(letters).and(key).updating(update)
+    }
+}
+
+impl RequiresPermissions for DeleteEventBusRequest {
+    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
+        request_scope.bus_named(&self.name)
+    }
+
+    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
+        Accesses::one(Access::of(Self::OPERATION, self.resource(request_scope))).updating(Some(Update::DeleteBus))
     }
 }

@@ -29,7 +29,9 @@ const NOT_SETTINGS: [&str; 5] = ["name", "queue_name", "description", "request_i
 #[derive(Debug, Clone)]
 pub(in crate::stack) enum Update {
     /// Changes the settings of a bus or queue.
-    BusOrQueue { keeps_dead_letter_queue: bool },
+    BusOrQueue { keeps_dead_letter_queue: bool, ends_region_only: bool },
+    /// Deletes a bus. It could then be created again without being region-only.
+    DeleteBus,
     /// Changes the settings of a connection. `sends_role_tokens` if its new login is a token of the rule's role.
     Connection { sends_role_tokens: bool },
     /// Creates a destination with the connection of this name. Targets may have its ARN already.
@@ -56,10 +58,15 @@ impl Update {
     /// Returns the permissions that the update of `on` needs in this view, besides those that follow from the request.
     pub(in crate::stack) fn accesses(&self, on: &NamedResource, view: &View, scope: &RequestScope) -> Vec<Access> {
         match self {
-            Self::BusOrQueue { keeps_dead_letter_queue } => {
+            Self::BusOrQueue { keeps_dead_letter_queue, ends_region_only } => {
                 let Some((uid, send)) = bus_or_queue(on, view, scope) else { return Vec::new() };
-                send.filter(|_| *keeps_dead_letter_queue).into_iter().chain(current_key(uid, on, view, scope)).collect()
+                let (send, region) = (send.filter(|_| *keeps_dead_letter_queue), remove_region_only(on, view));
+                send.into_iter()
+                    .chain(current_key(uid, on, view, scope))
+                    .chain(region.filter(|_| *ends_region_only))
+                    .collect()
             }
+            Self::DeleteBus => Vec::from_iter(remove_region_only(on, view)),
             Self::Connection { sends_role_tokens } => {
                 let ResourceLookup::Connection(name) = &on.lookup else { return Vec::new() };
                 let Some(stored) = view.connection(on.owner, name) else { return Vec::new() };
@@ -131,6 +138,7 @@ impl Update {
             Self::Targets { use_role_of_rule: true, .. } => rule_digest::for_put_targets(&settings),
             Self::Targets { .. }
             | Self::BusOrQueue { .. }
+            | Self::DeleteBus
             | Self::Connection { .. }
             | Self::NewDestination(_)
             | Self::Resource { .. }
@@ -179,6 +187,12 @@ fn use_target(id: &str, on: &NamedResource, view: &View, scope: &RequestScope) -
 /// The permission on the resource's customer-managed key. Keeping, replacing and removing the key all need it.
 fn current_key(owner: Uid, on: &NamedResource, view: &View, scope: &RequestScope) -> Option<Access> {
     use_key(Some(view.keys.key_of(owner)?.name.as_str()), on, scope)
+}
+
+/// The permission that it takes if the bus is region-only. A change of that setting advances the account's epoch.
+fn remove_region_only(on: &NamedResource, view: &View) -> Option<Access> {
+    let ResourceLookup::Bus(name) = &on.lookup else { return None };
+    view.bus(on.owner, name)?.region_only.then(|| Access::to("bascule:RemoveRegionOnly", on.clone()))
 }
 
 /// Returns the uid of a bus or queue, and the permission to use its dead-letter queue.

@@ -86,10 +86,13 @@ impl AccountAnalysis {
         all
     }
 
-    /// Returns the widest group of outside callers that the subject's policy admits.
-    pub fn exposure(&self, subject: &Subject<'_>, budget: &mut Budget) -> Option<Finding> {
-        let document = Document::parse(subject.kind, subject.document).ok()?;
-        analysis::exposure(&document, &self.attachment(Some(subject.resource()?)), budget)
+    /// Returns the widest group of outside callers that the subject's policy admits, and the senders in other regions.
+    pub fn exposure(&self, subject: &Subject<'_>, budget: &mut Budget) -> Vec<Finding> {
+        let Some(resource) = subject.resource() else { return Vec::new() };
+        let Ok(document) = Document::parse(subject.kind, subject.document) else { return Vec::new() };
+        let attachment = self.attachment(Some(resource));
+        let widest = analysis::exposure(&document, &attachment, budget);
+        widest.into_iter().chain(analysis::other_regions(&document, &attachment, budget)).collect()
     }
 
     /// Returns the parts of the subject's policies, including inline ones, that have no effect.

@@ -145,6 +145,9 @@ pub struct BusRow {
     /// Whether the audit log records its events in full. Since feature level 1.
     #[prost(bool, tag = "14")]
     pub audit_full_events: bool,
+    /// Whether its rules may deliver only within this region. Since feature level 2.
+    #[prost(bool, tag = "16")]
+    pub region_only: bool,
 }
 
 /// Row of `Rules`.
