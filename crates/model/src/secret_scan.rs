@@ -56,6 +56,7 @@ impl Alphabet {
 /// The kind, its prefixes, and the alphabet and minimum length of what follows.
 const PREFIXED: &[(&str, &[&str], Alphabet, usize)] = &[
     ("a Bascule join token", &["bascule1."], Base64Url, 48),
+    ("a Bascule link token", &["bascule-link1."], Base64Url, 48),
     ("a Bascule key", &["bascule-key-1 ", "bascule-secret-1 "], Hex, 32),
     ("a webhook signing secret", &["whsec_"], Base64, 32),
     ("a session token", &["IQoJb3JpZ2lu", "FwoGZXIvYXdz"], Base64, 48),

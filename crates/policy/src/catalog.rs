@@ -44,6 +44,9 @@ const ACCOUNT: &ResourceType = &ResourceType { head: "organizations::ACCOUNT", f
 const CONTROL_POLICY: &ResourceType = &ResourceType { head: "organizations::OWNER", forms: &["policy/PATH"] };
 const CLUSTER: &ResourceType = &ResourceType { head: "bascule:REGION:ACCOUNT", forms: &["cluster/ID"] };
 const NODE: &ResourceType = &ResourceType { head: "bascule:REGION:ACCOUNT", forms: &["node/ID"] };
+const REGION_LINK: &ResourceType = &ResourceType { head: "bascule:REGION:ACCOUNT", forms: &["region-link/NAME"] };
+const REGION_ACCEPTANCE: &ResourceType =
+    &ResourceType { head: "bascule:REGION:ACCOUNT", forms: &["region-acceptance/NAME"] };
 const TARGET: &ResourceType = &ResourceType { head: "bascule:REGION:ACCOUNT", forms: &["target/TEXT"] };
 const FUNCTION: &ResourceType = &ResourceType { head: "lambda:REGION:ACCOUNT", forms: &["function:TEXT"] };
 const STATE_MACHINE: &ResourceType = &ResourceType { head: "states:REGION:ACCOUNT", forms: &["stateMachine:TEXT"] };
@@ -72,6 +75,8 @@ pub const RESOURCES: &[&ResourceType] = &[
     CONTROL_POLICY,
     CLUSTER,
     NODE,
+    REGION_LINK,
+    REGION_ACCEPTANCE,
     TARGET,
     FUNCTION,
     STATE_MACHINE,

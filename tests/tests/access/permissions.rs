@@ -19,6 +19,7 @@ mod nodes;
 mod policies;
 mod queues;
 mod recorded;
+mod regions;
 mod replays;
 mod roles;
 mod rules;
@@ -379,6 +380,12 @@ async fn destination_and_connection_permissions() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn region_link_permissions() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    Probe::of(&TestPrincipals::of(&daemon).await?).await?.walk(&regions::rows()).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn replay_permissions() -> Outcome {
     let daemon = Daemon::start(&Options::small())?;
     Probe::of(&TestPrincipals::of(&daemon).await?).await?.walk(&replays::rows()).await
@@ -431,6 +438,7 @@ fn table() -> Vec<Row> {
         archives::rows(),
         destinations::rows(""),
         replays::rows(),
+        regions::rows(),
         queues_and_quotas(""),
         encryption_keys::rows(),
         principals_and_policies(""),

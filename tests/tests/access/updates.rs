@@ -39,7 +39,8 @@ const WITHOUT_ROW: [(&str, &str); 4] = [
     ),
     (
         "it changes only a state, and has a permission for just that",
-        "EnableEncryptionKey EnableRule ReopenAccount ResumeTarget RotateDataKeys RotateEncryptionKey UpdateAccessKey",
+        "EnableEncryptionKey EnableRule ReopenAccount ResumeRegionAcceptance ResumeRegionLink ResumeTarget \
+         RotateDataKeys RotateEncryptionKey UpdateAccessKey",
     ),
     (
         "it changes nothing that a call creates",
@@ -261,6 +262,27 @@ fn independent() -> Vec<Row> {
             vec![call!(
                 UpdateOidcProvider,
                 iam::UpdateOidcProviderRequest { name: "id.example", client_ids: [text("b")] }
+            )],
+        ),
+        row(
+            call!(
+                CreateRegionLink,
+                v1::CreateRegionLinkRequest { name: "eu-west-1", endpoints: [text("127.0.0.1:9")] }
+            ),
+            vec![call!(UpdateRegionLink, v1::UpdateRegionLinkRequest { name: "eu-west-1", accounts: [text("*")] })],
+        ),
+        row(
+            call!(
+                CreateRegionAcceptance,
+                v1::CreateRegionAcceptanceRequest {
+                    name: "eu-west-1",
+                    accounts: [text("*")],
+                    buses: [text("default")]
+                }
+            ),
+            vec![call!(
+                UpdateRegionAcceptance,
+                v1::UpdateRegionAcceptanceRequest { name: "eu-west-1", buses: [text("secret")] }
             )],
         ),
         row(

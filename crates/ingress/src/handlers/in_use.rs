@@ -6,6 +6,7 @@ use bascule_api::reasons::Reason;
 use bascule_api::v1::Warning;
 use bascule_model::arn::Arn;
 use bascule_model::name::AccountId;
+use bascule_model::target::Route;
 use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
 use bascule_routing::authorizer::target_authz::DeliveryPermission;
@@ -24,6 +25,8 @@ pub(super) enum DeletedResource {
     Target(Arn),
     /// A role, by ARN.
     Role(String),
+    /// The link of the management account to a region.
+    Link { account: AccountId, region: String },
 }
 
 /// The references to a resource: the first few, and the total count.
@@ -75,6 +78,7 @@ impl DeletedResource {
                 arn.service() == deleted.service() && arn.resource().contains(name) && arn.canonical() == *deleted
             }
             Self::Role(role) => arn.service() == "iam" && arn.to_string() == *role,
+            Self::Link { region, .. } => arn.region() == region,
         }
     }
 
@@ -83,6 +87,7 @@ impl DeletedResource {
         match self {
             Self::Target(deleted) => deleted.account(),
             Self::Role(role) => Arn::parse("RoleArn", role).ok()?.account(),
+            Self::Link { account, .. } => Some(*account),
         }
     }
 
@@ -94,6 +99,7 @@ impl DeletedResource {
                 target.dead_letter.as_ref().filter(|arn| self.is(arn)).map(|_| "the dead-letter configuration of ")?
             }
             Self::Role(_) => target.role.as_ref().filter(|arn| self.is(arn)).map(|_| "")?,
+            Self::Link { .. } => (target.route == Route::Region && self.is(&target.arn)).then_some("")?,
         };
         let (bus, rule) = (view.bus_by_uid(lane.bus)?, view.rule(lane.rule)?);
         if Some(bus.account) != self.account() {
@@ -167,6 +173,7 @@ impl DeletedResource {
         let until = match self {
             Self::Target(_) => "nothing can be delivered there any more",
             Self::Role(_) => "deliveries that use this role will fail",
+            Self::Link { .. } => "events for that region wait for a new link, and become dead letters after 14 days",
         };
         vec![Warning {
             warning_code: Reason::ResourceInUse.name().to_owned(),

@@ -11,6 +11,7 @@ fn body(length: usize) -> String {
 
 fn examples() -> Vec<(&'static str, String)> {
     vec![
+        ("a Bascule link token", format!("bascule-link1.{}-_", body(700))),
         ("a Bascule join token", format!("bascule1.{}-_", body(150))),
         ("a Bascule key", format!("bascule-key-1 {}", "0f".repeat(32))),
         ("a webhook signing secret", format!("whsec_+/{}", body(30))),

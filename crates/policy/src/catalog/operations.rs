@@ -5,7 +5,7 @@
 
 use super::{
     ACCOUNT, ARCHIVE, BUS, CLUSTER, CONNECTION, CONTROL_POLICY, DESTINATION, ENCRYPTION_KEY, NODE, OIDC_PROVIDER,
-    POLICY, QUEUE, REPLAY, ROLE, ROOT, RULE, ResourceType, TARGET, UNIT, USER,
+    POLICY, QUEUE, REGION_ACCEPTANCE, REGION_LINK, REPLAY, ROLE, ROOT, RULE, ResourceType, TARGET, UNIT, USER,
 };
 
 macro_rules! operations {
@@ -160,6 +160,24 @@ operations! {
     RetireOldKeys "bascule:RetireOldKeys" changes [CLUSTER];
     DescribeRoleTokenIssuer "bascule:DescribeRoleTokenIssuer" reads [];
     RotateRoleTokenKey "bascule:RotateRoleTokenKey" changes [CLUSTER];
+    CreateRegionLink "bascule:CreateRegionLink" changes [REGION_LINK];
+    DescribeRegionLink "bascule:DescribeRegionLink" reads [REGION_LINK];
+    UpdateRegionLink "bascule:UpdateRegionLink" changes [REGION_LINK];
+    DeleteRegionLink "bascule:DeleteRegionLink" changes [REGION_LINK];
+    ListRegionLinks "bascule:ListRegionLinks" reads [];
+    IssueRegionLinkToken "bascule:IssueRegionLinkToken" changes [REGION_LINK];
+    PauseRegionLink "bascule:PauseRegionLink" changes [REGION_LINK];
+    ResumeRegionLink "bascule:ResumeRegionLink" changes [REGION_LINK];
+    GetRegionLinkStatus "bascule:GetRegionLinkStatus" reads [REGION_LINK];
+    CreateRegionAcceptance "bascule:CreateRegionAcceptance" changes [REGION_ACCEPTANCE];
+    DescribeRegionAcceptance "bascule:DescribeRegionAcceptance" reads [REGION_ACCEPTANCE];
+    UpdateRegionAcceptance "bascule:UpdateRegionAcceptance" changes [REGION_ACCEPTANCE];
+    DeleteRegionAcceptance "bascule:DeleteRegionAcceptance" changes [REGION_ACCEPTANCE];
+    ListRegionAcceptances "bascule:ListRegionAcceptances" reads [];
+    RedeemRegionLinkToken "bascule:RedeemRegionLinkToken" changes [REGION_ACCEPTANCE];
+    PauseRegionAcceptance "bascule:PauseRegionAcceptance" changes [REGION_ACCEPTANCE];
+    ResumeRegionAcceptance "bascule:ResumeRegionAcceptance" changes [REGION_ACCEPTANCE];
+    GetRegionAcceptanceStatus "bascule:GetRegionAcceptanceStatus" reads [REGION_ACCEPTANCE];
     GetAuditPublicKey "bascule:GetAuditPublicKey" reads [CLUSTER];
     GetAuditManifest "bascule:GetAuditManifest" reads [CLUSTER];
     ReadAuditLog "bascule:ReadAuditLog" reads [CLUSTER];

@@ -27,6 +27,7 @@ mod join;
 pub mod limits;
 mod membership;
 mod organization;
+mod pairing;
 mod policy;
 mod principal;
 mod queue;

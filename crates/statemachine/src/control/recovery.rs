@@ -7,7 +7,7 @@ use crate::codec;
 use crate::codec::control::rotation::{RotationScope, RotationState};
 use crate::codec::control::rows::{AssignmentRow, MetaRow, NodeRow};
 use crate::codec::control::{Assignment, NodeState};
-use crate::control::{Error, rotation, state};
+use crate::control::{Error, pairing, rotation, state};
 use crate::key::Range;
 use crate::level::Feature;
 use crate::overlay::Overlay;
@@ -38,6 +38,11 @@ pub fn keep_only(rows: &mut Overlay<'_>, survivor: NodeId, log_index: u64, now: 
     // A token may have been used or deleted in an entry that is lost.
     for (key, _) in rows.scan(&Range::all(Table::JoinTokens, []), usize::MAX)? {
         rows.delete(key);
+    }
+    for (key, row) in rows.scan(&Range::all(Table::Resources, []), usize::MAX)? {
+        if let Some(paused) = pairing::recovered(codec::decode(&row)?, changed_at)? {
+            rows.put(key, codec::encode(&paused));
+        }
     }
     let rotation = Feature::Rotation.is_enabled_at(meta.level).then(|| {
         // The lost nodes have the root key. A running rotation is dropped: its new keys may be lost, and retiring the

@@ -6,7 +6,7 @@ use crate::codec;
 use crate::codec::control::audit_anchors::AuditAnchor;
 use crate::codec::control::rows::{DataKeyRow, MetaRow};
 use crate::control::state::StoredRow;
-use crate::control::{Error, encryption_key};
+use crate::control::{Error, encryption_key, pairing};
 use crate::key::Key;
 use crate::table_ids::Table;
 
@@ -20,7 +20,9 @@ pub fn restored_row(key: &Key, row: Bytes) -> Result<Option<Bytes>, Error> {
         Table::Nodes | Table::JoinTokens | Table::Assignments => Ok(None),
         Table::AuditAnchors => Ok(codec::decode::<AuditAnchor>(&row)?.is_restored.then_some(row)),
         Table::Meta => Ok(Some(codec::encode(&restored_meta(codec::decode(&row)?)?))),
-        Table::Resources => Ok(Some(codec::encode(&encryption_key::restored(codec::decode(&row)?)))),
+        Table::Resources => {
+            Ok(Some(codec::encode(&pairing::restored(encryption_key::restored(codec::decode(&row)?))?)))
+        }
         _ => Ok(Some(row)),
     }
 }

@@ -57,6 +57,8 @@ levels! {
     struct Fault: Base { number, kind, texts, numbers, code: RefusalCodes, values: RefusalCodes };
     struct RejectedTarget: Base { id, fault };
     struct Reply: Base { index, uid, failed, fault, dropped };
+    struct regions::LinkSettings: Regions { endpoints, accounts, buses, max_events_per_second, max_event_age_seconds };
+    struct regions::AcceptanceSettings: Regions { accounts, buses, max_events_per_second, event_pattern };
     struct regions::Pairing: Regions {
         owner_uid, paused, peer_cluster, peer_ca, secret, secret_hash, secret_expires_ms, peer_rate,
     };

@@ -22,7 +22,7 @@ use bascule_statemachine::level::resources::{ARCHIVE, ResourceLevels};
 use bascule_statemachine::limits::STAMP_ARCHIVES_LIMIT_COUNT;
 use bascule_statemachine::shard::archive_read::{ArchivePage, ArchiveQuery};
 
-use super::{ResourceChange, ResourceDefinition, arn, check_create, check_delete, check_update, missing, to_api};
+use super::{ResourceChange, ResourceDefinition, arn, check_change, check_create, check_update, missing, to_api};
 use crate::errors;
 use crate::handlers::archive_gaps::{KnownGaps, gap_to_api};
 use crate::handlers::request_fields::{self, NameOrArn};
@@ -254,7 +254,7 @@ handlers! {
 impl RequestHandler<DeleteArchiveRequest> for ApiService {
     fn handle(&self, request: Incoming<DeleteArchiveRequest>) -> Answer<'_, DeleteArchiveRequest> {
         let work = |validated| self.delete_resource::<Archives, _>(validated);
-        self.stack.run(request, check_delete::<Archives, _>, work)
+        self.stack.run(request, check_change::<Archives, _>, work)
     }
 }
 

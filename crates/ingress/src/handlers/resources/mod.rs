@@ -7,6 +7,7 @@
 mod api_destination;
 pub(crate) mod archive;
 mod oidc_provider;
+mod regions;
 mod service_destination;
 mod settings;
 
@@ -55,6 +56,8 @@ pub(crate) enum ArnForm {
     Iam,
     /// `arn:P:bascule:R:A:target/NAME`.
     Target,
+    /// `arn:P:bascule:R:MANAGEMENT:KIND/NAME`. No other account can have or read one.
+    Cluster,
 }
 
 /// The types and behaviour specific to one resource kind.
@@ -209,7 +212,8 @@ pub(crate) fn check_update<K: ResourceDefinition, M: ContractMessage>(
     Ok(change)
 }
 
-pub(crate) fn check_delete<K: ResourceDefinition, M: ContractMessage>(
+/// Validates a change that has no settings, such as a delete.
+pub(crate) fn check_change<K: ResourceDefinition, M: ContractMessage>(
     _: &Authorized,
     request: M,
 ) -> Result<ResourceChange, Refusal> {
@@ -260,6 +264,7 @@ fn arn<K: ResourceDefinition>(scope: &Scope, name: &str) -> String {
         ArnForm::Events => ("events", scope.region(), K::KIND),
         ArnForm::Iam => ("iam", "", K::KIND),
         ArnForm::Target => ("bascule", scope.region(), "target"),
+        ArnForm::Cluster => ("bascule", scope.region(), K::KIND),
     };
     format!("arn:{}:{service}:{region}:{}:{kind}/{name}", scope.partition(), scope.account())
 }
@@ -507,11 +512,11 @@ macro_rules! resource_handlers {
             $create check_create::<$kind> => create_resource;
             $describe check_describe::<$kind, _> => describe_resource;
             $update check_update::<$kind, _> => update_resource;
-            $delete check_delete::<$kind, _> => delete_resource;
+            $delete check_change::<$kind, _> => delete_resource;
             $list check_list::<$kind, _> => list_resources;
         );
     };
-    (@each $kind:ident: $($request:ident $check:ident::<$($of:tt),+> => $work:ident;)+) => {$(
+    (@permissions $kind:ident: $request:ident) => {
         impl $crate::stack::RequiresPermissions for $request {
             fn resource(&self, asking: &$crate::stack::RequestScope) -> $crate::stack::NamedResource {
                 $crate::stack::resources::resource::<$kind, _>(self, asking)
@@ -522,6 +527,9 @@ macro_rules! resource_handlers {
                 $crate::stack::resources::accesses::<$kind, _>(self, operation, asking)
             }
         }
+    };
+    (@each $kind:ident: $($request:ident $check:ident::<$($of:tt),+> => $work:ident;)+) => {$(
+        $crate::handlers::resources::resource_handlers!(@permissions $kind: $request);
 
         impl $crate::handlers::RequestHandler<$request> for $crate::handlers::ApiService {
             fn handle(&self, request: $crate::stack::Incoming<$request>) -> $crate::stack::Answer<'_, $request> {

@@ -130,6 +130,11 @@ impl RequestScope {
         self.bascule("node", &id.to_string())
     }
 
+    /// A generic resource of the management account. Without a valid name, it is that account's `*`.
+    pub(super) fn cluster_resource(&self, kind: &str, text: &str) -> NamedResource {
+        arn_safe_name(text, Slashes::None).map_or_else(|| self.cluster(), |name| self.bascule(kind, &name))
+    }
+
     fn bascule(&self, kind: &str, id: &str) -> NamedResource {
         let (partition, region) = (self.scope.partition(), self.scope.region());
         let arn = format!("arn:{partition}:bascule:{region}:{}:{kind}/{id}", self.management);

@@ -56,6 +56,7 @@ pub(crate) fn accesses<K: ResourceDefinition, Q: ContractMessage>(
 fn named<K: ResourceDefinition>(fields: &Fields, request_scope: &RequestScope) -> NamedResource {
     let name = fields.text("name");
     match K::ARN_FORM {
+        ArnForm::Cluster => request_scope.cluster_resource(K::KIND, &name),
         _ if !fields.has("name") => request_scope.everything(),
         ArnForm::Events => request_scope.resource(K::KIND, &name),
         ArnForm::Iam => request_scope.iam_resource(K::KIND, &name),
