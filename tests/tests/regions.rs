@@ -3,3 +3,5 @@
 //! In: two clusters with the same account number, and proxies between them.
 //! Out: the events that crossed, the refusals, and the status of both sides.
 //! Never: an address outside this machine.
+
+mod policies;

@@ -7,6 +7,7 @@ mod fixture;
 mod naive;
 mod properties;
 mod refusals;
+mod regional;
 mod rows;
 mod values;
 mod vectors;

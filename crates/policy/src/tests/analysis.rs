@@ -10,11 +10,11 @@ use super::fixture::{HOME, NOW};
 use crate::DocumentKind::{self, Identity, Resource, Trust};
 use crate::analysis::{self, Attachment, Budget, Document, Finding};
 
-const BUS: &str = "arn:aws:events:us-east-1:111122223333:event-bus/orders";
+pub const BUS: &str = "arn:aws:events:us-east-1:111122223333:event-bus/orders";
 const MEMBER: &str = "222222222222";
 const PROVIDER: &str = "arn:aws:iam::111122223333:oidc-provider/id.example";
 
-fn attachment(kind: DocumentKind) -> Attachment {
+pub fn attachment(kind: DocumentKind) -> Attachment {
     let accounts = [HOME, MEMBER].map(|account| AccountId::parse(account).unwrap());
     Attachment {
         scope: Scope::new("aws", "us-east-1", accounts[0]).unwrap(),
@@ -40,11 +40,11 @@ fn document(kind: DocumentKind, statements: &Json) -> Document {
     Document::parse(kind, &json!({"Version": "2012-10-17", "Statement": statements}).to_string()).unwrap()
 }
 
-fn when(operator: &str, key: &str, value: &str) -> Json {
+pub fn when(operator: &str, key: &str, value: &str) -> Json {
     json!({"Condition": {operator: {key: value}}})
 }
 
-fn deny(mut statement: Json) -> Json {
+pub fn deny(mut statement: Json) -> Json {
     statement["Effect"] = json!("Deny");
     statement
 }
@@ -55,7 +55,7 @@ fn codes(findings: &[Finding]) -> String {
     findings.iter().map(code).collect::<Vec<_>>().join(" ")
 }
 
-fn check(kind: DocumentKind, rows: &[(Json, &str)]) {
+pub fn check(kind: DocumentKind, rows: &[(Json, &str)]) {
     let wrong = rows.iter().filter_map(|(statements, expected)| {
         let found = analysis::review(&document(kind, statements), &attachment(kind), &mut Budget::default());
         (codes(&found) != *expected).then(|| format!("{statements}: {found:?}"))

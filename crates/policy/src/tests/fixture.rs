@@ -22,7 +22,7 @@ const RESOURCE_TAGS: &[Tag<'_>] = &[("stage", "prod")];
 const REQUEST_TAGS: &[Tag<'_>] = &[("stage", "prod"), ("owner", "Bob")];
 
 /// Returns a test principal by name. `user`, `session` and `root` are in the home account. With the prefix `other-`,
-/// they are in another organization. `events` is the service.
+/// they are in another organization. `events` is the service. `regional` has the names of `session` in another region.
 pub fn principal(name: &str) -> Principal<'static> {
     let member = |kind, account: &str, org, id| Principal {
         kind,
@@ -58,8 +58,22 @@ pub fn principal(name: &str) -> Principal<'static> {
             let kind = PrincipalKind::Service { name: "events.amazonaws.com" };
             Principal { kind, account: None, org: None, tags: &[], id: "" }
         }
+        "regional" => regional(
+            "arn:aws:iam:eu-west-1:111122223333:role/service/Orders",
+            "eu-west-1:111122223333",
+            OrgMembership { id: "eu-west-1:o-a1b2c3d4e5", path: "eu-west-1:o-a1b2c3d4e5/r-ab12/" },
+        ),
+        "other-regional" => regional(
+            "arn:aws:iam:ap-south-1:777788889999:role/Ship",
+            "ap-south-1:777788889999",
+            OrgMembership { id: "ap-south-1:o-f6g7h8i9j0", path: "ap-south-1:o-f6g7h8i9j0/r-cd34/" },
+        ),
         other => panic!("`{other}` is no caller"),
     }
+}
+
+const fn regional(role_arn: &'static str, account: &'static str, org: OrgMembership<'static>) -> Principal<'static> {
+    Principal { kind: PrincipalKind::Regional { role_arn, account }, account: None, org: Some(org), tags: &[], id: "" }
 }
 
 /// Calls `then` with a request whose context comes from a JSON object. Arrays become multivalued keys.

@@ -17,6 +17,7 @@ use crate::authz_cache::AuthzCache;
 mod cache;
 mod foreseen;
 mod outside;
+mod regional;
 
 const OWN: &str = "000000000011";
 const FAR: &str = "000000000022";
