@@ -48,6 +48,16 @@ pub const TOKEN_LIMIT_MS: u64 = 24 * 60 * 60 * 1_000;
 pub const TOKENS_LIMIT_ROWS: u64 = 1_000_000;
 /// Maximum expired tokens deleted per put with a token. More than one, so that a full table shrinks.
 pub const TOKEN_SWEEP_LIMIT_ROWS: usize = 4;
+/// Maximum events per transfer command.
+pub const TRANSFER_LIMIT_EVENTS: usize = 256;
+/// Maximum arrivals remembered for one lane of another region. Beyond it, the oldest are forgotten.
+pub const TRANSFER_LANE_LIMIT_ROWS: u64 = 65_536;
+/// Maximum lanes and arrivals remembered per group. Beyond it, the least recently used lanes are forgotten.
+pub const TRANSFER_GROUP_LIMIT_ROWS: u64 = 1_000_000;
+/// Maximum rows that a transfer deletes below its lane's floor, and again in unused lanes.
+pub const TRANSFER_SWEEP_LIMIT_ROWS: usize = 1_024;
+/// How long an unused lane is remembered: a day longer than a sender keeps an event.
+pub const TRANSFER_LANE_KEPT_MS: u64 = 15 * 24 * 60 * 60 * 1_000;
 /// Maximum rules or direct targets in a match stamp.
 pub const STAMP_UIDS_LIMIT_COUNT: usize = 65_536;
 /// Maximum archives in a match stamp.
@@ -97,6 +107,8 @@ const _: () = assert!(SCAN_CHUNK_ROWS <= DETACH_SCAN_LIMIT_ROWS);
 const _: () = assert!(SCAN_CHUNK_ROWS <= CHECKPOINT_STEP_LIMIT_ROWS);
 // One checkpoint can finish a whole batch of parked deliveries.
 const _: () = assert!(DETACH_PENDING_LIMIT_ROWS <= CHECKPOINT_OUTCOMES_LIMIT_ROWS);
+// A transfer can delete more rows than it adds.
+const _: () = assert!(TRANSFER_LIMIT_EVENTS < TRANSFER_SWEEP_LIMIT_ROWS);
 // A message has two rows, which must be deleted together.
 const _: () = assert!(TOMBSTONE_LIMIT_ROWS.is_multiple_of(2));
 // A response must have space for the messages of one receive. It must also fit a page of dead letters, even if the last

@@ -93,11 +93,17 @@ pub enum Table {
     ArchiveTotals = 79,
     /// Shard: (replay uid) → the replay's position, counts and share of its rate limit.
     Replays = 90,
+    /// Shard: (both halves of a lane id) → the floor and last use of a lane in another region.
+    TransferLanes = 100,
+    /// Shard: (hour of last use, both halves of the lane id) → empty. Indexes those lanes by age.
+    TransferLaneAges = 101,
+    /// Shard: (both halves of the lane id, the sender's sequence, arrival id) → empty. An event that the lane may repeat.
+    TransferArrivals = 102,
 }
 
 impl Table {
     /// All tables, sorted by number.
-    pub const ALL: [Self; 42] = [
+    pub const ALL: [Self; 45] = [
         Self::Meta,
         Self::Buses,
         Self::Rules,
@@ -140,6 +146,9 @@ impl Table {
         Self::ArchiveMinutes,
         Self::ArchiveTotals,
         Self::Replays,
+        Self::TransferLanes,
+        Self::TransferLaneAges,
+        Self::TransferArrivals,
     ];
 
     /// Returns the table with this number, if this build knows it.
@@ -169,6 +178,9 @@ impl Table {
                 | Self::ArchiveEvents
                 | Self::ArchiveMinutes
                 | Self::ArchiveTotals
+                | Self::TransferLanes
+                | Self::TransferLaneAges
+                | Self::TransferArrivals
         )
     }
 }

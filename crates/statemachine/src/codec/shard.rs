@@ -6,12 +6,14 @@
 
 mod archive;
 mod audit;
+mod meta;
 mod removal;
 pub mod replay;
 pub mod reply;
 mod send;
 mod size;
 mod token;
+mod transfer;
 
 use bytes::Bytes;
 use prost::{Enumeration, Message, Oneof};
@@ -21,10 +23,12 @@ use bascule_model::id;
 use crate::codec;
 
 pub use archive::{ArchiveEventRow, ArchiveMinuteRow, ArchiveStamp, ArchiveTotalsRow, ExpireArchive};
+pub use meta::MetaRow;
 pub use removal::{Expire, Item, Tombstone, TombstoneRow};
 pub use send::{NewMessage, Redeliver, SendMessages};
 pub use size::{Measure, SizeRow};
 pub use token::{Token, TokenRow};
+pub use transfer::{AppendTransfer, TransferLaneRow};
 
 /// [`MessageRow::kind`]: the frame holds the original event.
 pub const KIND_EVENT: u32 = 1;
@@ -65,7 +69,7 @@ pub struct Commands {
 #[derive(Clone, PartialEq, Message)]
 pub struct Command {
     /// The command. Missing if a newer build wrote an unknown kind, which is an error.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 30, 31, 32, 40")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 30, 31, 32, 40, 50")]
     pub kind: Option<Kind>,
 }
 
@@ -126,6 +130,9 @@ pub enum Kind {
     /// See [`Command::audit_record`].
     #[prost(bytes = "bytes", tag = "40")]
     AuditRecord(Bytes),
+    /// Stores events from another region, except for repeats. Since feature level 2.
+    #[prost(message, tag = "50")]
+    AppendTransfer(AppendTransfer),
 }
 
 /// The match stamp: the rules and queues that an event matched when it was accepted.
@@ -191,6 +198,14 @@ pub struct Event {
     /// The JSON envelope, encrypted with the bus's data key.
     #[prost(bytes = "bytes", tag = "5")]
     pub frame: Bytes,
+}
+
+impl Event {
+    /// Its size in a command, with the match stamp.
+    #[must_use]
+    pub fn stored_bytes(&self) -> usize {
+        self.encoded_len()
+    }
 }
 
 /// Row of `Events`.
@@ -573,27 +588,4 @@ pub struct OutcomeRow {
     /// When the delivery finished, in group time.
     #[prost(uint64, tag = "3")]
     pub at_ms: u64,
-}
-
-/// Row of `Meta`.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct MetaRow {
-    /// The sequence that the next event gets; the first is 1.
-    #[prost(uint64, tag = "1")]
-    pub next_sequence: u64,
-    /// All deliveries of events below this sequence number are finished or stored as references.
-    #[prost(uint64, tag = "2")]
-    pub watermark: u64,
-    /// Group time of the last entry.
-    #[prost(uint64, tag = "3")]
-    pub time_ms: u64,
-    /// The number of rows in `Lanes`, so that appends can skip the table when it is empty.
-    #[prost(uint64, tag = "4")]
-    pub lanes: u64,
-    /// The number of rows in `Outcomes`, used to enforce its limit.
-    #[prost(uint64, tag = "5")]
-    pub outcomes: u64,
-    /// The number of rows in `Tokens`, used to enforce its limit.
-    #[prost(uint64, tag = "6")]
-    pub tokens: u64,
 }

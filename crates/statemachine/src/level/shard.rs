@@ -11,6 +11,7 @@ levels! {
         Append, Checkpoint, Detach, Attach, DeadLetter, Enqueue, Receive, Settle, Tombstone, Expire,
         Measure: QueueSettings, SendMessages: DirectSends, Redeliver: Redrive, ExpireArchive: Archives,
         ControlReplay: Replays, AdvanceReplay: Replays, ForgetReplay: Replays, AuditRecord: AuditRecords,
+        AppendTransfer: Regions,
     };
     struct Stamp: Base { control_index, rules, direct, hops, archives: Archives };
     struct DirectTarget: Base { target, queue, rule };
@@ -44,7 +45,7 @@ levels! {
     struct Settlement: Base { receipt, visible_in_ms, unseen };
     struct Settle: Base { settlements };
     struct OutcomeRow: Base { terminal as FinalStatus, reason, at_ms };
-    struct MetaRow: Base { next_sequence, watermark, time_ms, lanes, outcomes, tokens };
+    struct MetaRow: Base { next_sequence, watermark, time_ms, lanes, outcomes, tokens, transfer_rows: Regions };
     struct ArchiveStamp: Archives { uids, time_ms, bytes, own_key };
     struct ExpireArchive: Archives { archive, kept_ms };
     struct ArchiveEventRow: Archives {
@@ -69,6 +70,7 @@ levels! {
     oneof reply::Kind: Base {
         Deposed, Refused as reply::RejectionCode, Appended, Repeated, TokenReused, TokensFull, Checkpointed, Detached,
         Attached, Placed, Received, NoQueue, Settled, TombstoneAdded, Expired, Measured: QueueSettings, Replay: Replays,
+        Transferred: Regions,
     };
     enum reply::RejectionCode: Base { Unspecified, Incomplete, Unsorted, TooMany, NoUid };
     struct reply::Appended: Base { sequences };
@@ -88,4 +90,8 @@ levels! {
     struct SizeRow: QueueSettings { messages, bytes, whole, sequence, target };
     struct Token: Base { bus, mac, content, event_id, kept_ms, replaces };
     struct TokenRow: Base { event_id, content, until_ms };
+    struct AppendTransfer: Regions { lane, floor, rewind, events, sequences };
+    struct TransferLaneRow: Regions { floor, used_hour, arrivals, scan_from };
+    struct reply::TransferResults: Regions { results as reply::TransferResultCode };
+    enum reply::TransferResultCode: Regions { Unspecified, Stored, Repeated, BelowFloor };
 }

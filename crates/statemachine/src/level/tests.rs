@@ -93,6 +93,7 @@ fn shard_commands_need_the_level_of_their_newest_part() {
         (Kind::Measure(Measure::default()), 1),
         (Kind::ForgetReplay(0), 1),
         (Kind::AuditRecord(Bytes::new()), 1),
+        (Kind::AppendTransfer(shard_wire::AppendTransfer::default()), 2),
     ] {
         let commands = vec![Command { kind: Some(append(None)) }, Command { kind: Some(kind) }];
         assert_eq!(commands.needs_level(), expected, "{commands:?}");

@@ -17,11 +17,16 @@ pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, append: &Append) -> Re
     for event in &append.events {
         sequences.push(Sequence(append_event(ctx, event, &[])?));
     }
-    if ctx.meta.next_sequence > before {
-        let last = Sequence(ctx.meta.next_sequence - 1);
-        ctx.effect(Effect::Appended { first: Sequence(before), last });
-    }
+    report_since(ctx, before);
     Ok(Reply::Appended(sequences))
+}
+
+/// Tells the leader about the events from sequence number `first` on, if there are any.
+pub(super) fn report_since(ctx: &mut ShardApplyContext<'_, '_>, first: u64) {
+    if ctx.meta.next_sequence > first {
+        let last = Sequence(ctx.meta.next_sequence - 1);
+        ctx.effect(Effect::Appended { first: Sequence(first), last });
+    }
 }
 
 pub(super) fn append_event(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, skip: &[u64]) -> Result<u64, Error> {

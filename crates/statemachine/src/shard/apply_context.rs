@@ -125,6 +125,10 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
         rows::fetch(self.overlay, key)
     }
 
+    pub(super) fn contains(&self, key: &Key) -> Result<bool, Error> {
+        Ok(self.overlay.get(key)?.is_some())
+    }
+
     pub(super) fn put(&mut self, key: Key, row: &impl Message) {
         self.overlay.put(key, codec::encode(row));
     }

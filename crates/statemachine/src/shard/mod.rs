@@ -32,6 +32,7 @@ pub mod stored;
 mod tests;
 mod token;
 mod tombstone;
+mod transfer;
 mod validate;
 
 use crate::codec::CodecError;
@@ -103,6 +104,7 @@ fn command(ctx: &mut ShardApplyContext<'_, '_>, kind: &Kind) -> Result<Reply, Er
             Some(token) => token::append(ctx, append, token),
             None => append::append(ctx, append),
         },
+        Kind::AppendTransfer(command) => transfer::append(ctx, command, transfer::LIMITS),
         Kind::Checkpoint(checkpoint) => checkpoint::checkpoint(ctx, checkpoint),
         Kind::Detach(detach) => lanes::detach(ctx, detach),
         Kind::Attach(attach) => lanes::attach(ctx, attach.target),

@@ -71,6 +71,19 @@ pub enum Reply {
         /// Whether uncounted messages remain. If so, propose the command again.
         more: bool,
     },
+    /// The result of each event of a transfer, in order.
+    Transferred(Vec<TransferResult>),
+}
+
+/// The result of one event of a transfer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TransferResult {
+    /// This command stored the event.
+    Stored,
+    /// The event was stored before.
+    Repeated,
+    /// The event is below its lane's floor, and was not stored.
+    BelowFloor,
 }
 
 /// Why a command is invalid.

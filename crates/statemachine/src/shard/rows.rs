@@ -80,18 +80,32 @@ pub(super) fn token_age(until_ms: u64, bus: u64, mac: [u8; 16]) -> Key {
 
 /// Builds an event id index key. The id is split into two numbers, so that a prefix scan finds all its rows.
 pub(super) fn event_id(bus: u64, id: EventId, sequence: u64) -> Key {
-    let [first, second] = halves(id);
+    let [first, second] = halves(id.0);
     key(Table::EventIds, [bus, first, second, sequence])
 }
 
 /// Returns the range of index rows for an event id on a bus.
 pub(super) fn event_ids(bus: Uid, id: EventId) -> Range {
-    let [first, second] = halves(id);
+    let [first, second] = halves(id.0);
     Range::all(Table::EventIds, [bus.0, first, second])
 }
 
-fn halves(id: EventId) -> [u64; 2] {
-    let whole = u128::from_be_bytes(id.0);
+pub(super) fn transfer_lane(lane: [u64; 2]) -> Key {
+    key(Table::TransferLanes, lane)
+}
+
+pub(super) fn transfer_lane_age(used_hour: u64, [first, second]: [u64; 2]) -> Key {
+    key(Table::TransferLaneAges, [used_hour, first, second])
+}
+
+pub(super) fn transfer_arrival([first, second]: [u64; 2], sequence: u64, arrival: [u8; 16]) -> Key {
+    let parts = [Part::Number(first), Part::Number(second), Part::Number(sequence), Part::Bytes(arrival)];
+    Key::new(Table::TransferArrivals, parts)
+}
+
+/// Splits an id into two numbers, because only numbers can be the prefix of a scan.
+pub(super) fn halves(id: [u8; 16]) -> [u64; 2] {
+    let whole = u128::from_be_bytes(id);
     [whole >> 64, whole].map(|half| (half & u128::from(u64::MAX)) as u64)
 }
 

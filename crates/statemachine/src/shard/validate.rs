@@ -1,10 +1,12 @@
 //! Validates an entry's commands before they change any rows.
 
 use crate::codec::shard::replay::ReplayedEvent;
-use crate::codec::shard::{Append, Command, DetachReason, Entry, Event, FinalStatus, Kind, Redeliver, Settle, Stamp};
+use crate::codec::shard::{
+    Append, AppendTransfer, Command, DetachReason, Entry, Event, FinalStatus, Kind, Redeliver, Settle, Stamp,
+};
 use crate::limits::{
     CHECKPOINT_OUTCOMES_LIMIT_ROWS, DETACH_PENDING_LIMIT_ROWS, EXPIRE_LIMIT_ROWS, RECEIVE_LIMIT_ROWS, SEND_LIMIT_ROWS,
-    SETTLE_LIMIT_ROWS, STAMP_ARCHIVES_LIMIT_COUNT, STAMP_UIDS_LIMIT_COUNT, TOKEN_LIMIT_MS,
+    SETTLE_LIMIT_ROWS, STAMP_ARCHIVES_LIMIT_COUNT, STAMP_UIDS_LIMIT_COUNT, TOKEN_LIMIT_MS, TRANSFER_LIMIT_EVENTS,
 };
 use crate::shard::Error;
 use crate::shard::replay::STEP_LIMIT_EVENTS;
@@ -34,6 +36,9 @@ pub(super) fn refusal(kind: &Kind) -> Option<ShardRejection> {
     let most = |count: usize, limit: usize| (count > limit).then_some(ShardRejection::TooMany);
     match kind {
         Kind::Append(append) => of_append(append),
+        Kind::AppendTransfer(transfer) => {
+            most(transfer.events.len(), TRANSFER_LIMIT_EVENTS).or_else(|| of_transfer(transfer))
+        }
         Kind::Checkpoint(checkpoint) => most(checkpoint.outcomes.len(), CHECKPOINT_OUTCOMES_LIMIT_ROWS),
         Kind::Detach(detach) => {
             uid(detach.target).or(uid(detach.rule)).or(most(detach.pending.len(), DETACH_PENDING_LIMIT_ROWS))
@@ -86,7 +91,18 @@ fn of_append(append: &Append) -> Option<ShardRejection> {
             return Some(ShardRejection::NoUid);
         }
     }
-    append.events.iter().find_map(|event| match &event.stamp {
+    of_events(&append.events)
+}
+
+fn of_transfer(transfer: &AppendTransfer) -> Option<ShardRejection> {
+    if transfer.lane.len() != 16 || transfer.sequences.len() != transfer.events.len() {
+        return Some(ShardRejection::Incomplete);
+    }
+    of_events(&transfer.events)
+}
+
+fn of_events(events: &[Event]) -> Option<ShardRejection> {
+    events.iter().find_map(|event| match &event.stamp {
         None => Some(ShardRejection::Incomplete),
         Some(stamp) => of_event(event).or_else(|| of_stamp(stamp)),
     })

@@ -18,7 +18,7 @@ pub struct Replies {
 #[derive(Clone, PartialEq, Message)]
 pub struct Reply {
     /// The reply. Missing if a newer build sent an unknown kind, which is an error.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 20, 30")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 20, 30, 50")]
     pub kind: Option<Kind>,
 }
 
@@ -76,6 +76,9 @@ pub enum Kind {
     /// The progress of a replay. Since feature level 1.
     #[prost(message, tag = "30")]
     Replay(super::replay::ReplayProgress),
+    /// The reply to a transfer. Since feature level 2.
+    #[prost(message, tag = "50")]
+    Transferred(TransferResults),
 }
 
 /// Why a command is invalid.
@@ -199,6 +202,28 @@ pub enum SettleResultCode {
     Stale = 3,
     /// There is no such message.
     Gone = 4,
+}
+
+/// The results of a transfer.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct TransferResults {
+    /// One result per event, in order.
+    #[prost(enumeration = "TransferResultCode", repeated, tag = "1")]
+    pub results: Vec<i32>,
+}
+
+/// The result of one event of a transfer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
+#[repr(i32)]
+pub enum TransferResultCode {
+    /// Never written.
+    Unspecified = 0,
+    /// This command stored the event.
+    Stored = 1,
+    /// The event was stored before.
+    Repeated = 2,
+    /// The event is below its lane's floor, and was not stored.
+    BelowFloor = 3,
 }
 
 /// The result of a tombstone command.

@@ -8,8 +8,8 @@ use crate::codec::Blank;
 use crate::codec::shard::reply as message;
 use crate::codec::shard::{MessageRow, Receipt};
 use crate::codec::validate::{self, InvalidMessage};
-use crate::limits::{RECEIVE_LIMIT_ROWS, SETTLE_LIMIT_ROWS};
-use crate::shard::reply::{LeasedMessage, Reply, SettleResult, ShardRejection, StoredIn};
+use crate::limits::{RECEIVE_LIMIT_ROWS, SETTLE_LIMIT_ROWS, TRANSFER_LIMIT_EVENTS};
+use crate::shard::reply::{LeasedMessage, Reply, SettleResult, ShardRejection, StoredIn, TransferResult};
 use crate::shard::stored::StoredMessage;
 
 impl Reply {
@@ -52,6 +52,10 @@ impl Reply {
             Self::Expired(count) => Kind::Expired(*count),
             Self::Measured { more } => Kind::Measured(*more),
             Self::Replay(progress) => Kind::Replay((**progress).clone()),
+            Self::Transferred(results) => {
+                let results = results.iter().map(|result| transferred_to_wire(*result) as i32).collect();
+                Kind::Transferred(message::TransferResults { results })
+            }
         };
         message::Reply { kind: Some(kind) }
     }
@@ -90,6 +94,10 @@ impl Reply {
             Kind::Expired(count) => Self::Expired(count),
             Kind::Measured(more) => Self::Measured { more },
             Kind::Replay(progress) => Self::Replay(Box::new(progress)),
+            Kind::Transferred(message::TransferResults { results }) => {
+                validate::check_limit("transferred events", results.len() as u64, TRANSFER_LIMIT_EVENTS as u64)?;
+                Self::Transferred(results.into_iter().map(transferred_from_wire).collect::<Result<_, _>>()?)
+            }
         })
     }
 }
@@ -181,6 +189,25 @@ fn settled_from_wire(number: i32) -> Result<SettleResult, InvalidMessage> {
     }
 }
 
+const fn transferred_to_wire(result: TransferResult) -> message::TransferResultCode {
+    match result {
+        TransferResult::Stored => message::TransferResultCode::Stored,
+        TransferResult::Repeated => message::TransferResultCode::Repeated,
+        TransferResult::BelowFloor => message::TransferResultCode::BelowFloor,
+    }
+}
+
+fn transferred_from_wire(number: i32) -> Result<TransferResult, InvalidMessage> {
+    match message::TransferResultCode::try_from(number) {
+        Ok(message::TransferResultCode::Stored) => Ok(TransferResult::Stored),
+        Ok(message::TransferResultCode::Repeated) => Ok(TransferResult::Repeated),
+        Ok(message::TransferResultCode::BelowFloor) => Ok(TransferResult::BelowFloor),
+        Ok(message::TransferResultCode::Unspecified) | Err(_) => {
+            Err(InvalidMessage::Unknown { what: "the result of a transferred event", number: i64::from(number) })
+        }
+    }
+}
+
 #[cfg(test)]
 pub(crate) mod tests {
     use bascule_model::uid::Uid;
@@ -251,6 +278,7 @@ pub(crate) mod tests {
             Reply::Measured { more: false },
             Reply::Measured { more: true },
             Reply::Replay(Box::default()),
+            Reply::Transferred(vec![TransferResult::Stored, TransferResult::Repeated, TransferResult::BelowFloor]),
         ];
         let refusals =
             [ShardRejection::Incomplete, ShardRejection::Unsorted, ShardRejection::TooMany, ShardRejection::NoUid];
@@ -279,7 +307,7 @@ pub(crate) mod tests {
         };
         let numbers: std::collections::BTreeSet<_> =
             every().iter().map(|reply| number(&codec::encode(&reply.to_wire()))).collect();
-        assert_eq!(numbers, (1..=15).chain([20, 30]).collect(), "each variant has a row and a number of its own");
+        assert_eq!(numbers, (1..=15).chain([20, 30, 50]).collect(), "each variant has a row and a number of its own");
     }
 
     #[test]

@@ -1,0 +1,29 @@
+//! The row that holds a shard group's counters.
+
+use prost::Message;
+
+/// Row of `Meta`.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct MetaRow {
+    /// The sequence that the next event gets; the first is 1.
+    #[prost(uint64, tag = "1")]
+    pub next_sequence: u64,
+    /// All deliveries of events below this sequence number are finished or stored as references.
+    #[prost(uint64, tag = "2")]
+    pub watermark: u64,
+    /// Group time of the last entry.
+    #[prost(uint64, tag = "3")]
+    pub time_ms: u64,
+    /// The number of rows in `Lanes`, so that appends can skip the table when it is empty.
+    #[prost(uint64, tag = "4")]
+    pub lanes: u64,
+    /// The number of rows in `Outcomes`, used to enforce its limit.
+    #[prost(uint64, tag = "5")]
+    pub outcomes: u64,
+    /// The number of rows in `Tokens`, used to enforce its limit.
+    #[prost(uint64, tag = "6")]
+    pub tokens: u64,
+    /// The number of rows in `TransferLanes` and `TransferArrivals`, used to enforce their limit. Since feature level 2.
+    #[prost(uint64, tag = "20")]
+    pub transfer_rows: u64,
+}
