@@ -6,6 +6,8 @@ use bascule_pattern::limits::JSON_LIMIT_DEPTH;
 pub const DETAIL_LIMIT_LEVELS: usize = 1_000;
 /// Maximum bytes that envelopes, match stamps and encryption add to one PutEvents call.
 pub const PUT_OVERHEAD_LIMIT_BYTES: usize = 512 * 1_024;
+/// Maximum bytes of events in one command of a transfer, unless one event is larger. Half of a log entry.
+pub const TRANSFER_COMMAND_LIMIT_BYTES: usize = 1_024 * 1_024;
 /// How long a caller may wait for a view to reach an index.
 pub const VIEW_WAIT_LIMIT_MS: u64 = 5_000;
 /// How long, in group time, a scheduled event's deduplication token is kept. Longer than a leader needs to record that

@@ -8,7 +8,7 @@ use bascule_model::limits::TRACE_HEADER_LIMIT_CHARS;
 use bascule_model::time::Millis;
 use bascule_routing::authorizer::regional;
 use bascule_routing::authorizer::target_authz::EventAttributes;
-use bascule_routing::put::transfer::ForwardedEvent;
+use bascule_routing::put::ForwardedEvent;
 use bascule_routing::regions::Acceptance;
 use bascule_routing::view::{Bus, View};
 use bascule_statemachine::codec::payload::Payload;

@@ -1,7 +1,5 @@
 //! Publishes audit records on the audit bus, and keeps other events off it.
 
-use bytes::Bytes;
-
 use bascule_model::arn::Scope;
 use bascule_model::bus::AUDIT_BUS;
 use bascule_model::event::{Entry, EntryRefusal};
@@ -9,16 +7,15 @@ use bascule_model::id::EventId;
 use bascule_model::name::AccountId;
 use bascule_model::rule::RuleState;
 use bascule_model::uid::Uid;
-use bascule_statemachine::codec::payload::Payload;
-use bascule_statemachine::codec::shard::{Append, Event, Stamp, Token};
+use bascule_statemachine::codec::shard::Stamp;
 use bascule_statemachine::limits::TOKEN_LIMIT_MS;
 
-use super::{AppendOutcome, EventOrigin, EventPublisher, tail_copy};
-use crate::archiving::MatchedArchives;
+use super::EventPublisher;
+use super::entrance::{Admitted, Audience, Content, NotAdmitted, Placement, token};
+use super::proposal::{self, EventOrigin};
+use crate::envelope::Envelope;
 use crate::error::EntryError;
-use crate::stamp::MatchInput;
 use crate::view::{Bus, View};
-use crate::{envelope, group_selector, stamp};
 
 /// The most records in one call. Each has less than 64 KiB, so they fit into one command.
 pub const BATCH_LIMIT_RECORDS: usize = 16;
@@ -69,77 +66,47 @@ impl EventPublisher {
     /// Fails if some may not have been stored. The call can be repeated.
     pub async fn audit_records(&self, view: &View, bus: &Bus, records: &[AuditEvent]) -> Result<u64, EntryError> {
         let cluster = view.cluster.as_ref().ok_or(EntryError::NoLeader)?;
-        let (mut events, mut copies, mut skipped) = (Vec::new(), Vec::new(), 0);
+        let (mut batch, mut skipped) = (Vec::new(), 0);
         for record in records {
-            let (stamp, body) = match self.match_record(view, bus, &cluster.scope, record) {
-                Ok(Some(matched)) => matched,
-                Ok(None) => continue,
-                Err(error) => {
+            match (self.admit_record(view, bus, &cluster.scope, record).await, record.token) {
+                (Ok(Some(admitted)), Some(name)) => {
+                    let group = proposal::group_for_key(view, bus, &name)?;
+                    let token = token(bus, record.id, name, TOKEN_LIMIT_MS);
+                    self.store(&mut [admitted], Placement::Once(group, token)).await?;
+                }
+                (Ok(admitted), _) => batch.extend(admitted),
+                (Err(NotAdmitted::Encryption(error)), _) => return Err(error),
+                (Err(NotAdmitted::Matching(error)), _) => {
                     tracing::error!(event_id = %record.id, %error, "the audit bus skips a record that cannot be matched");
                     skipped += 1;
-                    continue;
                 }
-            };
-            let copy = tail_copy(bus, record.id, &body);
-            let payload = Payload { body, ..Payload::default() };
-            let event = self.encrypt(view, bus, stamp, (record.id, record.id.arrival()), &payload).await?;
-            if let Some(token) = record.token {
-                let group = group_selector::group_for_key(&cluster.groups, bus.account, bus.uid, &token);
-                if self.propose(group.ok_or(EntryError::NoLeader)?, append_once(event, token)).await?
-                    == AppendOutcome::Now
-                {
-                    self.tails.broadcast(&[copy]);
-                }
-            } else {
-                events.push(event);
-                copies.push(copy);
             }
         }
         // Events without a token go last, so that a retry after an earlier failure does not repeat them.
-        if !events.is_empty() {
-            self.append(events, EventOrigin::Caller).await?;
-            self.tails.broadcast(&copies);
-        }
+        self.store(&mut batch, Placement::AnyGroup(EventOrigin::Caller)).await?;
         Ok(skipped)
     }
 
-    fn match_record(
+    async fn admit_record(
         &self,
         view: &View,
         bus: &Bus,
         scope: &Scope,
         record: &AuditEvent,
-    ) -> Result<Option<(Stamp, Bytes)>, EntryError> {
+    ) -> Result<Option<Admitted>, NotAdmitted> {
         let scope = scope.of_account(record.account.unwrap_or(bus.account));
-        let text = envelope::render(&record.entry, record.id, &scope, self.clock.wall())?;
-        let input = MatchInput::Written(&text);
-        let mut stamp = stamp::stamp(view, bus, input, &self.scratches, self.target_check(view))?;
-        if record.is_read {
-            stamp = stamp.and_then(|stamp| keep_rules_for_reads(view, stamp));
-        }
-        let stamp = MatchedArchives::find(view, bus.uid, input, &self.scratches)?.add_to(stamp, view, text.as_bytes());
-        Ok(stamp.map(|stamp| (stamp, Bytes::from(text))))
+        let envelope = Envelope::of(&record.entry, record.id, &scope, self.clock.wall())
+            .map_err(|refusal| NotAdmitted::Matching(refusal.into()))?;
+        let audience = Audience::Audit { is_read: record.is_read };
+        self.admit(view, bus, (record.id, record.id.arrival(), 0), Content::Entry(&envelope, ""), audience).await
     }
 }
 
-fn keep_rules_for_reads(view: &View, mut stamp: Stamp) -> Option<Stamp> {
+pub(super) fn keep_rules_for_reads(view: &View, mut stamp: Stamp) -> Option<Stamp> {
     let wants_reads = |uid: u64| {
         view.rule(Uid(uid)).is_some_and(|rule| rule.settings.state == RuleState::EnabledWithAllManagementEvents)
     };
     stamp.rules.retain(|rule| wants_reads(*rule));
     stamp.direct.retain(|target| wants_reads(target.rule));
     (stamp.rules.len() + stamp.direct.len() > 0).then_some(stamp)
-}
-
-fn append_once(event: Event, token: [u8; 16]) -> Append {
-    let token = Bytes::copy_from_slice(&token);
-    let token = Token {
-        bus: event.bus,
-        mac: token.clone(),
-        content: token,
-        event_id: event.event_id.clone(),
-        kept_ms: TOKEN_LIMIT_MS,
-        replaces: Bytes::new(),
-    };
-    Append { events: vec![event], token: Some(token) }
 }

@@ -4,13 +4,14 @@ use bytes::Bytes;
 
 use bascule_keyring::context::RecordKind;
 use bascule_model::id::{ArrivalId, DeliveryId, EventId};
-use bascule_model::uid::{GroupId, Sequence, Uid};
+use bascule_model::uid::{Sequence, Uid};
 use bascule_statemachine::codec::payload::Payload;
-use bascule_statemachine::codec::shard::{Command, Kind, NewMessage, Redeliver, SendMessages, Stamp};
+use bascule_statemachine::codec::shard::{Kind, NewMessage, Redeliver, SendMessages, Stamp};
 use bascule_statemachine::ports::query::StoredDeadLetter;
 use bascule_statemachine::shard::reply::Reply;
 
-use super::{EventOrigin, EventPublisher, entry_error};
+use super::EventPublisher;
+use super::proposal::{EventOrigin, unexpected};
 use crate::error::{EntryError, PayloadCryptoError};
 use crate::payload_crypto::FrameBinding;
 use crate::queue_space::QueueSpaces;
@@ -49,8 +50,7 @@ impl EventPublisher {
     pub async fn send(&self, queue: Uid, messages: Vec<NewMessage>) -> Result<bool, EntryError> {
         let bytes = messages.iter().map(|message| message.frame.len() + 256).sum();
         let kind = Kind::SendMessages(SendMessages { queue: queue.0, messages });
-        let write = |group| self.propose_direct(group, kind.clone());
-        Ok(self.write_to_any_group(bytes, EventOrigin::Caller, write).await?.is_some())
+        Ok(first_sequence(self.propose_to_any_group(&kind, bytes, EventOrigin::Caller).await?)?.is_some())
     }
 
     /// Makes a dead letter pending for `lane` alone. Returns its new sequence number, or `None` if it was already gone.
@@ -93,8 +93,7 @@ impl EventPublisher {
             return Ok(());
         }
         let kind = Kind::Redeliver(Redeliver { is_copy: true, ..command });
-        let write = |group| self.propose_direct(group, kind.clone());
-        self.write_to_any_group(payload.body.len() + 256, EventOrigin::Caller, write).await.map(drop)
+        first_sequence(self.propose_to_any_group(&kind, payload.body.len() + 256, EventOrigin::Caller).await?).map(drop)
     }
 
     /// Encrypts an event that only `lane` gets.
@@ -117,17 +116,15 @@ impl EventPublisher {
 
     async fn replace(&self, letter: &StoredDeadLetter, command: Redeliver) -> Result<Option<Sequence>, EntryError> {
         let command = Redeliver { sequence: letter.sequence.0, target: letter.target.0, ..command };
-        self.propose_direct(letter.group, Kind::Redeliver(command)).await
+        first_sequence(self.propose(letter.group, Kind::Redeliver(command)).await?)
     }
+}
 
-    /// Returns the first sequence number that the command used, if it stored anything.
-    async fn propose_direct(&self, group: GroupId, kind: Kind) -> Result<Option<Sequence>, EntryError> {
-        let replies = self.propose.shard(group, None, vec![Command { kind: Some(kind) }]).await;
-        match replies.map_err(|error| entry_error(&error))?.as_slice() {
-            [Reply::Appended(sequences)] => Ok(sequences.first().copied()),
-            [Reply::NoQueue] => Ok(None),
-            [Reply::Deposed] => Err(EntryError::NoLeader),
-            other => Err(EntryError::Internal(format!("unexpected reply from the state machine: {other:?}"))),
-        }
+/// Returns the first sequence number that a command used, if it stored anything.
+fn first_sequence(reply: Reply) -> Result<Option<Sequence>, EntryError> {
+    match reply {
+        Reply::Appended(sequences) => Ok(sequences.first().copied()),
+        Reply::NoQueue => Ok(None),
+        other => Err(unexpected(&[other])),
     }
 }

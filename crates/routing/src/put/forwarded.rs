@@ -1,0 +1,137 @@
+//! Publishes events that come from another bus, in this region or in another one. Their content stays as it is.
+
+use bytes::Bytes;
+
+use bascule_model::id::{self, ArrivalId, EventId};
+use bascule_model::uid::Uid;
+use bascule_statemachine::codec::payload::Payload;
+use bascule_statemachine::codec::shard::{AppendTransfer, Event};
+use bascule_statemachine::limits::TRANSFER_LIMIT_EVENTS;
+
+use super::entrance::{Admitted, Audience, Content, Placement, Transferred};
+use super::proposal::{self, EventOrigin};
+use super::{EventPublisher, audit};
+use crate::error::EntryError;
+use crate::limits::TRANSFER_COMMAND_LIMIT_BYTES;
+use crate::view::{Bus, View};
+
+/// An event on its way from one bus to another.
+pub struct Hop {
+    /// Uid of the destination bus.
+    pub bus: Uid,
+    /// The event id, which does not change.
+    pub event: EventId,
+    /// The arrival id on the destination bus, equal to the hop's delivery id.
+    pub arrival: ArrivalId,
+    /// Number of hops, including this one.
+    pub hops: u32,
+    /// The event.
+    pub payload: Payload,
+}
+
+/// Events from one lane of another region. A lane is one forwarder in one shard group of the sender.
+pub struct Transfer {
+    /// Uid of the destination bus.
+    pub bus: Uid,
+    /// Identifies the lane among those of all senders.
+    pub lane: [u8; 16],
+    /// The sender has finished all of the lane's events with a lower sequence number.
+    pub floor: u64,
+    /// Whether `floor` replaces a higher one, because the sender was restored from a backup.
+    pub rewind: bool,
+    /// The events, in order.
+    pub events: Vec<ForwardedEvent>,
+}
+
+/// An event from another region.
+pub struct ForwardedEvent {
+    /// Its sequence number at the sender. With zero, a repeat is stored again.
+    pub sequence: u64,
+    /// The event id, which does not change.
+    pub event: EventId,
+    /// The arrival id on the destination bus, which is the same in each repeat.
+    pub arrival: ArrivalId,
+    /// The number of hops between buses within a region so far.
+    pub hops: u32,
+    /// The event.
+    pub payload: Payload,
+}
+
+impl EventPublisher {
+    /// Publishes an event from another bus unchanged and matches it against the destination bus. On success it is
+    /// durable, unless nothing matched.
+    ///
+    /// # Errors
+    /// Fails if the event was not stored. After [`EntryError::Unknown`] it may have been.
+    pub async fn hop(&self, view: &View, hop: Hop) -> Result<(), EntryError> {
+        let (bus, identity) = (destination(view, hop.bus)?, (hop.event, hop.arrival, hop.hops));
+        let mut admitted = self.admit(view, bus, identity, Content::Written(hop.payload), Audience::All).await?;
+        self.store(admitted.as_mut_slice(), Placement::AnyGroup(EventOrigin::Delivery)).await
+    }
+
+    /// Publishes events from another region, except for repeats, and returns the result of each in order. `may_write` is
+    /// asked right before each proposal.
+    ///
+    /// # Errors
+    /// Fails as a whole if the bus or its shard group takes no events now, and with [`EntryError::Busy`] if `may_write`
+    /// says no. Some events may have been stored all the same. Repeating the transfer is safe.
+    pub async fn transfer(
+        &self,
+        view: &View,
+        transfer: Transfer,
+        may_write: &(dyn Fn() -> bool + Sync),
+    ) -> Result<Vec<Result<Transferred, EntryError>>, EntryError> {
+        let Transfer { bus, lane, floor, rewind, events } = transfer;
+        let bus = destination(view, bus)?;
+        let group = proposal::group_for_key(view, bus, &lane)?;
+        if let Some(shortage) = self.propose.disk_shortage(group) {
+            return Err(EntryError::StorageFull(shortage));
+        }
+        let mut results = Vec::with_capacity(events.len());
+        let (mut positions, mut batch) = (Vec::new(), Vec::new());
+        for ForwardedEvent { sequence, event, arrival, hops, payload } in events {
+            match self.admit(view, bus, (event, arrival, hops), Content::Written(payload), Audience::All).await {
+                Ok(Some(admitted)) => {
+                    positions.push(results.len());
+                    results.push(Ok(admitted.outcome));
+                    batch.push(admitted.numbered(sequence));
+                }
+                Ok(None) => results.push(Ok(Transferred::Unmatched)),
+                Err(failure) => results.push(Err(EntryError::from(failure))),
+            }
+        }
+        // What one bus has stored is no repeat for another, if a forwarder's ARN is changed.
+        let lane = Bytes::copy_from_slice(&id::hash("transfer-lane", &[&lane, &bus.uid.0.to_be_bytes()]));
+        let command = AppendTransfer { lane, floor, rewind, ..AppendTransfer::default() };
+        let mut start = 0;
+        while start < batch.len() {
+            let end = start + count_fitting(&batch[start..]);
+            if !may_write() {
+                return Err(EntryError::Busy);
+            }
+            self.store(&mut batch[start..end], Placement::Lane(group, command.clone())).await?;
+            start = end;
+        }
+        for (position, admitted) in positions.into_iter().zip(&batch) {
+            results[position] = Ok(admitted.outcome);
+        }
+        Ok(results)
+    }
+}
+
+fn destination(view: &View, uid: Uid) -> Result<&Bus, EntryError> {
+    let bus: &Bus = view.bus_by_uid(uid).ok_or_else(|| EntryError::NoBus(uid.to_string()))?;
+    audit::refuse_other_events(bus)?;
+    Ok(bus)
+}
+
+/// Returns how many of the first events fit into one command, and at least one. The sender cannot know the size of their
+/// match stamps, and would repeat for ever a transfer that is too large for a log entry.
+fn count_fitting(batch: &[Admitted]) -> usize {
+    let mut bytes = 0;
+    let fitting = batch.iter().take(TRANSFER_LIMIT_EVENTS).take_while(|admitted| {
+        bytes += admitted.event.as_ref().map_or(0, Event::stored_bytes);
+        bytes <= TRANSFER_COMMAND_LIMIT_BYTES
+    });
+    fitting.count().max(1)
+}

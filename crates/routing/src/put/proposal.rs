@@ -1,0 +1,109 @@
+//! Chooses a shard group for a command, and proposes it there.
+
+use std::time::Duration;
+
+use bascule_model::uid::GroupId;
+use bascule_statemachine::codec::shard::{Command, Kind};
+use bascule_statemachine::ports::propose::ProposeError;
+use bascule_statemachine::shard::reply::Reply;
+
+use super::EventPublisher;
+use crate::error::EntryError;
+use crate::group_selector;
+use crate::limits::{PUT_LEADER_LIMIT_MS, PUT_RETRY_MS};
+use crate::view::{Bus, View};
+
+/// Where an event comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum EventOrigin {
+    /// An API caller. Rejected when a disk is nearly full.
+    Caller,
+    /// A delivery from another bus. Accepted even when a disk is nearly full.
+    Delivery,
+}
+
+impl EventPublisher {
+    /// Proposes to a group that this node leads, or else to another leader. Tries another group only when the previous
+    /// one certainly wrote nothing.
+    pub(super) async fn propose_to_any_group(
+        &self,
+        kind: &Kind,
+        bytes: usize,
+        origin: EventOrigin,
+    ) -> Result<Reply, EntryError> {
+        let (began, mut passed) = (self.clock.boot(), Vec::new());
+        loop {
+            let group = self.candidate(&passed, bytes, origin);
+            let refused = match group {
+                Ok(group) => match self.propose(group, kind.clone()).await {
+                    Err(EntryError::NoLeader) => {
+                        passed.push(group);
+                        continue;
+                    }
+                    done => return done,
+                },
+                Err(refused) => refused,
+            };
+            let waited_ms = self.clock.boot().since(began);
+            if !matches!(refused, EntryError::NoLeader) || waited_ms >= PUT_LEADER_LIMIT_MS {
+                return Err(refused);
+            }
+            // Every group was tried: an election is in progress, or this node is partitioned.
+            passed.clear();
+            tokio::time::sleep(Duration::from_millis(PUT_RETRY_MS)).await;
+        }
+    }
+
+    fn candidate(&self, passed: &[GroupId], bytes: usize, origin: EventOrigin) -> Result<GroupId, EntryError> {
+        let short = |group: GroupId| self.propose.disk_shortage(group).filter(|_| origin == EventOrigin::Caller);
+        let mut led = self.propose.led_groups();
+        let full = led.iter().find_map(|led| short(led.group));
+        led.retain(|led| short(led.group).is_none());
+        // Skip groups where this leader has lost its majority: a proposal there would hang with an unknown outcome.
+        led.retain(|led| !passed.contains(&led.group) && self.propose.holds_lease(led.group, led.term));
+        if let Some(group) = group_selector::pick(&led, bytes) {
+            return Ok(group);
+        }
+        let mut elsewhere = self.propose.remote_groups();
+        let full = full.or_else(|| elsewhere.iter().copied().find_map(short));
+        elsewhere.retain(|group| short(*group).is_none());
+        let found = elsewhere.iter().find(|group| !passed.contains(group)).copied();
+        found.ok_or(match full {
+            // Report full disks only if no other group remains, because a leaderless group may recover soon.
+            Some(shortage) if led.is_empty() && elsewhere.is_empty() => EntryError::StorageFull(shortage),
+            _ if led.is_empty() => EntryError::NoLeader,
+            _ => EntryError::Busy,
+        })
+    }
+
+    /// Proposes one command and returns its reply.
+    pub(super) async fn propose(&self, group: GroupId, kind: Kind) -> Result<Reply, EntryError> {
+        let replies = self.propose.shard(group, None, vec![Command { kind: Some(kind) }]).await;
+        match <[Reply; 1]>::try_from(replies.map_err(|error| entry_error(&error))?) {
+            // A later term dropped the command, so nothing was written.
+            Ok([Reply::Deposed]) => Err(EntryError::NoLeader),
+            Ok([reply]) => Ok(reply),
+            Err(replies) => Err(unexpected(&replies)),
+        }
+    }
+}
+
+/// Returns the group that gets all events of a bus with this key.
+pub(super) fn group_for_key(view: &View, bus: &Bus, key: &[u8]) -> Result<GroupId, EntryError> {
+    let cluster = view.cluster.as_ref().ok_or(EntryError::NoLeader)?;
+    group_selector::group_for_key(&cluster.groups, bus.account, bus.uid, key).ok_or(EntryError::NoLeader)
+}
+
+pub(super) fn unexpected(replies: &[Reply]) -> EntryError {
+    EntryError::Internal(format!("unexpected reply from the state machine: {replies:?}"))
+}
+
+fn entry_error(error: &ProposeError) -> EntryError {
+    match error {
+        ProposeError::NotLeading { .. } => EntryError::NoLeader,
+        ProposeError::Busy { .. } => EntryError::Busy,
+        ProposeError::NoSpace { shortage, .. } => EntryError::StorageFull(*shortage),
+        ProposeError::TooLarge { .. } | ProposeError::FeatureNotReady { .. } => EntryError::Internal(error.to_string()),
+        ProposeError::Unknown { .. } => EntryError::Unknown,
+    }
+}

@@ -1,0 +1,55 @@
+//! Publishes the events of scheduled rules.
+
+use bytes::Bytes;
+
+use bascule_model::arn::Arn;
+use bascule_model::event::Entry;
+use bascule_model::id::{self, EventId};
+use bascule_model::time::Millis;
+use bascule_statemachine::codec::shard::Token;
+
+use super::entrance::{Audience, Content, Placement, token};
+use super::{EventPublisher, proposal};
+use crate::envelope::Envelope;
+use crate::error::EntryError;
+use crate::limits::SCHEDULE_TOKEN_KEPT_MS;
+use crate::view::{Bus, Rule, View};
+
+impl EventPublisher {
+    /// Publishes a scheduled event to its rule and the bus's archives only. Repeats within [`SCHEDULE_TOKEN_KEPT_MS`] of
+    /// group time are deduplicated. On success it is durable, unless no target or archive receives it.
+    ///
+    /// # Errors
+    /// Fails if the event cannot be encrypted or stored.
+    pub async fn scheduled(&self, view: &View, bus: &Bus, rule: &Rule, due: Millis) -> Result<(), EntryError> {
+        let Some(cluster) = &view.cluster else {
+            return Ok(());
+        };
+        let scope = cluster.scope.of_account(bus.account);
+        let (name, before) = (scheduled_event_id(rule.uid.0, due), scheduled_event_id(rule.uid.0, rule.fired));
+        let id = EventId::from_random(name);
+        let entry = Entry {
+            source: "aws.events".to_owned(),
+            detail_type: "Scheduled Event".to_owned(),
+            detail: "{}".to_owned(),
+            resources: vec![Arn::rule(&scope, &bus.name, &rule.name).to_string()],
+            time: Some(due),
+            ..Entry::default()
+        };
+        let envelope = Envelope::of(&entry, id, &scope, due)?;
+        let content = Content::Entry(&envelope, "");
+        let Some(admitted) = self.admit(view, bus, (id, id.arrival(), 0), content, Audience::Rule(rule)).await? else {
+            return Ok(());
+        };
+        // All events of a rule go to one group, so that each token can replace the previous one.
+        let group = proposal::group_for_key(view, bus, &rule.uid.0.to_be_bytes())?;
+        let token = Token { replaces: Bytes::copy_from_slice(&before), ..token(bus, id, name, SCHEDULE_TOKEN_KEPT_MS) };
+        self.store(&mut [admitted], Placement::Once(group, token)).await
+    }
+}
+
+/// Derives a scheduled event's id and deduplication token from its rule and due time.
+#[must_use]
+pub fn scheduled_event_id(rule_uid: u64, due: Millis) -> [u8; 16] {
+    id::hash("schedule", &[&rule_uid.to_be_bytes(), &due.0.to_be_bytes()])
+}
