@@ -34,6 +34,7 @@ help() {
 ./x released-client  run the Rust client examples of both releases against the current daemon
 ./x demo             put 1,000 events, kill the daemon in the middle, and account for every delivery
 ./x demo --zones 3   the same with three nodes under load; one is killed, one zone is cut off
+./x demo --regions 2 the same with two linked clusters; the link is cut and revoked, and leaders are killed on both sides
 ./x campaign NAME [--seed N] [--minutes M] [--rounds N] [--messages N] [--life SECONDS] [--planted | --forgetful]
                      crash, power-cut, queue or rotation: inject faults into one node under load
 ./x campaign failover [--kills N] [--cuts N] [--power N] [--seed N] [--minutes M] [--planted]
@@ -47,6 +48,8 @@ help() {
                      compare three nodes, built as for the package, with three NATS JetStream nodes
 ./x bench aws [--events N] [--processes N] [--timeout SECONDS]
                      put 100,000 events from 16 processes with boto3, then with gRPC
+./x bench regions [--events N] [--groups N]
+                     the rate of a link between two regions, with delay and, as root, with packet loss
 ./x sample SEED      print 100 random comments, errors and help texts for a readability check
 ./x cargo ARGS       run cargo with the compilers, RocksDB and build folder of the commands above
 
@@ -207,7 +210,7 @@ create_venv() {
 
 ruff() {
     python_env
-    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache docs/examples/python tests/aws tests/audit tests/runner tests/supply_chain
+    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache benches/packet_relay.py docs/examples/python tests/aws tests/audit tests/runner tests/supply_chain
 }
 
 check() {
@@ -220,7 +223,7 @@ check() {
     say "Python"
     ruff format --check
     ruff check
-    "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" --exclude /test_ tests/runner
+    "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" --exclude /test_ tests/runner benches/packet_relay.py
     # The first command fails if Go is missing, or older than the example needs.
     if (cd docs/examples/go && GOTOOLCHAIN=local go list -m) >/dev/null 2>&1; then
         say "Go"
@@ -463,7 +466,9 @@ bench() {
         real_peers
     fi
     if [ $# -gt 0 ]; then
-        cargo bench --locked $PROGRAM_PACKAGES -p bascule-benches --bench "$1"
+        name=$1
+        shift
+        cargo bench --locked $PROGRAM_PACKAGES -p bascule-benches --bench "$name" -- "$@"
     else
         cargo bench --locked -p bascule-benches --benches
         bench pattern

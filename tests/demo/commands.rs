@@ -33,6 +33,8 @@ pub struct Commands {
     program: PathBuf,
     context: PathBuf,
     folder: PathBuf,
+    /// What is printed before `$`.
+    prompt: String,
 }
 
 /// Writes a line of the result to the standard output.
@@ -46,7 +48,14 @@ impl Commands {
     /// # Errors
     /// Fails if the CLI binary is missing.
     pub fn new(daemon: &Daemon, folder: &Path) -> Outcome<Self> {
-        Ok(Self { program: Program::Command.find()?, context: daemon.context_path(), folder: folder.to_owned() })
+        let (program, context) = (Program::Command.find()?, daemon.context_path());
+        Ok(Self { program, context, folder: folder.to_owned(), prompt: String::new() })
+    }
+
+    /// Prints the region's name before each command.
+    #[must_use]
+    pub fn in_region(self, region: &str) -> Self {
+        Self { prompt: region.to_owned(), ..self }
     }
 
     /// Runs a command and returns its JSON output.
@@ -55,7 +64,7 @@ impl Commands {
     /// Fails with the command's error output if it does not succeed.
     pub fn run(&self, words: &[&str], shown: EchoCommand) -> Outcome<Value> {
         if shown == EchoCommand::Yes {
-            say(&line(words));
+            say(&line(&self.prompt, words));
         }
         let text = self.output(&[words, &["-o", "json"]].concat())?;
         serde_json::from_str(&text).with_context(|| format!("`bascule {}` answered `{text}`", words.join(" ")))
@@ -66,7 +75,7 @@ impl Commands {
     /// # Errors
     /// Fails if a command fails.
     pub fn show(&self, words: &[&str]) -> Outcome {
-        say(&line(words));
+        say(&line(&self.prompt, words));
         let text = self.output(words)?;
         text.lines().for_each(|line| say(&format!("     {line}")));
         Ok(())
@@ -87,7 +96,7 @@ impl Commands {
             key.display()
         );
         let path = self.file("other.toml", &text)?;
-        say(&format!("{} --context {path}", line(words)));
+        say(&format!("{} --context {path}", line(&self.prompt, words)));
         let mut command = Command::new(&self.program);
         command.args(words).args(["--context", &path]).stdin(Stdio::null());
         let output = command.output().with_context(|| format!("`{}` cannot be run", self.program.display()))?;
@@ -124,7 +133,7 @@ fn private(path: &Path, bytes: &[u8]) -> io::Result<()> {
 }
 
 /// Formats the command with shell quoting, truncating long arguments.
-fn line(words: &[&str]) -> String {
+fn line(prompt: &str, words: &[&str]) -> String {
     let quoted = words.iter().map(|word| {
         let plain = word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:=,@".contains(c)) && !word.is_empty();
         let shown: String = match word.chars().count() > SHOWN_CHARS {
@@ -133,7 +142,7 @@ fn line(words: &[&str]) -> String {
         };
         if plain { shown } else { format!("'{shown}'") }
     });
-    format!("   $ bascule {}", quoted.collect::<Vec<_>>().join(" "))
+    format!("   {prompt}$ bascule {}", quoted.collect::<Vec<_>>().join(" "))
 }
 
 #[cfg(test)]
@@ -143,7 +152,7 @@ mod tests {
     #[test]
     fn commands_are_printed_with_shell_quoting() {
         let words = ["rule", "put", "a", "--pattern", r#"{"a":[1]}"#, ""];
-        assert_eq!(line(&words), r#"   $ bascule rule put a --pattern '{"a":[1]}' ''"#);
-        assert!(line(&[&"x".repeat(500)]).ends_with("x…"));
+        assert_eq!(line("", &words), r#"   $ bascule rule put a --pattern '{"a":[1]}' ''"#);
+        assert!(line("", &[&"x".repeat(500)]).ends_with("x…"));
     }
 }

@@ -1,5 +1,6 @@
 //! `demo` sends 1,000 events through 12 rules, kills the daemon midway, and accounts for every delivery.
 //! `demo --zones 3` does so with three daemons, killing one and partitioning a zone.
+//! `demo --regions 2` does so with two linked clusters, cutting and revoking the link.
 //!
 //! In: the events, rules and expected counts beside this file; the built `basculed`, `bascule` and `receiver`.
 //! Out: a few lines of narration and progress on the standard error, one table on the standard output; exit code 0 or 1.
@@ -23,6 +24,7 @@ use crate::script::Script;
 mod commands;
 mod load;
 mod permissions;
+mod regions;
 mod script;
 mod setup;
 mod tally;
@@ -72,7 +74,8 @@ async fn play() -> Outcome<bool> {
     match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => demo().await,
         ["--zones", "3"] => zones::demo().await,
-        _ => bail!("`demo` takes `--zones 3` or nothing, not `{}`", words.join(" ")),
+        ["--regions", "2"] => Box::pin(regions::demo()).await,
+        _ => bail!("`demo` takes `--zones 3`, `--regions 2` or nothing, not `{}`", words.join(" ")),
     }
 }
 

@@ -67,6 +67,7 @@ pub async fn demo() -> Outcome<bool> {
     let plan = traffic::TrafficPlan {
         producers: PRODUCERS,
         pause: PUT_PAUSE,
+        bus: String::new(),
         source: SOURCE.to_owned(),
         detail_types: setup::detail_types(),
         min_control_index: control_index,

@@ -50,6 +50,7 @@ impl Load {
         let plan = traffic::TrafficPlan {
             producers: 6,
             pause,
+            bus: String::new(),
             source: SOURCE.to_owned(),
             detail_types: vec!["put".to_owned()],
             min_control_index,

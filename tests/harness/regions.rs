@@ -4,6 +4,9 @@
 //! Out: running regions; shortcuts that link them, forward events, and read what arrived.
 //! Never: a fixed port, or an endpoint of a link that bypasses the proxies.
 
+pub mod drill;
+pub mod findings;
+
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -105,6 +108,15 @@ impl Region {
         self.proxies.iter().map(|proxy| proxy.address().to_string()).collect()
     }
 
+    /// The endpoint of one node.
+    ///
+    /// # Errors
+    /// Fails if there is no such node.
+    pub fn endpoint(&self, number: u64) -> Outcome<String> {
+        let found = (1..).zip(self.endpoints()).find(|(of, _): &(u64, String)| *of == number);
+        Ok(found.with_context(|| format!("there is no node {number}"))?.1)
+    }
+
     /// The ARN of a bus of the management account.
     #[must_use]
     pub fn bus_arn(&self, bus: &str) -> String {
@@ -121,10 +133,18 @@ impl Region {
     /// # Errors
     /// Fails if the call is rejected.
     pub async fn allow_puts(&self, bus: &str, principal: &str) -> Outcome {
+        self.allow_puts_by(bus, &[principal]).await
+    }
+
+    /// Like [`Region::allow_puts`], for several principals.
+    ///
+    /// # Errors
+    /// Fails if the call is rejected.
+    pub async fn allow_puts_by(&self, bus: &str, principals: &[&str]) -> Outcome {
         let statement = json!({
             "Sid": "Forwarders",
             "Effect": "Allow",
-            "Principal": {"AWS": principal},
+            "Principal": {"AWS": principals},
             "Action": "events:PutEvents",
             "Resource": self.bus_arn(bus),
         });
@@ -223,7 +243,7 @@ impl Pair {
     /// Fails on timeout, with the link's status.
     pub async fn paired(&self) -> Outcome {
         let paired = wait::until_every(LONG_PAUSE, "the link is paired", WAIT_TIMEOUT, async || {
-            let request = DescribeRegionLinkRequest { name: self.to.name.clone() };
+            let request = DescribeRegionLinkRequest { name: self.to.name.clone(), ..Default::default() };
             let answer = self.from.client.session().region_links().describe_region_link(request).await?.into_inner();
             Ok(answer.region_link.filter(|link| link.state() == RegionLinkState::Paired).map(drop))
         });

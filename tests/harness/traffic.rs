@@ -40,6 +40,8 @@ pub struct TrafficPlan {
     pub producers: usize,
     /// Pause between two puts of one task.
     pub pause: Duration,
+    /// The bus of every event. Empty means `default`.
+    pub bus: String,
     /// `source` of every event.
     pub source: String,
     /// `detail-type` of the events, in turn.
@@ -210,7 +212,8 @@ async fn put(
                 continue;
             }
         };
-        let entry = entry(&state.plan.source, detail_type, &detail);
+        let mut entry = entry(&state.plan.source, detail_type, &detail);
+        entry.event_bus_name.clone_from(&state.plan.bus);
         state.open.fetch_add(1, Ordering::Relaxed);
         let answer = client.try_put_after(state.plan.min_control_index, vec![entry]).await;
         state.open.fetch_sub(1, Ordering::Relaxed);

@@ -4,4 +4,5 @@
 //! Out: the events that crossed, the refusals, and the status of both sides.
 //! Never: an address outside this machine.
 
+mod failover;
 mod policies;

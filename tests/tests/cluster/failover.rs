@@ -32,6 +32,7 @@ async fn check(group: u32) -> Outcome {
     let plan = traffic::TrafficPlan {
         producers: 6,
         pause: Duration::from_millis(if is_long() { 30 } else { 150 }),
+        bus: String::new(),
         source: "test.failover".to_owned(),
         detail_types: vec!["put".to_owned()],
         min_control_index,

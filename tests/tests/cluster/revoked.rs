@@ -105,6 +105,7 @@ async fn a_certificate_revoked_on_one_node_under_load_is_refused_by_all_within_f
     let plan = traffic::TrafficPlan {
         producers: PRODUCERS,
         pause: Duration::from_millis(if bascule_tests::is_long() { 0 } else { 100 }),
+        bus: String::new(),
         source: "test.revoked".to_owned(),
         detail_types: vec!["put".to_owned()],
         min_control_index,

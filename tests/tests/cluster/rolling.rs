@@ -78,6 +78,7 @@ async fn three_nodes_are_restarted_under_load_and_no_put_fails() -> Outcome {
         traffic::TrafficPlan {
             producers: PRODUCERS,
             pause: Duration::from_millis(if is_long() { 20 } else { 250 }),
+            bus: String::new(),
             source: "test.rolling".to_owned(),
             detail_types: vec!["put".to_owned()],
             min_control_index,

@@ -34,7 +34,14 @@ async fn killed_leaders_lose_no_event_of_any_kind() -> Outcome {
         all.push(to);
     }
     let (source, detail_types) = ("test.kinds".to_owned(), vec!["put".to_owned()]);
-    let plan = TrafficPlan { producers: 4, pause: Duration::from_millis(200), source, detail_types, min_control_index };
+    let plan = TrafficPlan {
+        producers: 4,
+        pause: Duration::from_millis(200),
+        bus: String::new(),
+        source,
+        detail_types,
+        min_control_index,
+    };
     let traffic = Traffic::start(nodes.contexts()?, plan);
     for kill in 1..=if is_long() { 12 } else { 2 } {
         await_progress(&traffic).await?;
