@@ -12,6 +12,8 @@ use serde_json::json;
 
 use crate::operator::shell::{contains, sh};
 
+const SERVICE: &str = r#"{"Service":"events.amazonaws.com"}"#;
+
 /// Waits until the status of a rule's targets has this text.
 async fn shows(client: &Client, bus: &str, rule: &str, text: &str) -> Outcome {
     let mut status = String::new();
@@ -88,8 +90,7 @@ async fn a_region_only_bus_sends_only_to_buses_that_are_region_only_too() -> Out
     let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
     sh(&daemon, &format!("bascule bus create {BUS} --region-only && bascule bus create next"), 0)?;
-    let role_arn =
-        client.role("hop", &trust(r#"{"Service":"events.amazonaws.com"}"#), &allow("events:PutEvents", "*")).await?;
+    let role_arn = client.role("hop", &trust(SERVICE), &allow("events:PutEvents", "*")).await?;
     let hop = vec![Target { role_arn, ..target("hop", &format!("arn:aws:events:{FROM}:{ACCOUNT}:event-bus/next")) }];
     client.rule(BUS, "hop", PATTERN).await?;
     let refused = client.targets(BUS, "hop", hop.clone()).await;
@@ -145,5 +146,19 @@ async fn ending_region_only_needs_its_own_right_and_shows_in_a_plan() -> Outcome
     contains(&sh(&daemon, &format!("sed -i /RegionOnly/d {file} && bascule plan out"), 0)?, "leave the region")?;
     sh(&daemon, "bascule apply out", 0)?;
     buses.delete_event_bus(delete).await?;
+
+    // A plan judges a new target by the settings in the folder, and not by those in the cluster.
+    let role = principals.operator().role("hop", &trust(SERVICE), &allow("events:PutEvents", "*")).await?;
+    let hop = json!({"Id": "t", "Arn": format!("arn:aws:events:{FROM}:{ACCOUNT}:event-bus/default"), "RoleArn": role});
+    let rules = json!([{"Name": "r", "EventPattern": {"source": ["a"]}, "Targets": [hop]}]);
+    std::fs::create_dir(daemon.home().join("new"))?;
+    for (region_only, script) in [
+        (true, "! bascule plan new && bascule bus create kept --region-only"),
+        (false, "bascule plan new && bascule apply new"),
+    ] {
+        let bus = json!({"EventBus": {"Name": "kept", "RegionOnly": region_only, "Rules": rules}});
+        std::fs::write(daemon.home().join("new/kept.json"), bus.to_string())?;
+        contains(&sh(&daemon, script, 0)?, if region_only { "is region-only" } else { "leave the region" })?;
+    }
     Ok(())
 }

@@ -22,6 +22,7 @@ use crate::folder::references::{self, BUS, Named};
 
 mod limits;
 mod obstacles;
+mod region_only;
 
 /// What the steps so far have done.
 pub struct Forecast<'a> {
@@ -177,6 +178,11 @@ impl<'a> Forecast<'a> {
             (Reason::ResourceNotFound, thing) => {
                 let about = error.refusal().and_then(|it| it.resource.as_ref());
                 about.is_none_or(|it| it.kind != "encryption key") && self.needs_new_resource(thing)
+            }
+            (Reason::ValidationFailed, StepResource::Target(bus, _, it))
+                if self.excuses_region(bus, it.arn(), message(error)) =>
+            {
+                true
             }
             (Reason::ValidationFailed, StepResource::Rule(_, it)) => self.excuses_role(&it.role_arn, error),
             (Reason::ValidationFailed, StepResource::Target(_, _, it)) => {

@@ -40,9 +40,10 @@ impl Forecast<'_> {
         }
         self.exceeded_limit(step).or_else(|| match &step.thing {
             StepResource::Rule(bus, it) => self.unusable_role(&it.role_arn, bus, &it.name),
-            StepResource::Target(bus, rule, it) => {
-                self.unusable_role(it.role_arn(), bus, rule).or_else(|| self.missing_destination(it.arn()))
-            }
+            StepResource::Target(bus, rule, it) => self
+                .unusable_role(it.role_arn(), bus, rule)
+                .or_else(|| self.missing_destination(it.arn()))
+                .or_else(|| self.leaves_region(bus, it.arn())),
             StepResource::Role(it) => self.wrong_path(&it.wanted.permissions_boundary),
             StepResource::User(it) => self.wrong_path(&it.wanted.permissions_boundary).or_else(|| {
                 it.wanted.identities.iter().find_map(|identity| {
