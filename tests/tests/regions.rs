@@ -6,3 +6,4 @@
 
 mod failover;
 mod policies;
+mod resources;
