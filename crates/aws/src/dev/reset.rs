@@ -131,6 +131,12 @@ async fn delete_destinations(caller: &SignedCaller, view: &View) -> Result<(), R
     for destination in view.resources("service-destination", account).collect::<Vec<_>>() {
         call!(caller, v1::DeleteServiceDestinationRequest { name: destination.name.clone() });
     }
+    for link in view.resources("region-link", account).collect::<Vec<_>>() {
+        call!(caller, v1::DeleteRegionLinkRequest { name: link.name.clone() });
+    }
+    for acceptance in view.resources("region-acceptance", account).collect::<Vec<_>>() {
+        call!(caller, v1::DeleteRegionAcceptanceRequest { name: acceptance.name.clone() });
+    }
     for connection in view.connections(account).collect::<Vec<_>>() {
         call!(caller, v1::DeleteConnectionRequest { name: connection.name.to_string() });
     }

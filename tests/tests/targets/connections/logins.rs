@@ -205,6 +205,7 @@ fn only_level_2_takes_new_settings(daemon: &Daemon) -> Outcome {
         (format!("{put} t --arn {AT}:api-destination/d --call-timeout-ms 200"), true, ""),
         (format!("service-destination create grpc/g --connection-arn {AT}:connection/c --address PEER"), true, ""),
         (format!("{put} g --arn arn:aws:bascule:us-east-1:000000000000:target/grpc/g"), true, ""),
+        ("region link create eu-west-1 --endpoint PEER --validate-only".to_owned(), true, ""),
         ("destination update d --cloud-events binary".to_owned(), true, "BINARY"),
         (format!("destination create e {hook} --cloud-events structured"), true, "STRUCTURED"),
     ];
