@@ -136,4 +136,4 @@ fn encode<const LETTERS: usize>(bytes: &[u8], alphabet: &[u8; LETTERS]) -> Strin
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -11,6 +11,8 @@ mod forwarded;
 mod proposal;
 mod replayed;
 mod scheduled;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 

@@ -19,11 +19,11 @@ use bascule_statemachine::control::state::State;
 
 use super::*;
 
-const ACCOUNT: u64 = 111_122_223_333;
+pub(crate) const ACCOUNT: u64 = 111_122_223_333;
 
 /// A counter-based entropy source that can be made to fail.
 #[derive(Default)]
-struct CountingEntropy {
+pub(crate) struct CountingEntropy {
     next: AtomicU64,
     dry: AtomicBool,
 }
@@ -41,7 +41,7 @@ impl Entropy for CountingEntropy {
     }
 }
 
-struct FixedClock;
+pub(crate) struct FixedClock;
 
 impl Clock for FixedClock {
     fn wall(&self) -> Millis {
@@ -67,14 +67,14 @@ impl Spawn for InlineSpawn {
 }
 
 /// A fixture with a `PayloadCrypto`, its entropy source, and a cluster with a default bus and no users.
-struct KeyFixture {
-    crypto: Arc<PayloadCrypto>,
-    entropy: Arc<CountingEntropy>,
-    state: State,
+pub(crate) struct KeyFixture {
+    pub(crate) crypto: Arc<PayloadCrypto>,
+    pub(crate) entropy: Arc<CountingEntropy>,
+    pub(crate) state: State,
 }
 
 impl KeyFixture {
-    async fn begun() -> Self {
+    pub(crate) async fn begun() -> Self {
         let chance = Arc::new(CountingEntropy::default());
         let entropy = || -> Arc<dyn Entropy> { Arc::clone(&chance) as _ };
         let root = Arc::new(LocalProvider::new(Root::new([7; 32]), entropy()));
