@@ -27,6 +27,7 @@ use crate::unary::{self, AnyRequest, AnyResponse};
 mod audit;
 mod backup;
 pub mod endpoints;
+pub mod failover;
 pub mod publisher;
 mod put_stream;
 pub mod retry;

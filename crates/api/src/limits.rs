@@ -34,6 +34,13 @@ pub const ENDPOINT_REST_FIRST_MS: u64 = 250;
 /// Maximum backoff for a failed node.
 pub const ENDPOINT_REST_MAX_MS: u64 = 4_000;
 
+/// How long puts avoid an unavailable region at first; it doubles each time the region is tried in vain.
+pub const REGION_REST_FIRST_MS: u64 = 1_000;
+/// Longest time for which puts avoid an unavailable region.
+pub const REGION_REST_MAX_MS: u64 = 16_000;
+/// How long all puts to a region must end with an unknown outcome before the region counts as unavailable.
+pub const REGION_UNKNOWN_MAX_MS: u64 = 5_000;
+
 /// Maximum concurrent calls of one publisher. Further entries are queued and batched.
 pub const PUBLISHER_OPEN_MAX_CALLS: usize = 16;
 /// How long a publisher uses PutEvents after its stream to a node has ended or was refused.

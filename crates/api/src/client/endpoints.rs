@@ -181,6 +181,20 @@ impl Endpoints {
         self.put_events_on(&[], request).await
     }
 
+    pub(super) fn now(&self) -> BootMillis {
+        self.clock.boot()
+    }
+
+    /// The same pool, trying each node only once.
+    pub(super) fn single_round(&self) -> Self {
+        self.clone().with_schedule(Schedule { attempts_max_count: 1, ..self.schedule })
+    }
+
+    /// Makes later calls open new connections. Calls in flight finish on the old ones.
+    pub(super) fn disconnect(&self) {
+        self.places.iter().for_each(|place| place.state().session = None);
+    }
+
     /// Creates a put stream for each node, and the futures that run them.
     pub(super) fn put_streams(&self) -> (Vec<PutStream>, Vec<impl Future<Output = ()> + Send + use<>>) {
         self.places.iter().map(|_| PutStream::new(self.deadlines.attempt_ms())).unzip()

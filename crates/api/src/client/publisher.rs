@@ -36,30 +36,36 @@ type PublishReply = Result<PutEventsResultEntry, PublishError>;
 /// A handle for publishing events. Cheap to clone; clones share batches.
 #[derive(Debug, Clone)]
 pub struct Publisher {
-    entries: mpsc::Sender<QueuedPublish>,
+    entries: mpsc::Sender<QueuedPublish<PublishReply>>,
 }
 
 /// The background worker that sends a publisher's batches. The caller must run it as a separate task.
 #[derive(Debug)]
 pub struct Courier {
     endpoints: Endpoints,
-    entries: mpsc::Receiver<QueuedPublish>,
+    batches: Batches<PublishReply>,
+}
+
+/// The queue of entries whose callers wait for a reply of type `R`.
+#[derive(Debug)]
+pub(super) struct Batches<R> {
+    entries: mpsc::Receiver<QueuedPublish<R>>,
     /// An entry that did not fit into the previous batch.
-    held: Option<QueuedPublish>,
+    held: Option<QueuedPublish<R>>,
 }
 
 #[derive(Debug)]
-struct QueuedPublish {
-    entry: PutEventsRequestEntry,
-    told: oneshot::Sender<PublishReply>,
+pub(super) struct QueuedPublish<R> {
+    pub(super) entry: PutEventsRequestEntry,
+    pub(super) told: oneshot::Sender<R>,
 }
 
 impl Publisher {
     /// Creates a publisher and its [`Courier`]. Nothing is sent until the courier runs.
     #[must_use]
     pub fn new(endpoints: Endpoints) -> (Self, Courier) {
-        let (send, entries) = mpsc::channel(PUBLISHER_WAITING_MAX_ENTRIES);
-        (Self { entries: send }, Courier { endpoints, entries, held: None })
+        let (entries, batches) = Batches::new();
+        (Self { entries }, Courier { endpoints, batches })
     }
 
     /// Publishes one event and returns its id or error. Order is preserved if each call is awaited before the next. If
@@ -76,16 +82,25 @@ impl Publisher {
 
 impl Courier {
     /// Sends batches until all publishers are dropped and all calls have finished.
-    pub async fn run(mut self) {
-        let (streams, workers) = self.endpoints.put_streams();
+    pub async fn run(self) {
+        let Self { endpoints, batches } = self;
+        let (streams, workers) = endpoints.put_streams();
         tokio::select! {
             biased;
-            () = self.send_batches(&streams) => {}
+            () = batches.send(|batch| deliver(&endpoints, &streams, batch)) => {}
             _ = futures_util::future::join_all(workers) => {}
         }
     }
+}
 
-    async fn send_batches(&mut self, streams: &[PutStream]) {
+impl<R> Batches<R> {
+    pub(super) fn new() -> (mpsc::Sender<QueuedPublish<R>>, Self) {
+        let (send, entries) = mpsc::channel(PUBLISHER_WAITING_MAX_ENTRIES);
+        (send, Self { entries, held: None })
+    }
+
+    /// Passes each batch to `deliver`, until all senders are dropped and all deliveries have finished.
+    pub(super) async fn send<F: Future<Output = ()>>(mut self, deliver: impl Fn(Vec<QueuedPublish<R>>) -> F) {
         let mut open = FuturesUnordered::new();
         loop {
             let has_room = open.len() < PUBLISHER_OPEN_MAX_CALLS;
@@ -93,7 +108,7 @@ impl Courier {
                 biased;
                 Some(()) = open.next() => {}
                 first = self.next(), if has_room => match first {
-                    Some(first) => open.push(deliver(self.endpoints.clone(), streams, self.fill_batch(first))),
+                    Some(first) => open.push(deliver(self.fill_batch(first))),
                     None => break,
                 },
             }
@@ -101,7 +116,7 @@ impl Courier {
         while open.next().await.is_some() {}
     }
 
-    async fn next(&mut self) -> Option<QueuedPublish> {
+    async fn next(&mut self) -> Option<QueuedPublish<R>> {
         match self.held.take() {
             Some(held) => Some(held),
             None => self.entries.recv().await,
@@ -109,7 +124,7 @@ impl Courier {
     }
 
     /// Builds a batch from the entries that are already queued.
-    fn fill_batch(&mut self, first: QueuedPublish) -> Vec<QueuedPublish> {
+    fn fill_batch(&mut self, first: QueuedPublish<R>) -> Vec<QueuedPublish<R>> {
         let mut bytes = size_bytes(&first.entry);
         let mut batch = vec![first];
         while batch.len() < PUT_EVENTS_LIMIT_ENTRIES
@@ -132,7 +147,7 @@ fn size_bytes(entry: &PutEventsRequestEntry) -> usize {
     entry.encoded_len() + 14
 }
 
-async fn deliver(endpoints: Endpoints, streams: &[PutStream], batch: Vec<QueuedPublish>) {
+async fn deliver(endpoints: &Endpoints, streams: &[PutStream], batch: Vec<QueuedPublish<PublishReply>>) {
     let (entries, waiting): (Vec<_>, Vec<_>) = batch.into_iter().map(|waiting| (waiting.entry, waiting.told)).unzip();
     let mut request = PutEventsRequest { entries, ..PutEventsRequest::default() };
     match endpoints.put_events_on(streams, &request).await {
