@@ -101,6 +101,10 @@ pub const RESTART_LIMIT_SECONDS: u64 = 600;
 pub const RESTART_POLL_MS: u64 = 200;
 /// Length of a request id before hexadecimal encoding.
 pub const REQUEST_ID_BYTES: usize = 16;
+/// Maximum length of a request id.
+pub const REQUEST_ID_MAX_CHARS: usize = 64;
+/// Maximum number of commands for bus policies that `region link accept` prints.
+pub const PERMISSION_STEPS_MAX_COUNT: usize = 10;
 /// Limit on the edit distance between a mistyped key and a suggestion.
 pub const SUGGESTION_MAX_EDITS: usize = 3;
 

@@ -2,7 +2,7 @@
 //!
 //! In: parsed arguments, connection settings and inputs.
 //! Out: the result to print and the exit code.
-//! Never: prompts, takes a secret as an argument, or retries a write that is not idempotent.
+//! Never: prompts, takes a secret other than a link token as an argument, or retries a write that is not idempotent.
 
 use std::future::ready;
 use std::path::PathBuf;
@@ -47,6 +47,7 @@ pub mod policy;
 pub mod principal;
 pub mod queue;
 pub mod quota;
+pub mod region;
 pub mod replay;
 mod resource;
 pub mod role;
@@ -64,7 +65,7 @@ pub mod whoami;
 /// The generic resource types. `apply` creates them in this order, so list each type after its
 /// dependencies.
 pub static RESOURCE_TYPES: &[&crate::folder::generic::ResourceType] =
-    &[&destination::TYPE, &service_destination::TYPE, &archive::file::TYPE];
+    &[&destination::TYPE, &service_destination::TYPE, &archive::file::TYPE, &region::file::LINK, &region::file::ACCEPTANCE];
 
 /// The connection settings, inputs and outputs available to a command.
 pub struct CliContext {
@@ -200,6 +201,9 @@ pub enum Noun {
     /// Manage the cluster's nodes, join tokens and upgrades.
     #[command(subcommand)]
     Cluster(cluster::Verb),
+    /// Link this region to others, to forward events between them.
+    #[command(subcommand)]
+    Region(region::Verb),
     /// Revoke certificates issued by the cluster's CA, and list revoked ones.
     #[command(subcommand, after_help = certificate::AFTER_HELP)]
     Certificate(certificate::Verb),
@@ -345,6 +349,7 @@ fn dispatch(noun: Noun, ctx: &mut CliContext) -> Pending<'_, CliOutcome> {
         Noun::Tag(verb) => Box::pin(tag::run(verb, ctx)),
         Noun::Quota(verb) => Box::pin(quota::run(verb, ctx)),
         Noun::Cluster(verb) => Box::pin(cluster::run(verb, ctx)),
+        Noun::Region(verb) => Box::pin(region::run(verb, ctx)),
         Noun::Certificate(verb) => Box::pin(certificate::run(verb, ctx)),
         Noun::Backup(verb) => Box::pin(backup::run(verb, ctx)),
         Noun::Audit(verb) => Box::pin(audit::run(verb, ctx)),

@@ -9,7 +9,9 @@ use serde::{Serialize, Serializer};
 
 use crate::client::{ApiClient, Pending};
 use crate::error::Error;
+use crate::folder::parse::check_pattern;
 use crate::folder::plan::StepAction;
+use crate::folder::values::PatternText;
 use crate::inputs::Problem;
 use crate::inputs::yaml::{self, Node};
 use crate::verbs::WriteArgs;
@@ -111,6 +113,19 @@ impl ResourceType {
     }
 }
 
+/// Returns a resource with its pattern and policy as JSON text. In a file they can also be YAML mappings.
+///
+/// # Errors
+/// Fails if the pattern is invalid, or if either is neither text nor a mapping.
+pub fn with_json_texts(node: &Node) -> Result<Node, Problem> {
+    node.get("EventPattern").into_iter().try_for_each(check_pattern)?;
+    let mut entries = node.children().to_vec();
+    for entry in entries.iter_mut().filter(|it| matches!(it.key.as_str(), "EventPattern" | "Policy") && !it.is_null()) {
+        entry.value = yaml::Value::Text(entry.read::<PatternText>()?.0);
+    }
+    Ok(Node { line: node.line, key: node.key.clone(), value: yaml::Value::Map(entries) })
+}
+
 /// One resource, in the form that is compared and exported.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Definition {
@@ -124,10 +139,11 @@ pub struct Definition {
 impl Definition {
     /// The ARNs that this resource refers to.
     pub fn references(&self) -> impl Iterator<Item = &str> {
-        self.fields.iter().filter_map(|(key, value)| match value {
+        let single = self.fields.iter().filter_map(|(key, value)| match value {
             Value::Text(arn) if key.ends_with("Arn") => Some(arn.as_str()),
             _ => None,
-        })
+        });
+        single.chain(self.texts("Buses"))
     }
 
     fn field(&self, key: &str) -> Option<&Value> {

@@ -9,7 +9,7 @@ use crate::folder::document::BusDocument;
 use crate::folder::plan::{ApplyStep, StepAction, StepResource};
 use crate::folder::values::PatternText;
 use crate::folder::{Setup, ids, statements};
-use crate::verbs::RESOURCE_TYPES;
+use crate::verbs::{RESOURCE_TYPES, region};
 
 /// The type and name of a resource.
 pub type Named = (&'static str, String);
@@ -46,6 +46,7 @@ pub fn named(home: Option<&Scope>, reference: &str) -> Option<Named> {
 
 /// Completes a folder with the cluster's definitions of what it refers to, so that a plan neither changes nor prunes them.
 pub fn resolve(mut wanted: Setup, live: &Setup, home: Option<&Scope>) -> Setup {
+    region::file::complete(&mut wanted.generic, home);
     for (name, bus) in &mut wanted.buses {
         if let (Some(true), Some(there)) = (bus.reference_only.take(), live.buses.get(name)) {
             *bus = added_to(there, bus);

@@ -18,6 +18,7 @@ use crate::verbs::archive::file::TYPE as ARCHIVE;
 
 mod connections;
 mod policies;
+mod regions;
 #[cfg(test)]
 mod tests;
 
@@ -109,6 +110,7 @@ impl Review<'_> {
     fn generic(&mut self, old: Option<&Definition>, new: &Definition) {
         self.policy("its policy", DocumentKind::Resource, old.map(|it| it.text("Policy")), new.text("Policy"));
         self.connection(old, new);
+        self.region(old, new);
         let Some(old) = old else { return };
         self.replaced("encryption key", old.text("KmsKeyIdentifier"), new.text("KmsKeyIdentifier"));
         for host in hosts(new).into_iter().filter(|host| !hosts(old).contains(host)) {

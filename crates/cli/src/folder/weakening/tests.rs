@@ -31,6 +31,9 @@ Connections:
     Tls: {CaCertificates: '-----BEGIN CERTIFICATE-----AAAA-----END CERTIFICATE-----', ClientCertificate: own, ClientKey: {Env: K}}
 ApiDestinations: [{Name: d, ConnectionArn: c, InvocationEndpoint: 'https://here/path', HttpMethod: PUT}]
 Archives: [{ArchiveName: a, EventSourceArn: 'EVENTS:event-bus/b', RetentionDays: 30, KmsKeyIdentifier: archive-key}]
+RegionLinks: [{Name: eu-west-1, Endpoints: ['eu1:6474'], Accounts: ['*'], Buses: [out], MaxEventAgeSeconds: 900}]
+RegionAcceptances:
+- {Name: eu-west-1, Accounts: ['444455556666'], Buses: [in, more], EventPattern: {source: [far]}, MaxEventsPerSecond: 50}
 Policies:
 - {PolicyName: deny, PolicyDocument: {Statement: {Effect: Deny, Action: 'sqs:PurgeQueue', Resource: '*'}}}
 - {PolicyName: allow, PolicyDocument: {Statement: {Effect: Allow, Action: ['sqs:SendMessage', 'sqs:ListQueues'], Resource: '*'}}}
@@ -112,11 +115,38 @@ fn only_steps_that_weaken_protection_are_marked() {
         ("<unit:/strict/below>", "<unit:/strict>", ""),
         (", ParentId: '<unit:/strict/below>'", "", "moves it out of the unit `/strict`"),
     ] {
-        assert_eq!(LIVE.matches(from).count(), 1, "{from}");
-        let (live, wanted) = (parsed(LIVE), parsed(&LIVE.replace(from, to)));
-        let steps = plan(&wanted, &live, PlanOptions { prune: true, renew_secrets: false }).unwrap().steps;
-        let found: Vec<String> = steps.iter().flat_map(|step| of(step, &wanted, &live, Some(&home()))).collect();
-        let is_right = found.join("; ").contains(expected) && found.is_empty() == expected.is_empty();
-        assert!(is_right && !steps.is_empty(), "`{from}` to `{to}`: {found:?}");
+        check(from, to, expected);
     }
+}
+
+#[test]
+fn new_and_wider_links_are_marked() {
+    for (from, to, expected) in [
+        ("[{Name: eu-west-1", "[{Name: eu-west-2", "lets events leave for region `eu-west-2`"),
+        ("- {Name: eu-west-1", "- {Name: eu-west-2", "lets events come in from region `eu-west-2`"),
+        ("'eu1:6474'", "eu1, eu2", "adds the endpoint `eu2:6474`"),
+        ("['*']", "['000000000002']", ""),
+        ("'444455556666'", "'*'", "allows every account"),
+        ("Buses: [out], ", "", "allows every bus"),
+        ("[in, more]", "[in]", ""),
+        ("[in, more]", "[in, other]", "adds the bus `other`"),
+        ("EventPattern: {source: [far]}, ", "", "removes its pattern"),
+        ("[far]", "[far, near]", "changes its pattern"),
+        ("Second: 50", "Second: 5", ""),
+        ("Second: 50", "Second: 0", "lifts its limit of 50"),
+        ("Seconds: 900", "Seconds: 90", "from 900 to 90 seconds"),
+        (", MaxEventAgeSeconds: 900", "", ""),
+    ] {
+        check(from, to, expected);
+    }
+}
+
+/// Plans the change of `from` to `to`, and checks what it weakens.
+fn check(from: &str, to: &str, expected: &str) {
+    assert_eq!(LIVE.matches(from).count(), 1, "{from}");
+    let (live, wanted) = (parsed(LIVE), parsed(&LIVE.replace(from, to)));
+    let steps = plan(&wanted, &live, PlanOptions { prune: true, renew_secrets: false }).unwrap().steps;
+    let found: Vec<String> = steps.iter().flat_map(|step| of(step, &wanted, &live, Some(&home()))).collect();
+    let is_right = found.join("; ").contains(expected) && found.is_empty() == expected.is_empty();
+    assert!(is_right && !steps.is_empty(), "`{from}` to `{to}`: {found:?}");
 }

@@ -9,12 +9,10 @@ use bascule_api::v1::{
 use crate::client::{ApiClient, list_all, send_change};
 use crate::error::Error;
 use crate::folder::current;
-use crate::folder::generic::{Definition, Presence, ResourceType};
-use crate::folder::parse::check_pattern;
+use crate::folder::generic::{Definition, Presence, ResourceType, with_json_texts};
 use crate::folder::plan::StepAction;
-use crate::folder::values::PatternText;
 use crate::inputs::Problem;
-use crate::inputs::yaml::{Node, Value};
+use crate::inputs::yaml::Node;
 use crate::verbs::{WriteArgs, required_field};
 
 /// The description of archives for `plan`, `apply` and `export`.
@@ -43,13 +41,7 @@ pub static TYPE: ResourceType = ResourceType {
 
 /// Reads one archive. Its pattern and policy may be JSON text or YAML mappings.
 fn parse(node: &Node) -> Result<Definition, Problem> {
-    node.get("EventPattern").into_iter().try_for_each(check_pattern)?;
-    let mut entries = node.children().to_vec();
-    for entry in entries.iter_mut().filter(|it| matches!(it.key.as_str(), "EventPattern" | "Policy") && !it.is_null()) {
-        entry.value = Value::Text(entry.read::<PatternText>()?.0);
-    }
-    let with_texts = Node { line: node.line, key: node.key.clone(), value: Value::Map(entries) };
-    let archive: CreateArchiveRequest = json::decode(&with_texts).map_err(|error| error.source)?;
+    let archive: CreateArchiveRequest = json::decode(&with_json_texts(node)?).map_err(|error| error.source)?;
     match node.get("EventSourceArn") {
         Some(bus) if !archive.event_bus_arn.starts_with("arn:") => {
             Err(Problem::new(bus.line, "`EventSourceArn` must be an ARN".to_owned())

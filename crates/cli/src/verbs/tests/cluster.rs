@@ -30,6 +30,7 @@ use bascule_api::v1::encryption_keys_server::EncryptionKeysServer;
 use bascule_api::v1::event_buses_server::{EventBuses, EventBusesServer};
 use bascule_api::v1::events_server::{Events, EventsServer};
 use bascule_api::v1::queues_server::{Queues, QueuesServer};
+use bascule_api::v1::region_links_server::RegionLinksServer;
 use bascule_api::v1::rules_server::{Rules, RulesServer};
 use bascule_api::v1::tags_server::{Tags, TagsServer};
 use bascule_api::v1::targets_server::{Targets, TargetsServer};
@@ -62,6 +63,7 @@ pub fn served(mut server: Server, fake: &MockCluster) -> Router {
         .add_service(ApiDestinationsServer::new(fake.clone()))
         .add_service(ConnectionsServer::new(fake.clone()))
         .add_service(QueuesServer::new(fake.clone()))
+        .add_service(RegionLinksServer::new(fake.clone()))
         .add_service(TagsServer::new(fake.clone()))
         .add_service(QuotasServer::new(fake.clone()))
         .add_service(ClusterServer::new(fake.clone()))
@@ -107,6 +109,7 @@ mod archives;
 mod encryption_keys;
 mod iam;
 mod nodes;
+mod regions;
 mod session;
 mod stream;
 

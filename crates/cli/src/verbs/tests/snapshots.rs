@@ -17,6 +17,7 @@ use crate::args::CliArgs;
 
 mod iam;
 mod nodes;
+pub mod regions;
 
 /// For each command, a successful invocation and its most likely mistake.
 const LINES: [(&str, &str); 62] = [
@@ -155,7 +156,7 @@ fn every_command_has_a_snapshot() {
         let shown = LINES
             .iter()
             .chain(&iam::LINES)
-            .chain(&nodes::LINES)
+            .chain(&nodes::LINES).chain(&regions::LINES)
             .any(|(line, mistake)| begins(&verb, line) || begins(&verb, mistake));
         assert!(
             shown || ELSEWHERE.iter().any(|(elsewhere, _)| *elsewhere == verb),
@@ -204,6 +205,7 @@ async fn shown(line: &str, dir: &Path) -> String {
 async fn output_matches_the_snapshots() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("a.yaml"), "EventBus: {Name: two}\nQueues: [{Name: new}]\n").unwrap();
+    fs::write(folder.path().join("link.token"), regions::token("sa-east-1")).unwrap();
     fs::write(folder.path().join("policy.json"), POLICY).unwrap();
     fs::write(
         folder.path().join("refused.json"),
@@ -216,7 +218,7 @@ async fn output_matches_the_snapshots() {
         fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
     }
     let mut text = String::new();
-    for (line, mistake) in LINES.iter().chain(&iam::LINES).chain(&nodes::LINES) {
+    for (line, mistake) in LINES.iter().chain(&iam::LINES).chain(&nodes::LINES).chain(&regions::LINES) {
         text.push_str(&shown(line, folder.path()).await);
         text.push_str(&shown(&format!("{line} -o json"), folder.path()).await);
         text.push_str(&shown(mistake, folder.path()).await);

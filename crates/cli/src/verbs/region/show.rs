@@ -1,0 +1,175 @@
+//! `bascule region link list` and `describe`: the settings and status of both directions.
+
+use bascule_api::v1::{
+    DescribeRegionAcceptanceRequest, DescribeRegionLinkRequest, GetRegionAcceptanceStatusRequest,
+    GetRegionLinkStatusRequest, ListRegionAcceptancesRequest, ListRegionLinksRequest, RegionLinkHealth,
+    RegionLinkStatus,
+};
+use clap::Args;
+
+use crate::client::{ApiClient, list_all};
+use crate::error::Error;
+use crate::folder::validation::error_summary;
+use crate::output::record::{Record, RecordValue};
+use crate::output::{Column, CommandOutput, OutputBlock, rows, truncate_cell, whole_rows};
+use crate::verbs::region::{Direction, if_found};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs};
+
+const COLUMNS: [Column; 8] = [
+    ("REGION", "Name"),
+    ("DIRECTION", "Direction"),
+    ("STATE", "State"),
+    ("HEALTH", "Status.Health"),
+    ("LAG S", "Status.LagSeconds"),
+    ("PENDING", "Pending"),
+    ("OLDEST EVENT", "Status.OldestEventTime"),
+    ("LAST ERROR", "Status.LastError"),
+];
+const WIDE_COLUMNS: [Column; 4] = [
+    ("LAST CONTACT", "Status.LastContactTime"),
+    ("ENDPOINTS", "Endpoints"),
+    ("ACCOUNTS", "Accounts"),
+    ("BUSES", "Buses"),
+];
+
+/// The region to show.
+#[derive(Debug, Args)]
+pub struct Describe {
+    /// Name of the other region
+    region: String,
+    #[command(flatten)]
+    reading: ReadArgs,
+}
+
+/// A link or an acceptance, with its status.
+struct Entry {
+    region: String,
+    direction: Direction,
+    settings: Record,
+    status: RegionLinkStatus,
+}
+
+pub(super) async fn list(ReadArgs { allow_stale }: ReadArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let links = list_all!(client, ListRegionLinksRequest { name_prefix: String::new(), allow_stale: allow_stale }, region_links);
+    let acceptances = list_all!(
+        client,
+        ListRegionAcceptancesRequest { name_prefix: String::new(), allow_stale: allow_stale },
+        region_acceptances
+    );
+    let mut entries = Vec::new();
+    for it in &links {
+        entries.push(Entry::read(&client, &it.name, Direction::Outgoing, Record::of(it)).await);
+    }
+    for it in &acceptances {
+        entries.push(Entry::read(&client, &it.name, Direction::Incoming, Record::of(it)).await);
+    }
+    entries.sort_by(|one, other| one.region.cmp(&other.region));
+
+    let none = "no links; set one up with `bascule region link create REGION --endpoint HOST:PORT`";
+    let mut view = CommandOutput::list("RegionLinks", entries.iter().map(Entry::record).collect(), &[], &[], none);
+    if !entries.is_empty() {
+        let cells: Vec<Record> = entries.iter().map(|it| it.record().text("Pending", &it.pending())).collect();
+        view.parts = vec![rows(&cells, &COLUMNS)];
+        view.wide = Some(vec![whole_rows(&cells, &[&COLUMNS[..], &WIDE_COLUMNS[..]].concat())]);
+    }
+    for it in &entries {
+        // The table truncates errors, whose end says what to do.
+        let long_error = Some(&it.status.last_error).filter(|text| truncate_cell(text) != **text);
+        for text in long_error.into_iter().chain(&it.status.notes).cloned().chain(it.next_step()) {
+            view.add(OutputBlock::Line(format!("{} `{}`: {text}", it.direction.noun(), it.region)));
+        }
+    }
+    Ok(CliOutcome::done(view))
+}
+
+pub(super) async fn describe(it: Describe, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let (mut parts, mut json) = (Vec::new(), Record::new().text("Name", &it.region));
+    for (direction, settings) in find(&client, &it.region, it.reading.allow_stale).await? {
+        let entry = Entry::read(&client, &it.region, direction, settings).await;
+        parts.push(OutputBlock::Line(format!("{}: {} `{}`", direction.word(), direction.noun(), it.region)));
+        parts.push(OutputBlock::Fields(entry.record().without(&["Name", "Direction"]).flat()));
+        parts.extend(entry.next_step().map(|step| OutputBlock::Line(format!("next: {step}"))));
+        json = json.record(if direction == Direction::Outgoing { "Outgoing" } else { "Incoming" }, entry.record());
+    }
+    Ok(CliOutcome::done(CommandOutput::new(parts, json)))
+}
+
+/// Returns the settings of the directions that exist. Fails with "not found" if neither does.
+pub(super) async fn find(
+    client: &ApiClient,
+    region: &str,
+    allow_stale: bool,
+) -> Result<Vec<(Direction, Record)>, Error> {
+    let link = client.read(DescribeRegionLinkRequest { name: region.to_owned(), allow_stale }).await;
+    let acceptance = client.read(DescribeRegionAcceptanceRequest { name: region.to_owned(), allow_stale }).await;
+    let acceptance = if_found(acceptance)?.and_then(|it| it.region_acceptance);
+    let link = if acceptance.is_some() { if_found(link)? } else { Some(link?) };
+    let link = link.and_then(|it| it.region_link).map(|it| (Direction::Outgoing, Record::of(&it)));
+    Ok(link.into_iter().chain(acceptance.map(|it| (Direction::Incoming, Record::of(&it)))).collect())
+}
+
+impl Entry {
+    /// A status that cannot be read is shown as unknown, so that the settings and the other links still appear.
+    async fn read(client: &ApiClient, region: &str, direction: Direction, settings: Record) -> Self {
+        let name = region.to_owned();
+        let status = match direction {
+            Direction::Outgoing => client.read(GetRegionLinkStatusRequest { name }).await.map(|it| it.status),
+            Direction::Incoming => client.read(GetRegionAcceptanceStatusRequest { name }).await.map(|it| it.status),
+        };
+        let unknown = |notes| RegionLinkStatus {
+            health: RegionLinkHealth::Unknown.into(),
+            pending_is_lower_bound: true,
+            notes,
+            ..RegionLinkStatus::default()
+        };
+        let status = match status {
+            Ok(status) => status.unwrap_or_else(|| unknown(Vec::new())),
+            Err(error) => unknown(vec![format!("the status cannot be read: {}", error_summary(&error))]),
+        };
+        Self { region: region.to_owned(), direction, settings, status }
+    }
+
+    fn record(&self) -> Record {
+        let mut status = Record::of(&self.status).without(&["Lag"]);
+        if let Some(lag) = &self.status.lag {
+            status = status.number("LagSeconds", u64::try_from(lag.seconds).unwrap_or_default());
+        }
+        self.settings.clone().text("Direction", self.direction.word()).record("Status", status)
+    }
+
+    fn pending(&self) -> String {
+        match (self.status.pending_events, self.status.pending_is_lower_bound) {
+            (0, true) => "unknown".to_owned(),
+            (count, true) => format!("at least {count}"),
+            (count, false) => count.to_string(),
+        }
+    }
+
+    /// What to do about a state in which no events cross.
+    fn next_step(&self) -> Option<String> {
+        let region = &self.region;
+        match self.settings.get("State") {
+            Some(RecordValue::Text(state)) if state == "PAUSED" => {
+                Some(format!("end the pause with `bascule region link resume {region} --{}`", self.direction.word()))
+            }
+            Some(RecordValue::Text(state)) if state == "UNPAIRED" => Some(pairing_step(self.direction, region)),
+            _ => None,
+        }
+    }
+}
+
+/// How to pair a link or an acceptance.
+pub(super) fn pairing_step(direction: Direction, region: &str) -> String {
+    match direction {
+        Direction::Outgoing => format!(
+            "it sends nothing until `{region}` has run `bascule region link accept TOKEN` and can be reached; `bascule \
+             region link token {region}` prints a new token"
+        ),
+        Direction::Incoming => format!(
+            "it accepts nothing until you run `bascule region link accept TOKEN`, with the token that `bascule region \
+             link token` prints in `{region}`"
+        ),
+    }
+}
