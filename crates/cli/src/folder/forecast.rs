@@ -19,6 +19,7 @@ use crate::error::Error;
 use crate::folder::Setup;
 use crate::folder::plan::{ApplyStep, StepAction, StepResource};
 use crate::folder::references::{self, BUS, Named};
+use crate::verbs::region;
 
 mod limits;
 mod obstacles;
@@ -170,6 +171,7 @@ impl<'a> Forecast<'a> {
         let Some(reason) = error.reason() else { return false };
         let limit = error.refusal().and_then(|it| it.metadata.get("limit")).map_or("", String::as_str);
         match (reason, &step.thing) {
+            (_, StepResource::Target(_, _, it)) if self.excuses_link(it.arn(), error) => true,
             (Reason::AccessDenied, _) => self.has_new_rights,
             _ if step.action == StepAction::Delete => self.excuses_deletion(&step.thing, reason),
             // Old tags are removed first.
@@ -230,6 +232,12 @@ impl<'a> Forecast<'a> {
     fn excuses_role(&self, arn: &str, error: &Error) -> bool {
         message(error).contains("cannot be assumed")
             && self.named(arn).is_some_and(|role| self.done.contains_key(&role))
+    }
+
+    /// Whether an earlier step writes the link that a forwarder lacks, or that does not cover it yet.
+    fn excuses_link(&self, arn: &str, error: &Error) -> bool {
+        let region = arn.split(':').nth(3).unwrap_or_default();
+        message(error).contains("link to") && self.done.contains_key(&(region::file::LINK.title, region.to_owned()))
     }
 
     /// Whether an earlier step writes the connection that a target in AWS lacks.

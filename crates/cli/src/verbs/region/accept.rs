@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use bascule_api::v1::{
-    CreateRegionAcceptanceRequest, DeleteRegionAcceptanceRequest, DescribeRegionAcceptanceRequest,
+    CreateRegionAcceptanceRequest, DeleteRegionAcceptanceRequest,
     RedeemRegionLinkTokenRequest, RedeemRegionLinkTokenResponse, RegionAcceptance, Secret,
     UpdateRegionAcceptanceRequest, Warning,
 };
@@ -17,6 +17,7 @@ use crate::limits::PERMISSION_STEPS_MAX_COUNT;
 use crate::output::CommandOutput;
 use crate::output::record::Record;
 use crate::quote;
+use crate::verbs::archive::document;
 use crate::verbs::region::{check_step, if_found, trimmed, with_next_steps};
 use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message};
 
@@ -55,35 +56,31 @@ pub(super) async fn run(mut it: Accept, ctx: &mut CliContext) -> Result<CliOutco
         (None, text) if text == STDIN => ctx.inputs.read_text("TOKEN", Path::new(STDIN))?,
         (None, text) => text,
     };
-    let invalid = |error: bascule_pki::error::Error| Error::Argument { flag: "TOKEN", problem: error.to_string() };
+    let invalid = |error: bascule_pki::Error| Error::Argument { flag: "TOKEN", problem: error.to_string() };
     let token = LinkToken::parse(&text).map_err(invalid)?;
     let (region, text) = (token.from_region.as_str(), token.encode().map_err(invalid)?);
-    it.pattern = it.pattern.take().map(|value| ctx.inputs.document("--pattern", &value)).transpose()?;
+    it.pattern = document(ctx, "--pattern", it.pattern.as_deref())?;
 
     let client = ctx.connector.connect().await?;
     // A dry run comes first, so that a token that would be refused changes no setting.
     let dry_run = WriteArgs { validate_only: true, request_id: None };
-    let before = match if_found(redeem(&client, region, &text, &dry_run).await)? {
-        Some(_) => {
-            let request = DescribeRegionAcceptanceRequest { name: region.to_owned(), allow_stale: false };
-            client.read(request).await?.region_acceptance
-        }
-        None => None,
-    };
-    let (warnings, checked_index) = write_settings(&client, &it, &token, before.is_some()).await?;
-    let done = if before.is_some() { "paired again" } else { "created" };
+    let checked = if_found(redeem(&client, region, &text, &dry_run).await)?;
+    let exists = checked.is_some();
+    let (warnings, index) = write_settings(&client, &it, &token, exists).await?;
+    let done = if exists { "paired again" } else { "created" };
     let message = change_message(&it.writing, "acceptance of", region, done);
     if it.writing.validate_only {
-        return Ok(CliOutcome::changed(message, Record::new(), checked_index).with_warnings(&warnings));
+        let index = checked.map_or(index, |it| it.control_index);
+        return Ok(CliOutcome::changed(message, Record::new(), index).with_warnings(&warnings));
     }
     let response = match redeem(&client, region, &text, &it.writing).await {
         Ok(response) => response,
-        Err(error) => return unpaired(&client, region, before.is_none(), error).await,
+        Err(error) => return unpaired(&client, region, !exists, error).await,
     };
     let acceptance = response.region_acceptance.unwrap_or_default();
     let mut outcome =
         CliOutcome::changed(message, Record::of(&acceptance), response.control_index).with_warnings(&warnings);
-    if before.is_none() {
+    if !exists {
         outcome = outcome.with_undo(&it.writing, format!("bascule region link revoke {region} --incoming"));
     }
     Ok(with_next_steps(outcome, &it.writing, &next_steps(&acceptance)))
@@ -165,8 +162,7 @@ fn next_steps(acceptance: &RegionAcceptance) -> Vec<String> {
     let pairs = acceptance.buses.iter().flat_map(|bus| acceptance.accounts.iter().map(move |account| (bus, account)));
     let allow = |(bus, account): (&String, &String)| {
         let account = if account == "*" { "ACCOUNT" } else { account.as_str() };
-        let principal = format!("arn:{}:iam:{region}:{account}:root", bus.split(':').nth(1).unwrap_or("aws"));
-        let words = format!("{} --statement-id {region}-{account} --principal {principal}", quote::word(bus));
+        let words = format!("{} --statement-id {region}-{account} --principal {region}:{account}", quote::word(bus));
         format!("unless its policy allows the sender already, the bus's owner runs `bascule bus permission add {words}`")
     };
     let mut steps: Vec<String> = pairs.map(allow).take(PERMISSION_STEPS_MAX_COUNT + 1).collect();

@@ -49,12 +49,12 @@ struct Entry {
     status: RegionLinkStatus,
 }
 
-pub(super) async fn list(ReadArgs { allow_stale }: ReadArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+pub(super) async fn list(reading: ReadArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
-    let links = list_all!(client, ListRegionLinksRequest { name_prefix: String::new(), allow_stale: allow_stale }, region_links);
+    let links = list_all!(client, ListRegionLinksRequest { name_prefix: String::new(), allow_stale: reading.allow_stale }, region_links);
     let acceptances = list_all!(
         client,
-        ListRegionAcceptancesRequest { name_prefix: String::new(), allow_stale: allow_stale },
+        ListRegionAcceptancesRequest { name_prefix: String::new(), allow_stale: reading.allow_stale },
         region_acceptances
     );
     let mut entries = Vec::new();

@@ -6,6 +6,7 @@ use clap::{ArgGroup, Args};
 use crate::client::{ApiClient, send_change};
 use crate::error::Error;
 use crate::output::record::Record;
+use crate::verbs::archive::document;
 use crate::verbs::region::{Direction, DirectionArgs, check_step, seconds, show, trimmed, with_next_steps};
 use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message};
 
@@ -45,7 +46,7 @@ pub struct Update {
 }
 
 pub(super) async fn run(it: Update, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let event_pattern = it.pattern.as_ref().map(|value| ctx.inputs.document("--pattern", value)).transpose()?;
+    let event_pattern = document(ctx, "--pattern", it.pattern.as_deref())?;
     let client = ctx.connector.connect().await?;
     let direction = direction(&client, &it).await?;
     let Update { region, account: accounts, bus: buses, rate: max_events_per_second, description, writing, .. } = it;
