@@ -4,6 +4,8 @@
 //! Out: the events that crossed, the refusals, and the status of both sides.
 //! Never: an address outside this machine.
 
+mod commands;
 mod failover;
 mod policies;
+mod producers;
 mod resources;

@@ -64,8 +64,13 @@ pub mod whoami;
 
 /// The generic resource types. `apply` creates them in this order, so list each type after its
 /// dependencies.
-pub static RESOURCE_TYPES: &[&crate::folder::generic::ResourceType] =
-    &[&destination::TYPE, &service_destination::TYPE, &archive::file::TYPE, &region::file::LINK, &region::file::ACCEPTANCE];
+pub static RESOURCE_TYPES: &[&crate::folder::generic::ResourceType] = &[
+    &destination::TYPE,
+    &service_destination::TYPE,
+    &archive::file::TYPE,
+    &region::file::LINK,
+    &region::file::ACCEPTANCE,
+];
 
 /// The connection settings, inputs and outputs available to a command.
 pub struct CliContext {

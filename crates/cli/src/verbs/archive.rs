@@ -146,7 +146,11 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
 }
 
 /// Reads the document that a flag names. Only an empty argument means none: an empty file is more likely a mistake.
-pub(super) fn document(ctx: &mut CliContext, flag: &'static str, argument: Option<&str>) -> Result<Option<String>, Error> {
+pub(super) fn document(
+    ctx: &mut CliContext,
+    flag: &'static str,
+    argument: Option<&str>,
+) -> Result<Option<String>, Error> {
     let Some(source) = argument.filter(|text| !text.is_empty()) else { return Ok(argument.map(str::to_owned)) };
     let text = ctx.inputs.document(flag, source)?;
     if text.is_empty() {

@@ -1,6 +1,8 @@
 //! `bascule region link`: the subcommands, and what they share.
 //!
-//! One command covers both resources that can exist for another region: the link to it, and the acceptance of it.
+//! In: the name of another region, settings, and link tokens.
+//! Out: changes to the link to that region and to the acceptance of it, and what to do next.
+//! Never: changes a setting for a token that is refused, or repeats a token that it was given.
 
 use bascule_api::reasons::Reason;
 use clap::{Args, Subcommand};

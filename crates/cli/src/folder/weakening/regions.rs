@@ -20,7 +20,11 @@ impl Review<'_> {
             let [before, after] = [old, new].map(|it| Some(it.texts(key)).filter(|all| !all.is_empty()));
             let [before, after] = [before, after].map(|all| all.unwrap_or_else(|| vec![ALL]));
             for added in after.iter().filter(|it| !before.contains(it) && !before.contains(&ALL)) {
-                self.add(if *added == ALL { format!("allows every {noun}") } else { format!("adds the {noun} `{added}`") });
+                self.add(if *added == ALL {
+                    format!("allows every {noun}")
+                } else {
+                    format!("adds the {noun} `{added}`")
+                });
             }
         }
         let [before, after] = [old, new].map(|it| compact(it.text("EventPattern")));

@@ -3,9 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use bascule_api::v1::{
-    CreateRegionAcceptanceRequest, DeleteRegionAcceptanceRequest,
-    RedeemRegionLinkTokenRequest, RedeemRegionLinkTokenResponse, RegionAcceptance, Secret,
-    UpdateRegionAcceptanceRequest, Warning,
+    CreateRegionAcceptanceRequest, DeleteRegionAcceptanceRequest, RedeemRegionLinkTokenRequest,
+    RedeemRegionLinkTokenResponse, RegionAcceptance, Secret, UpdateRegionAcceptanceRequest, Warning,
 };
 use bascule_pki::link_token::LinkToken;
 use clap::{ArgGroup, Args};
@@ -163,7 +162,9 @@ fn next_steps(acceptance: &RegionAcceptance) -> Vec<String> {
     let allow = |(bus, account): (&String, &String)| {
         let account = if account == "*" { "ACCOUNT" } else { account.as_str() };
         let words = format!("{} --statement-id {region}-{account} --principal {region}:{account}", quote::word(bus));
-        format!("unless its policy allows the sender already, the bus's owner runs `bascule bus permission add {words}`")
+        format!(
+            "unless its policy allows the sender already, the bus's owner runs `bascule bus permission add {words}`"
+        )
     };
     let mut steps: Vec<String> = pairs.map(allow).take(PERMISSION_STEPS_MAX_COUNT + 1).collect();
     if let Some(last) = steps.get_mut(PERMISSION_STEPS_MAX_COUNT) {

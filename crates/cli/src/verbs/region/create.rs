@@ -71,8 +71,11 @@ pub(super) async fn create(it: Create, ctx: &mut CliContext) -> Result<CliOutcom
     if writing.validate_only {
         return Ok(outcome);
     }
-    let request =
-        IssueRegionLinkTokenRequest { name: region.clone(), request_id: client.request_id(None)?, validate_only: false };
+    let request = IssueRegionLinkTokenRequest {
+        name: region.clone(),
+        request_id: client.request_id(None)?,
+        validate_only: false,
+    };
     Ok(match client.write(request).await {
         Ok(issued) => with_token(outcome, &region, &writing, issued),
         Err(error) => with_next_steps(outcome, &writing, &[no_token_step(&region)]).with_error(error),
@@ -106,7 +109,9 @@ fn with_token(
         "keep this token secret; it works once, until {expiry}, and is not shown again"
     )));
     outcome.view.json = std::mem::take(&mut outcome.view.json).secret("Token", token).text("ExpiryTime", &expiry);
-    let steps =
-        [format!("in `{region}`, run `bascule region link accept TOKEN --bus NAME`"), format!("here, {}", check_step(region))];
+    let steps = [
+        format!("in `{region}`, run `bascule region link accept TOKEN --bus NAME`"),
+        format!("here, {}", check_step(region)),
+    ];
     with_next_steps(outcome, writing, &steps)
 }

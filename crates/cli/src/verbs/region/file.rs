@@ -133,7 +133,8 @@ fn sorted(mut all: Vec<String>) -> Vec<String> {
 }
 
 async fn list_links(client: &ApiClient) -> Result<Vec<Definition>, Error> {
-    let all = list_all!(*client, ListRegionLinksRequest { name_prefix: String::new(), allow_stale: false }, region_links);
+    let all =
+        list_all!(*client, ListRegionLinksRequest { name_prefix: String::new(), allow_stale: false }, region_links);
     let requests = all.into_iter().map(|it| CreateRegionLinkRequest {
         name: it.name,
         description: it.description,

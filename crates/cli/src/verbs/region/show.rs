@@ -51,7 +51,11 @@ struct Entry {
 
 pub(super) async fn list(reading: ReadArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
-    let links = list_all!(client, ListRegionLinksRequest { name_prefix: String::new(), allow_stale: reading.allow_stale }, region_links);
+    let links = list_all!(
+        client,
+        ListRegionLinksRequest { name_prefix: String::new(), allow_stale: reading.allow_stale },
+        region_links
+    );
     let acceptances = list_all!(
         client,
         ListRegionAcceptancesRequest { name_prefix: String::new(), allow_stale: reading.allow_stale },

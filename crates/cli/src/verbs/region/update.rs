@@ -72,7 +72,14 @@ pub(super) async fn run(it: Update, ctx: &mut CliContext) -> Result<CliOutcome, 
             let response = send_change!(
                 client,
                 writing,
-                UpdateRegionAcceptanceRequest { name, description, accounts, buses, max_events_per_second, event_pattern }
+                UpdateRegionAcceptanceRequest {
+                    name,
+                    description,
+                    accounts,
+                    buses,
+                    max_events_per_second,
+                    event_pattern
+                }
             );
             (response.region_acceptance.as_ref().map(Record::of), response.warnings, response.control_index)
         }

@@ -156,7 +156,8 @@ fn every_command_has_a_snapshot() {
         let shown = LINES
             .iter()
             .chain(&iam::LINES)
-            .chain(&nodes::LINES).chain(&regions::LINES)
+            .chain(&nodes::LINES)
+            .chain(&regions::LINES)
             .any(|(line, mistake)| begins(&verb, line) || begins(&verb, mistake));
         assert!(
             shown || ELSEWHERE.iter().any(|(elsewhere, _)| *elsewhere == verb),

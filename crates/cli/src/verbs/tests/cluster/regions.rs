@@ -21,7 +21,11 @@ fn link(name: &str) -> Result<Option<RegionLink>, Status> {
 }
 
 fn acceptance(name: &str) -> Result<Option<RegionAcceptance>, Status> {
-    if name == BOTH || name == INCOMING { Ok(Some(any_acceptance(name))) } else { Err(missing("region acceptance", name)) }
+    if name == BOTH || name == INCOMING {
+        Ok(Some(any_acceptance(name)))
+    } else {
+        Err(missing("region acceptance", name))
+    }
 }
 
 fn any_acceptance(name: &str) -> RegionAcceptance {
@@ -35,7 +39,9 @@ fn any_acceptance(name: &str) -> RegionAcceptance {
 }
 
 fn missing(kind: &str, name: &str) -> Status {
-    Refusal::new(Reason::ResourceNotFound, format!("{kind} `{name}` does not exist")).with_resource(kind, name).to_status()
+    Refusal::new(Reason::ResourceNotFound, format!("{kind} `{name}` does not exist"))
+        .with_resource(kind, name)
+        .to_status()
 }
 
 fn denied() -> Status {
