@@ -123,6 +123,16 @@ impl TestCertificates {
         Ok(self.with(self.own.issue(&leaf, around_now(), serial()?)?))
     }
 
+    /// Issues a server certificate for these names, followed by that of the CA.
+    ///
+    /// # Errors
+    /// Fails if the certificate cannot be issued.
+    pub fn chain_for(&self, names: Vec<String>) -> Outcome<Context> {
+        let mut context = self.with(self.own.issue(&Leaf::Server(names), around_now(), serial()?)?);
+        context.cert.extend(self.own.certificate_pem().as_bytes());
+        Ok(context)
+    }
+
     /// Issues a server certificate and key as PEM.
     ///
     /// # Errors

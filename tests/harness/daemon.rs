@@ -114,6 +114,7 @@ struct DaemonProcess {
     child: Child,
     grpc: SocketAddr,
     admin: SocketAddr,
+    aws: Option<SocketAddr>,
 }
 
 /// A daemon that is not ready yet.
@@ -128,6 +129,7 @@ struct Ready {
     event: String,
     grpc: SocketAddr,
     admin: SocketAddr,
+    aws: Option<SocketAddr>,
 }
 
 /// The content of `context.toml`. Paths are relative to that file.
@@ -209,7 +211,7 @@ impl Daemon {
         let output = child.stdout.take();
         // From here on, any failure drops `DaemonProcess`, which kills the process.
         let unknown = SocketAddr::from(([0, 0, 0, 0], 0));
-        self.running = Some(DaemonProcess { child, grpc: unknown, admin: unknown });
+        self.running = Some(DaemonProcess { child, grpc: unknown, admin: unknown, aws: None });
         let (send, lines) = mpsc::channel();
         let output = output.context("its output is not piped")?;
         // Keep reading, or the daemon would block on a full pipe.
@@ -239,7 +241,7 @@ impl Daemon {
         match self.await_ready(starting) {
             Ok(ready) => {
                 let running = self.running.as_mut().context("the daemon does not run")?;
-                (running.grpc, running.admin) = (ready.grpc, ready.admin);
+                (running.grpc, running.admin, running.aws) = (ready.grpc, ready.admin, ready.aws);
                 Ok(())
             }
             Err(error) => {
@@ -285,6 +287,14 @@ impl Daemon {
     /// Fails if the daemon is not running.
     pub fn admin(&self) -> Outcome<SocketAddr> {
         Ok(self.alive()?.admin)
+    }
+
+    /// Returns the address of the AWS endpoint.
+    ///
+    /// # Errors
+    /// Fails if the daemon is not running, or has none.
+    pub fn aws(&self) -> Outcome<SocketAddr> {
+        self.alive()?.aws.context("`listen.aws` is not set")
     }
 
     /// Returns the process id.

@@ -22,6 +22,7 @@ pub mod command;
 pub mod contract;
 pub mod daemon;
 pub mod history;
+pub mod https;
 pub mod ledger;
 pub mod linear;
 pub mod links;

@@ -208,6 +208,14 @@ impl Nodes {
         Ok(&self.place(number)?.zone)
     }
 
+    /// A node's `listen.peer`. It cannot be reached with [`Ways::Wired`].
+    ///
+    /// # Errors
+    /// Fails if there is no such node.
+    pub fn peer_address(&self, number: u64) -> Outcome<SocketAddr> {
+        Ok(self.place(number)?.peer)
+    }
+
     /// A node's `listen.region`.
     ///
     /// # Errors

@@ -6,6 +6,7 @@
 
 pub mod drill;
 pub mod findings;
+pub mod sender;
 
 use std::time::Duration;
 

@@ -20,6 +20,7 @@ mod operations;
 mod permissions;
 mod rate_limits;
 mod raw;
+mod regions;
 mod services;
 mod session_streams;
 mod sessions;

@@ -14,4 +14,5 @@ mod mutate;
 mod patterns;
 mod records;
 mod run;
+mod transfers;
 mod wire;

@@ -4,6 +4,7 @@
 //! Out: the events that crossed, the refusals, and the status of both sides.
 //! Never: an address outside this machine.
 
+mod acceptance;
 mod commands;
 mod failover;
 mod policies;

@@ -16,6 +16,7 @@ mod buses;
 mod destinations;
 mod encryption_keys;
 mod nodes;
+mod other_region;
 mod policies;
 mod queues;
 mod recorded;
@@ -195,9 +196,12 @@ impl<'a> Probe<'a> {
         for row in rows {
             self.without(row).await.with_context(|| format!("{} first", row.method))?;
         }
+        let mut taken = Vec::new();
         for row in rows {
-            self.pass(row).await.with_context(|| format!("{}, which asks for {:?}", row.method, row.asks))?;
+            let passed = self.pass(row, &mut taken).await;
+            passed.with_context(|| format!("{}, which asks for {:?}, after {taken:?}", row.method, row.asks))?;
         }
+        ensure!(taken.is_empty(), "ARNs of another region were taken: {taken:#?}");
         self.check_records().await
     }
 
@@ -206,8 +210,8 @@ impl<'a> Probe<'a> {
         self.names(&told, &row.asks[0], NOTHING).context("without a policy")
     }
 
-    /// Runs all checks on one row.
-    async fn pass(&self, row: &Row) -> Outcome {
+    /// Runs all checks on one row. Adds to `taken` what it accepts from another region.
+    async fn pass(&self, row: &Row, taken: &mut Vec<String>) -> Outcome {
         self.without(row).await?;
         check_linter_accepts(row)?;
         for (at, ask) in row.asks.iter().enumerate() {
@@ -230,6 +234,7 @@ impl<'a> Probe<'a> {
             let told = self.refused(row).await.with_context(|| format!("where {ask:?} is denied"))?;
             self.names(&told, ask, &because).with_context(|| format!("where {ask:?} is denied"))?;
         }
+        taken.extend(Box::pin(self.taken_from_other_region(row)).await?);
         self.allow(&statements(row, None)).await?;
         match (self.call(row).await, row.refused_for) {
             (Err(status), Some(why)) => ensure!(reason(&status) == why, "{}: {status:?}", reason(&status)),

@@ -43,10 +43,15 @@ fn every_error_code_exists() -> Outcome {
     let code = pages::product_code()?;
     // States look like error codes, but only the API definition spells them out.
     let api = String::from_utf8_lossy(bascule_api::FILE_DESCRIPTOR_SET);
+    let link = std::fs::read_to_string(root().join("proto/bascule/region/v1/link.proto"))?;
     check_inline_code(30, |text| {
         let is_code = text.contains('_') && text.chars().all(|c| c.is_ascii_uppercase() || c == '_');
         let is_variable = ["BASCULE_", "AWS_", "NODE_"].iter().any(|prefix| text.starts_with(prefix));
-        (is_code && !is_variable).then(|| code.contains(text) || api.contains(&format!("_STATE_{text}")))
+        (is_code && !is_variable).then(|| {
+            code.contains(text)
+                || api.contains(&format!("_STATE_{text}"))
+                || link.contains(&format!("REFUSAL_CODE_{text} "))
+        })
     })
 }
 

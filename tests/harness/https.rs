@@ -1,0 +1,138 @@
+//! Sends any HTTP request to a test daemon, with any client certificate. The daemon's certificate is not verified.
+
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use bascule_api::client::Context;
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full};
+use hyper::client::conn::{http1, http2};
+use hyper::{Request, Response};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
+use tokio::io::AsyncReadExt as _;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+use crate::Outcome;
+use crate::wait::WAIT_TIMEOUT;
+
+/// How to connect.
+#[derive(Debug, Clone)]
+pub struct Caller {
+    /// Its certificate and key are presented.
+    pub identity: Option<Context>,
+    /// The name in the handshake.
+    pub server_name: String,
+    /// The application protocol, such as `h2`.
+    pub protocol: &'static str,
+}
+
+impl Caller {
+    /// A caller that asks for `localhost`.
+    #[must_use]
+    pub fn new(identity: Option<&Context>, protocol: &'static str) -> Self {
+        Self { identity: identity.cloned(), server_name: "localhost".to_owned(), protocol }
+    }
+
+    async fn connect(&self, address: SocketAddr) -> Outcome<TlsStream<TcpStream>> {
+        let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()));
+        let builder = builder.with_protocol_versions(&[&rustls::version::TLS13])?;
+        let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(AnyServer));
+        let mut config = match &self.identity {
+            Some(identity) => {
+                let chain = CertificateDer::pem_slice_iter(&identity.cert).collect::<Result<Vec<_>, _>>()?;
+                builder.with_client_auth_cert(chain, PrivateKeyDer::from_pem_slice(&identity.key)?)?
+            }
+            None => builder.with_no_client_auth(),
+        };
+        config.alpn_protocols = vec![self.protocol.as_bytes().to_vec()];
+        let (name, tcp) = (ServerName::try_from(self.server_name.clone())?, TcpStream::connect(address).await?);
+        tcp.set_nodelay(true)?;
+        Ok(timeout(WAIT_TIMEOUT, TlsConnector::from(Arc::new(config)).connect(name, tcp)).await??)
+    }
+
+    /// Whether the listener rejects the certificate within `limit`. In TLS 1.3, that shows only at the first read.
+    ///
+    /// # Errors
+    /// Fails if the handshake ends before the certificate is sent.
+    pub async fn is_rejected(&self, address: SocketAddr, limit: Duration) -> Outcome<bool> {
+        let mut stream = Box::pin(self.connect(address)).await?;
+        let read = timeout(limit, stream.read_u8()).await;
+        // An alert is invalid data. It can be overtaken by the reset of a socket that was closed with unread data.
+        Ok(
+            matches!(read, Ok(Err(error)) if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::ConnectionReset)),
+        )
+    }
+
+    /// Sends one request on a new connection. The response's headers include its trailers.
+    ///
+    /// # Errors
+    /// Fails if there is no response.
+    pub async fn send(&self, address: SocketAddr, request: Request<Bytes>) -> Outcome<Response<Bytes>> {
+        let (stream, request) = (TokioIo::new(Box::pin(self.connect(address)).await?), request.map(Full::new));
+        let exchange = async {
+            let response = if self.protocol == "h2" {
+                let (mut sender, connection) = http2::handshake(TokioExecutor::new(), stream).await?;
+                tokio::spawn(connection);
+                sender.send_request(request).await?
+            } else {
+                let (mut sender, connection) = http1::handshake(stream).await?;
+                tokio::spawn(connection);
+                sender.send_request(request).await?
+            };
+            let (mut head, body) = response.into_parts();
+            let body = body.collect().await?;
+            head.headers.extend(body.trailers().cloned().unwrap_or_default());
+            anyhow::Ok(Response::from_parts(head, body.to_bytes()))
+        };
+        timeout(WAIT_TIMEOUT, Box::pin(exchange)).await.context("no response in time")?
+    }
+}
+
+#[derive(Debug)]
+struct AnyServer;
+
+impl ServerCertVerifier for AnyServer {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        default_provider().signature_verification_algorithms.supported_schemes()
+    }
+}
