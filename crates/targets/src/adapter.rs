@@ -83,13 +83,13 @@ pub trait Tokens: Send + Sync {
 }
 
 /// Sends the events of one target.
-pub trait Sink: Send + Sync {
+pub trait Sink<M = Message>: Send + Sync {
     /// Makes one call, and returns one outcome per message, in order. Up to `limits.concurrent` calls run at once.
     ///
     /// The caller drops the future after `limits.timeout`. So take a connection out of a small pool, and put it back only
     /// after a complete exchange. Start no background task. Replace a kept connection that the peer has closed, without
     /// failing the attempt.
-    fn send<'a>(&'a self, batch: &'a [Message]) -> PortFuture<'a, Vec<AttemptOutcome>>;
+    fn send<'a>(&'a self, batch: &'a [M]) -> PortFuture<'a, Vec<AttemptOutcome>>;
 
     /// Contacts the service without sending an event. `Ok` is a sentence that says exactly what was checked.
     fn check(&self) -> PortFuture<'_, Result<String, AttemptOutcome>>;
@@ -108,6 +108,13 @@ pub struct Message {
     pub trace_header: Option<String>,
     /// The target's HTTP parameters, with values taken from the event.
     pub http: HttpParameters,
+}
+
+/// The bytes that count towards the size of a batch.
+impl AsRef<[u8]> for Message {
+    fn as_ref(&self) -> &[u8] {
+        &self.body
+    }
 }
 
 /// Makes a peer's text fit for an error message: short, and without control characters.

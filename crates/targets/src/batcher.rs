@@ -20,62 +20,69 @@ use crate::kind::{CallLimits, MaySend};
 use crate::outcome::AttemptOutcome;
 
 /// A sink with its call slots and waiting messages.
-pub(crate) struct Batcher {
-    sink: Arc<dyn Sink>,
+pub struct Batcher<M = Message> {
+    sink: Arc<dyn Sink<M>>,
     limits: CallLimits,
     slots: Semaphore,
     next_ticket: AtomicU64,
     /// By ticket. Bounded by the number of attempts that `delivery` has open.
-    waiting: Mutex<BTreeMap<u64, Waiting>>,
+    waiting: Mutex<BTreeMap<u64, Waiting<M>>>,
 }
 
-struct Waiting {
-    message: Message,
+struct Waiting<M> {
+    message: M,
     may_send: MaySend,
     outcome: oneshot::Sender<AttemptOutcome>,
+    /// Dropped when a call takes the message. Its attempt then stops waiting for a slot, which would otherwise pass through
+    /// all attempts of a batch, one after the other.
+    _untaken: oneshot::Sender<()>,
 }
 
 /// Withdraws a message when its attempt is dropped.
-struct Ticket<'a>(&'a Batcher, u64);
+struct Ticket<'a, M>(&'a Batcher<M>, u64);
 
-impl Drop for Ticket<'_> {
+impl<M> Drop for Ticket<'_, M> {
     fn drop(&mut self) {
         self.0.waiting.lock().remove(&self.1);
     }
 }
 
-impl Batcher {
-    pub(crate) fn new(sink: Arc<dyn Sink>, limits: CallLimits) -> Self {
+impl<M: AsRef<[u8]>> Batcher<M> {
+    /// Creates a batcher whose calls go to `sink`.
+    #[must_use]
+    pub fn new(sink: Arc<dyn Sink<M>>, limits: CallLimits) -> Self {
         let slots = Semaphore::new(limits.concurrent);
         Self { sink, limits, slots, next_ticket: AtomicU64::new(0), waiting: Mutex::default() }
     }
 
     /// Sends one message, unless `may_send` returns false by the time that a call takes it.
-    pub(crate) async fn send(&self, message: Message, may_send: MaySend) -> AttemptOutcome {
-        let (outcome, mut answer) = oneshot::channel();
+    pub async fn send(&self, message: M, may_send: MaySend) -> AttemptOutcome {
+        let ((outcome, answer), (untaken, taken)) = (oneshot::channel(), oneshot::channel());
         let ticket = Ticket(self, self.next_ticket.fetch_add(1, Ordering::Relaxed));
-        self.waiting.lock().insert(ticket.1, Waiting { message, may_send, outcome });
+        self.waiting.lock().insert(ticket.1, Waiting { message, may_send, outcome, _untaken: untaken });
         let slot = tokio::select! {
             biased;
-            answer = &mut answer => return answer.unwrap_or_else(|_| AttemptOutcome::interrupted()),
-            slot = self.slots.acquire() => slot,
+            _ = taken => None,
+            slot = self.slots.acquire() => Some(slot),
         };
-        self.call(self.take(ticket.1)).await;
+        if slot.is_some() {
+            self.call(self.take(ticket.1)).await;
+        }
         drop(slot);
         answer.await.unwrap_or_else(|_| AttemptOutcome::interrupted())
     }
 
     /// Takes the message of `ticket`, and the oldest others that fit. Takes nothing if another call has that message.
-    fn take(&self, ticket: u64) -> Vec<Waiting> {
-        let is_wanted = |waiting: &Waiting| (waiting.may_send)();
+    fn take(&self, ticket: u64) -> Vec<Waiting<M>> {
+        let is_wanted = |waiting: &Waiting<M>| (waiting.may_send)();
         let mut waiting = self.waiting.lock();
         let Some(own) = waiting.remove(&ticket).filter(is_wanted) else { return Vec::new() };
-        let mut bytes = own.message.body.len();
+        let mut bytes = own.message.as_ref().len();
         let mut batch = vec![own];
         while batch.len() < self.limits.batch_events
             && let Some(next) = waiting.first_entry()
         {
-            let with_next = bytes.saturating_add(next.get().message.body.len());
+            let with_next = bytes.saturating_add(next.get().message.as_ref().len());
             if with_next > self.limits.batch_bytes {
                 break;
             }
@@ -87,7 +94,7 @@ impl Batcher {
         batch
     }
 
-    async fn call(&self, batch: Vec<Waiting>) {
+    async fn call(&self, batch: Vec<Waiting<M>>) {
         if batch.is_empty() {
             return;
         }
@@ -104,7 +111,10 @@ impl Batcher {
     }
 
     /// Contacts the service without an event. This takes no slot, so that it also answers while all calls hang.
-    pub(crate) async fn check(&self) -> Result<String, AttemptOutcome> {
+    ///
+    /// # Errors
+    /// Fails with the outcome that an attempt would have.
+    pub async fn check(&self) -> Result<String, AttemptOutcome> {
         self.guarded(|| self.sink.check()).await?
     }
 

@@ -24,19 +24,27 @@ pub struct Invokers {
     /// By the label of their kind.
     invokers: Vec<(&'static str, Box<dyn Invoker>)>,
     sinks: Sinks,
+    forwarder: Arc<dyn Invoker>,
     recorder: Option<Arc<dyn Invoker>>,
     /// The call slots of the targets that have an invoker and a limit of their own, by target and limit.
     slots: Mutex<HashMap<(Uid, u32), Arc<Semaphore>>>,
 }
 
 impl Invokers {
-    /// Creates the invokers. `recorder` takes the events for [`Route::Recorded`]; only the emulator has one.
+    /// Creates the invokers. `forwarder` takes the events for [`Route::Region`], and `recorder` those for
+    /// [`Route::Recorded`]; only the emulator has one.
     #[must_use]
-    pub fn new(ports: &Arc<TargetPorts>, adapters: Adapters, recorder: Option<Arc<dyn Invoker>>) -> Self {
+    pub fn new(
+        ports: &Arc<TargetPorts>,
+        adapters: Adapters,
+        forwarder: Arc<dyn Invoker>,
+        recorder: Option<Arc<dyn Invoker>>,
+    ) -> Self {
         Self {
             ports: Arc::clone(ports),
             invokers: kinds::all().filter_map(|kind| Some((kind.label(), kind.invoker(ports)?))).collect(),
             sinks: Sinks::new(ports, adapters),
+            forwarder,
             recorder,
             slots: Mutex::default(),
         }
@@ -77,6 +85,7 @@ impl Invokers {
         for (_, invoker) in &self.invokers {
             invoker.forget_deleted(view);
         }
+        self.forwarder.forget_deleted(view);
         self.sinks.close_unused(view);
         self.slots.lock().retain(|_, slots| Arc::strong_count(slots) > 1);
     }
@@ -86,6 +95,9 @@ impl Invokers {
         let kind = kinds::of(target).ok_or_else(|| {
             AttemptOutcome::internal(format!("this build does not support the target type of `{}`", target.arn))
         })?;
+        if target.route == Route::Region {
+            return Ok((kind, Some(&*self.forwarder)));
+        }
         if target.route == Route::Recorded {
             let message = "the emulator stored this target, and this node is not the emulator; put the target again";
             let refused = || AttemptOutcome::failed(DeadLetterCode::NoResource, message.to_owned());
@@ -129,7 +141,8 @@ impl Invokers {
 
 /// Whether the target, its pause, connection and permissions are still those of the view that allowed an attempt. The
 /// wait for a call slot can be long.
-fn is_current(allowed: &View, now: &View, target: Uid) -> bool {
+#[must_use]
+pub fn is_current(allowed: &View, now: &View, target: Uid) -> bool {
     let is_unchanged = || {
         let (old, new) = (allowed.lane(target)?, now.lane(target)?);
         let connection = |view: &View| {

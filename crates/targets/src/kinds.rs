@@ -9,6 +9,7 @@ mod aws;
 mod event_bus;
 #[cfg(test)]
 mod example;
+mod forwarder;
 mod log_group;
 mod queue;
 mod service;
@@ -33,9 +34,12 @@ static KINDS: &[&dyn TargetKind] = &[
     &service::GRPC,
 ];
 
+/// The only kind on [`Route::Region`]. Its ARNs are those of built-in buses, so it comes after that kind.
+static FORWARDER: &dyn TargetKind = &forwarder::Forwarder;
+
 /// Returns every kind.
 pub fn all() -> impl Iterator<Item = &'static dyn TargetKind> {
-    KINDS.iter().copied().chain(aws::KINDS.iter().map(|kind| kind as &dyn TargetKind))
+    KINDS.iter().copied().chain(aws::KINDS.iter().map(|kind| kind as &dyn TargetKind)).chain([FORWARDER])
 }
 
 /// Returns the kind of a target, or `None` if this build does not support it.
@@ -47,6 +51,9 @@ pub fn of(target: &Target) -> Option<&'static dyn TargetKind> {
 /// Returns the kind that an ARN has on this route.
 #[must_use]
 pub fn of_arn(arn: &Arn, route: Route) -> Option<&'static dyn TargetKind> {
+    if route == Route::Region {
+        return FORWARDER.owns(arn).then_some(FORWARDER);
+    }
     all().find(|kind| kind.is_in_aws() != (route == Route::Local) && kind.owns(arn))
 }
 
@@ -83,7 +90,7 @@ pub fn check_settings(kind: &dyn TargetKind, target: &Target) -> Result<(), Faul
         _ if kind.is_built_in() && target.calls != CallSettings::default() => return refused("CallSettings"),
         _ => {}
     }
-    if let Some(size) = target.calls.max_batch {
+    if let Some(size) = target.calls.max_batch.filter(|_| target.route != Route::Region) {
         let most = kind.call_limits(&Target { calls: CallSettings::default(), ..target.clone() }).batch_events;
         if !(1..=most).contains(&(size as usize)) {
             let reason = match most {

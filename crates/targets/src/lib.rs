@@ -7,8 +7,9 @@
 
 pub mod adapter;
 pub mod authorization;
-mod batcher;
+pub mod batcher;
 pub mod code;
+pub mod forwarders;
 pub mod http;
 pub mod invokers;
 pub mod key_template;

@@ -43,3 +43,9 @@ pub const SINKS_LIMIT_COUNT: usize = 4_096;
 pub const SINK_IDLE_LIMIT_MS: u64 = 60_000;
 /// How often a sink that is in use checks that the key of its connection still works.
 pub const SINK_SECRETS_CHECK_MS: u64 = 1_000;
+/// How long the events of a forwarder wait while there is no link to its region.
+pub const UNLINKED_AGE_LIMIT_SECONDS: u32 = 14 * 86_400;
+/// Time for counting the events that wait for a link.
+pub const BACKLOGS_LIMIT_MS: u64 = 2_000;
+/// Maximum concurrent queries of that count.
+pub const BACKLOGS_LIMIT_QUERIES: usize = 64;

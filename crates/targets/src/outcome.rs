@@ -28,6 +28,15 @@ pub enum AttemptOutcome {
         /// The pause that the target requested for all deliveries.
         quiet_ms: u64,
     },
+    /// A forwarder's region takes none of its events now. The whole lane waits, and the attempt is not counted.
+    Unreachable {
+        /// The error code that a dead letter would have.
+        code: DeadLetterCode,
+        /// The error message.
+        message: String,
+        /// The delay that the region requested.
+        retry_after_ms: Option<u64>,
+    },
     /// A temporary problem on this node prevented the attempt, which is not counted.
     Postponed {
         /// The error message.
@@ -74,6 +83,12 @@ impl AttemptOutcome {
     #[must_use]
     pub const fn failed(code: DeadLetterCode, message: String) -> Self {
         Self::Failed { code, message, retry_after_ms: None, quiet_ms: 0 }
+    }
+
+    /// Makes a forwarder's lane wait, with no delay requested by its region.
+    #[must_use]
+    pub const fn unreachable(code: DeadLetterCode, message: String) -> Self {
+        Self::Unreachable { code, message, retry_after_ms: None }
     }
 
     /// A permanent failure because the target or something it needs does not exist.

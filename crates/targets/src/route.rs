@@ -1,7 +1,7 @@
-//! Decides whether a target's ARN means a resource of this cluster or one in AWS.
+//! Decides whether a target's ARN means a resource of this cluster, one in AWS, or a bus in a linked region.
 //!
 //! People who migrate keep their account number and region, so the same ARN can mean both. The built-in queue or bus
-//! then wins, unless a connection names that service.
+//! then wins, unless a connection names that service. So does a bus in a linked region.
 
 use bascule_model::arn::Arn;
 use bascule_model::fault::Fault;
@@ -34,13 +34,26 @@ pub fn resolve(
     let can_be_built_in = kinds::checked(arn, Route::Local).is_ok();
     let owner = view.account_here(arn).filter(|_| can_be_built_in);
     let is_built_in = owner.is_some_and(|owner| owner == account || view.iam.account(owner).is_some());
+    let is_linked = can_be_forwarder(view, arn) && view.link(arn.region()).is_some();
     match claims::claim(view, account, arn) {
-        Some(claim) if claim.names_service || !is_built_in => Some(Route::Aws { connection: claim.connection }),
+        Some(claim) if claim.names_service || !(is_built_in || is_linked) => {
+            Some(Route::Aws { connection: claim.connection })
+        }
+        _ if is_linked => Some(Route::Region),
         _ if owner.is_some() => Some(Route::Local),
         // EventBridge has no standard queues in other regions as targets either, so that is most likely a wrong region.
         _ if is_emulator && !(can_be_built_in && arn.service() == "sqs") => Some(Route::Recorded),
         _ => None,
     }
+}
+
+/// Whether the ARN is that of a bus in another region of this cluster's partition.
+fn can_be_forwarder(view: &View, arn: &Arn) -> bool {
+    let is_elsewhere = view
+        .cluster
+        .as_ref()
+        .is_some_and(|cluster| cluster.scope.partition() == arn.partition() && cluster.scope.region() != arn.region());
+    is_elsewhere && kinds::of_arn(arn, Route::Region).is_some()
 }
 
 /// The error for an ARN without a route.
@@ -53,6 +66,12 @@ pub fn unreachable(view: &View, arn: &Arn) -> Fault {
          --aws-secret-access-key-file FILE`. Add `--allow-all-rules` unless the rule has a role.",
         arn.service()
     );
+    if can_be_forwarder(view, arn) {
+        reason = format!(
+            "There is no link to the region {region}. If it is a Bascule cluster, create one with `bascule region link \
+             create {region} --endpoint HOST:PORT`. If the bus is in AWS: {reason}"
+        );
+    }
     if let Some(cluster) = view.cluster.as_ref().filter(|_| kinds::checked(arn, Route::Local).is_ok())
         && let Err(Fault::Invalid { reason: why, .. }) =
             cluster.scope.check_local("Arn", "A built-in target must be in the same region: the ARN", arn)

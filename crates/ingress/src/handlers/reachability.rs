@@ -12,7 +12,7 @@ use bascule_model::time::Millis;
 use bascule_routing::authorizer::target_authz::DeliveryPermission;
 use bascule_routing::view::{Connection, View};
 use bascule_targets::kind::TargetObstacle;
-use bascule_targets::{authorization, kinds, route};
+use bascule_targets::{authorization, forwarders, kinds, route};
 
 use crate::errors;
 use crate::handlers::request_fields;
@@ -45,7 +45,11 @@ impl SendingRule<'_> {
         let what = format!("Events for target `{id}` become dead letters");
         let denied = format!("Events for target `{id}` wait, up to their maximum age,");
         let own = self.warning(view, id, (&target.arn, target.route), &role, [&what, &denied]);
-        own.into_iter().chain(self.kept_route(view, target)).chain(dead_letters).collect()
+        own.into_iter()
+            .chain(unusable_link(view, target))
+            .chain(self.kept_route(view, target))
+            .chain(dead_letters)
+            .collect()
     }
 
     /// Returns warnings if a bus's dead-letter queue cannot currently be used.
@@ -124,6 +128,18 @@ impl SendingRule<'_> {
             ),
         })
     }
+}
+
+/// Warns if the target is a forwarder that cannot send yet.
+fn unusable_link(view: &View, target: &Target) -> Option<Warning> {
+    let why = forwarders::usable_link(view, target.arn.region()).err().filter(|_| target.route == Route::Region)?;
+    let id = target.id.as_str();
+    Some(Warning {
+        warning_code: Reason::InvalidState.name().to_owned(),
+        subject: id.to_owned(),
+        resource_arn: target.arn.to_string(),
+        warning_message: format!("{}. Events for target `{id}` wait until then.", capitalize(&why)),
+    })
 }
 
 /// Capitalizes the first letter.

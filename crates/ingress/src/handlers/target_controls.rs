@@ -66,7 +66,9 @@ fn check_resume(_: &Authorized, request: ResumeTargetRequest) -> Result<PauseInp
 fn error_of(outcome: AttemptOutcome) -> Option<(DeadLetterCode, String)> {
     Some(match outcome {
         AttemptOutcome::Accepted | AttemptOutcome::Settled => return None,
-        AttemptOutcome::Failed { code, message, .. } | AttemptOutcome::Refused { code, message } => (code, message),
+        AttemptOutcome::Failed { code, message, .. }
+        | AttemptOutcome::Unreachable { code, message, .. }
+        | AttemptOutcome::Refused { code, message } => (code, message),
         AttemptOutcome::Forbidden { message, .. } => (DeadLetterCode::NoPermissions, message),
         AttemptOutcome::Postponed { message } | AttemptOutcome::NoKey { message } => {
             (DeadLetterCode::InternalError, message)

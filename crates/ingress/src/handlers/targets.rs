@@ -130,6 +130,10 @@ impl TargetRule<'_> {
         }
         kind.check_location(&target.arn, &self.location).map_err(errors::fault)?;
         region_only::check_target(view, self.arn, self.location.bus, &target, self.now)?;
+        if target.route == Route::Region {
+            target_authz::check_link(view, self.arn, &target.arn)
+                .map_err(|why| Refusal::new(Reason::AccessDenied, why))?;
+        }
         reachability::check_dead_letters(view, &request_fields::text(target.dead_letter.as_ref()))?;
         // This comes late, so that `bascule plan` sees the other faults of a target whose connection it has yet to create.
         route.ok_or_else(|| errors::fault(route::unreachable(view, &target.arn)))?;
@@ -200,7 +204,7 @@ impl ApiService {
         let are_local = targets
             .iter()
             .all(|it| route::resolve(&view, permit.account(), &it.target.arn, None, false) == Some(Route::Local));
-        // Their connection may just have been created through another node.
+        // Their connection or link may just have been created through another node.
         let view = if are_local { view } else { self.services.view(false).await? };
         let cluster = Services::cluster(&view)?;
         let bus = bus.local_name(&cluster.scope, permit.account(), Noun::Bus)?;

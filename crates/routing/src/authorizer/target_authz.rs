@@ -9,6 +9,7 @@
 //! creator had that permission. A target in another account must allow the service in its resource policy. For
 //! targets in AWS, see `outside`.
 
+mod forwarders;
 mod outside;
 
 use std::sync::Arc;
@@ -32,6 +33,8 @@ use crate::authorizer::{
 };
 use crate::iam_index::IamIndex;
 use crate::view::{self, Lane, View};
+
+pub use forwarders::{ForwardingRule, check_link, forwarding_rule};
 
 /// The action of delivering to a queue.
 pub const SEND_MESSAGE: &str = "sqs:SendMessage";
@@ -88,6 +91,13 @@ pub struct AuthzInputs {
     organization: u64,
     /// The last change of the connection of a target in AWS, whose policy and claim count.
     connection: Option<(Uid, ControlIndex)>,
+    /// Whether the link of a forwarder lacks its account or bus.
+    is_unlisted: bool,
+}
+
+fn is_unlisted(view: &View, lane: &Lane) -> bool {
+    lane.target.route == Route::Region
+        && rule_arn(view, lane).is_some_and(|rule| check_link(view, &rule, &lane.target.arn).is_err())
 }
 
 fn connection_version(view: &View, lane: &Lane) -> Option<(Uid, ControlIndex)> {
@@ -107,6 +117,7 @@ impl AuthzInputs {
             accounts: [own, other].map(|account| (account, view.iam.epoch(account))),
             organization: view.iam.organization_epoch(),
             connection: connection_version(view, lane),
+            is_unlisted: is_unlisted(view, lane),
         }
     }
 
@@ -115,7 +126,8 @@ impl AuthzInputs {
     pub fn is_current(&self, view: &View, rule: &view::Rule, lane: &Arc<Lane>) -> bool {
         let same = Arc::ptr_eq(&self.lane, lane)
             && self.role == rule.settings.role
-            && self.connection == connection_version(view, lane);
+            && self.connection == connection_version(view, lane)
+            && self.is_unlisted == is_unlisted(view, lane);
         let stands = |(account, epoch): &(AccountId, u64)| view.iam.epoch(*account) == *epoch;
         same && self.accounts.iter().all(stands) && view.iam.organization_epoch() == self.organization
     }

@@ -124,7 +124,8 @@ pub(super) fn to_api(view: &View, lane: &Lane) -> v1::Target {
         id: target.id.as_str().to_owned(),
         arn: target.arn.to_string(),
         role_arn: request_fields::text(target.role.as_ref()),
-        retry_policy: Some(v1::RetryPolicy {
+        // A forwarder's events wait for the maximum age of its link.
+        retry_policy: (target.route != Route::Region).then_some(v1::RetryPolicy {
             maximum_retry_attempts: Some(target.retry.attempts()),
             maximum_event_age_seconds: Some(target.retry.age_s()),
         }),

@@ -1,4 +1,4 @@
-//! Decides whether a rule may invoke a target in AWS.
+//! Decides whether a rule may invoke a target in AWS or in a linked region.
 //!
 //! A role needs the target's action from its own policies, its boundary and the organization's service control
 //! policies. A local account with the number in the ARN is ignored, and the service in AWS judges its own policy.
@@ -11,7 +11,7 @@ use bascule_model::target::Route;
 use bascule_policy::request::{Resource, Value, Values};
 use bascule_policy::{Decision, Layers, Request, decide};
 
-use crate::authorizer::target_authz::{SourceRule, TargetDenial, USE_CONNECTION};
+use crate::authorizer::target_authz::{SourceRule, TargetDenial, USE_CONNECTION, check_link};
 use crate::authorizer::{AuthzRequest, Caller, ResourceRef, cross_account, with_request};
 use crate::view::{Connection, View};
 use crate::{builtin_policies, claims};
@@ -33,6 +33,11 @@ impl SourceRule {
                 ))
             };
             self.authorize_connection(view, caller, question, connection.ok_or_else(gone)?)?;
+        }
+        if route == Route::Region {
+            let rule = Arn::parse("Arn", &self.arn).ok().filter(|_| self.role.is_some());
+            let rule = rule.ok_or_else(|| "a forwarder needs a role; set `RoleArn`".to_owned());
+            rule.and_then(|rule| check_link(view, &rule, target)).map_err(TargetDenial::of_every_event)?;
         }
         if self.role.is_none() {
             return Ok(());
