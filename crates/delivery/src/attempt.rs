@@ -6,9 +6,9 @@ use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, SemaphorePermit};
 
 use bascule_model::id::DeliveryId;
-use bascule_model::target::HttpParameters;
+use bascule_model::target::{HttpParameters, Route};
 use bascule_model::time::Millis;
-use bascule_model::uid::GroupId;
+use bascule_model::uid::{GroupId, Uid};
 use bascule_routing::authorizer::target_authz::{DeliveryPermission, EventAttributes, rule_arn};
 use bascule_routing::error::PayloadCryptoError;
 use bascule_routing::payload_crypto::FrameBinding;
@@ -48,7 +48,8 @@ async fn deliver(
     known: Option<StoredEvent>,
     may_send: &MaySend,
 ) -> (&'static str, AttemptOutcome) {
-    let (event, loading, _share) = match load_within_share(context, group, start, known).await {
+    let link = link_of(&context.view_store.current(), start.target);
+    let (event, loading, _share) = match load_within_share(context, group, start, link, known).await {
         Ok(loaded) => loaded,
         Err(outcome) => return ("none", outcome),
     };
@@ -67,7 +68,9 @@ async fn deliver(
         let message = refused.public_reason;
         return (kind, AttemptOutcome::Forbidden { scope: DeliveryScope::Lane, index: view.index, message });
     }
-    let Ok(_payload) = context.payloads.acquire_many(payload_bytes(&event)).await else {
+    // A link has only its share, so that links that hang take no memory from other targets.
+    let bytes = if link.is_some() { 0 } else { payload_bytes(&event) };
+    let Ok(_payload) = context.payloads.acquire_many(bytes).await else {
         return (kind, AttemptOutcome::internal("the node is shutting down"));
     };
     drop(loading);
@@ -180,15 +183,23 @@ fn payload_bytes(event: &StoredEvent) -> u32 {
     u32::try_from((event.frame.len() * 2).min(TARGET_PAYLOADS_LIMIT_BYTES)).unwrap_or(u32::MAX)
 }
 
-/// Like [`load`], and also takes the event's part of its target's share of memory.
+/// Returns the link of a target that is a forwarder.
+fn link_of(view: &View, target: Uid) -> Option<Uid> {
+    let target = view.lane(target).map(|lane| &lane.target).filter(|target| target.route == Route::Region)?;
+    Some(view.link(target.arn.region())?.uid)
+}
+
+/// Like [`load`], and also takes the event's part of its target's share of memory. The forwarders of a `link` have one
+/// share together.
 async fn load_within_share(
     context: &DeliveryContext,
     group: GroupId,
     start: AttemptStart,
+    link: Option<Uid>,
     known: Option<StoredEvent>,
 ) -> Result<(StoredEvent, SemaphorePermit<'_>, OwnedSemaphorePermit), AttemptOutcome> {
     let (event, loading) = load(context, group, start, known).await?;
-    let (share, bytes) = (context.shares.of(start.target), payload_bytes(&event));
+    let (share, bytes) = (context.shares.of(link.unwrap_or(start.target)), payload_bytes(&event));
     if let Ok(taken) = Arc::clone(&share).try_acquire_many_owned(bytes) {
         return Ok((event, loading, taken));
     }

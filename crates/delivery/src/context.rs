@@ -8,6 +8,7 @@ use tokio::sync::Semaphore;
 
 use bascule_model::ambient::{Clock, Entropy, Spawn};
 use bascule_model::rate::Buckets;
+use bascule_model::target::Route;
 use bascule_model::time::BootMillis;
 use bascule_model::uid::{GroupId, Uid};
 use bascule_routing::payload_crypto::PayloadCrypto;
@@ -21,6 +22,7 @@ use bascule_targets::kinds;
 
 use crate::allowed_targets::AllowedTargets;
 use crate::last_attempts::AttemptTracker;
+use crate::link_rates::LinkRates;
 use crate::metrics::DeliveryMetrics;
 use crate::payload_shares::PayloadShares;
 
@@ -37,6 +39,7 @@ pub(crate) struct DeliveryContext {
     pub(crate) invokers: Invokers,
     /// Rate limits of targets, shared by all lanes and groups on this node.
     pub(crate) rates: Mutex<Buckets<Uid>>,
+    pub(crate) link_rates: LinkRates,
     pub(crate) allowed: AllowedTargets,
     pub(crate) meters: DeliveryMetrics,
     pub(crate) attempts: Arc<AttemptTracker>,
@@ -63,9 +66,13 @@ impl DeliveryContext {
     /// # Errors
     /// Fails with the milliseconds until a token is available.
     pub(crate) fn take_rate(&self, view: &View, target: Uid, now: BootMillis) -> Result<(), u64> {
-        let rate = view.lane(target).and_then(|lane| kinds::of(&lane.target)?.rate(view, &lane.target.arn));
-        let Some(rate) = rate else { return Ok(()) };
-        let taken = self.rates.lock().take(rate.of, rate.per_second, 1, now.0);
+        let Some(target) = view.lane(target).map(|lane| &lane.target) else { return Ok(()) };
+        let Some(rate) = kinds::of(target).and_then(|kind| kind.rate(view, &target.arn)) else { return Ok(()) };
+        let per_second = match target.route {
+            Route::Region => self.link_rates.of_node(rate, view, &*self.propose),
+            _ => rate.per_second,
+        };
+        let taken = self.rates.lock().take(rate.of, per_second, 1, now.0);
         taken.map_err(|wait_us| wait_us.div_ceil(1_000))
     }
 }

@@ -22,7 +22,9 @@ impl AttemptTracker {
             AttemptOutcome::Accepted | AttemptOutcome::Settled => {
                 self.0.lock().entry(target).or_default().succeeded_ms = now.0
             }
-            AttemptOutcome::Failed { code, message, .. } | AttemptOutcome::Refused { code, message } => {
+            AttemptOutcome::Failed { code, message, .. }
+            | AttemptOutcome::Unreachable { code, message, .. }
+            | AttemptOutcome::Refused { code, message } => {
                 let error_code = code.as_str().to_owned();
                 let error_message = message.chars().take(ERROR_MESSAGE_LIMIT_CHARS).collect();
                 let mut targets = self.0.lock();

@@ -17,6 +17,7 @@ mod last_attempts;
 pub mod leader_queries;
 pub mod leadership;
 pub mod limits;
+mod link_rates;
 pub mod loader;
 mod lookup;
 mod metrics;

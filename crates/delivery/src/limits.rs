@@ -21,6 +21,21 @@ pub const LANE_HELD_LIMIT_DELIVERIES: usize = 2 * WINDOW_LIMIT_EVENTS;
 pub const LANE_REFS_LIMIT_DELIVERIES: usize = 256;
 /// A detached lane can be attached again once it has at most this many references.
 pub const LANE_ATTACH_LIMIT_DELIVERIES: usize = 64;
+/// Concurrent attempts of a forwarder's lane before its calls have shown how fast the line is.
+pub const FORWARDER_OPEN_FIRST_ATTEMPTS: usize = 256;
+/// Maximum concurrent attempts of a forwarder's lane. With 100 ms of delay, 10,000 events per second need about 1,300 in
+/// calls, and as many that wait for one.
+pub const FORWARDER_OPEN_LIMIT_ATTEMPTS: usize = 4_096;
+/// Maximum attempts in flight plus uncommitted outcomes of all forwarders of a group.
+pub const FORWARDERS_UNCONFIRMED_LIMIT_DELIVERIES: usize = 16_384;
+/// Maximum concurrent attempts of a forwarder's lane once half of that limit is in flight.
+pub const FORWARDER_SHARE_ATTEMPTS: usize = 64;
+/// Forwarders are detached when the window has more events than this. Their events in flight could fill the rest.
+pub const FORWARDER_WINDOW_LIMIT_EVENTS: usize = 2_560;
+/// Maximum deliveries in memory for a forwarder's lane.
+pub const FORWARDER_HELD_LIMIT_DELIVERIES: usize = 3 * WINDOW_LIMIT_EVENTS;
+/// Interval for dividing the rate of each link among the nodes.
+pub const LINK_RATES_INTERVAL_MS: u64 = 1_000;
 /// References per read.
 pub const REFS_CHUNK_ROWS: usize = 256;
 /// References due further ahead than this are not loaded yet.
@@ -55,7 +70,7 @@ pub const RATES_LIMIT_TARGETS: usize = 65_536;
 pub const LOADING_LIMIT_ATTEMPTS: usize = 32;
 /// Maximum payload bytes in memory for attempts in flight, counting encrypted and decrypted copies.
 pub const PAYLOADS_LIMIT_BYTES: usize = 128 * 1_048_576;
-/// Maximum of those bytes for one target.
+/// Maximum of those bytes for one target. The forwarders of each link have as many again, outside that maximum.
 pub const TARGET_PAYLOADS_LIMIT_BYTES: usize = PAYLOADS_LIMIT_BYTES / 4;
 /// Time that attempts in flight get to finish when the dispatcher stops.
 pub const STOP_LIMIT_MS: u64 = 7_000;
@@ -108,6 +123,9 @@ pub const RETENTION_CHUNK_ROWS: usize = 256;
 const _: () = assert!(WINDOW_LIMIT_EVENTS <= DETACH_PENDING_LIMIT_ROWS);
 const _: () = assert!(LANE_BEHIND_LIMIT_EVENTS < WINDOW_LIMIT_EVENTS);
 const _: () = assert!(LANE_REFS_LIMIT_DELIVERIES + WINDOW_LIMIT_EVENTS <= LANE_HELD_LIMIT_DELIVERIES);
+const _: () = assert!(FORWARDER_WINDOW_LIMIT_EVENTS < WINDOW_LIMIT_EVENTS);
+const _: () =
+    assert!(FORWARDER_OPEN_LIMIT_ATTEMPTS + REFS_CHUNK_ROWS + WINDOW_LIMIT_EVENTS <= FORWARDER_HELD_LIMIT_DELIVERIES);
 // A permission change must take effect within a second of reaching the view.
 const _: () = assert!(PERMISSION_CHECK_MIN_MS < 1_000 && PERMISSION_CHECK_MIN_MS < PERMISSION_CHECK_MS);
 const _: () = assert!(PAYLOADS_LIMIT_BYTES <= u32::MAX as usize);

@@ -193,7 +193,7 @@ pub fn references(
         let refused = row.fault == DeadLetterCode::NoPermissions.as_str();
         let due = Millis(row.due_ms).min(latest);
         let due = if refused { delivery_state.refused_until(wanted.target, due) } else { due };
-        if !delivery_state.is_wanted(wanted.target, due, now) {
+        if !delivery_state.is_wanted((wanted.target, sequence), due, now) {
             // This reference will be skipped, so its acceptance time is not needed.
             pending.push(PendingDelivery { sequence, accepted: Millis(0), attempts: row.attempts, due, refused });
             continue;

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use bascule_model::target::Route;
 use bascule_model::uid::{ControlIndex, Uid};
 use bascule_routing::view::{Lane, View};
 use bascule_targets::kind::CallLimits;
-use bascule_targets::kinds;
+use bascule_targets::{forwarders, kinds};
 
 use crate::delivery_state::LaneTarget;
 use crate::limits::{LANE_HELD_LIMIT_DELIVERIES, LANE_OPEN_LIMIT_ATTEMPTS};
@@ -32,20 +33,24 @@ impl Lookup for TargetLookup {
 
 impl TargetLookup {
     fn of(&self, lane: &Lane) -> LaneTarget {
+        let limits = LaneLimits { paused: lane.paused, resumed: lane.resumed, ..self.limits(lane) };
+        LaneTarget { uid: lane.uid, rule: lane.rule, created_at: lane.created_at, limits }
+    }
+
+    fn limits(&self, lane: &Lane) -> LaneLimits {
+        if lane.target.route == Route::Region {
+            return LaneLimits::forwarder(forwarders::max_age_ms(&self.0, &lane.target.arn));
+        }
         let kind = kinds::of(&lane.target);
         let rate_per_s = kind.and_then(|kind| kind.rate(&self.0, &lane.target.arn)).map(|rate| rate.per_second);
         let calls = kind.map_or(CallLimits::SINGLE, |kind| kind.call_limits(&lane.target));
-        let limits = LaneLimits {
-            held: LANE_HELD_LIMIT_DELIVERIES,
-            open: open_attempts(&calls, rate_per_s),
+        LaneLimits {
             rate_per_s,
             retries: lane.target.retry.attempts(),
             age_ms: u64::from(lane.target.retry.age_s()) * 1_000,
             batch: calls.batch_events,
-            paused: lane.paused,
-            resumed: lane.resumed,
-        };
-        LaneTarget { uid: lane.uid, rule: lane.rule, created_at: lane.created_at, limits }
+            ..LaneLimits::new(LANE_HELD_LIMIT_DELIVERIES, open_attempts(&calls, rate_per_s))
+        }
     }
 }
 

@@ -66,7 +66,7 @@ impl DeliveryMetrics {
     pub(crate) fn attempted(&self, kind: &'static str, attempted: &AttemptOutcome, took_ms: u64) {
         let outcome = match attempted {
             AttemptOutcome::Accepted | AttemptOutcome::Settled => "delivered",
-            AttemptOutcome::Failed { .. } => "retryable",
+            AttemptOutcome::Failed { .. } | AttemptOutcome::Unreachable { .. } => "retryable",
             AttemptOutcome::Postponed { .. } | AttemptOutcome::NoKey { .. } => "held",
             AttemptOutcome::Forbidden { .. } => "forbidden",
             AttemptOutcome::Refused { .. } | AttemptOutcome::Undecryptable => "permanent",

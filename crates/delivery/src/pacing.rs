@@ -3,12 +3,24 @@
 //! A lane holds the pending deliveries of one target. Retries use exponential backoff with jitter and EventBridge's
 //! limits: 24 hours and 185 retries by default
 //! (<https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-rule-retry-policy.html>).
+//!
+//! A forwarder's lane waits as a whole while the other region takes nothing. Its deliveries are due at time zero, so that
+//! they start in the order of their events.
+//!
+//! In: a lane's deliveries and the outcomes of its attempts, each with the current time.
+//! Out: the next attempt, and whether a failed one is retried.
+//! Never: reads a clock, or drops a delivery without returning it.
+
+mod send_window;
 
 use std::collections::BTreeMap;
 
 use bascule_model::rate::Bucket;
 use bascule_model::time::Millis;
 use bascule_model::uid::Sequence;
+
+use crate::limits::{FORWARDER_HELD_LIMIT_DELIVERIES, FORWARDER_OPEN_LIMIT_ATTEMPTS};
+use crate::pacing::send_window::SendWindow;
 
 /// The wait before the first retry, before jitter.
 const FIRST_BACKOFF_MS: u64 = 1_000;
@@ -28,6 +40,8 @@ const BREAKER_LONGEST_MS: u64 = 60_000;
 const QUIET_LONGEST_MS: u64 = 60_000;
 /// Delay before retrying after an internal error, before jitter.
 const HELD_BACKOFF_MS: u64 = 2_000;
+/// Time between the probes of a forwarder, before jitter, which can double it.
+const UNREACHABLE_PROBE_MS: u64 = 1_000;
 /// Upper limit for `Retry-After`, so that a target cannot postpone a delivery indefinitely.
 pub const RETRY_AFTER_LONGEST_MS: u64 = 3_600_000;
 
@@ -42,7 +56,7 @@ pub struct LaneLimits {
     pub open: usize,
     /// Attempts started per second; `None` is unlimited.
     pub rate_per_s: Option<u32>,
-    /// Retries after the first attempt, 0 to 185.
+    /// Retries after the first attempt.
     pub retries: u32,
     /// Maximum event age for retries, counted from when the event was accepted, or from `resumed` if that is later.
     pub age_ms: u64,
@@ -52,14 +66,23 @@ pub struct LaneLimits {
     pub paused: bool,
     /// When the target's last pause ended.
     pub resumed: Millis,
+    /// Whether the target is a bus in a linked region.
+    pub is_forwarder: bool,
 }
 
 impl LaneLimits {
     /// The limits of a target with EventBridge's default retry policy.
     #[must_use]
     pub const fn new(held: usize, open: usize) -> Self {
-        let (retries, age_ms) = (185, 24 * 3_600_000);
-        Self { held, open, rate_per_s: None, retries, age_ms, batch: 1, paused: false, resumed: Millis(0) }
+        let (retries, age_ms, resumed) = (185, 24 * 3_600_000, Millis(0));
+        Self { held, open, rate_per_s: None, retries, age_ms, batch: 1, paused: false, resumed, is_forwarder: false }
+    }
+
+    /// The limits of a forwarder, whose events end only by their age.
+    #[must_use]
+    pub const fn forwarder(age_ms: u64) -> Self {
+        let sizes = Self::new(FORWARDER_HELD_LIMIT_DELIVERIES, FORWARDER_OPEN_LIMIT_ATTEMPTS);
+        Self { retries: u32::MAX, age_ms, is_forwarder: true, ..sizes }
     }
 }
 
@@ -94,6 +117,11 @@ pub enum AttemptReport {
         retry_after_ms: Option<u64>,
         /// How long to pause the whole lane, because the target is throttling calls.
         quiet_ms: u64,
+    },
+    /// The other region takes no event of this lane now. Does not count as an attempt.
+    Unreachable {
+        /// The delay that it requested, if any.
+        retry_after_ms: Option<u64>,
     },
     /// An internal error prevented the call. This counts neither as an attempt nor as a target failure.
     Held,
@@ -150,7 +178,10 @@ pub struct LanePacer {
     waiting: BTreeMap<(Millis, Sequence), PendingDelivery>,
     /// An index into `waiting` by sequence number. The first entry is the oldest event.
     dues: BTreeMap<Sequence, Millis>,
+    /// The attempts in flight. `due` is when each one started.
     open: BTreeMap<Sequence, PendingDelivery>,
+    /// Limits `open` for a forwarder.
+    window: SendWindow,
     /// No event ages before this time, because the lane was still working off the backlog of a pause.
     catching_up: Millis,
     breaker: Breaker,
@@ -173,6 +204,7 @@ impl LanePacer {
             waiting: BTreeMap::new(),
             dues: BTreeMap::new(),
             open: BTreeMap::new(),
+            window: SendWindow::FIRST,
             breaker: Breaker::Closed { failures: 0 },
             catching_up: Millis(0),
             failed_call: (Millis(0), 0),
@@ -243,7 +275,8 @@ impl LanePacer {
         if self.held() >= self.limits.held {
             return Err(LaneFull(self.held()));
         }
-        self.wait(pending);
+        let is_in_order = self.limits.is_forwarder && pending.due <= pending.accepted;
+        self.wait(if is_in_order { PendingDelivery { due: Millis(0), ..pending } } else { pending });
         Ok(())
     }
 
@@ -279,7 +312,7 @@ impl LanePacer {
         let mut pending = self.take(self.first(now)?)?;
         pending.attempts = pending.attempts.saturating_add(1);
         pending.refused = false;
-        self.open.insert(pending.sequence, pending);
+        self.open.insert(pending.sequence, PendingDelivery { due: now, ..pending });
         if let Breaker::Open { last_ms, .. } = self.breaker {
             self.breaker = Breaker::Probing { last_ms };
         }
@@ -305,6 +338,9 @@ impl LanePacer {
         random_value: u64,
     ) -> Option<RetryDecision> {
         let pending = self.open.remove(&sequence)?;
+        if matches!(report, AttemptReport::Delivered | AttemptReport::Refused | AttemptReport::Failed { .. }) {
+            self.window.answered(now.since(pending.due), self.open.len() + 1);
+        }
         Some(match report {
             AttemptReport::Delivered => {
                 self.breaker = Breaker::Closed { failures: 0 };
@@ -319,6 +355,10 @@ impl LanePacer {
             AttemptReport::Failed { retry_after_ms, quiet_ms } => {
                 self.quiet_until = self.quiet_until.max(now.plus(quiet_ms.min(QUIET_LONGEST_MS)));
                 self.failed(pending, retry_after_ms, now, random_value)
+            }
+            AttemptReport::Unreachable { retry_after_ms } => {
+                let usual_ms = UNREACHABLE_PROBE_MS + random_value % UNREACHABLE_PROBE_MS;
+                self.unreachable(pending, retry_after_ms.map_or(usual_ms, |asked_ms| asked_ms.min(usual_ms)), now)
             }
             AttemptReport::Held => self.held_up(pending, now, random_value),
             AttemptReport::Forbidden { wait_ms } => self.forbidden(pending, wait_ms, now),
@@ -350,6 +390,17 @@ impl LanePacer {
         RetryDecision::Retry { attempts: pending.attempts, due: pending.due }
     }
 
+    /// Makes the whole lane wait. The delivery keeps its place, so the oldest one is the next probe.
+    fn unreachable(&mut self, pending: PendingDelivery, wait_ms: u64, now: Millis) -> RetryDecision {
+        self.window.failed(now.since(pending.due));
+        if !matches!(self.breaker, Breaker::Open { .. }) {
+            self.breaker = Breaker::Open { until: now.plus(wait_ms), last_ms: BREAKER_FIRST_MS };
+        }
+        let (attempts, due) = (pending.attempts.saturating_sub(1), Millis(0));
+        self.wait(PendingDelivery { attempts, due, ..pending });
+        RetryDecision::Retry { attempts, due }
+    }
+
     fn held_up(&mut self, mut pending: PendingDelivery, now: Millis, random_value: u64) -> RetryDecision {
         if let Breaker::Probing { last_ms } = self.breaker {
             // The probe never reached the target, so another one is needed.
@@ -367,7 +418,8 @@ impl LanePacer {
             self.breaker = Breaker::Open { until: now, last_ms };
         }
         pending.attempts = pending.attempts.saturating_sub(1);
-        pending.due = now.plus(wait_ms.unwrap_or(0));
+        let at_once = if self.limits.is_forwarder { Millis(0) } else { now };
+        pending.due = wait_ms.map_or(at_once, |wait_ms| now.plus(wait_ms));
         pending.refused = wait_ms.is_some();
         self.wait(pending);
         RetryDecision::Retry { attempts: pending.attempts, due: pending.due }
@@ -393,6 +445,12 @@ impl LanePacer {
         self.open.len()
     }
 
+    /// Returns how many attempts may be in flight now.
+    #[must_use]
+    pub fn open_limit(&self) -> usize {
+        if self.limits.is_forwarder { self.limits.open.min(self.window.0) } else { self.limits.open }
+    }
+
     fn wait(&mut self, pending: PendingDelivery) {
         self.dues.insert(pending.sequence, pending.due);
         self.waiting.insert((pending.due, pending.sequence), pending);
@@ -406,6 +464,11 @@ impl LanePacer {
     }
 
     fn trip(&mut self, now: Millis, attempts: u32) {
+        if self.limits.is_forwarder {
+            // The other region has refused this one event, so the link works.
+            self.breaker = Breaker::Closed { failures: 0 };
+            return;
+        }
         if matches!(self.breaker, Breaker::Closed { .. }) && attempts <= 1 {
             // A failed batch is one failure of the target, however many events it had.
             let (until, left) = self.failed_call;
@@ -434,7 +497,7 @@ impl LanePacer {
     /// Returns when the next attempt can start, or `None` if nothing is waiting or no more may be in flight.
     fn start_at(&self, now: Millis) -> Option<Millis> {
         let ((due, _), _) = self.waiting.first_key_value()?;
-        if self.limits.paused || self.open.len() >= self.limits.open {
+        if self.limits.paused || self.open.len() >= self.open_limit() {
             return None;
         }
         let breaker = match self.breaker {

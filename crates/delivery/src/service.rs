@@ -32,6 +32,7 @@ use crate::context::DeliveryContext;
 use crate::dispatcher::Dispatcher;
 use crate::leadership::{GroupLeadership, Leadership};
 use crate::limits::{LOADING_LIMIT_ATTEMPTS, PAYLOADS_LIMIT_BYTES, RATES_LIMIT_TARGETS};
+use crate::link_rates::{self, LinkRates};
 use crate::metrics::DeliveryMetrics;
 use crate::payload_shares::PayloadShares;
 use crate::probe::Probe;
@@ -73,6 +74,8 @@ pub struct DeliveryPorts {
     pub adapters: Adapters,
     /// Takes the events for targets in AWS, if this node is the emulator.
     pub recorder: Option<Arc<dyn Invoker>>,
+    /// Sends events to linked regions.
+    pub forwarder: Arc<dyn Invoker>,
     /// Issues the tokens of roles.
     pub role_tokens: Option<Arc<dyn RoleTokens>>,
     /// Where log targets write.
@@ -85,6 +88,7 @@ pub struct DeliveryPorts {
 pub struct Service {
     context: Arc<DeliveryContext>,
     leadership: Arc<Leadership>,
+    leaders: Arc<dyn LeaderQueries>,
     backlog: BacklogGauges,
     replays: ReplayService,
     archives: ArchiveRetention,
@@ -104,7 +108,7 @@ impl Service {
         let target_ports = Arc::new(kind::TargetPorts {
             tables: Arc::clone(&ports.tables),
             propose: Arc::clone(&ports.propose),
-            leaders: ports.leaders,
+            leaders: Arc::clone(&ports.leaders),
             crypto: Arc::clone(&ports.crypto),
             put: Arc::clone(&ports.put),
             clock: Arc::clone(&ports.clock),
@@ -115,7 +119,7 @@ impl Service {
             role_tokens: ports.role_tokens,
             log: ports.log,
         });
-        let invokers = Invokers::new(&target_ports, ports.adapters, ports.recorder);
+        let invokers = Invokers::new(&target_ports, ports.adapters, ports.forwarder, ports.recorder);
         let context = Arc::new(DeliveryContext {
             tables: ports.tables,
             propose: ports.propose,
@@ -127,6 +131,7 @@ impl Service {
             spawn: ports.spawn,
             invokers,
             rates: Mutex::new(Buckets::new(RATES_LIMIT_TARGETS)),
+            link_rates: LinkRates::default(),
             allowed: AllowedTargets::default(),
             meters: DeliveryMetrics::new(&ports.meter),
             attempts: Arc::clone(&ports.leadership.attempts),
@@ -140,6 +145,7 @@ impl Service {
             replays: ReplayService::new(&context, &ports.meter),
             context,
             leadership: ports.leadership,
+            leaders: ports.leaders,
             backlog: BacklogGauges::new(&ports.meter),
             archives,
         }
@@ -166,6 +172,8 @@ impl Service {
         self.context.spawn.spawn(TaskKind::Leading, Box::pin(clock));
         let sampler = self.backlog.clone().run(Arc::clone(&self.context), Arc::clone(&self.leadership), stop.clone());
         self.context.spawn.spawn(TaskKind::Maintenance, Box::pin(sampler));
+        let shares = link_rates::run(Arc::clone(&self.context), Arc::clone(&self.leaders), stop.clone());
+        self.context.spawn.spawn(TaskKind::Leading, Box::pin(shares));
         self.replays.start(stop.clone());
         let mut leadership = self.leadership.watch();
         let mut running: BTreeMap<GroupId, RunningDispatcher> = BTreeMap::new();

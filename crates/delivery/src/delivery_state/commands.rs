@@ -50,6 +50,13 @@ impl GroupDeliveryState {
             batch.add(Kind::DeadLetter(letter));
         }
         self.attaches(&mut batch, now);
+        // Forwarders can have more outcomes than one checkpoint takes, and only the last one moves the watermark.
+        while self.ended.len() > CHECKPOINT_OUTCOMES_LIMIT_ROWS
+            && !self.forwarded.ended.is_empty()
+            && batch.has_capacity()
+        {
+            self.checkpoint(&mut batch);
+        }
         self.checkpoint(&mut batch);
         batch.commands
     }
@@ -88,8 +95,8 @@ impl GroupDeliveryState {
 
     /// Adds detach commands for lanes that are too far behind.
     fn detaches(&mut self, batch: &mut CommandBatch, now: Millis) {
-        let late = self.lagging_targets(now);
-        for lane_state in self.lane_states.values_mut().filter(|lane_state| lane_state.is_behind(&late)) {
+        let (late, window) = (self.lagging_targets(now), self.window.len());
+        for lane_state in self.lane_states.values_mut().filter(|lane_state| lane_state.is_behind(&late, window)) {
             if !batch.has_capacity() {
                 return;
             }

@@ -11,8 +11,9 @@ use bascule_targets::outcome::DeliveryScope;
 
 use crate::delivery_state::items::LaneTarget;
 use crate::limits::{
-    CHECKPOINT_INTERVAL_MS, LANE_ATTACH_LIMIT_DELIVERIES, LANE_BEHIND_LIMIT_EVENTS, LANE_HELD_LIMIT_DELIVERIES,
-    LANE_REFS_LIMIT_DELIVERIES, REFS_AGE_CHECK_MS, REFS_AHEAD_MS, REFS_RESCAN_MIN_MS, REFS_RESCAN_MS_PER_HUNDRED,
+    CHECKPOINT_INTERVAL_MS, FORWARDER_OPEN_FIRST_ATTEMPTS, FORWARDER_WINDOW_LIMIT_EVENTS, LANE_ATTACH_LIMIT_DELIVERIES,
+    LANE_BEHIND_LIMIT_EVENTS, LANE_HELD_LIMIT_DELIVERIES, LANE_REFS_LIMIT_DELIVERIES, REFS_AGE_CHECK_MS, REFS_AHEAD_MS,
+    REFS_CHUNK_ROWS, REFS_RESCAN_MIN_MS, REFS_RESCAN_MS_PER_HUNDRED,
 };
 use crate::pacing::{LanePacer, PendingDelivery};
 
@@ -126,13 +127,18 @@ impl LaneState {
     }
 
     /// Whether the lane should be detached. After a lost reply, a lane may be detached in memory but not in the rows;
-    /// detaching it again is harmless.
-    pub(super) fn is_behind(&self, late: &BTreeSet<Uid>) -> bool {
+    /// detaching it again is harmless. `window` is the number of events that all lanes hold back.
+    pub(super) fn is_behind(&self, late: &BTreeSet<Uid>, window: usize) -> bool {
         let settled = matches!(self.attach_state, AttachState::Attached | AttachState::Detached) && !self.gone;
         let mut following = self.in_window();
         let late = late.contains(&self.target.uid) && following.next().is_some();
         let paused = self.target.limits.paused && self.attach_state == AttachState::Attached && !self.held.is_empty();
-        settled && (late || paused || self.is_reason_stale() || self.in_window().count() > LANE_BEHIND_LIMIT_EVENTS)
+        let has_too_many = if self.target.limits.is_forwarder {
+            window > FORWARDER_WINDOW_LIMIT_EVENTS && self.in_window().next().is_some()
+        } else {
+            self.in_window().count() > LANE_BEHIND_LIMIT_EVENTS
+        };
+        settled && (late || paused || self.is_reason_stale() || has_too_many)
     }
 
     /// Returns the current reason for detaching the lane.
@@ -147,7 +153,10 @@ impl LaneState {
 
     /// Whether a detached lane keeps up again.
     pub(super) fn keeps_up(&self, now: Millis) -> bool {
-        let caught_up = self.reading.is_none() && self.references <= LANE_ATTACH_LIMIT_DELIVERIES;
+        // A busy forwarder always has many events on the line. They are not a backlog.
+        let on_the_line = if self.target.limits.is_forwarder { self.lane.open() } else { 0 };
+        let most = LANE_ATTACH_LIMIT_DELIVERIES + on_the_line.min(FORWARDER_WINDOW_LIMIT_EVENTS / 2);
+        let caught_up = self.reading.is_none() && self.references <= most;
         let idle_and_gone = self.gone && self.held.is_empty() && self.settling.is_empty();
         let is_held = self.gone || self.forbidden.is_some() || self.target.limits.paused;
         self.attach_state == AttachState::Detached
@@ -200,7 +209,17 @@ impl LaneState {
     }
 
     fn has_capacity(&self) -> bool {
-        self.references <= LANE_REFS_LIMIT_DELIVERIES / 2
+        let room = if self.target.limits.is_forwarder { REFS_CHUNK_ROWS } else { LANE_REFS_LIMIT_DELIVERIES / 2 };
+        self.references + room <= self.references_limit()
+    }
+
+    /// Returns how many references may be loaded. A forwarder needs one for each attempt that it may have in flight.
+    fn references_limit(&self) -> usize {
+        if self.target.limits.is_forwarder {
+            self.lane.open_limit().max(FORWARDER_OPEN_FIRST_ATTEMPTS) + REFS_CHUNK_ROWS
+        } else {
+            LANE_REFS_LIMIT_DELIVERIES
+        }
     }
 
     /// Returns the sequence number from which to read references now, if any.
@@ -224,7 +243,7 @@ impl LaneState {
             }
             if !self.should_load(pending.due, now) {
                 self.skip(pending.due);
-            } else if self.references < LANE_REFS_LIMIT_DELIVERIES && self.lane.accept(*pending).is_ok() {
+            } else if self.references < self.references_limit() && self.lane.accept(*pending).is_ok() {
                 self.held.insert(pending.sequence, DeliverySource::Reference);
                 self.references += 1;
             } else {
@@ -253,7 +272,7 @@ impl LaneState {
 
     /// Evicts references over the limit, latest due time first. They are reloaded when due.
     pub(super) fn evict_excess(&mut self) {
-        let over = self.references.saturating_sub(LANE_REFS_LIMIT_DELIVERIES);
+        let over = self.references.saturating_sub(self.references_limit());
         if over == 0 {
             return;
         }
@@ -265,7 +284,12 @@ impl LaneState {
         for pending in last {
             self.lane.forget(pending.sequence);
             self.remove(pending.sequence);
-            self.skip(pending.due);
+            if self.target.limits.is_forwarder && pending.due == Millis(0) {
+                // It keeps its place before the references that are still unread.
+                self.reading = Some(self.reading.map_or(pending.sequence, |from| from.min(pending.sequence)));
+            } else {
+                self.skip(pending.due);
+            }
         }
     }
 

@@ -12,6 +12,7 @@ mod lane_state;
 mod lanes;
 mod permissions;
 mod replies;
+mod unconfirmed;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -24,9 +25,8 @@ use bascule_targets::outcome::{AttemptOutcome, DeliveryScope};
 use crate::delivery_state::in_flight::InFlightCommand;
 use crate::delivery_state::lane_state::{AttachState, DeliverySource, LaneState};
 use crate::delivery_state::lanes::Lanes;
-use crate::limits::{
-    LANE_BEHIND_LIMIT_MS, LANE_SHARE_ATTEMPTS, PERMISSION_CHECK_MS, WINDOW_LIMIT_DELIVERIES, WINDOW_LIMIT_EVENTS,
-};
+use crate::delivery_state::unconfirmed::Forwarded;
+use crate::limits::{LANE_BEHIND_LIMIT_MS, PERMISSION_CHECK_MS, WINDOW_LIMIT_DELIVERIES, WINDOW_LIMIT_EVENTS};
 use crate::pacing::{AttemptReport, ExhaustedLimit, LaneFull, PendingDelivery, RetryDecision};
 
 pub use in_flight::UnexpectedReply;
@@ -55,7 +55,9 @@ pub struct GroupDeliveryState {
     ended: Vec<Outcome>,
     dead: VecDeque<DeadLetter>,
     sent: Vec<InFlightCommand>,
+    /// Attempts in flight, without those of forwarders.
     open: usize,
+    forwarded: Forwarded,
     /// The lane whose turn is next.
     turn: Uid,
     /// The start of the term. Lane lag is measured from here at the earliest.
@@ -79,6 +81,7 @@ impl GroupDeliveryState {
             dead: VecDeque::new(),
             sent: Vec::new(),
             open: 0,
+            forwarded: Forwarded::default(),
             turn: Uid(0),
         }
     }
@@ -87,7 +90,7 @@ impl GroupDeliveryState {
     #[must_use]
     pub fn wants_events(&self) -> Option<Sequence> {
         let capacity = self.window.len() < WINDOW_LIMIT_EVENTS && self.outstanding < WINDOW_LIMIT_DELIVERIES;
-        let capacity = capacity && self.ended.len() < self.unconfirmed_limit;
+        let capacity = capacity && self.ended.len() < self.unconfirmed_limit + self.forwarded.ended.len();
         capacity.then_some(Sequence(self.followed.0 + 1))
     }
 
@@ -204,8 +207,12 @@ impl GroupDeliveryState {
 
     /// Whether a reference that is due at `due` would be loaded now.
     #[must_use]
-    pub fn is_wanted(&self, target: Uid, due: Millis, now: Millis) -> bool {
-        self.lane_states.get(&target).is_some_and(|lane_state| lane_state.should_load(due, now))
+    pub fn is_wanted(&self, (target, sequence): (Uid, Sequence), due: Millis, now: Millis) -> bool {
+        self.lane_states.get(&target).is_some_and(|lane_state| {
+            // A forwarder has thousands in memory, whose events a rescan must not read again.
+            let is_loaded = lane_state.target.limits.is_forwarder && lane_state.held.contains_key(&sequence);
+            !is_loaded && lane_state.should_load(due, now)
+        })
     }
 
     /// Loads references in order. `next` is where reading continues, or `None` at the end.
@@ -226,17 +233,6 @@ impl GroupDeliveryState {
         self.last_referenced = self.last_referenced.max(sorted.last().map_or(Sequence(0), |last| last.sequence));
     }
 
-    /// Returns how many deliveries a crash could repeat: those in flight, or finished but not committed.
-    #[must_use]
-    pub fn unconfirmed(&self) -> usize {
-        let sent: usize = self.sent.iter().map(InFlightCommand::unconfirmed).sum();
-        self.open + self.ended.len() + self.dead.len() + sent
-    }
-
-    fn capacity(&self) -> usize {
-        self.unconfirmed_limit.saturating_sub(self.unconfirmed())
-    }
-
     /// Returns the next attempt, whose outcome the caller must report. Returns `None` if nothing is due or too many
     /// deliveries are unconfirmed.
     ///
@@ -253,17 +249,11 @@ impl GroupDeliveryState {
 
     fn next_of_active(&mut self, now: Millis, mut gate: impl FnMut(Uid) -> Result<(), u64>) -> Option<AttemptStart> {
         loop {
-            // INVARIANT DL-2: no attempt starts while the limit of unconfirmed deliveries is reached.
-            if self.capacity() == 0 {
-                return None;
-            }
-            // Count only attempts in flight. Uncommitted outcomes clear with the next commit, so they should not
-            // throttle a lane.
-            let has_headroom = self.open < self.unconfirmed_limit / 2;
+            let capacity = self.capacity();
             let may = |lane_state: &LaneState| {
-                let starts = !lane_state.gone && lane_state.starts_at(now).is_some_and(|at| at <= now);
-                // Slow lanes share half of the capacity, which leaves the rest for other lanes.
-                starts && (has_headroom || lane_state.lane.open() < LANE_SHARE_ATTEMPTS)
+                // INVARIANT DL-2: no attempt starts while the limit of unconfirmed deliveries is reached.
+                let starts = capacity.of(lane_state) > 0 && lane_state.starts_at(now).is_some_and(|at| at <= now);
+                starts && !lane_state.gone && self.is_within_share(lane_state)
             };
             // Round robin, so that a long lane does not starve the others.
             let uid = self.lane_states.active_from(self.turn).find(|lane_state| may(lane_state))?.target.uid;
@@ -274,7 +264,11 @@ impl GroupDeliveryState {
                 continue;
             }
             let pending = lane_state.lane.next(now)?;
-            self.open += 1;
+            if lane_state.target.limits.is_forwarder {
+                self.forwarded.open.insert((uid, pending.sequence));
+            } else {
+                self.open += 1;
+            }
             return Some(AttemptStart { target: uid, sequence: pending.sequence, attempt: pending.attempts });
         }
     }
@@ -290,6 +284,7 @@ impl GroupDeliveryState {
         for target in gone {
             let capacity = self.capacity();
             let Some(lane_state) = self.lane_states.get_mut(&target) else { continue };
+            let capacity = capacity.of(lane_state);
             let held: Vec<Sequence> =
                 lane_state.lane.waiting_last_first().map(|pending| pending.sequence).take(capacity).collect();
             for sequence in &held {
@@ -306,11 +301,11 @@ impl GroupDeliveryState {
         let mut capacity = self.capacity();
         let mut dead = Vec::new();
         self.lane_states.for_each_due(now, |lane_state| {
-            while capacity > 0
+            while capacity.of(lane_state) > 0
                 && !lane_state.gone
                 && let Some(pending) = lane_state.lane.expire(now)
             {
-                capacity -= 1;
+                capacity.take_one(lane_state);
                 let PendingDelivery { sequence, attempts, .. } = pending;
                 let (code, message) = expiry_error(lane_state, &pending);
                 let (target, exhausted) = (lane_state.target.uid, Some(ExhaustedLimit::Age));
@@ -324,8 +319,8 @@ impl GroupDeliveryState {
     /// timer is needed.
     #[must_use]
     pub fn wake_at(&self, now: Millis) -> Option<Millis> {
-        let blocked = self.capacity() == 0;
-        let lanes = self.lane_states.active_from(Uid(0)).filter(|_| !blocked);
+        let capacity = self.capacity();
+        let lanes = self.lane_states.active_from(Uid(0)).filter(|lane_state| capacity.of(lane_state) > 0);
         let lanes = lanes.flat_map(|lane_state| [lane_state.starts_at(now), lane_state.lane.expires_at()]).flatten();
         let rest = self
             .lane_states
@@ -357,10 +352,13 @@ impl GroupDeliveryState {
         now: Millis,
         random_value: u64,
     ) -> Option<DeadDelivery> {
-        self.open = self.open.saturating_sub(1);
+        self.close(start);
         let AttemptStart { target, sequence, .. } = start;
         let lane_state = self.lane_states.get_mut(&target)?;
-        if let AttemptOutcome::Failed { code, message, .. } | AttemptOutcome::Refused { code, message } = &attempted {
+        if let AttemptOutcome::Failed { code, message, .. }
+        | AttemptOutcome::Unreachable { code, message, .. }
+        | AttemptOutcome::Refused { code, message } = &attempted
+        {
             lane_state.last_failure = Some((*code, message.clone()));
         }
         let (code, message) = lane_state.last_failure.clone().unwrap_or((DeadLetterCode::Unknown, String::new()));
@@ -371,6 +369,11 @@ impl GroupDeliveryState {
                     AttemptOutcome::Cancelled => self.end(target, sequence, FinalStatus::Cancelled, "target-gone"),
                     _ => self.end(target, sequence, FinalStatus::Delivered, ""),
                 }
+                None
+            }
+            // Nothing about the delivery has changed, so nothing is written.
+            RetryDecision::Retry { .. } if matches!(attempted, AttemptOutcome::Unreachable { .. }) => {
+                lane_state.why = DetachReason::Failing;
                 None
             }
             RetryDecision::Retry { attempts, due } => {
@@ -404,7 +407,7 @@ impl GroupDeliveryState {
 
     /// Takes back an attempt from [`GroupDeliveryState::next`] that did not call its target. It is due again at once.
     pub fn withdraw(&mut self, start: AttemptStart, now: Millis) {
-        self.open = self.open.saturating_sub(1);
+        self.close(start);
         if let Some(lane_state) = self.lane_states.get_mut(&start.target) {
             lane_state.lane.report(start.sequence, AttemptReport::Forbidden { wait_ms: None }, now, 0);
         }
@@ -421,6 +424,9 @@ impl GroupDeliveryState {
     pub fn dead_letter(&mut self, letter: DeadLetter) {
         if let Some(lane_state) = self.lane_states.get_mut(&Uid(letter.target)) {
             lane_state.parks.remove(&Sequence(letter.sequence));
+            if lane_state.target.limits.is_forwarder {
+                self.forwarded.ended.insert((Uid(letter.target), Sequence(letter.sequence)));
+            }
         }
         self.dead.push_back(letter);
     }
@@ -429,6 +435,9 @@ impl GroupDeliveryState {
         self.ended.push(outcome(sequence, target, terminal, reason));
         if let Some(lane_state) = self.lane_states.get_mut(&target) {
             lane_state.settling.insert(sequence);
+            if lane_state.target.limits.is_forwarder {
+                self.forwarded.ended.insert((target, sequence));
+            }
         }
         self.release(target, sequence);
     }
@@ -474,8 +483,10 @@ fn expiry_error(lane_state: &LaneState, pending: &PendingDelivery) -> (DeadLette
     if let Some(why) = lane_state.refusal(pending) {
         return (DeadLetterCode::NoPermissions, why.to_owned());
     }
+    // A forwarder's failures are those of the whole lane, and are not counted as attempts.
+    let is_waiting = lane_state.target.limits.is_forwarder && lane_state.lane.is_breaker_open();
     match &lane_state.last_failure {
-        Some((code, message)) if attempts > 0 => (*code, message.clone()),
+        Some((code, message)) if attempts > 0 || is_waiting => (*code, message.clone()),
         Some((code, _)) => (
             DeadLetterCode::Unknown,
             format!("it grew too old before an attempt; its target failed with {}", code.as_str()),
@@ -493,6 +504,9 @@ fn report_of(attempted: &AttemptOutcome) -> AttemptReport {
         AttemptOutcome::Accepted | AttemptOutcome::Settled | AttemptOutcome::Cancelled => AttemptReport::Delivered,
         AttemptOutcome::Failed { retry_after_ms, quiet_ms, .. } => {
             AttemptReport::Failed { retry_after_ms: *retry_after_ms, quiet_ms: *quiet_ms }
+        }
+        AttemptOutcome::Unreachable { retry_after_ms, .. } => {
+            AttemptReport::Unreachable { retry_after_ms: *retry_after_ms }
         }
         AttemptOutcome::NoKey { .. } | AttemptOutcome::Postponed { .. } => AttemptReport::Held,
         AttemptOutcome::Forbidden { scope: DeliveryScope::Lane, .. } => AttemptReport::Forbidden { wait_ms: None },

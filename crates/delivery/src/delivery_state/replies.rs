@@ -24,6 +24,7 @@ impl GroupDeliveryState {
                     self.watermark = self.watermark.max(*watermark);
                     for outcome in outcomes {
                         self.lane_states.settled(Uid(outcome.target), Sequence(outcome.sequence));
+                        self.forwarded.ended.remove(&(Uid(outcome.target), Sequence(outcome.sequence)));
                     }
                 }
                 (InFlightCommand::Park { target, rows }, Some(Reply::Detached { taken, .. })) => {
@@ -40,6 +41,7 @@ impl GroupDeliveryState {
                 }
                 (InFlightCommand::Dead(letter), Some(Reply::Stored(_))) => {
                     self.release(Uid(letter.target), Sequence(letter.sequence));
+                    self.forwarded.ended.remove(&(Uid(letter.target), Sequence(letter.sequence)));
                 }
                 (_, other) => return Err(UnexpectedReply(other.cloned())),
             }

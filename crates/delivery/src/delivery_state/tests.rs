@@ -1,6 +1,7 @@
 //! Tests the delivery state against the real shard state machine in virtual time. After random appends, lost replies
 //! and crashes, each delivery must finish exactly once.
 
+mod forwarders;
 mod pauses;
 mod permissions;
 mod world;
@@ -209,47 +210,57 @@ fn cases() -> u32 {
     if std::env::var_os("BASCULE_LONG").is_some() { 24 } else { 6 }
 }
 
+/// Runs random appends, faults, pauses, removals and crashes, and returns what is wrong afterwards.
+fn random_faults(mut world: World) -> Option<String> {
+    world.loses_answers = true;
+    for _ in 0..150 {
+        let random_value = world.next_random();
+        match random_value % 16 {
+            0 => world.crash(),
+            1..=4 => {
+                let modes = [
+                    Mode::Accepts,
+                    Mode::Fails,
+                    Mode::Half,
+                    Mode::Refuses,
+                    Mode::Hangs,
+                    Mode::Forbidden,
+                    Mode::Picky,
+                    Mode::Unreachable,
+                    Mode::Delayed(300),
+                ];
+                let target = TARGETS[(random_value >> 8) as usize % TARGETS.len()];
+                world.mode(target, modes[(random_value >> 16) as usize % modes.len()]);
+            }
+            5 => world.advance(random_value >> 8 & 0x3_ffff),
+            6 if random_value >> 40 & 7 == 0 => world.remove(12),
+            7 => world.forbid(TARGETS[(random_value >> 8) as usize % TARGETS.len()]),
+            8 => world.allow(TARGETS[(random_value >> 8) as usize % TARGETS.len()]),
+            9 | 10 => world.set_paused(TARGETS[(random_value >> 8) as usize % 3], random_value & 1 == 0),
+            _ => {}
+        }
+        let rules: &[u64] = match random_value >> 4 & 3 {
+            0 => &[10],
+            1 => &[20],
+            _ => &[10, 20],
+        };
+        for _ in 0..(random_value >> 24 & 31) {
+            world.append(rules);
+        }
+        world.advance(random_value >> 32 & 0xff);
+        world.step();
+    }
+    settle(&mut world);
+    world.problem()
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: cases(), max_shrink_iters: 0, ..ProptestConfig::default() })]
 
     /// Every delivery finishes exactly once, in any order of appends, faults, pauses, removals and crashes.
     #[test]
     fn deliveries_finish_exactly_once_under_random_faults(seed in any::<u64>()) {
-        let mut world = World::new(seed);
-        world.loses_answers = true;
-        for _ in 0..150 {
-            let random_value = world.next_random();
-            match random_value % 16 {
-                0 => world.crash(),
-                1..=4 => {
-                    let modes = [
-                        Mode::Accepts,
-                        Mode::Fails,
-                        Mode::Half,
-                        Mode::Refuses,
-                        Mode::Hangs,
-                        Mode::Forbidden,
-                        Mode::Picky,
-                    ];
-                    let target = TARGETS[(random_value >> 8) as usize % TARGETS.len()];
-                    world.mode(target, modes[(random_value >> 16) as usize % modes.len()]);
-                }
-                5 => world.advance(random_value >> 8 & 0x3_ffff),
-                6 if random_value >> 40 & 7 == 0 => world.remove(12),
-                7 => world.forbid(TARGETS[(random_value >> 8) as usize % TARGETS.len()]),
-                8 => world.allow(TARGETS[(random_value >> 8) as usize % TARGETS.len()]),
-                9 | 10 => world.set_paused(TARGETS[(random_value >> 8) as usize % 3], random_value & 1 == 0),
-                _ => {}
-            }
-            let rules: &[u64] = match random_value >> 4 & 3 { 0 => &[10], 1 => &[20], _ => &[10, 20] };
-            for _ in 0..(random_value >> 24 & 31) {
-                world.append(rules);
-            }
-            world.advance(random_value >> 32 & 0xff);
-            world.step();
-        }
-        settle(&mut world);
-        let problem = world.problem();
+        let problem = random_faults(World::new(seed));
         prop_assert!(problem.is_none(), "seed {seed}: {problem:?}");
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use bascule_model::rate::Bucket;
 use bascule_model::uid::ControlIndex;
 use bascule_statemachine::codec::shard::{Append, Command, Entry, Event, Kind, Stamp};
 use bascule_statemachine::key::Range;
@@ -36,15 +37,26 @@ pub(super) enum Mode {
     Forbidden,
     /// A policy denies every fiftieth event, and the target accepts the others.
     Picky,
+    /// The link to its region is down.
+    Unreachable,
+    /// Accepts after this many milliseconds.
+    Delayed(u64),
+    /// What an attempt that was started as `Delayed` does.
+    AcceptsAt(Millis),
 }
 
-/// The targets of each rule, and for some targets whether they are paused and when they were last resumed.
-struct Rules(BTreeMap<u64, Vec<u64>>, BTreeMap<u64, (bool, Millis)>);
+/// The targets of each rule, and for some targets whether they are paused and when they were last resumed. The last
+/// field is the target that is a forwarder.
+struct Rules(BTreeMap<u64, Vec<u64>>, BTreeMap<u64, (bool, Millis)>, Option<u64>);
 
 impl Rules {
     fn of(&self, rule: u64, target: u64) -> LaneTarget {
         let (paused, resumed) = self.1.get(&target).copied().unwrap_or_default();
-        let limits = LaneLimits { paused, resumed, ..LaneLimits::new(LANE_HELD_LIMIT_DELIVERIES, 64) };
+        let limits = match self.2 == Some(target) {
+            true => LaneLimits::forwarder(14 * 24 * 3_600_000),
+            false => LaneLimits::new(LANE_HELD_LIMIT_DELIVERIES, 64),
+        };
+        let limits = LaneLimits { paused, resumed, ..limits };
         LaneTarget { uid: Uid(target), rule: Uid(rule), created_at: ControlIndex(1), limits }
     }
 }
@@ -75,6 +87,12 @@ pub(super) struct World {
     pub(super) loses_answers: bool,
     pub(super) most_held: usize,
     pub(super) frame: Bytes,
+    /// The forwarder's events per second.
+    pub(super) rate: Option<u32>,
+    bucket: Bucket,
+    /// The events that the forwarder has delivered, in order.
+    pub(super) forwarded: Vec<Sequence>,
+    pub(super) proposals: usize,
     rows: InMemory,
     rules: Rules,
     modes: BTreeMap<u64, Mode>,
@@ -104,8 +122,12 @@ impl World {
             loses_answers: false,
             most_held: 0,
             frame: Bytes::new(),
+            rate: None,
+            bucket: Bucket::default(),
+            forwarded: Vec::new(),
+            proposals: 0,
             rows: InMemory::default(),
-            rules: Rules(BTreeMap::from([(10, vec![11, 12]), (20, vec![21])]), BTreeMap::new()),
+            rules: Rules(BTreeMap::from([(10, vec![11, 12]), (20, vec![21])]), BTreeMap::new(), None),
             modes: TARGETS.into_iter().map(|target| (target, Mode::Accepts)).collect(),
             now: Millis(1_000),
             unread: true,
@@ -132,6 +154,11 @@ impl World {
 
     pub(super) fn mode(&mut self, target: u64, mode: Mode) {
         self.modes.insert(target, mode);
+    }
+
+    /// Makes a target the forwarder.
+    pub(super) fn forward(&mut self, target: u64) {
+        self.rules.2 = Some(target);
     }
 
     /// Denies deliveries to the target from the next permission check.
@@ -252,9 +279,12 @@ impl World {
                 self.bury(&dead);
             }
             let mut started = false;
-            while let Some(start) = self.delivery_state.next(self.now, |_| Ok(())) {
+            while let Some(start) = self.next() {
                 started = true;
-                let mode = self.modes[&start.target.0];
+                let mode = match self.modes[&start.target.0] {
+                    Mode::Delayed(ms) => Mode::AcceptsAt(self.now.plus(ms)),
+                    mode => mode,
+                };
                 *self.attempts.entry(start.target.0).or_default() += 1;
                 self.open.push((start, mode));
             }
@@ -274,6 +304,14 @@ impl World {
                 return;
             }
         }
+    }
+
+    fn next(&mut self) -> Option<AttemptStart> {
+        let gate = |target: Uid| match self.rate.filter(|_| self.rules.2 == Some(target.0)) {
+            Some(rate) => self.bucket.take(rate, 1, self.now.0).map_err(|wait_us| wait_us.div_ceil(1_000)),
+            None => Ok(()),
+        };
+        self.delivery_state.next(self.now, gate)
     }
 
     fn read(&mut self) -> bool {
@@ -316,7 +354,12 @@ impl World {
                     self.open.push((start, mode));
                     continue;
                 }
-                Mode::Accepts => AttemptOutcome::Accepted,
+                Mode::AcceptsAt(at) if self.now < at => {
+                    self.open.push((start, mode));
+                    continue;
+                }
+                Mode::Accepts | Mode::AcceptsAt(_) => AttemptOutcome::Accepted,
+                Mode::Unreachable => AttemptOutcome::unreachable(DeadLetterCode::ConnectionFailure, String::new()),
                 Mode::Half if random_value & 1 == 0 => AttemptOutcome::Accepted,
                 Mode::Poisoned if start.sequence.0 % 50 != 0 => AttemptOutcome::Accepted,
                 Mode::Picky if start.sequence.0 % 50 != 0 => AttemptOutcome::Accepted,
@@ -333,6 +376,7 @@ impl World {
                 },
             };
             if attempted == AttemptOutcome::Accepted {
+                self.forwarded.extend(Some(start.sequence).filter(|_| self.rules.2 == Some(start.target.0)));
                 *self.taken.entry((start.target, start.sequence)).or_default() += 1;
             }
             if let Some(dead) = self.delivery_state.report(start, attempted, self.now, random_value) {
@@ -352,6 +396,7 @@ impl World {
         if commands.is_empty() {
             return;
         }
+        self.proposals += 1;
         let lost = if self.loses_answers { self.next_random() % 4 } else { 3 };
         match lost {
             0 => self.delivery_state.requeue_commands(),
@@ -442,6 +487,10 @@ impl World {
                 ));
             }
             ended += all;
+        }
+        let forwarded = &self.delivery_state.forwarded;
+        if !forwarded.open.is_empty() || forwarded.ended.len() > self.delivery_state.waiting_outcomes() {
+            return Some(format!("deliveries still count as unconfirmed: {forwarded:?}"));
         }
         let meta = read::meta(&self.rows).unwrap();
         if meta.watermark != meta.next_sequence {
