@@ -482,6 +482,7 @@ fn delivery_service(
         spawn: runtimes.tasks(),
         outbound: bootstrap.outbound.clone(),
         adapters: bascule_adapters::all(&bootstrap.adapter_ports),
+        forwarder: crate::regions::forwarder(services, Arc::clone(&databases.rows) as _, env),
         recorder: bootstrap.recorder.clone().map(|recorder| recorder as _),
         role_tokens: services.token_issuer.clone().map(|issuer| issuer as _),
         log: Arc::clone(&bootstrap.sink),

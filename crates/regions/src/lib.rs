@@ -5,8 +5,10 @@
 //! Never: trusting a cluster without a paired acceptance, or sending an event to a cluster that is not pinned.
 
 pub mod audit;
+pub mod backlog;
 pub mod client;
 pub mod contacts;
+pub mod forwarder;
 pub mod limits;
 pub mod receiver;
 pub mod server;

@@ -8,6 +8,14 @@ pub const TRANSFER_LIMIT_EVENTS: usize = 256;
 pub const TRANSFER_TARGET_BYTES: usize = 512 * 1_024;
 /// Maximum size of an encoded transfer.
 pub const TRANSFER_LIMIT_BYTES: usize = 1_536 * 1_024;
+/// Maximum concurrent transfers of one forwarder in one shard group.
+pub const LANE_LIMIT_TRANSFERS: usize = 8;
+/// The time limit of an empty transfer.
+pub const TRANSFER_SHORTEST_MS: u64 = 10_000;
+/// The time limit grows with a transfer's size, so that it can pass at this speed.
+pub const TRANSFER_SLOWEST_BYTES_PER_MS: u64 = 10;
+/// More than the time limits of the largest transfer and of its repeat.
+pub const TRANSFER_LONGEST_MS: u64 = 600_000;
 /// How old a view may be when it lets an event cross. This bounds how long a revocation takes.
 pub const VIEW_LIMIT_MS: u64 = 3_000;
 

@@ -93,8 +93,11 @@ impl Receiver {
         let (view, acceptance) = peer.acceptance(views, clock.boot())?;
         let context = Context { header, cluster: peer.cluster, from: peer.address.ip(), now: clock.wall() };
         let mut admission = Admission::begin(&view, &acceptance, &context)?;
+        // A policy that allows no event refuses the whole transfer, so that the sender's events keep their order.
+        admission.authorize(None)?;
         if request.validate_only {
-            return admission.authorize(None).inspect(|()| audit.checked(subject)).map(|()| Vec::new());
+            audit.checked(subject);
+            return Ok(Vec::new());
         }
         let (passed, throttled) = self.throttle(&acceptance, header, request.events.len());
         if passed == 0 {

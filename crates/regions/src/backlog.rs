@@ -1,0 +1,58 @@
+//! Sums up the events that wait for a link.
+
+use bascule_model::time::Millis;
+use bascule_routing::view::View;
+use bascule_statemachine::ports::query::LeaderQueries;
+use bascule_targets::forwarders::{self, Backlogs};
+
+use crate::wire::Backlog;
+
+/// Returns what waits for all forwarders to `region`, with their newest failed attempt. It takes at most two seconds, and
+/// is a lower bound if a group does not answer by then.
+pub async fn of(view: &View, leaders: &dyn LeaderQueries, region: &str, now: Millis) -> Backlog {
+    sum(&forwarders::backlogs(view, leaders, region).await, now)
+}
+
+fn sum(found: &Backlogs, now: Millis) -> Backlog {
+    let lanes = || found.counted.iter().map(|counted| &counted.backlog);
+    let oldest_ms = lanes().map(|lane| lane.oldest_ms).filter(|ms| *ms > 0).min();
+    let attempts = lanes().filter_map(|lane| lane.last_attempts.as_ref());
+    let failed = attempts.filter(|last| last.failed_ms > 0).max_by_key(|last| last.failed_ms);
+    Backlog {
+        pending_events: lanes().map(|lane| lane.pending).sum(),
+        is_lower_bound: !found.is_complete || lanes().any(|lane| lane.more),
+        // Zero would mean that nothing waits.
+        oldest_age_ms: oldest_ms.map_or(0, |ms| now.since(Millis(ms)).max(1)),
+        last_error: failed.map(|last| last.error_message.clone()).unwrap_or_default(),
+        last_error_age_ms: failed.map_or(0, |last| now.since(Millis(last.failed_ms))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bascule_model::uid::GroupId;
+    use bascule_statemachine::ports::query::{LastAttempts, TargetBacklog};
+    use bascule_targets::forwarders::LaneBacklog;
+
+    use super::*;
+
+    #[test]
+    fn lanes_are_summed_with_the_oldest_event_and_the_newest_error() {
+        let lane = |pending, oldest_ms, failed_ms, error: &str| {
+            let last = LastAttempts { failed_ms, error_message: error.to_owned(), ..LastAttempts::default() };
+            let backlog = TargetBacklog { pending, oldest_ms, last_attempts: Some(last), ..TargetBacklog::default() };
+            LaneBacklog { group: GroupId(1), is_paused: false, backlog }
+        };
+        let counted = vec![lane(0, 0, 0, ""), lane(3, 400, 900, "new"), lane(4, 200, 800, "old")];
+        let expected = Backlog {
+            pending_events: 7,
+            is_lower_bound: false,
+            oldest_age_ms: 800,
+            last_error: "new".to_owned(),
+            last_error_age_ms: 100,
+        };
+        assert_eq!(sum(&Backlogs { counted, is_complete: true }, Millis(1_000)), expected);
+        let unanswered = Backlog { is_lower_bound: true, ..Backlog::default() };
+        assert_eq!(sum(&Backlogs::default(), Millis(1_000)), unanswered);
+    }
+}
