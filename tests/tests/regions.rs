@@ -7,6 +7,7 @@
 mod acceptance;
 mod commands;
 mod failover;
+mod forwarding;
 mod policies;
 mod producers;
 mod resources;
