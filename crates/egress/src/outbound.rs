@@ -59,6 +59,12 @@ impl Outbound {
         Self { resolver, ..self }
     }
 
+    /// Replaces the rules.
+    #[must_use]
+    pub fn with_rules(self, rules: Egress) -> Self {
+        Self { rules: Arc::new(rules), ..self }
+    }
+
     /// Spawns the tasks that serve connections.
     #[must_use]
     pub fn spawn(&self) -> &Arc<dyn Spawn> {
@@ -116,8 +122,15 @@ impl Outbound {
     /// # Errors
     /// Fails if any address of the host is forbidden, or none can be reached.
     pub async fn connect_before_tls(&self, to: &Address) -> Result<Stream, Failure> {
-        let addresses = self.checked_addresses(to).await?;
-        Ok(Stream(Transport::Tcp(dial(addresses).await?)))
+        Ok(Stream(Transport::Tcp(self.connect_tcp(to).await?)))
+    }
+
+    /// Opens a connection for a caller that performs its own TLS handshake.
+    ///
+    /// # Errors
+    /// Fails if any address of the host is forbidden, or none can be reached.
+    pub async fn connect_tcp(&self, to: &Address) -> Result<TcpStream, Failure> {
+        dial(self.checked_addresses(to).await?).await
     }
 
     /// Performs the TLS handshake on a stream from [`Self::connect_before_tls`].

@@ -26,6 +26,8 @@ struct CidrRange {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Egress {
     allowed: Vec<CidrRange>,
+    /// Exceptions from `allowed`.
+    denied: Vec<CidrRange>,
     is_unrestricted: bool,
 }
 
@@ -65,6 +67,21 @@ const SPECIAL_V6: [(Ipv6Addr, u32); 13] = [
     (Ipv6Addr::new(0xff00, 0, 0, 0, 0, 0, 0, 0), 8),
 ];
 
+/// The ranges that are not public, but in which another region may be.
+const LINK_RANGES: [&str; 8] = [
+    "10.0.0.0/8",
+    "100.64.0.0/10",
+    "127.0.0.0/8",
+    "172.16.0.0/12",
+    "192.168.0.0/16",
+    "198.18.0.0/15",
+    "::1/128",
+    "fc00::/7",
+];
+
+/// The metadata services of cloud providers that are not on a link-local address.
+const METADATA_RANGES: [&str; 4] = ["100.100.100.200/32", "168.63.129.16/32", "fd00:ec2::/32", "fd20:ce::254/128"];
+
 impl Egress {
     /// Allows public addresses and the given CIDR ranges.
     ///
@@ -72,13 +89,20 @@ impl Egress {
     /// Fails on the first malformed range.
     pub fn new(allow: Vec<String>) -> Result<Self, Error> {
         let ranges = allow.into_iter().map(|text| range(&text).ok_or(Error(text)));
-        Ok(Self { allowed: ranges.collect::<Result<_, _>>()?, is_unrestricted: false })
+        Ok(Self { allowed: ranges.collect::<Result<_, _>>()?, ..Self::default() })
     }
 
     /// Allows every address, also in plain text. Only for addresses that the operator has chosen.
     #[must_use]
     pub fn anywhere() -> Self {
-        Self { allowed: Vec::new(), is_unrestricted: true }
+        Self { is_unrestricted: true, ..Self::default() }
+    }
+
+    /// Allows public, private and loopback addresses, for links to other regions.
+    #[must_use]
+    pub fn for_links() -> Self {
+        let ranges = |texts: &[&str]| texts.iter().filter_map(|text| range(text)).collect::<Vec<_>>();
+        Self { allowed: ranges(&LINK_RANGES), denied: ranges(&METADATA_RANGES), is_unrestricted: false }
     }
 
     /// Whether a connection may be made to this address.
@@ -89,7 +113,8 @@ impl Egress {
         // An IPv4-mapped address connects to the IPv4 address, so check that.
         let real = address.to_canonical();
         let allowed = self.is_unrestricted || self.allowed.iter().any(|range| range.has(real));
-        if allowed || is_public(real) { Ok(()) } else { Err(ForbiddenAddress(address)) }
+        let denied = self.denied.iter().any(|range| range.has(real));
+        if !denied && (allowed || is_public(real)) { Ok(()) } else { Err(ForbiddenAddress(address)) }
     }
 
     /// Whether a connection without TLS may be made to this address. A range such as `0.0.0.0/0` does not allow that for
@@ -185,6 +210,19 @@ mod tests {
         assert!(allow(&["0.0.0.0/0"]).check(IpAddr::V4(Ipv4Addr::LOCALHOST)).is_ok());
         for bad in ["", "10.0.0.0", "10.0.0.0/33", "::/129", "x/8", "10.0.0/8"] {
             assert_eq!(Egress::new(vec![bad.to_owned()]), Err(Error(bad.to_owned())));
+        }
+    }
+
+    #[test]
+    fn links_reach_private_addresses_but_no_metadata_service() {
+        let rules = Egress::for_links();
+        assert_eq!((rules.allowed.len(), rules.denied.len()), (LINK_RANGES.len(), METADATA_RANGES.len()));
+        let allowed = "8.8.8.8 10.0.0.1 127.0.0.2 100.64.0.1 ::1 fd00::1 ::ffff:192.168.0.1";
+        let refused = "169.254.169.254 ::ffff:169.254.169.254 100.100.100.200 fd00:ec2::254 fe80::1 0.0.0.0 :: 224.0.0.1";
+        for (addresses, expected) in [(allowed, true), (refused, false)] {
+            for address in addresses.split(' ') {
+                assert_eq!(rules.check(address.parse().unwrap()).is_ok(), expected, "{address}");
+            }
         }
     }
 

@@ -18,6 +18,7 @@ pub mod inventory;
 pub mod joining;
 mod leaf;
 pub mod limits;
+pub mod link;
 pub mod link_token;
 mod material;
 pub mod node;

@@ -29,6 +29,12 @@ pub const TOKEN_ID_MAX_BYTES: usize = 64;
 pub const TOKEN_MEMBERS_MAX_COUNT: usize = 16;
 /// Longest address of a peer, `host:port`.
 pub const ADDRESS_MAX_BYTES: usize = 255;
+/// How long before it is issued a link certificate is valid, because the clocks of two regions may differ.
+pub const LINK_BACKDATE_SECONDS: i64 = 86_400;
+/// How long a link certificate is valid. It never reaches a disk.
+pub const LINK_VALID_SECONDS: i64 = 365 * 86_400;
+/// Largest CA certificate of a linked cluster.
+pub const LINK_AUTHORITY_MAX_BYTES: usize = 2_048;
 
 const _: () = assert!(TOKEN_MEMBERS_MAX_COUNT * (ADDRESS_MAX_BYTES + 1) * 4 / 3 + 512 < TOKEN_MAX_CHARS);
 // Tokens encode these lengths in one byte.

@@ -314,7 +314,7 @@ pub(crate) fn without_client_auth(
     Ok(without_resumption(builder.with_single_cert(chain, key).map_err(key_pair_error)?, vec![protocol.to_vec()]))
 }
 
-fn versioned(
+pub(crate) fn versioned(
     versions: &[&'static SupportedProtocolVersion],
     clock: &Arc<dyn Clock>,
 ) -> Result<ConfigBuilder<ServerConfig, WantsVerifier>, Error> {
@@ -323,7 +323,7 @@ fn versioned(
         .map_err(Error::Tls)
 }
 
-fn without_resumption(mut config: ServerConfig, protocols: Vec<Vec<u8>>) -> Arc<ServerConfig> {
+pub(crate) fn without_resumption(mut config: ServerConfig, protocols: Vec<Vec<u8>>) -> Arc<ServerConfig> {
     config.alpn_protocols = protocols;
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;

@@ -81,7 +81,7 @@ use crate::limits::{
 use crate::machine::{ApplyReply, GroupMachine, Machine};
 use crate::machines::{ControlMachine, ShardMachine};
 use crate::peer_table::PeerTable;
-use crate::peers::{AuditLogHandler, Peers};
+use crate::peers::{AuditLogHandler, Peers, RegionContactsHandler};
 use crate::progress::reported::ReportedProgress;
 use crate::proposer::ProposerHandle;
 use crate::raft::{Peer, Proposal};
@@ -200,6 +200,7 @@ pub struct Groups {
     /// handler owns the groups and a cycle would keep the databases open.
     query_handler: OnceLock<Weak<dyn LeaderQueries>>,
     audit_log_handler: OnceLock<Arc<dyn AuditLogHandler>>,
+    region_contacts_handler: OnceLock<RegionContactsHandler>,
     sleep: SuspendDetector,
     upgrade: UpgradeTracker,
     spaces: Arc<DiskSpaceState>,
@@ -300,6 +301,7 @@ impl Groups {
             offers: Mutex::default(),
             query_handler: OnceLock::new(),
             audit_log_handler: OnceLock::new(),
+            region_contacts_handler: OnceLock::new(),
             upgrade: UpgradeTracker::new(ports.upgrade),
             spaces: Arc::default(),
             storage: Mutex::default(),

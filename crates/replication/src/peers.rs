@@ -7,7 +7,7 @@ use std::pin::Pin;
 
 use futures_util::Stream;
 
-use bascule_api::peer::v1::{
+use bascule_api::peer::v1::{RegionContactsAnswer, RegionContactsRequest, 
     AppendAnswer, AppendRequest, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest, GreetAnswer,
     GreetRequest, HandOverAnswer, HandOverRequest, KeyFileAnswer, KeyFileRequest, ReadIndexAnswer, ReadIndexRequest,
     SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
@@ -100,6 +100,9 @@ pub trait AuditLogHandler: Send + Sync + 'static {
     fn hand_over(&self, node: NodeId) -> bool;
 }
 
+/// Tells other nodes what this node has heard from a linked region.
+pub type RegionContactsHandler = Box<dyn Fn(&RegionContactsRequest) -> RegionContactsAnswer + Send + Sync>;
+
 /// RPCs between nodes. `peer` is the recipient of an outgoing call, or the sender of an incoming one.
 ///
 /// Handlers never wait indefinitely. Callers apply their own timeouts.
@@ -150,6 +153,11 @@ pub trait Peers: Send + Sync + 'static {
             Err(PeerError::Refused { peer, why: "the transport does not carry audit records".to_owned() })
         })
     }
+
+    /// Asks what the receiver has heard from a linked region.
+fn region_contacts(&self, peer: NodeId, _: RegionContactsRequest) -> PortFuture<'_, Result<RegionContactsAnswer, PeerError>> {
+Box::pin(async move { Err(PeerError::Refused { peer, why: "the transport does not carry it".to_owned() }) })
+}
 
     /// Forwards a query to a group's leader.
     fn ask(&self, peer: NodeId, query: ForwardedQuery) -> PortFuture<'_, Result<AskResult, PeerError>>;

@@ -50,6 +50,13 @@ impl Freshness {
         if age_ms > STALENESS_LIMIT_MS { Err(StaleViewError { age_ms: Some(age_ms) }) } else { Ok(()) }
     }
 
+    /// Whether the last confirmation started at most `limit_ms` before `now`.
+    #[must_use]
+    pub fn is_within(&self, now: BootMillis, limit_ms: u64) -> bool {
+        let since = self.since.load(Ordering::Acquire);
+        since > 0 && now.since(BootMillis(since - 1)) <= limit_ms
+    }
+
     /// Records that the view has reached the read index requested at `began`.
     pub fn confirmed(&self, began: BootMillis) {
         self.since.fetch_max(began.0 + 1, Ordering::AcqRel);

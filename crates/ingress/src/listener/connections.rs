@@ -138,7 +138,7 @@ impl ConnectionTracker {
 
     /// Checks all connections periodically. Aborts those whose certificate has expired, was revoked or is no longer
     /// trusted, even if they are idle.
-    pub(super) async fn watch(&self, tls: &ServerTls) {
+    pub(super) async fn watch(&self, tls: Option<&ServerTls>) {
         loop {
             tokio::time::sleep(Duration::from_millis(CONNECTION_CHECK_INTERVAL_MS)).await;
             let live: Vec<_> = self.open.lock().live.values().cloned().collect();
@@ -152,8 +152,8 @@ impl ConnectionTracker {
         }
     }
 
-    fn check_connection(&self, live: &LiveConnection, tls: &ServerTls) {
-        let known = live.peer.iter().try_for_each(|peer| tls.recheck(peer));
+    fn check_connection(&self, live: &LiveConnection, tls: Option<&ServerTls>) {
+        let known = live.peer.iter().zip(tls).try_for_each(|(peer, tls)| tls.recheck(peer));
         match live.next_action(known.is_ok(), self.clock.boot()) {
             ConnectionAction::Keep => {}
             ConnectionAction::Drain => live.drain.trigger(),

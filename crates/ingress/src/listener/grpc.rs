@@ -142,7 +142,7 @@ pub async fn serve(options: ListenerOptions, mut stop: watch::Receiver<bool>) ->
     tokio::select! {
         () = living => {}
         () = stack.abort_stalled() => {}
-        () = connections.watch(&tls) => {}
+        () = connections.watch(Some(&*tls)) => {}
     }
     Ok(())
 }

@@ -5,6 +5,7 @@
 //! Never: authorizing or validating a request.
 
 mod abort;
+pub mod accept;
 mod audited;
 mod codec;
 mod connections;

@@ -14,7 +14,7 @@ use futures_util::{StreamExt, future};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use bascule_api::peer::v1::{
+use bascule_api::peer::v1::{RegionContactsAnswer, RegionContactsRequest, 
     AppendAnswer, AppendRequest, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest, GreetAnswer,
     GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart,
     TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
@@ -225,6 +225,10 @@ impl Peers for GatedPeers {
     ) -> PortFuture<'_, Result<AuditLogAnswer, PeerError>> {
         self.peers.read_audit_log(peer, request)
     }
+
+fn region_contacts(&self, peer: NodeId, request: RegionContactsRequest) -> PortFuture<'_, Result<RegionContactsAnswer, PeerError>> {
+self.peers.region_contacts(peer, request)
+}
 
     fn backup(&self, peer: NodeId, request: BackupRequest) -> PortFuture<'_, Result<BackupAnswer, PeerError>> {
         self.peers.backup(peer, request)

@@ -12,7 +12,7 @@ use prost::Message;
 use tokio::sync::{Semaphore, oneshot};
 use tonic::{Response, Status};
 
-use bascule_api::peer::v1::{
+use bascule_api::peer::v1::{RegionContactsAnswer, RegionContactsRequest, 
     AppendAnswer, AppendRequest, AuditLogAction, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest,
     BackupStep, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, KeyFileAnswer, KeyFileRequest,
     ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer,
@@ -268,6 +268,10 @@ impl Peers for PeerConnections {
             })
         }))
     }
+
+fn region_contacts(&self, peer: NodeId, request: RegionContactsRequest) -> PortFuture<'_, Result<RegionContactsAnswer, PeerError>> {
+Box::pin(self.unary_call(peer, request, |wire, request| async move { wire.backbone().region_contacts(request).await }))
+}
 
     fn backup(&self, peer: NodeId, request: BackupRequest) -> PortFuture<'_, Result<BackupAnswer, PeerError>> {
         Box::pin(async move {

@@ -17,7 +17,7 @@ use tonic::{Request, Response, Status, Streaming};
 use bascule_api::peer::v1::backbone_server::{self, Backbone, BackboneServer};
 use bascule_api::peer::v1::join_server::{self, Join, JoinServer};
 use bascule_api::peer::v1::raft_server::{self, Raft, RaftServer};
-use bascule_api::peer::v1::{
+use bascule_api::peer::v1::{RegionContactsAnswer, RegionContactsRequest, 
     AppendAnswer, AppendRequest, AskAnswer, AskRequest, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest,
     GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, JoinAnswer, JoinRequest, KeyFileAnswer, KeyFileRequest,
     ProposeAnswer, ProposeRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
@@ -165,6 +165,10 @@ impl Backbone for MemberHandler {
 
     async fn read_audit_log(&self, request: Request<AuditLogRequest>) -> PeerRpcResult<AuditLogAnswer> {
         to_response(self.peers.read_audit_log(self.caller, request.into_inner()).await)
+    }
+
+    async fn region_contacts(&self, request: Request<RegionContactsRequest>) -> PeerRpcResult<RegionContactsAnswer> {
+        to_response(self.peers.region_contacts(self.caller, request.into_inner()).await)
     }
 
     async fn ask(&self, request: Request<AskRequest>) -> PeerRpcResult<AskAnswer> {
