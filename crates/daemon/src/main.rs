@@ -86,6 +86,7 @@ mod runtimes;
 mod sandbox;
 mod scrub;
 mod secret_files;
+mod service_handle;
 mod signals;
 mod space;
 mod system;

@@ -1,6 +1,5 @@
 //! Builds and connects the node's services in order, and stops them in reverse order.
 
-use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -8,7 +7,7 @@ use std::time::Duration;
 
 use opentelemetry::metrics::Meter;
 use tokio::net::TcpListener;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 
 use bascule_delivery::leader_queries::{self, LocalQueries};
 use bascule_delivery::leadership::Leadership;
@@ -19,7 +18,7 @@ use bascule_ingress::key_status::KeyStatus;
 use bascule_ingress::listener::{ConnectionLimits, grpc};
 use bascule_ingress::services::Services;
 use bascule_ingress::stack::{self, Stack};
-use bascule_model::ambient::{Spawn, TaskKind};
+use bascule_model::ambient::TaskKind;
 use bascule_model::uid::GroupId;
 use bascule_replication::group::StartError;
 use bascule_replication::groups::log_compaction::LogRetention;
@@ -48,9 +47,11 @@ use crate::error::Error;
 use crate::limits::{EARLY_API_AFTER_MS, PEERS_POLL_MS};
 use crate::peer_addresses;
 use crate::peer_setup::PeerSetup;
+use crate::regions::{self, Regions};
 use crate::revocations::{RevocationEnforcer, RevocationStatus};
 use crate::rotation::{self, files::RotatedFiles};
 use crate::runtimes::Runtimes;
+use crate::service_handle::ServiceHandle;
 use crate::space::watch::SpaceMonitor;
 use crate::system::Env;
 use crate::telemetry::{self, metrics};
@@ -63,42 +64,14 @@ pub struct RunningNode {
     pub grpc: SocketAddr,
     /// The bound address of the AWS endpoint, if enabled.
     pub aws: Option<SocketAddr>,
+    /// The bound address for linked regions, if enabled.
+    pub region: Option<SocketAddr>,
     /// The cluster-wide revocation status.
     pub revocations: Arc<RevocationStatus>,
     ingress: ServiceHandle,
+    links: ServiceHandle,
     delivery: ServiceHandle,
     freshness: ServiceHandle,
-}
-
-/// A handle for stopping a service and waiting for it to exit.
-struct ServiceHandle {
-    stop: watch::Sender<bool>,
-    ended: oneshot::Receiver<()>,
-}
-
-impl ServiceHandle {
-    /// Spawns a service as a task of the given kind.
-    fn start<W>(spawn: &dyn Spawn, kind: TaskKind, work: impl FnOnce(watch::Receiver<bool>) -> W) -> Self
-    where
-        W: Future<Output = ()> + Send + 'static,
-    {
-        let (stop, stopped) = watch::channel(false);
-        let (done, ended) = oneshot::channel();
-        let work = work(stopped);
-        let whole = async move {
-            work.await;
-            // The receiver is gone if the shutdown has timed out.
-            let _ = done.send(());
-        };
-        spawn.spawn(kind, Box::pin(whole));
-        Self { stop, ended }
-    }
-
-    /// Signals the service to stop and waits for it. Returns `false` if that takes longer than `limit`.
-    async fn stop(self, limit: Duration) -> bool {
-        self.stop.send_replace(true);
-        tokio::time::timeout(limit, self.ended).await.is_ok()
-    }
 }
 
 impl BaseServices {
@@ -159,6 +132,7 @@ impl BaseServices {
         let put = put_service(&view_store, bootstrap, auditor.wrap(Arc::clone(&groups) as _), air, meter);
         Ok(Self {
             token_issuer: crate::token_issuer::new(settings, bootstrap, (&groups, &view_store), air),
+            regions: Regions::connect(settings, bootstrap, (&groups, &view_store, &auditor), &leaders, air, meter),
             groups,
             replicas: databases.replicas(),
             snapshots: Arc::clone(&databases.rows) as _,
@@ -242,10 +216,7 @@ impl RunningNode {
         let delivery = delivery_service(settings, bootstrap, databases, &services, env, meter, runtimes);
         let open_api = async || {
             let (grpc_socket, grpc) = bind("listen.grpc", settings.listen.grpc).await?;
-            let (aws_socket, aws) = match settings.listen.aws {
-                Some(address) => Some(bind("listen.aws", address).await?).unzip(),
-                None => (None, None),
-            };
+            let (aws_socket, aws) = bind_if_set("listen.aws", settings.listen.aws).await?.unzip();
             let sockets = (grpc_socket, aws_socket);
             let ingress = serve_api(settings, bootstrap, (&services, &delivery), sockets, env, meter, runtimes);
             Ok::<_, Error>((grpc, aws, ingress))
@@ -282,9 +253,11 @@ impl RunningNode {
             Some(api) => api,
             None => open_api().await?,
         };
+        let (region_socket, region) = bind_if_set("listen.region", settings.listen.region).await?.unzip();
+        let links = regions::start(settings, &services, region_socket, env, meter, runtimes);
         let delivery = ServiceHandle::start(&*runtimes.permanent_tasks(), TaskKind::Leading, |stop| delivery.run(stop));
         let revocations = Arc::clone(&enforcer.status);
-        Ok(Self { services, grpc, aws, revocations, ingress, delivery, freshness })
+        Ok(Self { services, grpc, aws, region, revocations, ingress, links, delivery, freshness })
     }
 
     /// Returns the groups and the view, for readiness checks.
@@ -295,14 +268,15 @@ impl RunningNode {
 
     /// Stops the API, then deliveries, then the groups. Returns `false` if any stage times out.
     pub async fn stop(self, limit: Duration) -> bool {
-        let Self { services, ingress, delivery, freshness, .. } = self;
+        let Self { services, ingress, links, delivery, freshness, .. } = self;
         tracing::info!("no longer accepting calls");
         services.audit.stopping();
         let eighth = limit / 8;
         // Calls get the largest share, because a queue receive can wait for 20 s.
-        let mut orderly = log_stop("calls", ingress.stop(eighth * 5).await);
+        let stopped = tokio::join!(ingress.stop(eighth * 5), links.stop(eighth * 5));
+        let mut orderly = log_stop("calls", stopped == (true, true));
         orderly &= log_stop("deliveries", delivery.stop(eighth * 2).await);
-        freshness.stop.send_replace(true);
+        freshness.signal();
         services.audit_copies.before_stop().await;
         // Transfer leadership so that peers need not wait for an election timeout.
         services.groups.step_down_all().await;
@@ -498,6 +472,14 @@ async fn bind(key: &'static str, address: SocketAddr) -> Result<(TcpListener, So
     Ok((socket, bound))
 }
 
+async fn bind_if_set(
+    key: &'static str,
+    address: Option<SocketAddr>,
+) -> Result<Option<(TcpListener, SocketAddr)>, Error> {
+    let Some(address) = address else { return Ok(None) };
+    bind(key, address).await.map(Some)
+}
+
 fn serve_api(
     settings: &Settings,
     bootstrap: &Bootstrap,
@@ -531,6 +513,7 @@ fn serve_api(
         spawn: runtimes.tasks(),
         probe: delivery.probe(),
         nodes: Arc::clone(&services.groups) as _,
+        regions: Arc::clone(&services.regions.status) as _,
         key_status: Arc::clone(&services.key_status),
         expiring_certs: Arc::clone(bootstrap.renewal.expiring()),
         recorder: bootstrap.recorder.clone(),

@@ -42,6 +42,8 @@ const BUSY_POLL_MS: u64 = 100;
 const IDLE_POLL_MS: u64 = 1_000;
 /// How often the certificates for joining nodes are renewed.
 const PUBLISH_INTERVAL_MS: u64 = 3_600_000;
+/// How often a linked node that cannot issue link certificates looks for the CA's key.
+const LINK_RETRY_MS: u64 = 3_000;
 /// How long a rotation waits for the providers of customer-managed keys.
 const DATA_KEYS_LIMIT_MS: u64 = 60_000;
 /// Longer problems are cut before they are reported.
@@ -89,13 +91,19 @@ impl RotationWorker {
         while self.groups.strong_count() > 0 {
             let is_busy = Box::pin(self.look()).await;
             sleep(Duration::from_millis(if is_busy { BUSY_POLL_MS } else { IDLE_POLL_MS })).await;
-            if self.files.env.clock.boot().since(published) >= PUBLISH_INTERVAL_MS {
+            if self.files.env.clock.boot().since(published) >= self.publish_interval_ms() {
                 published = self.files.env.clock.boot();
                 if let Err(why) = self.blocking(|files| files.publish().map_err(|error| error.chain())).await {
                     tracing::warn!(why, "cannot read the key files and CA files again");
                 }
             }
         }
+    }
+
+    fn publish_interval_ms(&self) -> u64 {
+        let view = self.view_store.current();
+        let is_linked = view.links().next().is_some() || view.acceptances().next().is_some();
+        if is_linked && self.files.link_tls.problem().is_some() { LINK_RETRY_MS } else { PUBLISH_INTERVAL_MS }
     }
 
     /// Works on the current step and reports any change. Returns whether to look again soon.

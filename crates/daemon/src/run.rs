@@ -75,6 +75,8 @@ pub struct BoundAddresses {
     pub grpc: SocketAddr,
     /// The address of the AWS endpoint, if enabled.
     pub aws: Option<SocketAddr>,
+    /// The address for linked regions, if enabled.
+    pub region: Option<SocketAddr>,
     /// The address for health checks and metrics.
     pub admin: SocketAddr,
 }
@@ -121,8 +123,8 @@ fn run_with_restarts(mut options: RunOptions, env: &Env, levels: &LogLevelHandle
         }
         if let Some(addresses) = state.addresses {
             // Reuse the bound ports so that clients and peers can reconnect even if port 0 was configured.
-            let ListenConfig { grpc, aws, peer, admin } = &mut options.settings.listen;
-            *aws = addresses.aws;
+            let ListenConfig { grpc, aws, peer, region, admin } = &mut options.settings.listen;
+            (*aws, *region) = (addresses.aws, addresses.region);
             (*grpc, *admin, *peer) = (addresses.grpc, addresses.admin, state.peer.or(*peer));
             // `--accept-loss` applies only to the first start.
             options.loss = LossPolicy::Refuse;
@@ -255,7 +257,8 @@ impl NodeRun<'_> {
                 }
             }
         };
-        let addresses = BoundAddresses { grpc: started.running_node.grpc, aws: started.running_node.aws, admin };
+        let RunningNode { grpc, aws, region, .. } = started.running_node;
+        let addresses = BoundAddresses { grpc, aws, region, admin };
         let services = started.running_node.services();
         let _ = context.revocations.set(Arc::clone(&started.running_node.revocations));
         let _ = context.auditor.set(Arc::clone(&services.auditor));
@@ -425,9 +428,11 @@ impl NodeRun<'_> {
     /// Prints the ready line, the only output on stdout.
     fn print_ready(&self, addresses: &BoundAddresses) {
         let data = serde_json::Value::String(self.options.settings.node.data.display().to_string());
-        let BoundAddresses { grpc, aws, admin } = addresses;
+        let BoundAddresses { grpc, aws, region, admin } = addresses;
         let aws = aws.map(|aws| format!(",\"aws\":\"{aws}\"")).unwrap_or_default();
-        let line = format!("{{\"event\":\"ready\",\"grpc\":\"{grpc}\",\"admin\":\"{admin}\",\"data\":{data}{aws}}}");
+        let region = region.map(|region| format!(",\"region\":\"{region}\"")).unwrap_or_default();
+        let line =
+            format!("{{\"event\":\"ready\",\"grpc\":\"{grpc}\",\"admin\":\"{admin}\",\"data\":{data}{aws}{region}}}");
         let mut out = std::io::stdout().lock();
         if let Err(error) = writeln!(out, "{line}").and_then(|()| out.flush()) {
             tracing::warn!(%error, "cannot write to stdout");

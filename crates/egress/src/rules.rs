@@ -218,7 +218,8 @@ mod tests {
         let rules = Egress::for_links();
         assert_eq!((rules.allowed.len(), rules.denied.len()), (LINK_RANGES.len(), METADATA_RANGES.len()));
         let allowed = "8.8.8.8 10.0.0.1 127.0.0.2 100.64.0.1 ::1 fd00::1 ::ffff:192.168.0.1";
-        let refused = "169.254.169.254 ::ffff:169.254.169.254 100.100.100.200 fd00:ec2::254 fe80::1 0.0.0.0 :: 224.0.0.1";
+        let refused =
+            "169.254.169.254 ::ffff:169.254.169.254 100.100.100.200 fd00:ec2::254 fe80::1 0.0.0.0 :: 224.0.0.1";
         for (addresses, expected) in [(allowed, true), (refused, false)] {
             for address in addresses.split(' ') {
                 assert_eq!(rules.check(address.parse().unwrap()).is_ok(), expected, "{address}");

@@ -16,4 +16,7 @@ pub trait RegionStatus: Send + Sync {
     /// # Errors
     /// Fails with a sentence for the caller if this node has no CA that can sign link certificates.
     fn authority(&self) -> Result<Vec<u8>, String>;
+
+    /// Names the links and acceptances whose other side has not confirmed that it trusts the active CA.
+    fn on_earlier_authority(&self) -> PortFuture<'_, Vec<String>>;
 }

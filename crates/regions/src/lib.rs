@@ -4,12 +4,18 @@
 //! Out: transfers to other regions; accepted events on local buses; the status of each link.
 //! Never: trusting a cluster without a paired acceptance, or sending an event to a cluster that is not pinned.
 
+mod advice;
 pub mod audit;
 pub mod backlog;
 pub mod client;
 pub mod contacts;
 pub mod forwarder;
+mod gauges;
 pub mod limits;
+pub mod monitor;
+pub mod pins;
 pub mod receiver;
 pub mod server;
+pub mod status;
+mod tasks;
 pub mod wire;

@@ -27,3 +27,50 @@ pub const AUDIT_REPEAT_INTERVAL_MS: u64 = 600_000;
 pub const AUDIT_LIMIT_REFUSAL_KINDS: usize = 256;
 /// Maximum lanes whose last transfer a node remembers.
 pub const AUDIT_LIMIT_LANES: usize = 16_384;
+
+/// Connections for transfers, per node and link. Several share the cost of lost packets.
+pub const LINK_CONNECTIONS_COUNT: usize = 4;
+/// Timeout for the DNS lookup, TCP and TLS together, after which the next endpoint is tried.
+pub const CONNECT_LIMIT_MS: u64 = 4_000;
+/// The least time between two rounds over a link's endpoints, for one connection.
+pub const RECONNECT_PAUSE_MS: u64 = 250;
+/// How long a connection is kept although its node says that it is unavailable.
+pub const CONNECTION_LEAST_MS: u64 = 1_000;
+/// How often a receiver shows that it is still working on a request.
+pub const HEARTBEAT_INTERVAL_MS: u64 = 1_000;
+/// How long a connection with open requests may be silent before it is closed.
+pub const SILENCE_LIMIT_MS: u64 = 5_000;
+/// The receiver's HTTP/2 window for one request. A whole transfer fits, so none waits for a round trip.
+pub const STREAM_WINDOW_BYTES: u32 = 2 * 1_024 * 1_024;
+/// Its window for a connection. Half of it per round trip is 40 MB/s at 100 ms.
+pub const CONNECTION_WINDOW_BYTES: u32 = 8 * 1_024 * 1_024;
+/// The memory for the open requests of one region, at one node.
+pub const REQUESTS_LIMIT_BYTES: usize = 128 * 1_024 * 1_024;
+/// How long a request's body may take to arrive.
+pub const BODY_LIMIT_MS: u64 = 300_000;
+/// Maximum size of a hello.
+pub const HELLO_LIMIT_BYTES: usize = 64 * 1_024;
+/// Maximum size of a response.
+pub const RESPONSE_LIMIT_BYTES: usize = 1_024 * 1_024;
+/// Maximum length of a message from another region.
+pub const MESSAGE_LIMIT_CHARS: usize = 1_000;
+/// How long a connection that is closing may finish its requests.
+pub const CLOSE_LIMIT_MS: u64 = 3_000;
+/// How often connections are compared with the view.
+pub const CHECK_INTERVAL_MS: u64 = 250;
+/// The pause between two hellos.
+pub const HELLO_INTERVAL_MS: u64 = 2_000;
+/// Timeout for a hello, with all endpoints that it tries.
+pub const HELLO_LIMIT_MS: u64 = 12_000;
+/// Timeout for counting a link's backlog.
+pub const BACKLOG_LIMIT_MS: u64 = 5_000;
+/// Timeout for asking another node about its contacts.
+pub const NODE_LIMIT_MS: u64 = 1_000;
+/// How long a receiver may hear nothing before it reports the link as down.
+pub const CONTACT_LIMIT_MS: u64 = 10_000;
+/// How long the outcome of a hello counts as the link's health at the sender.
+pub const HELLO_VALID_MS: u64 = 25_000;
+
+const _: () = assert!(TRANSFER_LIMIT_BYTES <= STREAM_WINDOW_BYTES as usize);
+const _: () = assert!(HELLO_INTERVAL_MS + BACKLOG_LIMIT_MS < CONTACT_LIMIT_MS);
+const _: () = assert!(HELLO_INTERVAL_MS + BACKLOG_LIMIT_MS + HELLO_LIMIT_MS + NODE_LIMIT_MS < HELLO_VALID_MS);

@@ -246,8 +246,7 @@ impl Groups {
         let (gate, ports) = gated(ports, settings);
         let machine = ControlMachine::new(Arc::clone(&ports.views), at);
         let control = start(settings, &ports, GroupId::CONTROL, machine).await?;
-        let node_waiting = Arc::new(AtomicUsize::new(0));
-        let mut shards = BTreeMap::new();
+        let (node_waiting, mut shards) = (Arc::new(AtomicUsize::new(0)), BTreeMap::new());
         for id in &settings.shards {
             let machine = ShardMachine::new(*id, Arc::clone(&ports.observer));
             let group = start(settings, &ports, *id, machine).await?;

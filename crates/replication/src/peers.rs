@@ -7,10 +7,11 @@ use std::pin::Pin;
 
 use futures_util::Stream;
 
-use bascule_api::peer::v1::{RegionContactsAnswer, RegionContactsRequest, 
+use bascule_api::peer::v1::{
     AppendAnswer, AppendRequest, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest, GreetAnswer,
     GreetRequest, HandOverAnswer, HandOverRequest, KeyFileAnswer, KeyFileRequest, ReadIndexAnswer, ReadIndexRequest,
-    SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+    RegionContactsAnswer, RegionContactsRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest,
+    VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::PortFuture;
 use bascule_model::uid::{GroupId, NodeId};
@@ -155,9 +156,13 @@ pub trait Peers: Send + Sync + 'static {
     }
 
     /// Asks what the receiver has heard from a linked region.
-fn region_contacts(&self, peer: NodeId, _: RegionContactsRequest) -> PortFuture<'_, Result<RegionContactsAnswer, PeerError>> {
-Box::pin(async move { Err(PeerError::Refused { peer, why: "the transport does not carry it".to_owned() }) })
-}
+    fn region_contacts(
+        &self,
+        peer: NodeId,
+        _: RegionContactsRequest,
+    ) -> PortFuture<'_, Result<RegionContactsAnswer, PeerError>> {
+        Box::pin(async move { Err(PeerError::Refused { peer, why: "the transport does not carry it".to_owned() }) })
+    }
 
     /// Forwards a query to a group's leader.
     fn ask(&self, peer: NodeId, query: ForwardedQuery) -> PortFuture<'_, Result<AskResult, PeerError>>;

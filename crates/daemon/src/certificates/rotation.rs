@@ -7,6 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use bascule_model::id::ClusterId;
 use bascule_model::uid::NodeId;
 use bascule_pki::authority::{self, Authority, IssuedCert};
+use bascule_pki::link::LinkTls;
 use bascule_pki::revoked::{hex, normalize_serial};
 use bascule_pki::secret::PrivateKey;
 use bascule_pki::spiffe::SpiffeId;
@@ -126,6 +127,14 @@ impl CertIssuer<'_> {
             Ok(TlsSource::Pem { chain, key, authorities: authority.certificate_pem().to_owned(), crls: Vec::new() })
         };
         if all.len() > 1 { all.iter().map(issue).collect() } else { Ok(Vec::new()) }
+    }
+
+    /// Issues the certificates for links to other regions, in memory.
+    ///
+    /// # Errors
+    /// Fails with [`Error::Pki`] or [`Error::Entropy`].
+    pub fn link_certificates(&self, tls: &LinkTls) -> Result<(), Error> {
+        Ok(tls.issue(&self.all, serial(self.entropy)?)?)
     }
 
     /// Returns the certificate of the active CA.

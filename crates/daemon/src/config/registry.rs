@@ -60,6 +60,10 @@ pub const KEYS: &[ConfigKey] = &[
         "The listen address for peers and joining nodes. Peers authenticate with certificates from the \
          cluster CA. `basculed dev` opens this listener only if the key is set.",
     ),
+    ConfigKey::new("listen.region", Address, Unset).about(
+        "The listen address for linked regions, usually on port 6474. It trusts only the clusters of paired \
+         acceptances. A region that only sends does not need it. If unset, the listener is off.",
+    ),
     ConfigKey::new("listen.admin", Address, Value("127.0.0.1:6472"))
         .about("The listen address for `/healthz`, `/readyz` and `/metrics`. Uses plain HTTP without authentication."),
     ConfigKey::new("listen.admin_exposed", Flag, Value("false"))

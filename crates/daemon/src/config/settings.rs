@@ -94,6 +94,8 @@ pub struct ListenConfig {
     pub aws: Option<SocketAddr>,
     /// The address for peers. `None` in `dev` unless set explicitly.
     pub peer: Option<SocketAddr>,
+    /// The address for linked regions, if enabled.
+    pub region: Option<SocketAddr>,
     /// The address for health checks and metrics.
     pub admin: SocketAddr,
 }
@@ -316,7 +318,8 @@ impl SettingsReader {
             );
             self.values.problem(source, text);
         }
-        ListenConfig { grpc: grpc.0, aws: self.maybe_address("listen.aws"), peer, admin }
+        let (aws, region) = (self.maybe_address("listen.aws"), self.maybe_address("listen.region"));
+        ListenConfig { grpc: grpc.0, aws, peer, region, admin }
     }
 
     fn peers(&mut self, listen: Option<SocketAddr>) -> PeersConfig {

@@ -56,7 +56,7 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
 }
 
 /// The checks that need a valid configuration.
-const NODE_CHECKS: [Check; 24] = [
+const NODE_CHECKS: [Check; 25] = [
     Check::DataFolder,
     Check::LogFolder,
     Check::FileSystem,
@@ -77,6 +77,7 @@ const NODE_CHECKS: [Check; 24] = [
     Check::GrpcPort,
     Check::AdminPort,
     Check::PeerPort,
+    Check::RegionPort,
     Check::PeerCertificate,
     Check::Peers,
     Check::PeerClocks,

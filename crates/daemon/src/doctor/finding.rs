@@ -83,6 +83,8 @@ pub enum Check {
     AdminPort,
     /// The peer port.
     PeerPort,
+    /// The port for linked regions.
+    RegionPort,
     /// Whether peers would accept this node's certificate.
     PeerCertificate,
     /// Whether the peers respond.
@@ -101,7 +103,7 @@ pub enum Check {
 
 impl Check {
     /// All checks, in report order.
-    pub const ALL: [Self; 31] = [
+    pub const ALL: [Self; 32] = [
         Self::Configuration,
         Self::DataFolder,
         Self::LogFolder,
@@ -126,6 +128,7 @@ impl Check {
         Self::GrpcPort,
         Self::AdminPort,
         Self::PeerPort,
+        Self::RegionPort,
         Self::PeerCertificate,
         Self::Peers,
         Self::PeerClocks,
@@ -163,6 +166,7 @@ impl Check {
             Self::GrpcPort => "grpc_port",
             Self::AdminPort => "admin_port",
             Self::PeerPort => "peer_port",
+            Self::RegionPort => "region_port",
             Self::PeerCertificate => "peer_certificate",
             Self::Peers => "peers",
             Self::PeerClocks => "peer_clocks",
@@ -211,6 +215,7 @@ impl Check {
             Self::GrpcPort => "producers and operators connect to this port",
             Self::AdminPort => "readiness checks and metrics scrapers use this port",
             Self::PeerPort => "peers connect to this port, and join tokens refer to it",
+            Self::RegionPort => "linked regions send their events to this port",
             Self::PeerCertificate => "peers reject all requests from a node whose certificate they cannot verify",
             Self::Peers => "without a majority of nodes, writes fail, and after ten seconds all calls are rejected",
             Self::PeerClocks => "a node whose clock is off by more than two seconds gives up leadership of its groups",

@@ -54,8 +54,10 @@ fn node(settings: &Settings, env: &Env) -> NodeReadings {
         trust: trust::read(settings, env),
         peers: peers::read(settings, env),
         ports,
+        region_port: settings.listen.region.map(|address| ports::probe("listen.region", address)),
         sandbox: sandbox::read(settings, &folder.holder),
-        connections: settings.limits.connections as u64 * (1 + u64::from(settings.listen.aws.is_some())),
+        connections: settings.limits.connections as u64
+            * (1 + u64::from(settings.listen.aws.is_some()) + u64::from(settings.listen.region.is_some())),
         election_min_ms: settings.timing.election_min_ms,
         folder,
     }

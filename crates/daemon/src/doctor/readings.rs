@@ -96,6 +96,8 @@ pub struct NodeReadings {
     pub peers: PeerReadings,
     /// The gRPC and admin ports.
     pub ports: [PortReadings; 2],
+    /// The port for linked regions, if `listen.region` is set.
+    pub region_port: Option<PortReadings>,
     /// `limits.connections`, summed over the API listeners.
     pub connections: u64,
     /// `raft.election_min_ms`.

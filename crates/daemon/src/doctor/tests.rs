@@ -103,6 +103,7 @@ fn node() -> NodeReadings {
             port("listen.grpc", "127.0.0.1:6470"),
             PortReadings { answer: Some(Ok(())), ..port("listen.admin", "127.0.0.1:6472") },
         ],
+        region_port: None,
         peers: PeerReadings {
             port: Some(port("listen.peer", "127.0.0.1:6473")),
             certificate: Ok(Ok(1)),
@@ -265,7 +266,7 @@ fn folder_key_and_port_problems_are_reported() {
         node.folder.holder = LockHolder::Unlocked;
         node.ports.iter_mut().for_each(|port| port.tried = BindResult::Free);
     };
-    let rows: [(Check, CheckStatus, &str, Change); 33] = [
+    let rows: [(Check, CheckStatus, &str, Change); 34] = [
         (Check::GrpcPort, Skipped, "lacks permission to check", |node| {
             node.folder.state = DataDirState::Inaccessible("no".to_owned())
         }),
@@ -314,6 +315,10 @@ fn folder_key_and_port_problems_are_reported() {
             node.ports[0].tried = BindResult::NoSuchAddress
         }),
         (Check::AdminPort, Well, "is ready", |_| {}),
+        (Check::RegionPort, Fail, "lacks permission to listen", |node| {
+            node.region_port =
+                Some(PortReadings { key: "listen.region", tried: BindResult::Denied, ..node.ports[0].clone() })
+        }),
         (Check::AdminPort, Warn, "starting", |node| node.ports[1].answer = Some(Err("it is starting".to_owned()))),
         (Check::AdminPort, Well, "picked at startup", |node| node.ports[1].tried = BindResult::Ephemeral),
     ];

@@ -14,6 +14,7 @@ use bascule_keyring::secret::Secret;
 use bascule_model::id::ClusterId;
 use bascule_model::time::Millis;
 use bascule_model::uid::NodeId;
+use bascule_pki::link::LinkTls;
 use bascule_pki::peering::PeerTls;
 use bascule_pki::server::ServerTls;
 use bascule_pki::{inventory, pem};
@@ -34,6 +35,7 @@ pub struct RotatedFiles {
     pub(super) cluster: ClusterId,
     pub(super) node: NodeId,
     pub(super) peer_tls: Option<Arc<PeerTls>>,
+    pub(super) link_tls: Arc<LinkTls>,
     pub(super) status: Arc<KeyStatus>,
     pub(super) env: Env,
     data: PathBuf,
@@ -54,6 +56,7 @@ impl RotatedFiles {
             cluster: bootstrap.identity.cluster,
             node: bootstrap.identity.node,
             peer_tls: services.peer_tls.clone(),
+            link_tls: Arc::clone(&services.regions.tls),
             status: Arc::clone(&services.key_status),
             env: env.clone(),
             data: settings.node.data.clone(),
@@ -145,12 +148,20 @@ impl RotatedFiles {
         self.publish()
     }
 
-    /// Updates the summary and the certificates for joining and removed nodes.
+    /// Updates the summary and the certificates for joining and removed nodes and for linked regions.
     pub(super) fn publish(&self) -> Result<(), Error> {
         let (_lock, tls) = self.renewal.lock_files();
         // A node can run without the CA's key, and with external certificates even without the CA.
         let bundle = certificates::read_optional(&tls.folder.join(AUTHORITY))?;
-        let issuer = self.issuer(&tls).ok();
+        let issuer = self.issuer(&tls);
+        let issued = match &issuer {
+            Ok(issuer) => issuer.link_certificates(&self.link_tls).map_err(|error| error.chain()),
+            Err(error) => Err(error.chain()),
+        };
+        if let Err(why) = issued {
+            self.link_tls.set_problem(format!("{why}; it needs the cluster CA's `authority.key` in `tls.folder`"));
+        }
+        let issuer = issuer.ok();
         let blocks = pem::blocks(&bundle);
         let active = issuer.as_ref().map(CertIssuer::active_certificate).or(blocks.first().copied());
         let mut summary = KeySummary {

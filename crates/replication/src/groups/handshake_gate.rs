@@ -14,10 +14,10 @@ use futures_util::{StreamExt, future};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use bascule_api::peer::v1::{RegionContactsAnswer, RegionContactsRequest, 
+use bascule_api::peer::v1::{
     AppendAnswer, AppendRequest, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest, GreetAnswer,
-    GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart,
-    TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+    GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, RegionContactsAnswer,
+    RegionContactsRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::{Clock, PortFuture};
 use bascule_model::time::BootMillis;
@@ -226,9 +226,13 @@ impl Peers for GatedPeers {
         self.peers.read_audit_log(peer, request)
     }
 
-fn region_contacts(&self, peer: NodeId, request: RegionContactsRequest) -> PortFuture<'_, Result<RegionContactsAnswer, PeerError>> {
-self.peers.region_contacts(peer, request)
-}
+    fn region_contacts(
+        &self,
+        peer: NodeId,
+        request: RegionContactsRequest,
+    ) -> PortFuture<'_, Result<RegionContactsAnswer, PeerError>> {
+        self.peers.region_contacts(peer, request)
+    }
 
     fn backup(&self, peer: NodeId, request: BackupRequest) -> PortFuture<'_, Result<BackupAnswer, PeerError>> {
         self.peers.backup(peer, request)

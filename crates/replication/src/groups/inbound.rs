@@ -4,10 +4,10 @@ use std::sync::{Arc, Weak};
 
 use futures_util::{FutureExt, StreamExt, stream};
 
-use bascule_api::peer::v1::{RegionContactsAnswer, RegionContactsRequest, 
+use bascule_api::peer::v1::{
     AppendAnswer, AppendRequest, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest, GreetAnswer,
-    GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart,
-    TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+    GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, RegionContactsAnswer,
+    RegionContactsRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::PortFuture;
 use bascule_model::uid::{GroupId, NodeId};
@@ -19,7 +19,8 @@ use crate::groups::Groups;
 use crate::groups::disk_space::disk_full;
 use crate::leader_router;
 use crate::peers::{
-    AskResult, AuditLogHandler, ControlResult, PeerError, PeerStream, Peers, RegionContactsHandler, ShardProposal, ShardResult,
+    AskResult, AuditLogHandler, ControlResult, PeerError, PeerStream, Peers, RegionContactsHandler, ShardProposal,
+    ShardResult,
 };
 
 impl Groups {
@@ -45,7 +46,11 @@ impl Groups {
     ///
     /// # Errors
     /// Fails if the peer cannot be reached.
-    pub async fn region_contacts_of(&self, peer: NodeId, request: RegionContactsRequest) -> Result<RegionContactsAnswer, PeerError> {
+    pub async fn region_contacts_of(
+        &self,
+        peer: NodeId,
+        request: RegionContactsRequest,
+    ) -> Result<RegionContactsAnswer, PeerError> {
         self.peers.region_contacts(peer, request).await
     }
 
@@ -169,10 +174,16 @@ impl Peers for Groups {
         })
     }
 
-fn region_contacts(&self, peer: NodeId, request: RegionContactsRequest) -> PortFuture<'_, Result<RegionContactsAnswer, PeerError>> {
-let answer = self.region_contacts_handler.get().map(|handler| handler(&request));
-Box::pin(async move { answer.ok_or_else(|| PeerError::Refused { peer, why: "the node is still starting".to_owned() }) })
-}
+    fn region_contacts(
+        &self,
+        peer: NodeId,
+        request: RegionContactsRequest,
+    ) -> PortFuture<'_, Result<RegionContactsAnswer, PeerError>> {
+        let answer = self.region_contacts_handler.get().map(|handler| handler(&request));
+        Box::pin(async move {
+            answer.ok_or_else(|| PeerError::Refused { peer, why: "the node is still starting".to_owned() })
+        })
+    }
 
     fn backup(&self, peer: NodeId, request: BackupRequest) -> PortFuture<'_, Result<BackupAnswer, PeerError>> {
         Box::pin(async move { self.backup_step(request).await.map_err(|why| PeerError::Refused { peer, why }) })

@@ -12,11 +12,11 @@ use prost::Message;
 use tokio::sync::{Semaphore, oneshot};
 use tonic::{Response, Status};
 
-use bascule_api::peer::v1::{RegionContactsAnswer, RegionContactsRequest, 
+use bascule_api::peer::v1::{
     AppendAnswer, AppendRequest, AuditLogAction, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest,
     BackupStep, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, KeyFileAnswer, KeyFileRequest,
-    ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer,
-    VoteRequest,
+    ReadIndexAnswer, ReadIndexRequest, RegionContactsAnswer, RegionContactsRequest, SnapshotAnswer, SnapshotPart,
+    TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::{Clock, Entropy, PortFuture, Spawn};
 use bascule_model::uid::NodeId;
@@ -269,9 +269,19 @@ impl Peers for PeerConnections {
         }))
     }
 
-fn region_contacts(&self, peer: NodeId, request: RegionContactsRequest) -> PortFuture<'_, Result<RegionContactsAnswer, PeerError>> {
-Box::pin(self.unary_call(peer, request, |wire, request| async move { wire.backbone().region_contacts(request).await }))
-}
+    fn region_contacts(
+        &self,
+        peer: NodeId,
+        request: RegionContactsRequest,
+    ) -> PortFuture<'_, Result<RegionContactsAnswer, PeerError>> {
+        Box::pin(
+            self.unary_call(
+                peer,
+                request,
+                |wire, request| async move { wire.backbone().region_contacts(request).await },
+            ),
+        )
+    }
 
     fn backup(&self, peer: NodeId, request: BackupRequest) -> PortFuture<'_, Result<BackupAnswer, PeerError>> {
         Box::pin(async move {

@@ -17,11 +17,11 @@ use tonic::{Request, Response, Status, Streaming};
 use bascule_api::peer::v1::backbone_server::{self, Backbone, BackboneServer};
 use bascule_api::peer::v1::join_server::{self, Join, JoinServer};
 use bascule_api::peer::v1::raft_server::{self, Raft, RaftServer};
-use bascule_api::peer::v1::{RegionContactsAnswer, RegionContactsRequest, 
+use bascule_api::peer::v1::{
     AppendAnswer, AppendRequest, AskAnswer, AskRequest, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest,
     GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, JoinAnswer, JoinRequest, KeyFileAnswer, KeyFileRequest,
-    ProposeAnswer, ProposeRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
-    TransferRequest, VoteAnswer, VoteRequest,
+    ProposeAnswer, ProposeRequest, ReadIndexAnswer, ReadIndexRequest, RegionContactsAnswer, RegionContactsRequest,
+    SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::uid::NodeId;
 

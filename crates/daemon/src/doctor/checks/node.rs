@@ -27,6 +27,10 @@ pub fn all(node: &NodeReadings) -> Vec<CheckResult> {
         root_key(&node.root_key),
         port(Check::GrpcPort, grpc, holder),
         port(Check::AdminPort, admin, holder),
+        match &node.region_port {
+            Some(tried) => port(Check::RegionPort, tried, holder),
+            None => CheckResult::ok(Check::RegionPort, "no listener for other regions: `listen.region` is not set"),
+        },
     ];
     all.extend(peers::all(&node.peers, holder));
     all

@@ -25,7 +25,7 @@ pub fn read(settings: &Settings, env: &Env) -> PeerReadings {
         let alone = || "no peer listener: `listen.peer` is not set".to_owned();
         return PeerReadings { port: None, certificate: Err(alone()), seeds: Err(alone()) };
     };
-    let port = Some(ports::peer_port(address));
+    let port = Some(ports::probe("listen.peer", address));
     let unmade = |_| "the node is not initialized".to_owned();
     let identity = match data_dir::identity(&settings.node.data).map_err(unmade) {
         Ok(identity) => identity,

@@ -19,9 +19,9 @@ pub fn read(listen: ListenConfig) -> [PortReadings; 2] {
     ]
 }
 
-/// Probes the peer port.
-pub fn peer_port(address: SocketAddr) -> PortReadings {
-    PortReadings { key: "listen.peer", address, tried: try_bind(address, TcpListener::bind), answer: None }
+/// Probes the port of another setting.
+pub fn probe(key: &'static str, address: SocketAddr) -> PortReadings {
+    PortReadings { key, address, tried: try_bind(address, TcpListener::bind), answer: None }
 }
 
 fn try_bind<T>(address: SocketAddr, bind: impl FnOnce(SocketAddr) -> io::Result<T>) -> BindResult {

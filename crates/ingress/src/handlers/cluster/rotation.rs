@@ -89,7 +89,10 @@ impl ApiService {
         let view = self.services.view(false).await?;
         let cluster = Services::cluster(&view)?;
         // During a rotation the control group refuses the command, or recognizes a retry.
-        let obstacle = self.retirement_obstacle(&permit, &cluster.rotation, force);
+        let mut obstacle = self.retirement_obstacle(&permit, &cluster.rotation, force);
+        if obstacle.is_none() && !force {
+            obstacle = self.regions_left_behind().await;
+        }
         if let Some(reason) = obstacle.filter(|_| cluster.rotation.step().is_none()) {
             let name = cluster.id.to_string();
             return Err(errors::fault(Fault::InvalidState { kind: Noun::Cluster, name, reason }));
@@ -98,6 +101,20 @@ impl ApiService {
         let content = id::hash("content", &[b"retire".as_slice()]);
         let changed = self.services.change(&permit, write_options, content, kind).await?;
         Ok(RetireOldKeysResponse { control_index: changed.index.0 })
+    }
+
+    async fn regions_left_behind(&self) -> Option<String> {
+        if self.services.key_status.summary().old_issuers.is_empty() {
+            return None;
+        }
+        let regions = self.services.regions.on_earlier_authority().await;
+        (!regions.is_empty()).then(|| {
+            format!(
+                "is linked with regions that may still trust only an earlier CA: {}. They learn the new one within \
+                 seconds while the link is up. Wait for that, or set Force and pair them again later.",
+                regions.join(", ")
+            )
+        })
     }
 
     fn retirement_obstacle(&self, permit: &Authorized, state: &RotationState, force: bool) -> Option<String> {
