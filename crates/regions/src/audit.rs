@@ -7,6 +7,7 @@
 mod repeats;
 mod subject;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -31,13 +32,15 @@ pub struct Audit {
     auditor: Arc<Auditor>,
     clock: Arc<dyn Clock>,
     repeats: Mutex<Repeats>,
+    /// Separate, so that strangers cannot displace the refusals of linked regions.
+    handshakes: Mutex<Repeats>,
 }
 
 impl Audit {
     /// Creates it. One serves all links and acceptances of a node.
     #[must_use]
     pub fn new(auditor: Arc<Auditor>, clock: Arc<dyn Clock>) -> Self {
-        Self { auditor, clock, repeats: Mutex::default() }
+        Self { auditor, clock, repeats: Mutex::default(), handshakes: Mutex::default() }
     }
 
     /// Records a transfer that is about to be sent. The record is durable within a second. A health check is a call
@@ -145,6 +148,16 @@ impl Audit {
         });
     }
 
+    /// Counts a failed handshake. A region whose acceptance was revoked causes one every few seconds, for weeks.
+    pub(crate) fn handshake_failed(&self, address: IpAddr) {
+        let (name, error_code, address) = ("TlsHandshake", Reason::Unauthenticated.name(), Some(address));
+        let record = Record { listener: "region", name, error_code, address, read_only: true, ..Record::default() };
+        self.summarize();
+        if self.handshakes.lock().is_new_refusal(&record) {
+            self.auditor.count(&record);
+        }
+    }
+
     fn admit(&self, log: Log) -> Result<(), String> {
         self.auditor.admit(log).map_err(|why| why.to_string())?;
         self.summarize();
@@ -154,7 +167,9 @@ impl Audit {
     /// The counts wait while the log is full.
     fn summarize(&self) {
         if self.auditor.admit(Log::Management).is_ok() {
-            self.repeats.lock().summarize(self.clock.boot(), |summary| self.auditor.append(summary));
+            for repeats in [&self.repeats, &self.handshakes] {
+                repeats.lock().summarize(self.clock.boot(), |summary| self.auditor.append(summary));
+            }
         }
     }
 }

@@ -11,6 +11,7 @@ pub mod request;
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 
 use bascule_ingress::stack::BusRates;
@@ -62,9 +63,13 @@ impl Receiver {
         Self { ports, rates: Mutex::default() }
     }
 
-    /// Handles a transfer from [`request::decode`]. An event without a refusal is durable, unless nothing matched it.
-    pub async fn transfer(&self, peer: &LinkPeer, request: TransferRequest) -> TransferResponse {
-        let header = Header::parse(&request, &peer.region, peer.cluster);
+    /// Handles an encoded transfer. An event without a refusal is durable, unless nothing matched it.
+    pub async fn transfer(&self, peer: &LinkPeer, body: Bytes) -> TransferResponse {
+        let (request, unreadable) = match request::decode(body) {
+            Ok(request) => (request, None),
+            Err(refusal) => (TransferRequest::default(), Some(refusal)),
+        };
+        let header = unreadable.map_or_else(|| Header::parse(&request, &peer.region, peer.cluster), Err);
         let subject = Subject::received(&self.ports.views.current(), peer, header.as_ref().ok(), request.events.len());
         let outcomes = match header {
             Ok(header) => self.receive(peer, &request, &header, &subject).await,

@@ -122,6 +122,9 @@ impl Server {
             pins::pinned(&acceptance.pairing).map(|pin| pin.ca)
         };
         let accepted = tokio::time::timeout(limit, Box::pin(self.tls.accept(tcp, &mut pinned))).await;
+        if !matches!(accepted, Ok(Ok(_))) {
+            self.pins.audit.handshake_failed(address.ip());
+        }
         let LinkStream { stream, peer, own_ca } = accepted.map_err(|_| "it timed out")?.map_err(|why| {
             if let Some(advice) = (Ends { from: &region, to: &self.region }).at_receiver(&why) {
                 // Anyone who knows the cluster's id can cause this, so it names the address.

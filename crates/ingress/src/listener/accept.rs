@@ -55,7 +55,7 @@ pub struct Established {
     pub serve: Box<dyn FnOnce(TlsStream, ClientInfo) -> PortFuture<'static, ()> + Send>,
 }
 
-/// Performs a handshake within a time limit, or says why it failed.
+/// Performs a handshake within a time limit, or records that it failed and says why.
 pub type Handshake =
     Box<dyn Fn(TcpStream, SocketAddr, Duration) -> PortFuture<'static, Result<Established, String>> + Send + Sync>;
 
@@ -128,7 +128,6 @@ impl Acceptor {
             Ok(established) => established,
             Err(error) => {
                 self.connections.count_rejected("handshake");
-                self.auditor.summarize(self.name, "TlsHandshake", Some(from), Reason::Unauthenticated.name());
                 tracing::info!(%error, %from, listener = self.name, "TLS handshake failed");
                 return;
             }

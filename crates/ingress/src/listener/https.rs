@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
+use bascule_api::reasons::Reason;
 use bascule_model::ambient::PortFuture;
 use bascule_pki::stream::TlsStream;
 
@@ -28,11 +29,14 @@ pub async fn serve(options: ListenerOptions, handler: HttpHandler, stop: watch::
         spawn,
         meter,
     };
-    let shared = (tls, services.key_status, services.expiring_certs, Arc::new(handler));
-    let handshake: Handshake = Box::new(move |tcp, _, limit| {
-        let (tls, key_status, expiring_certs, handler) = shared.clone();
+    let shared = (tls, services.key_status, services.expiring_certs, Arc::new(handler), Arc::clone(stack.auditor()));
+    let handshake: Handshake = Box::new(move |tcp, address, limit| {
+        let (tls, key_status, expiring_certs, handler, auditor) = shared.clone();
         Box::pin(async move {
-            let (stream, caller) = tls.accept_https(tcp, limit).await.map_err(|error| error.to_string())?;
+            let (stream, caller) = tls.accept_https(tcp, limit).await.map_err(|error| {
+                auditor.summarize("https", "TlsHandshake", Some(address.ip()), Reason::Unauthenticated.name());
+                error.to_string()
+            })?;
             if let Some(caller) = &caller {
                 key_status.observe_client(caller);
                 expiring_certs.observe_client(caller);

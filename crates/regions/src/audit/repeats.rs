@@ -20,10 +20,10 @@ pub(super) struct Repeats {
 impl Repeats {
     /// Whether the refusal is the first of its kind. If not, it is counted for the next summary.
     pub(super) fn is_new_refusal(&mut self, record: &Record<'_>) -> bool {
-        let Record { listener, name, data_event, identity, account, error_code, .. } = *record;
-        let common = Record { listener, name, data_event, error_code, ..Record::default() };
+        let Record { listener, name, data_event, read_only, identity, address, account, error_code, .. } = *record;
+        let common = Record { listener, name, data_event, read_only, error_code, ..Record::default() };
         let mut key = Vec::new();
-        Record { identity, account, decisions: record.decisions.clone(), ..common.clone() }.encode(&mut key);
+        Record { identity, address, account, decisions: record.decisions.clone(), ..common.clone() }.encode(&mut key);
         // A linked cluster can name any number of roles and buses, but it is only one origin.
         if self.refusals.len() >= AUDIT_LIMIT_REFUSAL_KINDS && !self.refusals.contains_key(&key) {
             key.clear();

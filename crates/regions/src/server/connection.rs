@@ -28,7 +28,6 @@ use crate::limits::{
     BODY_LIMIT_MS, CHECK_INTERVAL_MS, CLOSE_LIMIT_MS, CONNECTION_WINDOW_BYTES, HEARTBEAT_INTERVAL_MS,
     HELLO_LIMIT_BYTES, STREAM_WINDOW_BYTES, TRANSFER_LIMIT_BYTES,
 };
-use crate::receiver::request;
 use crate::server::{LinkPeer, Server};
 use crate::tasks::ConnectionTasks;
 use crate::wire::{
@@ -108,8 +107,7 @@ impl Session {
 
     async fn transfer(&self, body: Incoming) -> Result<Vec<u8>, Refusal> {
         let (bytes, _memory) = self.read(body, TRANSFER_LIMIT_BYTES).await?;
-        let request = request::decode(bytes)?;
-        Ok(Box::pin(self.server.receiver.transfer(&self.peer, request)).await.encode_to_vec())
+        Ok(Box::pin(self.server.receiver.transfer(&self.peer, bytes)).await.encode_to_vec())
     }
 
     /// Reads a body. It is refused if there is no memory for it: waiting would block the window of those that have.
