@@ -11,3 +11,4 @@ mod forwarding;
 mod policies;
 mod producers;
 mod resources;
+mod trust;

@@ -48,7 +48,7 @@ impl Contacts {
         meter: &Meter,
     ) -> Self {
         let events = meter
-            .u64_counter("bascule.region.events")
+            .u64_counter("bascule_region_events")
             .with_description("Events that this node sent to another region or received from one, by outcome.")
             .build();
         Self { views, tls, started: clock.boot(), clock, is_listening, memories: Mutex::default(), events }
