@@ -1,7 +1,7 @@
 //! Makes the transfers of one forwarder in one shard group.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bascule_model::ambient::PortFuture;
@@ -43,12 +43,22 @@ pub(super) struct LaneSink {
     group: GroupId,
     /// The last floor that was read.
     floor: AtomicU64,
+    /// Whether the receiver's floor has yet to be lowered. The call that finds this out can use up the receiver's rate,
+    /// so later calls must remember it.
+    rewinds: AtomicBool,
     failures: AtomicU64,
 }
 
 impl LaneSink {
     pub(super) const fn new(ports: Arc<ForwarderPorts>, target: Uid, group: GroupId) -> Self {
-        Self { ports, target, group, floor: AtomicU64::new(0), failures: AtomicU64::new(0) }
+        Self {
+            ports,
+            target,
+            group,
+            floor: AtomicU64::new(0),
+            rewinds: AtomicBool::new(false),
+            failures: AtomicU64::new(0),
+        }
     }
 
     /// Returns how many transfers have made the lane wait.
@@ -57,17 +67,23 @@ impl LaneSink {
     }
 
     async fn forward(&self, batch: &[Outgoing]) -> Result<Vec<AttemptOutcome>, AttemptOutcome> {
-        let floor = self.floor()?;
-        let mut response = self.transfer(batch, floor, false).await?;
+        let (floor, mut rewinds) = (self.floor()?, self.rewinds.load(Ordering::Acquire));
+        let mut response = self.transfer(batch, floor, rewinds).await?;
         let is_below = |(outgoing, result): (&Outgoing, &EventResult)| {
             result.refusal.as_ref().is_some_and(|refusal| refusal.code() == RefusalCode::BelowFloor)
                 && self.ports.propose.holds_lease(self.group, outgoing.term)
+                && self.floor().is_ok_and(|floor| floor <= outgoing.event.sequence)
         };
-        // Only this leader can finish these deliveries, so no floor of this cluster has passed them. The receiver must
+        // No floor of this cluster has passed such a delivery, and only this leader can finish it. The receiver must
         // have its floor from before this cluster was restored from a backup.
         if batch.iter().zip(&response.results).any(is_below) {
             tracing::info!(group = %self.group, target_uid = %self.target, floor, "lowering a forwarder's position in the other region");
+            rewinds = true;
+            self.rewinds.store(true, Ordering::Release);
             response = self.transfer(batch, self.floor()?, true).await?;
+        }
+        if rewinds && response.results.iter().any(|result| result.refusal.is_none()) {
+            self.rewinds.store(false, Ordering::Release);
         }
         outcomes::of_events(&response, batch.len())
     }
