@@ -58,7 +58,7 @@ impl Broker {
             fs::write(folder.path().join("identity.pem"), format!("{key}{certificate}"))?;
         }
         let mut command = Command::new("java");
-        command.args(["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]);
+        command.args(["-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]);
         command.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp"]);
         command.arg(format!("{0}/classes:{0}/libs/*", installed.canonicalize()?.display()));
         command.arg("KafkaPeer").arg(front.to_string()).current_dir(folder.path());
