@@ -17,7 +17,7 @@ pub const LANE_OPEN_LIMIT_ATTEMPTS: usize = 256;
 pub const LANE_SHARE_ATTEMPTS: usize = 16;
 /// Maximum deliveries in memory per lane: a full window plus as many references.
 pub const LANE_HELD_LIMIT_DELIVERIES: usize = 2 * WINDOW_LIMIT_EVENTS;
-/// Maximum references loaded per lane.
+/// Maximum references loaded per lane. A lane that sends batches may have one more read of them.
 pub const LANE_REFS_LIMIT_DELIVERIES: usize = 256;
 /// A detached lane can be attached again once it has at most this many references.
 pub const LANE_ATTACH_LIMIT_DELIVERIES: usize = 64;

@@ -11,9 +11,9 @@ use bascule_targets::outcome::DeliveryScope;
 
 use crate::delivery_state::items::LaneTarget;
 use crate::limits::{
-    CHECKPOINT_INTERVAL_MS, FORWARDER_OPEN_FIRST_ATTEMPTS, FORWARDER_WINDOW_LIMIT_EVENTS, LANE_ATTACH_LIMIT_DELIVERIES,
-    LANE_BEHIND_LIMIT_EVENTS, LANE_HELD_LIMIT_DELIVERIES, LANE_REFS_LIMIT_DELIVERIES, REFS_AGE_CHECK_MS, REFS_AHEAD_MS,
-    REFS_CHUNK_ROWS, REFS_RESCAN_MIN_MS, REFS_RESCAN_MS_PER_HUNDRED,
+    CHECKPOINT_INTERVAL_MS, FORWARDER_WINDOW_LIMIT_EVENTS, LANE_ATTACH_LIMIT_DELIVERIES, LANE_BEHIND_LIMIT_EVENTS,
+    LANE_HELD_LIMIT_DELIVERIES, LANE_REFS_LIMIT_DELIVERIES, REFS_AGE_CHECK_MS, REFS_AHEAD_MS, REFS_CHUNK_ROWS,
+    REFS_RESCAN_MIN_MS, REFS_RESCAN_MS_PER_HUNDRED,
 };
 use crate::pacing::{LanePacer, PendingDelivery};
 
@@ -209,14 +209,19 @@ impl LaneState {
     }
 
     fn has_capacity(&self) -> bool {
-        let room = if self.target.limits.is_forwarder { REFS_CHUNK_ROWS } else { LANE_REFS_LIMIT_DELIVERIES / 2 };
+        let room = if self.reads_ahead() { REFS_CHUNK_ROWS } else { LANE_REFS_LIMIT_DELIVERIES / 2 };
         self.references + room <= self.references_limit()
     }
 
-    /// Returns how many references may be loaded. A forwarder needs one for each attempt that it may have in flight.
+    /// Whether the lane sends batches. They are only full if there is a reference for each attempt that may be in flight.
+    const fn reads_ahead(&self) -> bool {
+        self.target.limits.is_forwarder || self.target.limits.batch > 1
+    }
+
+    /// Returns how many references may be loaded.
     fn references_limit(&self) -> usize {
-        if self.target.limits.is_forwarder {
-            self.lane.open_limit().max(FORWARDER_OPEN_FIRST_ATTEMPTS) + REFS_CHUNK_ROWS
+        if self.reads_ahead() {
+            self.lane.open_limit().max(LANE_REFS_LIMIT_DELIVERIES) + REFS_CHUNK_ROWS
         } else {
             LANE_REFS_LIMIT_DELIVERIES
         }

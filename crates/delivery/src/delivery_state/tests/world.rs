@@ -45,6 +45,9 @@ pub(super) enum Mode {
     AcceptsAt(Millis),
 }
 
+/// The target that takes batches.
+const BATCH_TARGET: u64 = 21;
+
 /// The targets of each rule, and for some targets whether they are paused and when they were last resumed. The last
 /// field is the target that is a forwarder.
 struct Rules(BTreeMap<u64, Vec<u64>>, BTreeMap<u64, (bool, Millis)>, Option<u64>);
@@ -56,7 +59,8 @@ impl Rules {
             true => LaneLimits::forwarder(14 * 24 * 3_600_000),
             false => LaneLimits::new(LANE_HELD_LIMIT_DELIVERIES, 64),
         };
-        let limits = LaneLimits { paused, resumed, ..limits };
+        let batch = if target == BATCH_TARGET { 10 } else { limits.batch };
+        let limits = LaneLimits { paused, resumed, batch, ..limits };
         LaneTarget { uid: Uid(target), rule: Uid(rule), created_at: ControlIndex(1), limits }
     }
 }
