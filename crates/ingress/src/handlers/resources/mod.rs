@@ -131,7 +131,7 @@ pub(crate) struct ListResourcesInput {
     page: Page,
     prefix: String,
     /// List only resources that refer to all of these.
-    references: Vec<ResourceKey>,
+    references: Vec<(Arn, ResourceKey)>,
     allow_stale: bool,
 }
 
@@ -237,7 +237,7 @@ pub(crate) fn check_list<K: ResourceDefinition, M: ContractMessage>(
     Fault::check_max_chars("NamePrefix", &prefix, NAME_LIMIT_CHARS).map_err(errors::fault)?;
     let filters: Vec<(&str, String)> = K::REFERENCES.iter().map(|field| (*field, fields.text(field))).collect();
     let given = filters.iter().filter(|(_, text)| !text.is_empty());
-    let references = given.map(|(field, text)| Ok(key_of(field, text)?.1)).collect::<Result<_, Refusal>>()?;
+    let references = given.map(|(field, text)| key_of(field, text)).collect::<Result<_, Refusal>>()?;
     let texts = std::iter::once(prefix.as_str()).chain(filters.iter().map(|(_, text)| text.as_str()));
     let texts: Vec<&str> = texts.collect();
     let page = Page::check(permit, fields.number("page_size"), fields.text("page_token"), &texts)?;
@@ -493,7 +493,10 @@ impl ApiService {
         let (permit, ListResourcesInput { page, prefix, references, allow_stale }) = validated.into_parts();
         let view = self.services.view(allow_stale).await?;
         let wanted = |resource: &Resource| {
-            let refers = |to: &ResourceKey| resource.references.get(&to.kind).is_some_and(|(name, _)| *name == to.name);
+            let refers = |(arn, to): &(Arn, ResourceKey)| {
+                view.account_here(arn) == Some(resource.account)
+                    && resource.references.get(&to.kind).is_some_and(|(name, _)| *name == to.name)
+            };
             resource.name.starts_with(&prefix) && references.iter().all(refers)
         };
         let all = view.resources(K::KIND, permit.account()).filter(|resource| wanted(resource));
