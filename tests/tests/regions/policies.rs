@@ -3,7 +3,7 @@
 use anyhow::{Context as _, ensure};
 use bascule_api::v1::{DeleteEventBusRequest, Target, UpdateEventBusRequest};
 use bascule_tests::Outcome;
-use bascule_tests::client::{Client, target};
+use bascule_tests::client::{Client, signing, target};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::principals::{ACCOUNT, TestPrincipals, allow, trust};
 use bascule_tests::regions::{ARRIVED, BUS, FORWARDER, FROM, PATTERN, Pair, TO, order};
@@ -108,7 +108,7 @@ async fn a_region_only_bus_sends_only_to_buses_that_are_region_only_too() -> Out
     sh(&daemon, "bascule bus update next --region-only", 0)?;
     assert_eq!(client.drain_at_least("inbox", 1).await?.len(), 1);
 
-    let hook = format!("arn:aws:events:{FROM}:{ACCOUNT}:api-destination/hook");
+    let hook = client.destination("hook", "https://127.0.0.1:1/", signing()).await?;
     contains(
         &sh(&daemon, &format!("bascule target put --bus {BUS} --rule hop --id hook --arn {hook}"), 0)?,
         "cannot tell where",
@@ -157,7 +157,7 @@ async fn ending_region_only_needs_its_own_right_and_shows_in_a_plan() -> Outcome
         (false, "bascule plan new && bascule apply new"),
     ] {
         let bus = json!({"EventBus": {"Name": "kept", "RegionOnly": region_only, "Rules": rules}});
-        std::fs::write(daemon.home().join("new/kept.json"), bus.to_string())?;
+        std::fs::write(daemon.home().join("new/kept.yaml"), bus.to_string())?;
         contains(&sh(&daemon, script, 0)?, if region_only { "is region-only" } else { "leave the region" })?;
     }
     Ok(())
