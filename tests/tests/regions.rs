@@ -11,4 +11,5 @@ mod forwarding;
 mod policies;
 mod producers;
 mod resources;
+mod restored_sender;
 mod trust;

@@ -77,7 +77,7 @@ impl LaneSink {
         // No floor of this cluster has passed such a delivery, and only this leader can finish it. The receiver must
         // have its floor from before this cluster was restored from a backup.
         if batch.iter().zip(&response.results).any(is_below) {
-            tracing::info!(group = %self.group, target_uid = %self.target, floor, "lowering a forwarder's position in the other region");
+            tracing::info!(group = %self.group, target_uid = %self.target, floor, "lowering the position of a forwarder in the other region");
             rewinds = true;
             self.rewinds.store(true, Ordering::Release);
             response = self.transfer(batch, self.floor()?, true).await?;
