@@ -105,6 +105,8 @@ pub const REQUEST_ID_BYTES: usize = 16;
 pub const REQUEST_ID_MAX_CHARS: usize = 64;
 /// Maximum number of commands for bus policies that `region link accept` prints.
 pub const PERMISSION_STEPS_MAX_COUNT: usize = 10;
+/// The lag from which a link without an error gets a hint on where to look.
+pub const LINK_LAG_HINT_SECONDS: i64 = 5;
 /// Limit on the edit distance between a mistyped key and a suggestion.
 pub const SUGGESTION_MAX_EDITS: usize = 3;
 

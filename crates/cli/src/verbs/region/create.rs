@@ -110,7 +110,7 @@ fn with_token(
     )));
     outcome.view.json = std::mem::take(&mut outcome.view.json).secret("Token", token).text("ExpiryTime", &expiry);
     let steps = [
-        format!("in `{region}`, run `bascule region link accept TOKEN --bus NAME`"),
+        format!("in `{region}`, run `bascule region link accept TOKEN`; the first time, add `--bus NAME`"),
         format!("here, {}", check_step(region)),
     ];
     with_next_steps(outcome, writing, &steps)

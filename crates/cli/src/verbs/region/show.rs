@@ -10,6 +10,7 @@ use clap::Args;
 use crate::client::{ApiClient, list_all};
 use crate::error::Error;
 use crate::folder::validation::error_summary;
+use crate::limits::LINK_LAG_HINT_SECONDS;
 use crate::output::record::{Record, RecordValue};
 use crate::output::{Column, CommandOutput, OutputBlock, rows, truncate_cell, whole_rows};
 use crate::verbs::region::{Direction, if_found};
@@ -154,11 +155,18 @@ impl Entry {
     /// What to do about a state in which no events cross.
     fn next_step(&self) -> Option<String> {
         let region = &self.region;
+        // A forwarder whose role lacks the permission makes no attempt, so the link has no error to show.
+        let is_unexplained = self.direction == Direction::Outgoing
+            && self.status.last_error.is_empty()
+            && self.status.lag.is_some_and(|lag| lag.seconds >= LINK_LAG_HINT_SECONDS);
         match self.settings.get("State") {
             Some(RecordValue::Text(state)) if state == "PAUSED" => {
                 Some(format!("end the pause with `bascule region link resume {region} --{}`", self.direction.word()))
             }
             Some(RecordValue::Text(state)) if state == "UNPAIRED" => Some(pairing_step(self.direction, region)),
+            _ if is_unexplained => {
+                Some("events wait; `bascule delivery describe --bus NAME --rule NAME` shows each forwarder".to_owned())
+            }
             _ => None,
         }
     }
