@@ -29,10 +29,15 @@ fn cells(record: &AuditRecord, format: OutputFormat) -> io::Result<Vec<String>> 
     let extra = &fields["additionalEventData"];
     let result = text("/errorCode").unwrap_or(if extra["pending"] == true { "PENDING" } else { "OK" });
     let summary = extra["count"].as_u64().map(|count| format!("{result} ({count} calls)"));
+    // Without its region, another region's role would look like the local one of the same name.
+    let is_foreign = text("/userIdentity/type") == Some("LinkedRegion");
+    let foreign =
+        text("/userIdentity/arn").filter(|_| is_foreign && !is_wide).and_then(|arn| arn.splitn(4, ':').last());
+    let caller = foreign.or(arn("/userIdentity/arn"));
     let cells = [
         text("/eventTime"),
         text("/eventName"),
-        arn("/userIdentity/arn").or(text("/userIdentity/origin")).or(text("/userIdentity/userName")),
+        caller.or(text("/userIdentity/origin")).or(text("/userIdentity/userName")),
         arn("/resources/0/ARN"),
         summary.as_deref().or(Some(result)),
         text("/sourceIPAddress"),
@@ -90,6 +95,19 @@ mod tests {
     use clap::ValueEnum;
 
     use super::*;
+
+    #[test]
+    fn a_caller_from_another_region_is_shown_with_its_region() {
+        for (kind, region, shown) in
+            [("AWSService", "", "role/a"), ("LinkedRegion", "us-east-1", "us-east-1:111122223333:role/a")]
+        {
+            let identity =
+                serde_json::json!({"type": kind, "arn": format!("arn:aws:iam:{region}:111122223333:role/a")});
+            let cloud_trail_event = serde_json::json!({"userIdentity": identity}).to_string();
+            let record = AuditRecord { cloud_trail_event, ..AuditRecord::default() };
+            assert_eq!(cells(&record, OutputFormat::Table).unwrap()[2], shown);
+        }
+    }
 
     #[test]
     fn no_format_passes_control_characters_to_the_terminal() {
