@@ -108,8 +108,12 @@ async fn warnings_name_the_problem_and_valid_policies_have_none() -> Outcome {
     let path = folder.path().join("policy.json");
     let file = path.to_string_lossy().into_owned();
     let bus = |region: &str, blank: &str| format!("arn:aws:events:{region}:{ACCOUNT}:event-bus/shop{blank}");
+    let unused = std::net::TcpListener::bind("127.0.0.1:0")?;
+    let endpoint = unused.local_addr()?.to_string();
+    command::run_json(&daemon, &["region", "link", "create", "ap-south-1", "--endpoint", &endpoint])?;
     for (resource, code, message) in [
         (bus("us-east-1", ""), "", ""),
+        (bus("ap-south-1", ""), "", ""),
         (bus("us-east-1", " "), "BLANK_AT_END", "no resource can have the ARN"),
         (bus("eu-west-1", ""), "RESOURCE_ELSEWHERE", "resources of this cluster are in the region `us-east-1`"),
     ] {
