@@ -34,7 +34,7 @@ pub const ENDPOINT_REST_FIRST_MS: u64 = 250;
 /// Maximum backoff for a failed node.
 pub const ENDPOINT_REST_MAX_MS: u64 = 4_000;
 
-/// How long puts avoid an unavailable region at first; it doubles each time the region is tried in vain.
+/// How long puts avoid an unavailable region at first; it doubles with each failed trial.
 pub const REGION_REST_FIRST_MS: u64 = 1_000;
 /// Longest time for which puts avoid an unavailable region.
 pub const REGION_REST_MAX_MS: u64 = 16_000;

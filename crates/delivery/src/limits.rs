@@ -17,14 +17,14 @@ pub const LANE_OPEN_LIMIT_ATTEMPTS: usize = 256;
 pub const LANE_SHARE_ATTEMPTS: usize = 16;
 /// Maximum deliveries in memory per lane: a full window plus as many references.
 pub const LANE_HELD_LIMIT_DELIVERIES: usize = 2 * WINDOW_LIMIT_EVENTS;
-/// Maximum references loaded per lane. A lane that sends batches may have one more read of them.
+/// Maximum references loaded per lane. A lane that sends batches may load more; see `references_limit`.
 pub const LANE_REFS_LIMIT_DELIVERIES: usize = 256;
 /// A detached lane can be attached again once it has at most this many references.
 pub const LANE_ATTACH_LIMIT_DELIVERIES: usize = 64;
-/// Concurrent attempts of a forwarder's lane before its calls have shown how fast the line is.
+/// Concurrent attempts of a forwarder's lane before its calls have shown how fast the network is.
 pub const FORWARDER_OPEN_FIRST_ATTEMPTS: usize = 256;
-/// Maximum concurrent attempts of a forwarder's lane. With 100 ms of delay, 10,000 events per second need about 1,300 in
-/// calls, and as many that wait for one.
+/// Maximum concurrent attempts of a forwarder's lane. With 100 ms of delay, 10,000 events per second need about 1,300
+/// in calls, and as many that wait for one.
 pub const FORWARDER_OPEN_LIMIT_ATTEMPTS: usize = 4_096;
 /// Maximum attempts in flight plus uncommitted outcomes of all forwarders of a group.
 pub const FORWARDERS_UNCONFIRMED_LIMIT_DELIVERIES: usize = 16_384;
@@ -70,7 +70,7 @@ pub const RATES_LIMIT_TARGETS: usize = 65_536;
 pub const LOADING_LIMIT_ATTEMPTS: usize = 32;
 /// Maximum payload bytes in memory for attempts in flight, counting encrypted and decrypted copies.
 pub const PAYLOADS_LIMIT_BYTES: usize = 128 * 1_048_576;
-/// Maximum of those bytes for one target. The forwarders of each link have as many again, outside that maximum.
+/// Maximum of those bytes for one target. Each link has the same amount, which does not count towards the total.
 pub const TARGET_PAYLOADS_LIMIT_BYTES: usize = PAYLOADS_LIMIT_BYTES / 4;
 /// Time that attempts in flight get to finish when the dispatcher stops.
 pub const STOP_LIMIT_MS: u64 = 7_000;

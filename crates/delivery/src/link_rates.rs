@@ -1,7 +1,7 @@
 //! Divides the rate of each link among the nodes, so that the whole cluster keeps to it.
 //!
-//! A node's share follows the events that wait in the groups that it leads. So one node can use nearly the whole rate if
-//! it has the whole backlog, and several finish theirs at about the same time.
+//! A node's share follows the events that wait in the groups that it leads. So one node can use nearly the whole rate
+//! if it has the whole backlog, and several finish theirs at about the same time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use bascule_targets::kind::Rate;
 use crate::context::DeliveryContext;
 use crate::limits::LINK_RATES_INTERVAL_MS;
 
-/// A share of everything.
+/// The number of parts into which a rate is divided.
 const WHOLE_PARTS: u64 = 1 << 20;
 
 /// This node's share of each link's rate, out of [`WHOLE_PARTS`].

@@ -4,8 +4,8 @@
 //! limits: 24 hours and 185 retries by default
 //! (<https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-rule-retry-policy.html>).
 //!
-//! A forwarder's lane waits as a whole while the other region takes nothing. Its deliveries are due at time zero, so that
-//! they start in the order of their events.
+//! A forwarder's lane waits as a whole while the other region takes nothing. Its deliveries are due at time zero, so
+//! that they start in the order of their events.
 //!
 //! In: a lane's deliveries and the outcomes of its attempts, each with the current time.
 //! Out: the next attempt, and whether a failed one is retried.
@@ -78,7 +78,7 @@ impl LaneLimits {
         Self { held, open, rate_per_s: None, retries, age_ms, batch: 1, paused: false, resumed, is_forwarder: false }
     }
 
-    /// The limits of a forwarder, whose events end only by their age.
+    /// The limits of a forwarder, whose retries are limited only by the age of the event.
     #[must_use]
     pub const fn forwarder(age_ms: u64) -> Self {
         let sizes = Self::new(FORWARDER_HELD_LIMIT_DELIVERIES, FORWARDER_OPEN_LIMIT_ATTEMPTS);

@@ -48,7 +48,7 @@ pub struct PinnedCluster {
     pub ca: Arc<[u8]>,
 }
 
-/// Whom a sender accepts as the receiver.
+/// Which receiver a sender accepts.
 #[derive(Debug, Clone)]
 pub enum Expected {
     /// Only this cluster, with a certificate from this CA.
@@ -68,7 +68,7 @@ pub struct LinkStream {
     pub own_ca: Arc<[u8]>,
 }
 
-/// Why a handshake failed. What the other side claimed is not verified, and is good only for messages.
+/// Why a handshake failed. What the other side claimed is not verified, so use it only in messages.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LinkRejection {
     /// This node has no link certificate.
@@ -77,10 +77,10 @@ pub enum LinkRejection {
     /// The other side presented another kind of certificate.
     #[error("the certificate is not a link certificate")]
     NotLink,
-    /// The other side is in another region than expected.
+    /// The other side is not in the expected region.
     #[error("the other side is in another region")]
     OtherRegion(String),
-    /// The other side is another cluster than the pinned one.
+    /// The other side is not the pinned cluster.
     #[error("the other side is cluster {0}")]
     OtherCluster(ClusterId),
     /// The other side has no certificate from the pinned CA.
@@ -172,7 +172,7 @@ impl LinkTls {
             not_after_unix_s: now + LINK_VALID_SECONDS,
         };
         let issued = authority.issue(&leaf, validity, serial)?;
-        // The CA goes along, because a sender does not know it before the pairing.
+        // The chain includes the CA, because a sender does not know it before the pairing.
         let chain = certificates(&[issued.certificate_pem.as_str(), authority.certificate_pem()].concat(), "chain")?;
         let ca = chain.last().map(|ca| Arc::<[u8]>::from(&ca[..])).ok_or(Error::Empty { what: "chain" })?;
         let key = CertifiedKey::from_der(chain, issued.key.der()?, &provider()).map_err(Error::Tls)?;

@@ -32,12 +32,12 @@ pub struct Audit {
     auditor: Arc<Auditor>,
     clock: Arc<dyn Clock>,
     repeats: Mutex<Repeats>,
-    /// Separate, so that strangers cannot displace the refusals of linked regions.
+    /// Separate, so that unauthenticated clients cannot displace the refusals of linked regions.
     handshakes: Mutex<Repeats>,
 }
 
 impl Audit {
-    /// Creates it. One serves all links and acceptances of a node.
+    /// Creates the writer, which is shared by all links and acceptances of a node.
     #[must_use]
     pub fn new(auditor: Arc<Auditor>, clock: Arc<dyn Clock>) -> Self {
         Self { auditor, clock, repeats: Mutex::default(), handshakes: Mutex::default() }
@@ -87,8 +87,8 @@ impl Audit {
         }
     }
 
-    /// Adds its record to the change that replaces the pairing `old` with `new`, if that changes whom this cluster
-    /// trusts.
+    /// Adds its record to the change that replaces the pairing `old` with `new`, if that changes the trusted
+    /// cluster or CA.
     ///
     /// # Errors
     /// Fails if the log cannot be written. The change must then not be proposed.
@@ -121,7 +121,8 @@ impl Audit {
     }
 
     /// Runs `store`, whose Raft entry gets the record of the transfer. If it needed no entry and succeeded, the record
-    /// goes to this node's log, as that of an unmatched put does. Fails without running it if the log cannot be written.
+    /// goes to this node's log, as that of an unmatched put does. Fails without running it if the log cannot be
+    /// written.
     pub(crate) async fn receiving<T, E>(
         &self,
         subject: &Subject,

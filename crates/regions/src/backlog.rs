@@ -7,8 +7,8 @@ use bascule_targets::forwarders::{self, Backlogs};
 
 use crate::wire::Backlog;
 
-/// Returns what waits for all forwarders to `region`, with their newest failed attempt. It takes at most two seconds, and
-/// is a lower bound if a group does not answer by then.
+/// Returns what waits for all forwarders to `region`, with their newest failed attempt. It takes at most two seconds,
+/// and is a lower bound if a group does not answer by then.
 pub async fn of(view: &View, leaders: &dyn LeaderQueries, region: &str, now: Millis) -> Backlog {
     sum(&forwarders::backlogs(view, leaders, region).await, now)
 }

@@ -105,7 +105,7 @@ impl LinkClient {
         Ok(response)
     }
 
-    /// Says hello to the pinned cluster.
+    /// Sends a hello to the pinned cluster.
     pub(crate) async fn hello(&self, link: &Link, request: &HelloRequest) -> Result<Greeting, String> {
         let pool = self.pool(link).map_err(|error| error.to_string())?;
         let encode: Encode<'_> = &|connection| self.encode_hello(request, connection);
@@ -115,7 +115,8 @@ impl LinkClient {
         greeting(link, answer, connection)
     }
 
-    /// Says hello at all endpoints without knowing who answers, and returns the first that has the token's secret.
+    /// Sends a hello to all endpoints without verifying their clusters, and returns the first that has the token's
+    /// secret.
     pub(crate) async fn find_receiver(&self, link: &Link, request: &HelloRequest) -> Result<Greeting, String> {
         let (mut attempts, mut errors) = (FuturesUnordered::new(), Vec::new());
         for endpoint in &link.endpoints {

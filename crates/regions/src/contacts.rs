@@ -25,20 +25,20 @@ struct Memory {
     hello: Option<(BootMillis, RegionHello)>,
 }
 
-/// This node's memory of its contacts.
+/// The last contact and last error of each link and acceptance, on this node.
 pub struct Contacts {
     views: Arc<ViewStore>,
     tls: Arc<LinkTls>,
     clock: Arc<dyn Clock>,
     is_listening: bool,
     started: BootMillis,
-    /// By the uid of the link or acceptance, so that one that is created again starts without a past.
+    /// By the uid of the link or acceptance, so that one that is created again has no history.
     memories: Mutex<BTreeMap<Uid, Memory>>,
     events: Counter<u64>,
 }
 
 impl Contacts {
-    /// Creates an empty memory. `is_listening` tells whether this node has `listen.region`.
+    /// Creates an empty table. `is_listening` tells whether this node has `listen.region`.
     #[must_use]
     pub fn new(
         views: Arc<ViewStore>,

@@ -1,4 +1,4 @@
-//! Says hello on each link from the control leader. That pairs links, follows CA rotations, and feeds the metrics.
+//! Sends a hello on each link from the control leader. That pairs links, follows CA rotations, and feeds the metrics.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -15,13 +15,13 @@ use bascule_statemachine::ports::propose::Propose;
 
 use crate::audit::Audit;
 
-/// Returns whom a pairing trusts, if anyone.
+/// Returns the cluster and CA that a pairing trusts, if any.
 pub(crate) fn pinned(pairing: &Pairing) -> Option<PinnedCluster> {
     let cluster = ClusterId::from_slice(&pairing.peer_cluster).filter(|_| !pairing.peer_ca.is_empty())?;
     Some(PinnedCluster { cluster, ca: Arc::from(&pairing.peer_ca[..]) })
 }
 
-/// Returns the SHA-256 hash of a CA or a secret, and nothing for nothing.
+/// Returns the SHA-256 hash of a CA or a secret. Empty input gives an empty result.
 pub(crate) fn hash(bytes: &[u8]) -> Bytes {
     digest(bytes).ok().filter(|_| !bytes.is_empty()).map(|hash| Bytes::copy_from_slice(&hash)).unwrap_or_default()
 }

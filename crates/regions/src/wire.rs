@@ -11,7 +11,7 @@ pub(crate) const HELLO_PATH: &str = "/v1/hello";
 pub(crate) const TRANSFER_PATH: &str = "/v1/transfer";
 
 /// Field 15 with the value 0, which no response has. A receiver sends it ahead of a response that takes long. Pings
-/// cannot show that a connection is alive, because on a slow line they wait behind the events.
+/// cannot show that a connection is alive, because on a slow network they wait behind the events.
 pub(crate) const HEARTBEAT: &[u8] = &[15 << 3, 0];
 
 /// A refusal without a waiting time.

@@ -104,7 +104,7 @@ pub struct Link {
     pub rate: Option<u32>,
     /// How long events wait.
     pub max_age_s: u32,
-    /// Whom it trusts. `owner_uid` is always set.
+    /// The cluster and CA that it trusts. `owner_uid` is always set.
     pub pairing: Pairing,
     /// What to pass to [`store_pairing`].
     pub pairing_changed_at: u64,
@@ -142,7 +142,7 @@ pub struct Acceptance {
     pub rate: Option<u32>,
     /// The pattern that events must match.
     pub pattern: Option<Arc<Pattern>>,
-    /// Whom it trusts. `owner_uid` is always set.
+    /// The cluster and CA that it trusts. `owner_uid` is always set.
     pub pairing: Pairing,
     /// What to pass to [`store_pairing`].
     pub pairing_changed_at: u64,

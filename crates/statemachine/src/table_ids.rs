@@ -97,7 +97,7 @@ pub enum Table {
     TransferLanes = 100,
     /// Shard: (hour of last use, both halves of the lane id) → empty. Indexes those lanes by age.
     TransferLaneAges = 101,
-    /// Shard: (both halves of the lane id, the sender's sequence, arrival id) → empty. An event that the lane may repeat.
+    /// Shard: (both halves of the lane id, sender sequence, arrival id) → empty. An event that the lane may repeat.
     TransferArrivals = 102,
 }
 

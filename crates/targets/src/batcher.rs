@@ -33,8 +33,8 @@ struct Waiting<M> {
     message: M,
     may_send: MaySend,
     outcome: oneshot::Sender<AttemptOutcome>,
-    /// Dropped when a call takes the message. Its attempt then stops waiting for a slot, which would otherwise pass through
-    /// all attempts of a batch, one after the other.
+    /// Dropped when a call takes the message. Its attempt then stops waiting for a slot, which would otherwise pass
+    /// through all attempts of a batch, one after the other.
     _untaken: oneshot::Sender<()>,
 }
 

@@ -38,7 +38,7 @@ async fn puts_go_to_the_second_region_only_while_the_first_is_down() -> Outcome 
     let courier = tokio::spawn(courier.run());
     let mut results = vec![publisher.publish(event()).await?];
     pair.from.nodes.node_mut(1)?.terminate()?;
-    // The second region would wait in vain for this index.
+    // The second region would never reach this index.
     results.extend(regions.put_events(&PutEventsRequest { min_control_index: 1 << 40, ..request }).await);
     results.push(publisher.publish(event()).await?);
     ensure!(results.iter().map(|it| &*it.region).eq([FROM, TO, TO]), "{results:?}");

@@ -153,7 +153,7 @@ impl LaneState {
 
     /// Whether a detached lane keeps up again.
     pub(super) fn keeps_up(&self, now: Millis) -> bool {
-        // A busy forwarder always has many events on the line. They are not a backlog.
+        // A busy forwarder always has many events in flight. They are not a backlog.
         let on_the_line = if self.target.limits.is_forwarder { self.lane.open() } else { 0 };
         let most = LANE_ATTACH_LIMIT_DELIVERIES + on_the_line.min(FORWARDER_WINDOW_LIMIT_EVENTS / 2);
         let caught_up = self.reading.is_none() && self.references <= most;
@@ -213,7 +213,8 @@ impl LaneState {
         self.references + room <= self.references_limit()
     }
 
-    /// Whether the lane sends batches. They are only full if there is a reference for each attempt that may be in flight.
+    /// Whether the lane sends batches. They are only full if there is a reference for each attempt that may be in
+    /// flight.
     const fn reads_ahead(&self) -> bool {
         self.target.limits.is_forwarder || self.target.limits.batch > 1
     }

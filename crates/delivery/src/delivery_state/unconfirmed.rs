@@ -54,8 +54,8 @@ impl GroupDeliveryState {
         }
     }
 
-    /// Whether the lane may have one more attempt in flight. Slow lanes share half of the capacity, which leaves the rest
-    /// for other lanes. Uncommitted outcomes clear with the next commit, so they do not count here.
+    /// Whether the lane may have one more attempt in flight. Slow lanes share half of the capacity, which leaves the
+    /// rest for other lanes. Uncommitted outcomes clear with the next commit, so they do not count here.
     pub(super) fn is_within_share(&self, lane_state: &LaneState) -> bool {
         let (open, limit, share) = if lane_state.target.limits.is_forwarder {
             (self.forwarded.open.len(), FORWARDERS_UNCONFIRMED_LIMIT_DELIVERIES, FORWARDER_SHARE_ATTEMPTS)

@@ -66,7 +66,7 @@ async fn sockets() -> (TcpStream, TcpStream) {
 
 type Seen = Result<PinnedCluster, LinkRejection>;
 
-/// Returns whom the sender and the receiver see. The sender means to reach `eu`.
+/// Returns the peer that each side sees. The sender means to reach `eu`.
 async fn meet(from: &Node, expected: Expected, to: &Node, accepted: Option<PinnedCluster>) -> (Seen, Seen) {
     let (calling, called) = sockets().await;
     let serving = async {

@@ -195,7 +195,8 @@ pub fn exposure(document: &Document, attachment: &Attachment, budget: &mut Budge
         .or_else(|| audiences.iter().find_map(|audience| audience.find(document, attachment, None, budget)))
 }
 
-/// Returns the senders in other regions that the policy admits: each account that it lists as a principal, and the rest.
+/// Returns the senders in other regions that the policy admits: each account that it lists as a principal, and the
+/// rest.
 pub fn other_regions(document: &Document, attachment: &Attachment, budget: &mut Budget) -> Vec<Finding> {
     let listed: BTreeSet<String> = document.policy.regional_accounts().map(str::to_owned).collect();
     let one = |account: &String| {

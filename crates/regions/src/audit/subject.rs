@@ -58,7 +58,7 @@ impl Subject {
         }
     }
 
-    /// A change of whom this cluster trusts.
+    /// A change of the trusted cluster or CA.
     pub(super) fn pinned(view: &View, side: Side, region: &str, cluster: ClusterId) -> Self {
         Self { kind: "LinkedRegion", origin: format!("{region}/{cluster}"), ..Self::of(view, side, region) }
     }
@@ -73,7 +73,7 @@ impl Subject {
         };
         let Some(Header { sender, bus, .. }) = header else { return subject };
         let bus_arn = bus.to_string();
-        // Only the management account agreed to hear from this region about other buses.
+        // The records for a bus that is not accepted belong to the management account.
         let is_accepted = view.acceptance(&peer.region).is_some_and(|accepted| accepted.buses.contains(&bus_arn));
         let role = sender.role_arn.replacen(":iam::", &format!(":iam:{}:", sender.region), 1);
         Self {

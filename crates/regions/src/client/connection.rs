@@ -102,7 +102,7 @@ impl Connection {
         self.is_abandoned.load(Ordering::Relaxed) || self.sender.is_closed()
     }
 
-    /// Gives up a node that answers but cannot work, for example because it has lost its majority.
+    /// Stops using a node that answers but cannot work, for example because it has lost its majority.
     pub(super) fn avoid(&self) {
         if self.clock.boot().since(self.opened) >= CONNECTION_LEAST_MS {
             self.is_abandoned.store(true, Ordering::Relaxed);
@@ -118,7 +118,7 @@ impl Connection {
 
     async fn exchange(&self, path: &str, body: Bytes) -> Result<Bytes, String> {
         let began = self.clock.boot();
-        // The host takes no part: the handshake has decided who answers.
+        // The host is not used: the handshake has already identified the receiver.
         let request = Request::post(format!("https://bascule.internal{path}"))
             .header(http::header::CONTENT_TYPE, "application/x-protobuf")
             .body(Full::new(body))
@@ -140,7 +140,7 @@ impl Connection {
     }
 
     /// Waits for as long as any call on this connection receives something. The receiver sends heartbeats for the
-    /// requests that it has, while later ones may still be on their way over a slow line.
+    /// requests that it has, while later ones may still be on their way over a slow network.
     async fn unless_silent<T>(&self, began: BootMillis, work: impl Future<Output = T>) -> Result<T, String> {
         let mut work = pin!(work);
         loop {

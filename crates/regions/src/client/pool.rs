@@ -11,7 +11,7 @@ use bascule_routing::regions::Link;
 use crate::client::connection::{Connection, DialError, Dialer};
 use crate::limits::{LINK_CONNECTIONS_COUNT, RECONNECT_PAUSE_MS};
 
-/// The place of one connection. Each open call holds a reference to it.
+/// A slot for one connection. Each open call holds a reference to it.
 pub(super) type Slot = Arc<Mutex<SlotState>>;
 
 #[derive(Default)]

@@ -34,7 +34,7 @@ fn of_event(refusal: &Refusal) -> AttemptOutcome {
     let (code, message) = (code_of(refusal), refusal.message.clone());
     match refusal.code() {
         RefusalCode::Pattern | RefusalCode::InvalidEvent => AttemptOutcome::Refused { code, message },
-        // The policy may well allow the next event, so this one waits alone. An unknown code reads as unspecified.
+        // The policy may allow the next event, so only this one waits. An unknown code reads as unspecified.
         RefusalCode::Denied | RefusalCode::Unspecified => AttemptOutcome::failed(code, message),
         _ => of_lane(refusal),
     }

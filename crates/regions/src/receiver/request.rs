@@ -18,7 +18,7 @@ const EVENTS_FIELD: u32 = 8;
 /// Decodes a transfer. Its events are counted first: an empty one takes two bytes on the wire, and 130 in memory.
 ///
 /// # Errors
-/// Refuses bytes that are no transfer, or one with too many events.
+/// Refuses bytes that are not a transfer, and a transfer with too many events.
 pub fn decode(body: Bytes) -> Result<TransferRequest, Refusal> {
     let unreadable = |_| malformed("it cannot be decoded");
     let (mut rest, mut events) = (&body[..], 0);

@@ -37,7 +37,8 @@ impl Groups {
         self.peers.read_audit_log(peer, request).await
     }
 
-    /// Sets the handler that tells peers about this node's contacts with other regions. Only the first call has an effect.
+    /// Sets the handler that tells peers about this node's contacts with other regions. Only the first call has an
+    /// effect.
     pub fn set_region_contacts_handler(&self, handler: RegionContactsHandler) {
         let _ = self.region_contacts_handler.set(handler);
     }

@@ -1,5 +1,6 @@
-//! The one way onto a bus. `admit` matches an event against rules and archives and encrypts it. `store` appends a batch
-//! of admitted events and shows them to tails. An event that matches nothing is acknowledged without being stored.
+//! Puts events of every origin on a bus. `admit` matches an event against rules and archives and encrypts it. `store`
+//! appends a batch of admitted events and shows them to tails. An event that matches nothing is acknowledged without
+//! being stored.
 
 use std::sync::Arc;
 

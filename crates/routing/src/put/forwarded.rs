@@ -69,8 +69,8 @@ impl EventPublisher {
         self.store(admitted.as_mut_slice(), Placement::AnyGroup(EventOrigin::Delivery)).await
     }
 
-    /// Publishes events from another region, except for repeats, and returns the result of each in order. `may_write` is
-    /// asked right before each proposal.
+    /// Publishes events from another region, except for repeats, and returns the result of each in order. `may_write`
+    /// is asked right before each proposal.
     ///
     /// # Errors
     /// Fails as a whole if the bus or its shard group takes no events now, and with [`EntryError::Busy`] if `may_write`
@@ -100,7 +100,7 @@ impl EventPublisher {
                 Err(failure) => results.push(Err(EntryError::from(failure))),
             }
         }
-        // What one bus has stored is no repeat for another, if a forwarder's ARN is changed.
+        // If a forwarder's ARN is changed, what the old bus has stored must not count as a repeat for the new one.
         let lane = Bytes::copy_from_slice(&id::hash("transfer-lane", &[&lane, &bus.uid.0.to_be_bytes()]));
         let command = AppendTransfer { lane, floor, rewind, ..AppendTransfer::default() };
         let mut start = 0;
@@ -125,8 +125,8 @@ fn destination(view: &View, uid: Uid) -> Result<&Bus, EntryError> {
     Ok(bus)
 }
 
-/// Returns how many of the first events fit into one command, and at least one. The sender cannot know the size of their
-/// match stamps, and would repeat for ever a transfer that is too large for a log entry.
+/// Returns how many of the first events fit into one command, and at least one. The sender cannot know the size of
+/// their match stamps, and would keep repeating a transfer that is too large for a log entry.
 fn count_fitting(batch: &[Admitted]) -> usize {
     let mut bytes = 0;
     let fitting = batch.iter().take(TRANSFER_LIMIT_EVENTS).take_while(|admitted| {

@@ -16,8 +16,8 @@ use crate::limits::SCHEDULE_TOKEN_KEPT_MS;
 use crate::view::{Bus, Rule, View};
 
 impl EventPublisher {
-    /// Publishes a scheduled event to its rule and the bus's archives only. Repeats within [`SCHEDULE_TOKEN_KEPT_MS`] of
-    /// group time are deduplicated. On success it is durable, unless no target or archive receives it.
+    /// Publishes a scheduled event to its rule and the bus's archives only. Repeats within [`SCHEDULE_TOKEN_KEPT_MS`]
+    /// of group time are deduplicated. On success it is durable, unless no target or archive receives it.
     ///
     /// # Errors
     /// Fails if the event cannot be encrypted or stored.

@@ -57,7 +57,7 @@ impl TargetKind for Forwarder {
         Some("a forwarder cannot have a retry policy, because its events wait for the link's maximum age; remove it")
     }
 
-    /// Its link says where it is.
+    /// A forwarder is always in another region, so there is nothing to check.
     fn check_location(&self, _: &Arn, _: &RuleLocation<'_>) -> Result<(), Fault> {
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Batches and streams events like [`Publisher`](crate::client::publisher::Publisher), with failover to a second region.
+//! Batches and streams events like the publisher for one region, with failover to a second region.
 
 use futures_util::future::join_all;
 use tokio::sync::{mpsc, oneshot};

@@ -85,7 +85,7 @@ impl RegionalResult {
     }
 }
 
-/// Whether TLS itself failed, as with the wrong CA. Failing over would hide that mistake for good.
+/// Whether TLS itself failed, as with the wrong CA. Failing over would hide that mistake permanently.
 fn is_tls_failure(error: &tonic::transport::Error) -> bool {
     let mut causes = std::iter::successors(error.source(), |cause| (*cause).source());
     causes.any(|cause| cause.downcast_ref::<io::Error>().is_some_and(|it| it.kind() == io::ErrorKind::InvalidData))

@@ -155,7 +155,7 @@ async fn unpaired(client: &ApiClient, region: &str, is_new: bool, error: Error) 
     Ok(with_next_steps(outcome, &WriteArgs::default(), &["run the same command again".to_owned()]).with_error(error))
 }
 
-/// An acceptance admits nobody by itself: each bus's policy must allow the sender too.
+/// An acceptance is not enough: each bus's policy must allow the sender too.
 fn next_steps(acceptance: &RegionAcceptance) -> Vec<String> {
     let region = &acceptance.name;
     let pairs = acceptance.buses.iter().flat_map(|bus| acceptance.accounts.iter().map(move |account| (bus, account)));

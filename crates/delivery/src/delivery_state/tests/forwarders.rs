@@ -1,4 +1,4 @@
-//! Tests the lane of a forwarder: it waits out long outages, drains oldest first, and fills a line with a long delay.
+//! Tests the lane of a forwarder: it waits out long outages, drains oldest first, and keeps its rate at high latency.
 
 use bascule_targets::code::DeadLetterCode;
 
@@ -58,7 +58,7 @@ fn an_outage_writes_nothing_and_ends_with_the_oldest_events_first_at_the_rate() 
 fn a_long_delay_does_not_limit_a_backlog() {
     let mut world = world(43, Mode::Unreachable);
     run(&mut world, 30, 100, 800);
-    // The delay of the line, and as much again for the wait for a call.
+    // The round trip, plus the same time of waiting for a call.
     world.mode(12, Mode::Delayed(200));
     while world.forwarded.is_empty() {
         run(&mut world, 1, 10, 0);

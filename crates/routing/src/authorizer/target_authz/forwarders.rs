@@ -31,8 +31,8 @@ pub fn forwarding_rule(view: &View, lane: &Lane) -> Option<ForwardingRule> {
     Some(ForwardingRule { arn, account, role: role?, organization, organization_path })
 }
 
-/// Checks that the link to the region of `target` lists the account and the bus of `rule`. Without a link nothing can be
-/// sent, which is not a matter of permissions.
+/// Checks that the link to the region of `target` lists the account and the bus of `rule`. Without a link nothing can
+/// be sent, which is not a matter of permissions.
 ///
 /// # Errors
 /// Says what the link lacks.

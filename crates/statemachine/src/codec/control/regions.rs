@@ -69,7 +69,7 @@ impl AcceptanceSettings {
     }
 }
 
-/// Whom a link or acceptance trusts, and whether it is paused.
+/// The cluster and CA that a link or acceptance trusts, and whether it is paused.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[prost(skip_debug)]
 pub struct Pairing {

@@ -23,7 +23,7 @@ pub struct MetaRow {
     /// The number of rows in `Tokens`, used to enforce its limit.
     #[prost(uint64, tag = "6")]
     pub tokens: u64,
-    /// The number of rows in `TransferLanes` and `TransferArrivals`, used to enforce their limit. Since feature level 2.
+    /// The number of rows in `TransferLanes` and `TransferArrivals`, which is limited. Since feature level 2.
     #[prost(uint64, tag = "20")]
     pub transfer_rows: u64,
 }

@@ -5,7 +5,7 @@ use prost::Message;
 
 use crate::codec::shard::Event;
 
-/// Stores those events of one sending lane that it has not sent before.
+/// Stores the events of one sending lane, except for repeats.
 #[derive(Clone, PartialEq, Message)]
 pub struct AppendTransfer {
     /// Sixteen bytes that identify one forwarder in one shard group of the sender.

@@ -1,4 +1,4 @@
-//! Checks the settings of links and acceptances and sets their defaults, and checks whom a link token is for.
+//! Validates link tokens and the settings of links and acceptances, and fills in defaults.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
