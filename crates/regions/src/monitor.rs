@@ -110,14 +110,17 @@ impl Monitor {
         };
         let full =
             HelloRequest { backlog, paused: old.paused, pinned_ca_sha256: pins::hash(&old.peer_ca), ..request() };
-        let greeting = match self.client.hello(link, &full).await {
-            Err(why) if wants_secret => {
-                let found = self.client.find_receiver(link, &request()).await;
-                found.map_err(|unpaired| if old.peer_ca.is_empty() { unpaired } else { why })?
+        let mut greeted = self.client.hello(link, &full).await;
+        let mut received_ms = clock.wall().0;
+        // The pinned cluster must not be able to keep a new token from being used, merely by answering.
+        if wants_secret && !greeted.as_ref().is_ok_and(|greeting| has_secret(link, &greeting.response)) {
+            let found = self.client.find_receiver(link, &request()).await;
+            if found.is_ok() || old.peer_ca.is_empty() {
+                greeted = found;
+                received_ms = clock.wall().0;
             }
-            other => other?,
-        };
-        let received_ms = clock.wall().0;
+        }
+        let greeting = greeted?;
         let is_paired_now = wants_secret && has_secret(link, &greeting.response);
         let new = updated(old, &greeting, is_paired_now);
         if new != *old {

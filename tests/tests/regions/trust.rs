@@ -162,6 +162,18 @@ async fn a_third_cluster_with_the_same_name_is_neither_receiver_nor_sender() -> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_token_ends_the_old_pairing_although_the_old_receiver_still_answers() -> Outcome {
+    let old = Box::pin(Pair::start(1)).await?;
+    Box::pin(old.link()).await?;
+    let pair = Pair { from: old.from, to: Box::pin(Region::start(&Region::plan(TO, 1))).await? };
+    set_endpoints(&pair, [old.to.endpoints(), pair.to.endpoints()].concat()).await?;
+    pair.to.client.session().region_links().create_region_acceptance(pair.acceptance_request()).await?;
+    Box::pin(pair.pair_again()).await?;
+    // An acceptance is up only once the sender has pinned its cluster.
+    shows(&pair, Side::Receiver, Up, "").await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_silent_endpoint_is_left_and_a_node_without_its_key_says_so() -> Outcome {
     let mut pair = Box::pin(linked(Box::pin(Pair::start(1)).await?)).await?;
     let second = Proxy::start()?;
