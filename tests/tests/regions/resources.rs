@@ -108,6 +108,9 @@ async fn a_link_token_is_shown_once_and_only_for_its_regions() -> Outcome {
     redeem(far, FROM, &format!("\"{token}\"\r\n")).await?;
     Box::pin(pair.paired()).await?;
 
+    let renamed = LinkToken { from_region: "ap-south-1".to_owned(), ..LinkToken::parse(&token)? }.encode()?;
+    refused(redeem(far, "ap-south-1", &renamed).await, "VALIDATION_FAILED", "already accepted as region us-east-1")?;
+
     let fingerprint = acceptance(far).await?.peer_ca_fingerprint;
     let records = wait::until("the record that names the trusted CA", WAIT_TIMEOUT, async || {
         let records = audit::lookup(far.session(), &[]).await?;

@@ -170,6 +170,16 @@ impl ApiService {
         let view = self.services.view_store.current();
         let here = Services::cluster(&view)?.scope.region();
         validation::token(&token, &change.name, here, self.services.clock.wall())?;
+        // The listener finds an acceptance by the cluster's id, so a second one with that id would shut out the first.
+        let taken =
+            view.acceptances().find(|it| it.region != change.name && it.pairing.peer_cluster[..] == token.cluster.0);
+        if let Some(other) = taken {
+            return Err(validation::refuse_token(format!(
+                "cannot redeem the link token: its cluster is already accepted as region {}. Use a token that {} has \
+                 issued, or revoke that acceptance first",
+                other.region, change.name
+            )));
+        }
         // The token is hidden in the audit record, which would otherwise not say who is trusted from now on.
         let peer = json!({"peerClusterId": token.cluster.to_string(), "peerCaFingerprint": fingerprint(&token.ca)});
         audit::note(|facts| facts.response = peer.to_string());
