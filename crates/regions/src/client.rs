@@ -24,7 +24,7 @@ use bascule_routing::regions::Link;
 use bascule_routing::view_store::ViewStore;
 
 use crate::advice::Ends;
-use crate::limits::{HELLO_LIMIT_MS, VIEW_LIMIT_MS};
+use crate::limits::{HELLO_LIMIT_MS, TRANSFER_LIMIT_EVENTS, VIEW_LIMIT_MS};
 use crate::pins;
 use crate::wire::{
     HELLO_PATH, HelloRequest, HelloResponse, Refusal, RefusalCode, TRANSFER_PATH, TransferRequest, TransferResponse,
@@ -94,7 +94,9 @@ impl LinkClient {
         let slot = pool.for_transfer();
         let encode: Encode<'_> = &|_| body.clone();
         let (answer, connection) = self.call(&pool, &slot, (TRANSFER_PATH, encode), timeout).await?;
-        let mut response = TransferResponse::decode(answer).map_err(|_| LinkError::Failed(malformed(&connection)))?;
+        // An empty result takes two bytes on the wire, and far more in memory.
+        let response = TransferResponse::decode(answer).ok().filter(|it| it.results.len() <= TRANSFER_LIMIT_EVENTS);
+        let mut response = response.ok_or_else(|| LinkError::Failed(malformed(&connection)))?;
         if response.refusal.as_ref().is_some_and(is_unavailable) {
             connection.avoid();
         }
