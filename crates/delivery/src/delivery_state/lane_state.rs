@@ -154,8 +154,8 @@ impl LaneState {
     /// Whether a detached lane keeps up again.
     pub(super) fn keeps_up(&self, now: Millis) -> bool {
         // A busy forwarder always has many events in flight. They are not a backlog.
-        let on_the_line = if self.target.limits.is_forwarder { self.lane.open() } else { 0 };
-        let most = LANE_ATTACH_LIMIT_DELIVERIES + on_the_line.min(FORWARDER_WINDOW_LIMIT_EVENTS / 2);
+        let in_flight = if self.target.limits.is_forwarder { self.lane.open() } else { 0 };
+        let most = LANE_ATTACH_LIMIT_DELIVERIES + in_flight.min(FORWARDER_WINDOW_LIMIT_EVENTS / 2);
         let caught_up = self.reading.is_none() && self.references <= most;
         let idle_and_gone = self.gone && self.held.is_empty() && self.settling.is_empty();
         let is_held = self.gone || self.forbidden.is_some() || self.target.limits.paused;
