@@ -14,9 +14,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
-use bascule_policy::decide::Level;
-use bascule_policy::request::{Membership, Principal, PrincipalKind, Request, Resource, Value, Values};
-use bascule_policy::{Kind, Layers, Policy, decide};
+use bascule_policy::decide::ControlLevel;
+use bascule_policy::request::{OrgMembership, Principal, PrincipalKind, Request, Resource, Value, Values};
+use bascule_policy::{DocumentKind, Layers, Policy, decide};
 
 const ROUNDS: usize = 7;
 const STRETCH: Duration = Duration::from_millis(150);
@@ -165,12 +165,12 @@ fn document(statements: &[String]) -> String {
     format!(r#"{{"Version":"2012-10-17","Statement":[{}]}}"#, statements.join(","))
 }
 
-fn policy(kind: Kind, text: &str) -> Result<Arc<Policy>> {
+fn policy(kind: DocumentKind, text: &str) -> Result<Arc<Policy>> {
     Ok(Arc::new(Policy::parse_within(kind, "bench", text, usize::MAX)?))
 }
 
 /// Builds a policy that allows everything and then repeats `pattern` up to the size limit.
-fn hostile(kind: Kind, pattern: &str) -> Result<Arc<Policy>> {
+fn hostile(kind: DocumentKind, pattern: &str) -> Result<Arc<Policy>> {
     let principal = if kind.names_principals() { r#""Principal":"*","# } else { "" };
     let room = bascule_policy::limits::document_limit_chars(kind) - 250;
     let all = vec![format!("\"{pattern}\""); (room / (pattern.len() + 3)).max(1)].join(",");
@@ -244,8 +244,8 @@ struct Policies {
     everybody: [Arc<Policy>; 1],
     rich: [Arc<Policy>; 1],
     boundary: Arc<Policy>,
-    scps: Vec<Level>,
-    rcps: Vec<Level>,
+    scps: Vec<ControlLevel>,
+    rcps: Vec<ControlLevel>,
     shared: Vec<(&'static str, [Arc<Policy>; 1], Iam)>,
     cedar: [Cedar; 2],
     /// The worst single pattern. `full` fills every layer with patterns that are tried at every position.
@@ -254,45 +254,45 @@ struct Policies {
 }
 
 struct Full {
-    scps: Vec<Level>,
-    rcps: Vec<Level>,
+    scps: Vec<ControlLevel>,
+    rcps: Vec<ControlLevel>,
     identity: Vec<Arc<Policy>>,
     resource: [Arc<Policy>; 1],
 }
 
 impl Policies {
     fn read() -> Result<Self> {
-        let all = |kind: Kind| {
+        let all = |kind: DocumentKind| {
             let principal = if kind.names_principals() { r#"Principal":"*",""# } else { "" };
             policy(kind, &ALL.replace("PRINCIPAL", principal))
         };
-        let level = |kind| -> Result<Level> { Ok(Box::new([all(kind)?])) };
+        let level = |kind| -> Result<ControlLevel> { Ok(Box::new([all(kind)?])) };
         let mut both = Vec::new();
         for (name, text) in shared() {
-            both.push((name, [policy(Kind::Identity, &text)?], Iam::new(&text)?));
+            both.push((name, [policy(DocumentKind::Identity, &text)?], Iam::new(&text)?));
         }
         let half = format!("arn:aws:events:us-east-1:111122223333:*{}b*", "a?".repeat(500));
         let eighth = format!("arn:*:*:*:*:*{}b*", "a?".repeat(125));
-        let levels = |kind| -> Result<Vec<Level>> {
+        let levels = |kind| -> Result<Vec<ControlLevel>> {
             (0..7).map(|_| Ok((0..5).map(|_| hostile(kind, &eighth)).collect::<Result<Vec<_>>>()?.into())).collect()
         };
         let one = format!(r#"{{"Effect":"Allow","Action":"*","Resource":["{half}",{}]}}"#, r#""*""#);
         Ok(Self {
-            ten: [policy(Kind::Resource, &bus_policy(10))?],
-            thousand: [policy(Kind::Resource, &bus_policy(1_000))?],
-            everybody: [policy(Kind::Resource, &for_everybody(1_000))?],
-            rich: [policy(Kind::Identity, &rich())?],
-            boundary: all(Kind::Boundary)?,
-            scps: (0..3).map(|_| level(Kind::Scp)).collect::<Result<_>>()?,
-            rcps: (0..3).map(|_| level(Kind::Rcp)).collect::<Result<_>>()?,
+            ten: [policy(DocumentKind::Resource, &bus_policy(10))?],
+            thousand: [policy(DocumentKind::Resource, &bus_policy(1_000))?],
+            everybody: [policy(DocumentKind::Resource, &for_everybody(1_000))?],
+            rich: [policy(DocumentKind::Identity, &rich())?],
+            boundary: all(DocumentKind::Boundary)?,
+            scps: (0..3).map(|_| level(DocumentKind::Scp)).collect::<Result<_>>()?,
+            rcps: (0..3).map(|_| level(DocumentKind::Rcp)).collect::<Result<_>>()?,
             shared: both,
             cedar: [Cedar::new(10)?, Cedar::new(1_000)?],
-            glob: [policy(Kind::Identity, &document(&[one]))?],
+            glob: [policy(DocumentKind::Identity, &document(&[one]))?],
             full: Full {
-                scps: levels(Kind::Scp)?,
-                rcps: levels(Kind::Rcp)?,
-                identity: (0..20).map(|_| hostile(Kind::Identity, &eighth)).collect::<Result<_>>()?,
-                resource: [hostile(Kind::Resource, &eighth)?],
+                scps: levels(DocumentKind::Scp)?,
+                rcps: levels(DocumentKind::Rcp)?,
+                identity: (0..20).map(|_| hostile(DocumentKind::Identity, &eighth)).collect::<Result<_>>()?,
+                resource: [hostile(DocumentKind::Resource, &eighth)?],
             },
         })
     }
@@ -389,7 +389,7 @@ fn report(rows: &[Row<'_>]) -> Result<()> {
 
 fn main() -> Result<()> {
     let account = AccountId::parse("111122223333")?;
-    let org = Some(Membership { id: "o-a1b2c3d4e5", path: "o-a1b2c3d4e5/r-ab12/" });
+    let org = Some(OrgMembership { id: "o-a1b2c3d4e5", path: "o-a1b2c3d4e5/r-ab12/" });
     let context = [
         ("aws:SourceIp", Values::One(Value::Text("10.1.2.3"))),
         ("aws:SecureTransport", Values::One(Value::Bool(true))),
