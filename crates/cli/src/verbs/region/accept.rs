@@ -6,7 +6,7 @@ use bascule_api::v1::{
     CreateRegionAcceptanceRequest, DeleteRegionAcceptanceRequest, RedeemRegionLinkTokenRequest,
     RedeemRegionLinkTokenResponse, RegionAcceptance, Secret, UpdateRegionAcceptanceRequest, Warning,
 };
-use bascule_pki::link_token::LinkToken;
+use bascule_pki::link_token::{LinkToken, PREFIX};
 use clap::{ArgGroup, Args};
 
 use crate::client::{ApiClient, send_change};
@@ -56,7 +56,7 @@ pub(super) async fn run(mut it: Accept, ctx: &mut CliContext) -> Result<CliOutco
         (None, text) => text,
     };
     let invalid = |error: bascule_pki::Error| Error::Argument { flag: "TOKEN", problem: error.to_string() };
-    let token = LinkToken::parse(&text).map_err(invalid)?;
+    let token = find_token(&text).map_err(invalid)?;
     let (region, text) = (token.from_region.as_str(), token.encode().map_err(invalid)?);
     it.pattern = document(ctx, "--pattern", it.pattern.as_deref())?;
 
@@ -83,6 +83,16 @@ pub(super) async fn run(mut it: Accept, ctx: &mut CliContext) -> Result<CliOutco
         outcome = outcome.with_undo(&it.writing, format!("bascule region link revoke {region} --incoming"));
     }
     Ok(with_next_steps(outcome, &it.writing, &next_steps(&acceptance)))
+}
+
+/// Parses a token, also one within the whole output of `create` or `token`, as a table or as JSON.
+fn find_token(text: &str) -> Result<LinkToken, bascule_pki::Error> {
+    LinkToken::parse(text).or_else(|error| {
+        match text.split(|it: char| it.is_whitespace() || it == '"').find(|word| word.starts_with(PREFIX)) {
+            Some(word) => LinkToken::parse(word),
+            None => Err(error),
+        }
+    })
 }
 
 async fn redeem(

@@ -40,3 +40,16 @@ async fn commands_change_only_what_they_were_asked_to() {
         assert!(!out.contains(&token), "{line}: {out}");
     }
 }
+
+#[tokio::test]
+async fn accept_finds_the_token_in_saved_output() {
+    let token = token("eu-west-1");
+    for (stdin, exit) in [
+        (format!("link created\n\n{token}\n\nkeep this token secret\n"), 0),
+        (format!("{{\"Name\":\"a\",\"Token\":\"{token}\"}}\n"), 0),
+        ("link created\n".to_owned(), 2),
+    ] {
+        let (out, code, _) = run_line("region link accept -", &stdin).await;
+        assert_eq!(code, exit, "{out}");
+    }
+}
