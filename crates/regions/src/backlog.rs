@@ -1,16 +1,38 @@
 //! Sums up the events that wait for a link.
 
+use bascule_model::target::Route;
 use bascule_model::time::Millis;
+use bascule_model::uid::Uid;
+use bascule_routing::authorizer::target_authz::{DeliveryPermission, rule_arn};
 use bascule_routing::view::View;
 use bascule_statemachine::ports::query::LeaderQueries;
+use bascule_targets::authorization;
 use bascule_targets::forwarders::{self, Backlogs};
 
+use crate::limits::HELD_LIMIT_FORWARDERS;
 use crate::wire::Backlog;
 
 /// Returns what waits for all forwarders to `region`, with their newest failed attempt. It takes at most two seconds,
 /// and is a lower bound if a group does not answer by then.
 pub async fn of(view: &View, leaders: &dyn LeaderQueries, region: &str, now: Millis) -> Backlog {
     sum(&forwarders::backlogs(view, leaders, region).await, now)
+}
+
+/// Names the forwarders to `region` that are paused or forbidden. They make no attempts, so no error shows them.
+#[must_use]
+pub fn held_forwarders(view: &View, region: &str, now: Millis) -> Vec<String> {
+    let lanes = view.lanes_from(Uid(0));
+    let lanes = lanes.filter(|lane| lane.target.route == Route::Region && lane.target.arn.region() == region);
+    let notes = lanes.filter_map(|lane| {
+        let why = match authorization::permission(view, lane, now) {
+            DeliveryPermission::Never(refused) => refused.public_reason,
+            _ if lane.paused => "it is paused; resume it with `bascule target resume`".to_owned(),
+            _ => return None,
+        };
+        let (id, rule) = (lane.target.id.as_str(), rule_arn(view, lane)?);
+        Some(format!("events for target `{id}` of `{rule}` wait: {why}"))
+    });
+    notes.take(HELD_LIMIT_FORWARDERS).collect()
 }
 
 fn sum(found: &Backlogs, now: Millis) -> Backlog {

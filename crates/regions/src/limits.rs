@@ -64,6 +64,8 @@ pub const HELLO_INTERVAL_MS: u64 = 2_000;
 pub const HELLO_LIMIT_MS: u64 = 12_000;
 /// Timeout for counting a link's backlog.
 pub const BACKLOG_LIMIT_MS: u64 = 5_000;
+/// The most forwarders that the status of a link names as paused or forbidden.
+pub const HELD_LIMIT_FORWARDERS: usize = 10;
 /// Timeout for asking another node about its contacts.
 pub const NODE_LIMIT_MS: u64 = 1_000;
 /// How long a receiver may hear nothing before it reports the link as down.

@@ -90,7 +90,11 @@ impl Status {
 
 impl RegionStatus for Status {
     fn link<'a>(&'a self, region: &'a str) -> PortFuture<'a, RegionLinkStatus> {
-        Box::pin(async move { self.collect(Side::Link, region, self.backlog(region).await).await })
+        Box::pin(async move {
+            let mut status = self.collect(Side::Link, region, self.backlog(region).await).await;
+            status.notes.extend(backlog::held_forwarders(&self.views.current(), region, self.clock.wall()));
+            status
+        })
     }
 
     fn acceptance<'a>(&'a self, region: &'a str) -> PortFuture<'a, RegionLinkStatus> {

@@ -133,6 +133,7 @@ async fn a_forwarder_needs_its_role_and_a_link_that_lists_its_account_and_bus() 
     has(&put_target(&pair, local).await?, "may not events:PutEvents")?;
     pair.put(2).await?;
     shows(&pair, FORWARDER, (0, 0, 2), "may not events:PutEvents").await?;
+    has(&cli(&pair.from, "region link list", 0)?, "may not events:PutEvents")?;
     put_target(&pair, good.clone()).await?;
     shows(&pair, FORWARDER, (2, 0, 0), "").await?;
 
