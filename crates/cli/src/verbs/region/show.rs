@@ -1,5 +1,6 @@
 //! `bascule region link list` and `describe`: the settings and status of both directions.
 
+use bascule_api::time::millis;
 use bascule_api::v1::{
     DescribeRegionAcceptanceRequest, DescribeRegionLinkRequest, GetRegionAcceptanceStatusRequest,
     GetRegionLinkStatusRequest, ListRegionAcceptancesRequest, ListRegionLinksRequest, RegionLinkHealth,
@@ -73,6 +74,10 @@ pub(super) async fn list(reading: ReadArgs, ctx: &mut CliContext) -> Result<CliO
 
     let none = "no links; set one up with `bascule region link create REGION --endpoint HOST:PORT`";
     let mut view = CommandOutput::list("RegionLinks", entries.iter().map(Entry::record).collect(), &[], &[], none);
+    // Only for the table: JSON has the error's time.
+    for it in entries.iter_mut().filter(|it| is_error_past(&it.status)) {
+        it.status.last_error.insert_str(0, "earlier: ");
+    }
     if !entries.is_empty() {
         let cells: Vec<Record> = entries.iter().map(|it| it.record().text("Pending", &it.pending())).collect();
         view.parts = vec![rows(&cells, &COLUMNS)];
@@ -95,6 +100,11 @@ pub(super) async fn describe(it: Describe, ctx: &mut CliContext) -> Result<CliOu
         let entry = Entry::read(&client, &it.region, direction, settings).await;
         parts.push(OutputBlock::Line(format!("{}: {} `{}`", direction.word(), direction.noun(), it.region)));
         parts.push(OutputBlock::Fields(entry.record().without(&["Name", "Direction"]).flat()));
+        if is_error_past(&entry.status) {
+            parts.push(OutputBlock::Line(
+                "the last error is an earlier one: none of the events from then still waits".to_owned(),
+            ));
+        }
         parts.extend(entry.next_step().map(|step| OutputBlock::Line(format!("next: {step}"))));
         json = json.record(if direction == Direction::Outgoing { "Outgoing" } else { "Incoming" }, entry.record());
     }
@@ -155,21 +165,33 @@ impl Entry {
     /// What to do about a state in which no events cross.
     fn next_step(&self) -> Option<String> {
         let region = &self.region;
-        // A forwarder whose role lacks the permission makes no attempt, so the link has no error to show.
-        let is_unexplained = self.direction == Direction::Outgoing
-            && self.status.last_error.is_empty()
+        // A forwarder that is held back, as by a rate or its role, fails no attempt, so the link has no error to show.
+        let is_unexplained = (self.status.last_error.is_empty() || is_error_past(&self.status))
+            && self.status.notes.is_empty()
             && self.status.lag.is_some_and(|lag| lag.seconds >= LINK_LAG_HINT_SECONDS);
         match self.settings.get("State") {
             Some(RecordValue::Text(state)) if state == "PAUSED" => {
                 Some(format!("end the pause with `bascule region link resume {region} --{}`", self.direction.word()))
             }
             Some(RecordValue::Text(state)) if state == "UNPAIRED" => Some(pairing_step(self.direction, region)),
+            _ if is_unexplained && self.direction == Direction::Incoming => {
+                Some(format!("events wait in `{region}`; run `bascule region link list` there to see why"))
+            }
             _ if is_unexplained => {
                 Some("events wait; `bascule delivery describe --bus NAME --rule NAME` shows each forwarder".to_owned())
             }
             _ => None,
         }
     }
+}
+
+/// Whether the link is up, and no event from the time of its last error still waits.
+pub(super) fn is_error_past(status: &RegionLinkStatus) -> bool {
+    let Some(failed) = status.last_error_time.as_ref().and_then(millis) else { return false };
+    let oldest = status.oldest_event_time.as_ref().and_then(millis);
+    status.health() == RegionLinkHealth::Up
+        && !status.pending_is_lower_bound
+        && oldest.is_none_or(|oldest| oldest.0 > failed.0)
 }
 
 /// How to pair a link or an acceptance.

@@ -1,6 +1,12 @@
 //! Tests which calls the commands for links make.
 
+use bascule_api::time::timestamp;
+use bascule_api::v1::RegionLinkHealth::{Down, Up};
+use bascule_api::v1::RegionLinkStatus;
+use bascule_model::time::Millis;
+
 use super::seconds;
+use super::show::is_error_past;
 use crate::verbs::tests::run_line;
 use crate::verbs::tests::snapshots::regions::token;
 
@@ -51,5 +57,20 @@ async fn accept_finds_the_token_in_saved_output() {
     ] {
         let (out, code, _) = run_line("region link accept -", &stdin).await;
         assert_eq!(code, exit, "{out}");
+    }
+}
+
+#[test]
+fn an_error_is_past_once_the_link_is_up_and_its_events_have_left() {
+    for (health, oldest_ms, expected) in
+        [(Up, None, true), (Up, Some(3_000), true), (Up, Some(1_000), false), (Down, None, false)]
+    {
+        let status = RegionLinkStatus {
+            health: health.into(),
+            last_error_time: Some(timestamp(Millis(2_000))),
+            oldest_event_time: oldest_ms.map(Millis).map(timestamp),
+            ..RegionLinkStatus::default()
+        };
+        assert_eq!(is_error_past(&status), expected, "{status:?}");
     }
 }
