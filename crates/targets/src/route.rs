@@ -66,15 +66,16 @@ pub fn unreachable(view: &View, arn: &Arn) -> Fault {
          --aws-secret-access-key-file FILE`. Add `--allow-all-rules` unless the rule has a role.",
         arn.service()
     );
+    let mut local = "A built-in target must be in the same region: the ARN";
     if can_be_forwarder(view, arn) {
+        local = "If it is in this cluster, it must be in the same region: the ARN";
         reason = format!(
             "There is no link to the region {region}. If it is a Bascule cluster, create one with `bascule region link \
              create {region} --endpoint HOST:PORT`. If the bus is in AWS: {reason}"
         );
     }
     if let Some(cluster) = view.cluster.as_ref().filter(|_| kinds::checked(arn, Route::Local).is_ok())
-        && let Err(Fault::Invalid { reason: why, .. }) =
-            cluster.scope.check_local("Arn", "A built-in target must be in the same region: the ARN", arn)
+        && let Err(Fault::Invalid { reason: why, .. }) = cluster.scope.check_local("Arn", local, arn)
     {
         reason = format!("{reason} {why}");
     }
