@@ -23,9 +23,9 @@ pub const LANE_REFS_LIMIT_DELIVERIES: usize = 256;
 pub const LANE_ATTACH_LIMIT_DELIVERIES: usize = 64;
 /// Concurrent attempts of a forwarder's lane before its calls have shown how fast the network is.
 pub const FORWARDER_OPEN_FIRST_ATTEMPTS: usize = 256;
-/// Maximum concurrent attempts of a forwarder's lane. With 100 ms of delay, 10,000 events per second need about 1,300
+/// Maximum concurrent attempts of a forwarder's lane. With 100 ms of delay, 25,000 events per second need about 4,000
 /// in calls, and as many that wait for one.
-pub const FORWARDER_OPEN_LIMIT_ATTEMPTS: usize = 4_096;
+pub const FORWARDER_OPEN_LIMIT_ATTEMPTS: usize = 8_192;
 /// Maximum attempts in flight plus uncommitted outcomes of all forwarders of a group.
 pub const FORWARDERS_UNCONFIRMED_LIMIT_DELIVERIES: usize = 16_384;
 /// Maximum concurrent attempts of a forwarder's lane once half of that limit is in flight.
@@ -33,7 +33,7 @@ pub const FORWARDER_SHARE_ATTEMPTS: usize = 64;
 /// Forwarders are detached when the window has more events than this. Their events in flight could fill the rest.
 pub const FORWARDER_WINDOW_LIMIT_EVENTS: usize = 2_560;
 /// Maximum deliveries in memory for a forwarder's lane.
-pub const FORWARDER_HELD_LIMIT_DELIVERIES: usize = 3 * WINDOW_LIMIT_EVENTS;
+pub const FORWARDER_HELD_LIMIT_DELIVERIES: usize = 4 * WINDOW_LIMIT_EVENTS;
 /// Interval for dividing the rate of each link among the nodes.
 pub const LINK_RATES_INTERVAL_MS: u64 = 1_000;
 /// References per read.

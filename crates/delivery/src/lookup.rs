@@ -57,8 +57,8 @@ impl TargetLookup {
 /// Returns how many attempts a lane may have open: enough to fill the target's calls, and no more, because the others
 /// would only wait with their payloads in memory.
 fn open_attempts(calls: &CallLimits, rate_per_s: Option<u32>) -> usize {
-    // A batch is made of the attempts that wait, so one more must be ready when a call ends.
-    let batches = calls.concurrent.saturating_add(usize::from(calls.batch_events > 1));
+    // A batch is made of the attempts that wait, and calls tend to end together. So each needs its next batch ready.
+    let batches = calls.concurrent.saturating_mul(if calls.batch_events > 1 { 2 } else { 1 });
     // This many sustain the rate even if every call takes its full time.
     let seconds = usize::try_from(calls.timeout.as_millis().div_ceil(1_000)).unwrap_or(usize::MAX);
     let for_rate = rate_per_s.map_or(usize::MAX, |rate| (rate as usize).saturating_mul(seconds));
@@ -81,7 +81,7 @@ mod tests {
             (128, 1, 100, Some(2), 2),
             (3, 1, 5_000, Some(300), 3),
             (1, 10, 5_000, None, 20),
-            (8, 10, 5_000, None, 90),
+            (8, 10, 5_000, None, 160),
             (4, 500, 5_000, None, LANE_OPEN_LIMIT_ATTEMPTS),
         ] {
             let timeout = Duration::from_millis(timeout_ms);

@@ -9,7 +9,7 @@ pub const TRANSFER_TARGET_BYTES: usize = 512 * 1_024;
 /// Maximum size of an encoded transfer.
 pub const TRANSFER_LIMIT_BYTES: usize = 1_536 * 1_024;
 /// Maximum concurrent transfers of one forwarder in one shard group.
-pub const LANE_LIMIT_TRANSFERS: usize = 8;
+pub const LANE_LIMIT_TRANSFERS: usize = 32;
 /// The time limit of an empty transfer.
 pub const TRANSFER_SHORTEST_MS: u64 = 10_000;
 /// The time limit grows with a transfer's size, so that it can pass at this speed.

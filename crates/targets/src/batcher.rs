@@ -1,7 +1,7 @@
 //! Collects the concurrent attempts of one target on one node into calls.
 //!
-//! An attempt that gets a call slot makes the call, and takes along the messages that wait for a slot. So a message never
-//! waits while a slot is free, batches grow with the load, and no task is needed.
+//! An attempt that gets a call slot makes the call, and takes along the messages that wait for a slot. So a message waits
+//! for no timer, batches grow with the load, and no task is needed.
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
@@ -66,6 +66,10 @@ impl<M: AsRef<[u8]>> Batcher<M> {
             slot = self.slots.acquire() => Some(slot),
         };
         if slot.is_some() {
+            // Attempts start in bursts. Without this, the first ones would use up all slots with one event each.
+            if self.waiting.lock().len() < self.limits.batch_events {
+                tokio::task::yield_now().await;
+            }
             self.call(self.take(ticket.1)).await;
         }
         drop(slot);

@@ -42,14 +42,38 @@ const fn limits(concurrent: usize, batch_events: usize, batch_bytes: usize) -> C
     CallLimits { timeout: Duration::from_secs(60), concurrent, batch_events, batch_bytes }
 }
 
-/// Starts an attempt, which then waits for the sink or for a slot.
-fn start<'a>(batcher: &'a Batcher, text: &'static str, abandoned: &Arc<AtomicBool>) -> PortFuture<'a, AttemptOutcome> {
+fn attempt<'a>(
+    batcher: &'a Batcher,
+    text: &'static str,
+    abandoned: &Arc<AtomicBool>,
+) -> PortFuture<'a, AttemptOutcome> {
     let (delivery, body) = (DeliveryId([0; 16]), Bytes::from(text));
     let message = Message { delivery, event: Bytes::new(), body, trace_header: None, http: HttpParameters::default() };
     let abandoned = Arc::clone(abandoned);
-    let mut attempt = Box::pin(batcher.send(message, Arc::new(move || !abandoned.load(Ordering::Acquire))));
-    assert_eq!((&mut attempt).now_or_never(), None, "{text}");
+    Box::pin(batcher.send(message, Arc::new(move || !abandoned.load(Ordering::Acquire))))
+}
+
+/// Runs an attempt until it waits for the sink or for a slot. It yields once before its call.
+fn advance(attempt: &mut PortFuture<'_, AttemptOutcome>) {
+    for _ in 0..2 {
+        assert_eq!((&mut *attempt).now_or_never(), None);
+    }
+}
+
+fn start<'a>(batcher: &'a Batcher, text: &'static str, abandoned: &Arc<AtomicBool>) -> PortFuture<'a, AttemptOutcome> {
+    let mut attempt = attempt(batcher, text, abandoned);
+    advance(&mut attempt);
     attempt
+}
+
+#[tokio::test]
+async fn attempts_that_start_together_share_a_call_although_slots_are_free() {
+    let ((sink, batcher), wanted) = (setup(limits(9, 10, 100)), Arc::default());
+    let texts = ["a", "b", "c"];
+    sink.permits.add_permits(texts.len());
+    let outcomes = join_all(texts.map(|text| attempt(&batcher, text, &wanted))).await;
+    assert_eq!(outcomes, texts.map(AttemptOutcome::missing));
+    assert_eq!(*sink.calls.lock(), ["a b c"]);
 }
 
 #[tokio::test]
@@ -95,7 +119,7 @@ async fn a_dropped_call_frees_its_slot_and_postpones_its_other_messages() {
     let ((sink, batcher), wanted) = (setup(limits(1, 10, 100)), Arc::default());
     let [first, mut caller, passenger] = ["a", "b", "c"].map(|text| start(&batcher, text, &wanted));
     drop(first);
-    assert_eq!((&mut caller).now_or_never(), None);
+    advance(&mut caller);
     drop(caller);
     assert_eq!(passenger.await, AttemptOutcome::interrupted());
     assert_eq!(*sink.calls.lock(), ["a", "b c"]);
