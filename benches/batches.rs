@@ -27,27 +27,34 @@ const LIMIT: Duration = Duration::from_secs(600);
 async fn main() -> Outcome {
     writeln!(io::stdout(), "{:<9}{:>9}{:>11}{:>11}{:>7}", "kind", "delay ms", "single/s", "batches/s", "ratio")?;
     for name in MEASURED {
-        let kind = KINDS.iter().find(|kind| kind.name == name).context(name)?;
-        let path = peers::installed(kind.program).with_context(|| format!("`{}` is not installed", kind.program))?;
-        // moto gets slower with each message that it holds, so the kinds in AWS use the fake.
-        let to = kind.start(Some(path.as_path()).filter(|_| kind.program != "moto"))?;
-        let daemon = Daemon::start(&Options::default())?;
-        let client = Client::operator(&daemon).await?;
-        let target = to.create(&client).await?;
-        client.rule("", name, r#"{"source":["bench"]}"#).await?;
-        let backlog = Backlog { daemon: &daemon, client: &client, to: &to, target };
-        // The first round warms up the peer.
-        backlog.rate(None).await?;
         for delay in DELAYS_MS {
-            to.proxy.set(Mode::Forward(Duration::from_millis(delay)));
-            let (single, batches) = (backlog.rate(Some(1)).await?, backlog.rate(None).await?);
+            let (single, batches) = Box::pin(measure(name, Duration::from_millis(delay))).await?;
             writeln!(io::stdout(), "{name:<9}{delay:>9}{single:>11.0}{batches:>11.0}{:>7.1}", batches / single)?;
         }
-        let (arrived, sent) = (to.peer.arrivals()?.len(), EVENTS * (1 + 2 * DELAYS_MS.len()));
-        ensure!(arrived >= sent, "`{name}` has {arrived} of {sent} events");
-        daemon.end()?;
     }
     Ok(())
+}
+
+/// Returns the rates with single calls and with batches. The node and the peer are new, so that no row of the table
+/// pays for the data of an earlier one.
+async fn measure(name: &str, delay: Duration) -> Outcome<(f64, f64)> {
+    let kind = KINDS.iter().find(|kind| kind.name == name).with_context(|| format!("`{name}` is not a kind"))?;
+    let path = peers::installed(kind.program).with_context(|| format!("`{}` is not installed", kind.program))?;
+    // moto gets slower with each message that it holds, so the kinds in AWS use the fake.
+    let to = kind.start(Some(path.as_path()).filter(|_| kind.program != "moto"))?;
+    let daemon = Daemon::start(&Options::default())?;
+    let client = Client::operator(&daemon).await?;
+    let target = to.create(&client).await?;
+    client.rule("", name, r#"{"source":["bench"]}"#).await?;
+    let backlog = Backlog { daemon: &daemon, client: &client, to: &to, target };
+    // The first round warms up the peer.
+    backlog.rate(None).await?;
+    to.proxy.set(Mode::Forward(delay));
+    let rates = (backlog.rate(Some(1)).await?, backlog.rate(None).await?);
+    let (arrived, sent) = (to.peer.arrivals()?.len(), 3 * EVENTS);
+    ensure!(arrived >= sent, "`{name}` has {arrived} of {sent} events");
+    daemon.end()?;
+    Ok(rates)
 }
 
 struct Backlog<'a> {

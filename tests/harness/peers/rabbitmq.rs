@@ -266,16 +266,22 @@ impl Peer for Server {
 
     fn arrivals(&self) -> Outcome<Vec<Arrival>> {
         let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
-        let request = json!({ "count": 1_000_000, "ackmode": "ack_requeue_false", "encoding": "base64" });
-        let messages = self.call("POST", "queues/%2F/events/get", &request)?;
-        for message in messages.as_array().context("the reply is not a list")? {
-            ensure!(message["properties"]["delivery_mode"] == 2, "the message is not persistent: {message}");
-            taken.push(Arrival {
-                body: STANDARD.decode(message["payload"].as_str().unwrap_or_default())?,
-                key: message["routing_key"].as_str().map(str::to_owned),
-                deduplication_id: message["properties"]["message_id"].as_str().map(str::to_owned),
-            });
+        // The server takes too long to return a large queue in one reply.
+        let request = json!({ "count": 2_000, "ackmode": "ack_requeue_false", "encoding": "base64" });
+        loop {
+            let reply = self.call("POST", "queues/%2F/events/get", &request)?;
+            let messages = reply.as_array().context("the reply is not a list")?;
+            if messages.is_empty() {
+                return Ok(taken.clone());
+            }
+            for message in messages {
+                ensure!(message["properties"]["delivery_mode"] == 2, "the message is not persistent: {message}");
+                taken.push(Arrival {
+                    body: STANDARD.decode(message["payload"].as_str().unwrap_or_default())?,
+                    key: message["routing_key"].as_str().map(str::to_owned),
+                    deduplication_id: message["properties"]["message_id"].as_str().map(str::to_owned),
+                });
+            }
         }
-        Ok(taken.clone())
     }
 }
