@@ -34,6 +34,7 @@ pub mod replay;
 pub mod revocations;
 pub mod rule_matcher;
 pub mod stamp;
+pub mod steps;
 mod stored_fields;
 pub mod transform;
 pub mod view;

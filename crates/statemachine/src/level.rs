@@ -33,6 +33,8 @@ pub const RELEASED: u32 = 1;
 pub enum Feature {
     /// Everything that release 0.1.0 does.
     Base,
+    /// Alarms on metrics.
+    Alarms,
     /// Gaps in the pages of an archive. Older builds fail a read that meets one.
     ArchiveGaps,
     /// Archives.
@@ -53,6 +55,8 @@ pub enum Feature {
     CloudEvents,
     /// Apply refuses to delete a connection that is in use.
     ConnectionUseCheck,
+    /// The delivery log of a bus.
+    DeliveryLog,
     /// Messages that are sent directly to a queue.
     DirectSends,
     /// Customer-managed keys, key files, and the replacement of data keys.
@@ -61,6 +65,8 @@ pub enum Feature {
     ExtendedCron,
     /// The table of generic resources, which also takes over API destinations.
     GenericResources,
+    /// The origins of events and their attempts in Raft entries, and questions about events and metrics to all nodes.
+    History,
     /// A target's newest attempts in its status.
     LastAttempts,
     /// The level itself in stored rows and in errors.
@@ -103,6 +109,8 @@ pub enum Feature {
     Tags,
     /// Paused targets, resent events, and circuit breakers in a target's status.
     TargetControls,
+    /// W3C trace context in payloads.
+    TraceContext,
     /// The stored reply to a refused request holds a code instead of a sentence.
     RefusalCodes,
     /// A node sets damaged replicas aside and fetches them again, and keeps copies of its small files.
@@ -155,6 +163,7 @@ impl Feature {
             Self::Repair => 2,
             Self::TargetControls => 2,
             Self::AuditCopies => 2,
+            Self::Alarms | Self::DeliveryLog | Self::History | Self::TraceContext => 2,
             Self::Unassigned => HIGHEST + 1,
         }
     }

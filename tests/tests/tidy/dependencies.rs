@@ -43,6 +43,8 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
         "regions",
         &["ingress", "targets", "egress", "routing", "api", "statemachine", "audit", "keyring", "pki", "model"],
     ),
+    ("history", &["ingress", "targets", "routing", "api", "statemachine", "storage", "pattern", "keyring", "model"]),
+    ("telemetry", &["ingress", "targets", "egress", "routing", "api", "statemachine", "keyring", "pki", "model"]),
     ("delivery", &["targets", "egress", "routing", "api", "statemachine", "keyring", "audit", "model"]),
     ("cli", &["api", "audit", "pattern", "policy", "pki", "model"]),
 ];

@@ -6,6 +6,7 @@
 
 mod archive;
 mod audit;
+mod history;
 mod meta;
 mod removal;
 pub mod replay;
@@ -23,6 +24,7 @@ use bascule_model::id;
 use crate::codec;
 
 pub use archive::{ArchiveEventRow, ArchiveMinuteRow, ArchiveStamp, ArchiveTotalsRow, ExpireArchive};
+pub use history::{Attempt, AttemptResult, Attempts, Origin, OriginKind};
 pub use meta::MetaRow;
 pub use removal::{Expire, Item, Tombstone, TombstoneRow};
 pub use send::{NewMessage, Redeliver, SendMessages};

@@ -14,6 +14,7 @@ mod checkpoint;
 mod delivery_outcome;
 mod event_rows;
 mod expire;
+pub mod facts;
 pub mod forward;
 mod lanes;
 pub mod new_events;
