@@ -3,3 +3,5 @@
 //! In: the steps of events on this node.
 //! Out: metrics, log records, OTLP requests, and the events of alarms.
 //! Never: delaying a put or a delivery, or exporting a payload that its bus's owner did not ask for.
+
+pub mod otlp;
