@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 pub mod keys;
 pub mod layers;
+mod reader;
 pub mod reference;
 pub mod registry;
 pub mod sandbox;

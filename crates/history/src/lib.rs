@@ -3,3 +3,6 @@
 //! In: the steps of events on this node, and questions about them.
 //! Out: encrypted files of bounded size, and answers that combine the files of all nodes.
 //! Never: delaying a put or a delivery, or presenting an incomplete answer as complete.
+
+pub mod query;
+pub mod record;

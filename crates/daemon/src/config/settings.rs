@@ -1,7 +1,7 @@
 //! The typed settings of a node, and validation across settings.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -19,6 +19,7 @@ use bascule_targets::role_tokens::documents::check_url;
 use tracing::Level;
 
 use crate::config::layers::{ConfigValue, LayeredValues};
+use crate::config::reader::SettingsReader;
 use crate::config::sandbox::{SandboxConfig, SandboxMode};
 use crate::config::{InvalidConfig, ValueSource};
 use crate::limits::ZONE_LIMIT_CHARS;
@@ -272,12 +273,6 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
     }
 }
 
-/// Extracts typed values one by one. A missing value records an error, so the placeholder returned for it is never
-/// used.
-struct SettingsReader {
-    values: LayeredValues,
-}
-
 /// A valid partition and region, used to validate each part of a scope on its own.
 const VALID_SCOPE: (&str, &str) = ("aws", "us-east-1");
 
@@ -493,80 +488,6 @@ impl SettingsReader {
             self.values.problem(ValueSource::Default, text.to_owned());
         }
         Timing { heartbeat_ms, election_min_ms, election_max_ms }
-    }
-
-    /// Rejects a path inside the data folder, where it would end up in copies and backups of the data.
-    fn require_outside(&mut self, name: &'static str, path: &Path, data: &Path) {
-        if path.starts_with(data) {
-            let text =
-                format!("`{name}` is `{}`, but must be outside the data folder `{}`", path.display(), data.display());
-            self.values.problem(ValueSource::Default, text);
-        }
-    }
-
-    fn checked<T>(&mut self, name: &'static str, check: impl FnOnce(&str) -> Result<T, String>) -> Option<T> {
-        let Some((ConfigValue::Text(text), source)) = self.values.take(name) else { return None };
-        match check(&text) {
-            Ok(value) => Some(value),
-            Err(why) => {
-                self.values.problem(source, format!("`{name}` {why}"));
-                None
-            }
-        }
-    }
-
-    fn count(&mut self, name: &'static str) -> u64 {
-        match self.values.take(name) {
-            Some((ConfigValue::Count(count), _)) => count,
-            _ => 0,
-        }
-    }
-
-    fn size(&mut self, name: &'static str) -> usize {
-        usize::try_from(self.count(name)).unwrap_or(usize::MAX)
-    }
-
-    fn rate(&mut self, name: &'static str) -> u32 {
-        u32::try_from(self.count(name)).unwrap_or(u32::MAX)
-    }
-
-    fn address(&mut self, name: &'static str) -> (SocketAddr, ValueSource) {
-        match self.values.take(name) {
-            Some((ConfigValue::Address(address), source)) => (address, source),
-            _ => (SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), ValueSource::Default),
-        }
-    }
-
-    fn maybe_address(&mut self, name: &'static str) -> Option<SocketAddr> {
-        match self.values.take(name) {
-            Some((ConfigValue::Address(address), _)) => Some(address),
-            _ => None,
-        }
-    }
-
-    fn maybe_path(&mut self, name: &'static str) -> Option<PathBuf> {
-        match self.values.take(name) {
-            Some((ConfigValue::Path(path), _)) => Some(path),
-            _ => None,
-        }
-    }
-
-    fn path(&mut self, name: &'static str) -> PathBuf {
-        self.maybe_path(name).unwrap_or_default()
-    }
-
-    fn paths(&mut self, name: &'static str) -> Vec<PathBuf> {
-        match self.values.take(name) {
-            Some((ConfigValue::Paths(paths), _)) => paths,
-            _ => Vec::new(),
-        }
-    }
-
-    fn texts(&mut self, name: &'static str) -> (Vec<String>, ValueSource) {
-        match self.values.take(name) {
-            Some((ConfigValue::Texts(texts), source)) => (texts, source),
-            _ => (Vec::new(), ValueSource::Default),
-        }
     }
 }
 
