@@ -6,6 +6,7 @@ use crate::limits::{
     TRACE_HEADER_LIMIT_CHARS,
 };
 use crate::time::Millis;
+use crate::trace::TraceContext;
 
 /// EventBridge's message for a request of [`PUT_EVENTS_LIMIT_BYTES`] or more.
 pub const OVER_SIZE: &str = "Total size of the entries in the request is over the limit.";
@@ -27,6 +28,8 @@ pub struct Entry {
     pub bus: Option<String>,
     /// Trace header, 1 to 500 characters.
     pub trace_header: Option<String>,
+    /// W3C trace context.
+    pub trace: Option<TraceContext>,
 }
 
 /// The error codes for a single failed entry, which does not affect the rest of the request.
@@ -85,7 +88,7 @@ impl EntryRefusal {
 
 impl Entry {
     /// Returns the entry's size: the UTF-8 length of source, detail type, detail and resources, plus 14 bytes if it has
-    /// a time. The bus and trace header do not count.
+    /// a time. The bus, trace header and trace context do not count.
     #[must_use]
     pub fn size_bytes(&self) -> usize {
         let time = if self.time.is_some() { ENTRY_TIME_BYTES } else { 0 };

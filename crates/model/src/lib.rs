@@ -29,4 +29,5 @@ pub mod tag;
 pub mod target;
 pub mod text;
 pub mod time;
+pub mod trace;
 pub mod uid;

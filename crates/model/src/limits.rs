@@ -94,6 +94,10 @@ pub const DETAIL_TYPE_LIMIT_CHARS: usize = 128;
 pub const RESOURCE_LIMIT_CHARS: usize = 2_048;
 /// Maximum length of a trace header.
 pub const TRACE_HEADER_LIMIT_CHARS: usize = 500;
+/// Maximum length of the `tracestate` that is kept with an event.
+pub const TRACESTATE_LIMIT_CHARS: usize = 512;
+/// Maximum members of a `tracestate`.
+pub const TRACESTATE_LIMIT_MEMBERS: usize = 32;
 
 /// Maximum entries in a PutTargets or RemoveTargets call.
 pub const TARGETS_CALL_LIMIT_ENTRIES: usize = 10;

@@ -67,6 +67,7 @@ pub(super) fn entry_of(at: usize, entry: PutEventsRequestEntry) -> Result<Entry,
         time,
         bus: some(entry.event_bus_name),
         trace_header: some(entry.trace_header),
+        trace: None,
     })
 }
 

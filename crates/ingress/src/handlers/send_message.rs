@@ -71,7 +71,10 @@ fn check_entry(entry: SendMessageEntry, queue: &Queue) -> Result<(Payload, u32),
     }
     let delay_s = queue_settings::delay(entry.delay_seconds.unwrap_or(queue.delay_s))?;
     let attributes = entry.message_attributes.into_iter().map(check_attribute).collect::<Result<_, _>>()?;
-    Ok((Payload { body: entry.body.into(), trace_header: entry.trace_header, attributes }, delay_s))
+    Ok((
+        Payload { body: entry.body.into(), trace_header: entry.trace_header, attributes, ..Payload::default() },
+        delay_s,
+    ))
 }
 
 fn check_attribute((name, attribute): (String, MessageAttribute)) -> Result<payload::MessageAttribute, Refusal> {

@@ -5,6 +5,9 @@ use std::fmt;
 use bytes::Bytes;
 use prost::Message;
 
+use bascule_model::limits::TRACE_HEADER_LIMIT_CHARS;
+use bascule_model::trace::TraceContext;
+
 /// A frame's plaintext, encoded with [`encode`](crate::codec::encode). State machines never read it.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[prost(skip_debug)]
@@ -18,6 +21,44 @@ pub struct Payload {
     /// Attributes of a message that was sent directly to a queue. Since feature level 1.
     #[prost(message, repeated, tag = "3")]
     pub attributes: Vec<MessageAttribute>,
+    /// The event's W3C `traceparent`, or empty. Since feature level 2.
+    #[prost(string, tag = "4")]
+    pub traceparent: String,
+    /// Its `tracestate`, or empty. Since feature level 2.
+    #[prost(string, tag = "5")]
+    pub tracestate: String,
+}
+
+impl Payload {
+    /// Returns the W3C trace context, or else the trace header converted to one.
+    #[must_use]
+    pub fn trace(&self) -> Option<TraceContext> {
+        TraceContext::parse(&self.traceparent, &self.tracestate).or_else(|| TraceContext::of_xray(&self.trace_header))
+    }
+
+    /// Returns the trace header, or else the W3C trace context converted to one.
+    #[must_use]
+    pub fn xray_header(&self) -> Option<String> {
+        if self.trace_header.is_empty() {
+            return TraceContext::parse(&self.traceparent, "").map(|context| context.xray());
+        }
+        Some(self.trace_header.clone())
+    }
+
+    /// Sets the trace context. A trace header of the same trace moves to the same span, if that fits its limit.
+    pub fn set_trace(&mut self, context: &TraceContext) {
+        let moved = context.update_xray(&self.trace_header);
+        if let Some(header) = moved.filter(|header| header.len() <= TRACE_HEADER_LIMIT_CHARS) {
+            self.trace_header = header;
+        }
+        (self.traceparent, self.tracestate) = (context.traceparent(), context.state.clone());
+    }
+
+    /// Keeps only the X-Ray form of the trace context, which is all that may be stored below feature level 2.
+    pub fn keep_only_xray_header(&mut self) {
+        self.trace_header = self.xray_header().unwrap_or_default();
+        (self.traceparent, self.tracestate) = (String::new(), String::new());
+    }
 }
 
 /// Prints only the size, so that payloads never reach a log.
@@ -49,8 +90,30 @@ mod tests {
     #[test]
     fn payload_round_trips_and_is_redacted() {
         let payload =
-            Payload { body: Bytes::from_static(b"{}"), trace_header: "Root=1-5e".to_owned(), attributes: Vec::new() };
+            Payload { body: Bytes::from_static(b"{}"), trace_header: "Root=1-5e".to_owned(), ..Payload::default() };
         assert_eq!(decode::<Payload>(&encode(&payload)), Ok(payload.clone()));
         assert_eq!(format!("{payload:?}"), "Payload(2 bytes)");
+    }
+
+    #[test]
+    fn each_form_of_the_trace_context_stands_in_for_the_other() {
+        let context = TraceContext { trace_id: [1; 16], span_id: [2; 8], flags: 1, state: String::new() };
+        let earlier = TraceContext { span_id: [3; 8], flags: 0, ..context.clone() }.xray();
+        let other = TraceContext { trace_id: [4; 16], ..context.clone() }.xray();
+        let full = format!("Root=1-01010101-010101010101010101010101;a={}", "x".repeat(450));
+        for (before, after) in [
+            (String::new(), context.xray()),
+            (format!("{earlier};Lineage=1"), format!("{};Lineage=1", context.xray())),
+            (other.clone(), other),
+            (full.clone(), full),
+        ] {
+            let mut payload = Payload { trace_header: before, ..Payload::default() };
+            payload.set_trace(&context);
+            assert_eq!((payload.trace().as_ref(), payload.xray_header().as_ref()), (Some(&context), Some(&after)));
+            payload.keep_only_xray_header();
+            assert_eq!(payload, Payload { trace_header: after, ..Payload::default() });
+        }
+        assert_eq!(Payload { trace_header: context.xray(), ..Payload::default() }.trace(), Some(context));
+        assert_eq!((Payload::default().trace(), Payload::default().xray_header()), (None, None));
     }
 }

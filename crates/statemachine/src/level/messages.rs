@@ -14,7 +14,9 @@ levels! {
     };
     struct archive_query::ArchivedEventMessage: Archives { index, row };
     struct Blank: Base {};
-    struct payload::Payload: Base { body, trace_header, attributes: DirectSends };
+    struct payload::Payload: Base {
+        body, trace_header, attributes: DirectSends, traceparent: TraceContext, tracestate: TraceContext,
+    };
     struct payload::MessageAttribute: DirectSends { name, data_type, value };
     struct propose::ControlChangeMessage: Base { command, record, only_in_term };
     struct propose::ProposeError: Base { reason };
