@@ -43,12 +43,13 @@ const REDACTED: [&str; 12] = [
 ];
 
 /// Peer messages that contain tokens, keys or user content.
-const REDACTED_PEER: [&str; 5] = [
+const REDACTED_PEER: [&str; 6] = [
     ".bascule.peer.v1.AuditLogRecord",
     ".bascule.peer.v1.JoinRequest",
     ".bascule.peer.v1.JoinAnswer",
     ".bascule.peer.v1.KeyFileRequest",
     ".bascule.peer.v1.KeyFileAnswer",
+    ".bascule.peer.v1.NodeQueryAnswer",
 ];
 
 /// Messages between regions that contain a secret or user content.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::admin::v1::{AuditRecord, CreateJoinTokenResponse, DeadLetter};
 use crate::iam::v1::{AssumeRoleRequest, AssumeRoleResponse};
-use crate::peer::v1::{AuditLogRecord, JoinAnswer, JoinRequest, KeyFileAnswer, KeyFileRequest};
+use crate::peer::v1::{AuditLogRecord, JoinAnswer, JoinRequest, KeyFileAnswer, KeyFileRequest, NodeQueryAnswer};
 use crate::receiver::ReceiverEvent;
 use crate::region::v1::{HelloResponse, TransferEvent};
 use crate::v1::{
@@ -101,6 +101,12 @@ impl fmt::Debug for KeyFileRequest {
 impl fmt::Debug for KeyFileAnswer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("KeyFileAnswer").field("present", &self.present).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for NodeQueryAnswer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NodeQueryAnswer").field("error", &self.error).finish_non_exhaustive()
     }
 }
 

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use opentelemetry::metrics::Meter;
+use prost::Message;
 use tokio::net::TcpListener;
 
 use bascule_api::peer::v1::{RegionContactsAnswer, RegionContactsRequest};
@@ -23,6 +25,7 @@ use bascule_regions::server::Server;
 use bascule_regions::status::{Nodes, Status};
 use bascule_replication::groups::Groups;
 use bascule_routing::view_store::ViewStore;
+use bascule_statemachine::ports::node_queries::{NodeQueries, Topic};
 use bascule_statemachine::ports::query::LeaderQueries;
 use bascule_statemachine::ports::tables::Tables;
 
@@ -59,7 +62,11 @@ impl Regions {
         let tls = Arc::new(LinkTls::new(identity.cluster, region, clock()));
         let contacts = Arc::new(Contacts::new(Arc::clone(views), Arc::clone(&tls), is_listening, clock(), meter));
         let asked = Arc::clone(&contacts);
-        groups.set_region_contacts_handler(Box::new(move |request| asked.report(request)));
+        let answer = move |body: Bytes| -> PortFuture<'static, Result<Bytes, String>> {
+            let request = RegionContactsRequest::decode(body).map_err(|error| error.to_string());
+            Box::pin(std::future::ready(request.map(|request| Bytes::from(asked.report(&request).encode_to_vec()))))
+        };
+        groups.serve(Topic::RegionContacts, Arc::new(answer));
         let client = LinkClient::new(region, bootstrap.outbound.clone(), Arc::clone(&tls), Arc::clone(views), clock());
         let status = Arc::new(Status {
             contacts: Arc::clone(&contacts),
@@ -165,6 +172,9 @@ impl Nodes for Members {
     }
 
     fn contacts(&self, node: NodeId, request: RegionContactsRequest) -> PortFuture<'_, Option<RegionContactsAnswer>> {
-        Box::pin(async move { self.0.region_contacts_of(node, request).await.ok() })
+        Box::pin(async move {
+            let answer = self.0.ask_node(node, Topic::RegionContacts, request.encode_to_vec().into()).await;
+            RegionContactsAnswer::decode(answer.ok()?).ok()
+        })
     }
 }

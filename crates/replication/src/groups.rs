@@ -19,6 +19,7 @@ mod leader_transfer;
 pub mod log_compaction;
 mod lost_entries;
 pub mod metrics;
+mod node_queries;
 mod overview;
 mod progress_checks;
 mod rebalancer;
@@ -53,6 +54,7 @@ use bascule_statemachine::ports::audit::EntryAudit;
 use bascule_statemachine::ports::cluster::StorageHealth;
 use bascule_statemachine::ports::disk_space::{DiskPressure, DiskShortage};
 use bascule_statemachine::ports::log::Log;
+use bascule_statemachine::ports::node_queries::TopicHandler;
 use bascule_statemachine::ports::propose::{ControlChange, LedGroup, Propose, ProposeError};
 use bascule_statemachine::ports::query::LeaderQueries;
 use bascule_statemachine::ports::shard_observer::ShardObserver;
@@ -81,7 +83,7 @@ use crate::limits::{
 use crate::machine::{ApplyReply, GroupMachine, Machine};
 use crate::machines::{ControlMachine, ShardMachine};
 use crate::peer_table::PeerTable;
-use crate::peers::{AuditLogHandler, Peers, RegionContactsHandler};
+use crate::peers::{AuditLogHandler, Peers};
 use crate::progress::reported::ReportedProgress;
 use crate::proposer::ProposerHandle;
 use crate::raft::{Peer, Proposal};
@@ -200,7 +202,8 @@ pub struct Groups {
     /// handler owns the groups and a cycle would keep the databases open.
     query_handler: OnceLock<Weak<dyn LeaderQueries>>,
     audit_log_handler: OnceLock<Arc<dyn AuditLogHandler>>,
-    region_contacts_handler: OnceLock<RegionContactsHandler>,
+    /// By topic. Emptied when the groups stop, because a handler may own them.
+    topic_handlers: Mutex<BTreeMap<u32, TopicHandler>>,
     sleep: SuspendDetector,
     upgrade: UpgradeTracker,
     spaces: Arc<DiskSpaceState>,
@@ -300,7 +303,7 @@ impl Groups {
             offers: Mutex::default(),
             query_handler: OnceLock::new(),
             audit_log_handler: OnceLock::new(),
-            region_contacts_handler: OnceLock::new(),
+            topic_handlers: Mutex::default(),
             upgrade: UpgradeTracker::new(ports.upgrade),
             spaces: Arc::default(),
             storage: Mutex::default(),
@@ -321,6 +324,7 @@ impl Groups {
     /// Flushes all rows and stops all groups. Committed entries stay in their logs.
     pub async fn stop(&self) {
         let _ = self.stop.send(true);
+        self.topic_handlers.lock().clear();
         // Flushing speeds up the next start. If it fails, the log still has the data.
         let _ = self.control.group.snapshot().await;
         for shard in self.shards.values() {

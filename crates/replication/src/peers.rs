@@ -9,9 +9,9 @@ use futures_util::Stream;
 
 use bascule_api::peer::v1::{
     AppendAnswer, AppendRequest, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest, GreetAnswer,
-    GreetRequest, HandOverAnswer, HandOverRequest, KeyFileAnswer, KeyFileRequest, ReadIndexAnswer, ReadIndexRequest,
-    RegionContactsAnswer, RegionContactsRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest,
-    VoteAnswer, VoteRequest,
+    GreetRequest, HandOverAnswer, HandOverRequest, KeyFileAnswer, KeyFileRequest, NodeQueryAnswer, NodeQueryRequest,
+    ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer,
+    VoteRequest,
 };
 use bascule_model::ambient::PortFuture;
 use bascule_model::uid::{GroupId, NodeId};
@@ -101,9 +101,6 @@ pub trait AuditLogHandler: Send + Sync + 'static {
     fn hand_over(&self, node: NodeId) -> bool;
 }
 
-/// Tells other nodes what this node has heard from a linked region.
-pub type RegionContactsHandler = Box<dyn Fn(&RegionContactsRequest) -> RegionContactsAnswer + Send + Sync>;
-
 /// RPCs between nodes. `peer` is the recipient of an outgoing call, or the sender of an incoming one.
 ///
 /// Handlers never wait indefinitely. Callers apply their own timeouts.
@@ -155,12 +152,8 @@ pub trait Peers: Send + Sync + 'static {
         })
     }
 
-    /// Asks what the receiver has heard from a linked region.
-    fn region_contacts(
-        &self,
-        peer: NodeId,
-        _: RegionContactsRequest,
-    ) -> PortFuture<'_, Result<RegionContactsAnswer, PeerError>> {
+    /// Asks about something that the receiver keeps outside the Raft groups.
+    fn query_node(&self, peer: NodeId, _: NodeQueryRequest) -> PortFuture<'_, Result<NodeQueryAnswer, PeerError>> {
         Box::pin(async move { Err(PeerError::Refused { peer, why: "the transport does not carry it".to_owned() }) })
     }
 

@@ -22,7 +22,11 @@ impl SettingsReader {
         }
     }
 
-    pub(super) fn checked<T>(&mut self, name: &'static str, check: impl FnOnce(&str) -> Result<T, String>) -> Option<T> {
+    pub(super) fn checked<T>(
+        &mut self,
+        name: &'static str,
+        check: impl FnOnce(&str) -> Result<T, String>,
+    ) -> Option<T> {
         let Some((ConfigValue::Text(text), source)) = self.values.take(name) else { return None };
         match check(&text) {
             Ok(value) => Some(value),

@@ -16,8 +16,8 @@ use tokio::sync::Notify;
 
 use bascule_api::peer::v1::{
     AppendAnswer, AppendRequest, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest, GreetAnswer,
-    GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, RegionContactsAnswer,
-    RegionContactsRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+    GreetRequest, HandOverAnswer, HandOverRequest, NodeQueryAnswer, NodeQueryRequest, ReadIndexAnswer,
+    ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::{Clock, PortFuture};
 use bascule_model::time::BootMillis;
@@ -226,12 +226,12 @@ impl Peers for GatedPeers {
         self.peers.read_audit_log(peer, request)
     }
 
-    fn region_contacts(
+    fn query_node(
         &self,
         peer: NodeId,
-        request: RegionContactsRequest,
-    ) -> PortFuture<'_, Result<RegionContactsAnswer, PeerError>> {
-        self.peers.region_contacts(peer, request)
+        request: NodeQueryRequest,
+    ) -> PortFuture<'_, Result<NodeQueryAnswer, PeerError>> {
+        self.peers.query_node(peer, request)
     }
 
     fn backup(&self, peer: NodeId, request: BackupRequest) -> PortFuture<'_, Result<BackupAnswer, PeerError>> {

@@ -6,8 +6,8 @@ use futures_util::{FutureExt, StreamExt, stream};
 
 use bascule_api::peer::v1::{
     AppendAnswer, AppendRequest, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest, GreetAnswer,
-    GreetRequest, HandOverAnswer, HandOverRequest, ReadIndexAnswer, ReadIndexRequest, RegionContactsAnswer,
-    RegionContactsRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+    GreetRequest, HandOverAnswer, HandOverRequest, NodeQueryAnswer, NodeQueryRequest, ReadIndexAnswer,
+    ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::PortFuture;
 use bascule_model::uid::{GroupId, NodeId};
@@ -19,8 +19,7 @@ use crate::groups::Groups;
 use crate::groups::disk_space::disk_full;
 use crate::leader_router;
 use crate::peers::{
-    AskResult, AuditLogHandler, ControlResult, PeerError, PeerStream, Peers, RegionContactsHandler, ShardProposal,
-    ShardResult,
+    AskResult, AuditLogHandler, ControlResult, PeerError, PeerStream, Peers, ShardProposal, ShardResult,
 };
 
 impl Groups {
@@ -35,24 +34,6 @@ impl Groups {
     /// Fails if the peer cannot be reached or keeps no audit log.
     pub async fn read_audit_log_of(&self, peer: NodeId, request: AuditLogRequest) -> Result<AuditLogAnswer, PeerError> {
         self.peers.read_audit_log(peer, request).await
-    }
-
-    /// Sets the handler that tells peers about this node's contacts with other regions. Only the first call has an
-    /// effect.
-    pub fn set_region_contacts_handler(&self, handler: RegionContactsHandler) {
-        let _ = self.region_contacts_handler.set(handler);
-    }
-
-    /// Asks a peer what it has heard from a linked region.
-    ///
-    /// # Errors
-    /// Fails if the peer cannot be reached.
-    pub async fn region_contacts_of(
-        &self,
-        peer: NodeId,
-        request: RegionContactsRequest,
-    ) -> Result<RegionContactsAnswer, PeerError> {
-        self.peers.region_contacts(peer, request).await
     }
 
     fn inbound(&self, peer: NodeId, group: u32) -> Result<&dyn Inbound, PeerError> {
@@ -175,15 +156,8 @@ impl Peers for Groups {
         })
     }
 
-    fn region_contacts(
-        &self,
-        peer: NodeId,
-        request: RegionContactsRequest,
-    ) -> PortFuture<'_, Result<RegionContactsAnswer, PeerError>> {
-        let answer = self.region_contacts_handler.get().map(|handler| handler(&request));
-        Box::pin(async move {
-            answer.ok_or_else(|| PeerError::Refused { peer, why: "the node is still starting".to_owned() })
-        })
+    fn query_node(&self, _: NodeId, request: NodeQueryRequest) -> PortFuture<'_, Result<NodeQueryAnswer, PeerError>> {
+        Box::pin(self.answer_node_query(request).map(Ok))
     }
 
     fn backup(&self, peer: NodeId, request: BackupRequest) -> PortFuture<'_, Result<BackupAnswer, PeerError>> {

@@ -15,8 +15,8 @@ use tonic::{Response, Status};
 use bascule_api::peer::v1::{
     AppendAnswer, AppendRequest, AuditLogAction, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest,
     BackupStep, GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, KeyFileAnswer, KeyFileRequest,
-    ReadIndexAnswer, ReadIndexRequest, RegionContactsAnswer, RegionContactsRequest, SnapshotAnswer, SnapshotPart,
-    TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
+    NodeQueryAnswer, NodeQueryRequest, ReadIndexAnswer, ReadIndexRequest, SnapshotAnswer, SnapshotPart, TransferAnswer,
+    TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::{Clock, Entropy, PortFuture, Spawn};
 use bascule_model::uid::NodeId;
@@ -269,18 +269,17 @@ impl Peers for PeerConnections {
         }))
     }
 
-    fn region_contacts(
+    fn query_node(
         &self,
         peer: NodeId,
-        request: RegionContactsRequest,
-    ) -> PortFuture<'_, Result<RegionContactsAnswer, PeerError>> {
-        Box::pin(
-            self.unary_call(
-                peer,
-                request,
-                |wire, request| async move { wire.backbone().region_contacts(request).await },
-            ),
-        )
+        request: NodeQueryRequest,
+    ) -> PortFuture<'_, Result<NodeQueryAnswer, PeerError>> {
+        Box::pin(self.unary_call(peer, request, |wire, request| async move {
+            wire.backbone().query_node(request).await.map_err(|status| match status.code() {
+                tonic::Code::Unimplemented => Status::failed_precondition("its version cannot answer; upgrade it"),
+                _ => status,
+            })
+        }))
     }
 
     fn backup(&self, peer: NodeId, request: BackupRequest) -> PortFuture<'_, Result<BackupAnswer, PeerError>> {

@@ -20,7 +20,7 @@ use bascule_api::peer::v1::raft_server::{self, Raft, RaftServer};
 use bascule_api::peer::v1::{
     AppendAnswer, AppendRequest, AskAnswer, AskRequest, AuditLogAnswer, AuditLogRequest, BackupAnswer, BackupRequest,
     GreetAnswer, GreetRequest, HandOverAnswer, HandOverRequest, JoinAnswer, JoinRequest, KeyFileAnswer, KeyFileRequest,
-    ProposeAnswer, ProposeRequest, ReadIndexAnswer, ReadIndexRequest, RegionContactsAnswer, RegionContactsRequest,
+    NodeQueryAnswer, NodeQueryRequest, ProposeAnswer, ProposeRequest, ReadIndexAnswer, ReadIndexRequest,
     SnapshotAnswer, SnapshotPart, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::uid::NodeId;
@@ -167,8 +167,8 @@ impl Backbone for MemberHandler {
         to_response(self.peers.read_audit_log(self.caller, request.into_inner()).await)
     }
 
-    async fn region_contacts(&self, request: Request<RegionContactsRequest>) -> PeerRpcResult<RegionContactsAnswer> {
-        to_response(self.peers.region_contacts(self.caller, request.into_inner()).await)
+    async fn query_node(&self, request: Request<NodeQueryRequest>) -> PeerRpcResult<NodeQueryAnswer> {
+        to_response(self.peers.query_node(self.caller, request.into_inner()).await)
     }
 
     async fn ask(&self, request: Request<AskRequest>) -> PeerRpcResult<AskAnswer> {

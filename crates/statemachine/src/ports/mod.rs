@@ -8,6 +8,7 @@ pub mod audit;
 pub mod cluster;
 pub mod disk_space;
 pub mod log;
+pub mod node_queries;
 pub mod propose;
 pub mod query;
 pub mod shard_observer;

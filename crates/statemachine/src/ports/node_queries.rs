@@ -1,0 +1,37 @@
+//! The port for questions to all nodes, about what each one keeps outside the Raft groups.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use bascule_model::ambient::PortFuture;
+use bascule_model::uid::NodeId;
+
+/// How long a node may take to answer.
+pub const ANSWER_LIMIT_MS: u64 = 5_000;
+/// Maximum size of one node's answer.
+pub const ANSWER_LIMIT_BYTES: usize = 4 * 1_048_576;
+
+/// What a question is about. Each topic defines its own bodies. The numbers are sent between nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Topic {
+    /// What a node has heard from a linked region.
+    RegionContacts = 1,
+    /// The history of events.
+    History = 2,
+    /// The metrics of accounts, buses and rules.
+    Metrics = 3,
+}
+
+/// Answers the questions of one topic. An error says in plain words why it cannot.
+pub type TopicHandler = Arc<dyn Fn(Bytes) -> PortFuture<'static, Result<Bytes, String>> + Send + Sync>;
+
+/// Asks the members of the cluster, and answers them.
+pub trait NodeQueries: Send + Sync {
+    /// Asks every member at once, this node too, and returns the answers in order of node. An error says in plain words
+    /// why a node gave no answer, without naming the node.
+    fn ask_all(&self, topic: Topic, body: Bytes) -> PortFuture<'_, Vec<(NodeId, Result<Bytes, String>)>>;
+
+    /// Sets the handler of a topic. It is dropped when the node stops.
+    fn serve(&self, topic: Topic, handler: TopicHandler);
+}
