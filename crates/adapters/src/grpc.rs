@@ -4,11 +4,11 @@
 //! Out: the receiver's result for each event.
 //! Never: counting an event as delivered without its own result in a complete reply.
 
+mod failover;
 mod reply;
 mod request;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,6 +21,7 @@ use bascule_targets::adapter::{Adapter, AdapterPorts, Message, Sink, SinkSetup, 
 use bascule_targets::code::DeadLetterCode;
 use bascule_targets::outcome::AttemptOutcome;
 
+use crate::grpc::failover::Failover;
 use crate::grpc::reply::{CallError, REPLY_LIMIT_BYTES, Results};
 use crate::settings;
 
@@ -33,11 +34,12 @@ struct Grpc(Outbound);
 
 impl Adapter for Grpc {
     fn open(&self, setup: SinkSetup) -> Result<Arc<dyn Sink>, AttemptOutcome> {
+        let addresses = settings::of(&setup)?.addresses;
         Ok(Arc::new(Receiver {
             http: self.0.http2(&setup.security),
             scheme: if matches!(setup.security, Security::Plaintext) { "http" } else { "https" },
-            addresses: settings::of(&setup)?.addresses,
-            first: AtomicUsize::new(0),
+            failover: Failover::new(addresses.len()),
+            addresses,
             metadata: request::metadata(&setup.connection, setup.limits.timeout)?,
             timeout: setup.limits.timeout,
             tokens: setup.tokens,
@@ -49,29 +51,10 @@ struct Receiver {
     http: Http,
     scheme: &'static str,
     addresses: Vec<Address>,
-    /// The index of the address to try first.
-    first: AtomicUsize,
+    failover: Failover,
     metadata: HeaderMap,
     timeout: Duration,
     tokens: Arc<dyn Tokens>,
-}
-
-/// Makes later calls start at the next address, unless this one answers. It acts on drop, because a call that times out
-/// is cancelled.
-struct Failover<'a> {
-    receiver: &'a Receiver,
-    index: usize,
-    has_answered: bool,
-}
-
-impl Drop for Failover<'_> {
-    fn drop(&mut self) {
-        if !self.has_answered {
-            let next = (self.index + 1) % self.receiver.addresses.len();
-            // A concurrent call may have moved on already.
-            let _ = self.receiver.first.compare_exchange(self.index, next, Ordering::Relaxed, Ordering::Relaxed);
-        }
-    }
 }
 
 impl Receiver {
@@ -82,13 +65,12 @@ impl Receiver {
             request::set(&mut metadata, "authorization", &format!("Bearer {}", token.reveal()))?;
         }
         let body = request::body(batch);
-        let (first, count) = (self.first.load(Ordering::Relaxed), self.addresses.len());
         let mut last = AttemptOutcome::failed(DeadLetterCode::ConnectionFailure, "there is no address".to_owned());
-        for index in (first..count).chain(0..first) {
-            let address = &self.addresses[index];
-            let mut failover = Failover { receiver: self, index, has_answered: false };
+        for turn in self.failover.turns() {
+            let address = &self.addresses[turn.index];
             let result = self.call(address, metadata.clone(), body.clone()).await;
-            failover.has_answered = !result.as_ref().is_err_and(CallError::is_unavailable);
+            let has_answered = !result.as_ref().is_err_and(CallError::is_unavailable);
+            turn.end(has_answered);
             let error = match result {
                 Ok(results) => return Ok((address, results)),
                 Err(error) => error,
@@ -97,7 +79,7 @@ impl Receiver {
                 self.tokens.rejected();
             }
             last = error.into_outcome(address, batch.len());
-            if failover.has_answered {
+            if has_answered {
                 break;
             }
         }

@@ -74,7 +74,7 @@ async fn logins_arrive_as_metadata() -> Outcome {
 async fn a_dead_or_silent_address_is_left_for_the_next() -> Outcome {
     let daemon = Daemon::start(&Options::small())?;
     let client = Client::operator(&daemon).await?;
-    for (name, mode, timeout_ms, error) in [("dead", Mode::Dead, 20_000, ""), ("silent", Mode::Slow, 1_500, "TIMEOUT")]
+    for (name, mode, timeout_ms, error) in [("dead", Mode::Dead, 20_000, ""), ("silent", Mode::Slow, 5_000, "TIMEOUT")]
     {
         let (peer, behind, broken) = (Fake::start(None)?, Fake::start(None)?, Proxy::start()?);
         broken.forward_to(behind.address());
