@@ -18,8 +18,7 @@ SUPPORTED = sorted(set(MODEL.operation_names) - {*DISABLED, *UNKNOWN})
 CONNECTIVITY = ["InvocationConnectivityParameters", "AuthParameters.ConnectivityParameters"]
 AWS_TARGETS = ["RunCommand", "Ecs", "Batch", "RedshiftData", "SageMakerPipeline", "AppSync"]
 WITHOUT_EFFECT = {
-    "CreateEventBus": ["EventSourceName", "LogConfig"],
-    "UpdateEventBus": ["LogConfig"],
+    "CreateEventBus": ["EventSourceName"],
     "CreateConnection": CONNECTIVITY,
     "UpdateConnection": CONNECTIVITY,
     "PutEvents": ["EndpointId"],

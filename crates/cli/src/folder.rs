@@ -27,6 +27,7 @@ use crate::limits::FOLDER_FILE_MAX_BYTES;
 use crate::output::yaml;
 use crate::verbs::RESOURCE_TYPES;
 
+pub mod bus_log;
 pub mod caller;
 pub mod cluster;
 pub mod current;

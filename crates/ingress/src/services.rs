@@ -81,6 +81,17 @@ pub struct Services {
     pub recorder: Option<Arc<bascule_targets::recorder::Recorder>>,
     /// The accounts whose connections may use this node's AWS credentials.
     pub lend_aws_credentials: Arc<[AccountId]>,
+    /// Where this node can write delivery logs.
+    pub log_outputs: LogOutputs,
+}
+
+/// The destinations of delivery logs that a node's operator has set up.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct LogOutputs {
+    /// Whether it has a file for them.
+    pub has_file: bool,
+    /// Whether it exports logs to a collector.
+    pub has_otlp: bool,
 }
 
 /// Options common to all write requests.

@@ -8,6 +8,7 @@ pub mod ambient;
 pub mod arn;
 pub mod bus;
 pub mod connection;
+pub mod delivery_log;
 pub mod destination;
 pub mod event;
 pub mod fault;

@@ -1,9 +1,16 @@
-//! The port through which log group targets write, implemented by the daemon.
+//! The port through which log group targets and delivery logs write, implemented by the daemon.
 
 use std::io;
 
 use bascule_model::ambient::PortFuture;
+use bascule_model::arn::Arn;
 use bascule_model::id::DeliveryId;
+use bascule_model::target::Route;
+use bascule_model::time::Millis;
+use bascule_routing::authorizer::target_authz::DeliveryPermission;
+use bascule_routing::view::View;
+
+use crate::authorization;
 
 /// One delivery to a log group.
 #[derive(Debug, Clone, Copy)]
@@ -23,4 +30,17 @@ pub trait Sink: Send + Sync {
     /// # Errors
     /// Fails on an I/O error. The delivery is then retried.
     fn write<'a>(&'a self, line: Line<'a>) -> PortFuture<'a, io::Result<()>>;
+}
+
+/// Checks that the delivery log of `bus` may go to this log group of the bus's account, as for a target without a role.
+///
+/// # Errors
+/// Fails with the reason if a policy denies it, or if the account is closed.
+pub fn authorize_bus(view: &View, bus: &Arn, group: &str, now: Millis) -> Result<(), String> {
+    let group = bus.scope().and_then(|scope| Arn::log_group(&scope, group).ok()).ok_or("its name is not valid")?;
+    match authorization::preview_permission(view, bus, None, (&group, Route::Local), now) {
+        DeliveryPermission::AllEvents => Ok(()),
+        DeliveryPermission::PerEvent => Err("a condition of a policy cannot be evaluated".to_owned()),
+        DeliveryPermission::Never(denial) => Err(denial.public_reason),
+    }
 }

@@ -116,6 +116,8 @@ async fn reset_bus(caller: &SignedCaller, bus: &Bus) -> Result<(), Refusal> {
         let arn = bascule_model::arn::Arn::bus(caller.scope(), &bus.name).to_string();
         call!(caller, v1::UntagResourceRequest { resource_arn: arn, tag_keys: bus.tags.keys().cloned().collect() });
     }
+    let no_log = v1::LogConfig { destinations: vec![v1::LogDestination::LogGroup.into()], ..Default::default() };
+    call!(caller, v1::UpdateEventBusRequest { log_config: Some(no_log) });
     call!(caller, v1::UpdateEventBusRequest { kms_key_identifier: Some(String::new()) });
     call!(caller, v1::UpdateEventBusRequest { audit_full_events: Some(false), region_only: Some(false) });
     let no_queue = Some(v1::DeadLetterConfig::default());

@@ -10,7 +10,7 @@ use bascule_api::v1;
 use bascule_ingress::signed::ApiRequest;
 
 use super::connections::{self, AUTH_PARAMETERS, AUTH_TYPE};
-use super::shape::Shape::{self, Boolean, Enum, Integer, List, Name, Object, Off, Opaque, Text};
+use super::shape::Shape::{self, Boolean, Enum, Integer, List, Name, Object, Opaque, Text};
 use super::shape::{Member, optional, required};
 use super::{decode, errors, excerpt, forward, items, put, set, take, targets};
 use crate::errors::AwsError;
@@ -86,8 +86,17 @@ pub(super) fn find(name: &str) -> Result<&'static Operation, AwsError> {
         })
 }
 
+/// Runs a request that returns a bus. EventBridge's `LogConfig` has no destinations.
+async fn forward_bus<Q: ApiRequest>(context: &Context, input: Value) -> Result<Value, AwsError> {
+    let mut bus = forward::<Q>(context, input).await?;
+    if let Some(log) = bus.get_mut("LogConfig") {
+        retain(log, &["Level", "IncludeDetail"]);
+    }
+    Ok(bus)
+}
+
 async fn create_bus(context: &Context, input: Value) -> Result<Value, AwsError> {
-    let mut bus = forward::<v1::CreateEventBusRequest>(context, input).await?;
+    let mut bus = forward_bus::<v1::CreateEventBusRequest>(context, input).await?;
     if let Some(arn) = take(&mut bus, "Arn") {
         set(&mut bus, "EventBusArn", arn);
     }
@@ -131,8 +140,13 @@ pub(super) const DESCRIPTION: Member = optional("Description", Text(0, 512));
 const FORCE: Member = optional("Force", Boolean);
 const KMS_KEY: Member = optional("KmsKeyIdentifier", Text(0, 2048));
 pub(super) const LIMIT: Member = optional("Limit", Integer(1, 100));
-const LOG_CONFIG: Member =
-    optional("LogConfig", Object(&[optional("Level", Off("OFF")), optional("IncludeDetail", Off("NONE"))]));
+const LOG_CONFIG: Member = optional(
+    "LogConfig",
+    Object(&[
+        optional("Level", Enum(&["OFF", "ERROR", "INFO", "TRACE"])),
+        optional("IncludeDetail", Enum(&["NONE", "FULL"])),
+    ]),
+);
 const NAME: Member = required("Name", Name(64));
 pub(super) const PREFIX: Member = optional("NamePrefix", Name(64));
 const RATE: Member = optional("InvocationRateLimitPerSecond", Integer(1, i32::MAX as i64));
@@ -164,7 +178,7 @@ static OPERATIONS: &[Operation] = &[
     Operation {
         name: "CreateEventBus",
         input: &[required("Name", BUS_NAME), DESCRIPTION, KMS_KEY, DEAD_LETTER, LOG_CONFIG, optional("Tags", TAGS)],
-        output: Output::members(&["EventBusArn", "Description", "KmsKeyIdentifier", "DeadLetterConfig"]),
+        output: Output::members(&["EventBusArn", "Description", "KmsKeyIdentifier", "DeadLetterConfig", "LogConfig"]),
         run: |context, input| Box::pin(create_bus(context, input)),
     },
     Operation {
@@ -176,17 +190,18 @@ static OPERATIONS: &[Operation] = &[
             "Description",
             "KmsKeyIdentifier",
             "DeadLetterConfig",
+            "LogConfig",
             "Policy",
             "CreationTime",
             "LastModifiedTime",
         ]),
-        run: |context, input| Box::pin(forward::<v1::DescribeEventBusRequest>(context, input)),
+        run: |context, input| Box::pin(forward_bus::<v1::DescribeEventBusRequest>(context, input)),
     },
     Operation {
         name: "UpdateEventBus",
         input: &[optional("Name", BUS_NAME), DESCRIPTION, KMS_KEY, DEAD_LETTER, LOG_CONFIG],
-        output: Output::members(&["Name", "Arn", "Description", "KmsKeyIdentifier", "DeadLetterConfig"]),
-        run: |context, input| Box::pin(forward::<v1::UpdateEventBusRequest>(context, input)),
+        output: Output::members(&["Name", "Arn", "Description", "KmsKeyIdentifier", "DeadLetterConfig", "LogConfig"]),
+        run: |context, input| Box::pin(forward_bus::<v1::UpdateEventBusRequest>(context, input)),
     },
     Operation {
         name: "DeleteEventBus",

@@ -26,8 +26,6 @@ pub(super) enum Shape {
     /// A list with a minimum and a maximum length.
     List(usize, usize, &'static Shape),
     Object(&'static [Member]),
-    /// A feature that Bascule lacks. Only the text that turns it off is accepted.
-    Off(&'static str),
 }
 
 #[derive(Clone, Copy)]
@@ -102,7 +100,7 @@ impl Validator {
                 self.range(&number.to_string(), "value", number.as_i64().unwrap_or_default(), min, max);
             }
             (Shape::Map, Value::Object(entries)) if entries.values().all(Value::is_string) => {}
-            (Shape::Opaque | Shape::Off(_), Value::String(_))
+            (Shape::Opaque, Value::String(_))
             | (Shape::Boolean, Value::Bool(_))
             | (Shape::Timestamp, Value::Number(_) | Value::String(_)) => {}
             _ if self.path.is_empty() => {
@@ -118,10 +116,9 @@ impl Validator {
         object.retain(|name, value| match (shape(name), &*value) {
             (_, Value::Null) => false,
             (None, Value::Object(inner)) => !inner.is_empty(),
-            (Some(Shape::Off(off)), Value::String(text)) => text != off,
             _ => true,
         });
-        if let Some(name) = object.keys().find(|name| matches!(shape(name), None | Some(Shape::Off(_)))) {
+        if let Some(name) = object.keys().find(|name| shape(name).is_none()) {
             let parent = |step: &Step| match step {
                 Step::Member(parent) => Some(format!("{parent}.")),
                 Step::Item(_) => None,

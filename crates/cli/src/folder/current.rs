@@ -16,11 +16,12 @@ use bascule_model::arn::{Arn, Scope};
 use crate::client::{ApiClient, all_pages};
 use crate::error::Error;
 use crate::folder::Setup;
+use crate::folder::bus_log::LogDocument;
 use crate::folder::caller::ApplyIdentity;
 use crate::folder::cluster::ApplyContext;
 use crate::folder::current::sections::Omission;
 use crate::folder::document::{
-    ApiKey, AuthDocument, Basic, BusDeadLetterDocument, BusDocument, Client, ConnectionDocument, LogDocument, OAuth,
+    ApiKey, AuthDocument, Basic, BusDeadLetterDocument, BusDocument, Client, ConnectionDocument, OAuth,
     ParameterDocument, QueueDocument, RedriveDocument, RuleDocument,
 };
 use crate::folder::ids::IdPlaceholders;
@@ -133,17 +134,13 @@ async fn rules(client: &ApiClient, bus: &str) -> Result<Vec<RuleDocument>, Error
 }
 
 fn bus(bus: v1::EventBus, rules: Vec<RuleDocument>, tags: BTreeMap<String, String>) -> BusDocument {
-    let log = bus.log_config.map(|log| LogDocument {
-        level: EnumName(log.level()),
-        include_detail: Some(EnumName(log.include_detail())).filter(|word| word.0 != v1::LogDetail::Unspecified),
-    });
     let bus = BusDocument {
         name: bus.name,
         reference_only: None,
         description: bus.description,
         kms_key_identifier: bus.kms_key_identifier,
         dead_letter_config: bus.dead_letter_config.map(|it| BusDeadLetterDocument { arn: it.arn }),
-        log_config: log,
+        log_config: bus.log_config.as_ref().map(LogDocument::of),
         audit_full_events: bus.audit_full_events,
         region_only: bus.region_only,
         policy: None,

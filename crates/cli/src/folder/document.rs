@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 
 use bascule_api::admin::v1::QuotaValues;
 use bascule_api::iam::v1::{Account, ControlPolicy, Organization, OrganizationalUnit, Policy, Role, User};
-use bascule_api::v1::{ConnectionState, HttpMethod, LogDetail, LogLevel, ParameterPlace, RuleState};
+use bascule_api::v1::{ConnectionState, HttpMethod, ParameterPlace, RuleState};
 use serde::{Deserialize, Serialize};
 
+use crate::folder::bus_log::LogDocument;
 use crate::folder::generic::Definition;
 use crate::folder::logins::{Aws, Nkey, RoleToken, Tls};
 use crate::folder::message::FileMessage;
@@ -108,17 +109,6 @@ pub struct BusDocument {
 pub struct BusDeadLetterDocument {
     /// The queue.
     pub arn: String,
-}
-
-/// The logging settings of a bus.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "PascalCase")]
-pub struct LogDocument {
-    /// The log level.
-    pub level: EnumName<LogLevel>,
-    /// Whether logs include event content.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub include_detail: Option<EnumName<LogDetail>>,
 }
 
 /// A rule with its targets.
@@ -342,6 +332,7 @@ impl BusDocument {
     #[must_use]
     pub fn normalized(mut self) -> Self {
         self.dead_letter_config.take_if(|it| it.arn.is_empty());
+        self.log_config = self.log_config.take().and_then(LogDocument::normalized);
         self.rules.sort_by(|one, other| one.name.cmp(&other.name));
         for rule in &mut self.rules {
             rule.state.take_if(|state| matches!(state.0, RuleState::Enabled | RuleState::Unspecified));

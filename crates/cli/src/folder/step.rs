@@ -9,16 +9,17 @@ use std::collections::BTreeMap;
 use bascule_api::reasons::Reason;
 use bascule_api::v1::{
     CreateEventBusRequest, CreateQueueRequest, DeadLetterConfig, DeleteEventBusRequest, DeleteQueueRequest,
-    DeleteRuleRequest, DescribeEventBusRequest, DescribeRuleRequest, LogConfig, LogDetail, PolicyWarning,
-    PutRuleRequest, PutTargetsRequest, RedrivePolicy, RemoveTargetsRequest, RuleState, TagResourceRequest,
-    TargetFailure, UntagResourceRequest, UpdateEventBusRequest, UpdateQueueRequest, Warning,
+    DeleteRuleRequest, DescribeEventBusRequest, DescribeRuleRequest, PolicyWarning, PutRuleRequest, PutTargetsRequest,
+    RedrivePolicy, RemoveTargetsRequest, RuleState, TagResourceRequest, TargetFailure, UntagResourceRequest,
+    UpdateEventBusRequest, UpdateQueueRequest, Warning,
 };
 
 use crate::client::ApiClient;
 use crate::error::Error;
+use crate::folder::bus_log::LogDocument;
 use crate::folder::cluster::ApplyContext;
 use crate::folder::document::{
-    BusDocument, LogDocument, MESSAGE_RETENTION_SECONDS, QueueDocument, RuleDocument, VISIBILITY_TIMEOUT_SECONDS,
+    BusDocument, MESSAGE_RETENTION_SECONDS, QueueDocument, RuleDocument, VISIBILITY_TIMEOUT_SECONDS,
 };
 use crate::folder::plan::{ApplyStep, POLICY, ResourceDiff, StepAction, StepResource, TAGS};
 use crate::folder::resource::FileResource;
@@ -302,7 +303,7 @@ impl StepCall<'_> {
             description: it.description.clone(),
             kms_key_identifier: it.kms_key_identifier.clone(),
             dead_letter_config: it.dead_letter_config.as_ref().map(|it| DeadLetterConfig { arn: it.arn.clone() }),
-            log_config: it.log_config.as_ref().map(log),
+            log_config: Some(LogDocument::to_request(it.log_config.as_ref())),
             tags: it.tags.clone(),
             request_id: self.request_id,
             validate_only: self.validate_only,
@@ -320,7 +321,7 @@ impl StepCall<'_> {
             dead_letter_config: Some(DeadLetterConfig { arn: dead_letters }),
             audit_full_events: Some(it.audit_full_events),
             region_only: Some(it.region_only),
-            log_config: it.log_config.as_ref().map(log),
+            log_config: Some(LogDocument::to_request(it.log_config.as_ref())),
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
@@ -378,11 +379,6 @@ impl StepCall<'_> {
         };
         self.client.write(request).await.map(drop)
     }
-}
-
-fn log(log: &LogDocument) -> LogConfig {
-    let detail = log.include_detail.map_or(LogDetail::Unspecified, |word| word.0);
-    LogConfig { level: log.level.0.into(), include_detail: detail.into() }
 }
 
 fn redrive_policy(queue: &QueueDocument) -> Option<RedrivePolicy> {

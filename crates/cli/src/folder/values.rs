@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use bascule_api::v1::{ConnectionState, HttpMethod, LogDetail, LogLevel, ParameterPlace, RuleState};
+use bascule_api::v1::{ConnectionState, HttpMethod, LogDestination, LogDetail, LogLevel, ParameterPlace, RuleState};
 use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
 use serde::ser::{Serialize, Serializer};
 
@@ -30,6 +30,7 @@ macro_rules! choices {
 choices! {
     ConnectionState: "CONNECTION_STATE_",
     HttpMethod: "HTTP_METHOD_",
+    LogDestination: "LOG_DESTINATION_",
     LogDetail: "LOG_DETAIL_",
     LogLevel: "LOG_LEVEL_",
     ParameterPlace: "PARAMETER_PLACE_",

@@ -77,6 +77,10 @@ impl Review<'_> {
         self.resource_policy(old.map(|it| &it.policy), new.policy.as_ref());
         let Some(old) = old else { return };
         self.replaced("encryption key", &old.kms_key_identifier, &new.kms_key_identifier);
+        let [logged, logs] = [old, new].map(|bus| bus.log_config.as_ref().filter(|log| log.exports_content()));
+        if logs.is_some_and(|new| logged.is_none_or(|old| !old.has_destinations_of(new))) {
+            self.add("writes its events in plain text to a delivery log");
+        }
         if old.audit_full_events && !new.audit_full_events {
             self.add("stops recording whole events in the audit log");
         }

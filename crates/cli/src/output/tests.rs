@@ -53,7 +53,11 @@ fn a_bus() -> EventBus {
         arn: "arn:aws:events:eu:1:event-bus/orders".into(),
         description: "all orders".into(),
         dead_letter_config: Some(DeadLetterConfig { arn: "arn:aws:sqs:eu:1:dlq".into() }),
-        log_config: Some(LogConfig { level: LogLevel::Info.into(), include_detail: LogDetail::None.into() }),
+        log_config: Some(LogConfig {
+            level: LogLevel::Info.into(),
+            include_detail: LogDetail::None.into(),
+            ..Default::default()
+        }),
         ..Default::default()
     };
     at!(bus.creation_time);

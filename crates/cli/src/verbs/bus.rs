@@ -6,7 +6,7 @@
 
 use bascule_api::v1::{
     CreateEventBusRequest, DeadLetterConfig, DeleteEventBusRequest, DescribeEventBusRequest, EventBus,
-    ListEventBusesRequest, LogConfig, LogDetail, LogLevel, UpdateEventBusRequest,
+    ListEventBusesRequest, LogConfig, LogDestination, LogDetail, LogLevel, UpdateEventBusRequest,
 };
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
@@ -60,8 +60,19 @@ pub enum Level {
 pub enum Detail {
     /// No content.
     None,
-    /// The event's detail.
+    /// The event's detail, what each target was sent, and what it answered to a failed attempt.
     Full,
+}
+
+/// Where a delivery log goes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Destination {
+    /// A log group.
+    LogGroup,
+    /// The file that the node's setting `delivery.log_file` names.
+    File,
+    /// The node's OpenTelemetry collector.
+    Otlp,
 }
 
 /// The settings of a bus.
@@ -76,12 +87,18 @@ pub struct BusSettingsArgs {
     /// Queue for events whose encryption failed permanently
     #[arg(long, value_name = "ARN")]
     dead_letter_arn: Option<String>,
-    /// Delivery steps to log
+    /// Steps to write to the bus's delivery log
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<Level>,
-    /// Event content in logged steps
+    /// Event content in logged steps, in plain text; `--log-level` without this means `none`
     #[arg(long, value_name = "DETAIL", requires = "log_level")]
     log_detail: Option<Detail>,
+    /// Where the log goes; may be repeated, and replaces earlier destinations. At first it is the log group
+    #[arg(long, value_name = "DESTINATION", value_delimiter = ',', requires = "log_level")]
+    log_to: Vec<Destination>,
+    /// Name of the log group, in place of `/aws/vendedlogs/events/event-bus/NAME`
+    #[arg(long, value_name = "NAME", requires = "log_level")]
+    log_group: Option<String>,
     /// Record each event in the audit log, not only a hash; not possible with a customer-managed key
     #[arg(long, value_name = "BOOL")]
     audit_full_events: Option<bool>,
@@ -107,7 +124,18 @@ impl BusSettingsArgs {
             Some(Detail::None) => LogDetail::None,
             Some(Detail::Full) => LogDetail::Full,
         };
-        Some(LogConfig { level: level.into(), include_detail: detail.into() })
+        let named = self.log_to.iter().map(|destination| match destination {
+            Destination::LogGroup => LogDestination::LogGroup,
+            Destination::File => LogDestination::File,
+            Destination::Otlp => LogDestination::Otlp,
+        });
+        let implied = self.log_group.as_ref().map(|_| LogDestination::LogGroup);
+        Some(LogConfig {
+            level: level.into(),
+            include_detail: detail.into(),
+            destinations: named.chain(implied).map(i32::from).collect(),
+            log_group_name: self.log_group.clone().unwrap_or_default(),
+        })
     }
 }
 

@@ -28,7 +28,7 @@ const FIELDS: [(Shown, &str); 4] = [
          subject_arn CheckPolicyRequest.document CheckPolicyRequest.kind CheckPolicyRequest.previous_document
          ConnectionParameter.key ContextEntry.key CreateControlPolicyRequest.content DeleteJoinTokenRequest.token_id
          PermissionCondition.key PermissionCondition.value RevokeCertificateRequest.certificate
-         accounts buses endpoints
+         accounts buses endpoints log_group_name
          topic stream virtual_host exchange routing_key CreateServiceDestinationRequest.key
          UpdateServiceDestinationRequest.key CreateServiceDestinationRequest.subject
          UpdateServiceDestinationRequest.subject

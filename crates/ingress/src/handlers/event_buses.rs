@@ -7,10 +7,10 @@ use bascule_api::time::timestamp;
 use bascule_api::v1::{
     CreateEventBusRequest, CreateEventBusResponse, DeadLetterConfig, DeleteEventBusRequest, DeleteEventBusResponse,
     DescribeEventBusRequest, DescribeEventBusResponse, EventBus, ListEventBusesRequest, ListEventBusesResponse,
-    LogConfig, LogLevel, PutPermissionRequest, RemovePermissionRequest, UpdateEventBusRequest, UpdateEventBusResponse,
-    Warning,
+    PutPermissionRequest, RemovePermissionRequest, UpdateEventBusRequest, UpdateEventBusResponse, Warning,
 };
 use bascule_model::arn::Arn;
+use bascule_model::delivery_log::{LogConfig, LogDestinations};
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::id;
 use bascule_model::limits::{BUS_NAME_LIMIT_CHARS, DESCRIPTION_LIMIT_CHARS};
@@ -21,6 +21,7 @@ use bascule_statemachine::codec::control::{self, ByName, Kind, UpdateBus};
 use bascule_statemachine::level::Feature;
 
 use crate::errors;
+use crate::handlers::bus_log::{self, LoggedBus};
 use crate::handlers::in_use::DeletedResource;
 use crate::handlers::reachability::{self, SendingRule};
 use crate::handlers::{ApiService, audit_bus, handlers, permissions, region_only, request_fields, tags};
@@ -40,18 +41,6 @@ struct DescribeBusInput {
     allow_stale: bool,
 }
 
-fn reject_log_config(config: Option<&LogConfig>) -> Result<(), Refusal> {
-    let level = config.map_or(LogLevel::Unspecified, LogConfig::level);
-    if matches!(level, LogLevel::Unspecified | LogLevel::Off) {
-        return Ok(());
-    }
-    Err(errors::field(
-        "LogConfig.Level",
-        "event bus logging is not supported; use a rule with a log target",
-        level.as_str_name(),
-    ))
-}
-
 fn check_create(_: &Authorized, request: CreateEventBusRequest) -> Result<BusChange<control::Bus>, Refusal> {
     let name = BusName::parse_custom(&request.name).map_err(errors::fault)?;
     if !request.event_source_name.is_empty() {
@@ -66,7 +55,7 @@ fn check_create(_: &Authorized, request: CreateEventBusRequest) -> Result<BusCha
     }
     Fault::check_max_chars("Description", &request.description, DESCRIPTION_LIMIT_CHARS).map_err(errors::fault)?;
     let key = Some(request.kms_key_identifier).filter(|key| !key.is_empty());
-    reject_log_config(request.log_config.as_ref())?;
+    let log = request.log_config.as_ref().map(bus_log::check).transpose()?;
     let dead_letter = request_fields::dead_letter(request.dead_letter_config.as_ref())?;
     let kind = control::Bus {
         name: name.as_str().to_owned(),
@@ -77,6 +66,7 @@ fn check_create(_: &Authorized, request: CreateEventBusRequest) -> Result<BusCha
         tags: tags::pairs(request.tags)?,
         region_only: request.region_only,
         audit_full_events: request.audit_full_events,
+        log,
     };
     Ok(BusChange {
         kind,
@@ -92,7 +82,7 @@ fn check_update(_: &Authorized, request: UpdateEventBusRequest) -> Result<BusCha
         Fault::check_max_chars("Description", description, DESCRIPTION_LIMIT_CHARS).map_err(errors::fault)?;
     }
     let key = request.kms_key_identifier;
-    reject_log_config(request.log_config.as_ref())?;
+    let log = request.log_config.as_ref().map(bus_log::check).transpose()?;
     let dead_letter = match &request.dead_letter_config {
         None => None,
         given => Some(request_fields::text(request_fields::dead_letter(given.as_ref())?.as_ref())),
@@ -106,6 +96,7 @@ fn check_update(_: &Authorized, request: UpdateEventBusRequest) -> Result<BusCha
         data_key: None,
         region_only: request.region_only,
         audit_full_events: request.audit_full_events,
+        log,
     };
     Ok(BusChange {
         kind,
@@ -145,13 +136,25 @@ fn to_api(view: &View, bus: &Bus) -> Result<EventBus, Refusal> {
         description: bus.settings.description.clone(),
         kms_key_identifier: bus.settings.key_identifier.clone().unwrap_or_default(),
         dead_letter_config: dead_letter,
-        log_config: None,
+        log_config: bus_log::to_api(&bus.log),
         audit_full_events: bus.audit_full_events,
         region_only: bus.region_only,
         policy: bus.document.clone(),
         creation_time: Some(timestamp(bus.created)),
         last_modified_time: Some(timestamp(bus.changed)),
     })
+}
+
+/// Returns what an update makes of the settings that concern the delivery log.
+fn logged_after(bus: Option<&Bus>, update: &UpdateBus, key: Option<&str>) -> LoggedBus {
+    let old: LogConfig = bus.map(|bus| bus.log.clone()).unwrap_or_default();
+    let had_key = bus.is_some_and(|bus| bus.settings.key_identifier.is_some());
+    LoggedBus {
+        name: update.name.clone(),
+        log: update.log.as_ref().map(|log| log.to_model(&old.destinations)).unwrap_or(old),
+        has_key: key.map_or(had_key, |key| !key.is_empty()),
+        region_only: update.region_only.unwrap_or(bus.is_some_and(|bus| bus.region_only)),
+    }
 }
 
 impl ApiService {
@@ -163,6 +166,13 @@ impl ApiService {
         let view = self.services.view_store.current();
         audit_bus::check_create(&view, permit.account(), &kind)?;
         reachability::check_dead_letters(&view, &kind.dead_letter)?;
+        kind.log = bus_log::at_level(&view, kind.log.take())?.filter(|log| !log.is_initial());
+        let logged = LoggedBus {
+            name: kind.name.clone(),
+            log: kind.log.as_ref().map(|log| log.to_model(&LogDestinations::default())).unwrap_or_default(),
+            has_key: key.is_some(),
+            region_only: kind.region_only,
+        };
         let cluster = Services::cluster(&view)?.id;
         // Hash the request before adding the data key, because a retry generates a different key.
         let key = key.unwrap_or_default();
@@ -174,7 +184,7 @@ impl ApiService {
         let kind = self.with_key(&permit, &key, None, Kind::CreateBus(kind)).await?;
         let changed = self.services.change(&permit, write_options, content, kind).await?;
         let event_bus = changed.view.bus(permit.account(), &name).map(|bus| to_api(&changed.view, bus)).transpose()?;
-        let warnings = self.dead_letter_warnings(&permit, &changed.view, &name, &dead_letter)?;
+        let warnings = self.bus_warnings(&permit, &changed.view, &logged, &dead_letter)?;
         Ok(CreateEventBusResponse { event_bus, warnings, control_index: changed.index.0 })
     }
 
@@ -189,11 +199,14 @@ impl ApiService {
         let is_region_only = kind.region_only == Some(true);
         let (name, dead_letter) = (kind.name.clone(), kind.dead_letter.clone().unwrap_or_default());
         reachability::check_dead_letters(&self.services.view_store.current(), &dead_letter)?;
+        let view = self.services.view_store.current();
+        kind.log = bus_log::at_level(&view, kind.log.take())?;
+        let logged = logged_after(view.bus(permit.account(), &name).map(Arc::as_ref), &kind, key.as_deref());
         let owner = |view: &View| view.bus(permit.account(), &name).map(|bus| bus.uid);
         let (content, kind) = self.update_with_key(&permit, key, owner, Kind::UpdateBus(kind)).await?;
         let changed = self.services.change(&permit, write_options, content, kind).await?;
         let event_bus = changed.view.bus(permit.account(), &name).map(|bus| to_api(&changed.view, bus)).transpose()?;
-        let mut warnings = self.dead_letter_warnings(&permit, &changed.view, &name, &dead_letter)?;
+        let mut warnings = self.bus_warnings(&permit, &changed.view, &logged, &dead_letter)?;
         if let Some(bus) = changed.view.bus(permit.account(), &name).filter(|_| is_region_only) {
             // The view of a dry run does not have the change.
             let bus = Bus { region_only: true, ..Bus::clone(bus) };
@@ -202,17 +215,18 @@ impl ApiService {
         Ok(UpdateEventBusResponse { event_bus, warnings, control_index: changed.index.0 })
     }
 
-    /// Returns warnings if the bus has a dead-letter queue that cannot currently be used.
-    fn dead_letter_warnings(
+    /// Returns warnings about the bus's dead-letter queue and delivery log.
+    fn bus_warnings(
         &self,
         permit: &Authorized,
         view: &View,
-        name: &str,
+        logged: &LoggedBus,
         dead_letter: &str,
     ) -> Result<Vec<Warning>, Refusal> {
         let scope = Services::cluster(view)?.scope.of_account(permit.account());
-        let bus = Arn::bus(&scope, &BusName::parse(name).map_err(errors::fault)?);
-        Ok(SendingRule { rule: &bus, role: "", now: self.services.clock.wall() }.of_bus(view, name, dead_letter))
+        let bus = Arn::bus(&scope, &BusName::parse(&logged.name).map_err(errors::fault)?);
+        let sender = SendingRule { rule: &bus, role: "", now: self.services.clock.wall() };
+        Ok([sender.of_bus(view, &logged.name, dead_letter), logged.warnings(&self.services, view, &bus)].concat())
     }
 
     async fn delete_bus(&self, validated: Validated<BusChange<ByName>>) -> Result<DeleteEventBusResponse, Refusal> {

@@ -10,6 +10,7 @@ mod audit;
 mod audit_bus;
 mod audit_proofs;
 mod backups;
+pub(crate) mod bus_log;
 mod bus_loops;
 mod certificates;
 mod cluster;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bascule_keyring::secret::KeyId;
 use bascule_model::arn::Arn;
+use bascule_model::delivery_log::{LogConfig, LogDestinations};
 use bascule_model::fault::Fault;
 use bascule_model::name::{AccountId, BusName, RuleName, TargetId};
 use bascule_model::rule::RuleState;
@@ -38,6 +39,8 @@ pub struct Bus {
     pub audit_full_events: bool,
     /// Whether its rules may deliver only within this region.
     pub region_only: bool,
+    /// Its delivery log.
+    pub log: LogConfig,
     /// Its tags.
     pub tags: BTreeMap<String, String>,
     /// The text of its resource policy; empty if it has none.
@@ -81,6 +84,7 @@ impl Bus {
             document: row.policy,
             audit_full_events: row.audit_full_events,
             region_only: row.region_only,
+            log: row.log.map(|log| log.to_model(&LogDestinations::default())).unwrap_or_default(),
             policy,
             is_audit_bus: row.is_audit_bus,
             key: KeyId::from_slice(&row.key_id)?,

@@ -5,6 +5,7 @@
 //! Never: maps, floats, or reused field numbers.
 
 pub mod audit_anchors;
+mod buses;
 mod certificates;
 mod command;
 pub mod credentials;
@@ -28,6 +29,7 @@ use prost::{Enumeration, Message};
 use bascule_model::target::Route;
 use bascule_model::uid::Uid;
 
+pub use buses::{Bus, LogConfig, LogDestinations, LogLevel, UpdateBus};
 pub use certificates::{RevokeCertificates, RevokedCertificate};
 pub use command::{AccountEpoch, Command, Entry, Epochs, Kind};
 pub use destinations::{Destination, Queue, UpdateDestination, UpdateQueue};
@@ -167,61 +169,6 @@ pub struct ByName {
     /// The name.
     #[prost(string, tag = "1")]
     pub name: String,
-}
-
-/// A new bus.
-#[derive(Clone, PartialEq, Message)]
-pub struct Bus {
-    /// The name.
-    #[prost(string, tag = "1")]
-    pub name: String,
-    /// Free text.
-    #[prost(string, tag = "2")]
-    pub description: String,
-    /// Customer-managed key; empty for the cluster's own.
-    #[prost(string, tag = "3")]
-    pub key_identifier: String,
-    /// ARN of its dead-letter queue, or empty.
-    #[prost(string, tag = "4")]
-    pub dead_letter: String,
-    /// Its first data key.
-    #[prost(message, optional, tag = "5")]
-    pub data_key: Option<DataKey>,
-    /// Its first tags, ascending by key.
-    #[prost(message, repeated, tag = "6")]
-    pub tags: Vec<Pair>,
-    /// Whether the audit log records its events in full. Since feature level 1.
-    #[prost(bool, tag = "8")]
-    pub audit_full_events: bool,
-    /// Whether its rules may deliver only within this region. Since feature level 2.
-    #[prost(bool, tag = "9")]
-    pub region_only: bool,
-}
-
-/// Updates a bus. Absent fields are left unchanged.
-#[derive(Clone, PartialEq, Message)]
-pub struct UpdateBus {
-    /// The name.
-    #[prost(string, tag = "1")]
-    pub name: String,
-    /// Free text.
-    #[prost(string, optional, tag = "2")]
-    pub description: Option<String>,
-    /// Customer-managed key; empty for the cluster's own.
-    #[prost(string, optional, tag = "3")]
-    pub key_identifier: Option<String>,
-    /// ARN of its dead-letter queue, or empty for none.
-    #[prost(string, optional, tag = "4")]
-    pub dead_letter: Option<String>,
-    /// A new data key. Earlier keys are kept to decrypt existing data.
-    #[prost(message, optional, tag = "5")]
-    pub data_key: Option<DataKey>,
-    /// Whether the audit log records its events in full. Since feature level 1.
-    #[prost(bool, optional, tag = "6")]
-    pub audit_full_events: Option<bool>,
-    /// Whether its rules may deliver only within this region. Since feature level 2.
-    #[prost(bool, optional, tag = "7")]
-    pub region_only: Option<bool>,
 }
 
 /// The stored form of `model::rule::RuleState`.

@@ -37,6 +37,7 @@ pub(super) fn create(ctx: &mut CommandContext<'_, '_>, bus: &wire::Bus) -> Resul
         tags: bus.tags.clone(),
         audit_full_events: bus.audit_full_events,
         region_only: bus.region_only,
+        log: bus.log.clone().filter(|log| !log.is_initial()),
         policy: String::new(),
         // Earlier builds let anyone set this tag.
         is_audit_bus: ctx.has(Feature::AuditRecords) && bus.tags.iter().any(|tag| tag.name == AUDIT_TAG),
@@ -66,6 +67,10 @@ pub(super) fn update(
     }
     row.audit_full_events = update.audit_full_events.unwrap_or(row.audit_full_events);
     row.region_only = update.region_only.unwrap_or(row.region_only);
+    if let Some(log) = &update.log {
+        let destinations = log.destinations.clone().or_else(|| row.log.as_ref()?.destinations.clone());
+        row.log = Some(wire::LogConfig { destinations, ..*log }).filter(|log| !log.is_initial());
+    }
     check_audit_and_key(&row, &row.key_identifier)?;
     if update.data_key.is_some() {
         row.key_id = ctx.put_data_key(update.data_key.as_ref(), row.uid, &row.key_identifier)?;

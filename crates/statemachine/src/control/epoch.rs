@@ -109,13 +109,13 @@ fn one<M: Message>(owner: EpochOwner, read: &M) -> AuthFingerprint {
     AuthFingerprint::from([(owner, codec::encode(read))])
 }
 
-/// Fingerprints a bus's tags, policy and region-only setting. Empty if it has none of them.
+/// Fingerprints a bus's tags, policy, region-only setting and delivery log. Empty if it has none of them.
 pub(super) fn bus(row: &BusRow) -> AuthFingerprint {
-    let BusRow { account, name, tags, policy, region_only, .. } = row.clone();
-    if tags.is_empty() && policy.is_empty() && !region_only {
+    let BusRow { account, name, tags, policy, region_only, log, .. } = row.clone();
+    if tags.is_empty() && policy.is_empty() && !region_only && log.is_none() {
         return AuthFingerprint::new();
     }
-    one(EpochOwner::Account(account), &BusRow { account, name, tags, policy, region_only, ..BusRow::default() })
+    one(EpochOwner::Account(account), &BusRow { account, name, tags, policy, region_only, log, ..BusRow::default() })
 }
 
 /// Fingerprints a rule's tags, and its creator if that is another account.

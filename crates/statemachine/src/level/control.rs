@@ -24,11 +24,15 @@ levels! {
     struct ByName: Base { name };
     struct Bus: Base {
         name, description, key_identifier, dead_letter, data_key, tags, audit_full_events: AuditRecords,
-        region_only: Regions,
+        region_only: Regions, log: DeliveryLog,
     };
     struct UpdateBus: Base {
         name, description, key_identifier, dead_letter, data_key, audit_full_events: AuditRecords, region_only: Regions,
+        log: DeliveryLog,
     };
+    struct LogConfig: DeliveryLog { level as LogLevel, is_full, destinations };
+    struct LogDestinations: DeliveryLog { log_group, file, otlp };
+    enum LogLevel: DeliveryLog { Off, Error, Info, Trace };
     enum RuleState: Base { Unspecified, Enabled, Disabled, EnabledWithAllManagementEvents };
     struct Rule: Base {
         bus, name, pattern, schedule, state as RuleState, description, role, tags, creator: RuleCreators,

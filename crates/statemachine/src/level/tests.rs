@@ -53,6 +53,8 @@ fn control_commands_need_the_level_of_their_newest_part() {
         (Kind::UpdateBus(wire::UpdateBus { audit_full_events: Some(false), ..wire::UpdateBus::default() }), 1),
         (Kind::CreateBus(wire::Bus { region_only: true, ..wire::Bus::default() }), 2),
         (Kind::UpdateBus(wire::UpdateBus { region_only: Some(false), ..wire::UpdateBus::default() }), 2),
+        (Kind::CreateBus(wire::Bus { log: Some(wire::LogConfig::default()), ..wire::Bus::default() }), 2),
+        (Kind::UpdateBus(wire::UpdateBus { log: Some(wire::LogConfig::default()), ..wire::UpdateBus::default() }), 2),
         (Kind::CreateQueue(wire::Queue::default()), 0),
         (Kind::CreateQueue(wire::Queue { receive_wait_s: 1, ..wire::Queue::default() }), 1),
         (Kind::UpdateQueue(wire::UpdateQueue::default()), 1),

@@ -77,6 +77,8 @@ fn only_steps_that_weaken_protection_are_marked() {
         ("ClientCertificate: own", "ClientCertificate: own, ServerName: other", "another name, `other`"),
         ("AuditFullEvents: true", "", "stops recording"),
         ("RegionOnly: true", "", "leave the region"),
+        ("Description: one", "LogConfig: {Level: INFO, IncludeDetail: FULL}", "in plain text to a delivery log"),
+        ("Description: one", "LogConfig: {Level: TRACE, Destinations: [OTLP]}", ""),
         ("DeadLetterConfig: {Arn: 'SQS:bus-dead'}", "", "removes its dead-letter queue"),
         (", DeadLetterConfig: {Arn: 'SQS:d'}", "", "removes its dead-letter queue"),
         (", RoleArn: 'IAM:role/r'", "", "removes its role"),

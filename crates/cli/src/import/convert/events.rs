@@ -16,11 +16,18 @@ fn check_not_partner(bus: &str) -> Converted<()> {
 pub(super) fn bus(converter: &mut Converter<'_>, properties: &mut Properties) -> Converted<()> {
     let name = properties.required("Name")?;
     check_not_partner(&name)?;
-    properties.0.retain(|key, value| key != "LogConfig" || value["Level"] != "OFF");
+    let log = properties.take("LogConfig");
+    let is_logged = !(log["Level"].is_null() || log["Level"] == "OFF");
+    if is_logged {
+        converter.note(format!(
+            "its log goes to the log group `/aws/vendedlogs/events/event-bus/{name}`; for other places, add `Destinations`"
+        ));
+    }
     let bus = json!({
         "Name": name,
         "Description": properties.take("Description"),
         "DeadLetterConfig": dead_letter_config(converter, properties)?,
+        "LogConfig": is_logged.then_some(log),
         "Policy": policies::resource_policy(converter, None, properties.take("Policy"))?,
         "Tags": converter.tags(properties)?,
     });

@@ -7,14 +7,16 @@ use bascule_api::v1::{
     PutEventsRequest, PutEventsRequestEntry, PutPermissionRequest, RemovePermissionRequest, StreamEventsRequest,
     TailEventsRequest, UpdateEventBusRequest,
 };
+use bascule_model::delivery_log::LogDestinations;
 use bascule_model::limits::PUT_EVENTS_LIMIT_ENTRIES;
 use bascule_model::name::BusName;
 
+use crate::handlers::bus_log::to_wire;
 use crate::operation::{Operation, OperationRequest};
 use crate::stack::access::encryption_keys::use_key;
 use crate::stack::access::updates::{Update, has_settings};
 use crate::stack::access::{
-    Access, Accesses, ConditionKeyValue, NamedResource, RequestScope, RequiresPermissions, requires_permission,
+    Access, Accesses, ConditionKeyValue, NamedResource, RequestScope, RequiresPermissions, bus_log, requires_permission,
 };
 
 requires_permission! {
@@ -102,7 +104,10 @@ impl RequiresPermissions for CreateEventBusRequest {
         let letters =
             self.dead_letter_config.as_ref().and_then(|config| Access::send_to_queue(&config.arn, request_scope));
         let key = use_key(Some(&self.kms_key_identifier), &bus, request_scope);
-        Accesses::one(Access::of(Self::OPERATION, bus).with_tags(&self.tags)).and(tagging).and(letters).and(key)
+        let log = self.log_config.as_ref().map(|config| to_wire(config).to_model(&LogDestinations::default()));
+        let log = bus_log::accesses(&log.unwrap_or_default(), &bus, &self.kms_key_identifier, request_scope);
+        let create = Access::of(Self::OPERATION, bus).with_tags(&self.tags);
+        Accesses::one(create).and(tagging).and(letters).and(key).and(log)
     }
 }
 
@@ -117,9 +122,13 @@ impl RequiresPermissions for UpdateEventBusRequest {
             self.dead_letter_config.as_ref().and_then(|config| Access::send_to_queue(&config.arn, request_scope));
         let bus = self.resource(request_scope);
         let key = use_key(self.kms_key_identifier.as_deref(), &bus, request_scope);
-        let (keeps_dead_letter_queue, ends_region_only) =
-            (self.dead_letter_config.is_none(), self.region_only == Some(false));
-        let update = Update::BusOrQueue { keeps_dead_letter_queue, ends_region_only };
+        let ends_region_only = self.region_only == Some(false);
+        let update = Update::Bus {
+            keeps_dead_letter_queue: self.dead_letter_config.is_none(),
+            ends_region_only,
+            log: self.log_config.as_ref().map(to_wire),
+            new_key: self.kms_key_identifier.clone().unwrap_or_default(),
+        };
         let update = (ends_region_only || has_settings(&Fields::of(self))).then_some(update);
         Accesses::one(Access::of(Self::OPERATION, bus)).and(letters).and(key).updating(update)
     }

@@ -11,6 +11,7 @@
 mod analysis;
 mod archives;
 mod audit;
+mod bus_log;
 mod connections;
 mod encryption_keys;
 mod events;

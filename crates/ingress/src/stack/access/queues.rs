@@ -82,8 +82,7 @@ impl RequiresPermissions for UpdateQueueRequest {
         // Checked for callers from other accounts too: the dead-letter queue always belongs to the queue's owner.
         let send = (!redrive.is_empty()).then(|| Access::of(Operation::SendMessage, request_scope.queue(redrive)));
         let key = use_key(self.kms_key_identifier.as_deref(), &access.resource, request_scope);
-        let update =
-            Update::BusOrQueue { keeps_dead_letter_queue: self.redrive_policy.is_none(), ends_region_only: false };
+        let update = Update::Queue { keeps_dead_letter_queue: self.redrive_policy.is_none() };
         Accesses::one(access).and(send).and(key).updating(has_settings(&Fields::of(self)).then_some(update))
     }
 }

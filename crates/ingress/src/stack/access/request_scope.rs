@@ -1,6 +1,7 @@
 //! Resolves the resource names and ARNs in requests to the canonical ARNs used for authorization.
 
 use bascule_model::arn::{Arn, Scope};
+use bascule_model::delivery_log::check_group_name;
 use bascule_model::id::ClusterId;
 use bascule_model::name::{AccountId, BusName};
 use bascule_model::organization::OrganizationNode;
@@ -288,6 +289,12 @@ impl RequestScope {
         let named = |name| arn(&self.scope.of_account(account), "kms", &format!("key/{name}"));
         let text = arn_safe_name(text, Slashes::None).map_or_else(|| text.to_owned(), named);
         self.by_arn_of_kind(&text, |arn| arn.service() == "kms" && arn.resource().starts_with("key/"))
+    }
+
+    /// A log group of the caller's account by its name.
+    pub(super) fn log_group(&self, name: &str) -> NamedResource {
+        let group = check_group_name(name).and_then(|()| Arn::log_group(&self.scope, name));
+        group.map_or_else(|_| self.everything(), |group| self.by_arn(&group.to_string()))
     }
 
     /// A connection by its name.

@@ -13,6 +13,7 @@ use bascule_model::uid::Uid;
 use bascule_routing::credentials;
 use bascule_routing::replay::Replay;
 use bascule_routing::view::{Connection, Resource, Rule, View};
+use bascule_statemachine::codec::control::LogConfig;
 use bascule_statemachine::control::archive::BUS_KIND;
 use bascule_statemachine::control::rule_digest::{self, RuleSettings, TargetArns};
 use bascule_targets::route;
@@ -20,7 +21,7 @@ use bascule_targets::route;
 use crate::handlers::connections::users::{self, User};
 use crate::operation::Operation;
 use crate::stack::access::encryption_keys::use_key;
-use crate::stack::access::{Access, NamedResource, RequestScope, ResourceLookup, replays, rules};
+use crate::stack::access::{Access, NamedResource, RequestScope, ResourceLookup, bus_log, replays, rules};
 
 /// Fields of an update that do not change what the resource does.
 const NOT_SETTINGS: [&str; 5] = ["name", "queue_name", "description", "request_id", "validate_only"];
@@ -28,8 +29,10 @@ const NOT_SETTINGS: [&str; 5] = ["name", "queue_name", "description", "request_i
 /// An update of a request's main resource.
 #[derive(Debug, Clone)]
 pub(in crate::stack) enum Update {
-    /// Changes the settings of a bus or queue.
-    BusOrQueue { keeps_dead_letter_queue: bool, ends_region_only: bool },
+    /// Changes the settings of a bus. `new_key` is empty unless the request names a key.
+    Bus { keeps_dead_letter_queue: bool, ends_region_only: bool, log: Option<LogConfig>, new_key: String },
+    /// Changes the settings of a queue.
+    Queue { keeps_dead_letter_queue: bool },
     /// Deletes a bus. It could then be created again without being region-only.
     DeleteBus,
     /// Changes the settings of a connection. `sends_role_tokens` if its new login is a token of the rule's role.
@@ -58,14 +61,13 @@ impl Update {
     /// Returns the permissions that the update of `on` needs in this view, besides those that follow from the request.
     pub(in crate::stack) fn accesses(&self, on: &NamedResource, view: &View, scope: &RequestScope) -> Vec<Access> {
         match self {
-            Self::BusOrQueue { keeps_dead_letter_queue, ends_region_only } => {
-                let Some((uid, send)) = bus_or_queue(on, view, scope) else { return Vec::new() };
-                let (send, region) = (send.filter(|_| *keeps_dead_letter_queue), remove_region_only(on, view));
-                send.into_iter()
-                    .chain(current_key(uid, on, view, scope))
-                    .chain(region.filter(|_| *ends_region_only))
-                    .collect()
+            Self::Bus { keeps_dead_letter_queue, ends_region_only, log, new_key } => {
+                let mut all = bus_or_queue(on, *keeps_dead_letter_queue, view, scope);
+                all.extend(remove_region_only(on, view).filter(|_| *ends_region_only));
+                all.extend(delivery_log(on, log.as_ref(), new_key, view, scope));
+                all
             }
+            Self::Queue { keeps_dead_letter_queue } => bus_or_queue(on, *keeps_dead_letter_queue, view, scope),
             Self::DeleteBus => Vec::from_iter(remove_region_only(on, view)),
             Self::Connection { sends_role_tokens } => {
                 let ResourceLookup::Connection(name) = &on.lookup else { return Vec::new() };
@@ -137,7 +139,8 @@ impl Update {
             Self::Rule(_) => rule_digest::for_put_rule(&settings, targets),
             Self::Targets { use_role_of_rule: true, .. } => rule_digest::for_put_targets(&settings),
             Self::Targets { .. }
-            | Self::BusOrQueue { .. }
+            | Self::Bus { .. }
+            | Self::Queue { .. }
             | Self::DeleteBus
             | Self::Connection { .. }
             | Self::NewDestination(_)
@@ -195,8 +198,29 @@ fn remove_region_only(on: &NamedResource, view: &View) -> Option<Access> {
     view.bus(on.owner, name)?.region_only.then(|| Access::to("bascule:RemoveRegionOnly", on.clone()))
 }
 
+/// The permissions for the log that the bus has after the update, also if the bus is only about to be created. A change
+/// of its log advances the account's epoch.
+fn delivery_log(
+    on: &NamedResource,
+    new: Option<&LogConfig>,
+    new_key: &str,
+    view: &View,
+    scope: &RequestScope,
+) -> Vec<Access> {
+    let ResourceLookup::Bus(name) = &on.lookup else { return Vec::new() };
+    let old = view.bus(on.owner, name).map(|bus| bus.log.clone()).unwrap_or_default();
+    let log = new.map(|new| new.to_model(&old.destinations)).unwrap_or(old);
+    bus_log::accesses(&log, on, new_key, scope)
+}
+
+/// Returns the permissions on the key of a bus or queue, and on the dead-letter queue that it keeps.
+fn bus_or_queue(on: &NamedResource, keeps_dead_letter_queue: bool, view: &View, scope: &RequestScope) -> Vec<Access> {
+    let Some((uid, send)) = with_dead_letter_queue(on, view, scope) else { return Vec::new() };
+    send.filter(|_| keeps_dead_letter_queue).into_iter().chain(current_key(uid, on, view, scope)).collect()
+}
+
 /// Returns the uid of a bus or queue, and the permission to use its dead-letter queue.
-fn bus_or_queue(on: &NamedResource, view: &View, scope: &RequestScope) -> Option<(Uid, Option<Access>)> {
+fn with_dead_letter_queue(on: &NamedResource, view: &View, scope: &RequestScope) -> Option<(Uid, Option<Access>)> {
     match &on.lookup {
         ResourceLookup::Bus(name) => {
             let bus = view.bus(on.owner, name)?;

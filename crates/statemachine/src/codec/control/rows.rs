@@ -148,6 +148,9 @@ pub struct BusRow {
     /// Whether its rules may deliver only within this region. Since feature level 2.
     #[prost(bool, tag = "16")]
     pub region_only: bool,
+    /// Its delivery log, unless all its settings have their defaults. Since feature level 2.
+    #[prost(message, optional, tag = "17")]
+    pub log: Option<super::LogConfig>,
 }
 
 /// Row of `Rules`.
