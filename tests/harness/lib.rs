@@ -21,6 +21,7 @@ pub mod client;
 pub mod command;
 pub mod contract;
 pub mod daemon;
+pub mod failures;
 pub mod history;
 pub mod https;
 pub mod ledger;

@@ -26,6 +26,7 @@ mod end_to_end;
 mod examples;
 mod fuzz;
 mod guard_rails;
+mod history;
 mod manual;
 mod operator;
 mod providers;

@@ -141,6 +141,8 @@ stubs! {
     events v1::events_client::EventsClient;
     /// Streamed puts. Set a longer deadline on the request, or use a [`publisher::Publisher`].
     event_streams v1::event_streams_client::EventStreamsClient;
+    /// What became of recent events.
+    event_history v1::event_history_client::EventHistoryClient;
     /// Buses.
     event_buses v1::event_buses_client::EventBusesClient;
     /// Replays.

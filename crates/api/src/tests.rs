@@ -9,6 +9,7 @@ use crate::FILE_DESCRIPTOR_SET;
 
 /// Every API operation: service, name, and whether it writes.
 const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
+    ("bascule.v1.EventHistory", &[("ExplainEvent", false), ("SearchEvents", false)]),
     ("bascule.v1.EventStreams", &[("StreamEvents", false)]),
     ("bascule.v1.Events", &[("PutEvents", true), ("TailEvents", false), ("GetEvent", false)]),
     (
@@ -410,6 +411,7 @@ fn every_write_verb_is_declared_as_a_write() {
         "CreateBackup",
         "CreateEmergencyBackup",
         "Describe",
+        "Explain",
         "Get",
         "HoldUpgrade",
         "List",
@@ -418,6 +420,7 @@ fn every_write_verb_is_declared_as_a_write() {
         "ReadAuditLog",
         "ReceiveMessage",
         "ResumeUpgrade",
+        "Search",
         "Simulate",
         // The put inside each message has the fields of a write.
         "StreamEvents",

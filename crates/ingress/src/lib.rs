@@ -13,6 +13,7 @@ pub mod backup;
 pub mod cert_expiry;
 mod errors;
 mod handlers;
+pub mod history;
 pub mod key_status;
 pub mod limits;
 pub mod listener;

@@ -32,6 +32,7 @@ use crate::audit_logs::AuditLogs;
 use crate::backup::Backups;
 use crate::cert_expiry::ExpiryTracker;
 use crate::errors;
+use crate::history::EventHistory;
 use crate::key_status::KeyStatus;
 use crate::limits::CONFLICTS_LIMIT_COUNT;
 use crate::policy_review::PolicyReview;
@@ -73,6 +74,8 @@ pub struct Services {
     pub nodes: Arc<dyn Nodes>,
     /// Reports the status of links between regions.
     pub regions: Arc<dyn RegionStatus>,
+    /// Explains and searches recent events.
+    pub history: Arc<dyn EventHistory>,
     /// Describes this node's root key and CAs.
     pub key_status: Arc<KeyStatus>,
     /// Tracks certificates that expire soon.

@@ -44,6 +44,7 @@ const FIELDS: [(Shown, &str); 4] = [
          message_attributes next_token page_token path_parameter_values plain query_string_parameters receipt_handle
          receipt_handles string_value trace_header username
          ConnectionTls.ca_certificates ConnectionTls.client_certificate
+         SearchEventsRequest.source
          ContextEntry.values PutEventsRequestEntry.resources PutEventsRequestEntry.source Secret.value",
     ),
 ];

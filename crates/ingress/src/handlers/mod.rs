@@ -22,6 +22,7 @@ mod event_buses;
 mod event_streams;
 mod events;
 mod get_event;
+mod history;
 mod iam;
 mod in_use;
 mod long_polls;

@@ -133,6 +133,8 @@ operations! {
     TailEvents "bascule:TailEvents" reads [BUS];
     ListRecordedDeliveries "bascule:TailEvents" reads [BUS];
     GetEvent "bascule:GetEvent" reads [BUS];
+    ExplainEvent "bascule:ReadEventHistory" reads [BUS];
+    SearchEvents "bascule:ReadEventHistory" reads [BUS];
     ListDeadLetters "bascule:ListDeadLetters" reads [BUS];
     RedriveDeadLetters "bascule:RedriveDeadLetters" changes [BUS];
     DescribeDelivery "bascule:DescribeDelivery" reads [RULE];

@@ -11,10 +11,11 @@ use crate::view::{EncryptionKey, View};
 pub(super) const DECRYPT: &str = "kms:Decrypt";
 
 /// The actions that reveal a resource's events or messages.
-const READS: [&str; 7] = [
+const READS: [&str; 8] = [
     "sqs:ReceiveMessage",
     "bascule:TailEvents",
     "bascule:GetEvent",
+    "bascule:ReadEventHistory",
     "bascule:ListDeadLetters",
     "bascule:ReadArchive",
     "events:StartReplay",

@@ -2,9 +2,10 @@
 
 use anyhow::ensure;
 use bascule_api::v1::{
-    CreateEventBusRequest, DeleteEventBusRequest, DescribeEventBusRequest, GetEventRequest, GetEventResponse,
-    ListEventBusesRequest, PutEventsRequest, PutEventsRequestEntry, PutEventsResponse, PutPermissionRequest,
-    RemovePermissionRequest, StreamEventsRequest, TailEventsRequest, UpdateEventBusRequest,
+    CreateEventBusRequest, DeleteEventBusRequest, DescribeEventBusRequest, ExplainEventRequest, GetEventRequest,
+    GetEventResponse, ListEventBusesRequest, PutEventsRequest, PutEventsRequestEntry, PutEventsResponse,
+    PutPermissionRequest, RemovePermissionRequest, SearchEventsRequest, StreamEventsRequest, TailEventsRequest,
+    UpdateEventBusRequest,
 };
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, signing};
@@ -65,7 +66,17 @@ pub fn create_rows(owed: &str) -> Vec<Row> {
     ];
     rows.extend(permissions());
     rows.extend(events(owed));
+    rows.extend(history(owed));
     rows
+}
+
+fn history(event_id: &str) -> [Row; 2] {
+    let explain = ExplainEventRequest { event_id: text(event_id), event_bus_name: text("orders"), rule: String::new() };
+    let search = SearchEventsRequest { event_bus_name: text("orders"), ..SearchEventsRequest::default() };
+    [
+        row("bascule.v1.EventHistory/ExplainEvent", &explain, &[("bascule:ReadEventHistory", BUS)]),
+        row("bascule.v1.EventHistory/SearchEvents", &search, &[("bascule:ReadEventHistory", BUS)]),
+    ]
 }
 
 fn permissions() -> Vec<Row> {

@@ -3,9 +3,9 @@
 use bascule_api::admin::v1::ListRecordedDeliveriesRequest;
 use bascule_api::fields::Fields;
 use bascule_api::v1::{
-    CreateEventBusRequest, DeleteEventBusRequest, DescribeEventBusRequest, GetEventRequest, ListEventBusesRequest,
-    PutEventsRequest, PutEventsRequestEntry, PutPermissionRequest, RemovePermissionRequest, StreamEventsRequest,
-    TailEventsRequest, UpdateEventBusRequest,
+    CreateEventBusRequest, DeleteEventBusRequest, DescribeEventBusRequest, ExplainEventRequest, GetEventRequest,
+    ListEventBusesRequest, PutEventsRequest, PutEventsRequestEntry, PutPermissionRequest, RemovePermissionRequest,
+    SearchEventsRequest, StreamEventsRequest, TailEventsRequest, UpdateEventBusRequest,
 };
 use bascule_model::delivery_log::LogDestinations;
 use bascule_model::limits::PUT_EVENTS_LIMIT_ENTRIES;
@@ -23,6 +23,8 @@ requires_permission! {
     TailEventsRequest |request, asking| asking.bus(&request.event_bus_name);
     ListRecordedDeliveriesRequest |request, asking| asking.bus(&request.event_bus_name);
     GetEventRequest |request, asking| asking.bus(&request.event_bus_name);
+    ExplainEventRequest |request, asking| asking.bus(&request.event_bus_name);
+    SearchEventsRequest |request, asking| asking.bus(&request.event_bus_name);
     DescribeEventBusRequest |request, asking| asking.bus(&request.name);
     ListEventBusesRequest |_request, asking| asking.everything();
     PutPermissionRequest |request, asking| asking.bus(&request.event_bus_name);

@@ -91,6 +91,14 @@ fn events_and_buses() -> Vec<Row> {
             &[("events:PutEvents", bus), ("events:PutEvents", "events:event-bus/default"), ("events:PutEvents", bus)],
         ),
         row(&bascule_api::v1::StreamEventsRequest::default(), &[("events:PutEvents", "events:event-bus/default")]),
+        row(
+            &bascule_api::v1::ExplainEventRequest { event_bus_name: full(bus), ..Default::default() },
+            &[("bascule:ReadEventHistory", bus)],
+        ),
+        row(
+            &bascule_api::v1::SearchEventsRequest { event_bus_name: full(bus), ..Default::default() },
+            &[("bascule:ReadEventHistory", bus)],
+        ),
         row(&GetEventRequest { event_bus_name: full(bus), ..GetEventRequest::default() }, &[("bascule:GetEvent", bus)]),
         row(
             &CreateEventBusRequest {

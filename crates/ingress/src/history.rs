@@ -1,0 +1,74 @@
+//! The port through which handlers explain and search recent events.
+
+use std::sync::Arc;
+
+use bascule_api::status::Refusal;
+use bascule_api::v1::{EventOutcome, ExplainEventResponse, HistoryCoverage, RecentEvent};
+use bascule_model::ambient::PortFuture;
+use bascule_model::id::EventId;
+use bascule_model::time::Millis;
+use bascule_routing::view::{Bus, View};
+
+/// An event to explain, and what the caller may learn about it.
+#[derive(Clone)]
+pub struct ExplainQuery {
+    /// A view that has everything committed before the call.
+    pub view: Arc<View>,
+    /// The bus.
+    pub bus: Arc<Bus>,
+    /// The event.
+    pub id: EventId,
+    /// The only rule to report on.
+    pub rule: Option<String>,
+    /// Whether the answer may have the event's text and the values of its fields.
+    pub shows_content: bool,
+    /// The account's other buses whose history the caller may read.
+    pub other_buses: Vec<Arc<Bus>>,
+}
+
+/// One page of a search.
+pub struct SearchQuery {
+    /// A view that has everything committed before the call.
+    pub view: Arc<View>,
+    /// The bus.
+    pub bus: Arc<Bus>,
+    /// Which events.
+    pub filter: SearchFilter,
+    /// The most events to return.
+    pub limit: usize,
+    /// Where the previous page ended.
+    pub cursor: Option<Vec<u8>>,
+}
+
+/// The conditions of a search.
+pub struct SearchFilter {
+    /// The exact source.
+    pub source: Option<String>,
+    /// The exact detail type.
+    pub detail_type: Option<String>,
+    /// Any of these outcomes; empty for all.
+    pub outcomes: Vec<EventOutcome>,
+    /// The earliest time of arrival.
+    pub from: Millis,
+    /// Events arrived before this time.
+    pub to: Millis,
+}
+
+/// The result of a [`SearchQuery`].
+pub struct SearchPage {
+    /// The events, newest first.
+    pub events: Vec<RecentEvent>,
+    /// How complete the history is.
+    pub coverage: HistoryCoverage,
+    /// Where to go on, unless this is the last page.
+    pub cursor: Option<Vec<u8>>,
+}
+
+/// Answers from the history of all nodes. The daemon uses `bascule_history::explain::Explainer`.
+pub trait EventHistory: Send + Sync {
+    /// Explains an event. An unknown id is an answer too.
+    fn explain(&self, query: ExplainQuery) -> PortFuture<'_, Result<ExplainEventResponse, Refusal>>;
+
+    /// Returns one page, or `None` if the cursor is not valid.
+    fn search(&self, query: SearchQuery) -> PortFuture<'_, Option<SearchPage>>;
+}
