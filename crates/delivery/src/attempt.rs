@@ -12,6 +12,7 @@ use bascule_model::uid::{GroupId, Uid};
 use bascule_routing::authorizer::target_authz::{DeliveryPermission, EventAttributes, rule_arn};
 use bascule_routing::error::PayloadCryptoError;
 use bascule_routing::payload_crypto::FrameBinding;
+use bascule_routing::steps::EventKey;
 use bascule_routing::transform::{self, Transform, TransformError};
 use bascule_routing::view::{Lane, View};
 use bascule_statemachine::codec::payload::Payload;
@@ -25,19 +26,22 @@ use bascule_targets::{authorization, kinds};
 use crate::context::DeliveryContext;
 use crate::delivery_state::AttemptStart;
 use crate::limits::{TARGET_PAYLOADS_LIMIT_BYTES, VIEW_LIMIT_MS};
+use crate::step_reporter::AttemptDetails;
 
-/// Makes one attempt, records its metrics and returns the outcome. The event is read from the rows unless it is `known`.
+/// Makes one attempt, and records its metrics. The event is read from the rows unless it is `known`.
 pub(crate) async fn attempt(
     context: &DeliveryContext,
     (group, term): (GroupId, u64),
     start: AttemptStart,
     known: Option<StoredEvent>,
     may_send: &MaySend,
-) -> AttemptOutcome {
+) -> (AttemptOutcome, AttemptDetails) {
     let began = context.clock.boot();
-    let (kind, attempted) = deliver(context, (group, term), start, known, may_send).await;
-    context.meters.attempted(kind, &attempted, context.clock.boot().since(began));
-    attempted
+    let mut details = AttemptDetails { started: context.clock.wall(), ..AttemptDetails::default() };
+    let (kind, attempted) = deliver(context, (group, term), start, known, may_send, &mut details).await;
+    details.took_ms = context.clock.boot().since(began);
+    context.meters.attempted(kind, &attempted, details.took_ms);
+    (attempted, details)
 }
 
 /// Returns the target kind for metrics (`none` if not yet known) and the outcome.
@@ -47,12 +51,14 @@ async fn deliver(
     start: AttemptStart,
     known: Option<StoredEvent>,
     may_send: &MaySend,
+    details: &mut AttemptDetails,
 ) -> (&'static str, AttemptOutcome) {
     let link = link_of(&context.view_store.current(), start.target);
     let (event, loading, _share) = match load_within_share(context, group, start, link, known).await {
         Ok(loaded) => loaded,
         Err(outcome) => return ("none", outcome),
     };
+    details.event = Some(EventKey::of(&event));
     let Some(view) = context.view_store.reached_within(event.stamped_at(), VIEW_LIMIT_MS).await else {
         return ("none", AttemptOutcome::internal("this node's view has not caught up with the event's match stamp"));
     };
@@ -75,7 +81,7 @@ async fn deliver(
     };
     drop(loading);
     let binding = FrameBinding::of_event(&event);
-    let payload = match context.crypto.decrypt(&view, binding, &event.frame).await {
+    let mut payload = match context.crypto.decrypt(&view, binding, &event.frame).await {
         Ok(payload) => payload,
         Err(error) => return (kind, decryption_failed(&error)),
     };
@@ -85,25 +91,63 @@ async fn deliver(
         Ok(view) => view,
         Err(refused) => return (kind, refused),
     };
-    let hops = event.stamp.hops;
-    let recorded = |attempted| {
-        context.attempts.record(start.target, &attempted, context.clock.wall());
-        (kind, attempted)
-    };
-    let (accepted_ms, arrival, event) = (event.accepted.0, event.arrival, payload.body.clone());
-    let (payload, http) = match build_request(&view, &lane, payload, accepted_ms) {
+    let (hops, accepted, delivery) = (event.stamp.hops, event.accepted, DeliveryId::of(event.arrival, start.target));
+    details.start_span(context.put.steps(), delivery, &mut payload);
+    let ready = Decrypted { view, lane, delivery, binding, hops, accepted, payload };
+    let attempted = call_target(context, (group, term), start, ready, may_send, details).await;
+    context.attempts.record(start.target, &attempted, context.clock.wall());
+    (kind, attempted)
+}
+
+/// An event that is decrypted, and that its target may receive.
+struct Decrypted {
+    view: Arc<View>,
+    lane: Arc<Lane>,
+    delivery: DeliveryId,
+    binding: FrameBinding,
+    hops: u32,
+    accepted: Millis,
+    payload: Payload,
+}
+
+/// Transforms the event and calls the target.
+async fn call_target(
+    context: &DeliveryContext,
+    (group, term): (GroupId, u64),
+    start: AttemptStart,
+    Decrypted { view, lane, delivery, binding, hops, accepted, payload }: Decrypted,
+    may_send: &MaySend,
+    details: &mut AttemptDetails,
+) -> AttemptOutcome {
+    let event = payload.body.clone();
+    let (payload, http) = match build_request(&view, &lane, payload, accepted.0) {
         Ok(made) => made,
-        Err(refused) => return recorded(refused),
+        Err(refused) => return refused,
     };
-    let delivery = DeliveryId::of(arrival, start.target);
     // Decrypting and transforming can be slow, so another node may lead the group by now.
     if !may_send() || view.lane(start.target).is_some_and(|lane| lane.paused) {
-        return (kind, AttemptOutcome::interrupted());
+        return AttemptOutcome::interrupted();
     }
-    let (target, sequence, http) = (start.target, Some(start.sequence), &http);
-    let order =
-        Invocation { group, term, target, sequence, view, delivery, binding, hops, event, payload, http, may_send };
-    recorded(context.invokers.call(&lane.target, order).await)
+    if view.bus_by_uid(lane.bus).is_some_and(|bus| context.put.steps().wants_input(bus)) {
+        details.input = Some(payload.body.clone());
+    }
+    let (target, sequence, http, http_status) = (start.target, Some(start.sequence), &http, &details.http_status);
+    let order = Invocation {
+        group,
+        term,
+        target,
+        sequence,
+        view,
+        delivery,
+        binding,
+        hops,
+        event,
+        payload,
+        http,
+        may_send,
+        http_status,
+    };
+    context.invokers.call(&lane.target, order).await
 }
 
 fn decryption_failed(error: &PayloadCryptoError) -> AttemptOutcome {

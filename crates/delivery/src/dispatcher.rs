@@ -18,9 +18,10 @@ use bascule_model::ambient::{PortFuture, TaskKind};
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, GroupId, Uid};
 use bascule_routing::authorizer::target_authz::DeliveryPermission;
+use bascule_routing::steps::EventKey;
 use bascule_statemachine::control;
 use bascule_statemachine::ports::propose::ProposeError;
-use bascule_statemachine::shard::read::PendingEvent;
+use bascule_statemachine::shard::read::{self, PendingEvent};
 use bascule_statemachine::shard::reply::{Reply, StoredIn};
 use bascule_statemachine::shard::stored::StoredEvent;
 use bascule_targets::kind::MaySend;
@@ -38,6 +39,7 @@ use crate::limits::{
 use crate::loader::{self, LoadProgress, Lookup};
 use crate::lookup::TargetLookup;
 use crate::permissions::{PermissionChecker, PermissionUpdate};
+use crate::step_reporter::{AttemptDetails, StepReporter};
 
 /// An error that makes the dispatcher discard its state and reload it.
 #[derive(Debug, thiserror::Error)]
@@ -64,6 +66,7 @@ enum DispatchExit {
     Deposed,
 }
 
+type EndedAttempt = (AttemptOutcome, AttemptDetails);
 type PendingReplies = PortFuture<'static, Result<Vec<Reply>, ProposeError>>;
 
 /// Dispatches one group's deliveries during one term.
@@ -82,11 +85,12 @@ struct DispatchState {
     delivery_state: GroupDeliveryState,
     lookup: TargetLookup,
     permissions: PermissionChecker,
+    steps: StepReporter,
     /// Whether there may be unread events.
     unread: bool,
     /// The control index that the view must reach before reading can continue.
     waits: Option<ControlIndex>,
-    attempts: FuturesUnordered<PortFuture<'static, (AttemptStart, AttemptOutcome)>>,
+    attempts: FuturesUnordered<PortFuture<'static, (AttemptStart, EndedAttempt)>>,
     answer: Option<PendingReplies>,
     /// The earliest time for the next proposal.
     next_commands: Millis,
@@ -179,6 +183,7 @@ impl Dispatcher {
             delivery_state,
             lookup,
             permissions: PermissionChecker::default(),
+            steps: StepReporter::new(Arc::clone(self.context.put.steps())),
             unread: true,
             waits: None,
             attempts: FuturesUnordered::new(),
@@ -245,7 +250,7 @@ impl Dispatcher {
         self.check_permissions(state, now);
         state.delivery_state.cancel_gone();
         for dead in state.delivery_state.expired(now) {
-            self.dead_letter(state, &dead);
+            self.dead_letter(state, dead, None);
         }
         state.held_back = !self.may_attempt();
         self.start_due(state, &recent, now);
@@ -253,7 +258,8 @@ impl Dispatcher {
         if state.answer.is_none() && (now >= state.next_commands || full) {
             state.next_commands = now.plus(CHECKPOINT_INTERVAL_MS);
             *self.open_breakers.lock() = state.delivery_state.open_breakers();
-            let commands = state.delivery_state.commands(now);
+            let mut commands = state.delivery_state.commands(now);
+            state.steps.add_to(&mut commands);
             if !commands.is_empty() {
                 let (context, group, term) = (Arc::clone(&self.context), self.group, self.term);
                 state.answer = Some(Box::pin(async move { context.propose.shard(group, Some(term), commands).await }));
@@ -366,8 +372,10 @@ impl Dispatcher {
     fn start_due(&self, state: &mut DispatchState, recent: &[PendingEvent], now: Millis) {
         let (boot, mut inline_bytes) = (self.context.clock.boot(), 0);
         while !state.held_back
-            && let Some(start) =
-                state.delivery_state.next(now, |target| self.context.take_rate(&state.lookup.0, target, boot))
+            && let Some(start) = state.delivery_state.next(now, |target| {
+                let view = &state.lookup.0;
+                self.context.take_rate(view, target, boot).inspect_err(|_| state.steps.throttled(view, target, now))
+            })
         {
             let found = recent.binary_search_by_key(&start.sequence, |event| event.sequence).ok();
             let known = found.map(|position| &recent[position].stored);
@@ -380,7 +388,7 @@ impl Dispatcher {
     fn start(&self, state: &mut DispatchState, start: AttemptStart, known: Option<StoredEvent>) {
         let (context, lead) = (Arc::clone(&self.context), (self.group, self.term));
         let (may_send, inline) = (Arc::clone(&state.may_send), known.is_some());
-        let lost = || AttemptOutcome::internal("the attempt's task exited without an outcome");
+        let lost = || (AttemptOutcome::internal("the attempt's task exited without an outcome"), Default::default());
         let mut work = Box::pin(async move { attempt(&context, lead, start, known, &may_send).await });
         if inline && let Some(ended) = AssertUnwindSafe(unconstrained(&mut work)).catch_unwind().now_or_never() {
             return self.report(state, start, ended.unwrap_or_else(|_| lost()));
@@ -392,7 +400,7 @@ impl Dispatcher {
     }
 
     /// Processes all finished attempts before the next step.
-    fn report_all(&self, state: &mut DispatchState, first: (AttemptStart, AttemptOutcome)) {
+    fn report_all(&self, state: &mut DispatchState, first: (AttemptStart, EndedAttempt)) {
         let mut next = Some(first);
         while let Some((start, attempted)) = next {
             self.report(state, start, attempted);
@@ -400,7 +408,7 @@ impl Dispatcher {
         }
     }
 
-    fn report(&self, state: &mut DispatchState, start: AttemptStart, attempted: AttemptOutcome) {
+    fn report(&self, state: &mut DispatchState, start: AttemptStart, (attempted, details): EndedAttempt) {
         if attempted.is_interrupted() {
             // Start nothing before the next step has seen what changed.
             state.held_back = true;
@@ -423,22 +431,37 @@ impl Dispatcher {
         if let AttemptOutcome::Forbidden { scope: DeliveryScope::Lane, message, .. } = &attempted {
             self.set_permission(state, target, Err(message.clone()));
         }
+        let described = details.describe(start, &attempted);
+        let is_retried = matches!(
+            attempted,
+            AttemptOutcome::Failed { .. } | AttemptOutcome::NoKey { .. } | AttemptOutcome::Postponed { .. }
+        );
         let dead = state.delivery_state.report(start, attempted, now, u64::from_be_bytes(random));
+        if let Some(mut attempt) = described {
+            let due = (is_retried && dead.is_none()).then(|| state.delivery_state.planned_retry(start)).flatten();
+            attempt.next_ms = due.map_or(0, |due| due.0);
+            state.steps.attempted(&state.lookup.0, attempt, &details);
+        }
         if stale {
             state.delivery_state.permissions_changed(target, now);
         }
         if let Some(dead) = dead {
-            self.dead_letter(state, &dead);
+            self.dead_letter(state, dead, details.event);
         }
     }
 
-    fn dead_letter(&self, state: &mut DispatchState, dead: &DeadDelivery) {
+    /// Queues a dead letter. Unless an attempt has just read its `event`, that is looked up.
+    fn dead_letter(&self, state: &mut DispatchState, dead: DeadDelivery, event: Option<EventKey>) {
         tracing::info!(
             group = %self.group, target_uid = %dead.target, sequence = dead.sequence.0, code = dead.code.as_str(),
             attempts = dead.attempts, "delivery failed permanently; writing a dead letter"
         );
-        let letter = build_dead_letter(&state.lookup.0, dead, self.context.clock.wall());
+        let letter = build_dead_letter(&state.lookup.0, &dead, self.context.clock.wall());
         state.delivery_state.dead_letter(letter);
+        let stored = || read::event(&*self.context.tables.view(self.group).ok()?, dead.sequence).ok()?;
+        if let Some(event) = event.or_else(|| stored().as_ref().map(EventKey::of)) {
+            state.steps.gave_up(event, dead);
+        }
     }
 
     fn handle_replies(
@@ -452,6 +475,7 @@ impl Dispatcher {
             Ok(replies) if replies.contains(&Reply::Deposed) => {
                 // The term has ended, and the notification will arrive shortly. Pause proposals until then.
                 state.delivery_state.requeue_commands();
+                state.steps.requeue();
                 state.next_commands = now.plus(CHECKPOINT_INTERVAL_MS);
             }
             Ok(replies) => {
@@ -465,11 +489,13 @@ impl Dispatcher {
                     .iter()
                     .filter(|reply| matches!(reply, Reply::Stored(StoredIn::Queue(_) | StoredIn::Bus(_))));
                 self.context.meters.dead_lettered(written.count() as u64);
+                state.steps.answered(&state.lookup.0, &replies);
                 state.delivery_state.handle_replies(&replies, now)?;
             }
             Err(error) => {
                 tracing::debug!(group = %self.group, %error, "checkpoint proposal failed; will retry");
                 state.delivery_state.requeue_commands();
+                state.steps.requeue();
                 state.next_commands = now.plus(BUSY_PAUSE_MS);
             }
         }
@@ -478,7 +504,8 @@ impl Dispatcher {
 
     fn wait_ms(&self, state: &DispatchState) -> u64 {
         let now = self.now();
-        let commands = (state.answer.is_none() && state.delivery_state.is_busy()).then_some(state.next_commands);
+        let is_busy = state.delivery_state.is_busy() || state.steps.is_busy();
+        let commands = (state.answer.is_none() && is_busy).then_some(state.next_commands);
         let permissions = state.delivery_state.targets().next().map(|_| state.permissions.due(state.lookup.0.index));
         let until = [state.delivery_state.wake_at(now), commands, permissions].into_iter().flatten().min();
         // Blocked work stays due, so wait a minimum time to avoid spinning. A view change ends the wait early.
@@ -499,12 +526,15 @@ impl Dispatcher {
                 () = tokio::time::sleep(left()) => break,
             }
         }
-        let commands = state.delivery_state.commands(self.now());
+        let mut commands = state.delivery_state.commands(self.now());
+        state.steps.add_to(&mut commands);
         if commands.is_empty() || state.answer.is_some() {
             return;
         }
         let last = self.context.propose.shard(self.group, Some(self.term), commands);
-        if !matches!(tokio::time::timeout(left().max(Duration::from_secs(1)), last).await, Ok(Ok(_))) {
+        if let Ok(Ok(replies)) = tokio::time::timeout(left().max(Duration::from_secs(1)), last).await {
+            state.steps.answered(&state.lookup.0, &replies);
+        } else {
             tracing::warn!(group = %self.group, "could not write the final checkpoint; some events may be delivered again");
         }
     }

@@ -31,4 +31,5 @@ mod retention;
 mod row_counts;
 mod scheduler;
 pub mod service;
+mod step_reporter;
 mod tombstone_sync;

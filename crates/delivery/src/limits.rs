@@ -86,6 +86,10 @@ pub const PROBE_LIMIT_MS: u64 = 55_000;
 pub const RESTART_PAUSE_MS: u64 = 1_000;
 /// Maximum pause before a failed dispatcher restarts.
 pub const RESTART_PAUSE_MAX_MS: u64 = 60_000;
+/// Maximum size of the attempts that wait for a proposal, which takes them all. Later ones are missing from the history.
+pub const ATTEMPTS_LIMIT_BYTES: usize = 512 * 1_024;
+/// A lane that waits for its rate limit is reported at most this often.
+pub const THROTTLE_REPORT_INTERVAL_MS: u64 = 1_000;
 /// Maximum length of a dead letter's error message.
 pub const ERROR_MESSAGE_LIMIT_CHARS: usize = 1_024;
 /// Rows per segment of a count. A change to one of them has all of them read again.

@@ -1,7 +1,7 @@
 //! Tests and checks targets for the API, a limited number at a time.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -146,6 +146,7 @@ impl TargetProbe for Probe {
                     payload,
                     http: &http,
                     may_send: &may_send,
+                    http_status: &OnceLock::new(),
                 };
                 context.invokers.call(&lane.target, invocation).await
             };

@@ -16,7 +16,7 @@ pub struct RecentEvents {
 
 impl RecentEvents {
     /// Adds the events of newly applied entries, if there is room.
-    pub fn applied(&mut self, AppliedEntries { effects, events, bytes }: AppliedEntries) {
+    pub fn applied(&mut self, AppliedEntries { effects, events, bytes, .. }: AppliedEntries) {
         // INVARIANT DL-4: a new reference may belong to any event here, so all must be read from the rows.
         if effects.iter().any(|effect| matches!(effect, Effect::RefsAdded { .. })) {
             *self = Self::default();

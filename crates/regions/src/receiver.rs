@@ -22,6 +22,7 @@ use bascule_routing::put::{EventPublisher, Transfer, Transferred};
 use bascule_routing::regions::{Acceptance, Side};
 use bascule_routing::view::View;
 use bascule_routing::view_store::ViewStore;
+use bascule_statemachine::codec::shard::{Origin, OriginKind};
 
 use crate::audit::{Audit, Subject};
 use crate::contacts::Contacts;
@@ -123,7 +124,10 @@ impl Receiver {
         }
         let ids: Vec<EventId> = events.iter().map(|event| event.event).collect();
         let (bus, lane) = (admission.bus.uid, header.lane);
-        let transfer = Transfer { bus, lane, floor: request.floor, rewind: request.rewind, events };
+        let sender = &header.sender;
+        let name = if sender.rule_arn.is_empty() { sender.region } else { sender.rule_arn };
+        let origin = Origin::of(OriginKind::Region, name.to_owned());
+        let transfer = Transfer { bus, lane, floor: request.floor, rewind: request.rewind, events, origin };
         let may_write = || self.is_still_admitted(peer, &view, &context, request, &places);
         let store = Box::pin(publisher.transfer(&view, transfer, &may_write));
         let unrecorded = |why: String| {

@@ -99,7 +99,8 @@ impl Machine for ShardMachine {
         // A failure can leave a partial change in `rows`, which is this entry's own layer.
         let applied =
             shard::apply(rows, position.term, &entry).map_err(|source| ApplyError::Shard { group, index, source })?;
-        let entries = AppliedEntries { effects: applied.effects, events: vec![applied.events], bytes: command.len() };
+        let (effects, events, facts) = (applied.effects, vec![applied.events], applied.facts);
+        let entries = AppliedEntries { effects, events, facts, bytes: command.len() };
         Ok((ApplyReply::Shard(applied.replies), entries))
     }
 
@@ -112,6 +113,7 @@ impl Machine for ShardMachine {
         let all = effects.into_iter().reduce(|mut all, next| {
             all.effects.extend(next.effects);
             all.events.extend(next.events);
+            all.facts.extend(next.facts);
             all.bytes += next.bytes;
             all
         });

@@ -268,15 +268,18 @@ impl Proposer {
     }
 }
 
-/// Whether a command contains only uids, integers, MACs and encrypted frames. Error texts and attributes still need
-/// encryption.
+/// Whether a command contains only uids, integers, MACs and encrypted frames. Error texts, attributes and origins still
+/// need encryption.
 fn is_clear(command: &Command) -> bool {
     match &command.kind {
-        Some(Kind::Append(_) | Kind::Checkpoint(_) | Kind::Attach(_) | Kind::Receive(_) | Kind::Settle(_)) => true,
+        Some(Kind::Append(append)) => append.origin.is_none(),
+        Some(Kind::AppendTransfer(transfer)) => transfer.origin.is_none(),
+        Some(Kind::Attempts(list)) => list.attempts.iter().all(|it| it.code.is_empty() && it.message.is_empty()),
+        Some(Kind::Checkpoint(_) | Kind::Attach(_) | Kind::Receive(_) | Kind::Settle(_)) => true,
         Some(Kind::Tombstone(_) | Kind::Enqueue(_) | Kind::Expire(_) | Kind::ExpireArchive(_) | Kind::Measure(_)) => {
             true
         }
-        Some(Kind::SendMessages(_) | Kind::Redeliver(_) | Kind::AppendTransfer(_)) => true,
+        Some(Kind::SendMessages(_) | Kind::Redeliver(_)) => true,
         Some(Kind::Detach(detach)) => detach.pending.iter().all(|owed| owed.fault.is_empty()),
         Some(Kind::ControlReplay(_) | Kind::ForgetReplay(_)) => true,
         Some(Kind::AdvanceReplay(step)) => {

@@ -4,6 +4,8 @@
 //! Out: commands for a shard group.
 //! Never: an unencrypted payload in a command.
 
+mod announced;
+mod arrivals;
 pub mod audit;
 mod direct;
 mod entrance;
@@ -25,6 +27,7 @@ use bascule_model::event::{Entry, check_call};
 use bascule_model::id::EventId;
 use bascule_model::name::{AccountId, BusName};
 use bascule_model::uid::ControlIndex;
+use bascule_statemachine::codec::shard::Origin;
 use bascule_statemachine::ports::propose::Propose;
 
 use crate::authz_cache::AuthzCache;
@@ -34,6 +37,7 @@ use crate::event_tail::TailRegistry;
 use crate::payload_crypto::PayloadCrypto;
 use crate::queue_space::QueueSpaces;
 use crate::rule_matcher::ScratchPool;
+use crate::steps::Steps;
 use crate::view::{Bus, View};
 use crate::view_store::ViewStore;
 use entrance::{Admitted, Audience, Content, Placement};
@@ -71,6 +75,7 @@ pub struct EventPublisher {
     entries: Counter<u64>,
     delivery_attempts: Counter<u64>,
     tails: Arc<TailRegistry>,
+    steps: Arc<Steps>,
     authz_cache: AuthzCache,
     scratches: ScratchPool,
     queue_spaces: QueueSpaces,
@@ -85,6 +90,7 @@ impl EventPublisher {
         propose: Arc<dyn Propose>,
         clock: Arc<dyn Clock>,
         entropy: Arc<dyn Entropy>,
+        steps: Arc<Steps>,
         meter: &Meter,
     ) -> Self {
         let entries = meter
@@ -104,6 +110,7 @@ impl EventPublisher {
             entries,
             delivery_attempts: delivery_attempts_counter(meter),
             tails: Arc::default(),
+            steps,
             queue_spaces: QueueSpaces::default(),
             authz_cache: AuthzCache::default(),
             scratches: ScratchPool::default(),
@@ -116,13 +123,21 @@ impl EventPublisher {
         &self.tails
     }
 
-    /// Publishes one call's entries for `account`. An accepted entry is durable, unless nothing matched it.
+    /// Returns the observer of this node's steps.
+    #[must_use]
+    pub const fn steps(&self) -> &Arc<Steps> {
+        &self.steps
+    }
+
+    /// Publishes one call's entries for `account`. An accepted entry is durable, unless nothing matched it. The caller
+    /// reports failed entries, with [`Self::report_refused`].
     ///
     /// # Errors
     /// Fails, writing nothing, if the call is invalid, the view is behind or the cluster is not initialized.
     pub async fn put(
         &self,
         account: AccountId,
+        origin: &Origin,
         entries: &[Entry],
         at_least: ControlIndex,
         mode: PutMode,
@@ -136,7 +151,7 @@ impl EventPublisher {
             return Err(Error::NotInitialised);
         }
         let mut results = Vec::with_capacity(entries.len());
-        let mut batch = Vec::new();
+        let mut batch = Vec::with_capacity(entries.len());
         // One system call serves all entries.
         let mut random = vec![[0; 16]; entries.len()];
         let drawn = self.fill_random(random.as_flattened_mut());
@@ -151,7 +166,7 @@ impl EventPublisher {
             });
         }
         // All of a call's events go into one command, so that they cost one append.
-        if let Err(error) = self.store(&mut batch, Placement::AnyGroup(EventOrigin::Caller)).await {
+        if let Err(error) = self.store(&view, origin, &mut batch, Placement::AnyGroup(EventOrigin::Caller)).await {
             for failed in batch.iter().filter(|admitted| admitted.outcome != Transferred::Unmatched) {
                 if let Some(result) = results.get_mut(failed.number as usize) {
                     *result = Err(error.clone());
@@ -185,11 +200,11 @@ impl EventPublisher {
         };
         let id = id?;
         let envelope = Envelope::of(entry, id, &scope, self.clock.wall())?;
-        let content = Content::Entry(&envelope, entry.trace_header.as_deref().unwrap_or_default());
+        let content = Content::Entry(&envelope, entry);
         if mode == PutMode::ValidateOnly {
             return self.match_event(view, bus, &content, Audience::All).map(|_| (id, None));
         }
-        Ok((id, self.admit(view, bus, (id, id.arrival(), 0), content, Audience::All).await?))
+        Ok((id, Some(self.admit(view, bus, (id, id.arrival(), 0), content, Audience::All).await?)))
     }
 
     /// Returns a random event id.

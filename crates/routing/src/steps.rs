@@ -14,9 +14,12 @@ use bascule_model::trace::{Sampler, Span, TraceContext};
 use bascule_model::uid::GroupId;
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::codec::shard::{Attempt, Origin, Stamp};
+use bascule_statemachine::ports::shard_observer::{AppliedEntries, ShardObserver};
 use bascule_statemachine::shard::facts::Fact;
+use bascule_statemachine::shard::stored::StoredEvent;
 
 use crate::view::{Bus, Lane, View};
+use crate::view_store::ViewStore;
 
 /// Something that happened to an event. Except for `Committed`, only the node where it happened observes it.
 #[derive(Clone, Copy)]
@@ -42,6 +45,14 @@ pub struct EventKey {
     pub arrival: ArrivalId,
     /// When the bus received it.
     pub received: Millis,
+}
+
+impl EventKey {
+    /// The key of a stored event.
+    #[must_use]
+    pub const fn of(event: &StoredEvent) -> Self {
+        Self { id: event.id, arrival: event.arrival, received: event.accepted }
+    }
 }
 
 /// An event that reached a bus.
@@ -185,5 +196,33 @@ impl Steps {
     #[must_use]
     pub fn is_tracing(&self) -> bool {
         self.sampler.get().is_some()
+    }
+}
+
+/// Reports what shard groups apply as steps, and passes everything on to another observer.
+pub struct CommitReporter {
+    /// Gets the steps.
+    pub steps: Arc<Steps>,
+    /// Provides their view.
+    pub view_store: Arc<ViewStore>,
+    /// The other observer.
+    pub next: Arc<dyn ShardObserver>,
+}
+
+impl ShardObserver for CommitReporter {
+    fn leading(&self, group: GroupId, term: u64) {
+        self.next.leading(group, term);
+    }
+
+    fn stopped(&self, group: GroupId) {
+        self.next.stopped(group);
+    }
+
+    fn applied(&self, group: GroupId, index: u64, mut entries: AppliedEntries) {
+        let facts = std::mem::take(&mut entries.facts);
+        self.next.applied(group, index, entries);
+        if !facts.is_empty() {
+            self.steps.observe(&self.view_store.current(), Step::Committed(group, index, &facts));
+        }
     }
 }

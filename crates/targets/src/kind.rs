@@ -1,6 +1,6 @@
 //! The traits that each target kind implements in its file under `kinds`.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -249,6 +249,8 @@ pub struct Invocation<'a> {
     pub http: &'a HttpParameters,
     /// Asked after the wait for a call slot. If it returns false, nothing is sent.
     pub may_send: &'a MaySend,
+    /// Receives the status of a webhook's response.
+    pub http_status: &'a OnceLock<u16>,
 }
 
 /// Says whether an attempt may still call its target.

@@ -290,5 +290,5 @@ fn append(event: [u8; 16], rules: &[u64], queued: bool, keyed: bool, archived: b
         stamp: Some(stamp),
         frame: Bytes::from_static(b"sealed"),
     };
-    shard::Command { kind: Some(shard::Kind::Append(Append { events: vec![event], token })) }
+    shard::Command { kind: Some(shard::Kind::Append(Append { events: vec![event], token, origin: None })) }
 }

@@ -405,6 +405,12 @@ impl GroupDeliveryState {
         }
     }
 
+    /// Returns when a delivery is due again, right after [`GroupDeliveryState::report`] has planned its retry.
+    #[must_use]
+    pub fn planned_retry(&self, start: AttemptStart) -> Option<Millis> {
+        Some(Millis(self.lane_states.get(&start.target)?.parks.get(&start.sequence)?.due_ms))
+    }
+
     /// Takes back an attempt from [`GroupDeliveryState::next`] that did not call its target. It is due again at once.
     pub fn withdraw(&mut self, start: AttemptStart, now: Millis) {
         self.close(start);

@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn each_arrival_is_shown_while_pending() {
         let mut rows = InMemory::default();
-        run(&mut rows, Kind::Append(Append { events: vec![put(), put()], token: None }));
+        run(&mut rows, Kind::Append(Append { events: vec![put(), put()], token: None, origin: None }));
         assert_eq!(found(&rows, 1), Some(vec![(Uid(11), DeliveryProgress::Pending)]));
         // A finished event keeps its row until the watermark moves.
         run(&mut rows, ends(1, 1));

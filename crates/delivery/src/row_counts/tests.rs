@@ -74,7 +74,7 @@ impl Leader {
         let id = Bytes::from_static(&[7; 16]);
         let stamp = Some(Stamp { control_index: 5, rules: vec![rule], ..Stamp::default() });
         let event = Event { event_id: id.clone(), arrival_id: id, bus: 1, stamp, frame: Bytes::from_static(b"e") };
-        self.run(9, vec![Kind::Append(Append { events: vec![event; 10], token: None }); count / 10]);
+        self.run(9, vec![Kind::Append(Append { events: vec![event; 10], token: None, origin: None }); count / 10]);
     }
 
     fn source(&self) -> CountSource<'_> {

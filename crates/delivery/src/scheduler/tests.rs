@@ -107,7 +107,7 @@ impl World {
             kept_ms: SCHEDULE_TOKEN_KEPT_MS,
             replaces: before,
         };
-        let append = shard::Kind::Append(shard::Append { events: vec![event], token: Some(token) });
+        let append = shard::Kind::Append(shard::Append { events: vec![event], token: Some(token), origin: None });
         let entry = shard::Entry {
             time_ms: self.now.0,
             only_in_term: 0,

@@ -13,6 +13,7 @@ use bascule_model::name::AccountId;
 use bascule_model::uid::ControlIndex;
 use bascule_routing::error::EntryError;
 use bascule_routing::put::PutMode;
+use bascule_statemachine::codec::shard::{Origin, OriginKind};
 
 use crate::handlers::{ApiService, StreamHandler, get_event, handlers, request_fields, tail};
 use crate::stack::{Authorized, Incoming, ResponseStream, Validated};
@@ -91,18 +92,24 @@ impl ApiService {
         let refused = |at| permit.denial(at).map(|refusal| failed(refusal.reason, refusal.message.clone()));
         let mut entries: Vec<PutEventsResultEntry> = (0..put.count).map(|at| refused(at).unwrap_or_default()).collect();
         let mut control_index = 0;
+        let origin = origin_of(&permit)?;
         if put.mode == PutMode::Write {
-            self.apply_rate_limits(&permit, &mut put, &mut entries);
+            self.apply_rate_limits(&permit, &origin, &mut put, &mut entries);
             let in_full = self.entries_to_record(&permit, &put);
             if !in_full.is_empty() {
                 audit::record_in_full(&in_full).await?;
             }
         }
         if !put.entries.is_empty() {
-            let outcome = self.services.put.put(permit.caller_account(), &put.entries, put.at_least, put.mode).await;
+            let outcome =
+                self.services.put.put(permit.caller_account(), &origin, &put.entries, put.at_least, put.mode).await;
             let outcome = outcome.map_err(errors::put)?;
             control_index = outcome.index.0;
-            for (at, result) in put.places.into_iter().zip(outcome.entries) {
+            for ((at, entry), result) in put.places.into_iter().zip(&put.entries).zip(outcome.entries) {
+                if let (Err(error), PutMode::Write) = (&result, put.mode) {
+                    let (code, message) = (errors::entry(error).name(), error.to_string());
+                    self.services.put.report_refused(permit.caller_account(), &origin, entry, (code, &message));
+                }
                 if let Some(place) = entries.get_mut(at) {
                     *place = to_api(result, put.mode);
                 }
@@ -129,7 +136,13 @@ impl ApiService {
     }
 
     /// Removes entries that exceed their bus's rate limit and marks them as failed in `results`.
-    fn apply_rate_limits(&self, permit: &Authorized, put: &mut PutEventsInput, results: &mut [PutEventsResultEntry]) {
+    fn apply_rate_limits(
+        &self,
+        permit: &Authorized,
+        origin: &Origin,
+        put: &mut PutEventsInput,
+        results: &mut [PutEventsResultEntry],
+    ) {
         let (entries, places) = (std::mem::take(&mut put.entries), std::mem::take(&mut put.places));
         for (entry, at) in entries.into_iter().zip(places) {
             match self.stack.check_bus_rate(permit.entry_arn(at), 1) {
@@ -138,6 +151,8 @@ impl ApiService {
                     put.places.push(at);
                 }
                 Err(refusal) => {
+                    let why = (refusal.reason.name(), refusal.message.as_str());
+                    self.services.put.report_refused(permit.caller_account(), origin, &entry, why);
                     if let Some(place) = results.get_mut(at) {
                         *place = failed(refusal.reason, refusal.message);
                     }
@@ -145,6 +160,15 @@ impl ApiService {
             }
         }
     }
+}
+
+fn origin_of(permit: &Authorized) -> Result<Origin, Refusal> {
+    Ok(Origin {
+        kind: OriginKind::Put.into(),
+        name: permit.resolved_caller().map(|caller| caller.arn().to_owned()).unwrap_or_default(),
+        account: permit.caller_account().number(),
+        request_id: audit::required()?.request_id(),
+    })
 }
 
 fn failed(reason: Reason, error_message: String) -> PutEventsResultEntry {

@@ -7,7 +7,7 @@ use bascule_model::id::EventId;
 use bascule_model::name::AccountId;
 use bascule_model::rule::RuleState;
 use bascule_model::uid::Uid;
-use bascule_statemachine::codec::shard::Stamp;
+use bascule_statemachine::codec::shard::{Origin, OriginKind, Stamp};
 use bascule_statemachine::limits::TOKEN_LIMIT_MS;
 
 use super::EventPublisher;
@@ -67,14 +67,15 @@ impl EventPublisher {
     pub async fn audit_records(&self, view: &View, bus: &Bus, records: &[AuditEvent]) -> Result<u64, EntryError> {
         let cluster = view.cluster.as_ref().ok_or(EntryError::NoLeader)?;
         let (mut batch, mut skipped) = (Vec::new(), 0);
+        let origin = Origin::of(OriginKind::Audit, String::new());
         for record in records {
             match (self.admit_record(view, bus, &cluster.scope, record).await, record.token) {
-                (Ok(Some(admitted)), Some(name)) => {
+                (Ok(admitted), Some(name)) => {
                     let group = proposal::group_for_key(view, bus, &name)?;
                     let token = token(bus, record.id, name, TOKEN_LIMIT_MS);
-                    self.store(&mut [admitted], Placement::Once(group, token)).await?;
+                    self.store(view, &origin, &mut [admitted], Placement::Once(group, token)).await?;
                 }
-                (Ok(admitted), _) => batch.extend(admitted),
+                (Ok(admitted), _) => batch.push(admitted),
                 (Err(NotAdmitted::Encryption(error)), _) => return Err(error),
                 (Err(NotAdmitted::Matching(error)), _) => {
                     tracing::error!(event_id = %record.id, %error, "the audit bus skips a record that cannot be matched");
@@ -83,7 +84,7 @@ impl EventPublisher {
             }
         }
         // Events without a token go last, so that a retry after an earlier failure does not repeat them.
-        self.store(&mut batch, Placement::AnyGroup(EventOrigin::Caller)).await?;
+        self.store(view, &origin, &mut batch, Placement::AnyGroup(EventOrigin::Caller)).await?;
         Ok(skipped)
     }
 
@@ -93,12 +94,13 @@ impl EventPublisher {
         bus: &Bus,
         scope: &Scope,
         record: &AuditEvent,
-    ) -> Result<Option<Admitted>, NotAdmitted> {
+    ) -> Result<Admitted, NotAdmitted> {
         let scope = scope.of_account(record.account.unwrap_or(bus.account));
         let envelope = Envelope::of(&record.entry, record.id, &scope, self.clock.wall())
             .map_err(|refusal| NotAdmitted::Matching(refusal.into()))?;
         let audience = Audience::Audit { is_read: record.is_read };
-        self.admit(view, bus, (record.id, record.id.arrival(), 0), Content::Entry(&envelope, ""), audience).await
+        self.admit(view, bus, (record.id, record.id.arrival(), 0), Content::Entry(&envelope, &record.entry), audience)
+            .await
     }
 }
 

@@ -1,16 +1,18 @@
 //! Puts events of every origin on a bus. `admit` matches an event against rules and archives and encrypts it. `store`
-//! appends a batch of admitted events and shows them to tails. An event that matches nothing is acknowledged without
-//! being stored.
+//! appends a batch of admitted events, reports them as steps and shows them to tails. An event that matches nothing is
+//! acknowledged without being stored.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use opentelemetry::KeyValue;
 
+use bascule_model::event::Entry;
 use bascule_model::id::{ArrivalId, EventId};
+use bascule_model::trace::{Span, TraceContext};
 use bascule_model::uid::{GroupId, Uid};
 use bascule_statemachine::codec::payload::Payload;
-use bascule_statemachine::codec::shard::{Append, AppendTransfer, Event, Kind, Stamp, Token};
+use bascule_statemachine::codec::shard::{Append, AppendTransfer, Event, Kind, Origin, Stamp, Token};
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::shard::reply::{Reply, TransferResult};
 
 use super::proposal::{EventOrigin, unexpected};
@@ -22,14 +24,50 @@ use crate::event_tail::AcceptedEvent;
 use crate::limits::PUT_OVERHEAD_LIMIT_BYTES;
 use crate::payload_crypto::FrameBinding;
 use crate::stamp::{self, MatchInput};
+use crate::steps::EventKey;
 use crate::view::{Bus, Lane, Rule, View};
 
 /// The content of an event.
 pub(super) enum Content<'a> {
-    /// A new entry and its trace header. It is serialized only if it is stored or shown to a tail.
-    Entry(&'a Envelope<'a>, &'a str),
+    /// A new entry and its envelope, which is serialized only if its text is needed.
+    Entry(&'a Envelope<'a>, &'a Entry),
     /// A serialized event.
     Written(Payload),
+}
+
+impl Content<'_> {
+    /// Returns the trace context that the event came with.
+    pub(super) fn trace(&self) -> Option<TraceContext> {
+        match self {
+            Self::Entry(_, entry) => {
+                entry.trace.clone().or_else(|| TraceContext::of_xray(entry.trace_header.as_deref()?))
+            }
+            Self::Written(payload) => payload.trace(),
+        }
+    }
+
+    /// Serializes the event. If its arrival has a `span`, that becomes the parent of its deliveries.
+    pub(super) fn into_payload(self, view: &View, span: Option<&Span>) -> Payload {
+        let mut payload = match self {
+            Self::Entry(envelope, entry) => {
+                let trace_header = entry.trace_header.clone().unwrap_or_default();
+                Payload { body: envelope.write().into(), trace_header, ..Payload::default() }
+                    .with_trace(entry.trace.as_ref())
+            }
+            Self::Written(payload) => payload,
+        };
+        if let Some(span) = span {
+            payload.set_trace(&span.context);
+        }
+        if !has(view, Feature::TraceContext) {
+            payload.keep_only_xray_header();
+        }
+        payload
+    }
+}
+
+fn has(view: &View, feature: Feature) -> bool {
+    view.cluster.as_ref().is_some_and(|cluster| cluster.has(feature))
 }
 
 /// Who may get an event, besides the archives of its bus.
@@ -66,17 +104,21 @@ pub enum Transferred {
     BelowFloor,
 }
 
-/// An event that is to be stored, or at least shown to tails.
+/// An event that has been matched.
 pub(super) struct Admitted {
     /// Its position in a put, or its sequence number in a lane.
     pub(super) number: u64,
     /// Final once `store` has succeeded.
     pub(super) outcome: Transferred,
     pub(super) event: Option<Event>,
-    /// The number of queues that get it with the append.
-    queues: usize,
-    /// The copy for tails. It shares the event's text.
-    copy: Option<(Uid, AcceptedEvent)>,
+    pub(super) bus: Uid,
+    pub(super) key: EventKey,
+    /// Who gets it, if it is to be stored.
+    pub(super) stamp: Option<Stamp>,
+    /// Its plaintext, if it is to be stored, or if a tail or a reader of steps wants it.
+    pub(super) payload: Option<Payload>,
+    pub(super) span: Option<Span>,
+    is_for_tails: bool,
 }
 
 impl Admitted {
@@ -99,7 +141,7 @@ impl From<NotAdmitted> for EntryError {
 }
 
 impl EventPublisher {
-    /// Matches and encrypts an event. Returns `None` if nothing is left to do for it.
+    /// Matches an event, and encrypts it if it is to be stored.
     pub(super) async fn admit(
         &self,
         view: &View,
@@ -107,26 +149,34 @@ impl EventPublisher {
         (id, arrival, hops): (EventId, ArrivalId, u32),
         content: Content<'_>,
         audience: Audience<'_>,
-    ) -> Result<Option<Admitted>, NotAdmitted> {
+    ) -> Result<Admitted, NotAdmitted> {
         let (stamp, archives) = self.match_event(view, bus, &content, audience).map_err(NotAdmitted::Matching)?;
-        let is_unmatched = stamp.is_none() && archives.is_empty();
-        if is_unmatched && !(matches!(audience, Audience::All) && self.tails.is_watched(bus.uid)) {
-            return Ok(None);
+        let is_matched = stamp.is_some() || !archives.is_empty();
+        let key = EventKey { id, arrival, received: self.clock.wall() };
+        let mut admitted = Admitted {
+            number: 0,
+            outcome: Transferred::Unmatched,
+            event: None,
+            bus: bus.uid,
+            key,
+            stamp: None,
+            payload: None,
+            span: self.arrival_span(key, &content),
+            is_for_tails: is_matched || (matches!(audience, Audience::All) && self.tails.is_watched(bus.uid)),
+        };
+        // The readers are asked even if a tail wants it, because they count the questions.
+        if !is_matched && !self.steps.wants_dropped_payload(bus) && !admitted.is_for_tails {
+            return Ok(admitted);
         }
-        let payload = match content {
-            Content::Entry(envelope, trace_header) => {
-                Payload { body: envelope.write().into(), trace_header: trace_header.to_owned(), attributes: Vec::new() }
-            }
-            Content::Written(payload) => payload,
-        };
-        let copy = Some((bus.uid, AcceptedEvent { id, text: payload.body.clone() }));
-        let Some(stamp) = archives.add_to(stamp, view, &payload.body) else {
-            return Ok(Some(Admitted { number: 0, outcome: Transferred::Unmatched, event: None, queues: 0, copy }));
-        };
-        let queues = stamp.direct.len();
-        let event = self.encrypt(view, bus, Stamp { hops, ..stamp }, (id, arrival), &payload).await;
-        let event = Some(event.map_err(NotAdmitted::Encryption)?);
-        Ok(Some(Admitted { number: 0, outcome: Transferred::Stored, event, queues, copy }))
+        let payload = content.into_payload(view, admitted.span.as_ref());
+        if let Some(stamp) = archives.add_to(stamp, view, &payload.body) {
+            let stamp = Stamp { hops, ..stamp };
+            let event = self.encrypt(view, bus, stamp.clone(), (id, arrival), &payload).await;
+            admitted.event = Some(event.map_err(NotAdmitted::Encryption)?);
+            (admitted.outcome, admitted.stamp) = (Transferred::Stored, Some(stamp));
+        }
+        admitted.payload = Some(payload);
+        Ok(admitted)
     }
 
     /// Returns the rules and the archives that get an event.
@@ -177,47 +227,60 @@ impl EventPublisher {
         Ok(Event { event_id, arrival_id, bus: uid.0, stamp: Some(stamp), frame })
     }
 
-    /// Appends the events that matched in one command, sets their outcomes, and shows the accepted ones to tails.
-    pub(super) async fn store(&self, batch: &mut [Admitted], placement: Placement) -> Result<(), EntryError> {
+    /// Appends the events that matched in one command and sets their outcomes. Reports the accepted ones as steps, and
+    /// shows them to tails.
+    pub(super) async fn store(
+        &self,
+        view: &View,
+        origin: &Origin,
+        batch: &mut [Admitted],
+        placement: Placement,
+    ) -> Result<(), EntryError> {
         // A transfer fails as a whole. A put's unmatched entries succeed even if the others fail.
         let fails_whole = matches!(placement, Placement::Lane(..));
-        let written = self.append(batch, placement).await;
-        let (mut copies, mut queued) = (Vec::new(), 0);
-        for admitted in batch {
+        let written = self.append(batch, placement, has(view, Feature::History).then_some(origin)).await;
+        let (mut copies, ended) = (Vec::new(), self.clock.wall());
+        for admitted in &*batch {
             let is_accepted = match admitted.outcome {
                 Transferred::Stored => written.is_ok(),
                 Transferred::Unmatched => written.is_ok() || !fails_whole,
                 Transferred::Repeated | Transferred::BelowFloor => false,
             };
             if is_accepted {
-                copies.extend(admitted.copy.take());
-                queued += admitted.queues;
+                self.report_accepted(view, origin, admitted, ended);
+                let payload = admitted.payload.as_ref().filter(|_| admitted.is_for_tails);
+                let copy = |payload: &Payload| AcceptedEvent { id: admitted.key.id, text: payload.body.clone() };
+                copies.extend(payload.map(|payload| (admitted.bus, copy(payload))));
             }
-        }
-        if queued > 0 {
-            let labels = [KeyValue::new("kind", "queue"), KeyValue::new("outcome", "delivered")];
-            self.delivery_attempts.add(queued as u64, &labels);
         }
         self.tails.broadcast(&copies);
         written
     }
 
-    async fn append(&self, batch: &mut [Admitted], placement: Placement) -> Result<(), EntryError> {
+    async fn append(
+        &self,
+        batch: &mut [Admitted],
+        placement: Placement,
+        origin: Option<&Origin>,
+    ) -> Result<(), EntryError> {
         let events: Vec<Event> = batch.iter_mut().filter_map(|admitted| admitted.event.take()).collect();
         let count = events.len();
         let reply = match placement {
             _ if count == 0 => return Ok(()),
-            Placement::AnyGroup(origin) => {
+            Placement::AnyGroup(when_full) => {
                 let bytes: usize = events.iter().map(|event| event.frame.len() + 256).sum();
                 debug_assert!(bytes < 2 * 1_048_576 + PUT_OVERHEAD_LIMIT_BYTES);
-                self.propose_to_any_group(&Kind::Append(Append { events, token: None }), bytes, origin).await?
+                let append = Append { events, token: None, origin: origin.cloned() };
+                self.propose_to_any_group(&Kind::Append(append), bytes, when_full).await?
             }
             Placement::Once(group, token) => {
-                self.propose(group, Kind::Append(Append { events, token: Some(token) })).await?
+                self.propose(group, Kind::Append(Append { events, token: Some(token), origin: origin.cloned() }))
+                    .await?
             }
             Placement::Lane(group, command) => {
                 let sequences: Vec<u64> = matched(batch).map(|admitted| admitted.number).collect();
-                self.propose(group, Kind::AppendTransfer(AppendTransfer { events, sequences, ..command })).await?
+                let command = AppendTransfer { events, sequences, origin: origin.cloned(), ..command };
+                self.propose(group, Kind::AppendTransfer(command)).await?
             }
         };
         match reply {

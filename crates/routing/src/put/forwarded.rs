@@ -5,7 +5,7 @@ use bytes::Bytes;
 use bascule_model::id::{self, ArrivalId, EventId};
 use bascule_model::uid::Uid;
 use bascule_statemachine::codec::payload::Payload;
-use bascule_statemachine::codec::shard::{AppendTransfer, Event};
+use bascule_statemachine::codec::shard::{AppendTransfer, Event, Origin};
 use bascule_statemachine::limits::TRANSFER_LIMIT_EVENTS;
 
 use super::entrance::{Admitted, Audience, Content, Placement, Transferred};
@@ -27,6 +27,8 @@ pub struct Hop {
     pub hops: u32,
     /// The event.
     pub payload: Payload,
+    /// The rule that forwards it.
+    pub origin: Origin,
 }
 
 /// Events from one lane of another region. A lane is one forwarder in one shard group of the sender.
@@ -41,6 +43,8 @@ pub struct Transfer {
     pub rewind: bool,
     /// The events, in order.
     pub events: Vec<ForwardedEvent>,
+    /// The rule that forwards them.
+    pub origin: Origin,
 }
 
 /// An event from another region.
@@ -65,8 +69,8 @@ impl EventPublisher {
     /// Fails if the event was not stored. After [`EntryError::Unknown`] it may have been.
     pub async fn hop(&self, view: &View, hop: Hop) -> Result<(), EntryError> {
         let (bus, identity) = (destination(view, hop.bus)?, (hop.event, hop.arrival, hop.hops));
-        let mut admitted = self.admit(view, bus, identity, Content::Written(hop.payload), Audience::All).await?;
-        self.store(admitted.as_mut_slice(), Placement::AnyGroup(EventOrigin::Delivery)).await
+        let admitted = self.admit(view, bus, identity, Content::Written(hop.payload), Audience::All).await?;
+        self.store(view, &hop.origin, &mut [admitted], Placement::AnyGroup(EventOrigin::Delivery)).await
     }
 
     /// Publishes events from another region, except for repeats, and returns the result of each in order. `may_write`
@@ -81,7 +85,7 @@ impl EventPublisher {
         transfer: Transfer,
         may_write: &(dyn Fn() -> bool + Sync),
     ) -> Result<Vec<Result<Transferred, EntryError>>, EntryError> {
-        let Transfer { bus, lane, floor, rewind, events } = transfer;
+        let Transfer { bus, lane, floor, rewind, events, origin } = transfer;
         let bus = destination(view, bus)?;
         let group = proposal::group_for_key(view, bus, &lane)?;
         if let Some(shortage) = self.propose.disk_shortage(group) {
@@ -91,12 +95,11 @@ impl EventPublisher {
         let (mut positions, mut batch) = (Vec::new(), Vec::new());
         for ForwardedEvent { sequence, event, arrival, hops, payload } in events {
             match self.admit(view, bus, (event, arrival, hops), Content::Written(payload), Audience::All).await {
-                Ok(Some(admitted)) => {
+                Ok(admitted) => {
                     positions.push(results.len());
                     results.push(Ok(admitted.outcome));
                     batch.push(admitted.numbered(sequence));
                 }
-                Ok(None) => results.push(Ok(Transferred::Unmatched)),
                 Err(failure) => results.push(Err(EntryError::from(failure))),
             }
         }
@@ -109,7 +112,7 @@ impl EventPublisher {
             if !may_write() {
                 return Err(EntryError::Busy);
             }
-            self.store(&mut batch[start..end], Placement::Lane(group, command.clone())).await?;
+            self.store(view, &origin, &mut batch[start..end], Placement::Lane(group, command.clone())).await?;
             start = end;
         }
         for (position, admitted) in positions.into_iter().zip(&batch) {

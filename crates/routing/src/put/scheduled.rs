@@ -6,7 +6,7 @@ use bascule_model::arn::Arn;
 use bascule_model::event::Entry;
 use bascule_model::id::{self, EventId};
 use bascule_model::time::Millis;
-use bascule_statemachine::codec::shard::Token;
+use bascule_statemachine::codec::shard::{Origin, OriginKind, Token};
 
 use super::entrance::{Audience, Content, Placement, token};
 use super::{EventPublisher, proposal};
@@ -28,23 +28,23 @@ impl EventPublisher {
         let scope = cluster.scope.of_account(bus.account);
         let (name, before) = (scheduled_event_id(rule.uid.0, due), scheduled_event_id(rule.uid.0, rule.fired));
         let id = EventId::from_random(name);
+        let rule_arn = Arn::rule(&scope, &bus.name, &rule.name).to_string();
         let entry = Entry {
             source: "aws.events".to_owned(),
             detail_type: "Scheduled Event".to_owned(),
             detail: "{}".to_owned(),
-            resources: vec![Arn::rule(&scope, &bus.name, &rule.name).to_string()],
+            resources: vec![rule_arn.clone()],
             time: Some(due),
             ..Entry::default()
         };
         let envelope = Envelope::of(&entry, id, &scope, due)?;
-        let content = Content::Entry(&envelope, "");
-        let Some(admitted) = self.admit(view, bus, (id, id.arrival(), 0), content, Audience::Rule(rule)).await? else {
-            return Ok(());
-        };
+        let content = Content::Entry(&envelope, &entry);
+        let admitted = self.admit(view, bus, (id, id.arrival(), 0), content, Audience::Rule(rule)).await?;
         // All events of a rule go to one group, so that each token can replace the previous one.
         let group = proposal::group_for_key(view, bus, &rule.uid.0.to_be_bytes())?;
         let token = Token { replaces: Bytes::copy_from_slice(&before), ..token(bus, id, name, SCHEDULE_TOKEN_KEPT_MS) };
-        self.store(&mut [admitted], Placement::Once(group, token)).await
+        self.store(view, &Origin::of(OriginKind::Schedule, rule_arn), &mut [admitted], Placement::Once(group, token))
+            .await
     }
 }
 

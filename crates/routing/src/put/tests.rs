@@ -117,7 +117,8 @@ impl Fixture {
         state.targets.insert(Uid(7), TargetRow { uid: 7, rule_uid: 6, created_at: 1, target, ..TargetRow::default() });
         let (group, views) = (Arc::new(Group::default()), ViewStore::start(Arc::new(NoSpawn)));
         let (propose, meter) = (Arc::clone(&group), NoopMeterProvider::new().meter("test"));
-        let publisher = EventPublisher::new(views, crypto, propose, Arc::new(FixedClock), entropy, &meter);
+        let publisher =
+            EventPublisher::new(views, crypto, propose, Arc::new(FixedClock), entropy, Arc::default(), &meter);
         let tail = publisher.tails().open(BUS).unwrap();
         Self { publisher, view: View::of(ControlIndex(1), state), group, tail }
     }
@@ -129,7 +130,8 @@ impl Fixture {
         events: &[(u8, &str)],
         may_write: bool,
     ) -> Result<Vec<Option<Transferred>>, EntryError> {
-        let mut transfer = Transfer { bus: BUS, lane: [9; 16], floor, rewind: false, events: Vec::new() };
+        let mut transfer =
+            Transfer { bus: BUS, lane: [9; 16], floor, rewind: false, events: Vec::new(), origin: Default::default() };
         for &(number, text) in events {
             let payload = Payload { body: Bytes::copy_from_slice(text.as_bytes()), ..Payload::default() };
             let (event, arrival) = (EventId([number; 16]), ArrivalId([number; 16]));

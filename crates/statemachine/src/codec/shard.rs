@@ -71,7 +71,7 @@ pub struct Commands {
 #[derive(Clone, PartialEq, Message)]
 pub struct Command {
     /// The command. Missing if a newer build wrote an unknown kind, which is an error.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 30, 31, 32, 40, 50")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 30, 31, 32, 40, 50, 51")]
     pub kind: Option<Kind>,
 }
 
@@ -135,6 +135,9 @@ pub enum Kind {
     /// Stores events from another region, except for repeats. Since feature level 2.
     #[prost(message, tag = "50")]
     AppendTransfer(AppendTransfer),
+    /// Tells all replicas of attempts, for the history of events. Since feature level 2.
+    #[prost(message, tag = "51")]
+    Attempts(Attempts),
 }
 
 /// The match stamp: the rules and queues that an event matched when it was accepted.
@@ -180,6 +183,9 @@ pub struct Append {
     /// The client token for deduplication. Allowed only with at most one event.
     #[prost(message, optional, tag = "2")]
     pub token: Option<Token>,
+    /// Where the events came from. Since feature level 2.
+    #[prost(message, optional, tag = "50")]
+    pub origin: Option<Origin>,
 }
 
 /// A matched, encrypted event.

@@ -11,11 +11,11 @@ levels! {
         Append, Checkpoint, Detach, Attach, DeadLetter, Enqueue, Receive, Settle, Tombstone, Expire,
         Measure: QueueSettings, SendMessages: DirectSends, Redeliver: Redrive, ExpireArchive: Archives,
         ControlReplay: Replays, AdvanceReplay: Replays, ForgetReplay: Replays, AuditRecord: AuditRecords,
-        AppendTransfer: Regions,
+        AppendTransfer: Regions, Attempts: History,
     };
     struct Stamp: Base { control_index, rules, direct, hops, archives: Archives };
     struct DirectTarget: Base { target, queue, rule };
-    struct Append: Base { events, token };
+    struct Append: Base { events, token, origin: History };
     struct Event: Base { event_id, arrival_id, bus, stamp, frame };
     struct EventRow: Base { event, accepted_ms, owners };
     enum FinalStatus: Base { Unspecified, Delivered, DeadLettered, Cancelled, Undecryptable, Expired };
@@ -70,7 +70,7 @@ levels! {
     oneof reply::Kind: Base {
         Deposed, Refused as reply::RejectionCode, Appended, Repeated, TokenReused, TokensFull, Checkpointed, Detached,
         Attached, Placed, Received, NoQueue, Settled, TombstoneAdded, Expired, Measured: QueueSettings, Replay: Replays,
-        Transferred: Regions,
+        Transferred: Regions, Noted: History,
     };
     enum reply::RejectionCode: Base { Unspecified, Incomplete, Unsorted, TooMany, NoUid };
     struct reply::Appended: Base { sequences };
@@ -90,7 +90,16 @@ levels! {
     struct SizeRow: QueueSettings { messages, bytes, whole, sequence, target };
     struct Token: Base { bus, mac, content, event_id, kept_ms, replaces };
     struct TokenRow: Base { event_id, content, until_ms };
-    struct AppendTransfer: Regions { lane, floor, rewind, events, sequences };
+    struct AppendTransfer: Regions { lane, floor, rewind, events, sequences, origin: History };
+    struct Origin: History { kind as OriginKind, name, account, request_id };
+    enum OriginKind: History { Unspecified, Put, Schedule, Bus, Region, Audit, Alarm, Replay, Redrive };
+    struct Attempts: History { attempts };
+    struct Attempt: History {
+        sequence, target, number, started_ms, took_ms, result as AttemptResult, http_status, code, message, next_ms,
+    };
+    enum AttemptResult: History {
+        Unspecified, Delivered, Failed, Refused, Unreachable, Denied, KeyUnavailable, Undecryptable, Postponed,
+    };
     struct TransferLaneRow: Regions { floor, used_hour, arrivals, scan_from };
     struct reply::TransferResults: Regions { results as reply::TransferResultCode };
     enum reply::TransferResultCode: Regions { Unspecified, Stored, Repeated, BelowFloor };

@@ -86,7 +86,7 @@ fn control_commands_need_the_level_of_their_newest_part() {
 fn shard_commands_need_the_level_of_their_newest_part() {
     use shard_wire::{Append, ArchiveStamp, Command, Enqueue, Event, Kind, Measure, Stamp};
     let event = |archives| Event { stamp: Some(Stamp { archives, ..Stamp::default() }), ..Event::default() };
-    let append = |last| Kind::Append(Append { events: vec![event(None), event(last)], token: None });
+    let append = |last| Kind::Append(Append { events: vec![event(None), event(last)], token: None, origin: None });
     for (kind, expected) in [
         (append(None), 0),
         (append(Some(ArchiveStamp::default())), 1),
@@ -96,6 +96,8 @@ fn shard_commands_need_the_level_of_their_newest_part() {
         (Kind::ForgetReplay(0), 1),
         (Kind::AuditRecord(Bytes::new()), 1),
         (Kind::AppendTransfer(shard_wire::AppendTransfer::default()), 2),
+        (Kind::Append(Append { origin: Some(shard_wire::Origin::default()), ..Append::default() }), 2),
+        (Kind::Attempts(shard_wire::Attempts::default()), 2),
     ] {
         let commands = vec![Command { kind: Some(append(None)) }, Command { kind: Some(kind) }];
         assert_eq!(commands.needs_level(), expected, "{commands:?}");

@@ -2,6 +2,7 @@
 
 use bascule_model::uid::GroupId;
 
+use crate::shard::facts::Fact;
 use crate::shard::new_events::NewEvents;
 use crate::shard::reply::Effect;
 
@@ -12,6 +13,8 @@ pub struct AppliedEntries {
     pub effects: Vec<Effect>,
     /// The events that each entry stored.
     pub events: Vec<NewEvents>,
+    /// What the entries did to events, in order.
+    pub facts: Vec<Fact>,
     /// The encoded size of the entries.
     pub bytes: usize,
 }

@@ -6,6 +6,7 @@ use bascule_model::uid::{Sequence, Uid};
 use crate::codec::shard::{Append, DeadLetterRow, Event, EventRow, FinalStatus, Redeliver, RefRow, Stamp};
 use crate::key::Key;
 use crate::shard::apply_context::{ShardApplyContext, is_direct};
+use crate::shard::facts::StoredFact;
 use crate::shard::reply::{Effect, Reply};
 use crate::shard::{Error, archive, event_rows, rows, size};
 use crate::table_ids::Table;
@@ -38,6 +39,7 @@ pub(super) fn append_event(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, s
     ctx.meta.next_sequence += 1;
     archive::store(ctx, sequence, event, stamp)?;
     let event = &*archive::without_archive_keys(event, stamp);
+    ctx.facts.stored(ctx.meta.time_ms, StoredFact { sequence, event: event.clone(), skip: skip.to_vec() });
     if !stamp.rules.is_empty() {
         let owners = reference(ctx, sequence, stamp, skip)?;
         let row = EventRow { event: Some(event.clone()), accepted_ms: ctx.meta.time_ms, owners };

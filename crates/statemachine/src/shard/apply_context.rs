@@ -19,6 +19,7 @@ use crate::key::{Key, Range};
 use crate::limits::{OUTCOME_KEPT_MS, OUTCOME_SWEEP_LIMIT_ROWS, OUTCOMES_LIMIT_ROWS};
 use crate::overlay::Overlay;
 use crate::ports::tables::Read;
+use crate::shard::facts::Facts;
 use crate::shard::new_events::NewEvents;
 use crate::shard::reply::Effect;
 use crate::shard::{Error, event_rows, read, rows};
@@ -71,6 +72,7 @@ pub(super) struct ShardApplyContext<'entry, 'rows> {
     lanes: Option<BTreeMap<u64, Vec<DetachedTarget>>>,
     effects: BTreeSet<Effect>,
     pub(super) new_events: NewEvents,
+    pub(super) facts: Facts,
     /// Whether to delete old outcome rows at the end of the entry.
     pub(super) sweeps: bool,
 }
@@ -91,6 +93,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             uncounted: BTreeSet::new(),
             lanes: None,
             effects: BTreeSet::new(),
+            facts: Facts::default(),
             sweeps: false,
         })
     }
@@ -282,6 +285,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             FinalStatus::Expired => count.expired += 1,
             FinalStatus::Unspecified => return Err(Error::NewerBuild),
         }
+        self.facts.ended(sequence, target, end);
         if end.terminal() != FinalStatus::Delivered {
             self.put(rows::outcome(sequence, target), end);
             // INVARIANT SH-6: by SH-1 this row is new, so the count grows by one.

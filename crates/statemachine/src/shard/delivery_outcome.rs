@@ -5,6 +5,7 @@ use bascule_model::uid::Uid;
 use crate::codec::shard::{DeadLetter, DeadLetterRow, Enqueue, Event, FinalStatus, KIND_BODY, MessageRow};
 use crate::limits::{BUS_DEAD_LETTERS_LIMIT_ROWS, REASON_LIMIT_BYTES};
 use crate::shard::apply_context::{ShardApplyContext, StoredDelivery};
+use crate::shard::facts::LetterFact;
 use crate::shard::reply::{Reply, StoredIn};
 use crate::shard::{Error, rows, send, size};
 use crate::table_ids::Table;
@@ -37,6 +38,8 @@ pub(super) fn dead_letter(ctx: &mut ShardApplyContext<'_, '_>, letter: &DeadLett
         StoredIn::Queue(_) | StoredIn::Bus(_) => ctx.outcome(FinalStatus::DeadLettered, reason(letter)),
     };
     ctx.end(letter.sequence, letter.target, &end)?;
+    let queue = if let StoredIn::Queue(queue) = location { queue.0 } else { 0 };
+    ctx.facts.add_letter(LetterFact { queue, attributes: letter.attributes.clone() });
     Ok(Reply::Stored(location))
 }
 

@@ -1,6 +1,6 @@
 //! What an entry did to events, as apply reports it on every replica. The history of events is made from this.
 
-use crate::codec::shard::{Attempt, Event, FinalStatus, Origin};
+use crate::codec::shard::{Attempt, Attribute, Event, FinalStatus, Kind, Origin, OriginKind, OutcomeRow};
 
 /// One thing that an entry did.
 #[derive(Debug, Clone, PartialEq)]
@@ -54,5 +54,107 @@ pub struct LetterFact {
     /// The uid of the queue that holds it; zero for the bus's table, or if it was dropped.
     pub queue: u64,
     /// Its attributes, such as `ERROR_CODE`, `ERROR_MESSAGE` and `EXHAUSTED_RETRY_CONDITION`.
-    pub attributes: Vec<crate::codec::shard::Attribute>,
+    pub attributes: Vec<Attribute>,
+}
+
+/// Collects the facts of one entry.
+#[derive(Default)]
+pub(super) struct Facts {
+    list: Vec<Fact>,
+    /// The origin of the current command's events, until it stores the first.
+    origin: Option<Origin>,
+    /// The position of the fact that holds the current command's events.
+    stored_at: Option<usize>,
+}
+
+impl Facts {
+    /// Starts a command.
+    pub(super) fn begin(&mut self, kind: &Kind) {
+        self.stored_at = None;
+        self.origin = match kind {
+            Kind::Append(append) => append.origin.clone(),
+            Kind::AppendTransfer(transfer) => transfer.origin.clone(),
+            Kind::Redeliver(_) => Some(Origin::of(OriginKind::Redrive, String::new())),
+            Kind::AdvanceReplay(step) => Some(Origin::of(OriginKind::Replay, step.replay.to_string())),
+            Kind::Attempts(attempts) => return self.list.push(Fact::Attempted(attempts.attempts.clone())),
+            _ => None,
+        };
+    }
+
+    pub(super) fn stored(&mut self, at_ms: u64, event: StoredFact) {
+        if let Some(Fact::Stored { events, .. }) = self.stored_at.and_then(|at| self.list.get_mut(at)) {
+            return events.push(event);
+        }
+        self.stored_at = Some(self.list.len());
+        self.list.push(Fact::Stored { at_ms, origin: self.origin.take().unwrap_or_default(), events: vec![event] });
+    }
+
+    pub(super) fn ended(&mut self, sequence: u64, target: u64, end: &OutcomeRow) {
+        let (at_ms, status, reason) = (end.at_ms, end.terminal(), end.reason.clone());
+        self.list.push(Fact::Ended(EndedFact { at_ms, sequence, target, status, reason, letter: None }));
+    }
+
+    /// Adds a dead letter to the delivery that has just ended.
+    pub(super) fn add_letter(&mut self, letter: LetterFact) {
+        if let Some(Fact::Ended(ended)) = self.list.last_mut() {
+            ended.letter = Some(Box::new(letter));
+        }
+    }
+
+    pub(super) fn into_list(self) -> Vec<Fact> {
+        self.list
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::codec::shard::{Append, Attempts, Checkpoint, Command, DeadLetter, DirectTarget, Entry, Outcome, Stamp};
+    use crate::overlay::{InMemory, Overlay};
+    use crate::shard::apply;
+
+    fn summary(fact: &Fact) -> String {
+        match fact {
+            Fact::Stored { origin, events, .. } => {
+                format!("{} stored {:?}", origin.name, events.iter().map(|it| it.sequence).collect::<Vec<_>>())
+            }
+            Fact::Attempted(attempts) => format!("{} attempt", attempts.len()),
+            Fact::Ended(end) => {
+                let queue = end.letter.as_ref().map(|letter| letter.queue);
+                format!("{} to {}: {:?} {queue:?}", end.sequence, end.target, end.status)
+            }
+        }
+    }
+
+    #[test]
+    fn an_entry_reports_each_event_and_each_end_once() {
+        let direct = vec![DirectTarget { target: 11, queue: 5, rule: 3 }];
+        let (id, stamp) = (Bytes::from_static(&[7; 16]), Some(Stamp { rules: vec![3], direct, ..Stamp::default() }));
+        let event = Event { event_id: id.clone(), arrival_id: id, bus: 2, stamp, frame: Bytes::from_static(&[9; 40]) };
+        let origin = Some(Origin::of(OriginKind::Put, "shop".to_owned()));
+        let delivered =
+            Outcome { sequence: 1, target: 12, terminal: FinalStatus::Delivered.into(), ..Outcome::default() };
+        let letter = DeadLetter { sequence: 2, target: 12, queue: 6, ..DeadLetter::default() };
+        let kinds = [
+            Kind::Append(Append { events: vec![event; 2], token: None, origin }),
+            Kind::Attempts(Attempts { attempts: vec![Attempt::default()] }),
+            Kind::Checkpoint(Checkpoint { watermark: 1, outcomes: vec![delivered; 2] }),
+            Kind::DeadLetter(letter.clone()),
+            Kind::DeadLetter(letter),
+        ];
+        let entry = Entry { commands: kinds.map(|kind| Command { kind: Some(kind) }).to_vec(), ..Entry::default() };
+        let rows = InMemory::default();
+        let facts = apply(&mut Overlay::over(&rows), 1, &entry).unwrap().facts;
+        let expected = [
+            "shop stored [1, 2]",
+            "1 to 11: Delivered None",
+            "2 to 11: Delivered None",
+            "1 attempt",
+            "1 to 12: Delivered None",
+            "2 to 12: DeadLettered Some(6)",
+        ];
+        assert_eq!(facts.iter().map(summary).collect::<Vec<_>>(), expected);
+    }
 }

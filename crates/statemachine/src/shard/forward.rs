@@ -77,7 +77,7 @@ pub(crate) mod tests {
         let settlements = vec![Settlement { receipt, visible_in_ms: Some(0), unseen: true }];
         let redrive = Some(Redrive { queue: 6, after: 3, source: "arn".to_owned() });
         let kinds = [
-            Kind::Append(Append { events: vec![event], token }),
+            Kind::Append(Append { events: vec![event], token, origin: None }),
             Kind::Checkpoint(Checkpoint { watermark: 1, outcomes }),
             Kind::Detach(Detach { target: 12, rule: 4, pending: owed, followed: 1, lane: true, why, created_at: 5 }),
             Kind::Attach(Attach { target: 12 }),

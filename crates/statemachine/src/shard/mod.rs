@@ -41,6 +41,7 @@ use crate::codec::shard::{Entry, Kind};
 use crate::overlay::Overlay;
 use crate::ports::tables::TableError;
 use crate::shard::apply_context::ShardApplyContext;
+use crate::shard::facts::Fact;
 use crate::shard::new_events::NewEvents;
 use crate::shard::reply::{Effect, Reply, ShardRejection};
 use crate::table_ids::Table;
@@ -76,6 +77,8 @@ pub struct ApplyOutput {
     pub effects: Vec<Effect>,
     /// The events that the entry stored.
     pub events: NewEvents,
+    /// What the entry did to events, in order.
+    pub facts: Vec<Fact>,
 }
 
 /// Applies `entry`, committed in `term`, to `overlay`. The result is deterministic. Group time advances to the entry's
@@ -96,11 +99,14 @@ pub fn apply(overlay: &mut Overlay<'_>, term: u64, entry: &Entry) -> Result<Appl
             None => command(&mut ctx, kind)?,
         });
     }
-    Ok(ApplyOutput { replies, events: ctx.take_new_events(), effects: ctx.close()? })
+    let (events, facts) = (ctx.take_new_events(), std::mem::take(&mut ctx.facts).into_list());
+    Ok(ApplyOutput { replies, events, facts, effects: ctx.close()? })
 }
 
 fn command(ctx: &mut ShardApplyContext<'_, '_>, kind: &Kind) -> Result<Reply, Error> {
+    ctx.facts.begin(kind);
     match kind {
+        Kind::Attempts(_) => Ok(Reply::Noted),
         Kind::Append(append) => match &append.token {
             Some(token) => token::append(ctx, append, token),
             None => append::append(ctx, append),

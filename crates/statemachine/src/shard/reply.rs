@@ -73,6 +73,8 @@ pub enum Reply {
     },
     /// The result of each event of a transfer, in order.
     Transferred(Vec<TransferResult>),
+    /// The attempts were passed on to the history.
+    Noted,
 }
 
 /// The result of one event of a transfer.

@@ -102,7 +102,7 @@ mod tests {
             kept_ms: KEPT_MS,
             replaces: replaces.map_or_else(Bytes::new, |mac| Bytes::copy_from_slice(&[mac; 16])),
         };
-        let append = Append { events: wanted.then_some(event).into_iter().collect(), token: Some(token) };
+        let append = Append { events: wanted.then_some(event).into_iter().collect(), token: Some(token), origin: None };
         let entry = Entry { time_ms, only_in_term: 0, commands: vec![Command { kind: Some(Kind::Append(append)) }] };
         let mut overlay = Overlay::over(rows);
         let mut replies = apply(&mut overlay, 1, &entry).unwrap().replies;

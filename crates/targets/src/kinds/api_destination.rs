@@ -188,6 +188,7 @@ impl DestinationInvoker {
             Failure::Timeout => limits.timed_out(),
             other => other.into(),
         })?;
+        invocation.http_status.get_or_init(|| answer.status);
         if matches!(answer.status, 401 | 407) && token.is_some() {
             tokens.rejected();
         }

@@ -9,10 +9,11 @@ use bascule_model::arn::Arn;
 use bascule_model::fault::Fault;
 use bascule_model::id::ArrivalId;
 use bascule_model::target::{Input, Target};
-use bascule_routing::authorizer::target_authz::PUT_EVENTS;
+use bascule_routing::authorizer::target_authz::{PUT_EVENTS, rule_arn};
 use bascule_routing::error::EntryError;
 use bascule_routing::put::Hop;
 use bascule_routing::view::{Lane, View};
+use bascule_statemachine::codec::shard::{Origin, OriginKind};
 use bascule_statemachine::level::Feature;
 
 use crate::code::DeadLetterCode;
@@ -104,7 +105,9 @@ impl Invoker for BusInvoker {
             };
             // Use the same arrival id on every retry, so that downstream delivery ids stay the same.
             let arrival = ArrivalId(invocation.delivery.0);
-            let hop = Hop { bus, event: invocation.binding.event, arrival, hops, payload: invocation.payload };
+            let rule = invocation.view.lane(invocation.target).and_then(|lane| rule_arn(&invocation.view, lane));
+            let origin = Origin::of(OriginKind::Bus, rule.map(|arn| arn.to_string()).unwrap_or_default());
+            let hop = Hop { bus, event: invocation.binding.event, arrival, hops, payload: invocation.payload, origin };
             to_outcome(self.0.put.hop(&invocation.view, hop).await)
         })
     }

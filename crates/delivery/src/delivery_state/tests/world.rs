@@ -213,7 +213,7 @@ impl World {
         let batch = overlay.into_batch();
         self.rows.write(batch);
         let (effects, events) = (applied.effects.clone(), vec![applied.events]);
-        self.recent.applied(AppliedEntries { effects, events, bytes: self.frame.len() });
+        self.recent.applied(AppliedEntries { effects, events, bytes: self.frame.len(), facts: Vec::new() });
         for effect in applied.effects {
             match effect {
                 Effect::Appended { .. } => self.unread = true,
@@ -234,8 +234,9 @@ impl World {
         let stamp = Stamp { control_index: 1, rules: rules.clone(), ..Stamp::default() };
         let event =
             Event { event_id: id.clone(), arrival_id: id, bus: 5, stamp: Some(stamp), frame: self.frame.clone() };
-        let replies =
-            self.apply(vec![Command { kind: Some(Kind::Append(Append { events: vec![event], token: None })) }]);
+        let replies = self.apply(vec![Command {
+            kind: Some(Kind::Append(Append { events: vec![event], token: None, origin: None })),
+        }]);
         let [Reply::Appended(sequences)] = replies.as_slice() else { panic!("{replies:?}") };
         for rule in &rules {
             for target in self.rules.0.get(rule).into_iter().flatten() {

@@ -18,7 +18,7 @@ pub struct Replies {
 #[derive(Clone, PartialEq, Message)]
 pub struct Reply {
     /// The reply. Missing if a newer build sent an unknown kind, which is an error.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 20, 30, 50")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 20, 30, 50, 51")]
     pub kind: Option<Kind>,
 }
 
@@ -79,6 +79,9 @@ pub enum Kind {
     /// The reply to a transfer. Since feature level 2.
     #[prost(message, tag = "50")]
     Transferred(TransferResults),
+    /// The reply to a list of attempts. Since feature level 2.
+    #[prost(message, tag = "51")]
+    Noted(Blank),
 }
 
 /// Why a command is invalid.

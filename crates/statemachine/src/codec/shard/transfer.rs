@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message;
 
-use crate::codec::shard::Event;
+use crate::codec::shard::{Event, Origin};
 
 /// Stores the events of one sending lane, except for repeats.
 #[derive(Clone, PartialEq, Message)]
@@ -23,6 +23,9 @@ pub struct AppendTransfer {
     /// The sender's sequence number of each event. An event with zero is always stored.
     #[prost(uint64, repeated, tag = "5")]
     pub sequences: Vec<u64>,
+    /// Where the events came from.
+    #[prost(message, optional, tag = "6")]
+    pub origin: Option<Origin>,
 }
 
 /// Row of `TransferLanes`.

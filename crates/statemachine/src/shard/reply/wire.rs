@@ -50,6 +50,7 @@ impl Reply {
                 Kind::TombstoneAdded(message::TombstoneResult { rows: *rows, more: *more })
             }
             Self::Expired(count) => Kind::Expired(*count),
+            Self::Noted => Kind::Noted(Blank {}),
             Self::Measured { more } => Kind::Measured(*more),
             Self::Replay(progress) => Kind::Replay((**progress).clone()),
             Self::Transferred(results) => {
@@ -92,6 +93,7 @@ impl Reply {
             }
             Kind::TombstoneAdded(message::TombstoneResult { rows, more }) => Self::TombstoneAdded { rows, more },
             Kind::Expired(count) => Self::Expired(count),
+            Kind::Noted(_) => Self::Noted,
             Kind::Measured(more) => Self::Measured { more },
             Kind::Replay(progress) => Self::Replay(Box::new(progress)),
             Kind::Transferred(message::TransferResults { results }) => {
@@ -275,6 +277,7 @@ pub(crate) mod tests {
             Reply::TombstoneAdded { rows: u32::MAX, more: true },
             Reply::Expired(0),
             Reply::Expired(u32::MAX),
+            Reply::Noted,
             Reply::Measured { more: false },
             Reply::Measured { more: true },
             Reply::Replay(Box::default()),
