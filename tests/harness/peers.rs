@@ -107,7 +107,7 @@ pub enum Behaviour {
 }
 
 /// An event that a peer accepted.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Arrival {
     /// The payload.
     pub body: Vec<u8>,
@@ -115,6 +115,13 @@ pub struct Arrival {
     pub key: Option<String>,
     /// The id by which the peer can detect repeats.
     pub deduplication_id: Option<String>,
+    /// Its `traceparent` and `tracestate`, or its trace header in AWS. Only fakes are sure to record it.
+    pub trace: Vec<String>,
+}
+
+/// Returns the values of `traceparent` and `tracestate` that `find` knows.
+pub fn w3c_trace(find: impl FnMut(&'static str) -> Option<String>) -> Vec<String> {
+    ["traceparent", "tracestate"].into_iter().filter_map(find).collect()
 }
 
 impl Arrival {

@@ -29,5 +29,6 @@ mod send_message;
 mod subscribe;
 mod tags;
 mod tail;
+mod trace_context;
 mod unreachable;
 mod webhooks;

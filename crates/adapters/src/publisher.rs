@@ -17,7 +17,7 @@ use crate::pool::{Addresses, Pool};
 use crate::settings;
 
 /// The header that carries an event's trace header.
-pub const TRACE_HEADER: &str = "X-Amzn-Trace-Id";
+const TRACE_HEADER: &str = "X-Amzn-Trace-Id";
 /// A longer trace header is left out. The API accepts none that long.
 const TRACE_HEADER_LIMIT_BYTES: usize = 2_048;
 
@@ -29,10 +29,17 @@ pub struct Item {
     pub id: String,
     /// The payload.
     pub body: Bytes,
-    /// The trace header, without control characters.
-    pub trace_header: Option<String>,
+    /// The result of [`trace_headers`].
+    pub trace_headers: Vec<(&'static str, String)>,
     /// `None` until it is known. An item that has an outcome is not published.
     pub outcome: Option<AttemptOutcome>,
+}
+
+/// Returns the headers that carry a message's trace context and trace header. They have no control characters.
+pub fn trace_headers(message: &Message) -> Vec<(&'static str, String)> {
+    let is_safe = |text: &String| text.len() <= TRACE_HEADER_LIMIT_BYTES && !text.chars().any(char::is_control);
+    let xray = message.trace_header.clone().filter(is_safe).map(|header| (TRACE_HEADER, header));
+    message.trace.iter().flat_map(|context| context.headers()).chain(xray).collect()
 }
 
 /// What differs between the brokers.
@@ -94,9 +101,8 @@ impl<B: Broker> Publisher<B> {
             Ok(key) => (key, None),
             Err(refusal) => (String::new(), Some(refusal)),
         };
-        let is_safe = |text: &String| text.len() <= TRACE_HEADER_LIMIT_BYTES && !text.chars().any(char::is_control);
-        let trace_header = message.trace_header.clone().filter(is_safe);
-        Item { key, id: message.delivery.to_string(), body: message.body.clone(), trace_header, outcome }
+        let trace_headers = trace_headers(message);
+        Item { key, id: message.delivery.to_string(), body: message.body.clone(), trace_headers, outcome }
     }
 
     async fn connect(&self, bearer: Option<&Secret>) -> Result<B::Session, AttemptOutcome> {
@@ -183,7 +189,7 @@ pub mod testing {
             id: key.clone(),
             body: Bytes::from(key.clone()),
             key,
-            trace_header: None,
+            trace_headers: Vec::new(),
             outcome: None,
         };
         letters.chars().map(String::from).map(item).collect()

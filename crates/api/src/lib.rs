@@ -16,6 +16,7 @@ pub mod reasons;
 mod redact;
 pub mod status;
 pub mod time;
+pub mod trace;
 pub mod unary;
 
 #[cfg(test)]

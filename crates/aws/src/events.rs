@@ -28,6 +28,9 @@ pub(crate) async fn handle(context: &Context, request: &Request) -> Result<Respo
     let operation = operations::find(request.target("AWSEvents").unwrap_or_default())?;
     let mut input = parse(&request.body)?;
     shape::validate(operation.input, &mut input)?;
+    if let Some(context) = bascule_api::trace::of_headers(&request.headers) {
+        put::inherit_trace_context(&mut input, &context);
+    }
     if let Some(header) = request.header("x-amzn-trace-id") {
         put::inherit_trace_header(&mut input, header);
     }

@@ -58,6 +58,7 @@ pub mod shell;
 pub mod streaming;
 pub mod tag;
 pub mod target;
+mod trace_args;
 pub mod user;
 pub mod version;
 pub mod whoami;

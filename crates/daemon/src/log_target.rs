@@ -152,12 +152,14 @@ fn render(line: &Line<'_>, ts: &str, message: Option<&str>) -> String {
         Err(_) => quoted(line.event).into(),
     };
     let (group, id) = (quoted(line.group), line.delivery_id.to_string());
+    let headers = line.trace.into_iter().flat_map(|context| context.headers());
+    let trace: String = headers.map(|(name, value)| ["\"", name, "\":", &quoted(&value), ","].concat()).collect();
     let head = message.map_or_else(String::new, |message| {
         format!("\"level\":\"INFO\",\"target\":\"basculed::log_target\",\"msg\":{},", quoted(message))
     });
     // The time and the id need no escaping.
-    ["{\"ts\":\"", ts, "\",", &head, "\"group\":", &group, ",\"delivery_id\":\"", &id, "\",\"event\":", &event, "}\n"]
-        .concat()
+    let ids = [",\"delivery_id\":\"", &id, "\",", &trace].concat();
+    ["{\"ts\":\"", ts, "\",", &head, "\"group\":", &group, &ids, "\"event\":", &event, "}\n"].concat()
 }
 
 fn has_line_break(text: &str) -> bool {
@@ -201,7 +203,7 @@ mod tests {
     use crate::system::System;
 
     fn line<'a>(group: &'a str, event: &'a str) -> Line<'a> {
-        Line { group, event, delivery_id: DeliveryId([5; 16]) }
+        Line { group, event, delivery_id: DeliveryId([5; 16]), trace: None }
     }
 
     /// Blocking work that runs when the test says so.

@@ -111,6 +111,8 @@ impl Invoker for Forwarder {
                 body: payload.body,
                 trace_header: payload.trace_header,
                 bus_hops: hops,
+                traceparent: payload.traceparent,
+                tracestate: payload.tracestate,
             };
             let OpenLane { sink, batcher } = self.lane(uid, group);
             // After a failed transfer, the events that waited behind it go back to `delivery`, which tries the oldest.

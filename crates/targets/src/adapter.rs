@@ -12,6 +12,7 @@ use bascule_model::connection::{Connection, Secret};
 use bascule_model::id::DeliveryId;
 use bascule_model::name::AccountId;
 use bascule_model::target::{HttpParameters, Target};
+use bascule_model::trace::TraceContext;
 
 use crate::kind::CallLimits;
 use crate::limits::QUOTED_LIMIT_CHARS;
@@ -106,6 +107,8 @@ pub struct Message {
     pub body: Bytes,
     /// The event's trace header.
     pub trace_header: Option<String>,
+    /// The event's trace context.
+    pub trace: Option<TraceContext>,
     /// The target's HTTP parameters, with values taken from the event.
     pub http: HttpParameters,
 }

@@ -116,8 +116,9 @@ impl Invokers {
         // The message was built for `target`, so the sink of a newer version of it must not get it.
         let lane = view.lane(uid).filter(|lane| lane.target == *target).ok_or_else(AttemptOutcome::interrupted)?;
         let batcher = self.sinks.get(&view, kind, lane).await?;
+        let trace = payload.trace();
         let trace_header = Some(payload.trace_header).filter(|header| !header.is_empty());
-        let message = Message { delivery, event, body: payload.body, trace_header, http: http.clone() };
+        let message = Message { delivery, event, body: payload.body, trace_header, trace, http: http.clone() };
         // Another attempt may make the call, so each message brings its own check.
         let (may_send, views) = (Arc::clone(may_send), Arc::clone(&self.ports.view_store));
         Ok(batcher.send(message, Arc::new(move || may_send() && is_current(&view, &views.current(), uid))).await)

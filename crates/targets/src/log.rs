@@ -7,6 +7,7 @@ use bascule_model::arn::Arn;
 use bascule_model::id::DeliveryId;
 use bascule_model::target::Route;
 use bascule_model::time::Millis;
+use bascule_model::trace::TraceContext;
 use bascule_routing::authorizer::target_authz::DeliveryPermission;
 use bascule_routing::view::View;
 
@@ -21,6 +22,8 @@ pub struct Line<'a> {
     pub event: &'a str,
     /// The delivery id. It is the same on retries, so that readers can deduplicate.
     pub delivery_id: DeliveryId,
+    /// The event's trace context.
+    pub trace: Option<&'a TraceContext>,
 }
 
 /// A destination for log lines.

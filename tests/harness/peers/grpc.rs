@@ -128,7 +128,8 @@ fn answer(state: &mut State, metadata: HeaderMap, body: &[u8]) -> Outcome<Bytes>
     for event in DeliverEventsRequest::decode(body.get(5..).context("no message")?)?.events {
         if outcome == ReceiverOutcome::Accepted {
             let deduplication_id = Some(event.delivery_id.clone());
-            state.arrivals.push(Arrival { body: event.body.to_vec(), key: None, deduplication_id });
+            let trace = vec![event.traceparent, event.tracestate];
+            state.arrivals.push(Arrival { body: event.body.to_vec(), key: None, deduplication_id, trace });
         }
         results.push(ReceiverResult { delivery_id: event.delivery_id, outcome: outcome.into(), ..Default::default() });
     }
@@ -202,7 +203,11 @@ impl Peer for Example {
         let arrival = |line: &[u8]| -> Outcome<Arrival> {
             let event: Value = serde_json::from_slice(line)?;
             let body = event["body"].as_str().context("no body")?.as_bytes().to_vec();
-            Ok(Arrival { body, key: None, deduplication_id: event["deliveryId"].as_str().map(str::to_owned) })
+            Ok(Arrival {
+                body,
+                deduplication_id: event["deliveryId"].as_str().map(str::to_owned),
+                ..Arrival::default()
+            })
         };
         // A line that is being written is left for the next time.
         printed.split_inclusive(|byte| *byte == b'\n').filter(|line| line.ends_with(b"\n")).map(arrival).collect()

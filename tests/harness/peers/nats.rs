@@ -48,8 +48,14 @@ fn read_payload(input: &mut impl Read, size: &str) -> Outcome<Vec<u8>> {
 
 fn arrival(subject: &str, headers: &[u8], body: Vec<u8>) -> Arrival {
     let headers = String::from_utf8_lossy(headers);
-    let id = headers.lines().find_map(|line| line.strip_prefix("Nats-Msg-Id: "));
-    Arrival { body, key: Some(subject.to_owned()), deduplication_id: id.map(str::to_owned) }
+    let header =
+        |name: &str| headers.lines().find_map(|line| Some(line.strip_prefix(name)?.strip_prefix(": ")?.to_owned()));
+    Arrival {
+        body,
+        key: Some(subject.to_owned()),
+        deduplication_id: header("Nats-Msg-Id"),
+        trace: super::w3c_trace(header),
+    }
 }
 
 /// The fake never answers a message to `events.silent`. It takes no message before its own ping is answered.

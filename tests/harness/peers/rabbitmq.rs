@@ -49,6 +49,14 @@ fn read_frame(input: &mut impl Read) -> Outcome<Vec<u8>> {
     Ok(payload)
 }
 
+/// Finds a text in the table of a message's headers.
+fn text_entry(properties: &[u8], name: &str) -> Option<String> {
+    let key = [[name.len() as u8].as_slice(), name.as_bytes(), b"S".as_slice()].concat();
+    let start = properties.windows(key.len()).position(|window| window == key)? + key.len();
+    let (length, rest) = properties[start..].split_first_chunk::<4>()?;
+    String::from_utf8(rest.get(..u32::from_be_bytes(*length) as usize)?.to_vec()).ok()
+}
+
 fn write_frame(mut client: &TcpStream, kind: u8, channel: u8, parts: &[&[u8]]) -> Outcome {
     let payload = parts.concat();
     let mut frame = vec![kind, 0, channel];
@@ -93,7 +101,8 @@ fn serve(client: &TcpStream, state: &Mutex<State>) -> Outcome {
         }
         // `message-id` is the last property, and a delivery id has 36 characters.
         let deduplication_id = Some(String::from_utf8(header[header.len() - 36..].to_vec())?);
-        let behaviour = broker::receive(state, Arrival { body: body.clone(), key: Some(key), deduplication_id });
+        let trace = super::w3c_trace(|name| text_entry(&header, name));
+        let behaviour = broker::receive(state, Arrival { body: body.clone(), key: Some(key), deduplication_id, trace });
         if behaviour == Behaviour::Refuse {
             write_frame(client, 1, 1, &[b"\0\x3c\0\x32\x01\x38\x08NO_ROUTE\0\0"])?;
             write_frame(client, 2, 1, &[&header])?;
@@ -280,6 +289,7 @@ impl Peer for Server {
                     body: STANDARD.decode(message["payload"].as_str().unwrap_or_default())?,
                     key: message["routing_key"].as_str().map(str::to_owned),
                     deduplication_id: message["properties"]["message_id"].as_str().map(str::to_owned),
+                    trace: Vec::new(),
                 });
             }
         }

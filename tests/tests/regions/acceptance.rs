@@ -20,6 +20,7 @@ const RECEIVED: &str = "PutEventsFromRegion";
 /// An account that both regions have, besides the management account.
 const TWIN: &str = "111122223333";
 const TRACE: &str = "Root=1-5759e988-bd862e3fe1be46a994272793;Sampled=1";
+const TRACEPARENT: &str = "00-0123456789abcdef0123456789abcdef-00112233445566aa-01";
 
 /// Waits for records with these attributes.
 async fn records(region: &Region, attributes: &[(&str, &str)]) -> Outcome<Vec<Value>> {
@@ -54,12 +55,15 @@ async fn an_event_arrives_unchanged_and_both_sides_record_it() -> Outcome {
     let entry = PutEventsRequestEntry {
         time: Some(prost_types::Timestamp { seconds: 1_700_000_000, nanos: 0 }),
         trace_header: TRACE.to_owned(),
+        traceparent: TRACEPARENT.to_owned(),
+        tracestate: "a=1".to_owned(),
         ..order("placed", r#"{"card": "confidential", "total": 2.50}"#)
     };
     let id = near.put_one(entry).await?;
     let arrived = pair.explained(pair.to.client.drain_at_least(ARRIVED, 1).await).await?;
     assert_eq!(arrived[0].body, near.drain_at_least("kept", 1).await?[0].body);
     assert_eq!(arrived[0].attributes.get("AWSTraceHeader").map(String::as_str), Some(TRACE));
+    assert_eq!((arrived[0].traceparent.as_str(), arrived[0].tracestate.as_str()), (TRACEPARENT, "a=1"));
     let body: Value = serde_json::from_str(&arrived[0].body)?;
     assert_eq!(json!([body["id"], body["region"], body["time"]]), json!([id, FROM, "2023-11-14T22:13:20Z"]));
 

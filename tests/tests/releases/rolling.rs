@@ -62,6 +62,19 @@ async fn take_one(client: &Client, queue: &str) -> Outcome {
     client.delete(queue, receipts).await
 }
 
+/// Below level 2, a trace context is stored in X-Ray's form, which has no state. `name` is a bus and its queue.
+async fn trace_context_arrives(client: &Client, name: &str, expected_state: &str) -> Outcome {
+    const TRACEPARENT: &str = "00-0123456789abcdef0123456789abcdef-00112233445566aa-01";
+    let (traceparent, tracestate, event_bus_name) = (TRACEPARENT.to_owned(), "a=1".to_owned(), name.to_owned());
+    let put = PutEventsRequestEntry { traceparent, tracestate, event_bus_name, ..entry(SOURCE, "put", "{}") };
+    let id = client.put_one(put).await?;
+    let arrived = async || Ok(client.receive(name, Some(600)).await?.into_iter().find(|it| it.body.contains(&id)));
+    let message = wait::until("the traced message comes", wait::WAIT_TIMEOUT, arrived).await?;
+    let found = (message.traceparent.as_str(), message.tracestate.as_str());
+    ensure!(found == (TRACEPARENT, expected_state), "the trace context is {found:?}");
+    Ok(())
+}
+
 /// Runs a `bascule cluster` subcommand against a node. Returns the exit code and the JSON result or error.
 fn cluster(nodes: &Nodes, number: u64, program: &Path, words: &[&str]) -> Outcome<(Option<i32>, Value)> {
     run(nodes, number, program, &[&["cluster"][..], words].concat())
@@ -142,6 +155,7 @@ async fn upgrade(release: Release, name: &str) -> Outcome {
         new_features_wait(&nodes, first, &queue)?;
     }
     refusal_is_repeated(&nodes, &queue, "mixed")?;
+    trace_context_arrives(&nodes.client(first).await?, &queue, "").await?;
     let (code, said) = cluster(&nodes, first, &released.bascule, &["resume", &second.to_string()])?;
     ensure!(code == Some(0), "node {second} does not lead again: {said}");
     replace(&mut nodes, second, &today).await?;
@@ -157,6 +171,7 @@ async fn upgrade(release: Release, name: &str) -> Outcome {
     let (code, said) = limit_queue(&nodes, first, &queue)?;
     ensure!(code == Some(0), "a new command is refused after the upgrade: {said}");
     everybody_works(&nodes, "finished").await?;
+    trace_context_arrives(&nodes.client(first).await?, &queue, "a=1").await?;
     refusal_is_repeated(&nodes, &queue, "mixed")?;
     refusal_is_repeated(&nodes, &queue, "finished")?;
     if !Feature::SegmentLog.is_enabled_at(release.level) {

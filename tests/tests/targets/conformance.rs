@@ -39,7 +39,11 @@ impl<'a> Case<'a> {
     }
 
     async fn put(&self, marks: &[String]) -> Outcome {
-        let event = |mark| entry(self.to.name, "put", &format!(r#"{{"mark":"{mark}","text":"<&+% \"é\\ 😀"}}"#));
+        let event = |mark: &String| {
+            let [traceparent, tracestate, _] = trace_of(mark);
+            let detail = format!(r#"{{"mark":"{mark}","text":"<&+% \"é\\ 😀"}}"#);
+            PutEventsRequestEntry { traceparent, tracestate, ..entry(self.to.name, "put", &detail) }
+        };
         for marks in marks.chunks(10) {
             let entries: Vec<PutEventsRequestEntry> = marks.iter().map(event).collect();
             let answer = self.client.try_put_after(self.control_index, entries).await?;
@@ -89,6 +93,22 @@ impl<'a> Case<'a> {
         Ok(())
     }
 
+    /// Each event has arrived with its own trace context, in the form that its kind takes.
+    fn traced(&self) -> Outcome {
+        for arrival in self.to.peer.arrivals()? {
+            let (mark, found) = (arrival.mark(), arrival.trace);
+            let [traceparent, tracestate, xray] = trace_of(&mark);
+            let is_expected = match self.to.name {
+                // Only the call has a header, which a batch of several events cannot use.
+                "kinesis" if mark.starts_with("ok-") => found == [xray] || found == [""],
+                "lambda" | "states" | "sqs" | "sqs-fifo" | "kinesis" | "apigateway" | "awsbus" => found == [xray],
+                _ => found == [traceparent, tracestate],
+            };
+            ensure!(is_expected, "{mark} arrived with the trace context {found:?}");
+        }
+        Ok(())
+    }
+
     async fn refused(&self) -> Outcome {
         self.to.peer.behave(Behaviour::Refuse)?;
         self.put(&["refused".to_owned()]).await?;
@@ -114,6 +134,16 @@ impl<'a> Case<'a> {
     }
 }
 
+/// The `traceparent`, `tracestate` and X-Ray form of the event with this mark.
+fn trace_of(mark: &str) -> [String; 3] {
+    let span = mark.bytes().fold(1_u64, |span, byte| span.wrapping_mul(257).wrapping_add(byte.into()));
+    [
+        format!("00-0123456789abcdef0123456789abcdef-{span:016x}-01"),
+        format!("mark={mark},text=a &+%\"b"),
+        format!("Root=1-01234567-89abcdef0123456789abcdef;Parent={span:016x};Sampled=1"),
+    ]
+}
+
 /// Repeats of an event have the same id, and different events have different ones.
 fn one_id_per_event(arrivals: &[Arrival]) -> Outcome {
     let pairs: BTreeSet<_> = arrivals.iter().map(|it| (it.mark(), it.deduplication_id.clone())).collect();
@@ -136,7 +166,11 @@ async fn conforms(program: Option<&str>) -> Outcome {
     let client = &Client::operator(&daemon).await?;
     let memory = daemon.rss_bytes()?;
     let runs = kinds.iter().zip(&all).map(|(kind, to)| async move {
-        let run = async { Case::new(client, to, to.create(client).await?).await?.run(kind.has_delivery_id).await };
+        let run = async {
+            let case = Case::new(client, to, to.create(client).await?).await?;
+            case.run(kind.has_delivery_id).await?;
+            if program.is_none() { case.traced() } else { Ok(()) }
+        };
         run.await.with_context(|| format!("kind `{}`", kind.name))
     });
     try_join_all(runs).await?;
@@ -198,9 +232,11 @@ impl Peer for Webhook {
 
     fn arrivals(&self) -> Outcome<Vec<Arrival>> {
         let accepted = self.0.records()?.into_iter().filter(|record| record.is_accepted());
-        Ok(accepted
-            .map(|it| Arrival { body: it.body.into(), key: None, deduplication_id: Some(it.webhook_id) })
-            .collect())
+        let arrivals = accepted.map(|it| {
+            let trace = peers::w3c_trace(|name| it.headers.get(name).cloned());
+            Arrival { body: it.body.into(), key: None, deduplication_id: Some(it.webhook_id), trace }
+        });
+        Ok(arrivals.collect())
     }
 }
 
@@ -211,7 +247,9 @@ async fn webhooks() -> Outcome {
     let to = Reachable { name: "webhook", proxy: Proxy::start()?, peer: Box::new(Webhook(Receiver::start(&daemon)?)) };
     to.proxy.forward_to(to.peer.address());
     let arn = client.destination(to.name, &format!("https://{}/ok", to.proxy.address()), signing()).await?;
-    Case::new(&client, &to, target("t", &arn)).await?.run(true).await?;
+    let case = Case::new(&client, &to, target("t", &arn)).await?;
+    case.run(true).await?;
+    case.traced()?;
     daemon.end()
 }
 

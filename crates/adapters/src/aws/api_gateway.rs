@@ -92,7 +92,7 @@ impl Service for Api {
             // This is how a VPC endpoint learns which API is meant.
             call = call.header("x-apigw-api-id", &self.id);
         }
-        Ok(Call { method: self.method.clone(), ..call.traced(entry) })
+        Ok(Call { method: self.method.clone(), ..call.traced(entries) })
     }
 
     /// The body comes from the API's own code, so only the status and API Gateway's header count.

@@ -30,7 +30,7 @@ impl Service for Stream {
         let record = |entry: &Entry<'_>| json!({"Data": STANDARD.encode(entry.text), "PartitionKey": entry.key});
         let mut input = self.names.clone();
         input["Records"] = entries.iter().map(record).collect();
-        Ok(Call::json("1.1", "Kinesis_20131202.PutRecords", &input))
+        Ok(Call::json("1.1", "Kinesis_20131202.PutRecords", &input).traced(entries))
     }
 
     fn outcomes(&self, reply: &HttpResponse, _: usize) -> Option<Vec<AttemptOutcome>> {

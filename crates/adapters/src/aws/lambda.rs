@@ -30,7 +30,7 @@ impl Service for Function {
 
     fn request(&self, entries: &[Entry<'_>]) -> Result<Call, AttemptOutcome> {
         let entry = only(entries)?;
-        Ok(self.invoke("Event", entry.message.body.clone()).traced(entry))
+        Ok(self.invoke("Event", entry.message.body.clone()).traced(entries))
     }
 
     fn outcomes(&self, reply: &HttpResponse, _: usize) -> Option<Vec<AttemptOutcome>> {

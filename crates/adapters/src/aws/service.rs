@@ -73,8 +73,13 @@ impl Entry<'_> {
         group.into_iter().chain(id).collect()
     }
 
+    /// The trace header, or else the trace context in X-Ray's form.
+    pub(super) fn trace(&self) -> Option<String> {
+        self.valid_header().map(str::to_owned).or_else(|| Some(self.message.trace.as_ref()?.xray()))
+    }
+
     /// The trace header, if it has X-Ray's form. Services refuse an event for any other.
-    pub(super) fn trace(&self) -> Option<&str> {
+    fn valid_header(&self) -> Option<&str> {
         let header = self.message.trace_header.as_deref()?;
         let (time, id) = header.strip_prefix("Root=1-")?.split(';').next()?.split_once('-')?;
         let is_hex = |text: &str, length| text.len() == length && text.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -118,10 +123,12 @@ impl Call {
         Self::post("/".to_owned(), "application/x-www-form-urlencoded; charset=utf-8", fields.to_owned())
     }
 
-    pub(super) fn traced(self, entry: &Entry<'_>) -> Self {
-        match entry.trace() {
-            Some(trace) => self.header("x-amzn-trace-id", trace),
-            None => self,
+    /// Adds the trace header if all entries have the same, because it applies to the whole call.
+    pub(super) fn traced(self, entries: &[Entry<'_>]) -> Self {
+        let mut traces = entries.iter().map(Entry::trace);
+        match traces.next().flatten() {
+            Some(first) if traces.all(|trace| trace.as_ref() == Some(&first)) => self.header("x-amzn-trace-id", &first),
+            _ => self,
         }
     }
 

@@ -9,6 +9,11 @@ use crate::aws::client::Endpoint;
 use crate::aws::errors;
 use crate::aws::service::{Call, Entry, Probe, Service, by_id, element, elements, encoded};
 
+/// The size limit of a message and of a batch, which includes attributes.
+const BATCH_LIMIT_BYTES: usize = 256 * 1_024;
+/// More than the attributes of one trace context take.
+const TRACE_ATTRIBUTES_BYTES: usize = 640;
+
 pub(super) fn open(target: &Target, _: &Endpoint) -> Result<Box<dyn Service>, AttemptOutcome> {
     Ok(Box::new(Topic { arn: encoded(&target.arn.to_string()), is_fifo: message_key::is_fifo(target) }))
 }
@@ -36,13 +41,22 @@ impl Service for Topic {
 
     fn request(&self, entries: &[Entry<'_>]) -> Result<Call, AttemptOutcome> {
         let mut form = self.form("PublishBatch");
+        let has_room =
+            entries.iter().map(|it| it.text.len() + TRACE_ATTRIBUTES_BYTES).sum::<usize>() <= BATCH_LIMIT_BYTES;
         for (at, entry) in entries.iter().enumerate() {
             let own = [("Id", at.to_string()), ("Message", entry.text.to_owned())];
             for (name, value) in own.into_iter().chain(entry.group_members(self.is_fifo)) {
                 form.push_str(&format!("&PublishBatchRequestEntries.member.{}.{name}={}", at + 1, encoded(&value)));
             }
+            // The call's trace header cannot describe a batch of several traces.
+            let trace = entry.message.trace.iter().filter(|_| has_room).flat_map(|context| context.headers());
+            for (nth, (name, value)) in trace.enumerate() {
+                let it = format!("&PublishBatchRequestEntries.member.{}.MessageAttributes.entry.{}", at + 1, nth + 1);
+                let value = encoded(&value);
+                form.push_str(&format!("{it}.Name={name}{it}.Value.DataType=String{it}.Value.StringValue={value}"));
+            }
         }
-        Ok(Call::form(&form))
+        Ok(Call::form(&form).traced(entries))
     }
 
     fn outcomes(&self, reply: &HttpResponse, count: usize) -> Option<Vec<AttemptOutcome>> {

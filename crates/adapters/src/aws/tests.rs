@@ -7,6 +7,7 @@ use bascule_model::arn::Arn;
 use bascule_model::id::DeliveryId;
 use bascule_model::name::TargetId;
 use bascule_model::target::{HttpParameters, KindSettings};
+use bascule_model::trace::TraceContext;
 
 use super::*;
 
@@ -27,10 +28,10 @@ fn service_with(resource: &str, settings: KindSettings) -> Result<(Box<dyn Servi
 fn message() -> Message {
     let event = Bytes::from_static(EVENT.as_bytes());
     let (delivery, http) = (DeliveryId([1; 16]), HttpParameters::default());
-    Message { delivery, body: event.clone(), event, trace_header: None, http }
+    Message { delivery, body: event.clone(), event, trace_header: None, trace: None, http }
 }
 
-/// The request as text, or the outcome if there is none.
+/// The request as text, or the outcome if it cannot be built.
 fn request(resource: &str, settings: KindSettings, message: &Message) -> String {
     let built = service_with(resource, settings).and_then(|(service, target)| {
         let call = service.request(&[entry(&target, message)?])?;
@@ -100,6 +101,23 @@ fn only_trace_headers_that_aws_accepts_are_passed_on() {
             let message = Message { trace_header: Some(header.to_owned()), ..message() };
             assert_eq!(request(resource, KindSettings::None, &message).contains(header), is_passed, "{resource}");
         }
+    }
+}
+
+#[test]
+fn a_trace_context_replaces_a_trace_header_that_aws_would_refuse() {
+    let context = TraceContext { trace_id: [1; 16], span_id: [2; 8], flags: 1, state: "a=1".to_owned() };
+    for (header, expected) in [("opaque", context.xray()), (TRACE, TRACE.to_owned())] {
+        let message = Message { trace_header: Some(header.to_owned()), trace: Some(context.clone()), ..message() };
+        for resource in ["sqs q", "sns t", "kinesis stream/s"] {
+            let text = request(resource, KindSettings::None, &message);
+            assert!(text.contains(&expected), "{resource}: expected {expected} in {text}");
+        }
+    }
+    // Attributes count towards the size of an SNS message.
+    for (bytes, has_attribute) in [(1_000, true), (262_144, false)] {
+        let message = Message { body: "x".repeat(bytes).into(), trace: Some(context.clone()), ..message() };
+        assert_eq!(request("sns t", KindSettings::None, &message).contains("Name=traceparent"), has_attribute);
     }
 }
 

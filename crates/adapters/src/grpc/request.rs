@@ -80,6 +80,8 @@ pub(super) fn body(batch: &[Message]) -> Bytes {
         delivery_id: message.delivery.to_string(),
         body: message.body.clone(),
         trace_header: message.trace_header.clone().unwrap_or_default(),
+        traceparent: message.trace.as_ref().map(|context| context.traceparent()).unwrap_or_default(),
+        tracestate: message.trace.as_ref().map(|context| context.state.clone()).unwrap_or_default(),
     };
     let message = DeliverEventsRequest { events: batch.iter().map(event).collect() }.encode_to_vec();
     let length = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();

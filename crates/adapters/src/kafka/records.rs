@@ -15,7 +15,7 @@ use kafka_protocol::records::{self, Compression, Record, RecordBatchEncoder, Rec
 
 use crate::kafka::errors;
 use crate::kafka::reply::Produced;
-use crate::publisher::TRACE_HEADER;
+use crate::publisher::trace_headers;
 
 const ALL_REPLICAS: i16 = -1;
 
@@ -30,8 +30,7 @@ pub(super) struct Entry {
 impl Entry {
     pub(super) fn new(index: usize, key: String, message: &Message, now: Millis) -> Self {
         let delivery = ("bascule-delivery-id", message.delivery.to_string());
-        let trace = message.trace_header.clone().map(|header| (TRACE_HEADER, header));
-        let headers = [delivery].into_iter().chain(trace);
+        let headers = [delivery].into_iter().chain(trace_headers(message));
         let record = Record {
             transactional: false,
             control: false,
@@ -187,6 +186,7 @@ mod tests {
                 event: Bytes::new(),
                 body: Bytes::from(*body),
                 trace_header: None,
+                trace: None,
                 http: Default::default(),
             };
             batches.add(*partition, Entry::new(index, "k".to_owned(), &message, Millis(1)));

@@ -11,7 +11,7 @@ use bascule_targets::outcome::AttemptOutcome;
 
 use super::codec::{self, Info, Reply};
 use crate::failures::{denied, invalid};
-use crate::publisher::{Item, TRACE_HEADER};
+use crate::publisher::Item;
 use crate::wire::{Malformed, Wire};
 
 /// How the errors begin that leave the connection open.
@@ -137,8 +137,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
         if item.outcome.is_some() {
             return;
         }
-        let trace = item.trace_header.as_deref().unwrap_or_default();
-        let fields = [("Nats-Msg-Id", item.id.as_str()), ("Nats-Expected-Stream", stream), (TRACE_HEADER, trace)];
+        let mut fields = vec![("Nats-Msg-Id", item.id.as_str()), ("Nats-Expected-Stream", stream)];
+        fields.extend(item.trace_headers.iter().map(|(name, value)| (*name, value.as_str())));
         let headers = codec::headers(&fields);
         let (size, limit) = (headers.len() + item.body.len(), self.max_payload);
         // The server would close the connection, and the other messages would fail too.

@@ -193,7 +193,7 @@ fn confirm(unconfirmed: &mut BTreeMap<u64, usize>, items: &mut [Item], tags: Ran
     }
 }
 
-/// Refuses the item that the server has returned. If there is none, no later ack can be trusted.
+/// Refuses the item that the server has returned. If no item has that id, no later ack can be trusted.
 fn give_back(items: &mut [Item], message_id: &[u8], reason: &Reason) -> Result<(), Malformed> {
     let item = items.iter_mut().find(|item| item.outcome.is_none() && item.id.as_bytes() == message_id);
     let item = item.ok_or(Malformed("it returns a message that was not published"))?;

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use bascule_api::time::timestamp;
+use bascule_api::trace;
 use bascule_api::v1::PutEventsRequestEntry;
 use bascule_model::limits::TRACE_HEADER_LIMIT_CHARS;
 use bascule_model::time::Millis;
+use bascule_model::trace::{TRACEPARENT, TRACESTATE, TraceContext};
 
 use crate::events::excerpt;
 use crate::limits::CLOUDEVENT_LIMIT_ATTRIBUTES;
@@ -46,13 +48,23 @@ impl CloudEvent {
         let (source, detail_type) = (self.take_required("source")?, self.take_required("type")?);
         let time = self.attributes.remove("time").map(|text| Millis::parse(&text)).transpose();
         let time = time.map_err(|_| "`time` must be an RFC 3339 time, in 1970 or later")?.map(timestamp);
-        self.inherit_trace_context(request);
-        let trace_header = self.get("traceparent").and_then(trace_header).unwrap_or_default();
+        let (trace_header, traceparent, tracestate) =
+            self.trace_context(request).map(|it| (it.xray(), it.traceparent(), it.state)).unwrap_or_default();
         let mut resources: Vec<String> = self.attributes.remove("subject").into_iter().collect();
         resources.push(format!("ce:id={id}"));
         resources.extend(self.attributes.iter().map(|(name, value)| format!("ce:{name}={value}")));
         let (detail, event_bus_name) = (self.detail, bus.to_owned());
-        Ok(PutEventsRequestEntry { source, detail_type, detail, resources, time, event_bus_name, trace_header })
+        Ok(PutEventsRequestEntry {
+            source,
+            detail_type,
+            detail,
+            resources,
+            time,
+            event_bus_name,
+            trace_header,
+            traceparent,
+            tracestate,
+        })
     }
 
     fn take_required(&mut self, name: &str) -> Result<String, String> {
@@ -60,54 +72,17 @@ impl CloudEvent {
         value.ok_or_else(|| format!("the required attribute `{name}` is missing"))
     }
 
-    /// An event without a trace context gets that of the HTTP request. Invalid headers are ignored, as W3C requires.
-    fn inherit_trace_context(&mut self, request: &Request) {
-        if self.get("traceparent").is_some() || request.header("traceparent").and_then(trace_header).is_none() {
-            return;
+    /// An event without a trace context gets that of the HTTP request, also as attributes. An invalid one is ignored.
+    fn trace_context(&mut self, request: &Request) -> Option<TraceContext> {
+        if let Some(traceparent) = self.get(TRACEPARENT) {
+            return TraceContext::parse(traceparent, self.get(TRACESTATE).unwrap_or_default());
         }
-        for name in ["traceparent", "tracestate"] {
+        let context = trace::of_headers(&request.headers)?;
+        for name in [TRACEPARENT, TRACESTATE] {
             if let Some(value) = request.header(name).filter(|value| value.len() <= TRACE_HEADER_LIMIT_CHARS) {
                 self.attributes.insert(name.to_owned(), value.to_owned());
             }
         }
-    }
-}
-
-/// Converts a valid W3C `traceparent` to the form of `X-Amzn-Trace-Id`.
-fn trace_header(traceparent: &str) -> Option<String> {
-    let is_hex = |field: &&str| field.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-    let is_zero = |field: &str| field.bytes().all(|byte| byte == b'0');
-    let mut fields = traceparent.split('-');
-    let mut next = |length: usize| fields.next().filter(|field| field.len() == length).filter(is_hex);
-    let (version, trace, parent, flags) = (next(2)?, next(32)?, next(16)?, next(2)?);
-    // Later versions may append fields.
-    if version == "ff" || (version == "00" && fields.next().is_some()) || is_zero(trace) || is_zero(parent) {
-        return None;
-    }
-    let ((high, low), sampled) = (trace.split_at_checked(8)?, u8::from_str_radix(flags, 16).ok()? & 1);
-    Some(format!("Root=1-{high}-{low};Parent={parent};Sampled={sampled}"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_valid_traceparent_is_converted() {
-        let (trace, parent) = ("0123456789abcdef0123456789abcdef", "00112233445566aa");
-        let header = |sampled| format!("Root=1-01234567-89abcdef0123456789abcdef;Parent={parent};Sampled={sampled}");
-        for (traceparent, sampled) in [
-            (format!("00-{trace}-{parent}-01"), Some(1)),
-            (format!("00-{trace}-{parent}-02"), Some(0)),
-            (format!("01-{trace}-{parent}-03-more"), Some(1)),
-            (format!("00-{trace}-{parent}-01-more"), None),
-            (format!("ff-{trace}-{parent}-01"), None),
-            (format!("00-{}-{parent}-01", trace.to_uppercase()), None),
-            (format!("00-{:032}-{parent}-01", 0), None),
-            (format!("00-{trace}-{:016}-01", 0), None),
-            (format!("00-{trace}-{parent}"), None),
-        ] {
-            assert_eq!(trace_header(&traceparent), sampled.map(header), "{traceparent}");
-        }
+        Some(context)
     }
 }

@@ -11,6 +11,7 @@ use bascule_api::v1::{PutEventsRequest, PutEventsResultEntry};
 use bascule_model::event::EntryRefusal;
 use bascule_model::id::{self, EventId};
 use bascule_model::limits::{RESOURCE_LIMIT_CHARS, TRACE_HEADER_LIMIT_CHARS};
+use bascule_model::trace::TraceContext;
 
 use super::operations::BUS;
 use super::shape::Shape::{self, List, Object, Opaque, Text, Timestamp};
@@ -29,6 +30,16 @@ pub(super) const ENTRY: Shape = Object(&[
     BUS,
     optional("TraceHeader", Text(1, TRACE_HEADER_LIMIT_CHARS)),
 ]);
+
+/// Gives the HTTP request's W3C trace context to entries whose `TraceHeader` holds no context of its own.
+pub(super) fn inherit_trace_context(input: &mut Value, context: &TraceContext) {
+    for entry in items(input, "Entries") {
+        if entry["TraceHeader"].as_str().and_then(TraceContext::of_xray).is_none() {
+            set(entry, "Traceparent", context.traceparent());
+            set(entry, "Tracestate", context.state.as_str());
+        }
+    }
+}
 
 /// Gives the HTTP request's trace header to entries that have none. Proxies add this header, so a bad one is ignored.
 pub(super) fn inherit_trace_header(input: &mut Value, header: &str) {

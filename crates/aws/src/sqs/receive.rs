@@ -9,6 +9,7 @@ use serde_json::{Map, Value, json};
 use bascule_api::time::millis;
 use bascule_api::v1::{MessageAttribute, QueueMessage, ReceiveMessageRequest};
 use bascule_ingress::limits::{RECEIVE_LIMIT_MESSAGES, RECEIVE_WAIT_LIMIT_SECONDS};
+use bascule_model::trace::{TRACEPARENT, TRACESTATE};
 
 use super::protocol::{Protocol, omit_empty};
 use super::{Call, Output, checksum};
@@ -57,13 +58,21 @@ fn render(message: QueueMessage, system_names: &[String], patterns: &[String]) -
         ("ApproximateReceiveCount".to_owned(), message.receive_count.to_string()),
     ]);
     let mut custom = message.message_attributes;
+    // OpenTelemetry's instrumentations ask for these by name. With `All`, a consumer that sends a message's attributes
+    // on could exceed their limit.
+    if !custom.contains_key(TRACEPARENT) {
+        for (name, string_value) in [(TRACEPARENT, message.traceparent), (TRACESTATE, message.tracestate)] {
+            if !string_value.is_empty() && patterns.iter().any(|pattern| pattern == name) {
+                custom.entry(name.to_owned()).or_insert_with(|| string_attribute(string_value));
+            }
+        }
+    }
     for (name, string_value) in message.attributes {
         if name == TRACE_HEADER || name == "DeadLetterQueueSourceArn" {
             system.insert(name, string_value);
         } else if !string_value.is_empty() {
             // EventBridge describes a dead letter (RULE_ARN, ERROR_CODE and so on) in ordinary message attributes.
-            let data_type = "String".to_owned();
-            custom.insert(name, MessageAttribute { data_type, string_value, binary_value: Vec::new() });
+            custom.insert(name, string_attribute(string_value));
         }
     }
     system.retain(|name, _| system_names.iter().any(|wanted| wanted == "All" || wanted == name));
@@ -78,6 +87,10 @@ fn render(message: QueueMessage, system_names: &[String], patterns: &[String]) -
         "MD5OfMessageAttributes": checksum::of_attributes(&custom),
         "MessageAttributes": values,
     }))
+}
+
+fn string_attribute(string_value: String) -> MessageAttribute {
+    MessageAttribute { data_type: "String".to_owned(), string_value, binary_value: Vec::new() }
 }
 
 fn render_attribute(attribute: &MessageAttribute) -> Value {

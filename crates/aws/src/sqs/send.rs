@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
+use bascule_api::trace;
 use bascule_api::v1::{MessageAttribute, SendMessageEntry, SendMessageRequest};
 use bascule_model::limits::TRACE_HEADER_LIMIT_CHARS;
 
@@ -79,20 +80,22 @@ fn parse(call: &Call<'_>, mut params: Params) -> Result<Outgoing, Error> {
     if !system.iter().all(is_trace) {
         return Err(invalid("MessageSystemAttributes", "can only contain AWSTraceHeader, of type String").into());
     }
-    let trace_header = match system.get(TRACE_HEADER) {
-        Some(attribute) => attribute.string_value.clone(),
-        None => {
-            // Proxies add to this header, so its length must not fail the message.
-            let header = call.request.header("x-amzn-trace-id");
-            header.filter(|header| header.len() <= TRACE_HEADER_LIMIT_CHARS).unwrap_or_default().to_owned()
-        }
-    };
+    let trace_header = system.get(TRACE_HEADER).map(|attribute| attribute.string_value.clone()).unwrap_or_default();
     let checksums = omit_empty(json!({
         "MD5OfMessageBody": checksum::md5(body.as_bytes()),
         "MD5OfMessageAttributes": checksum::of_attributes(&message_attributes),
         "MD5OfMessageSystemAttributes": checksum::of_attributes(&system),
     }));
-    Ok(Outgoing { entry: SendMessageEntry { body, delay_seconds, message_attributes, trace_header }, checksums })
+    let mut entry = SendMessageEntry { body, delay_seconds, message_attributes, trace_header, ..Default::default() };
+    if let Some(context) = trace::of_headers(&call.request.headers) {
+        entry.inherit_trace(&context);
+    }
+    if system.is_empty() {
+        // Proxies add to this header, so its length must not fail the message.
+        let header = call.request.header("x-amzn-trace-id").filter(|header| header.len() <= TRACE_HEADER_LIMIT_CHARS);
+        entry.trace_header = header.unwrap_or_default().to_owned();
+    }
+    Ok(Outgoing { entry, checksums })
 }
 
 fn attributes(map: Params) -> Result<BTreeMap<String, MessageAttribute>, Error> {

@@ -12,7 +12,8 @@ use crate::inputs::events::Item;
 use crate::inputs::json::type_name;
 use crate::output::truncate_cell;
 
-const KEYS: [&str; 7] = ["Source", "DetailType", "Detail", "Resources", "Time", "EventBusName", "TraceHeader"];
+const KEYS: [&str; 9] =
+    ["Source", "DetailType", "Detail", "Resources", "Time", "EventBusName", "TraceHeader", "Traceparent", "Tracestate"];
 /// The start of the year 10000 in Unix seconds. Larger numbers are read as milliseconds.
 const SECONDS_END: f64 = 253_402_300_800.0;
 /// The year 2286 in Unix milliseconds. Larger numbers are probably in another unit, or dates without separators.
@@ -64,6 +65,8 @@ fn set(entry: &mut PutEventsRequestEntry, key: &str, json: &str) -> Result<(), S
         }
         "Time" => entries::set_time(entry, time(json)?),
         "EventBusName" => entry.event_bus_name = string(json)?,
+        "Traceparent" => entry.traceparent = string(json)?,
+        "Tracestate" => entry.tracestate = string(json)?,
         _ => entry.trace_header = string(json)?,
     }
     Ok(())

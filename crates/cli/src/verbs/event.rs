@@ -17,6 +17,7 @@ use crate::inputs::{self, Inputs};
 use crate::limits::{IN_FLIGHT_COUNT, IN_FLIGHT_MAX_COUNT};
 use crate::verbs::event::progress::PublishProgress;
 use crate::verbs::event::publish::{BatchReader, PublishOptions};
+use crate::verbs::trace_args::TraceArgs;
 use crate::verbs::{CliContext, CliOutcome};
 
 pub mod get;
@@ -61,8 +62,8 @@ pub struct Put {
     #[arg(long, value_parser = entries::seconds)]
     time: Option<u64>,
     /// File of events, or `-` for stdin. Accepts JSON Lines, a JSON array or `{"Entries": [...]}`. Entry fields:
-    /// Source, DetailType, Detail, Resources, Time, EventBusName, TraceHeader. A file is checked before anything is
-    /// sent. With a pipe, publishing stops at the first unreadable entry
+    /// Source, DetailType, Detail, Resources, Time, EventBusName, TraceHeader, Traceparent, Tracestate. A file is
+    /// checked before anything is sent. With a pipe, publishing stops at the first unreadable entry
     #[arg(long, alias = "entries", value_name = "FILE",
         conflicts_with_all = ["source", "detail_type", "detail", "bus", "resources", "time"])]
     file: Option<PathBuf>,
@@ -74,6 +75,8 @@ pub struct Put {
     /// returned
     #[arg(long, value_name = "INDEX", default_value_t = 0, hide_default_value = true)]
     min_control_index: u64,
+    #[command(flatten)]
+    trace: TraceArgs,
     /// Run all checks without publishing
     #[arg(long)]
     validate_only: bool,
@@ -119,8 +122,12 @@ async fn publish(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
         min_control_index: put.min_control_index,
         keep_ids: put.file.is_none() || !ctx.format.is_human_readable(),
     };
+    let trace = put.trace.context(ctx).await;
     match put.source(&mut ctx.inputs)? {
-        EntrySource::One(wire) => {
+        EntrySource::One(mut wire) => {
+            if let Some(context) = &trace {
+                wire.inherit_trace(context);
+            }
             let client = ctx.connector.connect().await?;
             publish::one(&client, *wire, plan).await
         }
@@ -137,7 +144,7 @@ async fn publish(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
             // A blocking read from a pipe would delay handling Ctrl-C, so keep the default signal handler in that case.
             let waits = lines.size_bytes.is_none();
             let stop = async { if waits { pending().await } else { interrupted().await } };
-            Ok(publish::all(&client, BatchReader::new(path, lines.from), plan, &progress, stop).await)
+            Ok(publish::all(&client, BatchReader::new(path, lines.from).with_trace(trace), plan, &progress, stop).await)
         }
     }
 }

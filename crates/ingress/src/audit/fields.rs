@@ -42,7 +42,7 @@ const FIELDS: [(Shown, &str); 4] = [
         Shown::Nothing,
         "binary_value body client_id detail event external_id header_parameters input input_template jwks
          message_attributes next_token page_token path_parameter_values plain query_string_parameters receipt_handle
-         receipt_handles string_value trace_header username
+         receipt_handles string_value trace_header traceparent tracestate username
          ConnectionTls.ca_certificates ConnectionTls.client_certificate
          SearchEventsRequest.source
          ContextEntry.values PutEventsRequestEntry.resources PutEventsRequestEntry.source Secret.value",

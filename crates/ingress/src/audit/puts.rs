@@ -68,6 +68,9 @@ fn parts(index: usize, entry: &Entry) -> Vec<String> {
         array(json.key("resources"), &entry.resources, |out, resource| string(out, resource));
         json.text("time", &entry.time.map(|time| time.to_string()).unwrap_or_default());
         json.text("traceHeader", entry.trace_header.as_deref().unwrap_or_default());
+        for (name, value) in entry.trace.iter().flat_map(|context| context.headers()) {
+            json.text(name, &value);
+        }
     });
     let (mut texts, mut rest) = (Vec::new(), whole.as_str());
     while !rest.is_empty() {

@@ -10,6 +10,7 @@ use bascule_api::v1::{
 use bascule_model::event::{Entry, check_call};
 use bascule_model::id::EventId;
 use bascule_model::name::AccountId;
+use bascule_model::trace::TraceContext;
 use bascule_model::uid::ControlIndex;
 use bascule_routing::error::EntryError;
 use bascule_routing::put::PutMode;
@@ -68,7 +69,7 @@ pub(super) fn entry_of(at: usize, entry: PutEventsRequestEntry) -> Result<Entry,
         time,
         bus: some(entry.event_bus_name),
         trace_header: some(entry.trace_header),
-        trace: None,
+        trace: TraceContext::parse(&entry.traceparent, &entry.tracestate),
     })
 }
 

@@ -445,7 +445,8 @@ impl ApiService {
         };
         let id = message.delivery_id().unwrap_or_default();
         let own = message.attributes().map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let trace = Some(payload.trace_header).filter(|header| !header.is_empty());
+        let trace = payload.xray_header();
+        let (traceparent, tracestate) = payload.trace().map(|it| (it.traceparent(), it.state)).unwrap_or_default();
         // Older nodes cannot read a handle that includes the time.
         let received_at = Services::cluster(view)?.has(Feature::ReceiptTimes).then(|| self.services.clock.wall());
         Ok(Some(QueueMessage {
@@ -457,6 +458,8 @@ impl ApiService {
             sent_time: Some(timestamp(message.enqueued())),
             first_received_time: Some(timestamp(message.first_received())),
             attributes: own.chain(trace.map(|header| (TRACE_HEADER.to_owned(), header))).collect(),
+            traceparent,
+            tracestate,
         }))
     }
 }

@@ -8,6 +8,7 @@ use bascule_api::v1::{MessageAttribute, SendMessageEntry, SendMessageRequest, Se
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::id::DeliveryId;
 use bascule_model::limits::TRACE_HEADER_LIMIT_CHARS;
+use bascule_model::trace::TraceContext;
 use bascule_routing::queue_space::{ReserveError, SizeSources};
 use bascule_routing::view::{Queue, View};
 use bascule_statemachine::codec::payload::{self, Payload};
@@ -71,10 +72,9 @@ fn check_entry(entry: SendMessageEntry, queue: &Queue) -> Result<(Payload, u32),
     }
     let delay_s = queue_settings::delay(entry.delay_seconds.unwrap_or(queue.delay_s))?;
     let attributes = entry.message_attributes.into_iter().map(check_attribute).collect::<Result<_, _>>()?;
-    Ok((
-        Payload { body: entry.body.into(), trace_header: entry.trace_header, attributes, ..Payload::default() },
-        delay_s,
-    ))
+    let (trace_header, trace) = (entry.trace_header, TraceContext::parse(&entry.traceparent, &entry.tracestate));
+    let payload = Payload { body: entry.body.into(), trace_header, attributes, ..Payload::default() };
+    Ok((payload.with_trace(trace.as_ref()), delay_s))
 }
 
 fn check_attribute((name, attribute): (String, MessageAttribute)) -> Result<payload::MessageAttribute, Refusal> {
@@ -131,7 +131,10 @@ impl ApiService {
             let mut result = SendMessageResult::default();
             match check_entry(entry, &queue) {
                 Ok(_) if validate_only => {}
-                Ok((payload, delay_s)) => {
+                Ok((mut payload, delay_s)) => {
+                    if !Services::cluster(&view)?.has(Feature::TraceContext) {
+                        payload.keep_only_xray_header();
+                    }
                     let message = self.services.put.new_message(&view, &queue, &payload, delay_s).await;
                     let message = message.map_err(|error| errors::write_error(&error))?;
                     result.message_id = DeliveryId::from_slice(&message.id).unwrap_or_default().to_string();

@@ -1,5 +1,6 @@
-//! Extracts the caller, deadline and session token from gRPC requests.
+//! Extracts the caller, deadline, session token and trace context from gRPC requests.
 
+use std::any::Any;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -11,6 +12,8 @@ use tonic::{Code, Request, Status, Streaming};
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
+use bascule_api::trace::TraceContext;
+use bascule_api::v1::{PutEventsRequest, SendMessageRequest};
 
 use crate::listener::codec::decode;
 use crate::operation::OperationRequest;
@@ -30,6 +33,17 @@ pub(super) fn split<T>(request: Request<T>) -> Result<(Incoming<()>, T), Status>
     let caller = request.extensions().get::<ClientInfo>().cloned().ok_or_else(|| no_connection().to_status())?;
     let (deadline, token) = (deadline(request.metadata()), token(request.metadata()));
     Ok((Incoming { caller, deadline, token, request: () }, request.into_inner()))
+}
+
+/// Gives a unary call's trace context to its events or messages. A stream's is not used, because a stream carries the
+/// events of many traces.
+pub(super) fn inherit_trace(request: &mut dyn Any, context: Option<TraceContext>) {
+    let Some(context) = context else { return };
+    if let Some(put) = request.downcast_mut::<PutEventsRequest>() {
+        put.entries.iter_mut().for_each(|entry| entry.inherit_trace(&context));
+    } else if let Some(send) = request.downcast_mut::<SendMessageRequest>() {
+        send.entries.iter_mut().for_each(|entry| entry.inherit_trace(&context));
+    }
 }
 
 pub(super) fn no_connection() -> Refusal {

@@ -17,6 +17,7 @@ use tower::{Service, service_fn};
 
 use bascule_api::limits::MESSAGE_MAX_BYTES;
 use bascule_api::status::Refusal;
+use bascule_api::trace::{self, TraceContext};
 use bascule_model::ambient::PortFuture;
 
 use crate::handlers::{ApiService, RequestHandler, StreamHandler};
@@ -34,7 +35,7 @@ type Opened = Result<EncodedStream, Status>;
 /// Decodes a method's requests and calls its handler.
 #[derive(Clone, Copy)]
 enum Handler {
-    Unary(for<'a> fn(&'a ApiService, Incoming<()>, &[u8]) -> Started<'a>),
+    Unary(for<'a> fn(&'a ApiService, Incoming<()>, &[u8], Option<TraceContext>) -> Started<'a>),
     ServerStream(fn(&ApiService, Incoming<()>, &[u8]) -> Opened),
     TwoWayStream(fn(&ApiService, Incoming<()>, Streaming<Bytes>) -> Opened),
 }
@@ -43,7 +44,11 @@ const fn unary<Q: OperationRequest>() -> Handler
 where
     ApiService: RequestHandler<Q>,
 {
-    Handler::Unary(|service, incoming, bytes| Ok(service.handle(incoming.carrying(decode::<Q>(bytes)?)).into_any()))
+    Handler::Unary(|service, incoming, bytes, trace| {
+        let mut message = decode::<Q>(bytes)?;
+        request::inherit_trace(&mut message, trace);
+        Ok(service.handle(incoming.carrying(message)).into_any())
+    })
 }
 
 const fn server_stream<Q: OperationRequest>() -> Handler
@@ -128,8 +133,10 @@ fn serve(
             let method = service_fn(move |request: Request<Bytes>| {
                 let service = Arc::clone(&service);
                 async move {
+                    let trace = trace::of_headers(request.metadata().as_ref());
                     // The bytes are freed before the call runs.
-                    let answer = request::split(request).and_then(|(call, bytes)| handle(&service, call, &bytes))?;
+                    let answer =
+                        request::split(request).and_then(|(call, bytes)| handle(&service, call, &bytes, trace))?;
                     let response = answer.await.map_err(|refusal| refusal.to_status())?;
                     Ok::<_, Status>(Response::new(response.to_bytes()))
                 }

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use bascule_model::id::{self, ArrivalId, ClusterId, EventId};
 use bascule_model::limits::TRACE_HEADER_LIMIT_CHARS;
 use bascule_model::time::Millis;
+use bascule_model::trace::TraceContext;
 use bascule_routing::authorizer::regional;
 use bascule_routing::authorizer::target_authz::EventAttributes;
 use bascule_routing::put::ForwardedEvent;
@@ -88,17 +89,16 @@ impl<'a> Admission<'a> {
             decision
         });
         decision?;
+        let (body, trace_header) = (event.body.clone(), event.trace_header.clone());
+        // Acceptances need the same feature level as a stored trace context.
+        let trace = TraceContext::parse(&event.traceparent, &event.tracestate);
         Ok(ForwardedEvent {
             sequence: event.sequence,
             event: id,
             // The sender chooses delivery ids. Unhashed, one could equal that of a local event or of another region's.
             arrival: ArrivalId(id::hash("region arrival", &[&self.context.cluster.0, &event.delivery_id])),
             hops: event.bus_hops,
-            payload: Payload {
-                body: event.body.clone(),
-                trace_header: event.trace_header.clone(),
-                ..Payload::default()
-            },
+            payload: Payload { body, trace_header, ..Payload::default() }.with_trace(trace.as_ref()),
         })
     }
 

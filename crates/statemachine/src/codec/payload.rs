@@ -45,7 +45,14 @@ impl Payload {
         Some(self.trace_header.clone())
     }
 
-    /// Sets the trace context. A trace header of the same trace moves to the same span, if that fits its limit.
+    /// Sets the trace context as a sender gave it, and leaves the trace header as it is.
+    #[must_use]
+    pub fn with_trace(self, context: Option<&TraceContext>) -> Self {
+        let (traceparent, tracestate) = context.map(|it| (it.traceparent(), it.state.clone())).unwrap_or_default();
+        Self { traceparent, tracestate, ..self }
+    }
+
+    /// Sets the context of a new span. A trace header of the same trace moves to that span, if it still fits its limit.
     pub fn set_trace(&mut self, context: &TraceContext) {
         let moved = context.update_xray(&self.trace_header);
         if let Some(header) = moved.filter(|header| header.len() <= TRACE_HEADER_LIMIT_CHARS) {

@@ -48,7 +48,14 @@ fn attempt<'a>(
     abandoned: &Arc<AtomicBool>,
 ) -> PortFuture<'a, AttemptOutcome> {
     let (delivery, body) = (DeliveryId([0; 16]), Bytes::from(text));
-    let message = Message { delivery, event: Bytes::new(), body, trace_header: None, http: HttpParameters::default() };
+    let message = Message {
+        delivery,
+        event: Bytes::new(),
+        body,
+        trace_header: None,
+        trace: None,
+        http: HttpParameters::default(),
+    };
     let abandoned = Arc::clone(abandoned);
     Box::pin(batcher.send(message, Arc::new(move || !abandoned.load(Ordering::Acquire))))
 }

@@ -179,6 +179,7 @@ impl DestinationInvoker {
             delivery: invocation.delivery,
             body: cloud_event.as_ref().map_or(&invocation.payload.body, |event| &event.data),
             cloud_event: cloud_event.as_ref(),
+            trace: invocation.payload.trace(),
             now: self.ports.clock.wall(),
             token: token.as_ref().map(Secret::reveal),
         };

@@ -75,7 +75,10 @@ impl Invoker for LogInvoker {
                     message: "the event is not valid UTF-8".to_owned(),
                 };
             };
-            match self.0.write(Line { group: group(&target.arn), event, delivery_id: invocation.delivery }).await {
+            let trace = invocation.payload.trace();
+            let line =
+                Line { group: group(&target.arn), event, delivery_id: invocation.delivery, trace: trace.as_ref() };
+            match self.0.write(line).await {
                 Ok(()) => AttemptOutcome::Accepted,
                 Err(error) => AttemptOutcome::internal(format!("the log could not be written: {error}")),
             }

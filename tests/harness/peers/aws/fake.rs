@@ -26,7 +26,16 @@ pub(super) fn error(resource: Resource, status: u16, code: &str) -> Response {
 }
 
 pub(super) fn arrival(body: &str, key: Option<&str>, id: Option<&str>) -> Arrival {
-    Arrival { body: body.as_bytes().to_vec(), key: key.map(str::to_owned), deduplication_id: id.map(str::to_owned) }
+    Arrival {
+        body: body.as_bytes().to_vec(),
+        key: key.map(str::to_owned),
+        deduplication_id: id.map(str::to_owned),
+        trace: Vec::new(),
+    }
+}
+
+fn traced(arrival: Arrival, header: &str) -> Arrival {
+    Arrival { trace: vec![header.to_owned()], ..arrival }
 }
 
 pub(super) fn text<'a>(object: &'a Value, member: &str) -> &'a str {
@@ -69,7 +78,7 @@ pub(super) fn answer(request: &Request, resource: Resource, state: &mut State) -
             if state.arrivals.iter().any(|old| old.deduplication_id == new.deduplication_id) {
                 return Ok(error(resource, 400, "ExecutionAlreadyExists"));
             }
-            state.arrivals.push(new);
+            state.arrivals.push(traced(new, text(&input, "traceHeader")));
             return ok(json!({"executionArn": format!("{arn}:1")}));
         }
         (_, "AmazonSQS.GetQueueUrl") => return ok(json!({"QueueUrl": url})),
@@ -78,7 +87,7 @@ pub(super) fn answer(request: &Request, resource: Resource, state: &mut State) -
         }
         _ => return batch(request, resource, state),
     };
-    state.arrivals.push(arrival);
+    state.arrivals.push(traced(arrival, request.header("x-amzn-trace-id")));
     Ok(Response::new(status, String::new()))
 }
 
@@ -88,12 +97,18 @@ fn entries(request: &Request, resource: Resource) -> Outcome<Vec<(String, Arriva
     let is_topic = form.get("TopicArn") == Some(&arn) && form.get("Action").is_some_and(|it| it == "PublishBatch");
     let message = |entry: &Value| {
         let [group, id] = ["MessageGroupId", "MessageDeduplicationId"].map(|name| entry[name].as_str());
-        (text(entry, "Id").to_owned(), arrival(text(entry, "MessageBody"), group, id))
+        let header = text(&entry["MessageSystemAttributes"]["AWSTraceHeader"], "StringValue");
+        (text(entry, "Id").to_owned(), traced(arrival(text(entry, "MessageBody"), group, id), header))
     };
-    let event = |entry: &Value| (String::new(), bus_entry(entry));
+    let event = |entry: &Value| (String::new(), traced(bus_entry(entry), text(entry, "TraceHeader")));
     let publication = |nth: usize| {
         let field = |name: &str| form.get(&format!("PublishBatchRequestEntries.member.{nth}.{name}"));
-        Some((field("Id")?.clone(), arrival(field("Message")?, None, None)))
+        let trace = crate::peers::w3c_trace(|name| {
+            let attribute = |at: usize, part: &str| field(&format!("MessageAttributes.entry.{at}.{part}"));
+            let at = (1..=10).find(|at| attribute(*at, "Name").is_some_and(|it| it == name))?;
+            attribute(at, "Value.StringValue").cloned()
+        });
+        Some((field("Id")?.clone(), Arrival { trace, ..arrival(field("Message")?, None, None) }))
     };
     Ok(match request.header("x-amz-target") {
         "AmazonSQS.SendMessageBatch" => items(&input, "Entries").iter().map(message).collect(),
@@ -101,7 +116,11 @@ fn entries(request: &Request, resource: Resource) -> Outcome<Vec<(String, Arriva
             items(&input, "Entries").iter().filter(|entry| entry["EventBusName"] == arn).map(event).collect()
         }
         "Kinesis_20131202.PutRecords" if input["StreamARN"] == arn => {
-            items(&input, "Records").iter().map(|it| Ok((String::new(), record(it)?))).collect::<Outcome<_>>()?
+            let header = request.header("x-amzn-trace-id");
+            items(&input, "Records")
+                .iter()
+                .map(|it| Ok((String::new(), traced(record(it)?, header))))
+                .collect::<Outcome<_>>()?
         }
         "" if is_topic => (1..).map_while(publication).collect(),
         _ => bail!("the fake does not serve {request:?}"),

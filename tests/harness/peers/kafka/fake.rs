@@ -192,10 +192,10 @@ impl State {
             };
             let text = |bytes: &Option<Bytes>| bytes.as_ref().map(|it| String::from_utf8_lossy(it).into_owned());
             for record in RecordBatchDecoder::decode(&mut batch)?.records.into_iter().filter(|_| error_code == 0) {
-                let header = record.headers.iter().find(|(name, _)| name.as_str() == "bascule-delivery-id");
-                let deduplication_id = header.and_then(|(_, value)| text(value));
+                let header = |wanted: &str| text(record.headers.iter().find(|(name, _)| name.as_str() == wanted)?.1);
+                let (deduplication_id, trace) = (header("bascule-delivery-id"), crate::peers::w3c_trace(header));
                 let body = record.value.unwrap_or_default().to_vec();
-                self.records.push((id, Arrival { body, key: text(&record.key), deduplication_id }));
+                self.records.push((id, Arrival { body, key: text(&record.key), deduplication_id, trace }));
             }
             results.push(PartitionProduceResponse::default().with_index(partition.index).with_error_code(error_code));
         }

@@ -108,7 +108,12 @@ impl Peer for Broker {
     }
 
     fn arrivals(&self) -> Outcome<Vec<Arrival>> {
-        let arrival = |it: Record| Arrival { body: it.body.into(), key: Some(it.key), deduplication_id: Some(it.id) };
+        let arrival = |it: Record| Arrival {
+            body: it.body.into(),
+            key: Some(it.key),
+            deduplication_id: Some(it.id),
+            trace: Vec::new(),
+        };
         Ok(self.records()?.into_iter().map(arrival).collect())
     }
 }

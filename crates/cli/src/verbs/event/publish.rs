@@ -11,6 +11,7 @@ use std::task::Poll;
 use bascule_api::client::retry::Repeat;
 use bascule_api::error::Error as Failure;
 use bascule_api::reasons::Reason;
+use bascule_api::trace::TraceContext;
 use bascule_api::v1::{PutEventsRequest, PutEventsRequestEntry, PutEventsResponse};
 use tonic::Code;
 
@@ -46,6 +47,7 @@ pub struct BatchReader {
     gather: EntryBatcher,
     ready: VecDeque<Vec<NumberedEntry>>,
     ended: bool,
+    trace: Option<TraceContext>,
 }
 
 impl BatchReader {
@@ -58,7 +60,14 @@ impl BatchReader {
             gather: EntryBatcher::default(),
             ready: VecDeque::new(),
             ended: false,
+            trace: None,
         }
+    }
+
+    /// Gives a trace context to the entries that have none.
+    #[must_use]
+    pub fn with_trace(self, trace: Option<TraceContext>) -> Self {
+        Self { trace, ..self }
     }
 
     /// Returns the next batch, or `None` at the end. If an entry is unreadable, the preceding entries are returned
@@ -66,7 +75,12 @@ impl BatchReader {
     fn next(&mut self) -> Result<Option<Vec<NumberedEntry>>, Error> {
         while self.ready.is_empty() && !self.ended {
             match entries::next(&mut self.events) {
-                Ok(Some(entry)) => self.ready.extend(self.gather.add(entry)),
+                Ok(Some(mut entry)) => {
+                    if let Some(context) = &self.trace {
+                        entry.wire.inherit_trace(context);
+                    }
+                    self.ready.extend(self.gather.add(entry));
+                }
                 end => {
                     (self.ended, self.unreadable) = (true, end.err());
                     self.ready.extend(self.gather.flush());

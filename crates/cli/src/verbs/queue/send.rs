@@ -8,6 +8,7 @@ use crate::error::{Error, Intent};
 use crate::output::CommandOutput;
 use crate::output::record::Record;
 use crate::verbs::pairs::parse_pairs;
+use crate::verbs::trace_args::TraceArgs;
 use crate::verbs::{CliContext, CliOutcome, required_field};
 
 /// Arguments of `queue send`.
@@ -24,6 +25,8 @@ pub struct SendArgs {
     /// How long the message stays hidden, 0 to 900 seconds. The default is the queue's delay.
     #[arg(long, value_name = "SECONDS")]
     delay: Option<u32>,
+    #[command(flatten)]
+    trace: TraceArgs,
     /// Check the message without sending it.
     #[arg(long)]
     validate_only: bool,
@@ -34,12 +37,15 @@ pub async fn send(args: SendArgs, ctx: &mut CliContext) -> Result<CliOutcome, Er
     let attribute = |(name, string_value)| {
         (name, MessageAttribute { data_type: "String".to_owned(), string_value, binary_value: Vec::new() })
     };
-    let entry = SendMessageEntry {
+    let mut entry = SendMessageEntry {
         body: ctx.inputs.document("--body", &args.body)?,
         delay_seconds: args.delay,
         message_attributes: parse_pairs("--attribute", &args.attributes)?.into_iter().map(attribute).collect(),
-        trace_header: String::new(),
+        ..SendMessageEntry::default()
     };
+    if let Some(context) = args.trace.context(ctx).await {
+        entry.inherit_trace(&context);
+    }
     let client = ctx.connector.connect().await?;
     let request = SendMessageRequest {
         queue_name: args.name,

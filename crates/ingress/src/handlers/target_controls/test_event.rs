@@ -67,7 +67,8 @@ impl ApiService {
         let scope = Services::cluster(&view)?.scope.of_account(permit.account());
         let text = envelope::render(&sample, id, &scope, self.services.clock.wall()).map_err(invalid_sample)?;
         let trace_header = sample.trace_header.unwrap_or_default();
-        let (event, control_index) = (Payload { body: text.into(), trace_header, ..Payload::default() }, view.index.0);
+        let event = Payload { body: text.into(), trace_header, ..Payload::default() }.with_trace(sample.trace.as_ref());
+        let control_index = view.index.0;
         let response = if validate_only {
             match self.services.probe.preview(&view, &lane, event) {
                 Ok((body, http)) => {

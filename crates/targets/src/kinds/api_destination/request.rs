@@ -19,6 +19,7 @@ use bascule_model::destination::{Destination, Method};
 use bascule_model::id::DeliveryId;
 use bascule_model::target::HttpParameters;
 use bascule_model::time::Millis;
+use bascule_model::trace::{TRACEPARENT, TraceContext};
 
 use crate::code::DeadLetterCode;
 use crate::kinds::api_destination::cloud_event::CloudEvent;
@@ -61,6 +62,7 @@ pub(super) struct RequestParts<'a> {
     pub(super) body: &'a Bytes,
     /// Set if the body is the data of this CloudEvent.
     pub(super) cloud_event: Option<&'a CloudEvent>,
+    pub(super) trace: Option<TraceContext>,
     pub(super) now: Millis,
     pub(super) token: Option<&'a str>,
 }
@@ -80,6 +82,7 @@ impl RequestParts<'_> {
         for parameter in self.added(ParameterLocation::Header) {
             set(&mut headers, &parameter.name, parameter.value.reveal())?;
         }
+        self.add_trace(&mut headers)?;
         if let Some(event) = self.cloud_event {
             body = event.encode(&mut headers, body)?;
         }
@@ -94,6 +97,24 @@ impl RequestParts<'_> {
         request
             .body(Full::new(body))
             .map_err(|_| InvalidHttpRequest("the endpoint and its parameters do not form a valid URL".to_owned()))
+    }
+
+    /// Adds the trace context as headers, and as attributes of a CloudEvent. Parameters with these names win, unless
+    /// they are empty, as after a path that finds nothing.
+    fn add_trace(&self, headers: &mut HeaderMap) -> Result<(), InvalidHttpRequest> {
+        let Some(context) = &self.trace else { return Ok(()) };
+        for prefix in std::iter::once("").chain(self.cloud_event.map(|_| "ce-")) {
+            for (name, value) in context.headers() {
+                let header = [prefix, name].concat();
+                if headers.get(&header).is_none_or(HeaderValue::is_empty) {
+                    put(headers, &header, &value)?;
+                } else if name == TRACEPARENT {
+                    // The rest would describe another trace than the parameter does.
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
     }
 
     fn added(&self, place: ParameterLocation) -> impl Iterator<Item = &Parameter> {

@@ -41,6 +41,7 @@ async fn told(
         delivery: DeliveryId([0x11; 16]),
         body: &Bytes::from_static(br#"{"id":"e"}"#),
         cloud_event: None,
+        trace: None,
         now: Millis(1_700_000_000_999),
         token: Some("tok"),
     };
@@ -132,6 +133,7 @@ async fn body_parameters_are_added_only_to_objects() {
             delivery: DeliveryId([0x11; 16]),
             body: &body,
             cloud_event: None,
+            trace: None,
             now: Millis(0),
             token: None,
         };
@@ -188,5 +190,36 @@ async fn invalid_requests_are_rejected_without_revealing_secrets() {
             headers.into_iter().map(|(name, value): (&str, &str)| (name.to_owned(), value.to_owned())).collect();
         let parameters = HttpParameters { headers, ..HttpParameters::default() };
         assert_eq!(told(&at, &connection(auth, &[]), &parameters, &[]).await, expected);
+    }
+}
+
+#[test]
+fn the_trace_context_is_sent_unless_a_parameter_sets_another() {
+    const PARENT: &str = "00-0123456789abcdef0123456789abcdef-00112233445566aa-01";
+    let (mode, body) = (bascule_api::v1::CloudEventsMode::Binary, Bytes::from_static(b"{}"));
+    let cloud_event = CloudEvent::of(mode, &body, &bascule_model::target::Input::Event, &body).unwrap();
+    for ((name, value), cloud_event, expected) in [
+        (("x", "1"), None, "PARENT|a=1||"),
+        (("TraceParent", ""), None, "PARENT|a=1||"),
+        (("TraceParent", "own"), cloud_event.as_ref(), "own|||"),
+        (("tracestate", "b=2"), None, "PARENT|b=2||"),
+        (("x", "1"), cloud_event.as_ref(), "PARENT|a=1|PARENT|a=1"),
+        (("ce-traceparent", "own"), cloud_event.as_ref(), "PARENT|a=1|own|"),
+    ] {
+        let parts = RequestParts {
+            destination: &destination("https://example.com/", Method::Post),
+            connection: &connection(Auth::None, &[]),
+            parameters: &HttpParameters { headers: vec![(name.to_owned(), value.to_owned())], ..Default::default() },
+            delivery: DeliveryId([0x11; 16]),
+            body: &body,
+            cloud_event,
+            trace: TraceContext::parse(PARENT, "a=1"),
+            now: Millis(0),
+            token: None,
+        };
+        let request = parts.request().unwrap();
+        let values = |name| request.headers().get_all(name).iter().map(|it| it.to_str().unwrap()).collect::<String>();
+        let sent = ["traceparent", "tracestate", "ce-traceparent", "ce-tracestate"].map(values).join("|");
+        assert_eq!(sent.replace(PARENT, "PARENT"), expected, "{name}: {value}");
     }
 }
