@@ -169,6 +169,8 @@ stubs! {
     deliveries admin::v1::deliveries_client::DeliveriesClient;
     /// Pausing, testing and checking targets, and resending events.
     target_controls admin::v1::target_controls_client::TargetControlsClient;
+    /// Metrics of the account, its buses and its rules.
+    metrics v1::metrics_client::MetricsClient;
     /// Tags.
     tags v1::tags_client::TagsClient;
     /// Audit records, with a deadline. [`Session::tail_audit_records`] has none.

@@ -15,7 +15,7 @@ pub use decode::{Error, PlainTexts, ReadText, decode, decode_dynamic, decode_wit
 pub use encode::{Style, Times, encode, encode_dynamic};
 pub use names::{member_name, message as descriptor};
 pub use prost_reflect::{DynamicMessage, MessageDescriptor};
-pub use value::{Object, Value};
+pub use value::{Float, Object, Value};
 
 /// Any API message.
 pub trait ContractMessage: prost::Message + prost::Name + Default {}

@@ -184,6 +184,7 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
         "bascule.admin.v1.AuditProofs",
         &[("GetAuditPublicKey", false), ("GetAuditManifest", false), ("ReadAuditLog", false)],
     ),
+    ("bascule.v1.Metrics", &[("ListMetrics", false), ("GetMetricData", false)]),
     ("bascule.admin.v1.Quotas", &[("DescribeQuotas", false), ("UpdateQuotas", true)]),
     ("bascule.v1.Tags", &[("TagResource", true), ("UntagResource", true), ("ListTagsForResource", false)]),
     (

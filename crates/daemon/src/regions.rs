@@ -4,10 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use opentelemetry::metrics::Meter;
-use prost::Message;
 use tokio::net::TcpListener;
 
-use bascule_api::peer::v1::{RegionContactsAnswer, RegionContactsRequest};
 use bascule_ingress::audit::Auditor;
 use bascule_ingress::listener::ConnectionLimits;
 use bascule_ingress::listener::accept::AcceptOptions;
@@ -63,8 +61,7 @@ impl Regions {
         let contacts = Arc::new(Contacts::new(Arc::clone(views), Arc::clone(&tls), is_listening, clock(), meter));
         let asked = Arc::clone(&contacts);
         let answer = move |body: Bytes| -> PortFuture<'static, Result<Bytes, String>> {
-            let request = RegionContactsRequest::decode(body).map_err(|error| error.to_string());
-            Box::pin(std::future::ready(request.map(|request| Bytes::from(asked.report(&request).encode_to_vec()))))
+            Box::pin(std::future::ready(asked.answer(body)))
         };
         groups.serve(Topic::RegionContacts, Arc::new(answer));
         let client = LinkClient::new(region, bootstrap.outbound.clone(), Arc::clone(&tls), Arc::clone(views), clock());
@@ -171,10 +168,7 @@ impl Nodes for Members {
         self.0.control_leader() == Some(self.0.node())
     }
 
-    fn contacts(&self, node: NodeId, request: RegionContactsRequest) -> PortFuture<'_, Option<RegionContactsAnswer>> {
-        Box::pin(async move {
-            let answer = self.0.ask_node(node, Topic::RegionContacts, request.encode_to_vec().into()).await;
-            RegionContactsAnswer::decode(answer.ok()?).ok()
-        })
+    fn contacts(&self, node: NodeId, request: Bytes) -> PortFuture<'_, Result<Bytes, String>> {
+        Box::pin(self.0.ask_node(node, Topic::RegionContacts, request))
     }
 }

@@ -17,6 +17,7 @@ pub mod history;
 pub mod key_status;
 pub mod limits;
 pub mod listener;
+pub mod metrics;
 pub mod operation;
 mod page;
 mod policy_review;

@@ -35,6 +35,7 @@ use crate::errors;
 use crate::history::EventHistory;
 use crate::key_status::KeyStatus;
 use crate::limits::CONFLICTS_LIMIT_COUNT;
+use crate::metrics::MetricSource;
 use crate::policy_review::PolicyReview;
 use crate::region_status::RegionStatus;
 use crate::stack::Authorized;
@@ -76,6 +77,8 @@ pub struct Services {
     pub regions: Arc<dyn RegionStatus>,
     /// Explains and searches recent events.
     pub history: Arc<dyn EventHistory>,
+    /// Keeps the metrics of accounts, buses and rules.
+    pub metrics: Arc<dyn MetricSource>,
     /// Describes this node's root key and CAs.
     pub key_status: Arc<KeyStatus>,
     /// Tracks certificates that expire soon.

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Meter};
 use parking_lot::Mutex;
+use prost::Message;
 
 use bascule_api::peer::v1::{RegionContactsAnswer, RegionContactsRequest, RegionHello};
 use bascule_model::ambient::Clock;
@@ -94,6 +96,15 @@ impl Contacts {
             }
             memory.hello = Some((now, hello));
         });
+    }
+
+    /// Answers another node's question.
+    ///
+    /// # Errors
+    /// Fails if the question cannot be decoded.
+    pub fn answer(&self, request: Bytes) -> Result<Bytes, String> {
+        let request = RegionContactsRequest::decode(request).map_err(|error| error.to_string())?;
+        Ok(self.report(&request).encode_to_vec().into())
     }
 
     /// Returns what this node remembers.

@@ -9,7 +9,9 @@ mod summary;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::join_all;
+use prost::Message;
 use tokio::time::timeout;
 
 use bascule_api::peer::v1::{RegionContactsAnswer, RegionContactsRequest};
@@ -39,8 +41,8 @@ pub trait Nodes: Send + Sync {
     /// Whether this node leads the control group.
     fn is_control_leader(&self) -> bool;
 
-    /// Asks another member what it remembers. Returns nothing if that fails.
-    fn contacts(&self, node: NodeId, request: RegionContactsRequest) -> PortFuture<'_, Option<RegionContactsAnswer>>;
+    /// Asks another member what it remembers, which [`Contacts::answer`] tells there.
+    fn contacts(&self, node: NodeId, request: Bytes) -> PortFuture<'_, Result<Bytes, String>>;
 }
 
 /// Collects the status of links and acceptances.
@@ -80,9 +82,13 @@ impl Status {
         let request = RegionContactsRequest { region: region.to_owned(), is_acceptance: side == Side::Acceptance };
         let (others, mut calls) = (self.nodes.others(), Vec::new());
         for node in &others {
-            calls.push(timeout(Duration::from_millis(NODE_LIMIT_MS), self.nodes.contacts(*node, request.clone())));
+            calls.push(timeout(
+                Duration::from_millis(NODE_LIMIT_MS),
+                self.nodes.contacts(*node, request.encode_to_vec().into()),
+            ));
         }
-        let answers = join_all(calls).await.into_iter().map(|answer| answer.ok().flatten());
+        let answers =
+            join_all(calls).await.into_iter().map(|answer| RegionContactsAnswer::decode(answer.ok()?.ok()?).ok());
         let own = (self.nodes.local(), Some(self.contacts.report(&request)));
         Reports(others.into_iter().zip(answers).chain([own]).collect())
     }

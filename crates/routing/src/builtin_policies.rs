@@ -45,6 +45,7 @@ static ALL: &[BuiltinPolicy] = &[
         description: "Sets up rules and looks at how they deliver. A target takes more: a role that may be passed, or the right to the target itself.",
         document: r#"{"Version":"2012-10-17","Statement":[
             {"Sid":"Rules","Effect":"Allow","Action":["events:PutRule","events:DeleteRule","events:DescribeRule","events:EnableRule","events:DisableRule","events:PutTargets","events:RemoveTargets","events:ListTargetsByRule","events:TagResource","events:UntagResource","events:ListTagsForResource","bascule:DescribeDelivery","bascule:PauseTarget","bascule:ResumeTarget","bascule:TestTarget","bascule:CheckTargetHealth"],"Resource":"arn:*:events:*:*:rule/*"},
+            {"Sid":"Metrics","Effect":"Allow","Action":["bascule:ListMetrics","bascule:GetMetricData"],"Resource":"*"},
             {"Sid":"Look","Effect":"Allow","Action":["events:ListRules","events:ListRuleNamesByTarget","events:ListEventBuses","events:DescribeEventBus","events:TestEventPattern","events:ListApiDestinations","events:DescribeApiDestination","bascule:ListServiceDestinations","bascule:DescribeServiceDestination","sqs:ListQueues"],"Resource":"*"}]}"#,
     },
     BuiltinPolicy {
@@ -59,6 +60,7 @@ static ALL: &[BuiltinPolicy] = &[
         description: "Reads configuration, permissions and the audit records of management calls, but no events.",
         document: r#"{"Version":"2012-10-17","Statement":[{"Sid":"Look","Effect":"Allow","Action":["events:Describe*","events:List*","events:TestEventPattern","sqs:ListQueues","sqs:GetQueueAttributes","sqs:GetQueueUrl","sqs:ListQueueTags","bascule:Describe*","bascule:ListServiceDestinations","bascule:ListRegionLinks","bascule:ListRegionAcceptances","bascule:GetRegionLinkStatus","bascule:GetRegionAcceptanceStatus","bascule:ListNodes","bascule:ListJoinTokens","bascule:ListRevokedCertificates","bascule:CanStopNode","kms:DescribeKey","kms:List*","iam:Get*","iam:List*","iam:SimulatePrincipalPolicy","bascule:AnalyzeAccess","bascule:ListUnusedAccess","organizations:Describe*","organizations:List*"],"Resource":"*"},
             {"Sid":"AuditRecords","Effect":"Allow","Action":["cloudtrail:LookupEvents","bascule:ReadOrganizationAudit","bascule:GetAuditPublicKey","bascule:GetAuditManifest","bascule:ReadAuditLog"],"Resource":"*"},
+            {"Sid":"Metrics","Effect":"Allow","Action":["bascule:ListMetrics","bascule:GetMetricData"],"Resource":"*"},
             {"Sid":"DeadLettersWithoutEvents","Effect":"Allow","Action":"bascule:ListDeadLetters","Resource":"*","Condition":{"Bool":{"bascule:OmitEvent":"true"}}}]}"#,
     },
     BuiltinPolicy {

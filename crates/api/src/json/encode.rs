@@ -135,6 +135,7 @@ fn single(value: &Field, kind: &Kind, style: Style) -> Option<Value> {
         (Field::U64(number), _) => Value::Unsigned(*number),
         (Field::I32(number), _) => Value::Signed(i64::from(*number)),
         (Field::I64(number), _) => Value::Signed(*number),
+        (Field::F64(number), _) => Value::of_double(*number)?,
         (Field::Bytes(bytes), _) => Value::Text(STANDARD.encode(bytes)),
         (Field::String(text), _) => Value::Text(text.clone()),
         (Field::EnumNumber(number), Kind::Enum(of)) => Value::Text(name_of(*number, of)?),

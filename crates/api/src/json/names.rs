@@ -247,7 +247,7 @@ mod tests {
     fn every_field_has_a_json_form() {
         for message in JSON_NAMES.pool.all_messages().filter(|message| message.full_name().starts_with("bascule.")) {
             for field in message.fields() {
-                let strange = matches!(field.kind(), Kind::Float | Kind::Double);
+                let strange = matches!(field.kind(), Kind::Float);
                 let keys = field.is_map() && message_of(&field).map_entry_key_field().kind() != Kind::String;
                 let flat = is_set(&field.options(), JsonOptions::of(&JSON_NAMES.pool).flatten.as_ref());
                 let flattened = flat && (field.is_list() || !matches!(field.kind(), Kind::Message(_)));

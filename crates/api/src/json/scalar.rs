@@ -65,6 +65,8 @@ fn convert(kind: &Kind, found: &JsonScalar) -> Option<Field> {
         (Kind::Uint64 | Kind::Fixed64, JsonScalar::Unsigned(number)) => Some(Field::U64(*number)),
         (Kind::Int32 | Kind::Sint32 | Kind::Sfixed32, _) => signed()?.try_into().ok().map(Field::I32),
         (Kind::Int64 | Kind::Sint64 | Kind::Sfixed64, _) => signed().map(Field::I64),
+        (Kind::Double, JsonScalar::Float(number)) => number.is_finite().then_some(Field::F64(*number)),
+        (Kind::Double, _) => signed().map(|number| Field::F64(number as f64)),
         (Kind::Enum(of), JsonScalar::Text(text)) => {
             names::values(of).iter().find(|(_, name)| name == text).map(|(number, _)| Field::EnumNumber(*number))
         }
@@ -108,6 +110,7 @@ impl fmt::Display for AllowedValues<'_> {
                 let names: Vec<&str> = names::values(of).iter().map(|(_, name)| name.as_str()).collect();
                 write!(f, "{}", names.join(" or "))
             }
+            Kind::Double => f.write_str("a number"),
             Kind::Bytes => f.write_str("Base64 text"),
             _ => f.write_str("text"),
         }

@@ -11,12 +11,40 @@ pub enum Value {
     Unsigned(u64),
     /// A number of a signed field.
     Signed(i64),
+    /// A number of a `double` field that is negative or has a fraction.
+    Float(Float),
     /// Text.
     Text(String),
     /// An array.
     List(Vec<Value>),
     /// An object.
     Object(Object),
+}
+
+/// A finite number.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Float(f64);
+
+// A finite number equals itself.
+impl Eq for Float {}
+
+impl Float {
+    /// The number.
+    #[must_use]
+    pub const fn get(self) -> f64 {
+        self.0
+    }
+}
+
+impl Value {
+    /// Converts a number so that a count is written without a fraction. JSON has no form for one that is not finite.
+    pub(super) fn of_double(number: f64) -> Option<Self> {
+        // In this range the cast is lossless.
+        if (0.0..1e15).contains(&number) && number.fract() == 0.0 {
+            return Some(Self::Unsigned(number as u64));
+        }
+        number.is_finite().then_some(Self::Float(Float(number)))
+    }
 }
 
 /// An ordered list of members with unique names.
@@ -57,6 +85,7 @@ impl Serialize for Value {
             Self::Bool(value) => to.serialize_bool(*value),
             Self::Unsigned(number) => to.serialize_u64(*number),
             Self::Signed(number) => to.serialize_i64(*number),
+            Self::Float(number) => to.serialize_f64(number.0),
             Self::Text(text) => to.serialize_str(text),
             Self::List(values) => to.collect_seq(values),
             Self::Object(object) => object.serialize(to),

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use bascule_api::json::{self, ContractMessage, Object, Style, Value};
+use bascule_api::json::{self, ContractMessage, Float, Object, Style, Value};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 /// One value.
@@ -13,6 +13,8 @@ pub enum RecordValue {
     Text(String),
     /// A count or measure.
     Number(u64),
+    /// A measure that is negative or has a fraction.
+    Float(Float),
     /// A boolean.
     Flag(bool),
     /// A secret, included only in machine-readable output.
@@ -193,6 +195,7 @@ impl From<Value> for RecordValue {
             Value::Unsigned(number) => Self::Number(number),
             // Signed numbers are printed as strings, for compatibility with earlier releases.
             Value::Signed(number) => Self::Text(number.to_string()),
+            Value::Float(number) => Self::Float(number),
             Value::Text(text) => Self::Text(text),
             Value::List(values) => Self::List(values.into_iter().map(Self::from).collect()),
             Value::Object(object) => Self::Record(object.into()),
@@ -206,6 +209,7 @@ impl fmt::Display for RecordValue {
             RecordValue::Text(text) => f.write_str(text),
             RecordValue::Secret(_) => f.write_str("(not shown)"),
             RecordValue::Number(number) => write!(f, "{number}"),
+            RecordValue::Float(number) => write!(f, "{}", number.get()),
             RecordValue::Flag(true) => f.write_str("yes"),
             RecordValue::Flag(false) => f.write_str("no"),
             RecordValue::List(items) => {
@@ -230,6 +234,7 @@ impl Serialize for RecordValue {
             RecordValue::Text(text) => to.serialize_str(text),
             RecordValue::Secret(Hidden(text)) => to.serialize_str(text),
             RecordValue::Number(number) => to.serialize_u64(*number),
+            RecordValue::Float(number) => to.serialize_f64(number.get()),
             RecordValue::Flag(flag) => to.serialize_bool(*flag),
             RecordValue::List(items) => to.collect_seq(items),
             RecordValue::Record(record) => record.serialize(to),

@@ -32,6 +32,7 @@ const FIELDS: [(Shown, &str); 4] = [
          topic stream virtual_host exchange routing_key CreateServiceDestinationRequest.key
          UpdateServiceDestinationRequest.key CreateServiceDestinationRequest.subject
          UpdateServiceDestinationRequest.subject
+         metric_names
          KinesisParameters.partition_key_path SqsParameters.message_group_id
          AwsAuthorization.region AwsAuthorization.services AwsWebIdentity.audience ConnectionTls.server_name
          RoleTokenAuthorization.audience ReadAuditLogRequest.log UpdateControlPolicyRequest.content",

@@ -26,6 +26,7 @@ mod history;
 mod iam;
 mod in_use;
 mod long_polls;
+mod metrics;
 mod permissions;
 mod queue_settings;
 mod queue_tags;
@@ -94,6 +95,7 @@ pub(crate) use handlers;
 
 impl ApiService {
     pub(crate) fn new(stack: &Arc<Stack>, services: &Services) -> Self {
+        stack.count_puts_in(&services.metrics);
         Self { stack: Arc::clone(stack), services: services.clone(), long_polls: Arc::default() }
     }
 }

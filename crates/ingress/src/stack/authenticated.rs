@@ -9,6 +9,7 @@ use bascule_api::status::Refusal;
 use bascule_audit::record::Identity as RecordedIdentity;
 use bascule_keyring::session::SessionKeys;
 use bascule_model::identity::{Identity, IdentityKind};
+use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use bascule_pki::identity::PeerIdentity;
 use bascule_pki::server::ServerTls;
@@ -50,6 +51,15 @@ impl AuthenticatedPrincipal {
             Credential::Certificate { session: Some(claims), .. } => Caller::of_session(iam, &claims.session()),
             Credential::Certificate { identity, session: None } => Caller::of_identity(iam, identity),
             Credential::Signature(signer) => signer.resolve(iam),
+        }
+    }
+
+    /// Looks up only the caller's account, which costs less than resolving it. Never use it for a decision.
+    pub(super) fn account(&self, iam: &IamIndex) -> Option<AccountId> {
+        match &self.0 {
+            Credential::Certificate { session: Some(claims), .. } => Some(iam.role_of(&claims.role)?.account),
+            Credential::Certificate { identity, session: None } => Some(iam.user_of(identity)?.account),
+            Credential::Signature(signer) => signer.account(iam),
         }
     }
 

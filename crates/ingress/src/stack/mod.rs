@@ -19,6 +19,7 @@ mod call_streams;
 mod feature_lag;
 mod incoming;
 mod majority;
+mod put_calls;
 mod rate_limits;
 pub(crate) mod secret_guard;
 mod session;
@@ -29,7 +30,7 @@ mod streams;
 mod unary;
 mod validated;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use opentelemetry::KeyValue;
@@ -47,6 +48,7 @@ use bascule_statemachine::ports::cluster::Cluster;
 
 use crate::audit::Auditor;
 use crate::limits::{NODE_LIMIT_PUT_STREAMS, NODE_LIMIT_RECEIVES, SIMULATIONS_LIMIT_COUNT};
+use crate::metrics::MetricSource;
 use crate::operation::Operation;
 use crate::stack::authorization::RequestAuthorizer;
 use crate::stack::majority::MajorityCheck;
@@ -105,6 +107,7 @@ pub struct Stack {
     calls: Counter<u64>,
     durations: Histogram<f64>,
     streams: UpDownCounter<i64>,
+    metrics: OnceLock<Arc<dyn MetricSource>>,
 }
 
 impl Stack {
@@ -161,6 +164,7 @@ impl Stack {
             calls,
             durations,
             streams,
+            metrics: OnceLock::new(),
         }
     }
 

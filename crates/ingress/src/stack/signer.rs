@@ -47,6 +47,14 @@ impl Signer {
         Caller::of_user(iam, user.ok_or(UnknownPrincipal::InactiveKey)?)
     }
 
+    pub(super) fn account(&self, iam: &IamIndex) -> Option<AccountId> {
+        match &self.subject {
+            Subject::Role(claims) => Some(iam.role_of(&claims.role)?.account),
+            Subject::AccessKey(id) => Some(iam.access_key(id)?.0.account),
+            Subject::DevUser { account, .. } => AccountId::from_number(*account),
+        }
+    }
+
     pub(crate) const fn role_session(&self) -> Option<&Claims> {
         match &self.subject {
             Subject::Role(claims) => Some(claims),

@@ -17,6 +17,7 @@ use bascule_model::ambient::PortFuture;
 use crate::audit::{self, CallAudit};
 use crate::errors;
 use crate::limits::BUSY_RETRY_MS;
+use crate::metrics::PutCall;
 use crate::operation::{AnyMessage, Operation, OperationRequest};
 use crate::stack::access::{AnyRequest, RequiresPermissions};
 use crate::stack::{Authorized, Call, Incoming, Stack, Validated, feature_lag, secret_guard, shutting_down};
@@ -118,7 +119,8 @@ impl Stack {
         Box::pin(async move {
             let began = self.clock.boot();
             let audit = audit::begin(operation)?;
-            let mut result = audit.scope(self.stages(&audit, operation, incoming, unary)).await;
+            let mut put = None;
+            let mut result = audit.scope(self.stages(&audit, operation, incoming, unary, &mut put)).await;
             if let Err(refusal) = &mut result {
                 feature_lag::confirm(&*self.cluster, refusal).await;
                 self.majority.explain(refusal, self.clock.boot()).await;
@@ -128,6 +130,9 @@ impl Stack {
                 result = Err(refusal);
             }
             let took_ms = self.clock.boot().since(began);
+            if let Some(put) = put {
+                self.count_put(PutCall { took_ms, ..put }, result.as_ref().map(|response| &**response as &dyn Any));
+            }
             let outcome = result.as_ref().err().map_or("OK", |refusal| refusal.reason.name());
             let labels = [KeyValue::new("operation", operation.name()), KeyValue::new("outcome", outcome)];
             self.calls.add(1, &labels);
@@ -143,6 +148,7 @@ impl Stack {
         operation: Operation,
         incoming: Incoming<()>,
         unary: Box<dyn UnaryCall<'a> + 'a>,
+        put: &mut Option<PutCall>,
     ) -> Result<Box<dyn AnyMessage>, Refusal> {
         let call = Call::accept(operation, incoming)?;
         if *self.draining.borrow() {
@@ -156,6 +162,7 @@ impl Stack {
         };
         let limit = call.limit();
         let authenticated = self.authenticate(call)?;
+        *put = self.put_call(&authenticated, unary.request());
         self.check_caller_rate(&authenticated)?;
         audit.admit(operation)?;
         audit::note_parameters(unary.request());

@@ -143,6 +143,8 @@ operations! {
     TestTarget "bascule:TestTarget" changes [RULE];
     ResendEvent "bascule:ResendEvent" changes [RULE];
     CheckTargetHealth "bascule:CheckTargetHealth" reads [RULE];
+    ListMetrics "bascule:ListMetrics" reads [];
+    GetMetricData "bascule:GetMetricData" reads [BUS, RULE];
     DescribeQuotas "bascule:DescribeQuotas" reads [];
     UpdateQuotas "bascule:UpdateQuotas" changes [];
     DescribeCluster "bascule:DescribeCluster" reads [CLUSTER];

@@ -7,9 +7,10 @@ use bascule_api::admin::v1::{
 };
 use bascule_api::v1::{
     DeadLetterConfig, DeleteRuleRequest, DescribeRuleRequest, DisableRuleRequest, EnableRuleRequest,
-    ListRuleNamesByTargetRequest, ListRulesRequest, ListTagsForResourceRequest, ListTargetsByRuleRequest,
-    PutRuleRequest, PutTargetsRequest, PutTargetsResponse, RemoveTargetsRequest, RemoveTargetsResponse,
-    TagResourceRequest, Target, TestEventPatternRequest, UntagResourceRequest,
+    GetMetricDataRequest, ListMetricsRequest, ListRuleNamesByTargetRequest, ListRulesRequest,
+    ListTagsForResourceRequest, ListTargetsByRuleRequest, PutRuleRequest, PutTargetsRequest, PutTargetsResponse,
+    RemoveTargetsRequest, RemoveTargetsResponse, TagResourceRequest, Target, TestEventPatternRequest,
+    UntagResourceRequest,
 };
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, target};
@@ -40,6 +41,7 @@ pub fn rows() -> Vec<Row> {
     let mut rows = create_rows();
     rows.extend(targets());
     rows.extend(seen());
+    rows.extend(metrics());
     rows.extend(controls());
     rows.extend(tags());
     rows.extend(gone());
@@ -185,6 +187,15 @@ fn seen() -> Vec<Row> {
             &[("bascule:ListDeadLetters", BUS)],
         ),
     ]
+}
+
+fn metrics() -> Vec<Row> {
+    let get = |bus: &str, rule: &str, resource: &str| {
+        let request = GetMetricDataRequest { event_bus_name: text(bus), rule: text(rule), ..Default::default() };
+        row("bascule.v1.Metrics/GetMetricData", &request, &[("bascule:GetMetricData", resource)])
+    };
+    let list = row("bascule.v1.Metrics/ListMetrics", &ListMetricsRequest::default(), &[("bascule:ListMetrics", "*")]);
+    vec![list, get("", "", "*"), get("orders", "", BUS), get("orders", "ship", RULE)]
 }
 
 fn controls() -> Vec<Row> {

@@ -17,6 +17,7 @@ mod encryption_keys;
 mod events;
 mod iam;
 mod literals;
+mod metrics;
 mod operators;
 mod organizations;
 mod queues;

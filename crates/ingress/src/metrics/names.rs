@@ -1,0 +1,181 @@
+//! The metrics of accounts, buses and rules, with their names in the API and in Prometheus.
+
+use bascule_api::v1::Statistic;
+
+/// What a series describes. Each level includes the ones after it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Level {
+    /// An account.
+    Account,
+    /// A bus.
+    Bus,
+    /// A rule.
+    Rule,
+}
+
+impl Level {
+    /// Every level, the widest first.
+    pub const ALL: [Self; 3] = [Self::Account, Self::Bus, Self::Rule];
+
+    /// Its name in messages, which is also its label in Prometheus.
+    #[must_use]
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Account => "account",
+            Self::Bus => "bus",
+            Self::Rule => "rule",
+        }
+    }
+}
+
+/// What kind of measurements a metric has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MetricKind {
+    /// Occurrences. A counter in Prometheus.
+    Count,
+    /// One duration per occurrence. A histogram in Prometheus, in seconds.
+    Milliseconds,
+    /// One size per occurrence. A histogram in Prometheus.
+    Bytes,
+    /// A number that each shard group's leader samples. The groups are added up. A gauge in Prometheus.
+    Backlog,
+    /// Seconds that each shard group's leader samples. The highest counts. A gauge in Prometheus.
+    BacklogAge,
+}
+
+impl MetricKind {
+    /// The unit, as CloudWatch spells it.
+    #[must_use]
+    pub const fn unit(self) -> &'static str {
+        match self {
+            Self::Count | Self::Backlog => "Count",
+            Self::Milliseconds => "Milliseconds",
+            Self::Bytes => "Bytes",
+            Self::BacklogAge => "Seconds",
+        }
+    }
+
+    /// The statistics that have a meaning for it, the default first.
+    #[must_use]
+    pub const fn statistics(self) -> &'static [Statistic] {
+        use Statistic::{Average, Maximum, Minimum, SampleCount, Sum};
+        match self {
+            Self::Count => &[Sum],
+            Self::Milliseconds | Self::Bytes => &[Average, Minimum, Maximum, Sum, SampleCount],
+            Self::Backlog | Self::BacklogAge => &[Maximum, Average, Minimum],
+        }
+    }
+
+    /// Whether the leaders of shard groups sample it.
+    #[must_use]
+    pub const fn is_gauge(self) -> bool {
+        matches!(self, Self::Backlog | Self::BacklogAge)
+    }
+}
+
+/// The description of a metric.
+#[derive(Debug, Clone, Copy)]
+pub struct Definition {
+    /// Its name in the API.
+    pub name: &'static str,
+    /// Its kind.
+    pub kind: MetricKind,
+    /// It exists for this level and the wider ones.
+    pub narrowest: Level,
+    /// Its meaning, without a full stop.
+    pub description: &'static str,
+    /// Its names in Prometheus, which contain their level. A level that a query can derive from another has none.
+    pub prometheus: &'static [&'static str],
+}
+
+macro_rules! metrics {
+    ($($name:ident $kind:ident $level:ident $description:literal $prometheus:tt;)+) => {
+        /// A metric. Its number is stored and sent between nodes, so add new ones at the end.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Metric { $(#[doc = $description] $name,)+ }
+
+        impl Metric {
+            /// Every metric, in the order of their numbers.
+            pub const ALL: &'static [Self] = &[$(Self::$name,)+];
+
+            /// Its description.
+            #[must_use]
+            pub const fn definition(self) -> &'static Definition {
+                match self {
+                    $(Self::$name => &Definition {
+                        name: stringify!($name),
+                        kind: MetricKind::$kind,
+                        narrowest: Level::$level,
+                        description: $description,
+                        prometheus: &$prometheus,
+                    },)+
+                }
+            }
+        }
+    };
+}
+
+metrics! {
+    EventsPublished Count Bus "Events that were accepted, except Bascule's own"
+        ["bascule_bus_events_published_total"];
+    UnmatchedEvents Count Bus "Published events that matched no rule"
+        ["bascule_bus_unmatched_events_total"];
+    RefusedEvents Count Bus "Events that reached the bus and were refused"
+        ["bascule_bus_refused_events_total"];
+    MatchedEvents Count Rule "Events that matched the rule, or any rule of the bus"
+        ["bascule_bus_matched_events_total", "bascule_rule_matched_events_total"];
+    TriggeredRules Count Rule "Matches of an event with a rule"
+        ["bascule_bus_triggered_rules_total"];
+    InvocationsCreated Count Rule "Deliveries that new events need, one per target"
+        ["bascule_bus_invocations_created_total", "bascule_rule_invocations_created_total"];
+    Invocations Count Rule "Deliveries that succeeded or failed for good"
+        ["bascule_bus_invocations_total", "bascule_rule_invocations_total"];
+    FailedInvocations Count Rule "Deliveries that failed for good"
+        ["bascule_bus_failed_invocations_total", "bascule_rule_failed_invocations_total"];
+    InvocationAttempts Count Rule "Attempts to deliver, including retries"
+        ["bascule_bus_invocation_attempts_total", "bascule_rule_invocation_attempts_total"];
+    SuccessfulInvocationAttempts Count Rule "Attempts that the target accepted"
+        ["bascule_bus_successful_invocation_attempts_total", "bascule_rule_successful_invocation_attempts_total"];
+    RetryInvocationAttempts Count Rule "Attempts after a delivery's first"
+        ["bascule_bus_retry_invocation_attempts_total", "bascule_rule_retry_invocation_attempts_total"];
+    ThrottledRules Count Rule "Times that deliveries waited for a rate limit"
+        ["bascule_bus_throttled_rules_total", "bascule_rule_throttled_rules_total"];
+    InvocationsSentToDlq Count Rule "Failed deliveries that went to a dead-letter queue"
+        ["bascule_bus_invocations_sent_to_dlq_total", "bascule_rule_invocations_sent_to_dlq_total"];
+    InvocationsFailedToBeSentToDlq Count Rule "Failed deliveries that missed their dead-letter queue"
+        ["bascule_bus_invocations_failed_to_be_sent_to_dlq_total", "bascule_rule_invocations_failed_to_be_sent_to_dlq_total"];
+    IngestionToInvocationStartLatency Milliseconds Rule "From arrival to the start of the first attempt"
+        ["bascule_bus_start_latency_seconds", "bascule_rule_start_latency_seconds"];
+    IngestionToInvocationCompleteLatency Milliseconds Rule "From arrival to the end of the first attempt"
+        ["bascule_bus_complete_latency_seconds", "bascule_rule_complete_latency_seconds"];
+    IngestionToInvocationSuccessLatency Milliseconds Rule "From arrival to the end of the successful attempt"
+        ["bascule_bus_success_latency_seconds", "bascule_rule_success_latency_seconds"];
+    PendingEvents Backlog Rule "Deliveries that wait, one per event and target"
+        ["bascule_bus_pending_events", "bascule_rule_pending_events"];
+    ApproximateBacklogAge BacklogAge Rule "Age of the oldest event that waits for a target"
+        ["bascule_bus_backlog_age_seconds", "bascule_rule_backlog_age_seconds"];
+    PutEventsApproximateCallCount Count Account "PutEvents calls of the account's callers"
+        ["bascule_account_put_calls_total"];
+    PutEventsApproximateSuccessCount Count Account "Calls that got a result for each entry"
+        ["bascule_account_put_successful_calls_total"];
+    PutEventsApproximateFailedCount Count Account "Calls that failed as a whole"
+        ["bascule_account_put_failed_calls_total"];
+    PutEventsApproximateThrottledCount Count Account "Calls that met a rate limit"
+        ["bascule_account_put_throttled_calls_total"];
+    PutEventsEntriesCount Count Account "Entries in those calls"
+        ["bascule_account_put_entries_total"];
+    PutEventsFailedEntriesCount Count Account "Entries that were not accepted"
+        ["bascule_account_put_failed_entries_total"];
+    PutEventsLatency Milliseconds Account "Duration of a call"
+        ["bascule_account_put_latency_seconds"];
+    PutEventsRequestSize Bytes Account "Size of a request"
+        ["bascule_account_put_request_bytes"];
+}
+
+impl Metric {
+    /// Finds a metric by name. Case is ignored, because AWS spells some names in two ways.
+    #[must_use]
+    pub fn parse(name: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|metric| metric.definition().name.eq_ignore_ascii_case(name))
+    }
+}
