@@ -18,6 +18,7 @@ pub mod binaries;
 pub mod certificates;
 pub mod chance;
 pub mod client;
+pub mod collector;
 pub mod command;
 pub mod contract;
 pub mod daemon;
