@@ -27,7 +27,7 @@ const REGION: &str = "bascule/region/v1";
 const RECEIVER: &str = "bascule/v1/receiver.proto";
 
 /// Messages that contain secrets or user content. `src/redact.rs` implements their `Debug`.
-const REDACTED: [&str; 12] = [
+const REDACTED: [&str; 13] = [
     ".bascule.admin.v1.AuditRecord",
     ".bascule.v1.ArchivedEvent",
     ".bascule.v1.SendMessageEntry",
@@ -35,6 +35,7 @@ const REDACTED: [&str; 12] = [
     ".bascule.v1.Secret",
     ".bascule.v1.PutEventsRequestEntry",
     ".bascule.v1.TestEventPatternRequest",
+    ".bascule.v1.PatternTrialExample",
     ".bascule.v1.QueueMessage",
     ".bascule.admin.v1.DeadLetter",
     ".bascule.admin.v1.CreateJoinTokenResponse",

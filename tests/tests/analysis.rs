@@ -7,3 +7,4 @@
 mod blocking;
 mod fixture;
 mod questions;
+mod trials;

@@ -8,8 +8,8 @@ use crate::peer::v1::{AuditLogRecord, JoinAnswer, JoinRequest, KeyFileAnswer, Ke
 use crate::receiver::ReceiverEvent;
 use crate::region::v1::{HelloResponse, TransferEvent};
 use crate::v1::{
-    ArchivedEvent, MessageAttribute, PutEventsRequestEntry, QueueMessage, Secret, SendMessageEntry,
-    TestEventPatternRequest,
+    ArchivedEvent, MessageAttribute, PatternTrialExample, PutEventsRequestEntry, QueueMessage, Secret,
+    SendMessageEntry, TestEventPatternRequest,
 };
 
 /// Prints a string's length instead of its content.
@@ -43,6 +43,12 @@ impl fmt::Debug for AuditRecord {
 impl fmt::Debug for AuditLogRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("AuditLogRecord").field("index", &self.index).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for PatternTrialExample {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PatternTrialExample").field("event_id", &self.event_id).finish_non_exhaustive()
     }
 }
 

@@ -34,6 +34,7 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("DisableRule", true),
             ("DeleteRule", true),
             ("TestEventPattern", false),
+            ("TryPattern", false),
         ],
     ),
     (
@@ -296,6 +297,7 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("ListFindings", false),
             ("ListUnusedAccess", false),
             ("CheckPolicy", false),
+            ("TryPolicy", false),
             ("DescribeAccountSettings", false),
             ("UpdateAccountSettings", true),
         ],
@@ -428,6 +430,7 @@ fn every_write_verb_is_declared_as_a_write() {
         "Subscribe",
         "Tail",
         "TestEventPattern",
+        "Try",
     ];
     for (operation, write) in OPERATIONS.iter().flat_map(|(_, operations)| *operations) {
         assert_eq!(READS.iter().any(|read| operation.starts_with(read)), !write, "{operation}");

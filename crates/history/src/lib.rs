@@ -5,4 +5,5 @@
 //! Never: delaying a put or a delivery, or presenting an incomplete answer as complete.
 
 pub mod query;
+mod recent_events;
 pub mod record;

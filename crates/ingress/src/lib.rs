@@ -21,6 +21,7 @@ pub mod metrics;
 pub mod operation;
 mod page;
 mod policy_review;
+pub mod recent_events;
 pub mod region_status;
 pub mod services;
 pub mod signed;

@@ -37,6 +37,7 @@ use crate::key_status::KeyStatus;
 use crate::limits::CONFLICTS_LIMIT_COUNT;
 use crate::metrics::MetricSource;
 use crate::policy_review::PolicyReview;
+use crate::recent_events::RecentEvents;
 use crate::region_status::RegionStatus;
 use crate::stack::Authorized;
 
@@ -73,6 +74,8 @@ pub struct Services {
     pub probe: Arc<dyn TargetProbe>,
     /// Reports the status of nodes and groups.
     pub nodes: Arc<dyn Nodes>,
+    /// Supplies the events that patterns are tried on.
+    pub recent_events: Arc<dyn RecentEvents>,
     /// Reports the status of links between regions.
     pub regions: Arc<dyn RegionStatus>,
     /// Explains and searches recent events.

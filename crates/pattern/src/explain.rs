@@ -96,7 +96,7 @@ pub(crate) fn joined(path: &[Text]) -> String {
     keys.join(".")
 }
 
-fn values(leaves: &[Leaf]) -> Values {
+pub(crate) fn values(leaves: &[Leaf]) -> Values {
     let shown = leaves.iter().take(EXPLAINED_VALUES_MAX_COUNT).map(|leaf| value(&leaf.value)).collect();
     Values { shown, more_count: leaves.len().saturating_sub(EXPLAINED_VALUES_MAX_COUNT) }
 }

@@ -19,6 +19,7 @@ mod json;
 pub mod limits;
 pub mod lint;
 pub mod matcher;
+pub mod near_miss;
 pub mod number;
 mod parse;
 mod wildcard;

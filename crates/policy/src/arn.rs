@@ -17,7 +17,7 @@ const COLONS: usize = 5;
 const PARTS_STEPS: usize = 16;
 
 /// An operand of the ARN operators. A wildcard never matches across one of the first five colons.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ArnPattern {
     Parts(Box<[PolicyTemplate]>),
     /// A pattern whose colons come from a variable, so it can be split only after substitution.

@@ -18,7 +18,7 @@ use crate::template::{PolicyTemplate, TemplateMatch};
 use crate::truth::{self, Truth};
 
 /// A single condition: one operator applied to one key.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Condition {
     pub operator: Operator,
     pub key: ConditionKey,
@@ -71,7 +71,7 @@ pub enum Relation {
 }
 
 /// A policy's values, at least one.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Operands {
     Texts(Box<[PolicyTemplate]>),
     Numbers(Box<[Box<str>]>),

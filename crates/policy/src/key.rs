@@ -5,7 +5,7 @@ use crate::limits::KEY_LIMIT_CHARS;
 use crate::request::{KeyLookup, PrincipalKind, Request, Tag, Value};
 
 /// The key of a condition or variable.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConditionKey {
     name: Box<str>,
     source: KeySource,

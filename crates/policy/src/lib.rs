@@ -32,6 +32,7 @@ mod members;
 mod meter;
 mod operands;
 mod operator;
+pub mod partial;
 mod path;
 mod piece;
 pub mod policy;

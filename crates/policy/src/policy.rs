@@ -107,6 +107,12 @@ impl Policy {
         &self.statements
     }
 
+    /// Returns a policy with this name and kind, and other statements.
+    pub(crate) fn with_statements(&self, statements: Vec<Statement>) -> Self {
+        let (name, version, index) = (self.name.clone(), self.version.clone(), StatementIndex::of(&statements));
+        Self { name, version, kind: self.kind, statements: statements.into(), index, readable: self.readable }
+    }
+
     pub(crate) const fn is_readable(&self) -> bool {
         self.readable
     }

@@ -14,7 +14,7 @@ pub enum Effect {
 }
 
 /// One statement.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Statement {
     pub(crate) sid: Option<Box<str>>,
     pub(crate) effect: Effect,
@@ -41,7 +41,7 @@ impl Statement {
 }
 
 /// The items of a statement element, and whether the element is negated, as in `NotAction`.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct NegatableList<T> {
     pub(crate) negated: bool,
     pub(crate) items: Box<[T]>,

@@ -19,7 +19,7 @@ const VARIABLE_STEPS: usize = 8;
 /// The fixed step cost of a case-insensitive comparison, excluding the per-byte cost.
 const FOLDING_STEPS: usize = 16;
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 struct Variable {
     key: ConditionKey,
     default: Option<Box<str>>,
@@ -45,7 +45,7 @@ pub enum TemplateMatch {
 }
 
 /// A parsed policy string with wildcards and variables.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PolicyTemplate {
     pieces: Box<[TemplatePiece]>,
     variables: Box<[Variable]>,

@@ -138,7 +138,7 @@ async fn unused(it: Unused, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
 }
 
 /// Expands the short name of a user, role or policy.
-async fn full_arn(client: &ApiClient, text: Option<String>) -> Result<String, Error> {
+pub(super) async fn full_arn(client: &ApiClient, text: Option<String>) -> Result<String, Error> {
     let text = text.unwrap_or_default();
     if matches!(text.split_once('/'), Some(("user" | "role" | "policy", _))) {
         whoami::arn_in_own_account(client, &text).await

@@ -1,8 +1,8 @@
-//! `bascule pattern`: tests patterns against events, explains mismatches, and lints patterns.
+//! `bascule pattern`: tests patterns against given or real events, explains mismatches, and lints patterns.
 //!
 //! In: a pattern and events, or an event and a bus's rules.
 //! Out: match results with the first failing field and its expected and actual values; lint findings.
-//! Never: changes anything, or contacts the cluster without `--bus` or `--remote`.
+//! Never: changes anything, or contacts the cluster for `test` or `lint` without `--bus` or `--remote`.
 
 use std::path::{Path, PathBuf};
 
@@ -24,6 +24,7 @@ use crate::output::record::Record;
 use crate::verbs::{CliContext, CliOutcome};
 
 pub mod lint;
+pub mod trial;
 
 /// The exit codes, which follow `grep`.
 const AFTER_HELP: &str = "Exit codes, as for grep: 0 at least one match (with --all: everything matched); 1 no match; 2 a pattern, \
@@ -35,6 +36,9 @@ pub enum Verb {
     /// Test a pattern against events, or an event against a bus's rules; exits with 0 on a match and 1 otherwise
     #[command(after_help = AFTER_HELP)]
     Test(Test),
+    /// Try a pattern on a bus's recent events or on an archive, and compare it with a rule's
+    #[command(after_help = trial::AFTER_HELP)]
+    Try(trial::Trial),
     /// Check a pattern or a bus's rules for conditions that never match, always match, have no effect or are expensive
     #[command(after_help = lint::AFTER_HELP)]
     Lint(lint::Lint),
@@ -71,6 +75,7 @@ pub struct Test {
 pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let test = match verb {
         Verb::Lint(it) => return lint::lint(&it, ctx).await,
+        Verb::Try(it) => return trial::run(it, ctx).await,
         Verb::Test(it) => it,
     };
     match (&test.bus, test.remote) {

@@ -1,4 +1,4 @@
-//! `bascule policy`: create, list, show, delete, version, lint.
+//! `bascule policy`: create, list, show, delete, version, lint, try.
 //!
 //! In: ARNs, and documents from files.
 //! Out: managed policies with their versions, and lint results.
@@ -19,6 +19,7 @@ use crate::verbs::principal::policy_arn;
 use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field, written_resource};
 
 pub mod lint;
+pub mod trial;
 pub mod version;
 
 /// The subcommands for managed policies.
@@ -38,6 +39,9 @@ pub enum Verb {
     /// Check any kind of policy document offline
     #[command(after_help = lint::AFTER_HELP)]
     Lint(lint::Lint),
+    /// Try a policy on recorded calls, and show which would become denied or allowed
+    #[command(after_help = trial::AFTER_HELP)]
+    Try(trial::Trial),
 }
 
 /// The policy to create.
@@ -131,6 +135,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         }
         Verb::Version(verb) => version::run(verb, ctx).await,
         Verb::Lint(it) => lint::lint(&it, &mut ctx.inputs),
+        Verb::Try(it) => trial::run(it, ctx).await,
     }
 }
 

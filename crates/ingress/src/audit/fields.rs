@@ -26,6 +26,7 @@ const FIELDS: [(Shown, &str); 4] = [
          role_session_name rule rule_arn schedule_expression serial_number source_identity statement_id tag_keys tags
          target_arn target_id type user_name version_id zone action_name attribute_key attribute_value principal_arn
          subject_arn CheckPolicyRequest.document CheckPolicyRequest.kind CheckPolicyRequest.previous_document
+         TryPolicyRequest.document TryPatternRequest.archive_name
          ConnectionParameter.key ContextEntry.key CreateControlPolicyRequest.content DeleteJoinTokenRequest.token_id
          PermissionCondition.key PermissionCondition.value RevokeCertificateRequest.certificate
          accounts buses endpoints log_group_name

@@ -4,6 +4,6 @@
 //! Out: matching records from all nodes, and the nodes that could not be read.
 //! Never: shows an account the record of a call that it neither made nor received, unless it manages the organization.
 
-mod lookup;
+pub(super) mod lookup;
 mod selection;
 mod tail;

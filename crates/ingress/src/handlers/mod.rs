@@ -27,6 +27,7 @@ mod iam;
 mod in_use;
 mod long_polls;
 mod metrics;
+mod pattern_trial;
 mod permissions;
 mod queue_settings;
 mod queue_tags;

@@ -9,6 +9,8 @@ mod merge;
 use bascule_api::status::Refusal;
 use bascule_api::time::{millis, timestamp};
 use bascule_api::v1::{self, ReadArchiveRequest, ReadArchiveResponse};
+use bascule_model::name::AccountId;
+use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
 use bascule_pattern::{Event, Pattern};
 use bascule_routing::archiving;
@@ -26,23 +28,32 @@ use crate::limits::{
 use crate::page::{self, Page};
 use crate::stack::{Authorized, Validated};
 
-struct ReadInput {
-    name: String,
-    window: Window,
-    pattern: Option<Pattern>,
-    count_only: bool,
-    page: Page,
+pub(super) struct ReadInput {
+    pub(super) name: String,
+    pub(super) window: Window,
+    pub(super) pattern: Option<Pattern>,
+    pub(super) count_only: bool,
+    pub(super) page: Page,
+}
+
+/// Validates a start and an end. Each is the name of a field, and what [`millis`] returns for it if it is set.
+pub(super) fn window(
+    start: (&str, Option<Option<Millis>>),
+    end: (&str, Option<Option<Millis>>),
+) -> Result<Window, Refusal> {
+    let invalid = |field: &str| errors::field(field, "it must be a valid time in 1970 or later", "");
+    let from = start.1.unwrap_or(Some(Window::ALL.from)).ok_or_else(|| invalid(start.0))?;
+    let to = end.1.unwrap_or(Some(Window::ALL.to)).ok_or_else(|| invalid(end.0))?;
+    if to <= from {
+        let reason = format!("it must be after the start time, {}", from.rfc3339_seconds());
+        return Err(errors::field(end.0, reason, &to.rfc3339_seconds()));
+    }
+    Ok(Window { from, to })
 }
 
 fn check(permit: &Authorized, request: ReadArchiveRequest) -> Result<ReadInput, Refusal> {
-    let invalid = |field| errors::field(field, "it must be a valid time in 1970 or later", "");
-    let from = request.event_start_time.as_ref().map_or(Some(Window::ALL.from), millis);
-    let to = request.event_end_time.as_ref().map_or(Some(Window::ALL.to), millis);
-    let (from, to) = (from.ok_or_else(|| invalid("EventStartTime"))?, to.ok_or_else(|| invalid("EventEndTime"))?);
-    if to <= from {
-        let reason = format!("it must be after the start time, {}", from.rfc3339_seconds());
-        return Err(errors::field("EventEndTime", reason, &to.rfc3339_seconds()));
-    }
+    let (start, end) = (request.event_start_time.as_ref().map(millis), request.event_end_time.as_ref().map(millis));
+    let Window { from, to } = window(("EventStartTime", start), ("EventEndTime", end))?;
     let pattern = archive::optional_pattern(&request.event_pattern)?;
     let filter = format!("{} {} {} {}", from.0, to.0, request.count_only, request.event_pattern);
     let limits = (ARCHIVE_PAGE_LIMIT_EVENTS, ARCHIVE_TOKEN_LIMIT_CHARS);
@@ -53,8 +64,17 @@ fn check(permit: &Authorized, request: ReadArchiveRequest) -> Result<ReadInput, 
 impl ApiService {
     async fn handle_read_archive(&self, validated: Validated<ReadInput>) -> Result<ReadArchiveResponse, Refusal> {
         let (permit, input) = validated.into_parts();
+        self.read_archive_page(permit.account(), input).await
+    }
+
+    /// The caller must be allowed to read the archive.
+    pub(super) async fn read_archive_page(
+        &self,
+        account: AccountId,
+        input: ReadInput,
+    ) -> Result<ReadArchiveResponse, Refusal> {
         let view = self.services.view(false).await?;
-        let uid = archive::find(&view, permit.account(), &input.name)?.uid;
+        let uid = archive::find(&view, account, &input.name)?.uid;
         let mut merge = match input.page.after(&self.services.handles)?.as_str() {
             "" => {
                 let until = self.archive_totals(uid).await?.iter().map(|totals| totals.reached).max();
@@ -74,7 +94,7 @@ impl ApiService {
         }
         // Meanwhile a data key may have been added, or the archive may have been deleted and be missing events.
         let view = self.services.view(false).await?;
-        if archive::find(&view, permit.account(), &input.name)?.uid != uid {
+        if archive::find(&view, account, &input.name)?.uid != uid {
             return Err(page::refused());
         }
         for event in events {

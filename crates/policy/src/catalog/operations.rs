@@ -98,6 +98,7 @@ operations! {
     DeauthorizeConnection "events:DeauthorizeConnection" changes [CONNECTION];
     ListEventBuses "events:ListEventBuses" reads [];
     TestEventPattern "events:TestEventPattern" reads [];
+    TryPattern "events:TestEventPattern" reads [];
     ListApiDestinations "events:ListApiDestinations" reads [];
     ListConnections "events:ListConnections" reads [];
     CreateQueue "sqs:CreateQueue" changes [QUEUE];
@@ -192,6 +193,7 @@ operations! {
     ListAccess "bascule:AnalyzeAccess" reads [];
     ListFindings "bascule:AnalyzeAccess" reads [];
     CheckPolicy "bascule:AnalyzeAccess" reads [];
+    TryPolicy "bascule:AnalyzeAccess" reads [];
     ListUnusedAccess "bascule:ListUnusedAccess" reads [];
     DescribeAccountSettings "bascule:DescribeAccountSettings" reads [];
     UpdateAccountSettings "bascule:UpdateAccountSettings" changes [];

@@ -6,6 +6,7 @@
 
 pub mod escalation;
 pub mod subjects;
+pub mod trial;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

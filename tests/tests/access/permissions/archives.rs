@@ -2,7 +2,7 @@
 
 use bascule_api::v1::{
     CreateArchiveRequest, DeleteArchiveRequest, DescribeArchiveRequest, ListArchivesRequest, ReadArchiveRequest,
-    UpdateArchiveRequest,
+    TryPatternRequest, UpdateArchiveRequest,
 };
 
 use super::{Row, full, row, text};
@@ -53,6 +53,15 @@ pub fn rows() -> Vec<Row> {
             "bascule.v1.Archives/ReadArchive",
             &ReadArchiveRequest { name: full(ARCHIVE), ..Default::default() },
             &[("bascule:ReadArchive", ARCHIVE)],
+        ),
+        row(
+            "bascule.v1.Rules/TryPattern",
+            &TryPatternRequest {
+                event_pattern: text(r#"{"a":[1]}"#),
+                archive_name: full(ARCHIVE),
+                ..Default::default()
+            },
+            &[("events:TestEventPattern", "*"), ("bascule:ReadArchive", ARCHIVE)],
         ),
         row(
             "bascule.v1.Archives/DeleteArchive",

@@ -10,7 +10,7 @@ use bascule_api::v1::{
     GetMetricDataRequest, ListMetricsRequest, ListRuleNamesByTargetRequest, ListRulesRequest,
     ListTagsForResourceRequest, ListTargetsByRuleRequest, PutRuleRequest, PutTargetsRequest, PutTargetsResponse,
     RemoveTargetsRequest, RemoveTargetsResponse, TagResourceRequest, Target, TestEventPatternRequest,
-    UntagResourceRequest,
+    TryPatternRequest, UntagResourceRequest,
 };
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, target};
@@ -39,6 +39,7 @@ pub async fn set_up(operator: &Client) -> Outcome {
 /// Rows that create the rule `ship`, add targets and tags, and delete it.
 pub fn rows() -> Vec<Row> {
     let mut rows = create_rows();
+    rows.push(trial());
     rows.extend(targets());
     rows.extend(seen());
     rows.extend(metrics());
@@ -87,6 +88,20 @@ fn create_rows() -> Vec<Row> {
             &[("events:TestEventPattern", "*")],
         ),
     ]
+}
+
+fn trial() -> Row {
+    let (event_pattern, event_bus_name) = (text(PATTERN), text("orders"));
+    row(
+        "bascule.v1.Rules/TryPattern",
+        &TryPatternRequest { event_pattern, event_bus_name, rule: text("ship"), ..Default::default() },
+        &[
+            ("events:TestEventPattern", "*"),
+            ("bascule:ReadEventHistory", BUS),
+            ("bascule:GetEvent", BUS),
+            ("events:DescribeRule", RULE),
+        ],
+    )
 }
 
 const EVENT: &str = r#"{"id":"1","detail-type":"t","source":"shop","account":"000000000000","time":"2026-01-01T00:00:00Z","region":"us-east-1","resources":[],"detail":{}}"#;

@@ -4,7 +4,7 @@
 use anyhow::ensure;
 use bascule_api::iam::v1::{
     AssumeRoleRequest, AssumeRoleResponse, CheckPolicyRequest, DescribeAccountSettingsRequest, FindingType,
-    ListAccessRequest, ListFindingsRequest, ListUnusedAccessRequest, SimulatePrincipalPolicyRequest,
+    ListAccessRequest, ListFindingsRequest, ListUnusedAccessRequest, SimulatePrincipalPolicyRequest, TryPolicyRequest,
     UpdateAccountSettingsRequest,
 };
 use bascule_tests::Outcome;
@@ -76,6 +76,14 @@ fn analysis() -> Vec<Row> {
     let findings = ListFindingsRequest { finding_type: FindingType::ExternalAccess.into(), ..Default::default() };
     let unused = ListUnusedAccessRequest { principal_arn: full("iam:user/probe"), ..Default::default() };
     let document = text(r#"{"Statement":{"Effect":"Allow","Action":"sqs:*","Resource":"*"}}"#);
+    let (subject_arn, policy_name) = (full("iam:user/probe"), text("draft"));
+    let trial = TryPolicyRequest {
+        document: document.clone(),
+        subject_arn,
+        policy_name,
+        data_calls: true,
+        ..Default::default()
+    };
     let check = CheckPolicyRequest { document, kind: text("identity"), ..Default::default() };
     let update = UpdateAccountSettingsRequest { block_public_access: Some(false), ..Default::default() };
     vec![
@@ -83,6 +91,11 @@ fn analysis() -> Vec<Row> {
         row("bascule.iam.v1.Analysis/ListFindings", &findings, &[("bascule:AnalyzeAccess", "*")]),
         row("bascule.iam.v1.Analysis/ListUnusedAccess", &unused, &[("bascule:ListUnusedAccess", "*")]),
         row("bascule.iam.v1.Analysis/CheckPolicy", &check, &[("bascule:AnalyzeAccess", "*")]),
+        row(
+            "bascule.iam.v1.Analysis/TryPolicy",
+            &trial,
+            &[("bascule:AnalyzeAccess", "*"), ("cloudtrail:LookupEvents", "*"), ("bascule:ReadAuditData", "*")],
+        ),
         row(
             "bascule.iam.v1.Analysis/DescribeAccountSettings",
             &DescribeAccountSettingsRequest::default(),

@@ -214,6 +214,12 @@ answers! { Rules:
         _ => with!(DeleteRuleResponse),
     };
     test_event_pattern(TestEventPatternRequest) -> TestEventPatternResponse = |it| with!(TestEventPatternResponse result: it.event == "{}");
+    try_pattern(TryPatternRequest) -> TryPatternResponse = |_| {
+        let (event_id, mismatch) = ("e1".into(), "`a`: expected [1], found 2".into());
+        let example = PatternTrialExample { event_id, mismatch, fields: [("a".into(), "2".into())].into(), received_time: None };
+        let near = PatternTrialGroup { result: PatternTrialResult::NearMiss.into(), reason: "a".into(), event_count: 1, examples: vec![example] };
+        Ok(TryPatternResponse { examined_count: 3, matched_count: 2, groups: vec![near], ..Default::default() })
+    };
 }
 
 answers! { Targets:

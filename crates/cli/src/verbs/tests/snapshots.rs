@@ -74,6 +74,7 @@ const LINES: [(&str, &str); 62] = [
     ("queue delete-message q --receipt-handle h", "queue delete-message q --receipt-handle lost"),
     ("queue change-visibility q --receipt-handle h --visibility-timeout 9", "queue change-visibility q"),
     ("pattern test --pattern {\"a\":[1]} --event {\"a\":2}", "pattern test --pattern {\"a\":1} --event {}"),
+    ("pattern try --pattern {\"a\":[1]} --rule r", "pattern try --pattern {\"a\":[1]} --limit 0"),
     ("pattern lint --pattern {\"eventName\":[\"paid\"]}", "pattern lint --pattern {}"),
     ("dead-letter list", "dead-letter list --limit 0"),
     ("delivery describe --rule paid", "delivery describe"),

@@ -8,5 +8,7 @@ mod access;
 mod check;
 mod listing;
 mod settings;
+mod trial;
+mod trial_tally;
 mod unused;
 mod usage;

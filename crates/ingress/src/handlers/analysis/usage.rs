@@ -63,13 +63,19 @@ pub(super) async fn scan(
             gap: Some("there are too many earlier records; name one user or use fewer days"),
         });
     }
+    Ok(retained(services, log, start).await)
+}
+
+/// Returns the part of the time since `start` of which the log still has all records.
+pub(super) async fn retained(services: &Services, log: Log, start: Millis) -> Coverage {
+    let logs = &services.audit_logs;
     let heads = join_all(logs.nodes().into_iter().map(|node| logs.head(node, log))).await;
     let now = services.clock.wall();
     // Nothing is known from before the first management record, or from a time for which a node has deleted records.
     let first = heads.iter().flatten().filter_map(|head| head.oldest).min().filter(|_| log == Log::Management);
     let expired = heads.iter().flatten().filter(|head| head.first > 0).map(|head| head.oldest.unwrap_or(now));
     let since = expired.chain(first).fold(start, Millis::max);
-    Ok(Coverage { since, gap: heads.iter().any(Result::is_err).then_some("a node did not answer") })
+    Coverage { since, gap: heads.iter().any(Result::is_err).then_some("a node did not answer") }
 }
 
 fn used_in(records: &[MergedRecord]) -> Usage {

@@ -37,7 +37,7 @@ fn check(permit: &Authorized, request: LookupEventsRequest) -> Result<(Selection
     Ok((selection, page))
 }
 
-fn parse_cursor(text: &str) -> Option<SortKey> {
+pub(in crate::handlers) fn parse_cursor(text: &str) -> Option<SortKey> {
     let (time, id) = text.split_once(' ')?;
     Some(SortKey { time: Millis(time.parse().ok()?), id: EventId::parse(id)?.0 })
 }

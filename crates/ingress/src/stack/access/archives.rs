@@ -15,7 +15,7 @@ use crate::stack::access::{
 /// A policy can grant the right to read events, so managing an archive is not enough to set one.
 const PUT_POLICY: &str = "bascule:PutArchivePolicy";
 
-fn by_name_or_arn(scope: &RequestScope, text: &str) -> NamedResource {
+pub(super) fn by_name_or_arn(scope: &RequestScope, text: &str) -> NamedResource {
     if text.starts_with("arn:") { scope.resource_by_arn(KIND, text) } else { scope.resource(KIND, text) }
 }
 

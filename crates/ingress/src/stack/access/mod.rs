@@ -30,6 +30,7 @@ mod tags;
 mod target_controls;
 #[cfg(test)]
 mod tests;
+mod trials;
 mod updates;
 
 use std::collections::BTreeMap;

@@ -25,6 +25,7 @@ answers! { Analysis:
     list_findings(ListFindingsRequest) -> ListFindingsResponse = |it| super::gone("resource", &it.subject_arn, Default::default());
     list_unused_access(ListUnusedAccessRequest) -> ListUnusedAccessResponse = |_| Ok(Default::default());
     check_policy(CheckPolicyRequest) -> CheckPolicyResponse = |_| Ok(CheckPolicyResponse { findings: findings("NEW_ACCESS") });
+    try_policy(TryPolicyRequest) -> TryPolicyResponse = |_| Ok(TryPolicyResponse { call_count: 2, ..Default::default() });
     describe_account_settings(DescribeAccountSettingsRequest) -> DescribeAccountSettingsResponse = |_| Ok(Default::default());
     update_account_settings(UpdateAccountSettingsRequest) -> UpdateAccountSettingsResponse = |_| Ok(UpdateAccountSettingsResponse { control_index: 7 });
 }

@@ -109,6 +109,7 @@ pub const LINES: [(&str, &str); 93] = [
     ("analyze unused", "analyze unused --days 0"),
     ("analyze policy DIR/policy.json", "analyze policy DIR/policy.json --kind resource"),
     ("analyze change DIR/policy.json --for arn:r", "analyze change DIR/policy.json"),
+    ("policy try DIR/policy.json --for arn:r", "policy try DIR/policy.json"),
     ("whoami", "whoami --session-token-file DIR/denied.token"),
     ("role assume deploy --session night --duration 45m", "role assume arn:aws:iam::000000000001:role/gone"),
     (
