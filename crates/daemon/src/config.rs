@@ -9,6 +9,7 @@ use std::fmt;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+mod history;
 pub mod keys;
 pub mod layers;
 mod reader;

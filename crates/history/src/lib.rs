@@ -4,6 +4,13 @@
 //! Out: encrypted files of bounded size, and answers that combine the files of all nodes.
 //! Never: delaying a put or a delivery, or presenting an incomplete answer as complete.
 
+mod block;
+mod lookup;
+mod node;
 pub mod query;
 mod recent_events;
 pub mod record;
+mod recorder;
+mod segment;
+mod store;
+mod writer;

@@ -1,11 +1,29 @@
 //! Asks all nodes for their records, and merges those of replicas.
 
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use opentelemetry::metrics::Meter;
+use prost::Message;
+
+use bascule_model::ambient::PortFuture;
 use bascule_model::id::EventId;
 use bascule_model::uid::Uid;
+use bascule_routing::steps::Reader;
 use bascule_routing::view::View;
 use bascule_statemachine::codec::payload::Payload;
+use bascule_statemachine::ports::node_queries::{NodeQueries, Topic};
 
-use crate::record::{Coverage, EventRecord, Filter};
+use crate::node::{Answer, Asked, Find, NodeHistory, PAGE_LIMIT_EVENTS, Places, Question, Search};
+use crate::record::{Coverage, EventRecord, Filter, Position};
+
+pub use crate::node::{HistoryConfig, HistoryPorts};
+
+/// How long a stop waits for the writer.
+const STOP_LIMIT: Duration = Duration::from_secs(1);
 
 /// A cursor that no search returned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -27,16 +45,101 @@ pub enum NoPayload {
 }
 
 /// The history of the whole cluster, as one node reads it.
-pub struct History {}
+pub struct History {
+    node: Arc<NodeHistory>,
+    /// Weak, so that a holder of the history does not keep the databases open.
+    peers: OnceLock<Weak<dyn NodeQueries>>,
+}
 
 impl History {
-    /// Returns one record per arrival of the event on the bus, oldest first, with frames.
-    pub async fn find(&self, bus: Uid, id: EventId) -> (Vec<EventRecord>, Coverage) {
-        unimplemented!()
+    /// Opens this node's history and starts its writer. Damaged files and failed writes become gaps, not errors.
+    #[must_use]
+    pub fn start(config: HistoryConfig, ports: HistoryPorts, meter: &Meter) -> Arc<Self> {
+        let node = NodeHistory::start(config, ports);
+        node.register_metrics(meter);
+        Arc::new(Self { node, peers: OnceLock::new() })
     }
 
-    /// Returns up to `limit` events, newest first. The work per call is bounded, so a page may be short or empty and
-    /// still have a cursor. No event is skipped or repeated between pages.
+    /// Returns the reader that records steps, unless the history is off.
+    #[must_use]
+    pub fn reader(&self) -> Option<Arc<dyn Reader>> {
+        (self.node.config.max_bytes > 0).then(|| Arc::clone(&self.node.recorder) as Arc<dyn Reader>)
+    }
+
+    /// Lets this node ask all nodes, and answer them.
+    pub fn connect(&self, peers: &Arc<dyn NodeQueries>) {
+        self.peers.get_or_init(|| Arc::downgrade(peers));
+        let node = Arc::downgrade(&self.node);
+        let answer = move |body: Bytes| -> PortFuture<'static, Result<Bytes, String>> {
+            let node = node.upgrade().ok_or_else(|| "it is shutting down".to_owned());
+            Box::pin(async move { node?.answer(body).await })
+        };
+        peers.serve(Topic::History, Arc::new(answer));
+    }
+
+    /// Writes what is queued, closes the files and ends the writer.
+    pub async fn stop(&self) {
+        self.node.is_stopping.store(true, Ordering::SeqCst);
+        self.node.wait_for_batches(u64::MAX, STOP_LIMIT).await;
+    }
+
+    /// Returns the answers, and adds to `coverage` what they lack.
+    async fn ask(&self, asked: Asked, coverage: &mut Coverage) -> Vec<Answer> {
+        let body = Bytes::from(Question { asked: Some(asked) }.encode_to_vec());
+        let replies = match self.peers.get().and_then(Weak::upgrade) {
+            Some(peers) => peers.ask_all(Topic::History, body).await,
+            None => vec![(self.node.ports.node, Err("it is starting or shutting down".to_owned()))],
+        };
+        let mut answers = Vec::new();
+        for (node, reply) in replies {
+            match reply.and_then(|body| Answer::decode(body).map_err(|_| "its answer cannot be read".to_owned())) {
+                Ok(answer) => {
+                    // Only the node that received an unmatched event knows it, so the shortest history counts.
+                    coverage.since_ms = coverage.since_ms.max(answer.since_ms);
+                    answers.push(answer);
+                }
+                Err(why) if coverage.silent.iter().all(|(known, _)| *known != node) => {
+                    coverage.silent.push((node, why))
+                }
+                Err(_) => {}
+            }
+        }
+        answers
+    }
+
+    /// Returns up to `limit` merged records, newest first, and their floor if there may be more.
+    async fn gather(&self, asked: Asked, limit: usize) -> (Vec<EventRecord>, Option<Position>, Coverage) {
+        let mut coverage = Coverage::default();
+        let answers = self.ask(asked, &mut coverage).await;
+        coverage.notes = answers.iter().flat_map(|answer| answer.notes.clone()).collect();
+        let has_peers = answers.len() > 1;
+        let (mut merged, floor) = merge(answers, limit);
+        // A node that lags or has a gap sees a finished delivery as pending, and the others may not have sent theirs.
+        let records: Vec<_> = merged.values().rev().filter(|it| !it.is_finished()).map(EventRecord::place).collect();
+        if has_peers && !records.is_empty() {
+            let answers = self.ask(Asked::Progress(Places { records }), &mut coverage).await;
+            for record in answers.into_iter().flat_map(|answer| answer.records) {
+                if let Some(known) = merged.get_mut(&record.position()) {
+                    known.merge_from(record);
+                }
+            }
+        }
+        (merged.into_values().rev().collect(), floor, coverage)
+    }
+
+    /// Returns one record per arrival of the event on the bus, oldest first, with frames.
+    pub async fn find(&self, bus: Uid, id: EventId) -> (Vec<EventRecord>, Coverage) {
+        let asked = Asked::Find(Find { bus: bus.0, event_id: id.0.to_vec() });
+        let (mut records, floor, mut coverage) = self.gather(asked, PAGE_LIMIT_EVENTS).await;
+        if floor.is_some() {
+            coverage.notes.push(format!("only the newest {} arrivals of this event are shown", records.len()));
+        }
+        records.reverse();
+        (records, coverage)
+    }
+
+    /// Returns up to `limit` events, and at most 1,000, newest first. The work per call is bounded, so a page may be
+    /// short or empty and still have a cursor. No event is skipped or repeated between pages.
     ///
     /// # Errors
     /// Fails if the cursor is malformed.
@@ -46,7 +149,21 @@ impl History {
         limit: usize,
         cursor: Option<&[u8]>,
     ) -> Result<(Vec<EventRecord>, Option<Vec<u8>>, Coverage), BadCursor> {
-        unimplemented!()
+        let (end, limit) = (Position::first_at(filter.to_ms), limit.clamp(1, PAGE_LIMIT_EVENTS));
+        let before = cursor.map_or(Some(end), Position::parse).ok_or(BadCursor)?.min(end);
+        let search = Search {
+            bus: filter.bus.0,
+            from_ms: filter.from_ms,
+            before: before.to_bytes(),
+            source: filter.source.clone(),
+            detail_type: filter.detail_type.clone(),
+            outcomes: filter.outcomes.iter().map(|outcome| i32::from(*outcome)).collect(),
+            with_frames: filter.with_frames,
+            limit: limit as u32,
+        };
+        let (mut records, floor, coverage) = self.gather(Asked::Search(search), limit).await;
+        records.retain(|record| filter.outcomes.is_empty() || filter.outcomes.contains(&record.outcome()));
+        Ok((records, floor.map(Position::to_bytes), coverage))
     }
 
     /// Decrypts a record's frame.
@@ -54,6 +171,22 @@ impl History {
     /// # Errors
     /// Fails if there is no frame, or its key cannot be used.
     pub async fn payload(&self, view: &View, record: &EventRecord) -> Result<Payload, NoPayload> {
-        unimplemented!()
+        self.node.payload(view, record).await
     }
+}
+
+/// Merges the newest `limit` records down to the highest floor, since below it some node has not looked yet.
+pub(crate) fn merge(answers: Vec<Answer>, limit: usize) -> (BTreeMap<Position, EventRecord>, Option<Position>) {
+    let mut floor = answers.iter().filter_map(|answer| Position::parse(&answer.floor)).max();
+    let mut merged = BTreeMap::new();
+    for record in answers.into_iter().flat_map(|answer| answer.records) {
+        if Some(record.position()) >= floor {
+            record.merge_into(&mut merged);
+        }
+    }
+    while merged.len() > limit {
+        merged.pop_first();
+        floor = merged.keys().next().copied();
+    }
+    (merged, floor)
 }

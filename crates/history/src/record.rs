@@ -1,5 +1,6 @@
 //! What the history knows about one arrival of an event on a bus, and how far that knowledge reaches.
 
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::fmt;
 
 use bytes::Bytes;
@@ -7,6 +8,9 @@ use prost::{Enumeration, Message};
 
 use bascule_model::uid::{NodeId, Uid};
 use bascule_statemachine::codec::shard::{Attempt, AttemptResult, Attribute, FinalStatus, Origin, Stamp};
+
+/// How many of a target's first and last attempts a record keeps.
+const KEPT_ATTEMPTS: (usize, usize) = (5, 20);
 
 /// One arrival of an event on a bus: a put, a replay or a redrive. Nodes send these to each other.
 #[derive(Clone, PartialEq, Message)]
@@ -178,6 +182,110 @@ impl EventRecord {
             None if self.attempts.iter().any(has_failed) => Outcome::Retrying,
             None => Outcome::Pending,
         }
+    }
+
+    pub(crate) fn position(&self) -> Position {
+        Position::new(self.received_ms, self.group, self.sequence, &self.arrival_id)
+    }
+
+    /// Returns a record that has only this one's position.
+    pub(crate) fn place(&self) -> Self {
+        let Self { received_ms, group, sequence, .. } = *self;
+        Self { received_ms, group, sequence, arrival_id: self.arrival_id.clone(), ..Self::default() }
+    }
+
+    /// Whether every target has an end.
+    pub(crate) fn is_finished(&self) -> bool {
+        self.ends.len() >= self.targets.len()
+    }
+
+    /// Adds an attempt. Call `normalize` after the last.
+    pub(crate) fn add_attempt(&mut self, attempt: Attempt) {
+        self.attempts.push(attempt);
+        // This bounds the memory, without sorting after every attempt.
+        if self.attempts.len() >= 64 && self.attempts.len().is_power_of_two() {
+            self.normalize();
+        }
+    }
+
+    /// Orders the lists, removes repeats and surplus attempts, and lists every target that they mention.
+    pub(crate) fn normalize(&mut self) {
+        self.attempts.sort_by_key(|it| (it.target, it.started_ms, it.number, it.result));
+        self.attempts.dedup();
+        let (first, last) = KEPT_ATTEMPTS;
+        let kept = self.attempts.chunk_by(|a, b| a.target == b.target).flat_map(|all| {
+            all.iter()
+                .enumerate()
+                .filter(move |(at, _)| *at < first || at + last >= all.len())
+                .map(|(_, it)| it.clone())
+        });
+        self.attempts = kept.collect();
+        self.attempts.sort_by_key(|it| it.started_ms);
+        self.ends.sort_by_key(|it| (it.target, it.at_ms));
+        self.ends.dedup_by_key(|it| it.target);
+        self.ends.sort_by_key(|it| it.at_ms);
+        let mentioned = self.attempts.iter().map(|it| it.target).chain(self.ends.iter().map(|it| it.target));
+        self.targets.extend(mentioned.map(|uid| TargetName { uid, ..TargetName::default() }));
+        self.targets.sort_by_key(|it| (it.uid, it.rule_uid == 0));
+        self.targets.dedup_by_key(|it| it.uid);
+    }
+
+    /// Adds what another replica, or a second recording, knows about the same arrival.
+    pub(crate) fn merge_from(&mut self, other: Self) {
+        self.targets.extend(other.targets);
+        self.attempts.extend(other.attempts);
+        self.ends.extend(other.ends);
+        self.normalize();
+    }
+
+    pub(crate) fn merge_into(self, records: &mut BTreeMap<Position, Self>) {
+        match records.entry(self.position()) {
+            Entry::Occupied(known) => known.into_mut().merge_from(self),
+            Entry::Vacant(place) => _ = place.insert(self),
+        }
+    }
+
+    /// Makes the record of an event with very many failing targets fit into an answer. Every end is kept.
+    pub(crate) fn shrink_to(&mut self, bytes: usize) {
+        if self.encoded_len() > bytes {
+            self.attempts.iter_mut().for_each(|attempt| attempt.message.clear());
+            self.ends.iter_mut().for_each(|end| end.attributes.clear());
+        }
+        while self.attempts.len() > self.targets.len() && self.encoded_len() > bytes {
+            self.attempts.drain(..self.attempts.len().div_ceil(2));
+        }
+    }
+}
+
+/// An arrival's place in the order of a search: its time, group, sequence and id. It is the same on all replicas.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Position(u64, u32, u64, [u8; 16]);
+
+impl Position {
+    pub(crate) fn new(received_ms: u64, group: u32, sequence: u64, arrival_id: &[u8]) -> Self {
+        Self(received_ms, group, sequence, arrival_id.try_into().unwrap_or_default())
+    }
+
+    /// The lowest position of a millisecond.
+    pub(crate) const fn first_at(time_ms: u64) -> Self {
+        Self(time_ms, 0, 0, [0; 16])
+    }
+
+    pub(crate) const fn time_ms(self) -> u64 {
+        self.0
+    }
+
+    pub(crate) fn to_bytes(self) -> Vec<u8> {
+        [&self.0.to_be_bytes()[..], &self.1.to_be_bytes(), &self.2.to_be_bytes(), &self.3].concat()
+    }
+
+    pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
+        let (time, rest) = bytes.split_first_chunk()?;
+        let (group, rest) = rest.split_first_chunk()?;
+        let (sequence, id) = rest.split_first_chunk()?;
+        let (time, group, sequence) =
+            (u64::from_be_bytes(*time), u32::from_be_bytes(*group), u64::from_be_bytes(*sequence));
+        Some(Self(time, group, sequence, id.try_into().ok()?))
     }
 }
 

@@ -48,7 +48,7 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("rand", Only(&["replication"]), "openraft's runtime needs its trait; our own randomness comes from a port"),
     (
         "prost",
-        Only(&["regions", "adapters", "statemachine", "api", "replication", "targets"]),
+        Only(&["regions", "history", "adapters", "statemachine", "api", "replication", "targets"]),
         "canonical encoding and the API",
     ),
     ("prost-types", Only(&["aws", "api"]), "well-known protobuf types of the API"),
@@ -86,6 +86,7 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
         "serde_json",
         Only(&[
             "regions",
+            "history",
             "adapters",
             "egress",
             "providers",

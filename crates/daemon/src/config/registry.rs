@@ -19,6 +19,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("keys", "The root key and the providers of customer-managed keys."),
     ("storage", "Compression, memory and disk space thresholds."),
     ("audit", "The location and retention of the audit logs."),
+    ("history", "The size and age of the history of events."),
     ("limits", "Connection limits, rate limits and the shutdown timeout."),
     ("delivery", "Delivery of events to targets."),
     ("sandbox", "Restrictions that the node places on itself at startup."),
@@ -168,6 +169,12 @@ pub const KEYS: &[ConfigKey] = &[
     ConfigKey::new("audit.copy_wait_s", Count(0, 604_800), Value("3600"))
         .unit("seconds")
         .about("The longest time that a start waits for nodes that may have a copy of a missing or damaged audit log."),
+    ConfigKey::new("history.max_mib", Count(0, 65_536), Value("1024")).unit("MiB").about(
+        "The maximum size of this node's history of events, which never takes more than 5% of the disk. Beyond it, the \
+         oldest records are deleted. 0 turns the history off and deletes it.",
+    ),
+    ConfigKey::new("history.max_age", Text, Value("7d"))
+        .about("How long the history keeps an event, from `1m` to `365d`. The units are `s`, `m`, `h` and `d`."),
     ConfigKey::new("limits.connections", Count(1, 1_000_000), Value(CONNECTIONS_DEFAULT_COUNT))
         .unit("connections")
         .about(

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bascule_egress::Egress;
+use bascule_history::query::HistoryConfig;
 use bascule_model::arn::Scope;
 use bascule_model::fault::Fault;
 use bascule_model::limits::USER_IDENTITIES_LIMIT_COUNT;
@@ -59,6 +60,8 @@ pub struct Settings {
     pub space: space::SpaceThresholds,
     /// `[audit]`.
     pub audit: AuditConfig,
+    /// `[history]`.
+    pub history: HistoryConfig,
     /// `[limits]`.
     pub limits: LimitsConfig,
     /// `[delivery]`.
@@ -221,7 +224,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
         _ => Compression::On,
     };
     let row_memory_bytes = reading.size("storage.row_memory_mib").saturating_mul(1024 * 1024);
-    let (scrub, space) = (reading.scrub(), reading.space());
+    let (scrub, space, history) = (reading.scrub(), reading.space(), reading.history());
     let audit = reading.audit(node.as_ref().map(|node| node.data.as_path()));
     let limits = LimitsConfig {
         connections: reading.size("limits.connections"),
@@ -263,6 +266,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
             scrub,
             space,
             audit,
+            history,
             limits,
             delivery,
             log,

@@ -45,6 +45,10 @@ fn config_errors_report_their_line() {
     check(&node("id = \"1\""), &["b.toml:4: `node.id` must be a whole number of at least 1; found a value in quotes"]);
     check(&node("id = -1"), &["b.toml:4: `node.id` must be a whole number of at least 1; found `-1`"]);
     check(&node("groups = 257"), &["b.toml:4: `node.groups` must be a whole number from 1 to 256; found `257`"]);
+    check(
+        &node("[history]\nmax_age = \"5s\""),
+        &["b.toml:5: `history.max_age` must be from `1m` to `365d`; found `5s`"],
+    );
     check(&node("zone = \"a b\""), &["b.toml:4: `node.zone` must match `[A-Za-z0-9._-]{1,64}`"]);
     check(&node("zone = \"\""), &["b.toml:4: `node.zone` must be a non-empty string"]);
     check(&node("partition = \"gcp\""), &["b.toml:4: `node.partition` must match `aws[\\w-]*`"]);

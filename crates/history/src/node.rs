@@ -1,0 +1,394 @@
+//! The history of one node: its recorder and store, and its answers to the questions of all nodes.
+
+use std::borrow::Cow;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use opentelemetry::metrics::{AsyncInstrument, Meter};
+use parking_lot::Mutex;
+use prost::{Message, Oneof};
+use serde::Deserialize;
+use tokio::sync::{Semaphore, oneshot, watch};
+
+use bascule_keyring::at_rest::AtRestCipher;
+use bascule_model::ambient::{Clock, Spawn, TaskKind};
+use bascule_model::uid::NodeId;
+use bascule_routing::payload_crypto::PayloadCrypto;
+use bascule_routing::view::View;
+use bascule_routing::view_store::ViewStore;
+use bascule_statemachine::codec::payload::Payload;
+use bascule_statemachine::ports::node_queries::ANSWER_LIMIT_BYTES;
+
+use crate::lookup::{Lookup, Scan};
+use crate::query::NoPayload;
+use crate::record::{EventRecord, Outcome, Position};
+use crate::recorder::{Recorder, is_below_level};
+use crate::segment::Folder;
+use crate::store::Store;
+use crate::writer;
+
+/// The queries that read files at the same time.
+const QUERIES_LIMIT_COUNT: usize = 2;
+/// How long a query waits for the writer.
+const FLUSH_LIMIT: Duration = Duration::from_secs(3);
+/// The most events of one page of a search.
+pub(crate) const PAGE_LIMIT_EVENTS: usize = 1_000;
+/// The most events that one search compares with its filter, and the most that it reads to find them.
+const SCAN_LIMIT_EVENTS: usize = 4_000;
+const SCAN_LIMIT_BYTES: u64 = 16 << 20;
+/// The size of the records in one answer, which leaves room for its notes.
+const RECORDS_LIMIT_BYTES: usize = ANSWER_LIMIT_BYTES - (64 << 10);
+
+/// The settings of a node's history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HistoryConfig {
+    /// The most disk space to use. Zero turns the history off.
+    pub max_bytes: u64,
+    /// How long events are kept.
+    pub max_age_ms: u64,
+}
+
+/// What a node's history uses.
+pub struct HistoryPorts {
+    /// This node.
+    pub node: NodeId,
+    /// The folder of the segments.
+    pub folder: PathBuf,
+    /// Encrypts blocks.
+    pub cipher: AtRestCipher,
+    /// Encrypts and decrypts payloads.
+    pub crypto: Arc<PayloadCrypto>,
+    /// The view.
+    pub views: Arc<ViewStore>,
+    /// The clock.
+    pub clock: Arc<dyn Clock>,
+    /// Runs the writer and the queries.
+    pub spawn: Arc<dyn Spawn>,
+    /// Takes the bytes that the history uses, and returns how many the disk can spare for it. It may block.
+    pub disk_allowance: Box<dyn Fn(u64) -> u64 + Send + Sync>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Question {
+    #[prost(oneof = "Asked", tags = "1, 2, 3")]
+    pub(crate) asked: Option<Asked>,
+}
+
+#[derive(Clone, PartialEq, Oneof)]
+pub(crate) enum Asked {
+    #[prost(message, tag = "1")]
+    Find(Find),
+    #[prost(message, tag = "2")]
+    Search(Search),
+    /// The attempts and ends of events that the node may not have itself, such as after a replica has moved to it.
+    #[prost(message, tag = "3")]
+    Progress(Places),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Find {
+    #[prost(uint64, tag = "1")]
+    pub(crate) bus: u64,
+    #[prost(bytes = "vec", tag = "2")]
+    pub(crate) event_id: Vec<u8>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Search {
+    #[prost(uint64, tag = "1")]
+    pub(crate) bus: u64,
+    #[prost(uint64, tag = "2")]
+    pub(crate) from_ms: u64,
+    /// Only events below this position.
+    #[prost(bytes = "vec", tag = "3")]
+    pub(crate) before: Vec<u8>,
+    #[prost(string, optional, tag = "4")]
+    pub(crate) source: Option<String>,
+    #[prost(string, optional, tag = "5")]
+    pub(crate) detail_type: Option<String>,
+    #[prost(enumeration = "Outcome", repeated, tag = "6")]
+    pub(crate) outcomes: Vec<i32>,
+    #[prost(bool, tag = "7")]
+    pub(crate) with_frames: bool,
+    #[prost(uint32, tag = "8")]
+    pub(crate) limit: u32,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Places {
+    /// Records that have only the fields of their position.
+    #[prost(message, repeated, tag = "1")]
+    pub(crate) records: Vec<EventRecord>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Answer {
+    #[prost(message, repeated, tag = "1")]
+    pub(crate) records: Vec<EventRecord>,
+    /// The position down to which `records` is complete; empty if there is nothing more.
+    #[prost(bytes = "vec", tag = "2")]
+    pub(crate) floor: Vec<u8>,
+    /// Zero if the node keeps no history.
+    #[prost(uint64, tag = "3")]
+    pub(crate) since_ms: u64,
+    #[prost(string, repeated, tag = "4")]
+    pub(crate) notes: Vec<String>,
+}
+
+impl Answer {
+    /// Keeps as many of the records as fit, which must be newest first.
+    pub(crate) fn of(mut records: Vec<EventRecord>, mut floor: Option<Position>, limit: usize) -> Self {
+        let (mut bytes, mut count) = (0, 0);
+        for record in records.iter_mut().take(limit) {
+            record.shrink_to(RECORDS_LIMIT_BYTES / 2);
+            bytes += record.encoded_len() + 8;
+            if bytes > RECORDS_LIMIT_BYTES && count > 0 {
+                break;
+            }
+            count += 1;
+        }
+        if count < records.len() {
+            records.truncate(count);
+            floor = records.last().map(EventRecord::position);
+        }
+        Self { records, floor: floor.map(Position::to_bytes).unwrap_or_default(), ..Self::default() }
+    }
+}
+
+/// The fields of an event that a search compares.
+#[derive(Deserialize)]
+struct Heading<'a> {
+    #[serde(borrow)]
+    source: Cow<'a, str>,
+    #[serde(borrow, rename = "detail-type")]
+    detail_type: Cow<'a, str>,
+}
+
+pub(crate) struct NodeHistory {
+    pub(crate) config: HistoryConfig,
+    pub(crate) ports: HistoryPorts,
+    pub(crate) recorder: Arc<Recorder>,
+    /// Only threads that may block lock it.
+    pub(crate) store: Mutex<Store>,
+    /// The number of batches that the writer has finished; the maximum once it has stopped.
+    pub(crate) written_batches: watch::Sender<u64>,
+    pub(crate) is_stopping: AtomicBool,
+    /// Copies of the store's values, for the metrics.
+    pub(crate) disk_bytes: AtomicU64,
+    pub(crate) since_ms: AtomicU64,
+    folder: Arc<Folder>,
+    queries: Arc<Semaphore>,
+}
+
+impl NodeHistory {
+    /// Opens the store and starts the writer, or deletes the store if the history is off.
+    pub(crate) fn start(config: HistoryConfig, ports: HistoryPorts) -> Arc<Self> {
+        let folder = Arc::new(Folder::new(ports.folder.clone(), ports.cipher.clone()));
+        if config.max_bytes == 0 {
+            Store::delete_all(&folder);
+        }
+        let store = Store::open(Arc::clone(&folder), ports.clock.wall().0);
+        let node = Arc::new(Self {
+            config,
+            recorder: Arc::new(Recorder::new(Arc::clone(&ports.views), Arc::clone(&ports.clock))),
+            ports,
+            written_batches: watch::Sender::new(if config.max_bytes == 0 { u64::MAX } else { 0 }),
+            is_stopping: AtomicBool::new(false),
+            disk_bytes: AtomicU64::new(store.disk_bytes()),
+            since_ms: AtomicU64::new(store.since_ms()),
+            store: Mutex::new(store),
+            folder,
+            queries: Arc::new(Semaphore::new(QUERIES_LIMIT_COUNT)),
+        });
+        if config.max_bytes > 0 {
+            node.ports.spawn.spawn(TaskKind::Maintenance, Box::pin(writer::run(Arc::downgrade(&node))));
+        }
+        node
+    }
+
+    pub(crate) fn register_metrics(self: &Arc<Self>, meter: &Meter) {
+        let callback = |value: fn(&Self) -> u64| {
+            let node = Arc::downgrade(self);
+            move |instrument: &dyn AsyncInstrument<u64>| {
+                if let Some(node) = node.upgrade() {
+                    instrument.observe(value(&node), &[]);
+                }
+            }
+        };
+        let gauge = |name: &'static str, description: &'static str, value: fn(&Self) -> u64| {
+            meter.u64_observable_gauge(name).with_description(description).with_callback(callback(value)).build();
+        };
+        let counter = |name: &'static str, description: &'static str, value: fn(&Self) -> u64| {
+            meter.u64_observable_counter(name).with_description(description).with_callback(callback(value)).build();
+        };
+        gauge("bascule_history_bytes", "Size of the history of events.", |it| it.disk_bytes.load(Ordering::Relaxed));
+        gauge("bascule_history_reach_seconds", "How far the history of events reaches back.", |it| {
+            let reach_ms = it.ports.clock.wall().0.saturating_sub(it.since_ms.load(Ordering::Relaxed));
+            if it.config.max_bytes == 0 { 0 } else { reach_ms.min(it.config.max_age_ms) / 1_000 }
+        });
+        counter("bascule_history_dropped", "Events, attempts and outcomes that could not be recorded.", |it| {
+            it.recorder.dropped.load(Ordering::Relaxed)
+        });
+        counter("bascule_history_damaged_reads", "Reads that found a part of the history damaged.", |it| {
+            it.folder.damaged_reads.load(Ordering::Relaxed)
+        });
+    }
+
+    /// Runs work on a thread that may block. Returns `None` if the node stops first.
+    pub(crate) async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> Option<T> {
+        let (node, (send, done)) = (Arc::clone(self), oneshot::channel());
+        self.ports.spawn.block(TaskKind::Maintenance, Box::new(move || drop(send.send(work(&node)))));
+        done.await.ok()
+    }
+
+    /// Wakes the writer, and returns whether it finishes this many batches in time.
+    pub(crate) async fn wait_for_batches(&self, count: u64, limit: Duration) -> bool {
+        let mut written = self.written_batches.subscribe();
+        self.recorder.wake.notify_one();
+        let reached = async { written.wait_for(|written| *written >= count).await.is_ok() };
+        tokio::time::timeout(limit, reached).await == Ok(true)
+    }
+
+    pub(crate) async fn payload(&self, view: &View, record: &EventRecord) -> Result<Payload, NoPayload> {
+        if record.frame.is_empty() {
+            return Err(NoPayload::NotKept);
+        }
+        let binding = writer::binding(record.bus, &record.event_id, record.stamp.as_ref());
+        self.ports.crypto.decrypt(view, binding, &record.frame).await.map_err(|error| match error.key_error() {
+            _ if error.is_final() => NoPayload::KeyDestroyed,
+            Some(error) => NoPayload::KeyUnavailable(error.message),
+            None => NoPayload::KeyUnavailable(error.to_string()),
+        })
+    }
+
+    /// Answers an encoded [`Question`] with an encoded [`Answer`].
+    pub(crate) async fn answer(self: Arc<Self>, body: Bytes) -> Result<Bytes, String> {
+        let asked = Question::decode(body).ok().and_then(|question| question.asked);
+        let asked = asked.ok_or("it does not understand the question")?;
+        let node = self.ports.node.0;
+        let answer = if self.config.max_bytes == 0 {
+            let notes = vec![format!("node {node} keeps no history, because its `history.max_mib` is 0")];
+            Answer { notes, ..Answer::default() }
+        } else if is_below_level(&self.ports.views.current()) {
+            let notes = vec![format!("node {node} keeps no history until the cluster has feature level 2")];
+            Answer { notes, ..Answer::default() }
+        } else {
+            let is_flushed = self.wait_for_batches(self.recorder.open_batch() + 1, FLUSH_LIMIT).await;
+            let mut answer = self.look_up(asked).await.ok_or("it is shutting down")?;
+            answer.notes.extend((!is_flushed).then(|| format!("node {node} has not written its latest records yet")));
+            answer
+        };
+        Ok(answer.encode_to_vec().into())
+    }
+
+    async fn look_up(self: &Arc<Self>, asked: Asked) -> Option<Answer> {
+        let search = if let Asked::Search(search) = &asked { Some(search.clone()) } else { None };
+        let permit = Arc::clone(&self.queries).acquire_owned().await.ok()?;
+        let read = move |node: &Self| {
+            let _permit = permit;
+            node.read(asked)
+        };
+        let (mut records, mut floor, mut about) = self.blocking(read).await?;
+        let mut limit = PAGE_LIMIT_EVENTS;
+        if let Some(search) = search {
+            limit = (search.limit as usize).clamp(1, limit);
+            floor = floor.max(self.filter(&search, &mut records, limit, &mut about.notes).await);
+        }
+        Some(Answer { since_ms: about.since_ms, notes: about.notes, ..Answer::of(records, floor, limit) })
+    }
+
+    /// Returns the records, newest first; their floor; and an answer that has only `since_ms` and `notes`.
+    fn read(&self, asked: Asked) -> (Vec<EventRecord>, Option<Position>, Answer) {
+        let node = self.ports.node.0;
+        let oldest_ms = self.ports.clock.wall().0.saturating_sub(self.config.max_age_ms);
+        let mut lookup = Lookup::of(&self.store.lock(), node);
+        let mut period = (oldest_ms, u64::MAX);
+        let (mut records, floor) = match asked {
+            Asked::Find(Find { bus, event_id }) => {
+                let mut records = lookup.find(bus, &event_id);
+                records.retain(|record| record.received_ms >= oldest_ms);
+                period.0 = records.first().map_or(oldest_ms, |first| first.received_ms);
+                records.reverse();
+                (records, None)
+            }
+            Asked::Search(search) => {
+                let before = Position::parse(&search.before).unwrap_or_default();
+                period = (oldest_ms.max(search.from_ms), before.time_ms());
+                let is_filtered =
+                    search.source.is_some() || search.detail_type.is_some() || !search.outcomes.is_empty();
+                let page_events = (search.limit as usize).clamp(1, PAGE_LIMIT_EVENTS);
+                lookup.scan(&Scan {
+                    bus: search.bus,
+                    positions: Position::first_at(period.0)..before,
+                    outcomes: search.outcomes().collect(),
+                    limit_events: if is_filtered { SCAN_LIMIT_EVENTS } else { page_events },
+                    limit_bytes: SCAN_LIMIT_BYTES,
+                })
+            }
+            Asked::Progress(places) => (places.records, None),
+        };
+        lookup.add_progress(&mut records);
+        // Read last, because segments may have been deleted meanwhile.
+        let store = self.store.lock();
+        store.gaps(period.0, period.1).into_iter().for_each(|gap| gap.add_to(&mut lookup.gaps));
+        let mut notes: Vec<String> = lookup.gaps.iter().map(|gap| gap.describe(node)).collect();
+        if lookup.is_cut {
+            notes.push(format!("node {node} has too many records about these events to read them all"));
+        }
+        (records, floor, Answer { since_ms: store.since_ms().max(oldest_ms), notes, ..Answer::default() })
+    }
+
+    /// Keeps the first `limit` records that match. Returns the position of the last if others were not examined.
+    async fn filter(
+        &self,
+        search: &Search,
+        records: &mut Vec<EventRecord>,
+        limit: usize,
+        notes: &mut Vec<String>,
+    ) -> Option<Position> {
+        let view = self.ports.views.current();
+        let (mut unreadable, mut floor) = (0, None);
+        for mut record in std::mem::take(records) {
+            if !search.outcomes.is_empty() && !search.outcomes.contains(&i32::from(record.outcome())) {
+                continue;
+            }
+            if records.len() == limit {
+                floor = records.last().map(EventRecord::position);
+                break;
+            }
+            if search.source.is_some() || search.detail_type.is_some() {
+                tokio::task::coop::consume_budget().await;
+                let payload = self.payload(&view, &record).await.ok();
+                let heading = payload.as_ref().and_then(|it| serde_json::from_slice::<Heading<'_>>(&it.body).ok());
+                let Some(heading) = heading else {
+                    unreadable += 1;
+                    continue;
+                };
+                let differs = |wanted: Option<&str>, found: &str| wanted.is_some_and(|wanted| wanted != found);
+                if differs(search.source.as_deref(), &heading.source)
+                    || differs(search.detail_type.as_deref(), &heading.detail_type)
+                {
+                    continue;
+                }
+            }
+            if !search.with_frames {
+                record.frame = Bytes::new();
+            }
+            records.push(record);
+        }
+        if unreadable > 0 {
+            notes.push(format!(
+                "node {} could not compare the source and detail type of {unreadable} of its events, because their \
+                 content was not kept or their key cannot be used",
+                self.ports.node.0
+            ));
+        }
+        floor
+    }
+}

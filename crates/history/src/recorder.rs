@@ -1,0 +1,363 @@
+//! Queues the steps of events for the writer. This runs inside puts and apply, so it only copies.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use bascule_keyring::secret::KeyId;
+use bascule_model::ambient::Clock;
+use bascule_model::uid::{ControlIndex, GroupId, Uid};
+use bascule_routing::steps::{ArrivalResult, EventKey, Reader, Step};
+use bascule_routing::view::{Bus, View};
+use bascule_routing::view_store::ViewStore;
+use bascule_statemachine::codec::payload::Payload;
+use bascule_statemachine::codec::shard::{Event, Origin};
+use bascule_statemachine::level::Feature;
+use bascule_statemachine::shard::facts::{EndedFact, Fact, StoredFact};
+
+use crate::block::{Arrivals, Block, Ended, Gap, GapCause, KeptEvent, Progress};
+use crate::record::EndRecord;
+
+/// What may wait for the writer. Further records are dropped.
+const QUEUE_LIMIT_BYTES: usize = 32 << 20;
+/// At this size the writer is woken before its time.
+const WAKE_BYTES: usize = 1 << 20;
+/// A block takes no more records once it has this size.
+const BLOCK_BYTES: usize = 64 << 10;
+/// The memory of a queued record, without its texts and its frame.
+const RECORD_BYTES: usize = 160;
+/// The views that one batch keeps alive.
+const VIEWS_LIMIT_COUNT: usize = 16;
+/// How many of a bus's unmatched and refused events keep their payload: per second, and in a burst.
+const PAYLOAD_EVENTS: (u64, u64) = (500, 2_000);
+/// The same in bytes.
+const PAYLOAD_BYTES: (u64, u64) = (1 << 20, 8 << 20);
+
+/// A payload that the writer must encrypt.
+pub(crate) struct Plaintext {
+    /// The indexes of its block, of its arrivals and of its event.
+    pub(crate) place: (usize, usize, usize),
+    pub(crate) key: KeyId,
+    pub(crate) payload: Payload,
+}
+
+/// The records that wait for the writer.
+#[derive(Default)]
+pub(crate) struct Batch {
+    /// Counts the batches of this process.
+    pub(crate) number: u64,
+    pub(crate) blocks: Vec<Block>,
+    pub(crate) plaintexts: Vec<Plaintext>,
+    /// The views that were current meanwhile, oldest first. They name targets that have been deleted since.
+    pub(crate) views: Vec<Arc<View>>,
+    pub(crate) gaps: Vec<Gap>,
+    bytes: usize,
+    last_block_bytes: usize,
+}
+
+/// An event that was not stored.
+pub(crate) struct Unstored<'a> {
+    pub(crate) bus: Uid,
+    pub(crate) event: EventKey,
+    pub(crate) origin: &'a Origin,
+    pub(crate) control_index: ControlIndex,
+    /// The code and the message; both empty if it was unmatched.
+    pub(crate) refusal: (&'a str, &'a str),
+}
+
+impl Batch {
+    /// Returns the block for a record of this size.
+    fn block(&mut self, bytes: usize) -> &mut Block {
+        if self.blocks.is_empty() || self.last_block_bytes >= BLOCK_BYTES {
+            self.blocks.push(Block::default());
+            self.last_block_bytes = 0;
+        }
+        self.bytes += bytes;
+        self.last_block_bytes += bytes;
+        let last = self.blocks.len() - 1;
+        &mut self.blocks[last]
+    }
+
+    fn progress(&mut self, group: GroupId, bytes: usize) -> &mut Progress {
+        let all = &mut self.block(bytes).progress;
+        let at = all.iter().position(|of| of.group == group.0).unwrap_or_else(|| {
+            all.push(Progress { group: group.0, ..Progress::default() });
+            all.len() - 1
+        });
+        &mut all[at]
+    }
+
+    pub(crate) fn add_fact(&mut self, group: GroupId, fact: &Fact) {
+        match fact {
+            Fact::Stored { at_ms, origin, events } => {
+                let keep = |stored: &StoredFact| KeptEvent {
+                    sequence: stored.sequence,
+                    event: stored.event.clone(),
+                    skip: stored.skip.clone(),
+                    targets: Vec::new(),
+                };
+                let size = |stored: &StoredFact| {
+                    let uids = stored.event.stamp.as_ref().map_or(0, |it| it.rules.len() + 3 * it.direct.len());
+                    RECORD_BYTES + stored.event.frame.len() + 8 * (uids + stored.skip.len())
+                };
+                self.block(RECORD_BYTES + events.iter().map(size).sum::<usize>()).arrivals.push(Arrivals {
+                    group: group.0,
+                    received_ms: *at_ms,
+                    origin: Some(origin.clone()),
+                    events: events.iter().map(keep).collect(),
+                    ..Arrivals::default()
+                });
+            }
+            Fact::Attempted(attempts) => {
+                for attempt in attempts {
+                    self.progress(group, RECORD_BYTES + attempt.message.len()).attempts.push(attempt.clone());
+                }
+            }
+            Fact::Ended(EndedFact { at_ms, sequence, target, status, reason, letter }) => {
+                let (queue, attributes) =
+                    letter.as_ref().map(|letter| (letter.queue, letter.attributes.clone())).unwrap_or_default();
+                let bytes = RECORD_BYTES + attributes.iter().map(|it| it.name.len() + it.value.len()).sum::<usize>();
+                let (status, reason) = (i32::from(*status), reason.clone());
+                let end = EndRecord { at_ms: *at_ms, target: *target, status, reason, queue, attributes };
+                self.progress(group, bytes).ends.push(Ended { sequence: *sequence, end });
+            }
+        }
+    }
+
+    /// The entries of one call share their `Arrivals`, so each further one without a payload takes 16 bytes.
+    pub(crate) fn add_unstored(&mut self, unstored: &Unstored<'_>, payload: Option<(KeyId, &Payload)>) {
+        let Unstored { bus, event, origin, control_index, refusal: (code, message) } = *unstored;
+        let is_bare = payload.is_none() && event.id.0 == event.arrival.0;
+        let payload_bytes = payload.map_or(0, |(_, payload)| payload.body.len());
+        let all = &mut self.block(if is_bare { 16 } else { 2 * RECORD_BYTES + payload_bytes }).arrivals;
+        let continues = all.last().is_some_and(|last| {
+            (last.bus, last.received_ms, last.control_index) == (bus.0, event.received.0, control_index.0)
+                && (last.refusal_code.as_str(), last.refusal_message.as_str()) == (code, message)
+                && last.origin.as_ref() == Some(origin)
+        });
+        if !continues {
+            all.push(Arrivals {
+                received_ms: event.received.0,
+                origin: Some(origin.clone()),
+                bus: bus.0,
+                control_index: control_index.0,
+                refusal_code: code.to_owned(),
+                refusal_message: message.to_owned(),
+                ..Arrivals::default()
+            });
+        }
+        let at = all.len() - 1;
+        let arrivals = &mut all[at];
+        let number = arrivals.events.len();
+        if is_bare {
+            arrivals.bare_ids.extend_from_slice(&event.id.0);
+        } else {
+            let (event_id, arrival_id) =
+                (Bytes::copy_from_slice(&event.id.0), Bytes::copy_from_slice(&event.arrival.0));
+            let event = Event { event_id, arrival_id, bus: bus.0, ..Event::default() };
+            arrivals.events.push(KeptEvent { event, ..KeptEvent::default() });
+        }
+        if !continues {
+            let bytes = RECORD_BYTES + origin.name.len() + message.len();
+            self.bytes += bytes;
+            self.last_block_bytes += bytes;
+        }
+        if let Some((key, payload)) = payload {
+            let place = (self.blocks.len() - 1, at, number);
+            self.plaintexts.push(Plaintext { place, key, payload: payload.clone() });
+        }
+    }
+}
+
+/// How far a bus is ahead of its two rates: the times, in microseconds, at which each will have its whole burst again.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Allowance([u64; 2]);
+
+impl Allowance {
+    const RATES: [(u64, u64); 2] = [PAYLOAD_EVENTS, PAYLOAD_BYTES];
+
+    pub(crate) fn is_left(&self, now_us: u64) -> bool {
+        self.0.iter().zip(Self::RATES).all(|(full_at, (rate, burst))| *full_at < now_us + burst * 1_000_000 / rate)
+    }
+
+    pub(crate) fn take(&mut self, bytes: usize, now_us: u64) -> bool {
+        let is_left = self.is_left(now_us);
+        if is_left {
+            for ((full_at, (rate, _)), amount) in self.0.iter_mut().zip(Self::RATES).zip([1, bytes as u64]) {
+                *full_at = now_us.max(*full_at) + amount * 1_000_000 / rate;
+            }
+        }
+        is_left
+    }
+}
+
+#[derive(Default)]
+struct Queue {
+    batch: Batch,
+    allowances: BTreeMap<Uid, Allowance>,
+}
+
+/// The history's reader of steps.
+pub(crate) struct Recorder {
+    queue: Mutex<Queue>,
+    views: Arc<ViewStore>,
+    clock: Arc<dyn Clock>,
+    pub(crate) wake: Notify,
+    /// The events, attempts and ends that were not recorded.
+    pub(crate) dropped: AtomicU64,
+}
+
+/// Whether the cluster's level is known to be too low. A starting node applies entries before its view has a level.
+pub(crate) fn is_below_level(view: &View) -> bool {
+    view.cluster.as_ref().is_some_and(|cluster| !cluster.has(Feature::History))
+}
+
+impl Recorder {
+    pub(crate) fn new(views: Arc<ViewStore>, clock: Arc<dyn Clock>) -> Self {
+        Self { queue: Mutex::default(), views, clock, wake: Notify::new(), dropped: AtomicU64::new(0) }
+    }
+
+    fn now_us(&self) -> u64 {
+        self.clock.boot().0 * 1_000
+    }
+
+    /// Takes all that waits.
+    pub(crate) fn take(&self) -> Batch {
+        let (now_us, mut queue) = (self.now_us(), self.queue.lock());
+        queue.allowances.retain(|_, allowance| allowance.0.iter().any(|full_at| *full_at > now_us));
+        let next = Batch { number: queue.batch.number + 1, ..Batch::default() };
+        std::mem::replace(&mut queue.batch, next)
+    }
+
+    /// The number of the batch that takes records now.
+    pub(crate) fn open_batch(&self) -> u64 {
+        self.queue.lock().batch.number
+    }
+
+    /// Runs `add` unless the queue is full. `lost` returns the number of records and the time of the oldest.
+    fn enqueue(&self, add: impl FnOnce(&mut Queue), lost: impl FnOnce() -> (usize, u64)) {
+        let mut queue = self.queue.lock();
+        let before = queue.batch.bytes;
+        if before >= QUEUE_LIMIT_BYTES {
+            let (count, from_ms) = lost();
+            self.dropped.fetch_add(count as u64, Ordering::Relaxed);
+            Gap::new(GapCause::QueueFull, from_ms, self.clock.wall().0).add_to(&mut queue.batch.gaps);
+            return;
+        }
+        add(&mut queue);
+        let is_due = before < WAKE_BYTES && queue.batch.bytes >= WAKE_BYTES;
+        drop(queue);
+        if is_due {
+            self.wake.notify_one();
+        }
+    }
+
+    fn add_facts(&self, view: &View, group: GroupId, facts: &[Fact]) {
+        let add = |queue: &mut Queue| {
+            let views = &mut queue.batch.views;
+            if views.last().is_none_or(|last| last.index < view.index) && views.len() < VIEWS_LIMIT_COUNT {
+                views.push(self.views.current());
+            }
+            facts.iter().for_each(|fact| queue.batch.add_fact(group, fact));
+        };
+        let lost = || {
+            facts.iter().fold((0, u64::MAX), |(count, from_ms), fact| match fact {
+                Fact::Stored { at_ms, events, .. } => (count + events.len(), from_ms.min(*at_ms)),
+                Fact::Attempted(attempts) => (count + attempts.len(), from_ms),
+                Fact::Ended(_) => (count + 1, from_ms),
+            })
+        };
+        self.enqueue(add, lost);
+    }
+}
+
+impl Reader for Recorder {
+    fn read(&self, view: &View, step: Step<'_>) {
+        match step {
+            Step::Committed(group, _, facts) if !facts.is_empty() && !is_below_level(view) => {
+                self.add_facts(view, group, facts);
+            }
+            Step::Arrived(arrival) if !is_below_level(view) => {
+                let refusal = match arrival.result {
+                    ArrivalResult::Stored(_) => return,
+                    ArrivalResult::Unmatched => ("", ""),
+                    ArrivalResult::Refused { code, message } => (code, message),
+                };
+                let (bus, event) = (arrival.bus.uid, arrival.event);
+                let unstored = Unstored { bus, event, origin: arrival.origin, control_index: view.index, refusal };
+                let add = |queue: &mut Queue| {
+                    // The payload may be there because another reader wanted it.
+                    let payload = arrival.payload.filter(|payload| {
+                        queue.allowances.entry(bus).or_default().take(payload.body.len(), self.now_us())
+                    });
+                    queue.batch.add_unstored(&unstored, payload.map(|payload| (arrival.bus.key, payload)));
+                };
+                self.enqueue(add, || (1, event.received.0));
+            }
+            _ => {}
+        }
+    }
+
+    fn wants_dropped_payload(&self, bus: &Bus) -> bool {
+        let allowance = self.queue.lock().allowances.get(&bus.uid).copied();
+        allowance.is_none_or(|allowance| allowance.is_left(self.now_us()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
+    use bascule_model::time::{BootMillis, Millis};
+
+    use super::*;
+
+    /// A clock that stands still, and a spawner that runs nothing.
+    struct Idle;
+
+    impl Clock for Idle {
+        fn wall(&self) -> Millis {
+            Millis(2_000)
+        }
+
+        fn boot(&self) -> BootMillis {
+            BootMillis(0)
+        }
+    }
+
+    impl Spawn for Idle {
+        fn spawn(&self, _: TaskKind, _: PortFuture<'static, ()>) {}
+
+        fn block(&self, _: TaskKind, _: Box<dyn FnOnce() + Send>) {}
+    }
+
+    #[test]
+    fn a_full_queue_drops_records_and_says_so() {
+        let recorder = Recorder::new(ViewStore::start(Arc::new(Idle)), Arc::new(Idle));
+        let event = Event { frame: Bytes::from(vec![0; 1 << 20]), ..Event::default() };
+        let events = vec![StoredFact { sequence: 1, event, skip: Vec::new() }];
+        let facts = [Fact::Stored { at_ms: 1_000, origin: Origin::default(), events }];
+        let commit = || recorder.read(&View::default(), Step::Committed(GroupId(1), 1, &facts));
+        (0..40).for_each(|_| commit());
+        let batch = recorder.take();
+        assert_eq!(batch.blocks.iter().map(Block::count).sum::<u64>(), 32);
+        assert_eq!(recorder.dropped.load(Ordering::Relaxed), 8);
+        assert_eq!(batch.gaps, [Gap::new(GapCause::QueueFull, 1_000, 2_000)]);
+        commit();
+        let batch = recorder.take();
+        assert_eq!((batch.number, batch.blocks.len(), batch.gaps.len()), (1, 1, 0));
+    }
+
+    #[test]
+    fn payloads_are_limited_by_count_and_by_size() {
+        // The size of each payload, the burst, and the number a second later.
+        for (bytes, burst, rate) in [(100, 2_000, 500), (1 << 18, 32, 4)] {
+            let mut allowance = Allowance::default();
+            let mut taken = |now_us| (0..5_000).filter(|_| allowance.take(bytes, now_us)).count();
+            assert_eq!((taken(1_000_000), taken(2_000_000)), (burst, rate), "{bytes} bytes");
+        }
+    }
+}

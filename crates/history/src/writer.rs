@@ -1,0 +1,147 @@
+//! Moves queued records to the store. It names their targets, and encrypts the payloads of events that were not stored.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bascule_model::id::EventId;
+use bascule_model::uid::{ControlIndex, Uid};
+use bascule_routing::payload_crypto::FrameBinding;
+use bascule_routing::view::View;
+use bascule_statemachine::codec::shard::Stamp;
+
+use crate::block::{Block, KeptEvent};
+use crate::node::NodeHistory;
+use crate::record::TargetName;
+use crate::recorder::{Batch, Plaintext, is_below_level};
+use crate::store::Retention;
+
+/// How long records wait for the writer. A crash loses those of events that were not stored.
+const WRITE_INTERVAL: Duration = Duration::from_millis(250);
+/// How often the retention is applied while nothing is recorded.
+const IDLE_INTERVAL_MS: u64 = 5_000;
+/// How long a batch waits for the view that matched its events, and for each key.
+const WAIT_LIMIT_MS: u64 = 1_000;
+
+/// Writes until the node stops, or its history is dropped.
+pub(crate) async fn run(node: Weak<NodeHistory>) {
+    let mut writer = Writer::default();
+    while let Some(node) = node.upgrade() {
+        let _ = tokio::time::timeout(WRITE_INTERVAL, node.recorder.wake.notified()).await;
+        let is_last = node.is_stopping.load(Ordering::SeqCst);
+        let batch = node.recorder.take();
+        let number = batch.number;
+        writer.write(&node, batch, is_last).await;
+        node.written_batches.send_replace(if is_last { u64::MAX } else { number + 1 });
+        if is_last {
+            return;
+        }
+    }
+}
+
+#[derive(Default)]
+struct Writer {
+    /// The view at the previous batch. It may have matched events whose rule was deleted before they were applied.
+    previous_view: Option<Arc<View>>,
+    was_below_level: bool,
+    next_idle_write_ms: u64,
+}
+
+impl Writer {
+    async fn write(&mut self, node: &Arc<NodeHistory>, batch: Batch, is_last: bool) {
+        let Batch { mut blocks, plaintexts, views, gaps, .. } = batch;
+        if !is_last {
+            node.ports.views.reached_within(newest_control_index(&blocks), WAIT_LIMIT_MS).await;
+        }
+        let (view, boot_ms) = (node.ports.views.current(), node.ports.clock.boot().0);
+        let previous = self.previous_view.replace(Arc::clone(&view));
+        if is_below_level(&view) {
+            self.was_below_level = true;
+            return;
+        }
+        let is_idle = blocks.is_empty() && gaps.is_empty();
+        if is_idle && !is_last && (view.cluster.is_none() || boot_ms < self.next_idle_write_ms) {
+            return;
+        }
+        self.next_idle_write_ms = boot_ms + IDLE_INTERVAL_MS;
+        encrypt_payloads(node, &view, plaintexts, &mut blocks).await;
+        let views: Vec<Arc<View>> = previous.into_iter().chain(views).chain([view]).collect();
+        let begins_now = std::mem::take(&mut self.was_below_level);
+        let write = move |node: &NodeHistory| {
+            blocks.iter_mut().for_each(|block| name_targets(block, &views));
+            let (now_ms, mut store) = (node.ports.clock.wall().0, node.store.lock());
+            if begins_now {
+                store.begin_at(now_ms);
+            }
+            let max_bytes = node.config.max_bytes.min((node.ports.disk_allowance)(store.disk_bytes()));
+            let lost = store.write(blocks, &gaps, Retention { max_bytes, max_age_ms: node.config.max_age_ms }, now_ms);
+            if is_last {
+                store.close();
+            }
+            node.recorder.dropped.fetch_add(lost, Ordering::Relaxed);
+            node.disk_bytes.store(store.disk_bytes(), Ordering::Relaxed);
+            node.since_ms.store(store.since_ms(), Ordering::Relaxed);
+        };
+        node.blocking(write).await;
+    }
+}
+
+fn newest_control_index(blocks: &[Block]) -> ControlIndex {
+    let events = blocks.iter().flat_map(|block| &block.arrivals).flat_map(|arrivals| &arrivals.events);
+    let stamps = events.filter_map(|kept| kept.event.stamp.as_ref());
+    ControlIndex(stamps.map(|stamp| stamp.control_index).max().unwrap_or_default())
+}
+
+/// Returns what a record's frame is bound to. An event that was not stored has the empty stamp, which no other has.
+pub(crate) fn binding(bus: u64, event_id: &[u8], stamp: Option<&Stamp>) -> FrameBinding {
+    let id = EventId::from_slice(event_id).unwrap_or_default();
+    FrameBinding::of_stamp(Uid(bus), id, stamp.unwrap_or(&Stamp::default()))
+}
+
+/// An event whose key cannot be used stays without a frame.
+async fn encrypt_payloads(node: &NodeHistory, view: &View, plaintexts: Vec<Plaintext>, blocks: &mut [Block]) {
+    let mut failed_keys = Vec::new();
+    for Plaintext { place: (block, arrivals, event), key, payload } in plaintexts {
+        if failed_keys.contains(&key) {
+            continue;
+        }
+        let event = &mut blocks[block].arrivals[arrivals].events[event].event;
+        let frame = node.ports.crypto.encrypt(view, key, binding(event.bus, &event.event_id, None), &payload);
+        match tokio::time::timeout(Duration::from_millis(WAIT_LIMIT_MS), frame).await {
+            Ok(Ok(frame)) => event.frame = frame,
+            _ => failed_keys.push(key),
+        }
+        tokio::task::coop::consume_budget().await;
+    }
+}
+
+/// Lists the targets of each event, and their names. `views` are in order of index.
+fn name_targets(block: &mut Block, views: &[Arc<View>]) {
+    let mut names = BTreeMap::new();
+    for KeptEvent { event, skip, targets, .. } in block.arrivals.iter_mut().flat_map(|arrivals| &mut arrivals.events) {
+        let Some(stamp) = &event.stamp else { continue };
+        let Some(view) = views.iter().find(|view| view.index.0 >= stamp.control_index).or(views.last()) else { return };
+        let rules = stamp.rules.iter().filter_map(|uid| view.rule(Uid(*uid)));
+        let lanes = rules.flat_map(|rule| rule.targets.values()).filter(|it| it.created_at.0 <= stamp.control_index);
+        targets.extend(lanes.map(|lane| lane.uid.0).filter(|uid| !skip.contains(uid)));
+        targets.extend(stamp.direct.iter().map(|direct| direct.target));
+        targets.sort_unstable();
+        targets.dedup();
+        for uid in targets.iter() {
+            names.entry(*uid).or_insert_with(|| name_of(view, Uid(*uid)));
+        }
+    }
+    block.names = names.into_values().flatten().collect();
+}
+
+fn name_of(view: &View, target: Uid) -> Option<TargetName> {
+    let lane = view.lane(target)?;
+    Some(TargetName {
+        uid: target.0,
+        rule_uid: lane.rule.0,
+        rule_name: view.rule(lane.rule)?.name.as_str().to_owned(),
+        target_id: lane.target.id.as_str().to_owned(),
+        target_arn: lane.target.arn.to_string(),
+    })
+}
