@@ -63,11 +63,11 @@ pub trait Collector: Send + Sync {
     /// Where it listens for one of the [`PROTOCOLS`].
     fn address(&self, protocol: &str) -> SocketAddr;
 
-    /// All that it has accepted so far.
+    /// The first item that it has accepted and that is `wanted`.
     ///
     /// # Errors
     /// Fails if the output of a real collector cannot be read.
-    fn items(&self) -> Outcome<Vec<Item>>;
+    fn find(&self, wanted: &dyn Fn(&Item) -> bool) -> Outcome<Option<Item>>;
 
     /// The value for `otlp.endpoint`.
     fn endpoint(&self, protocol: &str) -> String {
@@ -81,7 +81,7 @@ pub trait Collector: Send + Sync {
 /// Fails on timeout, naming `what`.
 pub async fn await_item(collector: &dyn Collector, what: &str, wanted: impl Fn(&Item) -> bool) -> Outcome<Item> {
     wait::until_every(wait::LONG_PAUSE, &format!("the collector gets {what}"), WAIT_TIMEOUT, async || {
-        Ok(collector.items()?.into_iter().find(&wanted))
+        collector.find(&wanted)
     })
     .await
 }

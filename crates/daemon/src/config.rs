@@ -3,7 +3,7 @@
 //!
 //! In: the configuration file, environment variables, flags.
 //! Out: validated settings, or every error with its location.
-//! Never: ignores an unknown key, opens a file other than the configuration, or handles a secret.
+//! Never: ignores an unknown key, opens a file other than the configuration, or shows a secret.
 
 use std::fmt;
 use std::io::Read;
@@ -12,6 +12,8 @@ use std::path::{Path, PathBuf};
 mod history;
 pub mod keys;
 pub mod layers;
+pub mod otel_variables;
+pub mod otlp;
 mod reader;
 pub mod reference;
 pub mod registry;
@@ -88,7 +90,7 @@ pub struct ConfigSources {
     pub defaults: Vec<(&'static str, String)>,
     /// The configuration file.
     pub file: Option<PathBuf>,
-    /// Environment variables. Only those that start with [`keys::PREFIX`] are used.
+    /// Environment variables. Only those that start with [`keys::PREFIX`] or [`otel_variables::PREFIX`] are used.
     pub variables: Vec<(String, String)>,
     /// Flags in the form `section.key=value`.
     pub flags: Vec<String>,
@@ -122,6 +124,7 @@ fn gather(sources: &ConfigSources) -> LayeredValues {
             Err(text) => values.problem(ValueSource::File(path.clone()), text),
         }
     }
+    otel_variables::OtelVariables::apply(&mut values, &sources.variables);
     values.variables(&sources.variables);
     values.flags(&sources.flags);
     values.force(&sources.forced);

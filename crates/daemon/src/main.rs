@@ -22,8 +22,8 @@ use crate::args::{
 use crate::certificates::{issue, propagation, revoke};
 use crate::config::keys::PREFIX;
 use crate::config::{
-    ConfigError, ConfigSources, DEFAULT_PATH, InvalidConfig, PLACEHOLDERS, Settings, ValueSource, reference, schema,
-    show,
+    ConfigError, ConfigSources, DEFAULT_PATH, InvalidConfig, PLACEHOLDERS, Settings, ValueSource, otel_variables,
+    reference, schema, show,
 };
 use crate::data_dir::{DataDir, NodeIdentity};
 use crate::databases::LossPolicy;
@@ -131,10 +131,7 @@ fn dispatch(arguments: Arguments) -> Result<(), Error> {
         Some(Verb::Dev(Dev { data, grpc, admin, aws, emulator, set })) => {
             dev::dev(DevOptions { folder: data, grpc, admin, aws, emulator, set }, variables()?, read_injected_fault()?)
         }
-        Some(Verb::Check(configured)) => {
-            secret_files::check(&config::read(&sources(configured)?)?)?;
-            write_stdout("the configuration is valid\n")
-        }
+        Some(Verb::Check(configured)) => check(&config::read(&sources(configured)?)?),
         Some(Verb::Backup(verb)) => write_stdout(&backup::run(verb, variables()?)?),
         Some(Verb::Recover(Recover { configured, yes })) => {
             write_stdout(&recovery::run(&node_settings::read(&mut sources(configured)?)?, yes)?)
@@ -154,6 +151,15 @@ fn dispatch(arguments: Arguments) -> Result<(), Error> {
             run_node(ConfigArgs { config: arguments.config.unwrap_or_default(), set: arguments.set }, loss)
         }
     }
+}
+
+fn check(settings: &Settings) -> Result<(), Error> {
+    secret_files::check(settings)?;
+    let mut warnings = settings.otlp.warnings.clone();
+    warnings.extend(settings.otlp.export.destinations.iter().filter_map(|destination| destination.check_files().err()));
+    warnings.dedup();
+    let text = warnings.iter().fold(String::new(), |text, warning| text + "warning: " + warning + "\n");
+    write_stdout(&(text + "the configuration is valid\n"))
 }
 
 fn run_node(configured: ConfigArgs, loss: LossPolicy) -> Result<(), Error> {
@@ -293,12 +299,19 @@ fn sources_or_default(config: Option<PathBuf>, set: Vec<String>) -> Result<Confi
     Ok(ConfigSources { defaults, file, variables: variables()?, flags: set, ..ConfigSources::default() })
 }
 
-/// Returns the `BASCULE__` environment variables.
+/// Returns the `BASCULE__` and `OTEL_` environment variables.
 fn variables() -> Result<Vec<(String, String)>, Error> {
     let mut found = Vec::new();
     for (name, value) in std::env::vars_os() {
-        let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else { continue };
+        let Some(name) =
+            name.to_str().filter(|name| name.starts_with(PREFIX) || name.starts_with(otel_variables::PREFIX))
+        else {
+            continue;
+        };
         let Some(value) = value.to_str() else {
+            if !name.starts_with(PREFIX) {
+                continue;
+            }
             let text = "the value is not valid UTF-8".to_owned();
             return Err(
                 InvalidConfig(vec![ConfigError { source: ValueSource::Variable(name.to_owned()), text }]).into()

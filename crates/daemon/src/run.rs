@@ -534,6 +534,7 @@ fn changed_sections(now: &Settings, next: &Settings) -> Vec<&'static str> {
         ("delivery", now.delivery != next.delivery),
         ("sandbox", now.sandbox != next.sandbox),
         ("log", now.log.format != next.log.format),
+        ("otlp", now.otlp != next.otlp),
         ("raft", timing),
     ];
     pairs.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()

@@ -1,9 +1,10 @@
 //! Sets up structured logs on stderr and the metrics registry that the admin listener serves.
 //!
 //! In: `tracing` events and `opentelemetry` measurements from all crates.
-//! Out: log lines, metrics in Prometheus text format.
+//! Out: log lines, log records for OTLP, metrics in Prometheus text format.
 //! Never: logs a field named like a secret, logs third-party debug output, or writes to stdout.
 
+pub mod export;
 pub mod groups;
 pub mod line;
 pub mod metrics;
@@ -47,8 +48,9 @@ pub fn start(log: LoggingConfig, clock: Arc<dyn Clock>, node: u64, zone: &str) -
         LogFormat::Auto => !std::io::stderr().is_terminal(),
     };
     let (filter, handle) = reload::Layer::new(filter(log.level));
-    let lines = LineFormatter::new(clock, json, node, zone);
-    let layer = fmt::layer().event_format(lines).with_writer(std::io::stderr).with_filter(filter);
+    let lines = LineFormatter::new(Arc::clone(&clock), json, node, zone);
+    let layer = fmt::layer().event_format(lines).with_writer(std::io::stderr);
+    let layer = Layer::<Registry>::and_then(layer, export::ExportLayer(clock)).with_filter(filter);
     // Only tests initialize logging twice; the first subscriber stays active.
     let _ = tracing_subscriber::registry().with(layer).try_init();
     std::panic::set_hook(Box::new(panicked));

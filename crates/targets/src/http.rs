@@ -58,7 +58,8 @@ fn is_negative(text: &str) -> bool {
 }
 
 /// `Retry-After` in milliseconds from `now`: seconds, or a date (RFC 9110 section 10.2.3).
-fn wait_ms(text: &str, now: Millis) -> Option<u64> {
+#[must_use]
+pub fn wait_ms(text: &str, now: Millis) -> Option<u64> {
     let text = text.trim();
     if let Ok(seconds) = text.parse::<u64>() {
         return Some(seconds.saturating_mul(1_000));

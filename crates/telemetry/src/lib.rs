@@ -5,3 +5,4 @@
 //! Never: delaying a put or a delivery, or exporting a payload that its bus's owner did not ask for.
 
 pub mod otlp;
+pub mod spans;

@@ -108,8 +108,8 @@ impl Collector for Fake {
         self.address
     }
 
-    fn items(&self) -> Outcome<Vec<Item>> {
-        Ok(lock(&self.state).items.clone())
+    fn find(&self, wanted: &dyn Fn(&Item) -> bool) -> Outcome<Option<Item>> {
+        Ok(lock(&self.state).items.iter().find(|item| wanted(item)).cloned())
     }
 }
 

@@ -5,6 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::{Mutex, PoisonError};
 
 use anyhow::Context as _;
 use tempfile::NamedTempFile;
@@ -18,6 +19,8 @@ pub struct Real {
     http: SocketAddr,
     process: Child,
     output: NamedTempFile,
+    /// How many bytes of the output are parsed, and their items.
+    read: Mutex<(usize, Vec<Item>)>,
 }
 
 impl Real {
@@ -31,7 +34,7 @@ impl Real {
         let mut line = String::new();
         BufReader::new(process.stdout.take().context("its output is not piped")?).read_line(&mut line)?;
         let (grpc, http) = line.trim().split_once(' ').context("the collector did not say where it listens")?;
-        Ok(Self { grpc: grpc.parse()?, http: http.parse()?, process, output })
+        Ok(Self { grpc: grpc.parse()?, http: http.parse()?, process, output, read: Mutex::default() })
     }
 }
 
@@ -40,10 +43,15 @@ impl Collector for Real {
         if protocol == "grpc" { self.grpc } else { self.http }
     }
 
-    fn items(&self) -> Outcome<Vec<Item>> {
-        let written = fs::read(self.output.path())?;
-        let complete = written.split_inclusive(|byte| *byte == b'\n').filter(|line| line.ends_with(b"\n"));
-        Ok(complete.map(serde_json::from_slice).collect::<Result<_, _>>()?)
+    fn find(&self, wanted: &dyn Fn(&Item) -> bool) -> Outcome<Option<Item>> {
+        let mut read = self.read.lock().unwrap_or_else(PoisonError::into_inner);
+        let (written, (from, items)) = (fs::read(self.output.path())?, &mut *read);
+        // A line that is being written is left for the next time.
+        for line in written[*from..].split_inclusive(|byte| *byte == b'\n').filter(|line| line.ends_with(b"\n")) {
+            items.push(serde_json::from_slice(line)?);
+            *from += line.len();
+        }
+        Ok(items.iter().find(|item| wanted(item)).cloned())
     }
 }
 

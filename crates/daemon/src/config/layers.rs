@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use toml::de::{DeTable, DeValue};
 
 use crate::config::keys::{self, ConfigKey, KeyDefault, PREFIX, ValueType};
+use crate::config::otel_variables::OtelVariables;
 use crate::config::registry::{self, KEYS};
 use crate::config::{ConfigError, ValueSource};
 
@@ -35,6 +36,8 @@ pub struct LayeredValues {
     values: BTreeMap<&'static str, (ConfigValue, ValueSource)>,
     omitted: Vec<&'static str>,
     problems: Vec<ConfigError>,
+    /// Some of these variables have no setting.
+    pub(super) otel: OtelVariables,
 }
 
 impl LayeredValues {
@@ -163,7 +166,7 @@ impl LayeredValues {
         self.problems
     }
 
-    fn text(&mut self, name: &'static str, text: &str, source: ValueSource) {
+    pub(super) fn text(&mut self, name: &'static str, text: &str, source: ValueSource) {
         let Some(key) = registry::find(name) else { return };
         // An environment file with Windows line endings leaves a carriage return in each value.
         match parse(key.kind, text.trim_end_matches('\r')) {

@@ -4,6 +4,7 @@ use crate::config::keys::ConfigKey;
 use crate::config::keys::KeyDefault::{Required, Unset, Value};
 use crate::config::keys::TakesEffect::{Issue, Never, Reload};
 use crate::config::keys::ValueType::{Address, Count, Flag, OneOf, Path, Paths, Text, Texts};
+use crate::config::otel_variables::LONGEST_TIMEOUT_MS;
 use crate::limits::{
     ADDRESS_CONNECTIONS_DEFAULT_COUNT, BUS_EVENTS_DEFAULT_PER_SECOND, CALLS_DEFAULT_COUNT, CONNECTION_AGE_DEFAULT_MS,
     CONNECTION_AGE_LIMIT_MS, CONNECTIONS_DEFAULT_COUNT, GROUPS_LIMIT_COUNT, PRINCIPAL_CALLS_DEFAULT_PER_SECOND,
@@ -24,7 +25,17 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("delivery", "Delivery of events to targets."),
     ("sandbox", "Restrictions that the node places on itself at startup."),
     ("log", "Log level and format."),
+    ("otlp", "Export of traces, metrics and logs to an OpenTelemetry collector. `OTEL_*` variables override the file."),
     ("raft", "Raft timing."),
+];
+
+const SAMPLERS: &[&str] = &[
+    "always_on",
+    "always_off",
+    "traceidratio",
+    "parentbased_always_on",
+    "parentbased_always_off",
+    "parentbased_traceidratio",
 ];
 
 /// All configuration keys.
@@ -248,6 +259,39 @@ pub const KEYS: &[ConfigKey] = &[
         .about("The log level of Bascule's own messages. Third-party libraries log only warnings and errors."),
     ConfigKey::new("log.format", OneOf(&["auto", "json", "text"]), Value("auto"))
         .about("The log format. `auto` selects text if stderr is a terminal and JSON otherwise."),
+    ConfigKey::new("otlp.endpoint", Text, Unset).about(
+        "The collector's base URL, usually on port 4318 for HTTP and 4317 for gRPC. `http://` is allowed only to \
+         private and loopback addresses. If unset, nothing is exported.",
+    ),
+    ConfigKey::new("otlp.protocol", OneOf(&["http/protobuf", "grpc"]), Value("http/protobuf"))
+        .about("The transport of OTLP requests."),
+    ConfigKey::new("otlp.signals", Texts, Value("traces,metrics,logs")).about("The signals that are exported."),
+    ConfigKey::new("otlp.compression", OneOf(&["none", "gzip"]), Value("none"))
+        .about("The compression of OTLP requests."),
+    ConfigKey::new("otlp.timeout_ms", Count(1, LONGEST_TIMEOUT_MS), Value("10000"))
+        .unit("milliseconds")
+        .about("The timeout of one call to the collector."),
+    ConfigKey::new("otlp.headers_file", Path, Unset)
+        .about("A file with one `Name: value` header per line, such as an API key. It must be closed to other users."),
+    ConfigKey::new("otlp.ca_file", Path, Unset).about(
+        "The CA certificates that verify the collector, in PEM format. Defaults to the system's and \
+         `delivery.roots`.",
+    ),
+    ConfigKey::new("otlp.client_certificate", Path, Unset)
+        .about("The certificate chain that the node presents to the collector, in PEM format."),
+    ConfigKey::new("otlp.client_key", Path, Unset)
+        .about("The private key of that certificate, in PEM format, closed to other users."),
+    ConfigKey::new("otlp.sampler", OneOf(SAMPLERS), Value("parentbased_always_on")).about(
+        "Chooses the events that get spans. A parent-based sampler follows the producer's decision, if there is \
+         one.",
+    ),
+    ConfigKey::new("otlp.sampler_arg", Text, Value("1"))
+        .about("The share of traces that a `traceidratio` sampler keeps: a number from 0 to 1, in quotes."),
+    ConfigKey::new("otlp.metrics_interval_ms", Count(100, 86_400_000), Value("60000"))
+        .unit("milliseconds")
+        .about("The interval between two exports of the metrics."),
+    ConfigKey::new("otlp.resource_attributes", Texts, Value(""))
+        .about("Attributes that describe the node, each as `key=value`, such as `service.name=events`."),
     ConfigKey::new("raft.heartbeat_ms", Count(10, 60_000), Value("150"))
         .unit("milliseconds")
         .about("The interval between leader heartbeats. Must be less than `raft.election_min_ms`."),

@@ -20,6 +20,7 @@ use bascule_targets::role_tokens::documents::check_url;
 use tracing::Level;
 
 use crate::config::layers::{ConfigValue, LayeredValues};
+use crate::config::otlp::OtlpConfig;
 use crate::config::reader::SettingsReader;
 use crate::config::sandbox::{SandboxConfig, SandboxMode};
 use crate::config::{InvalidConfig, ValueSource};
@@ -68,6 +69,8 @@ pub struct Settings {
     pub delivery: DeliveryConfig,
     /// `[log]`.
     pub log: LoggingConfig,
+    /// `[otlp]`.
+    pub otlp: OtlpConfig,
     /// `[raft]`.
     pub timing: Timing,
     /// `[raft] start_limit_ms`: how long groups may take to elect a leader at startup.
@@ -237,7 +240,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
     };
     let delivery = reading.delivery();
     let (log, sandbox) = (reading.log(), reading.sandbox());
-    let timing = reading.timing();
+    let (timing, otlp) = (reading.timing(), reading.otlp());
     let start_limit = Duration::from_millis(reading.count("raft.start_limit_ms"));
     if let Some(node) = &node {
         reading.require_outside("keys.root", &root_key, &node.data);
@@ -270,6 +273,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
             limits,
             delivery,
             log,
+            otlp,
             timing,
             start_limit,
         }),

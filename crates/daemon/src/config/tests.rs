@@ -245,7 +245,7 @@ fn example_config_is_valid_and_lists_every_default() {
 
 /// Returns the `key = value` of a commented-out line in the example.
 fn commented(line: &str) -> Option<&str> {
-    let starts = ["address = ", "aws = ", "region = ", "token_issuer = "];
+    let starts = ["address = ", "aws = ", "endpoint = ", "region = ", "token_issuer = "];
     line.strip_prefix("# ").filter(|rest| rest.contains(" = \"/") || starts.iter().any(|start| rest.starts_with(start)))
 }
 

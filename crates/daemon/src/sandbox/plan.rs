@@ -4,6 +4,7 @@ use std::env;
 use std::path::{Path, PathBuf};
 
 use bascule_providers::config::ProviderConfig;
+use bascule_telemetry::otlp::destination::Destination;
 
 use crate::config::Settings;
 use crate::config::sandbox::SandboxMode;
@@ -74,6 +75,8 @@ fn readable(settings: &Settings, config_file: Option<&Path>, providers: &[Provid
     if providers.iter().any(ProviderConfig::uses_role) || !settings.delivery.lend_aws_credentials.is_empty() {
         paths.extend(key_providers::aws_variables().files().iter().map(PathBuf::as_path).flat_map(folders_of));
     }
+    let otlp_files = settings.otlp.export.destinations.iter().flat_map(Destination::files);
+    paths.extend(otlp_files.map(PathBuf::as_path).flat_map(folders_of));
     paths.extend(env::var_os("SSL_CERT_DIR").iter().flat_map(env::split_paths));
     paths.extend(SYSTEM_PATHS.map(PathBuf::from));
     paths.extend_from_slice(&settings.sandbox.read_paths);

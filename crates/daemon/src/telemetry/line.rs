@@ -47,7 +47,7 @@ where
         if !self.json {
             write!(out, "{ts} {level:5} {target}: {}", fields.message.escape_debug())?;
             for (name, value) in &fields.others {
-                write!(out, " {name}={value}")?;
+                write!(out, " {}={value}", key(name))?;
             }
             return writeln!(out);
         }
@@ -56,7 +56,7 @@ where
         write!(out, ",\"target\":{},\"msg\":{}", quoted(target), quoted(&fields.message))?;
         write!(out, ",\"node\":{},\"zone\":{}", self.node, quoted(&self.zone))?;
         for (name, value) in &fields.others {
-            write!(out, ",{}:{value}", quoted(name))?;
+            write!(out, ",{}:{value}", quoted(&key(name)))?;
         }
         writeln!(out, "}}")
     }
@@ -75,10 +75,16 @@ fn quoted(text: &str) -> Value {
     Value::String(text.to_owned())
 }
 
+/// Renames a field that would collide with a standard key.
+fn key(name: &str) -> String {
+    if STANDARD_KEYS.contains(&name) { format!("field_{name}") } else { name.to_owned() }
+}
+
+/// The message and fields of an event, redacted.
 #[derive(Default)]
-struct LogFields {
-    message: String,
-    others: Vec<(String, Value)>,
+pub(super) struct LogFields {
+    pub(super) message: String,
+    pub(super) others: Vec<(&'static str, Value)>,
 }
 
 impl LogFields {
@@ -89,8 +95,6 @@ impl LogFields {
             return;
         }
         let secret = name.split(['_', '.']).any(|word| SECRET.contains(&word));
-        // Rename fields that would collide with a standard key.
-        let name = if STANDARD_KEYS.contains(&name) { format!("field_{name}") } else { name.to_owned() };
         self.others.push((name, if secret { quoted("hidden") } else { value }));
     }
 }

@@ -48,6 +48,12 @@ impl MetricsRegistry {
         self.provider.meter("bascule")
     }
 
+    /// Returns a handle to the registry.
+    #[must_use]
+    pub fn registry(&self) -> Registry {
+        self.registry.clone()
+    }
+
     /// Renders all metrics in Prometheus text format.
     ///
     /// # Errors
