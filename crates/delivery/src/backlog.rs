@@ -1,7 +1,7 @@
 //! Samples the backlog of the groups that this node leads, and exports it as gauges. This also keeps the counts of
 //! large backlogs up to date, so that a query has little left to count.
 //!
-//! The gauges have no labels: the metrics endpoint is unauthenticated and must not reveal the names of queues or buses.
+//! The gauges have no labels. The backlog of each rule goes to the leadership tracker, where the metrics of rules find it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,8 @@ use crate::limits::{
     BACKLOG_INTERVAL_MS, BACKLOG_PAUSE_FACTOR, COUNT_LIMIT_SLICES, COUNT_PAUSE_DIVISOR, COUNT_SLICE_MS,
 };
 use crate::row_counts::CountSource;
-use crate::row_counts::backlog::{HasTime, has_many_references, quick_depth};
+use crate::row_counts::backlog::{HasTime, quick_depth, quick_references};
+use crate::rule_backlogs::RuleBacklogs;
 
 #[derive(Default)]
 struct Backlog {
@@ -133,14 +134,20 @@ fn sample(
                 backlog.message_age_ms = backlog.message_age_ms.max(now.since(Millis(depth.oldest_ms)));
             }
         }
-        let mut from = Uid(0);
+        let (mut from, mut rules) = (Uid(0), RuleBacklogs::new(&*rows, &view, now));
         while let Some(target) = read::referenced(&*rows, from)? {
-            if has_many_references(&*rows, target)? {
-                backlog.counting_ms +=
-                    count_in_slices(context, stop, &mut |has_time| counts.count_references(source, target, has_time))?;
+            let (mut count, mut has_more) = quick_references(&*rows, target)?;
+            if has_more {
+                backlog.counting_ms += count_in_slices(context, stop, &mut |has_time| {
+                    (count, has_more) = counts.count_references(source, target, has_time)?;
+                    Ok(has_more)
+                })?;
             }
+            rules.add_references(target, count)?;
             from = Uid(target.0 + 1);
         }
+        // Without the lease, another node may already report this group.
+        leadership.set_backlog(group, term, Some(rules.finish()?).filter(|_| context.propose.holds_lease(group, term)));
         for bus in view.every_bus() {
             backlog.dead_letters += read::counts(&*rows, bus.uid)?.held;
         }

@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use bascule_model::uid::{GroupId, Sequence, Uid};
+use bascule_statemachine::ports::backlogs::{Backlogs, GroupBacklog, RuleBacklog};
 use bascule_statemachine::ports::shard_observer::{AppliedEntries, ShardObserver};
 use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::shard::reply::Effect;
@@ -53,6 +54,8 @@ pub(crate) struct GroupLeadership {
     pub(crate) signal: Arc<ApplySignal>,
     /// The targets whose circuit breaker is open. The dispatcher writes it, and queries read it.
     pub(crate) open_breakers: Arc<Mutex<BTreeSet<Uid>>>,
+    /// The latest sample of the backlog in this term.
+    backlog: Arc<Mutex<Option<Arc<[RuleBacklog]>>>>,
 }
 
 /// The groups that this node leads. Create it before starting the groups, which update it. Updates never block.
@@ -100,10 +103,26 @@ impl Leadership {
         self.leadership.borrow().get(&group).is_some_and(|lead| lead.open_breakers.lock().contains(&target))
     }
 
+    /// Replaces a group's sample, unless the term has ended.
+    pub(crate) fn set_backlog(&self, group: GroupId, term: u64, rules: Option<Arc<[RuleBacklog]>>) {
+        if let Some(lead) = self.leadership.borrow().get(&group).filter(|lead| lead.term == term) {
+            *lead.backlog.lock() = rules;
+        }
+    }
+
     /// Returns a waiter that is notified when a message in the queue becomes visible or is scheduled to.
     pub(crate) fn queue(&self, queue: Uid) -> QueueWaiter<'_> {
         let notify = Arc::clone(self.queues.lock().entry(queue).or_default());
         QueueWaiter { leadership: self, queue, notify }
+    }
+}
+
+impl Backlogs for Leadership {
+    fn sampled(&self) -> Vec<GroupBacklog> {
+        let sample = |(group, lead): (&GroupId, &GroupLeadership)| {
+            lead.backlog.lock().clone().map(|rules| GroupBacklog { group: *group, rules })
+        };
+        self.leadership.borrow().iter().filter_map(sample).collect()
     }
 }
 
@@ -127,7 +146,8 @@ impl Drop for QueueWaiter<'_> {
 impl ShardObserver for Leadership {
     fn leading(&self, group: GroupId, term: u64) {
         self.leadership.send_modify(|leadership| {
-            leadership.insert(group, GroupLeadership { term, signal: Arc::default(), open_breakers: Arc::default() });
+            let (signal, open_breakers, backlog) = Default::default();
+            leadership.insert(group, GroupLeadership { term, signal, open_breakers, backlog });
         });
     }
 

@@ -29,6 +29,7 @@ pub mod recent_events;
 mod replay;
 mod retention;
 mod row_counts;
+mod rule_backlogs;
 mod scheduler;
 pub mod service;
 mod step_reporter;

@@ -145,6 +145,8 @@ pub const SCHEDULER_LIMIT_RULES: usize = 32;
 pub const SCHEDULER_RETRY_LIMIT_MS: u64 = 60_000;
 /// The shortest pause between two samples of the backlog metrics.
 pub const BACKLOG_INTERVAL_MS: u64 = 5_000;
+/// Maximum rules in the sample of a group's backlog. Further ones count only for their bus.
+pub const BACKLOG_LIMIT_RULES: usize = 1_000;
 /// The pause is at least this many times as long as the last sample took, which limits sampling to 2 % of one core.
 pub const BACKLOG_PAUSE_FACTOR: u64 = 50;
 

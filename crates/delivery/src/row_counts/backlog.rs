@@ -38,9 +38,9 @@ pub(crate) fn quick_backlog(rows: &dyn Read, target: CountedTarget) -> Result<Ta
     backlog(rows, target, &mut Default::default(), &|| false)
 }
 
-/// Whether a target has more references than a quick count reads.
-pub(crate) fn has_many_references(rows: &dyn Read, target: Uid) -> Result<bool, Error> {
-    Ok(index_chunk(rows, Table::Refs, target, 0..END)?.1.is_some())
+/// Returns the number of a target's references, and whether it has more than a quick count reads.
+pub(crate) fn quick_references(rows: &dyn Read, target: Uid) -> Result<(u64, bool), Error> {
+    index_chunk(rows, Table::Refs, target, 0..END).map(|(tally, next)| (tally.rows, next.is_some()))
 }
 
 impl RowCounts {
@@ -67,15 +67,15 @@ impl RowCounts {
         self.with_segments(source, counted, |rows, segments| backlog(rows, it, segments, has_time))
     }
 
-    /// Counts a target's references ahead of a query. Returns whether some are still uncounted.
+    /// Like [`quick_references`], but exact unless the time runs out. The next call then continues.
     pub(crate) fn count_references(
         &self,
         source: CountSource<'_>,
         target: Uid,
         has_time: HasTime<'_>,
-    ) -> Result<bool, Error> {
+    ) -> Result<(u64, bool), Error> {
         self.with_segments(source, [Counted::References(target)], |rows, [segments]| {
-            Ok(references(rows, target, segments, has_time)?.more)
+            references(rows, target, segments, has_time).map(|tally| (tally.rows, tally.more))
         })
     }
 }

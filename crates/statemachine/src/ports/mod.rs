@@ -5,6 +5,7 @@
 //! Never: types from RocksDB, openraft or tonic.
 
 pub mod audit;
+pub mod backlogs;
 pub mod cluster;
 pub mod disk_space;
 pub mod log;
