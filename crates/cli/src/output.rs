@@ -28,6 +28,7 @@ pub mod destination;
 pub mod document;
 pub mod event;
 pub mod folder;
+pub mod metric;
 pub mod organization;
 pub mod pattern;
 pub mod pending_event;

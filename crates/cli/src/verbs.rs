@@ -38,6 +38,7 @@ pub mod event;
 pub mod folder;
 pub mod import;
 pub mod key;
+pub mod metric;
 pub mod node;
 pub mod oidc_provider;
 pub mod org;
@@ -270,6 +271,9 @@ pub enum Noun {
     /// Show the delivery status of a rule's targets.
     #[command(subcommand)]
     Delivery(delivery::Verb),
+    /// Show the metrics of the account, its buses and its rules.
+    #[command(subcommand)]
+    Metric(metric::Verb),
     /// Explain and simulate authorization decisions.
     #[command(subcommand)]
     Authz(authz::Verb),
@@ -374,6 +378,7 @@ fn dispatch(noun: Noun, ctx: &mut CliContext) -> Pending<'_, CliOutcome> {
         Noun::Pattern(verb) => Box::pin(pattern::run(verb, ctx)),
         Noun::DeadLetter(verb) => Box::pin(dead_letter::run(verb, ctx)),
         Noun::Delivery(verb) => Box::pin(delivery::run(verb, ctx)),
+        Noun::Metric(verb) => Box::pin(metric::run(verb, ctx)),
         Noun::Plan(it) => Box::pin(folder::show(it, ctx)),
         Noun::Apply(it) => Box::pin(folder::apply(it, ctx)),
         Noun::Export(it) => Box::pin(folder::export(it, ctx)),

@@ -29,6 +29,7 @@ use bascule_api::v1::connections_server::{Connections, ConnectionsServer};
 use bascule_api::v1::encryption_keys_server::EncryptionKeysServer;
 use bascule_api::v1::event_buses_server::{EventBuses, EventBusesServer};
 use bascule_api::v1::events_server::{Events, EventsServer};
+use bascule_api::v1::metrics_server::MetricsServer;
 use bascule_api::v1::queues_server::{Queues, QueuesServer};
 use bascule_api::v1::region_links_server::RegionLinksServer;
 use bascule_api::v1::rules_server::{Rules, RulesServer};
@@ -65,6 +66,7 @@ pub fn served(mut server: Server, fake: &MockCluster) -> Router {
         .add_service(QueuesServer::new(fake.clone()))
         .add_service(RegionLinksServer::new(fake.clone()))
         .add_service(TagsServer::new(fake.clone()))
+        .add_service(MetricsServer::new(fake.clone()))
         .add_service(QuotasServer::new(fake.clone()))
         .add_service(ClusterServer::new(fake.clone()))
         .add_service(CertificatesServer::new(fake.clone()))
@@ -108,6 +110,7 @@ mod analysis;
 mod archives;
 mod encryption_keys;
 mod iam;
+mod metrics;
 mod nodes;
 mod regions;
 mod session;

@@ -20,7 +20,7 @@ mod nodes;
 pub mod regions;
 
 /// For each command, a successful invocation and its most likely mistake.
-const LINES: [(&str, &str); 62] = [
+const LINES: [(&str, &str); 65] = [
     ("bus create orders --description d", "bus create"),
     ("bus list", "bus list orders"),
     ("bus describe orders", "bus describe hidden"),
@@ -79,6 +79,9 @@ const LINES: [(&str, &str); 62] = [
     ("dead-letter list", "dead-letter list --limit 0"),
     ("delivery describe --rule paid", "delivery describe"),
     ("delivery describe --rule shut", "delivery describe --rule shut --target"),
+    ("metric list", "metric list --prefix"),
+    ("metric get FailedInvocations --rule paid", "metric get --statistic median"),
+    ("metric get Invocations IngestionToInvocationStartLatency", "metric get --bus gone"),
     ("delivery recorded", "delivery recorded --rule"),
     ("event get 0190", "event get gone"),
     ("event tail", "event tail --bus gone"),

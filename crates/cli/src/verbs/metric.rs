@@ -1,0 +1,108 @@
+//! `bascule metric`: lists the names of metrics, and shows those of the account, a bus or a rule.
+
+use bascule_api::time::timestamp;
+use bascule_api::v1::{GetMetricDataRequest, ListMetricsRequest, Statistic};
+use bascule_model::time::Millis;
+use clap::{Args, Subcommand, ValueEnum};
+
+use crate::client::all_pages;
+use crate::error::Error;
+use crate::inputs::time;
+use crate::output::metric;
+use crate::verbs::{CliContext, CliOutcome};
+
+/// The subcommands for metrics.
+#[derive(Debug, Subcommand)]
+pub enum Verb {
+    /// List the names of the metrics, with their meaning
+    List(List),
+    /// Show one metric period by period, or a summary of several
+    Get(Get),
+}
+
+/// The metrics to list.
+#[derive(Debug, Args)]
+pub struct List {
+    /// Only metrics whose name starts with this
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    prefix: String,
+}
+
+/// The metrics to show.
+#[derive(Debug, Args)]
+pub struct Get {
+    /// Names of metrics [default: all]
+    #[arg(value_name = "METRIC")]
+    names: Vec<String>,
+    /// Name or ARN of a bus [default: the whole account, or the default bus with --rule]
+    #[arg(long, default_value = "", hide_default_value = true)]
+    bus: String,
+    /// Name of a rule
+    #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
+    rule: String,
+    /// How a period's measurements become one value [default: the metric's first in `metric list -o wide`]
+    #[arg(long, value_enum, ignore_case = true)]
+    statistic: Option<StatisticArg>,
+    /// Seconds per value, a multiple of 10 [default: 60, or 3600 from more than three hours ago]
+    #[arg(long, value_name = "SECONDS", default_value_t = 0, hide_default_value = true)]
+    period: u32,
+    /// The start: an RFC 3339 time, or a date in UTC [default: an hour before the end]
+    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    from: Option<Millis>,
+    /// The end [default: now]
+    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    to: Option<Millis>,
+}
+
+/// A statistic on the command line.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub enum StatisticArg {
+    Sum,
+    Average,
+    Minimum,
+    Maximum,
+    #[value(alias = "SampleCount", alias = "SAMPLE_COUNT")]
+    SampleCount,
+}
+
+impl From<StatisticArg> for Statistic {
+    fn from(statistic: StatisticArg) -> Self {
+        match statistic {
+            StatisticArg::Sum => Self::Sum,
+            StatisticArg::Average => Self::Average,
+            StatisticArg::Minimum => Self::Minimum,
+            StatisticArg::Maximum => Self::Maximum,
+            StatisticArg::SampleCount => Self::SampleCount,
+        }
+    }
+}
+
+/// Runs the subcommand.
+///
+/// # Errors
+/// Fails if the input is invalid or an API call fails.
+pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    match verb {
+        Verb::List(List { prefix }) => {
+            let metrics = all_pages(|page_token| {
+                let page = client.read(ListMetricsRequest { name_prefix: prefix.clone(), page_size: 0, page_token });
+                async move { page.await.map(|page| (page.metrics, page.next_page_token)) }
+            })
+            .await?;
+            Ok(CliOutcome::done(metric::list(&metrics)))
+        }
+        Verb::Get(get) => {
+            let request = GetMetricDataRequest {
+                metric_names: get.names,
+                event_bus_name: get.bus,
+                rule: get.rule,
+                statistic: get.statistic.map_or(Statistic::Unspecified, Statistic::from).into(),
+                period_seconds: get.period,
+                start_time: get.from.map(timestamp),
+                end_time: get.to.map(timestamp),
+            };
+            Ok(CliOutcome::done(metric::data(&client.read(request).await?)))
+        }
+    }
+}
