@@ -92,6 +92,43 @@ async fn puts(clients: &[Arc<Client>], rules: u32, stop: Arc<AtomicBool>) -> Out
     Measurement::gather(callers, began).await
 }
 
+/// Puts one event for each rule, in calls of ten.
+async fn match_each(clients: &[Arc<Client>], rules: std::ops::Range<u32>) -> Outcome {
+    let mut callers = JoinSet::new();
+    for caller in 0..PUTTERS as usize {
+        let client = Arc::clone(&clients[caller % clients.len()]);
+        let customers: Vec<u32> = rules.clone().skip(caller).step_by(PUTTERS as usize).collect();
+        callers.spawn(async move {
+            for some in customers.chunks(10) {
+                let event = |it: &u32| entry(&format!("shop-{}", it % SOURCES), "OrderPlaced", &detail(*it));
+                client.put(some.iter().map(event).collect()).await?;
+            }
+            Outcome::Ok(())
+        });
+    }
+    callers.join_all().await.into_iter().collect()
+}
+
+/// Prints the resident memory after events have matched 1,000 rules, and after as many have each matched another rule.
+/// The first half is the baseline: the messages in the queue take memory too.
+async fn memory(daemon: &Daemon, clients: &[Arc<Client>], rules: u32, out: &mut impl Write) -> Outcome {
+    let (rules, mib) = (rules.min(100_000), || daemon.rss_bytes().map(|bytes| bytes / 1_048_576));
+    let before = mib()?;
+    for _ in 0..rules.div_ceil(1_000) {
+        match_each(clients, 0..rules.min(1_000)).await?;
+    }
+    let few = mib()?;
+    match_each(clients, 0..rules).await?;
+    let series = daemon.metrics()?.keys().filter(|name| name.starts_with("bascule_rule_matched_events")).count();
+    writeln!(
+        out,
+        "resident MiB: {before} at first, {few} after events for 1000 rules, {} after as many for {rules} different rules; \
+         {series} rules have metrics",
+        mib()?
+    )?;
+    Ok(())
+}
+
 /// The latencies of rule changes, each including the put that observes it.
 struct Changes {
     add: Measurement,
@@ -178,6 +215,7 @@ async fn run(folder: &Path, rules: u32) -> Outcome {
     let client = Client::operator(&daemon).await?;
     client.put_one(entry("shop-0", "OrderPlaced", &detail(0))).await?;
     writeln!(out, "stopped, started and put again: {:.1} s", began.elapsed().as_secs_f64())?;
+    memory(&daemon, &[Arc::new(client)], there, &mut out).await?;
     daemon.end()
 }
 

@@ -28,6 +28,7 @@ mod fuzz;
 mod guard_rails;
 mod history;
 mod manual;
+mod metrics;
 mod opentelemetry;
 mod operator;
 mod providers;

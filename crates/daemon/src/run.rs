@@ -123,7 +123,7 @@ fn run_with_restarts(mut options: RunOptions, env: &Env, levels: &LogLevelHandle
         }
         if let Some(addresses) = state.addresses {
             // Reuse the bound ports so that clients and peers can reconnect even if port 0 was configured.
-            let ListenConfig { grpc, aws, peer, region, admin } = &mut options.settings.listen;
+            let ListenConfig { grpc, aws, peer, region, admin, .. } = &mut options.settings.listen;
             (*aws, *region) = (addresses.aws, addresses.region);
             (*grpc, *admin, *peer) = (addresses.grpc, addresses.admin, state.peer.or(*peer));
             // `--accept-loss` applies only to the first start.
@@ -235,7 +235,7 @@ struct StartedNode {
 impl NodeRun<'_> {
     async fn run(mut self, (env, levels): (Env, LogLevelHandle), state: &mut RunState) -> Result<&'static str, Error> {
         let mut signals = Signals::catch()?;
-        let metrics = Arc::new(MetricsRegistry::start()?);
+        let metrics = Arc::new(MetricsRegistry::start()?.showing_names(self.options.settings.listen.admin_bus_metrics));
         metrics::watch_process(&metrics.meter(), Arc::clone(&env.clock));
         let notify = SystemdNotifier::open(std::env::var_os(crate::notify::VARIABLE).as_deref());
         let (readiness, revocations, auditor) = Default::default();

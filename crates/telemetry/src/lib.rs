@@ -4,5 +4,6 @@
 //! Out: metrics, log records, OTLP requests, and the events of alarms.
 //! Never: delaying a put or a delivery, or exporting a payload that its bus's owner did not ask for.
 
+pub mod metrics;
 pub mod otlp;
 pub mod spans;

@@ -80,6 +80,10 @@ pub const KEYS: &[ConfigKey] = &[
         .about("The listen address for `/healthz`, `/readyz` and `/metrics`. Uses plain HTTP without authentication."),
     ConfigKey::new("listen.admin_exposed", Flag, Value("false"))
         .about("Allows `listen.admin` to be a non-loopback address."),
+    ConfigKey::new("listen.admin_bus_metrics", Flag, Value("true")).about(
+        "Whether `/metrics` includes the metrics of accounts, buses and rules, whose labels show their names to anyone \
+         who can reach `listen.admin`. The API and OTLP have them either way.",
+    ),
     ConfigKey::new("peers.address", Text, Unset).about(
         "The `host:port` at which other nodes reach this node. Required if `listen.peer` is a wildcard \
          address such as `0.0.0.0`. Defaults to `listen.peer`.",

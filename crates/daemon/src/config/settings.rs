@@ -105,6 +105,8 @@ pub struct ListenConfig {
     pub region: Option<SocketAddr>,
     /// The address for health checks and metrics.
     pub admin: SocketAddr,
+    /// Whether those metrics include the ones that name accounts, buses and rules.
+    pub admin_bus_metrics: bool,
 }
 
 /// The `[peers]` section.
@@ -322,7 +324,9 @@ impl SettingsReader {
             self.values.problem(source, text);
         }
         let (aws, region) = (self.maybe_address("listen.aws"), self.maybe_address("listen.region"));
-        ListenConfig { grpc: grpc.0, aws, peer, region, admin }
+        let admin_bus_metrics =
+            matches!(self.values.take("listen.admin_bus_metrics"), Some((ConfigValue::Flag(true), _)));
+        ListenConfig { grpc: grpc.0, aws, peer, region, admin, admin_bus_metrics }
     }
 
     fn peers(&mut self, listen: Option<SocketAddr>) -> PeersConfig {

@@ -8,6 +8,7 @@ use bascule_pki::server::ServerTls;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Meter, MeterProvider};
 use opentelemetry_sdk::metrics::{Aggregation, Instrument, InstrumentKind, SdkMeterProvider, Stream};
+use prometheus::proto::Metric;
 use prometheus::{Registry, TextEncoder};
 
 use crate::cert_watcher;
@@ -23,6 +24,7 @@ const SECONDS: [f64; 16] =
 pub struct MetricsRegistry {
     registry: Registry,
     provider: SdkMeterProvider,
+    shows_names: bool,
 }
 
 impl MetricsRegistry {
@@ -39,7 +41,13 @@ impl MetricsRegistry {
             .build();
         let exporter = exporter.map_err(|error| Error::Metrics { why: error.to_string() })?;
         let provider = SdkMeterProvider::builder().with_reader(exporter).with_view(in_seconds).build();
-        Ok(Self { registry, provider })
+        Ok(Self { registry, provider, shows_names: false })
+    }
+
+    /// Sets whether the text includes the metrics that name accounts, buses and rules.
+    #[must_use]
+    pub fn showing_names(self, shows_names: bool) -> Self {
+        Self { shows_names, ..self }
     }
 
     /// Returns the meter for creating instruments, whose names must start with `bascule`.
@@ -59,7 +67,12 @@ impl MetricsRegistry {
     /// # Errors
     /// Fails if encoding fails.
     pub fn text(&self) -> Result<String, String> {
-        TextEncoder::new().encode_to_string(&self.registry.gather()).map_err(|error| error.to_string())
+        let mut families = self.registry.gather();
+        if !self.shows_names {
+            let has_account = |sample: &Metric| sample.get_label().iter().any(|label| label.name() == "account");
+            families.retain(|family| !family.get_metric().iter().any(has_account));
+        }
+        TextEncoder::new().encode_to_string(&families).map_err(|error| error.to_string())
     }
 }
 

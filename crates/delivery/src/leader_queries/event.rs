@@ -145,6 +145,22 @@ mod tests {
     }
 
     #[test]
+    fn backlog_of_a_rule_counts_each_pending_delivery_once() {
+        let mut rows = InMemory::default();
+        run(&mut rows, Kind::Append(Append { events: vec![put(); 40], token: None, origin: None }));
+        run(&mut rows, ends(1, 1));
+        let pending = vec![ParkedDelivery { sequence: 2, attempts: 3, due_ms: 9, fault: "f".to_owned() }];
+        let why = DetachReason::Failing as i32;
+        let detach = Detach { target: 11, rule: 10, pending, followed: 2, lane: false, why, created_at: 5 };
+        run(&mut rows, Kind::Detach(detach));
+        let view = view();
+        let mut backlogs = crate::rule_backlogs::RuleBacklogs::new(&rows, &view, bascule_model::time::Millis(8));
+        backlogs.add_references(Uid(11), 1).unwrap();
+        let found: Vec<_> = backlogs.finish().unwrap().iter().map(|it| (it.rule, it.pending, it.age_ms)).collect();
+        assert_eq!(found, [(Some(Uid(10)), 39, 7)]);
+    }
+
+    #[test]
     fn each_arrival_is_shown_while_pending() {
         let mut rows = InMemory::default();
         run(&mut rows, Kind::Append(Append { events: vec![put(), put()], token: None, origin: None }));
