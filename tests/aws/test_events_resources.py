@@ -34,6 +34,24 @@ def test_bus(api, events, sqs, daemon):
     events.delete_event_bus(Name=name)
 
 
+def test_bus_log(api, events, daemon):
+    name, log = unique("bus"), {"Level": "TRACE", "IncludeDetail": "FULL"}
+    assert api.create_event_bus(Name=name, LogConfig=log)["LogConfig"] == log
+    assert events.update_event_bus(Name=name, Description="keeps the log")["LogConfig"] == log
+    assert api.describe_event_bus(Name=name)["LogConfig"] == log
+    changed = api.update_event_bus(Name=name, LogConfig={"Level": "ERROR"})
+    assert changed["LogConfig"] == {"Level": "ERROR", "IncludeDetail": "NONE"}
+
+    manager = daemon.client("events", daemon.user({"Action": "events:*", "Resource": "*"}))
+    with refused("AccessDeniedException", "logs:PutLogEvents"):
+        manager.update_event_bus(Name=name, LogConfig={"Level": "INFO"})
+    with refused("ValidationException", "logConfig.level"):
+        events.update_event_bus(Name=name, LogConfig={"Level": "DEBUG"})
+    manager.update_event_bus(Name=name, LogConfig={"Level": "OFF", "IncludeDetail": "NONE"})
+    assert "LogConfig" not in events.describe_event_bus(Name=name)
+    events.delete_event_bus(Name=name)
+
+
 def test_rule(api, events, daemon, bus, delivery_role):
     rule = {"Name": "orders", "EventBusName": bus}
     settings = {"EventPattern": EVERYTHING, "Description": "all", "State": "DISABLED", "RoleArn": delivery_role}

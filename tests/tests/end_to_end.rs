@@ -9,6 +9,7 @@ mod admin;
 mod batches;
 mod corruption;
 mod dead_letters;
+mod delivery_log;
 mod events;
 mod exit_messages;
 mod full_disk;

@@ -2,6 +2,7 @@
 //! aborts the start.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use bascule_egress::{Egress, Outbound};
 use bascule_keyring::at_rest::AtRestCipher;
@@ -57,6 +58,8 @@ pub struct Bootstrap {
     pub sink: Arc<dyn Sink>,
     /// The log target files, if `delivery.log_folder` is set.
     pub files: Option<Arc<FileSink>>,
+    /// Tells the writer of the delivery logs to reopen its files.
+    pub must_reopen_logs: Arc<AtomicBool>,
     /// Renews the node's certificates.
     pub renewal: Arc<RenewalService>,
     /// The injected fault, if any.
@@ -128,6 +131,7 @@ pub fn load(
         recorder: settings.dev_access.as_ref().filter(|dev| dev.emulator).map(|_| Arc::default()),
         sink,
         files,
+        must_reopen_logs: Arc::default(),
         renewal,
         injected_fault,
     })

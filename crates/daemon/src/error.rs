@@ -168,6 +168,14 @@ pub enum Error {
         #[source]
         source: io::Error,
     },
+    /// The file of the delivery logs is in a place where it must not be.
+    #[error("`delivery.log_file` is `{}`, which {why}", path.display())]
+    LogFileRefused {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with it.
+        why: &'static str,
+    },
     /// The log target directory is inside the data folder, which must not contain unencrypted user data.
     #[error("`delivery.log_folder` is `{}`, inside the data folder `{}`", folder.display(), data.display())]
     LogFolderInside {
@@ -386,6 +394,7 @@ impl Error {
             | Self::NewerLevel { .. }
             | Self::IdentityMismatch { .. }
             | Self::NotLoopback { .. }
+            | Self::LogFileRefused { .. }
             | Self::LogFolderInside { .. }
             | Self::Keys(_)
             | Self::Pki(_)

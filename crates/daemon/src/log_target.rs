@@ -67,6 +67,14 @@ impl FileSink {
         self.open.lock().unwrap_or_else(PoisonError::into_inner).files.clear();
     }
 
+    /// Appends whole lines to the file of a log group, without waiting for the disk.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    pub fn append_unsynced(&self, group: &str, lines: &str) -> io::Result<()> {
+        self.append(file_name(group), lines.as_bytes()).map(drop)
+    }
+
     /// Appends a line, and returns the file that must be synced for it.
     fn append(&self, name: String, line: &[u8]) -> io::Result<Arc<LogFile>> {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
@@ -97,7 +105,10 @@ impl FileSink {
 
 /// Opens or creates a file for appending. Terminates a line that a power failure has cut short, which would otherwise
 /// corrupt the next one.
-fn open_file(path: &Path) -> io::Result<File> {
+///
+/// # Errors
+/// Fails on an I/O error, and for a symbolic link.
+pub fn open_file(path: &Path) -> io::Result<File> {
     let no_links = i32::try_from(OFlags::NOFOLLOW.bits()).unwrap_or_default();
     let mut file = OpenOptions::new().append(true).create(true).mode(0o600).custom_flags(no_links).open(path)?;
     if let Some(end) = file.metadata()?.len().checked_sub(1) {
@@ -142,7 +153,8 @@ impl Sink for StderrSink {
 }
 
 /// Renders one JSON line. With `message`, it also gets the standard fields of the daemon's log.
-fn render(line: &Line<'_>, ts: &str, message: Option<&str>) -> String {
+#[must_use]
+pub fn render(line: &Line<'_>, ts: &str, message: Option<&str>) -> String {
     let quoted = |text: &str| serde_json::to_string(text).unwrap_or_default();
     // Keep the output one object on one line: quote non-JSON input, and replace line breaks in JSON, where they are
     // only whitespace.

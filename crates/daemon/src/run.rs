@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::io::Write;
 use std::net::SocketAddr;
 use std::pin::pin;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -510,6 +511,7 @@ impl NodeRun<'_> {
         if let Some(files) = &started.bootstrap.files {
             files.reopen();
         }
+        started.bootstrap.must_reopen_logs.store(true, Ordering::Relaxed);
         context.notify.ready();
     }
 }

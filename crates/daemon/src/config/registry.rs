@@ -246,6 +246,10 @@ pub const KEYS: &[ConfigKey] = &[
         "The HTTPS URL at which the public keys of role tokens are published, and the `iss` of those tokens. It must \
          be the same on all nodes. If unset, no role tokens are issued.",
     ),
+    ConfigKey::new("delivery.log_file", Path, Unset).about(
+        "The JSON Lines file for the buses whose delivery log has the destination FILE. It must be outside the data \
+         folder, and is reopened on SIGHUP. The sandbox lets the node write to its whole directory.",
+    ),
     ConfigKey::new("delivery.log_folder", Path, Unset).about(
         "The directory for log target output, outside the data folder. Each log group has one JSON Lines \
          file, which is reopened on SIGHUP. If unset, the lines go to the daemon's log.",

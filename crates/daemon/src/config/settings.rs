@@ -190,6 +190,8 @@ pub struct DeliveryConfig {
     pub token_issuer: Option<String>,
     /// The directory for log target output. `None` means the daemon's log.
     pub log_folder: Option<PathBuf>,
+    /// The file for the delivery logs of buses.
+    pub log_file: Option<PathBuf>,
 }
 
 /// The `[log]` section.
@@ -250,8 +252,8 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
             reading.require_outside("keys.folder", folder, &node.data);
         }
         reading.require_outside("tls.folder", &tls.folder, &node.data);
-        if let Some(folder) = &delivery.log_folder {
-            reading.require_outside("delivery.log_folder", folder, &node.data);
+        for (name, path) in [("delivery.log_folder", &delivery.log_folder), ("delivery.log_file", &delivery.log_file)] {
+            path.iter().for_each(|path| reading.require_outside(name, path, &node.data));
         }
     }
     match (node, reading.values.problems()) {
@@ -428,7 +430,16 @@ impl SettingsReader {
         }
         let token_issuer =
             self.checked("delivery.token_issuer", |url| check_url(url).map(|()| url.to_owned()).map_err(str::to_owned));
-        DeliveryConfig { max_unconfirmed, allow_private, lend_aws_credentials, roots, token_issuer, log_folder }
+        let log_file = self.maybe_path("delivery.log_file");
+        DeliveryConfig {
+            max_unconfirmed,
+            allow_private,
+            lend_aws_credentials,
+            roots,
+            token_issuer,
+            log_folder,
+            log_file,
+        }
     }
 
     fn scrub(&mut self) -> ScrubConfig {

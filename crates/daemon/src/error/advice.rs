@@ -35,7 +35,7 @@ impl Error {
             Self::NotLoopback { .. } => {
                 "Use 127.0.0.1 or [::1], or set up a node for remote clients with `basculed init`"
             }
-            Self::LogFolderInside { .. } => "Choose a directory outside the data folder",
+            Self::LogFileRefused { .. } | Self::LogFolderInside { .. } => "Choose another path outside the data folder",
             Self::Keys(_) => {
                 "Check that `keys.root` points to this cluster's root key, and that the daemon's user can read it, \
                  but not all users"

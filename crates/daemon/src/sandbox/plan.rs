@@ -42,6 +42,9 @@ impl Plan {
         let allow_programs = !strict && providers.iter().any(ProviderConfig::loads_module);
         let mut created = vec![settings.key_folder.clone(), settings.audit.dir.clone()];
         created.extend(settings.delivery.log_folder.clone());
+        // Rotation replaces the file, so a rule for the file itself would not last.
+        let log_file = settings.delivery.log_file.as_ref().and_then(|file| std::path::absolute(file).ok());
+        created.extend(log_file.as_deref().and_then(Path::parent).map(Path::to_owned));
         let mut writable = vec![settings.node.data.clone(), settings.tls.folder.clone(), "/dev/null".into()];
         // An operator may have moved a part of the data to another disk.
         let parts = settings.node.data.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());

@@ -206,12 +206,14 @@ fn only_level_2_takes_new_settings(daemon: &Daemon) -> Outcome {
         (format!("service-destination create grpc/g --connection-arn {AT}:connection/c --address PEER"), true, ""),
         (format!("{put} g --arn arn:aws:bascule:us-east-1:000000000000:target/grpc/g"), true, ""),
         ("region link create eu-west-1 --endpoint PEER --validate-only".to_owned(), true, ""),
+        ("bus update default --log-level error".to_owned(), true, "ERROR"),
         ("destination update d --cloud-events binary".to_owned(), true, "BINARY"),
         (format!("destination create e {hook} --cloud-events structured"), true, "STRUCTURED"),
     ];
     for (line, ..) in &new {
         says(daemon, line, false, "FEATURE_NOT_READY")?;
     }
+    says(daemon, "bus update default --log-level off", true, "")?;
     says(daemon, "cluster upgrade finish", true, "")?;
     new.iter().try_for_each(|(line, succeeds, part)| says(daemon, line, *succeeds, part))
 }

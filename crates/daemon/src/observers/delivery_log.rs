@@ -1,0 +1,205 @@
+//! Runs the writer of the delivery logs on a thread of its own, where a slow disk delays nothing else.
+//!
+//! The result of [`start`] is a reader of steps. [`outputs`] is for the handlers, and [`stop`] ends the thread.
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use opentelemetry::metrics::Meter;
+
+use bascule_ingress::services::LogOutputs;
+use bascule_model::ambient::{Clock, TaskKind};
+use bascule_model::arn::Arn;
+use bascule_model::delivery_log::LogLevel;
+use bascule_model::id::{self, DeliveryId};
+use bascule_routing::view_store::ViewStore;
+use bascule_targets::log::Line;
+use bascule_telemetry::delivery_log::{DeliveryLog, Destination, Outputs, Record, Writer};
+use bascule_telemetry::otlp::{Exporter, LogRecord};
+
+use crate::bootstrap::Bootstrap;
+use crate::config::Settings;
+use crate::error::{Error, file};
+use crate::log_target::{self, FileSink};
+use crate::runtimes::Runtimes;
+use crate::system::Env;
+use crate::telemetry::line::stamp;
+
+/// How long a stopping node waits for the last records to be written.
+const STOP_LIMIT: Duration = Duration::from_secs(1);
+
+/// Starts the writer.
+///
+/// # Errors
+/// Fails if `delivery.log_file` cannot be opened.
+pub fn start(
+    settings: &Settings,
+    bootstrap: &Bootstrap,
+    views: &Arc<ViewStore>,
+    exporter: &Arc<Exporter>,
+    env: &Env,
+    meter: &Meter,
+    runtimes: &Runtimes,
+) -> Result<Arc<DeliveryLog>, Error> {
+    let (delivery, data) = (&settings.delivery, &settings.node.data);
+    // A sink of its own, so that a blocked write holds no lock that log targets need.
+    let sink = |folder: &PathBuf| FileSink::new(folder, data, Arc::clone(&env.clock), runtimes.tasks());
+    let mut outputs = NodeOutputs {
+        groups: delivery.log_folder.as_ref().map(sink).transpose()?,
+        file: delivery.log_file.as_deref().map(|path| LogFile::new(path, data)).transpose()?,
+        exporter: Arc::clone(exporter),
+        clock: Arc::clone(&env.clock),
+    };
+    let log = Arc::new(DeliveryLog::new(Arc::clone(&env.clock), meter));
+    // The thread also ends if the node fails to start, and drops the log without stopping it.
+    let (weak, views, must_reopen) = (Arc::downgrade(&log), Arc::clone(views), Arc::clone(&bootstrap.must_reopen_logs));
+    let work = move || {
+        let mut writer = Writer::default();
+        while let Some(log) = weak.upgrade().filter(|log| log.wait()) {
+            if must_reopen.swap(false, Ordering::Relaxed) {
+                outputs.reopen();
+            }
+            writer.write_next(&log, &views.current(), &mut outputs);
+        }
+    };
+    runtimes.tasks().block(TaskKind::Pinned, Box::new(work));
+    Ok(log)
+}
+
+/// Returns the destinations that this node has.
+#[must_use]
+pub fn outputs(settings: &Settings, exporter: &Exporter) -> LogOutputs {
+    LogOutputs { has_file: settings.delivery.log_file.is_some(), has_otlp: exporter.exports_logs() }
+}
+
+/// Writes the records that wait. Call it before the exporter stops.
+pub async fn stop(log: &DeliveryLog) {
+    if tokio::time::timeout(STOP_LIMIT, log.close()).await.is_err() {
+        tracing::warn!("the last records of the delivery logs were not written in time, and may be lost");
+    }
+}
+
+struct NodeOutputs {
+    /// Without it, log groups go to the daemon's log.
+    groups: Option<FileSink>,
+    file: Option<LogFile>,
+    exporter: Arc<Exporter>,
+    clock: Arc<dyn Clock>,
+}
+
+impl NodeOutputs {
+    fn reopen(&mut self) {
+        self.groups.iter().for_each(FileSink::reopen);
+        self.file.iter_mut().for_each(|file| file.open = None);
+    }
+
+    /// Writes lines like those of log targets, but does not sync them.
+    fn write_group(&self, group: &str, records: &[Record]) -> io::Result<()> {
+        let (now, message) = (stamp(self.clock.wall()), self.groups.is_none().then_some("delivery log"));
+        let mut lines = records.iter().map(|record| {
+            // Readers drop lines that repeat an id, so each record has its own.
+            let delivery_id = DeliveryId(id::hash("delivery log record", &[record.text.as_bytes()]));
+            log_target::render(&Line { group, event: &record.text, delivery_id }, &now, message)
+        });
+        match &self.groups {
+            Some(files) => files.append_unsynced(group, &lines.collect::<String>()),
+            None => lines.try_for_each(|line| io::stderr().lock().write_all(line.as_bytes())),
+        }
+    }
+
+    fn export(&self, bus: &Arn, record: &Record) {
+        let level = match record.level {
+            LogLevel::Off | LogLevel::Error => tracing::Level::ERROR,
+            LogLevel::Info => tracing::Level::INFO,
+            LogLevel::Trace => tracing::Level::TRACE,
+        };
+        self.exporter.log(LogRecord {
+            time: record.time,
+            level,
+            event_name: record.message_type,
+            body: record.text.clone(),
+            attributes: vec![("cloud.resource_id", bus.to_string())],
+            trace: record.trace,
+        });
+    }
+}
+
+impl Outputs for NodeOutputs {
+    fn write(&mut self, to: Destination<'_>, bus: &Arn, records: &[Record]) -> Result<(), String> {
+        match to {
+            Destination::LogGroup(group) => self.write_group(group, records).map_err(|error| error.to_string()),
+            Destination::File => {
+                let file = self.file.as_mut().ok_or("`delivery.log_file` is not set on this node")?;
+                file.append(records).map_err(|error| format!("`{}`: {error}", file.path.display()))
+            }
+            Destination::Otlp if self.exporter.exports_logs() => {
+                records.iter().for_each(|record| self.export(bus, record));
+                Ok(())
+            }
+            Destination::Otlp => Err("this node exports no logs; set `otlp.endpoint`".to_owned()),
+        }
+    }
+}
+
+/// The file that `delivery.log_file` names.
+struct LogFile {
+    path: PathBuf,
+    open: Option<std::fs::File>,
+}
+
+impl LogFile {
+    fn new(path: &Path, data: &Path) -> Result<Self, Error> {
+        let absolute = std::path::absolute(path).map_err(file("found", path))?;
+        let folder = absolute.parent().unwrap_or(&absolute);
+        crate::data_dir::create_dir(folder)?;
+        let real = |path: &Path| path.canonicalize().map_err(file("found", path));
+        for (is_wrong, why) in [
+            (real(folder)?.starts_with(real(data)?), "is inside the data folder"),
+            (path.is_symlink(), "is a symbolic link"),
+            (path.is_dir(), "is a directory"),
+        ] {
+            if is_wrong {
+                return Err(Error::LogFileRefused { path: path.to_owned(), why });
+            }
+        }
+        // Opening a named pipe would wait for its reader.
+        let is_pipe = path.metadata().is_ok_and(|it| std::os::unix::fs::FileTypeExt::is_fifo(&it.file_type()));
+        let open = (!is_pipe).then(|| log_target::open_file(path)).transpose().map_err(file("opened", path))?;
+        Ok(Self { path: absolute, open })
+    }
+
+    /// After a failed write it is opened again, which ends a partial line.
+    fn append(&mut self, records: &[Record]) -> io::Result<()> {
+        let mut open = self.open.take().map_or_else(|| log_target::open_file(&self.path), Ok)?;
+        let lines: String = records.iter().flat_map(|record| [record.text.as_str(), "\n"]).collect();
+        open.write_all(lines.as_bytes())?;
+        self.open = Some(open);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_file_is_no_link_and_is_outside_the_data_folder() {
+        let outer = tempfile::tempdir().unwrap();
+        let data = outer.path().join("data");
+        std::fs::create_dir(&data).unwrap();
+        std::os::unix::fs::symlink(&data, outer.path().join("link")).unwrap();
+        for (name, expected) in [
+            ("new/a.log", "opened"),
+            ("link/a.log", "inside the data"),
+            ("link", "symbolic link"),
+            ("new", "directory"),
+        ] {
+            let result = LogFile::new(&outer.path().join(name), &data);
+            let said = result.map_or_else(|error| format!("refused: {error}"), |_| "opened".to_owned());
+            assert!(said.contains(expected) && said.starts_with("refused") != (expected == "opened"), "{name}: {said}");
+        }
+    }
+}
