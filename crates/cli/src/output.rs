@@ -29,6 +29,7 @@ pub mod document;
 pub mod event;
 pub mod folder;
 pub mod metric;
+pub mod history;
 pub mod organization;
 pub mod pattern;
 pub mod pending_event;

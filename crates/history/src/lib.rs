@@ -5,6 +5,7 @@
 //! Never: delaying a put or a delivery, or presenting an incomplete answer as complete.
 
 mod block;
+pub mod explain;
 mod lookup;
 mod node;
 pub mod query;

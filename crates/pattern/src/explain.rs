@@ -77,7 +77,7 @@ fn first_mismatch(conjunction: &Conjunction, event: &Event) -> Result<Option<Mis
     Ok(None)
 }
 
-fn mismatch(path: &Path, matchers: &[Matcher], event: &Event) -> Result<Mismatch, TooManyCombinations> {
+pub(crate) fn mismatch(path: &Path, matchers: &[Matcher], event: &Event) -> Result<Mismatch, TooManyCombinations> {
     let alone = Conjunction::from([(path.clone(), matchers.to_vec())]);
     let leaves = event.at(path);
     let found = if leaves.is_empty() {

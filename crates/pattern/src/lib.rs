@@ -10,6 +10,7 @@
 pub mod address;
 pub mod ast;
 mod cost;
+pub mod distance;
 pub mod error;
 pub mod evaluate;
 pub mod event;

@@ -203,11 +203,7 @@ pub(super) fn not_found(kind: &str) -> &'static str {
         "organization" | "organizational unit" => {
             "check the id with `bascule org tree`; you may also lack permission to see it"
         }
-        "event" => {
-            "check `--bus`; an event is kept only until its deliveries finish, and an event sent only to \
-             queues exists only as queue messages; see `bascule dead-letter list --bus NAME` for failed \
-             deliveries and `bascule delivery describe --rule NAME` for totals"
-        }
+        "event" => "only pending events are stored; `bascule event explain ID` says what became of any recent one",
         _ => reason(Reason::ResourceNotFound),
     }
 }

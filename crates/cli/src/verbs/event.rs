@@ -20,9 +20,11 @@ use crate::verbs::event::publish::{BatchReader, PublishOptions};
 use crate::verbs::trace_args::TraceArgs;
 use crate::verbs::{CliContext, CliOutcome};
 
+pub mod explain;
 pub mod get;
 pub mod progress;
 pub mod publish;
+pub mod search;
 pub mod tail;
 
 /// The subcommands for events.
@@ -30,6 +32,13 @@ pub mod tail;
 pub enum Verb {
     /// Publish one event, or many with `--file`
     Put(Box<Put>),
+    /// Say what became of an event, why, and what to do
+    ///
+    /// Shows who put the event, the rules that matched or nearly matched, and every attempt to deliver it. Exits with 1
+    /// if the history does not have the event.
+    Explain(explain::ExplainArgs),
+    /// Find recent events by source, type, outcome and time, newest first
+    Search(search::SearchArgs),
     /// Show an event that has pending deliveries, and the status of each delivery
     Get(get::GetEventArgs),
     /// Stream events as they are accepted, without consuming them
@@ -110,6 +119,8 @@ impl Put {
 pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
         Verb::Put(put) => publish(*put, ctx).await,
+        Verb::Explain(args) => explain::run(args, ctx).await,
+        Verb::Search(args) => search::run(args, ctx).await,
         Verb::Get(get) => get::run(get, ctx).await,
         Verb::Tail(tail) => tail::run(tail, ctx).await,
     }

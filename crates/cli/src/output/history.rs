@@ -1,0 +1,204 @@
+//! Output for the history of events. An explanation begins with the answer, and then gives the evidence.
+
+use bascule_api::time::millis;
+use bascule_api::v1::{
+    DeliveryAttempt, Diagnosis, EventArrival, EventOriginKind, ExplainEventResponse, ExplainedDelivery,
+    HistoryCoverage, SearchEventsResponse,
+};
+use bascule_model::time::Millis;
+
+use crate::output::record::{Record, RecordValue};
+use crate::output::{CommandOutput, OutputBlock};
+use crate::quote;
+
+/// The most bus names in the line that says where an event was looked for.
+const NAMED_BUSES_MAX_COUNT: usize = 10;
+
+/// An event that some buses know. `headline` is the one whose answer comes first.
+pub fn explanation(
+    id: &str,
+    headline: Option<&ExplainEventResponse>,
+    buses: &[ExplainEventResponse],
+    notes: &[String],
+) -> CommandOutput {
+    let top = headline.and_then(|it| it.diagnosis.clone()).unwrap_or_default();
+    let place = headline.map(|it| format!(" on the bus `{}`", bus_name(it))).unwrap_or_default();
+    let blocks = |is_wide: bool| {
+        let mut parts = vec![answer(&top, &place)];
+        for bus in buses {
+            parts.extend(bus_blocks(bus, &top, is_wide));
+        }
+        parts.extend(note_block(notes.iter().cloned()));
+        parts
+    };
+    let json = json(id, &top, buses, notes);
+    CommandOutput { wide: Some(blocks(true)), ..CommandOutput::new(blocks(false), json) }
+}
+
+/// An event that none of these buses knows. `least_sure` has the answer to show.
+pub fn not_found(
+    id: &str,
+    least_sure: Option<&ExplainEventResponse>,
+    buses: &[ExplainEventResponse],
+    notes: &[String],
+) -> CommandOutput {
+    let top = least_sure.and_then(|it| it.diagnosis.clone()).unwrap_or_default();
+    let names: Vec<&str> = buses.iter().take(NAMED_BUSES_MAX_COUNT).map(bus_name).collect();
+    let more = match buses.len() - names.len() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    let asked = format!("These buses were asked: {}{more}.", names.join(", "));
+    let mut parts = vec![answer(&top, "")];
+    parts.extend(note_block([asked].into_iter().chain(notes.iter().cloned())));
+    CommandOutput::new(parts, json(id, &top, buses, notes))
+}
+
+/// The result of a search.
+pub fn recent_events(bus: &str, found: &SearchEventsResponse) -> CommandOutput {
+    let columns = [
+        ("RECEIVED", "ReceivedTime"),
+        ("ID", "EventId"),
+        ("OUTCOME", "Outcome"),
+        ("SOURCE", "Source"),
+        ("DETAIL TYPE", "DetailType"),
+        ("RULES", "RuleNames"),
+    ];
+    let more = [("ORIGIN", "Origin.Kind"), ("FROM", "Origin.Name")];
+    let none = format!("no such events on the bus `{bus}`; name another with --bus");
+    let mut view = CommandOutput::list("Events", Record::all(&found.events), &columns, &more, &none);
+    let coverage = found.coverage.clone().unwrap_or_default();
+    view.json = view.json.record("Coverage", Record::of(&coverage)).text("NextToken", &found.next_page_token);
+    let end = match found.next_page_token.as_str() {
+        "" => since(&coverage),
+        token => Some(format!("Older events may match: raise --limit, or add --page-token {}", quote::word(token))),
+    };
+    if let Some(notes) = note_block(coverage.gaps.into_iter().chain(end)) {
+        view.add(notes);
+    }
+    view
+}
+
+fn json(id: &str, top: &Diagnosis, buses: &[ExplainEventResponse], notes: &[String]) -> Record {
+    let record = Record::new().text("EventId", id).choice("Outcome", top.outcome().as_str_name(), "EVENT_OUTCOME_");
+    let record = record.choice("Reason", top.reason().as_str_name(), "DIAGNOSIS_REASON_");
+    let buses = buses.iter().map(|bus| RecordValue::Record(Record::of(bus))).collect();
+    record.text("Summary", &top.summary).text("Advice", &top.advice).items("Buses", buses).texts("Notes", notes)
+}
+
+fn answer(top: &Diagnosis, place: &str) -> OutputBlock {
+    let mut lines = vec![format!("{}{place} ({})", outcome(top), reason(top)), format!("  why: {}", top.summary)];
+    lines.extend((!top.advice.is_empty()).then(|| format!("  do:  {}", top.advice)));
+    OutputBlock::Block(lines)
+}
+
+fn bus_blocks(bus: &ExplainEventResponse, top: &Diagnosis, is_wide: bool) -> Vec<OutputBlock> {
+    let fields = Record::new().text("Bus", &bus.event_bus_arn).text("Source", &bus.source);
+    let fields = fields.text("DetailType", &bus.detail_type).text("Event", if is_wide { &bus.event } else { "" });
+    let mut parts = vec![OutputBlock::Fields(fields.flat())];
+    for arrival in &bus.arrivals {
+        let mut lines = arrival_lines(arrival);
+        lines.extend(arrival.deliveries.iter().flat_map(|delivery| delivery_lines(delivery, top)));
+        parts.push(OutputBlock::Block(lines));
+    }
+    let mut missed = Vec::new();
+    for rule in &bus.missed_rules {
+        let diagnosis = rule.diagnosis.clone().unwrap_or_default();
+        missed.push(format!("  `{}`: {}", rule.rule_name, diagnosis.summary));
+    }
+    if !missed.is_empty() {
+        missed.insert(0, "Rules that did not get it, the closest first:".to_owned());
+        parts.push(OutputBlock::Block(missed));
+    }
+    let gaps = bus.coverage.iter().flat_map(|it| &it.gaps);
+    parts.extend(note_block(bus.notes.iter().chain(gaps).cloned()));
+    parts
+}
+
+fn arrival_lines(arrival: &EventArrival) -> Vec<String> {
+    let origin = arrival.origin.clone().unwrap_or_default();
+    let (verb, by) = match origin.kind() {
+        EventOriginKind::Unspecified => ("received", "from"),
+        EventOriginKind::Put => ("put", "by"),
+        EventOriginKind::Schedule => ("scheduled", "by"),
+        EventOriginKind::Bus | EventOriginKind::Region => ("forwarded", "by"),
+        EventOriginKind::Audit => ("recorded in the audit log", "by"),
+        EventOriginKind::Alarm => ("raised", "by"),
+        EventOriginKind::Replay => ("replayed", "by the replay"),
+        EventOriginKind::Redrive => ("sent again", "by"),
+    };
+    let who = if origin.name.is_empty() { String::new() } else { format!(" {by} {}", origin.name) };
+    let call = if origin.call_id.is_empty() { String::new() } else { format!(" (request {})", origin.call_id) };
+    let mut lines = vec![format!("{}  {verb}{who}{call}", time(arrival.received_time.as_ref().and_then(millis)))];
+    if !arrival.error_code.is_empty() {
+        lines.push(format!("  refused with {}: {}", arrival.error_code, arrival.error_message));
+    }
+    lines.extend(arrival.archives.iter().map(|name| format!("  archive `{name}`: stored")));
+    lines
+}
+
+fn delivery_lines(delivery: &ExplainedDelivery, top: &Diagnosis) -> Vec<String> {
+    let ExplainedDelivery { rule_name, target_id, target_arn, .. } = delivery;
+    let diagnosis = delivery.diagnosis.clone().unwrap_or_default();
+    let mut lines = vec![match rule_name.as_str() {
+        "" => format!("  a target that was removed: {}", outcome(&diagnosis)),
+        _ => format!("  rule `{rule_name}`, target `{target_id}` ({target_arn}): {}", outcome(&diagnosis)),
+    }];
+    let mut previous = 0;
+    for attempt in &delivery.attempts {
+        if attempt.number > previous + 1 {
+            lines.push(format!("    … {} attempts are not listed", attempt.number - previous - 1));
+        }
+        previous = attempt.number;
+        lines.push(attempt_line(attempt));
+    }
+    if let Some(next) = &delivery.next_attempt_time {
+        lines.push(format!("    {}  the next attempt is due", time(millis(next))));
+    }
+    if let Some(end) = &delivery.end_time {
+        lines.push(format!("    {}  ended", time(millis(end))));
+    }
+    let is_said = top.summary.contains(&diagnosis.summary) && top.advice == diagnosis.advice;
+    if !is_said && reason(&diagnosis) != "DELIVERED" {
+        lines.push(format!("    why: {}", diagnosis.summary));
+        lines.extend((!diagnosis.advice.is_empty()).then(|| format!("    do:  {}", diagnosis.advice)));
+    }
+    lines
+}
+
+fn attempt_line(attempt: &DeliveryAttempt) -> String {
+    let result = attempt.result().as_str_name().trim_start_matches("DELIVERY_ATTEMPT_RESULT_");
+    let status = if attempt.http_status == 0 { String::new() } else { format!("HTTP {}", attempt.http_status) };
+    let details = [&status, &attempt.error_code, &attempt.error_message].into_iter().filter(|it| !it.is_empty());
+    let details: String = details.flat_map(|it| [": ", it.as_str()]).collect();
+    let began = time(attempt.start_time.as_ref().and_then(millis));
+    format!("    {began}  attempt {}, {} ms, {result}{details}", attempt.number, attempt.latency_ms)
+}
+
+fn note_block(notes: impl Iterator<Item = String>) -> Option<OutputBlock> {
+    let lines: Vec<String> = notes.map(|note| format!("note: {note}")).collect();
+    (!lines.is_empty()).then_some(OutputBlock::Block(lines))
+}
+
+fn since(coverage: &HistoryCoverage) -> Option<String> {
+    let since = millis(coverage.complete_since_time.as_ref()?)?;
+    Some(format!("The history reaches back to {}.", since.rfc3339_seconds()))
+}
+
+/// With milliseconds, because the steps of an event are close together.
+fn time(time: Option<Millis>) -> String {
+    let text = |time: Millis| format!("{}.{:03}Z", time.rfc3339_seconds().trim_end_matches('Z'), time.0 % 1_000);
+    time.map_or_else(|| "-".to_owned(), text)
+}
+
+fn bus_name(answer: &ExplainEventResponse) -> &str {
+    answer.event_bus_arn.split_once(":event-bus/").map_or(answer.event_bus_arn.as_str(), |(_, name)| name)
+}
+
+fn outcome(diagnosis: &Diagnosis) -> &'static str {
+    diagnosis.outcome().as_str_name().trim_start_matches("EVENT_OUTCOME_")
+}
+
+fn reason(diagnosis: &Diagnosis) -> &'static str {
+    diagnosis.reason().as_str_name().trim_start_matches("DIAGNOSIS_REASON_")
+}

@@ -1,0 +1,115 @@
+//! `bascule event search`: lists the recent events of a bus.
+
+use bascule_api::time::timestamp;
+use bascule_api::v1::{EventOutcome, HistoryCoverage, SearchEventsRequest, SearchEventsResponse};
+use bascule_model::time::Millis;
+use clap::{Args, ValueEnum};
+
+use super::explain::CALL_MIN_MS;
+use crate::error::Error;
+use crate::inputs::time;
+use crate::limits::PAGE_MAX_COUNT;
+use crate::output::history;
+use crate::verbs::{CliContext, CliOutcome};
+
+/// The most pages that one command reads. The output then says how to go on.
+const PAGES_MAX_COUNT: usize = 1_000;
+
+/// Which events to list.
+#[derive(Debug, Args)]
+pub struct SearchArgs {
+    /// Name or ARN of the bus
+    #[arg(long, default_value = "default")]
+    bus: String,
+    /// Only events of exactly this source
+    #[arg(long)]
+    source: Option<String>,
+    /// Only events of exactly this type
+    #[arg(long, value_name = "TYPE")]
+    detail_type: Option<String>,
+    /// Only events whose worst delivery has one of these outcomes; may be repeated
+    #[arg(long = "outcome", value_name = "OUTCOME", value_delimiter = ',', ignore_case = true)]
+    outcomes: Vec<Outcome>,
+    /// Only events received at or after this time, in RFC 3339 format, or this date
+    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    from: Option<Millis>,
+    /// Only events received before this time
+    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    to: Option<Millis>,
+    /// Maximum number of events to list
+    #[arg(long, value_name = "COUNT", default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    limit: u32,
+    /// Continue a search with the same filter where it stopped
+    #[arg(long, value_name = "TOKEN", allow_hyphen_values = true)]
+    page_token: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Outcome {
+    Unmatched,
+    Refused,
+    Archived,
+    Delivered,
+    Pending,
+    Retrying,
+    Cancelled,
+    #[value(alias = "dead_lettered")]
+    DeadLettered,
+    Dropped,
+}
+
+impl Outcome {
+    const fn to_api(self) -> EventOutcome {
+        match self {
+            Self::Unmatched => EventOutcome::Unmatched,
+            Self::Refused => EventOutcome::Refused,
+            Self::Archived => EventOutcome::Archived,
+            Self::Delivered => EventOutcome::Delivered,
+            Self::Pending => EventOutcome::Pending,
+            Self::Retrying => EventOutcome::Retrying,
+            Self::Cancelled => EventOutcome::Cancelled,
+            Self::DeadLettered => EventOutcome::DeadLettered,
+            Self::Dropped => EventOutcome::Dropped,
+        }
+    }
+}
+
+/// Runs the subcommand.
+///
+/// # Errors
+/// Fails if the input is invalid or an API call fails.
+pub async fn run(args: SearchArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?.with_min_timeout(CALL_MIN_MS);
+    let filter = SearchEventsRequest {
+        event_bus_name: args.bus,
+        source: args.source.unwrap_or_default(),
+        detail_type: args.detail_type.unwrap_or_default(),
+        outcomes: args.outcomes.into_iter().map(|it| it.to_api().into()).collect(),
+        start_time: args.from.map(timestamp),
+        end_time: args.to.map(timestamp),
+        ..SearchEventsRequest::default()
+    };
+    let mut all = SearchEventsResponse { next_page_token: args.page_token.unwrap_or_default(), ..Default::default() };
+    let mut wanted = args.limit;
+    for _ in 0..PAGES_MAX_COUNT {
+        let (page_size, page_token) = (wanted.min(PAGE_MAX_COUNT), all.next_page_token.clone());
+        let page = client.read(SearchEventsRequest { page_size, page_token, ..filter.clone() }).await?;
+        wanted = wanted.saturating_sub(u32::try_from(page.events.len()).unwrap_or(u32::MAX));
+        all.events.extend(page.events);
+        all.next_page_token = page.next_page_token;
+        add_coverage(all.coverage.get_or_insert_default(), page.coverage.unwrap_or_default());
+        if wanted == 0 || all.next_page_token.is_empty() {
+            break;
+        }
+    }
+    Ok(CliOutcome::done(history::recent_events(&filter.event_bus_name, &all)))
+}
+
+fn add_coverage(all: &mut HistoryCoverage, page: HistoryCoverage) {
+    all.complete_since_time = page.complete_since_time;
+    for gap in page.gaps {
+        if !all.gaps.contains(&gap) {
+            all.gaps.push(gap);
+        }
+    }
+}
