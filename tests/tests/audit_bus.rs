@@ -153,6 +153,8 @@ async fn using_the_bus_needs_the_right_to_read_the_log() -> Outcome {
         ("dead-letter list --bus audit".to_owned(), true),
         ("rule disable r --bus audit".to_owned(), true),
         ("event get 00000000-0000-4000-8000-000000000000 --bus audit".to_owned(), false),
+        ("event explain 00000000-0000-4000-8000-000000000000 --bus audit".to_owned(), false),
+        ("event search --bus audit".to_owned(), true),
         ("event tail --bus audit".to_owned(), false),
         ("bus delete audit".to_owned(), false),
     ] {

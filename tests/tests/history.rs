@@ -4,4 +4,5 @@
 //! Out: what the history says about them.
 //! Never: a verdict that depends on how long something takes.
 
+mod explain;
 mod nodes;

@@ -118,7 +118,7 @@ impl Explainer {
     async fn live(&self, query: &ExplainQuery, records: &[EventRecord]) -> BTreeMap<DeliveryKey, Live> {
         let mut open: Vec<(&EventRecord, &Lane)> = Vec::new();
         for record in records.iter().rev() {
-            let asked = record.targets.iter().filter(|target| answer::is_asked(query, target));
+            let asked = answer::asked_targets(query, record).into_iter();
             for target in asked.filter(|target| delivery::end_of(record, target).is_none()) {
                 open.extend(query.view.lane(Uid(target.uid)).map(|lane| (record, &**lane)));
             }

@@ -35,7 +35,7 @@ async fn reading_needs_permission_on_the_key() -> Outcome {
     cli(&daemon, "bus create b --kms-key-identifier k; archive create a --bus b")?;
     cli(&daemon, &set_policy("Deny", "*", "kms:Decrypt"))?;
     cannot_decrypt(principals.operator()).await?;
-    for line in ["archive read a", "archive create other --bus b", "dead-letter list --bus b"] {
+    for line in ["archive read a", "archive create other --bus b", "dead-letter list --bus b", "event search --bus b"] {
         refused(&daemon, line, "kms:Decrypt")?;
     }
     refused(&daemon, &set_policy("Deny", "*", "kms:*"), "never change the policy again")?;

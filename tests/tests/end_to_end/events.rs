@@ -82,7 +82,7 @@ async fn an_event_is_shown_until_its_last_delivery_has_ended() -> Outcome {
     gone(&client, "", &id).await?;
     assert_eq!(client.counts("", "hook", "hook").await?.delivered, 1);
     let said = command::run(&daemon, &["event", "get", &id])?;
-    ensure!(said.code == Some(3) && said.errors.contains("bascule dead-letter list"), "{said:?}");
+    ensure!(said.code == Some(3) && said.errors.contains("bascule event explain"), "{said:?}");
     Ok(())
 }
 

@@ -50,6 +50,7 @@ fn every_error_code_exists() -> Outcome {
         (is_code && !is_variable).then(|| {
             code.contains(text)
                 || api.contains(&format!("_STATE_{text}"))
+                || api.contains(&format!("DIAGNOSIS_REASON_{text}"))
                 || link.contains(&format!("REFUSAL_CODE_{text} "))
         })
     })

@@ -50,9 +50,12 @@ struct Placed {
     shown: ExplainedDelivery,
 }
 
-/// Whether the question covers this target.
-pub(super) fn is_asked(query: &ExplainQuery, target: &TargetName) -> bool {
-    query.rule.as_ref().is_none_or(|rule| *rule == target.rule_name)
+/// Returns the targets that the question covers.
+pub(super) fn asked_targets<'a>(query: &ExplainQuery, record: &'a EventRecord) -> Vec<&'a TargetName> {
+    // The end of a deleted rule's deliveries makes the rule look like one more target.
+    let rules: BTreeSet<u64> = record.targets.iter().map(|target| target.rule_uid).collect();
+    let targets = record.targets.iter().filter(|target| !rules.contains(&target.uid));
+    targets.filter(|target| query.rule.as_ref().is_none_or(|rule| *rule == target.rule_name)).collect()
 }
 
 pub(super) fn answer(facts: &Facts) -> ExplainEventResponse {
@@ -97,7 +100,7 @@ pub(super) fn answer(facts: &Facts) -> ExplainEventResponse {
 fn deliveries(facts: &Facts, names: Names<'_>, bus_arn: &str) -> Vec<Placed> {
     let (mut all, mut seen, unknown) = (Vec::new(), BTreeSet::new(), Live::default());
     for (arrival, record) in facts.records.iter().enumerate().rev() {
-        for target in record.targets.iter().filter(|target| is_asked(&facts.query, target)) {
+        for target in asked_targets(&facts.query, record) {
             let live = facts.live.get(&(record.group, record.sequence, target.uid)).unwrap_or(&unknown);
             let mut shown = Delivery { view: &facts.query.view, record, target, live, names, bus_arn }.explain();
             let is_superseded = !seen.insert(target.uid);

@@ -98,6 +98,9 @@ impl Delivery<'_> {
             FinalStatus::Cancelled if end.reason == "queue-gone" => {
                 self.say(EventOutcome::Cancelled, Reason::QueueDeleted, "")
             }
+            FinalStatus::Cancelled if end.reason == "rule-gone" => {
+                self.say(EventOutcome::Cancelled, Reason::RuleDeleted, "")
+            }
             FinalStatus::Cancelled => self.removed(),
             FinalStatus::Unspecified => self.say(EventOutcome::Unknown, Reason::ResultNotRecorded, ""),
         }

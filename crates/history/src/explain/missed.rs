@@ -46,14 +46,16 @@ impl Search<'_> {
     /// Returns the rules, the likeliest first. Adds a note if not all were examined or are shown.
     pub(super) fn run(&self, notes: &mut Vec<String>) -> Vec<MissedRule> {
         let is_unmatched = self.query.rule.is_some() || self.matched.is_empty();
-        let mut own = self.closest(notes);
+        let own = self.closest(notes);
         let near_count = own.iter().take_while(|(it, _)| it.is_near()).count();
         if near_count > RULES_LIMIT_COUNT {
             let more = near_count - RULES_LIMIT_COUNT;
             notes.push(format!("{more} more rules nearly match. Name a rule to see why it missed the event."));
         }
-        // A rule that is far off is shown only for lack of any other answer.
-        own.truncate(near_count.clamp(usize::from(is_unmatched), RULES_LIMIT_COUNT));
+        // A rule that is further off is shown only if no rule got the event. Then the closest is always shown.
+        let is_shown = |at: usize, it: Distance| it.is_near() || (is_unmatched && (at == 0 || it.passed > 0));
+        let own = own.into_iter().enumerate().filter(|(at, (it, _))| is_shown(*at, *it));
+        let own: Vec<(Distance, &Rule)> = own.map(|(_, rule)| rule).take(RULES_LIMIT_COUNT).collect();
         let others = if is_unmatched { self.on_other_buses() } else { Vec::new() };
         // A rule elsewhere is the better guess if it matches more fields than the closest one here, unless that has a typo.
         let is_elsewhere = match (own.first(), others.first()) {
@@ -83,7 +85,7 @@ impl Search<'_> {
             };
             found.push((it, rule));
         }
-        found.sort_by_key(|(it, _)| it.rank());
+        found.sort_by_key(|(it, _)| (!it.is_near() && it.passed == 0, it.rank()));
         found
     }
 

@@ -71,15 +71,15 @@ pub(super) const REASONS: &[(Reason, &str, &str)] = &[
     (
         Reason::NotFound,
         "The history of the bus has no such event.",
-        "Check the id, the bus, the account and the region. A denied, throttled or invalid put gets no id; \
-         `bascule audit lookup` shows denied calls. The AWS endpoint returns an id for a bus that does not \
-         exist, and drops the event.",
+        "Check the id, the bus, the account and the region. A denied, throttled or invalid put gets no id; see \
+         `bascule audit lookup --category all --event-name PutEvents`. The AWS endpoint returns an id for a bus that \
+         does not exist, and drops the event.",
     ),
     (
         Reason::HistoryIncomplete,
         "The event was not found, but a part of the history is missing.",
-        "Ask again when `bascule cluster status` shows all nodes. Only the node that received an unmatched \
-         event knows it.",
+        "If a node did not answer, ask again when it is back: only the node that received an unmatched event knows it. \
+         If the event cannot be in the missing part, check the id, the bus, the account and the region.",
     ),
     (Reason::PutRefused, "The bus refused the event, and told its sender.", "Fix the cause, and put the event again."),
     (

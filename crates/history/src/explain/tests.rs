@@ -249,6 +249,7 @@ fn the_likeliest_rule_comes_first() {
         ),
         (r#"{"source":["shop"],"detail-type":["Lost"]}"#, r#"{"source":[{"prefix":""}]}"#, "paid there"),
         (r#"{"source":["billing"]}"#, r#"{"source":["billing"]}"#, "paid"),
+        (r#"{"source":["shop"],"a":[1],"b":[1],"c":[1]}"#, r#"{"source":["billing"]}"#, "paid"),
     ];
     for (here, there, expected) in rows {
         let mut case = Case::new();

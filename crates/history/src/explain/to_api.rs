@@ -44,12 +44,19 @@ pub(super) fn origin(origin: &Origin) -> EventOrigin {
 pub(super) fn coverage(coverage: &Coverage) -> HistoryCoverage {
     let silent = coverage.silent.iter().map(|(node, why)| format!("Node {} did not answer: {why}", node.0));
     let gaps = silent.chain(coverage.notes.iter().cloned());
-    let mut gaps: Vec<String> = gaps.map(|gap| format!("{}.", gap.trim_end_matches('.'))).collect();
+    let mut gaps: Vec<String> = gaps.map(sentence).collect();
     if coverage.since_ms == 0 && gaps.is_empty() {
         gaps.push("It is not known how far back the history reaches.".to_owned());
     }
     let complete_since_time = (coverage.since_ms > 0).then(|| timestamp(Millis(coverage.since_ms)));
     HistoryCoverage { complete_since_time, gaps }
+}
+
+fn sentence(mut text: String) -> String {
+    if let Some(first) = text.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    format!("{}.", text.trim_end_matches('.'))
 }
 
 pub(super) fn recent_event(record: &EventRecord, about: Option<EventAttributes>) -> RecentEvent {

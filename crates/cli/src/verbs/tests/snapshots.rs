@@ -98,6 +98,8 @@ const POLICY: &str =
 
 /// Commands tested elsewhere, because their output is a whole file or depends on the terminal or a temporary folder.
 const ELSEWHERE: &[(&str, &str)] = &[
+    ("event explain", "tests/history/explain.rs"),
+    ("event search", "tests/history/explain.rs"),
     ("replay start", "tests/replay"),
     ("replay describe", "tests/replay"),
     ("replay list", "tests/replay"),
