@@ -5,6 +5,7 @@
 //! Never: state that tests share, since they run at the same time.
 
 mod access;
+mod alarms;
 mod analysis;
 mod archives;
 mod audit_bus;

@@ -151,6 +151,8 @@ stubs! {
     rules v1::rules_client::RulesClient;
     /// Targets.
     targets v1::targets_client::TargetsClient;
+    /// Alarms.
+    alarms v1::alarms_client::AlarmsClient;
     /// Archives.
     archives v1::archives_client::ArchivesClient;
     /// Brokers and gRPC services.

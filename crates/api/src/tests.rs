@@ -47,6 +47,16 @@ const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
         ],
     ),
     (
+        "bascule.v1.Alarms",
+        &[
+            ("CreateAlarm", true),
+            ("DescribeAlarm", false),
+            ("UpdateAlarm", true),
+            ("DeleteAlarm", true),
+            ("ListAlarms", false),
+        ],
+    ),
+    (
         "bascule.v1.Archives",
         &[
             ("CreateArchive", true),

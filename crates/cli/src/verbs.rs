@@ -20,6 +20,7 @@ use crate::output::{CommandOutput, OutputFormat, policy_warning, warning};
 use crate::verbs::streaming::AsyncOutput;
 
 pub mod account;
+pub mod alarm;
 pub mod analyze;
 pub mod archive;
 pub mod audit;
@@ -72,6 +73,7 @@ pub static RESOURCE_TYPES: &[&crate::folder::generic::ResourceType] = &[
     &archive::file::TYPE,
     &region::file::LINK,
     &region::file::ACCEPTANCE,
+    &alarm::file::TYPE,
 ];
 
 /// The connection settings, inputs and outputs available to a command.
@@ -199,7 +201,7 @@ pub enum Noun {
     /// Manage connections, which hold the logins for destinations and AWS.
     #[command(subcommand)]
     Connection(connection::Verb),
-    /// Manage tags on buses, rules, archives, queues, managed policies and API destinations.
+    /// Manage tags on buses, rules, archives, alarms, queues, managed policies and API destinations.
     #[command(subcommand)]
     Tag(tag::Verb),
     /// Show and change per-account quotas.
@@ -274,6 +276,9 @@ pub enum Noun {
     /// Show the metrics of the account, its buses and its rules.
     #[command(subcommand)]
     Metric(metric::Verb),
+    /// Manage alarms on metrics, and show their states.
+    #[command(subcommand)]
+    Alarm(alarm::Verb),
     /// Explain and simulate authorization decisions.
     #[command(subcommand)]
     Authz(authz::Verb),
@@ -345,6 +350,7 @@ pub async fn run(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
 fn dispatch(noun: Noun, ctx: &mut CliContext) -> Pending<'_, CliOutcome> {
     match noun {
         Noun::Whoami => Box::pin(whoami::run(ctx)),
+        Noun::Alarm(verb) => Box::pin(alarm::run(verb, ctx)),
         Noun::Analyze(verb) => Box::pin(analyze::run(verb, ctx)),
         Noun::Authz(verb) => Box::pin(authz::run(verb, ctx)),
         Noun::Bus(verb) => Box::pin(bus::run(verb, ctx)),

@@ -6,6 +6,7 @@
 //! Never: invoking a target, accessing storage directly, proposing for an unauthorized caller, or serving a unary call
 //! without a deadline.
 
+pub mod alarms;
 mod analysis_threads;
 pub mod audit;
 pub mod audit_logs;

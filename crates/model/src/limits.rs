@@ -129,6 +129,14 @@ pub const SESSION_LIMIT_SECONDS: u32 = 43_200;
 pub const ACCOUNT_ROLES_LIMIT_COUNT: u32 = 1_000;
 /// Maximum users per account (`reference_iam-quotas`).
 pub const ACCOUNT_USERS_LIMIT_COUNT: u32 = 5_000;
+/// Maximum alarms per account.
+pub const ACCOUNT_ALARMS_LIMIT_COUNT: u32 = 500;
+/// The default length of an alarm's period.
+pub const ALARM_PERIOD_DEFAULT_S: u32 = 60;
+/// How many spreads an alarm's band reaches to each side by default.
+pub const ALARM_BAND_DEFAULT_SPREADS: u32 = 4;
+/// How many earlier periods an alarm's band is computed from by default.
+pub const ALARM_HISTORY_DEFAULT_PERIODS: u32 = 30;
 /// Maximum archives per account.
 pub const ACCOUNT_ARCHIVES_LIMIT_COUNT: u32 = 100;
 /// Maximum managed policies per account (`reference_iam-quotas`).

@@ -28,6 +28,7 @@ const BUS: &ResourceType =
 const RULE: &ResourceType =
     &ResourceType { head: REGIONAL_EVENTS, forms: &["rule/NAME", "rule/NAME/NAME", "rule/aws.partner/PATH"] };
 const ARCHIVE: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["archive/NAME"] };
+const ALARM: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["alarm/NAME"] };
 const DESTINATION: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["api-destination/NAME"] };
 const REPLAY: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["replay/NAME"] };
 const CONNECTION: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: &["connection/NAME"] };
@@ -83,6 +84,7 @@ pub const RESOURCES: &[&ResourceType] = &[
     TOPIC,
     STREAM,
     API_METHOD,
+    ALARM,
 ];
 
 /// Actions that are not the main action of any operation. Targets need them, or requests with certain fields.

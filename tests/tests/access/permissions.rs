@@ -10,6 +10,7 @@
 
 mod access_keys;
 mod accounts;
+mod alarms;
 mod archives;
 mod aws_parity;
 mod buses;
@@ -391,6 +392,12 @@ async fn region_link_permissions() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn alarm_permissions() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    Probe::of(&TestPrincipals::of(&daemon).await?).await?.walk(&alarms::rows()).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn replay_permissions() -> Outcome {
     let daemon = Daemon::start(&Options::small())?;
     Probe::of(&TestPrincipals::of(&daemon).await?).await?.walk(&replays::rows()).await
@@ -440,6 +447,7 @@ async fn node_and_join_token_permissions() -> Outcome {
 fn table() -> Vec<Row> {
     let families = [
         buses_and_rules(""),
+        alarms::rows(),
         archives::rows(),
         destinations::rows(""),
         replays::rows(),

@@ -248,6 +248,21 @@ fn service_destination() -> Row {
     }
 }
 
+fn alarm() -> Row {
+    Row {
+        create: vec![call!(
+            CreateAlarm,
+            v1::CreateAlarmRequest { name: "a", metric_name: "Invocations", event_bus_name: "secret", rule: "r" }
+        )],
+        needs: 1,
+        updates: vec![
+            call!(UpdateAlarm, v1::UpdateAlarmRequest { name: "a", threshold: 5.0_f64 }),
+            call!(UpdateAlarm, v1::UpdateAlarmRequest { name: "a", description: text("d") }),
+            call!(UpdateAlarm, v1::UpdateAlarmRequest { name: "a", rule: text("r") }),
+        ],
+    }
+}
+
 /// Rows for resources that use no others.
 fn independent() -> Vec<Row> {
     let row = |create, updates| Row { create: vec![create], needs: 0, updates };
@@ -305,7 +320,7 @@ fn independent() -> Vec<Row> {
 fn table() -> Vec<Row> {
     let keys = [with_keys("removed", ""), with_keys("replaced", "other")];
     keys.into_iter()
-        .chain([rules(), destinations_and_replays(), vec![service_destination()], independent()])
+        .chain([rules(), destinations_and_replays(), vec![service_destination(), alarm()], independent()])
         .flatten()
         .collect()
 }

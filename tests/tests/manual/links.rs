@@ -12,7 +12,7 @@ fn anchor(heading: &str) -> String {
     text.chars().filter(|c| c.is_alphanumeric() || "-_".contains(*c)).collect()
 }
 
-fn resolves(page: &Path, link: &str) -> bool {
+pub fn resolves(page: &Path, link: &str) -> bool {
     let (file, fragment) = link.split_once('#').unwrap_or((link, ""));
     let path = if file.is_empty() { page.to_owned() } else { page.with_file_name(file) };
     if fragment.is_empty() {

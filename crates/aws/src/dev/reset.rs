@@ -58,6 +58,9 @@ pub(crate) async fn handle(
     // Targets can refer to resources of other accounts, so all buses go first.
     for caller in &administrators {
         delete_replays(caller, &view).await?;
+        for alarm in view.resources("alarm", caller.scope().account()).collect::<Vec<_>>() {
+            call!(caller, v1::DeleteAlarmRequest { name: alarm.name.clone() });
+        }
         for archive in view.resources("archive", caller.scope().account()).collect::<Vec<_>>() {
             call!(caller, v1::DeleteArchiveRequest { name: archive.name.clone() });
         }

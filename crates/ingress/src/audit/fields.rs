@@ -29,7 +29,7 @@ const FIELDS: [(Shown, &str); 4] = [
          TryPolicyRequest.document TryPatternRequest.archive_name
          ConnectionParameter.key ContextEntry.key CreateControlPolicyRequest.content DeleteJoinTokenRequest.token_id
          PermissionCondition.key PermissionCondition.value RevokeCertificateRequest.certificate
-         accounts buses endpoints log_group_name
+         accounts buses endpoints metric_name log_group_name
          topic stream virtual_host exchange routing_key CreateServiceDestinationRequest.key
          UpdateServiceDestinationRequest.key CreateServiceDestinationRequest.subject
          UpdateServiceDestinationRequest.subject

@@ -4,8 +4,9 @@
 //! does not compile. Actions that exist in AWS keep their names; the others have the prefix `bascule:`.
 
 use super::{
-    ACCOUNT, ARCHIVE, BUS, CLUSTER, CONNECTION, CONTROL_POLICY, DESTINATION, ENCRYPTION_KEY, NODE, OIDC_PROVIDER,
-    POLICY, QUEUE, REGION_ACCEPTANCE, REGION_LINK, REPLAY, ROLE, ROOT, RULE, ResourceType, TARGET, UNIT, USER,
+    ACCOUNT, ALARM, ARCHIVE, BUS, CLUSTER, CONNECTION, CONTROL_POLICY, DESTINATION, ENCRYPTION_KEY, NODE,
+    OIDC_PROVIDER, POLICY, QUEUE, REGION_ACCEPTANCE, REGION_LINK, REPLAY, ROLE, ROOT, RULE, ResourceType, TARGET, UNIT,
+    USER,
 };
 
 macro_rules! operations {
@@ -66,9 +67,9 @@ operations! {
     RemoveTargets "events:RemoveTargets" changes [RULE];
     ListTargetsByRule "events:ListTargetsByRule" reads [RULE];
     ListRuleNamesByTarget "events:ListRuleNamesByTarget" reads [RULE];
-    TagResource "events:TagResource" changes [BUS, RULE, ARCHIVE, DESTINATION];
-    UntagResource "events:UntagResource" changes [BUS, RULE, ARCHIVE, DESTINATION];
-    ListTagsForResource "events:ListTagsForResource" reads [BUS, RULE, ARCHIVE, DESTINATION];
+    TagResource "events:TagResource" changes [BUS, RULE, ARCHIVE, DESTINATION, ALARM];
+    UntagResource "events:UntagResource" changes [BUS, RULE, ARCHIVE, DESTINATION, ALARM];
+    ListTagsForResource "events:ListTagsForResource" reads [BUS, RULE, ARCHIVE, DESTINATION, ALARM];
     CreateArchive "events:CreateArchive" changes [ARCHIVE, BUS];
     DescribeArchive "events:DescribeArchive" reads [ARCHIVE];
     UpdateArchive "events:UpdateArchive" changes [ARCHIVE];
@@ -146,6 +147,11 @@ operations! {
     CheckTargetHealth "bascule:CheckTargetHealth" reads [RULE];
     ListMetrics "bascule:ListMetrics" reads [];
     GetMetricData "bascule:GetMetricData" reads [BUS, RULE];
+    CreateAlarm "bascule:CreateAlarm" changes [ALARM];
+    DescribeAlarm "bascule:DescribeAlarm" reads [ALARM];
+    UpdateAlarm "bascule:UpdateAlarm" changes [ALARM];
+    DeleteAlarm "bascule:DeleteAlarm" changes [ALARM];
+    ListAlarms "bascule:ListAlarms" reads [];
     DescribeQuotas "bascule:DescribeQuotas" reads [];
     UpdateQuotas "bascule:UpdateQuotas" changes [];
     DescribeCluster "bascule:DescribeCluster" reads [CLUSTER];

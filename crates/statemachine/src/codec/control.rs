@@ -4,6 +4,7 @@
 //! Out: command and reply messages; row messages are in `rows`.
 //! Never: maps, floats, or reused field numbers.
 
+pub mod alarms;
 pub mod audit_anchors;
 mod buses;
 mod certificates;

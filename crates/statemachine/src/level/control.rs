@@ -66,6 +66,10 @@ levels! {
     struct regions::Pairing: Regions {
         owner_uid, paused, peer_cluster, peer_ca, secret, secret_hash, secret_expires_ms, peer_rate,
     };
+    enum alarms::AlarmValue: Alarms { InsufficientData, Ok, Alarm };
+    struct alarms::AlarmStatus: Alarms { value as alarms::AlarmValue, since_ms, reason };
+    struct alarms::AlarmRecord: Alarms { owner_uid, settings_hash, evaluated_ms, states, note };
+    struct alarms::AlarmRound: Alarms { evaluated_ms };
     struct token_keys::TokenKeys: RoleTokens { keys };
     struct token_keys::StoredTokenKey: RoleTokens { key_id, public, wrapped, signs_from_ms };
     struct audit_anchors::AnchoredHead: AuditAnchors { size, root };

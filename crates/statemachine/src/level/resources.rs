@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message;
 
-use crate::codec::control::{PutResource, keys, regions, token_keys};
+use crate::codec::control::{PutResource, alarms, keys, regions, token_keys};
 use crate::codec::{self, replay};
 use crate::control::{archive, destination};
 use crate::level::{Feature, NeedsLevel};
@@ -147,9 +147,55 @@ pub const REGION_ACCEPTANCE: ResourceLevels = ResourceLevels {
     )],
 };
 
+/// Alarms.
+pub const ALARM: ResourceLevels = ResourceLevels {
+    kind: alarms::KIND,
+    feature: Feature::Alarms,
+    request: "bascule.v1.CreateAlarmRequest",
+    settings: &[(
+        Feature::Alarms,
+        &[
+            "name",
+            "description",
+            "metric_name",
+            "event_bus_name",
+            "rule",
+            "period_seconds",
+            "evaluation_periods",
+            "datapoints_to_alarm",
+            "threshold",
+            "band_width",
+            "history_periods",
+            "tags",
+            "statistic",
+            "statistic=STATISTIC_UNSPECIFIED",
+            "statistic=STATISTIC_SUM",
+            "statistic=STATISTIC_AVERAGE",
+            "statistic=STATISTIC_MINIMUM",
+            "statistic=STATISTIC_MAXIMUM",
+            "statistic=STATISTIC_SAMPLE_COUNT",
+            "comparison_operator",
+            "comparison_operator=COMPARISON_OPERATOR_UNSPECIFIED",
+            "comparison_operator=COMPARISON_OPERATOR_GREATER_THAN_THRESHOLD",
+            "comparison_operator=COMPARISON_OPERATOR_GREATER_THAN_OR_EQUAL_TO_THRESHOLD",
+            "comparison_operator=COMPARISON_OPERATOR_LESS_THAN_THRESHOLD",
+            "comparison_operator=COMPARISON_OPERATOR_LESS_THAN_OR_EQUAL_TO_THRESHOLD",
+            "comparison_operator=COMPARISON_OPERATOR_GREATER_THAN_UPPER_THRESHOLD",
+            "comparison_operator=COMPARISON_OPERATOR_LESS_THAN_LOWER_THRESHOLD",
+            "comparison_operator=COMPARISON_OPERATOR_LESS_THAN_LOWER_OR_GREATER_THAN_UPPER_THRESHOLD",
+            "treat_missing_data",
+            "treat_missing_data=TREAT_MISSING_DATA_UNSPECIFIED",
+            "treat_missing_data=TREAT_MISSING_DATA_MISSING",
+            "treat_missing_data=TREAT_MISSING_DATA_IGNORE",
+            "treat_missing_data=TREAT_MISSING_DATA_BREACHING",
+            "treat_missing_data=TREAT_MISSING_DATA_NOT_BREACHING",
+        ],
+    )],
+};
+
 /// All kinds whose settings are an API request. A kind that is missing here cannot be stored.
 pub const API_KINDS: &[ResourceLevels] =
-    &[API_DESTINATION, ARCHIVE, OIDC_PROVIDER, SERVICE_DESTINATION, REGION_LINK, REGION_ACCEPTANCE];
+    &[API_DESTINATION, ARCHIVE, OIDC_PROVIDER, SERVICE_DESTINATION, REGION_LINK, REGION_ACCEPTANCE, ALARM];
 
 /// The level of a resource's kind. `ingress` checks settings that are an API request, because it has their descriptors.
 pub(super) fn put_level(put: &PutResource) -> u32 {
@@ -157,6 +203,8 @@ pub(super) fn put_level(put: &PutResource) -> u32 {
         keys::KIND => spec_level::<keys::KeySpec>(&put.spec),
         token_keys::KIND => spec_level::<token_keys::TokenKeys>(&put.spec),
         regions::LINK_PAIRING_KIND | regions::ACCEPTANCE_PAIRING_KIND => spec_level::<regions::Pairing>(&put.spec),
+        alarms::RECORD_KIND => spec_level::<alarms::AlarmRecord>(&put.spec),
+        alarms::ROUND_KIND => spec_level::<alarms::AlarmRound>(&put.spec),
         replay::KIND => spec_level::<replay::ReplayRecord>(&put.spec),
         kind => API_KINDS.iter().find(|it| it.kind == kind).map_or(Feature::Unassigned, |it| it.feature).level(),
     }

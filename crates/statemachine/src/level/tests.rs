@@ -72,6 +72,8 @@ fn control_commands_need_the_level_of_their_newest_part() {
         (Kind::PutResource(put("region-link", Bytes::new())), 2),
         (Kind::PutResource(put("region-acceptance", Bytes::new())), 2),
         (Kind::PutResource(put("region-link-pairing", codec::encode(&wire::regions::Pairing::default()))), 2),
+        (Kind::PutResource(put("alarm", Bytes::new())), 2),
+        (Kind::PutResource(put("alarm-record", codec::encode(&wire::alarms::AlarmRecord::default()))), 2),
         (Kind::PutResource(put("unlisted", Bytes::new())), never),
         (with_key(put("archive", Bytes::new())), 1),
         (with_key(put("unlisted", Bytes::new())), never),

@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 
 use bascule_api::iam::v1::InlinePolicy;
 use bascule_model::limits::{
-    ACCOUNT_ARCHIVES_LIMIT_COUNT, ACCOUNT_POLICIES_LIMIT_COUNT, ACCOUNT_ROLES_LIMIT_COUNT, ACCOUNT_USERS_LIMIT_COUNT,
-    NODE_ATTACHED_LIMIT_COUNT, ORGANIZATION_ACCOUNTS_LIMIT_COUNT, ORGANIZATION_UNITS_LIMIT_COUNT,
-    PRINCIPAL_ATTACHED_LIMIT_COUNT, ROLE_INLINE_LIMIT_CHARS, UNIT_LIMIT_DEPTH, USER_INLINE_LIMIT_CHARS,
+    ACCOUNT_ALARMS_LIMIT_COUNT, ACCOUNT_ARCHIVES_LIMIT_COUNT, ACCOUNT_POLICIES_LIMIT_COUNT, ACCOUNT_ROLES_LIMIT_COUNT,
+    ACCOUNT_USERS_LIMIT_COUNT, NODE_ATTACHED_LIMIT_COUNT, ORGANIZATION_ACCOUNTS_LIMIT_COUNT,
+    ORGANIZATION_UNITS_LIMIT_COUNT, PRINCIPAL_ATTACHED_LIMIT_COUNT, ROLE_INLINE_LIMIT_CHARS, UNIT_LIMIT_DEPTH,
+    USER_INLINE_LIMIT_CHARS,
 };
 
 use crate::folder::forecast::Forecast;
 use crate::folder::plan::{ApplyStep, StepAction, StepResource};
 use crate::folder::references::Named;
 use crate::folder::resource::{FileResource, SetupSection};
-use crate::verbs::{archive, destination, service_destination};
+use crate::verbs::{alarm, archive, destination, service_destination};
 
 /// A limit on the number of resources.
 pub(super) struct CountLimit {
@@ -52,6 +53,9 @@ impl Forecast<'_> {
             }
             StepResource::Generic(it) if *it.kind == archive::file::TYPE => {
                 ("archives per account", live.generic.count(it.kind), ACCOUNT_ARCHIVES_LIMIT_COUNT)
+            }
+            StepResource::Generic(it) if *it.kind == alarm::file::TYPE => {
+                ("alarms per account", live.generic.count(it.kind), ACCOUNT_ALARMS_LIMIT_COUNT)
             }
             StepResource::Rule(bus, _) => {
                 parent.clone_from(bus);

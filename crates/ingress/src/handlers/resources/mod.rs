@@ -4,6 +4,7 @@
 //! Out: commands that store the submitted settings unchanged, and responses built from the stored settings.
 //! Never: per-kind field mapping. Requests, stored resources and responses use the same field names.
 
+pub(crate) mod alarm;
 mod api_destination;
 pub(crate) mod archive;
 mod oidc_provider;
@@ -46,7 +47,7 @@ pub(crate) use api_destination::ApiDestinations;
 const WRITE_OPTION_FIELDS: [&str; 2] = ["request_id", "validate_only"];
 
 /// All generic resource kinds.
-const KINDS: &[&str] = &[ApiDestinations::KIND, archive::Archives::KIND];
+const KINDS: &[&str] = &[ApiDestinations::KIND, archive::Archives::KIND, alarm::Alarms::KIND];
 
 /// The form of a resource's ARN.
 pub(crate) enum ArnForm {

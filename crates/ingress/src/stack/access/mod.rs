@@ -8,6 +8,7 @@
 //! Invalid requests are authorized too, so that unauthorized callers learn nothing from validation errors. All
 //! spellings of a resource map to one ARN, so that a denial cannot be bypassed.
 
+mod alarms;
 mod analysis;
 mod archives;
 mod audit;

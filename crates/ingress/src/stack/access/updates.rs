@@ -21,7 +21,7 @@ use bascule_targets::route;
 use crate::handlers::connections::users::{self, User};
 use crate::operation::Operation;
 use crate::stack::access::encryption_keys::use_key;
-use crate::stack::access::{Access, NamedResource, RequestScope, ResourceLookup, bus_log, replays, rules};
+use crate::stack::access::{Access, NamedResource, RequestScope, ResourceLookup, alarms, bus_log, replays, rules};
 
 /// Fields of an update that do not change what the resource does.
 const NOT_SETTINGS: [&str; 5] = ["name", "queue_name", "description", "request_id", "validate_only"];
@@ -42,6 +42,8 @@ pub(in crate::stack) enum Update {
     /// Changes the settings of a generic resource. `replaced` lists the kinds of the references that it replaces, and
     /// `connection` names the new one of a destination.
     Resource { create: Operation, replaced: Vec<String>, connection: Option<String> },
+    /// Changes an alarm. `bus` and `rule` are set if it replaces them.
+    Alarm { bus: Option<String>, rule: Option<String> },
     /// Gives a rule these settings.
     Rule(RuleSettings),
     /// Puts targets with these ids and ARNs. Those without a role of their own use that of the rule.
@@ -96,6 +98,9 @@ impl Update {
                 let tokens = token_accesses(on, connection, view, scope);
                 kept.chain(current_key(stored.uid, on, view, scope)).chain(tokens).collect()
             }
+            Self::Alarm { bus, rule } => {
+                Vec::from_iter(resource(on, view).map(|it| alarms::read_after_update(it, (bus, rule), scope)))
+            }
             Self::Rule(new) => {
                 let (old, mut targets) = rule(on, view);
                 // Putting a rule again as it is, or only disabling it, sends its targets nothing new.
@@ -145,6 +150,7 @@ impl Update {
             | Self::Connection { .. }
             | Self::NewDestination(_)
             | Self::Resource { .. }
+            | Self::Alarm { .. }
             | Self::Resume
             | Self::UseTarget(_) => Bytes::new(),
         }

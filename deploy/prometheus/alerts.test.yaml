@@ -1,0 +1,83 @@
+# Run with `promtool test rules`. Each series has one value per minute: a healthy hour, then everything fails.
+rule_files: [alerts.yaml]
+tests:
+- interval: 1m
+  input_series:
+  - {series: 'up{job="bascule", instance="a"}', values: '1x90'}
+  - {series: 'up{job="bascule", instance="b"}', values: '1x60 0x29'}
+  - {series: 'bascule_build_info{job="bascule", instance="a"}', values: '1x90'}
+  - {series: 'bascule_calls_total{job="bascule", instance="a", outcome="OK"}', values: '0+600x90'}
+  - {series: 'bascule_raft_quorum_margin{job="bascule", instance="a", group="control"}', values: '1x60 -1x29'}
+  - {series: 'bascule_raft_replica_stalled{job="bascule", instance="a", group="control", node="2"}', values: '0x60 1x29'}
+  - {series: 'bascule_raft_replica_caught_up{job="bascule", instance="a", group="control", node="2"}', values: '0x5 1x54 0x29'}
+  - {series: 'bascule_raft_differing_rows_total{job="bascule", instance="a"}', values: '0x60 1x29'}
+  - {series: 'bascule_raft_elections_total{job="bascule", instance="a", group="control"}', values: '1x30 2x29 2+1x29'}
+  - {series: 'bascule_disk_stage{job="bascule", instance="a"}', values: '0x60 1x29'}
+  - {series: 'bascule_delivery_oldest_pending_age_seconds{job="bascule", instance="a"}', values: '0x20 45 0x38 60+60x29'}
+  - {series: 'bascule_delivery_dead_letters_total{job="bascule", instance="a"}', values: '7x60 7+1x29'}
+  - {series: 'bascule_delivery_dead_letters_expired_total{job="bascule", instance="a"}', values: '0x60 0+1x29'}
+  - {series: 'bascule_certs_ending{job="bascule", instance="a"}', values: '0x60 1x29'}
+  - {series: 'bascule_revocation_list_alarm{job="bascule", instance="a"}', values: '0x90'}
+  - {series: 'bascule_rotation_steps_remaining{job="bascule", instance="a"}', values: '0x20 2x5 0x33 1x29'}
+  - {series: 'bascule_region_link_up{job="bascule", instance="a", peer_region="eu-west-1"}', values: '1x60 0x29'}
+  - {series: 'bascule_region_link_lag_seconds{job="bascule", instance="a", peer_region="eu-west-1"}', values: '1x90'}
+  - {series: 'bascule_audit_writable{job="bascule", instance="a"}', values: '1x60 0x29'}
+  - {series: 'bascule_audit_copy_lag_seconds{job="bascule", instance="a"}', values: '1x60 90x29'}
+  - {series: 'bascule_audit_damaged_segments{job="bascule", instance="a"}', values: '0x60 1x29'}
+  - {series: 'bascule_audit_anchor_mismatch{job="bascule", instance="a"}', values: '0x60 1x29'}
+  - {series: 'bascule_archive_missing_events{job="bascule", instance="a"}', values: '0x60 3x29'}
+  - {series: 'bascule_scrub_damaged{job="bascule", instance="a"}', values: '0x60 1x29'}
+  - {series: 'bascule_repair_in_progress{job="bascule", instance="a"}', values: '0x90'}
+  - {series: 'bascule_repair_last_timestamp_seconds{job="bascule", instance="a"}', values: '0x60 3660x29'}
+  - {series: 'bascule_alarm_failures_total{job="bascule", instance="a"}', values: '0x30 1x29 1+9x29'}
+  # On a busy bus, a tenth of the events match no rule; later all do. Failures from before the first scrape do not count.
+  - {series: 'bascule_bus_events_published_total{job="bascule", instance="a", account="1", bus="busy"}', values: '0+100x90'}
+  - {series: 'bascule_bus_unmatched_events_total{job="bascule", instance="a", account="1", bus="busy"}', values: '0+10x60 700+100x29'}
+  - {series: 'bascule_bus_refused_events_total{job="bascule", instance="a", account="1", bus="busy"}', values: '4x60 4+1x29'}
+  - {series: 'bascule_rule_failed_invocations_total{job="bascule", instance="a", account="1", bus="busy", rule="r"}', values: '7x60 7+1x29'}
+  - {series: 'bascule_rule_backlog_age_seconds{job="bascule", instance="a", account="1", bus="busy", rule="r"}', values: '0x20 45 0x38 60+60x29'}
+  # On a quiet bus, the series appear with a single event.
+  - {series: 'bascule_bus_events_published_total{job="bascule", instance="a", account="1", bus="quiet"}', values: '_x82 1x8'}
+  - {series: 'bascule_bus_unmatched_events_total{job="bascule", instance="a", account="1", bus="quiet"}', values: '_x82 1x8'}
+  - {series: 'bascule_rule_failed_invocations_total{job="bascule", instance="a", account="1", bus="quiet", rule="r"}', values: '_x82 1x8'}
+  promql_expr_test:
+  - expr: count_over_time(ALERTS{alertstate="firing"}[61m])
+    eval_time: 60m
+    exp_samples: []
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 90m
+    exp_samples:
+    - {labels: '{alertname="BasculeBusUnmatchedEvents"}', value: 2}
+    - {labels: '{alertname="BasculeBusRefusesEvents"}', value: 1}
+    - {labels: '{alertname="BasculeRuleFailedInvocations"}', value: 2}
+    - {labels: '{alertname="BasculeRuleBacklog"}', value: 1}
+    - {labels: '{alertname="BasculeNodeDown"}', value: 1}
+    - {labels: '{alertname="BasculeNoMajority"}', value: 1}
+    - {labels: '{alertname="BasculeGroupWithoutMajority"}', value: 1}
+    - {labels: '{alertname="BasculeReplicaStalled"}', value: 1}
+    - {labels: '{alertname="BasculeReplicaBehind"}', value: 1}
+    - {labels: '{alertname="BasculeReplicasDiffer"}', value: 1}
+    - {labels: '{alertname="BasculeFrequentElections"}', value: 1}
+    - {labels: '{alertname="BasculeDiskFilling"}', value: 1}
+    - {labels: '{alertname="BasculeBacklog"}', value: 1}
+    - {labels: '{alertname="BasculeDeadLetters"}', value: 1}
+    - {labels: '{alertname="BasculeDeadLettersDropped"}', value: 1}
+    - {labels: '{alertname="BasculeCertificateExpires"}', value: 1}
+    - {labels: '{alertname="BasculeRotationWaits"}', value: 1}
+    - {labels: '{alertname="BasculeRegionLinkDown"}', value: 1}
+    - {labels: '{alertname="BasculeAuditLogUnusable"}', value: 1}
+    - {labels: '{alertname="BasculeAuditLogNotCopied"}', value: 1}
+    - {labels: '{alertname="BasculeAuditLogDamaged"}', value: 1}
+    - {labels: '{alertname="BasculeAuditRecordsLost"}', value: 1}
+    - {labels: '{alertname="BasculeArchiveGap"}', value: 1}
+    - {labels: '{alertname="BasculeDataDamaged"}', value: 1}
+    - {labels: '{alertname="BasculeNodeRepaired"}', value: 1}
+    - {labels: '{alertname="BasculeAlarmsFailing"}', value: 1}
+  alert_rule_test:
+  - alertname: BasculeRuleBacklog
+    eval_time: 66m
+    exp_alerts:
+    - exp_labels: {severity: warning, job: bascule, account: '1', bus: busy, rule: r}
+      exp_annotations:
+        summary: An event has waited five minutes for a target of rule r on bus busy.
+        runbook_url: docs/troubleshooting.md#backlog

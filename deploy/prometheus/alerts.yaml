@@ -1,0 +1,201 @@
+# Prometheus alerts for Bascule. They expect the scrape job `bascule`. See docs/alarms.md#prometheus-alerts.
+groups:
+- name: bascule-buses
+  rules:
+  # increase() misses what a series counted before its first scrape, so a new series of a known node counts in full.
+  - record: bus:events_published:increase10m
+    expr: >
+      sum by (job, account, bus) (
+        (bascule_bus_events_published_total unless bascule_bus_events_published_total offset 10m)
+          and on (job, instance) bascule_build_info offset 10m
+        or increase(bascule_bus_events_published_total[10m]))
+  - record: bus:unmatched_events:increase10m
+    expr: >
+      sum by (job, account, bus) (
+        (bascule_bus_unmatched_events_total unless bascule_bus_unmatched_events_total offset 10m)
+          and on (job, instance) bascule_build_info offset 10m
+        or increase(bascule_bus_unmatched_events_total[10m]))
+  - record: bus:refused_events:increase10m
+    expr: >
+      sum by (job, account, bus) (
+        (bascule_bus_refused_events_total unless bascule_bus_refused_events_total offset 10m)
+          and on (job, instance) bascule_build_info offset 10m
+        or increase(bascule_bus_refused_events_total[10m]))
+  - record: rule:failed_invocations:increase10m
+    expr: >
+      sum by (job, account, bus, rule) (
+        (bascule_rule_failed_invocations_total unless bascule_rule_failed_invocations_total offset 10m)
+          and on (job, instance) bascule_build_info offset 10m
+        or increase(bascule_rule_failed_invocations_total[10m]))
+
+  - alert: BasculeBusUnmatchedEvents
+    expr: bus:unmatched_events:increase10m / bus:events_published:increase10m > 0.5
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Most events on bus {{ $labels.bus }} match no rule.
+      runbook_url: docs/troubleshooting.md#events-match-no-rule
+  - alert: BasculeBusRefusesEvents
+    expr: bus:refused_events:increase10m > 0
+    labels: {severity: warning}
+    annotations:
+      summary: Bus {{ $labels.bus }} refused events.
+      runbook_url: docs/troubleshooting.md#events-refused
+  - alert: BasculeRuleFailedInvocations
+    expr: rule:failed_invocations:increase10m > 0
+    labels: {severity: warning}
+    annotations:
+      summary: Deliveries of rule {{ $labels.rule }} on bus {{ $labels.bus }} failed for good.
+      runbook_url: docs/troubleshooting.md#dead-letters
+  - alert: BasculeRuleBacklog
+    expr: max by (job, account, bus, rule) (bascule_rule_backlog_age_seconds) > 300
+    labels: {severity: warning}
+    annotations:
+      summary: An event has waited five minutes for a target of rule {{ $labels.rule }} on bus {{ $labels.bus }}.
+      runbook_url: docs/troubleshooting.md#backlog
+
+- name: bascule-nodes
+  rules:
+  - alert: BasculeNodeDown
+    expr: up{job="bascule"} == 0
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: Node {{ $labels.instance }} does not answer.
+      runbook_url: docs/troubleshooting.md#node-down
+  - alert: BasculeNoMajority
+    expr: avg by (job) (up{job="bascule"}) <= 0.5 or sum by (job) (rate(bascule_calls_total{outcome="STALE_VIEW"}[2m])) > 0
+    for: 30s
+    labels: {severity: critical}
+    annotations:
+      summary: Half of the nodes are down, or a node cannot reach a majority.
+      runbook_url: docs/troubleshooting.md#no-majority
+  - alert: BasculeGroupWithoutMajority
+    expr: max by (job, group) (bascule_raft_quorum_margin) < 0
+    for: 30s
+    labels: {severity: critical}
+    annotations:
+      summary: No majority stores the entries of {{ $labels.group }}.
+      runbook_url: docs/troubleshooting.md#no-majority
+  - alert: BasculeReplicaStalled
+    expr: max by (job, group, node) (bascule_raft_replica_stalled) == 1
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: The replica of {{ $labels.group }} on node {{ $labels.node }} is stalled.
+      runbook_url: docs/troubleshooting.md#replica-stalled
+  - alert: BasculeReplicaBehind
+    expr: max by (job, group, node) (bascule_raft_replica_caught_up) == 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The replica of {{ $labels.group }} on node {{ $labels.node }} does not count towards a majority.
+      runbook_url: docs/troubleshooting.md#replica-stalled
+  - alert: BasculeReplicasDiffer
+    expr: bascule_raft_differing_rows_total > 0
+    labels: {severity: critical}
+    annotations:
+      summary: Replicas store different rows.
+      runbook_url: docs/troubleshooting.md#replicas-differ
+  - alert: BasculeFrequentElections
+    expr: increase(bascule_raft_elections_total[10m]) > 5
+    labels: {severity: warning}
+    annotations:
+      summary: Node {{ $labels.instance }} keeps starting elections.
+      runbook_url: docs/troubleshooting.md#frequent-elections
+  - alert: BasculeDiskFilling
+    expr: bascule_disk_stage > 0
+    labels: {severity: critical}
+    annotations:
+      summary: The disk of {{ $labels.instance }} is filling.
+      runbook_url: docs/troubleshooting.md#disk-full
+  - alert: BasculeBacklog
+    expr: bascule_delivery_oldest_pending_age_seconds > 600
+    labels: {severity: warning}
+    annotations:
+      summary: An event has waited for a target for ten minutes.
+      runbook_url: docs/troubleshooting.md#backlog
+  - alert: BasculeDeadLetters
+    expr: increase(bascule_delivery_dead_letters_total[10m]) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: Deliveries became dead letters.
+      runbook_url: docs/troubleshooting.md#dead-letters
+  - alert: BasculeDeadLettersDropped
+    expr: increase(bascule_delivery_dead_letters_expired_total[10m]) > 0
+    labels: {severity: critical}
+    annotations:
+      summary: Dead letters are being dropped.
+      runbook_url: docs/troubleshooting.md#dead-letters
+  - alert: BasculeCertificateExpires
+    expr: bascule_certs_ending > 0 or bascule_revocation_list_alarm > 0
+    labels: {severity: warning}
+    annotations:
+      summary: A certificate or revocation list of {{ $labels.instance }} expires soon.
+      runbook_url: docs/troubleshooting.md#certificate-expired
+  - alert: BasculeRotationWaits
+    expr: bascule_rotation_steps_remaining > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: A key rotation waits.
+      runbook_url: docs/rotation.md#if-a-rotation-waits
+  - alert: BasculeRegionLinkDown
+    expr: bascule_region_link_up == 0 or bascule_region_link_lag_seconds > 600
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: The link with {{ $labels.peer_region }} is down or behind.
+      runbook_url: docs/regions.md#when-a-link-is-down
+  - alert: BasculeAuditLogUnusable
+    expr: bascule_audit_writable == 0
+    labels: {severity: critical}
+    annotations:
+      summary: Node {{ $labels.instance }} cannot write its audit log.
+      runbook_url: docs/troubleshooting.md#audit-log-unusable
+  - alert: BasculeAuditLogNotCopied
+    expr: bascule_audit_copy_lag_seconds > 60
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: No other node copies the audit records of {{ $labels.instance }}.
+      runbook_url: docs/audit.md#copies
+  - alert: BasculeAuditLogDamaged
+    expr: bascule_audit_damaged_segments > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The audit log of {{ $labels.instance }} is damaged.
+      runbook_url: docs/troubleshooting.md#audit-log-damaged
+  - alert: BasculeAuditRecordsLost
+    expr: bascule_audit_anchor_mismatch == 1
+    labels: {severity: critical}
+    annotations:
+      summary: Audit records of {{ $labels.instance }} were lost or replaced.
+      runbook_url: docs/audit-verification.md#anchors
+  - alert: BasculeArchiveGap
+    expr: bascule_archive_missing_events > 0
+    labels: {severity: critical}
+    annotations:
+      summary: An archive lacks events on {{ $labels.instance }}.
+      runbook_url: docs/archives.md#gaps
+  - alert: BasculeDataDamaged
+    expr: bascule_scrub_damaged == 1 or bascule_repair_in_progress == 1
+    for: 15m
+    labels: {severity: critical}
+    annotations:
+      summary: Damage on {{ $labels.instance }} is not repaired yet.
+      runbook_url: docs/troubleshooting.md#data-damaged
+  - alert: BasculeNodeRepaired
+    expr: time() - (bascule_repair_last_timestamp_seconds > 0) < 86400
+    labels: {severity: warning}
+    annotations:
+      summary: Node {{ $labels.instance }} has repaired itself; check its disk.
+      runbook_url: docs/backup.md#repair
+  - alert: BasculeAlarmsFailing
+    expr: increase(bascule_alarm_failures_total[2m]) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: The states or events of alarms cannot be stored.
+      runbook_url: docs/alarms.md#if-a-state-is-unknown
