@@ -3,21 +3,45 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use opentelemetry::metrics::Meter;
+
+use bascule_delivery::leader_queries::{self, LocalQueries};
 use bascule_delivery::leadership::Leadership;
 use bascule_ingress::audit::Auditor;
 use bascule_ingress::key_status::KeyStatus;
 use bascule_ingress::stack::BusRates;
+use bascule_model::ambient::TaskKind;
+use bascule_model::uid::GroupId;
 use bascule_pki::peering::PeerTls;
-use bascule_replication::groups::Groups;
+use bascule_replication::group::StartError;
+use bascule_replication::groups::log_compaction::LogRetention;
+use bascule_replication::groups::{self, AdvertisedIdentity, Formation, Groups};
+use bascule_replication::leader_router::LeaderRouter;
+use bascule_replication::raft::Peer;
 use bascule_replication::survivor::StoredReplicas;
 use bascule_routing::put::EventPublisher;
+use bascule_routing::steps::{CommitReporter, Steps};
 use bascule_routing::view_store::ViewStore;
+use bascule_statemachine::ports::propose::Propose;
 use bascule_statemachine::ports::query::LeaderQueries;
 use bascule_statemachine::ports::snapshots::Snapshots;
 use bascule_targets::role_tokens::TokenIssuer;
 
+use crate::admission::JoinHandler;
 use crate::audit_copies::AuditCopies;
+use crate::bootstrap::Bootstrap;
+use crate::cert_watcher::CertWatcher;
+use crate::config::Settings;
+use crate::data_dir::{DataDir, InitState, NodeIdentity};
+use crate::databases::Databases;
+use crate::error::Error;
 use crate::node_audit::NodeAudit;
+use crate::peer_setup::PeerSetup;
+use crate::regions::Regions;
+use crate::runtimes::Runtimes;
+use crate::system::Env;
+use crate::telemetry::metrics;
+use crate::upgrade::UpgradeFile;
 
 /// The Raft groups and the services built directly on them.
 pub struct BaseServices {
@@ -50,7 +74,169 @@ pub struct BaseServices {
     /// Records calls.
     pub auditor: Arc<Auditor>,
     /// The client for other regions, and the last contacts with them.
-    pub regions: crate::regions::Regions,
+    pub regions: Regions,
     /// Which groups this node leads.
     pub leads: Arc<Leadership>,
+}
+
+impl BaseServices {
+    /// Starts all groups on the Raft runtime and connects them to the view and the leadership tracker.
+    ///
+    /// # Errors
+    /// Fails if the peer listener or a group cannot start.
+    pub async fn start(
+        settings: &Settings,
+        folder: &DataDir,
+        (bootstrap, databases): (&Bootstrap, &Databases),
+        (view_store, steps): (Arc<ViewStore>, Arc<Steps>),
+        air: &Env,
+        meter: &Meter,
+        runtimes: &Runtimes,
+    ) -> Result<Self, Error> {
+        let leads = Leadership::new();
+        let identity = &bootstrap.identity;
+        let auditor = databases.audit.auditor(identity, &view_store, air)?;
+        let mut peer_setup = PeerSetup::prepare(settings, identity, &view_store, air, runtimes).await?;
+        #[cfg(debug_assertions)]
+        peer_setup.inject(bootstrap.injected_fault);
+        watch_peer_certificates(&peer_setup, air, meter, runtimes);
+        let address = peer_setup.peer_address.as_ref().map(|(_, said)| said.clone()).unwrap_or_default();
+        let shape = groups_settings(settings, identity, databases, address);
+        let next = Arc::clone(&leads) as _;
+        let observer = CommitReporter { steps: Arc::clone(&steps), view_store: Arc::clone(&view_store), next };
+        let ports = groups::GroupsPorts {
+            log: Arc::clone(&databases.log) as _,
+            tables: leads.observe_commits(Arc::clone(&databases.rows) as _),
+            snapshots: Arc::clone(&databases.rows) as _,
+            audit: Arc::clone(&databases.audit) as _,
+            spawn: runtimes.groups(),
+            clock: Arc::clone(&air.clock),
+            views: Arc::clone(&view_store) as _,
+            observer: Arc::new(observer),
+            peers: Arc::clone(&peer_setup.peers),
+            upgrade: Arc::new(UpgradeFile::at(folder.upgrade())),
+            ending: runtimes.ending.clone(),
+        };
+        let groups = start_groups(shape, ports, runtimes).await?;
+        let audit = (&databases.audit, &auditor);
+        let audit_copies = AuditCopies::connect(identity.node, settings, audit, (&groups, &view_store), air, runtimes);
+        let leader_queries: Arc<dyn LeaderQueries> = LocalQueries::new(leader_queries::QueryPorts {
+            leadership: Arc::clone(&leads),
+            tables: Arc::clone(&databases.rows) as _,
+            propose: auditor.wrap(bootstrap.injected_fault.wrap_proposer(Arc::clone(&groups) as _)),
+            view_store: Arc::clone(&view_store),
+            clock: Arc::clone(&air.clock),
+            spawn: runtimes.tasks(),
+        });
+        groups.set_query_handler(&leader_queries);
+        let leaders: Arc<dyn LeaderQueries> = LeaderRouter::new(leader_queries, Arc::clone(&groups));
+        bootstrap.key_providers.connect(&mut peer_setup, &view_store, &leaders);
+        serve_peers(&mut peer_setup, settings, bootstrap, (&groups, &view_store, &auditor), air, runtimes);
+        let put = put_service(&view_store, bootstrap, auditor.wrap(Arc::clone(&groups) as _), steps, air, meter);
+        Ok(Self {
+            token_issuer: crate::token_issuer::new(settings, bootstrap, (&groups, &view_store), air),
+            regions: Regions::connect(settings, bootstrap, (&groups, &view_store, &auditor), &leaders, air, meter),
+            groups,
+            replicas: databases.replicas(),
+            snapshots: Arc::clone(&databases.rows) as _,
+            view_store,
+            leaders,
+            put: Arc::new(put),
+            bus_rates: Arc::new(bascule_ingress::stack::BusRates::new(settings.limits.bus_events_per_second)),
+            peer: peer_setup.peer_address,
+            key_status: KeyStatus::new(Arc::clone(&air.clock)),
+            peer_tls: peer_setup.tls,
+            audit: Arc::clone(&databases.audit),
+            audit_copies,
+            auditor,
+            leads,
+        })
+    }
+}
+
+async fn start_groups(
+    settings: groups::GroupsSettings,
+    ports: groups::GroupsPorts,
+    runtimes: &Runtimes,
+) -> Result<Arc<Groups>, StartError> {
+    // openraft starts its tasks on the runtime that it is called on.
+    let started = runtimes.raft.spawn(async move { Groups::start(&settings, ports).await }).await;
+    started
+        .map_err(|_| StartError::Stopped { group: GroupId::CONTROL, why: "it panicked during startup".to_owned() })?
+}
+
+/// Returns the settings of the node's groups. `address` is the one that it advertises to peers.
+fn groups_settings(
+    settings: &Settings,
+    identity: &NodeIdentity,
+    databases: &Databases,
+    address: String,
+) -> groups::GroupsSettings {
+    // Only the first node forms groups, on its first start. Any other node with an empty log gets the log from its
+    // peers.
+    let formation = if identity.begun == InitState::New { Formation::Initialized } else { Formation::Joined };
+    groups::GroupsSettings {
+        node: identity.node,
+        advertised: AdvertisedIdentity {
+            cluster: identity.cluster,
+            build: env!("CARGO_PKG_VERSION"),
+            address: address.clone(),
+        },
+        formation,
+        peer: Peer { address, zone: settings.node.zone.clone() },
+        timing: settings.timing,
+        retention: LogRetention::default(),
+        shards: identity.shards(),
+        start_limit: settings.start_limit,
+        term_floors: databases.term_floors.clone(),
+    }
+}
+
+/// Builds the service that accepts and routes events.
+fn put_service(
+    view_store: &Arc<ViewStore>,
+    bootstrap: &Bootstrap,
+    propose: Arc<dyn Propose>,
+    steps: Arc<Steps>,
+    env: &Env,
+    meter: &Meter,
+) -> EventPublisher {
+    let (view_store, payload_crypto) = (Arc::clone(view_store), Arc::clone(&bootstrap.payload_crypto));
+    let (clock, entropy) = (Arc::clone(&env.clock), Arc::clone(&env.entropy));
+    EventPublisher::new(view_store, payload_crypto, propose, clock, entropy, steps, meter)
+}
+
+/// Starts reloading the peer certificates whenever their files change.
+fn watch_peer_certificates(peer_setup: &PeerSetup, env: &Env, meter: &Meter, runtimes: &Runtimes) {
+    let Some(tls) = &peer_setup.tls else { return };
+    let tls = Arc::clone(tls.material());
+    let failures = metrics::watch_peer_certificates(meter, &tls);
+    let watcher = CertWatcher { tls, clock: Arc::clone(&env.clock), spawn: runtimes.tasks(), failures };
+    runtimes.tasks().spawn(TaskKind::Listener, Box::pin(watcher.watch()));
+}
+
+/// Starts serving peers and joining nodes.
+fn serve_peers(
+    peer_setup: &mut PeerSetup,
+    settings: &Settings,
+    bootstrap: &Bootstrap,
+    (groups, view_store, auditor): (&Arc<Groups>, &Arc<ViewStore>, &Arc<Auditor>),
+    env: &Env,
+    runtimes: &Runtimes,
+) {
+    let registrar = JoinHandler {
+        identity: bootstrap.identity.clone(),
+        data: settings.node.data.clone(),
+        root_key: settings.root_key.clone(),
+        renewal: Arc::clone(&bootstrap.renewal),
+        groups: Arc::clone(groups),
+        auditor: Arc::clone(auditor),
+        view_store: Arc::clone(view_store),
+        spawn: runtimes.groups(),
+        clock: Arc::clone(&env.clock),
+        entropy: Arc::clone(&env.entropy),
+    };
+    if let Some(serving) = peer_setup.service(groups, Arc::new(registrar), env, runtimes) {
+        runtimes.groups().spawn(TaskKind::Listener, Box::pin(serving));
+    }
 }

@@ -71,6 +71,7 @@ mod node;
 mod node_audit;
 mod node_settings;
 mod notify;
+mod observers;
 mod peer_addresses;
 mod peer_probe;
 mod peer_setup;

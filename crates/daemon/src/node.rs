@@ -9,53 +9,38 @@ use opentelemetry::metrics::Meter;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-use bascule_delivery::leader_queries::{self, LocalQueries};
-use bascule_delivery::leadership::Leadership;
 use bascule_delivery::service::{self, Service};
-use bascule_ingress::audit::Auditor;
+use bascule_history::explain::Explainer;
 use bascule_ingress::audit_logs::AuditLogs;
-use bascule_ingress::key_status::KeyStatus;
 use bascule_ingress::listener::{ConnectionLimits, grpc};
 use bascule_ingress::services::Services;
 use bascule_ingress::stack::{self, Stack};
 use bascule_model::ambient::TaskKind;
-use bascule_model::uid::GroupId;
-use bascule_replication::group::StartError;
-use bascule_replication::groups::log_compaction::LogRetention;
-use bascule_replication::groups::{self, AdvertisedIdentity, Formation, Groups};
-use bascule_replication::leader_router::LeaderRouter;
-use bascule_replication::raft::Peer;
+use bascule_replication::groups::Groups;
 use bascule_routing::freshness;
 use bascule_routing::keys::maintenance::KeyMaintenance;
-use bascule_routing::put::EventPublisher;
 use bascule_routing::view_store::ViewStore;
-use bascule_statemachine::ports::propose::Propose;
-use bascule_statemachine::ports::query::LeaderQueries;
 
-use crate::admission::JoinHandler;
 use crate::audit_bus::AuditBusPublisher;
-use crate::audit_copies::AuditCopies;
 use crate::backup::create::BackupService;
 use crate::base_services::BaseServices;
 use crate::bootstrap::Bootstrap;
-use crate::cert_watcher::CertWatcher;
 use crate::cluster_init;
 use crate::config::Settings;
-use crate::data_dir::{self, DataDir, InitState, NodeIdentity};
+use crate::data_dir::{self, DataDir};
 use crate::databases::Databases;
 use crate::error::Error;
 use crate::limits::{EARLY_API_AFTER_MS, PEERS_POLL_MS};
+use crate::observers::Observers;
 use crate::peer_addresses;
-use crate::peer_setup::PeerSetup;
-use crate::regions::{self, Regions};
+use crate::regions;
 use crate::revocations::{RevocationEnforcer, RevocationStatus};
 use crate::rotation::{self, files::RotatedFiles};
 use crate::runtimes::Runtimes;
 use crate::service_handle::ServiceHandle;
 use crate::space::watch::SpaceMonitor;
 use crate::system::Env;
-use crate::telemetry::{self, metrics};
-use crate::upgrade::UpgradeFile;
+use crate::telemetry::{self, metrics::MetricsRegistry};
 
 /// The services of a running node.
 pub struct RunningNode {
@@ -68,126 +53,12 @@ pub struct RunningNode {
     pub region: Option<SocketAddr>,
     /// The cluster-wide revocation status.
     pub revocations: Arc<RevocationStatus>,
+    observers: Observers,
+    alarms: ServiceHandle,
     ingress: ServiceHandle,
     links: ServiceHandle,
     delivery: ServiceHandle,
     freshness: ServiceHandle,
-}
-
-impl BaseServices {
-    /// Starts all groups on the Raft runtime and connects them to the view and the leadership tracker.
-    ///
-    /// # Errors
-    /// Fails if the peer listener or a group cannot start.
-    pub async fn start(
-        settings: &Settings,
-        folder: &DataDir,
-        (bootstrap, databases): (&Bootstrap, &Databases),
-        air: &Env,
-        meter: &Meter,
-        runtimes: &Runtimes,
-    ) -> Result<Self, Error> {
-        let view_store = ViewStore::start(runtimes.tasks());
-        let leads = Leadership::new();
-        let identity = &bootstrap.identity;
-        let auditor = databases.audit.auditor(identity, &view_store, air)?;
-        let mut peer_setup = PeerSetup::prepare(settings, identity, &view_store, air, runtimes).await?;
-        #[cfg(debug_assertions)]
-        peer_setup.inject(bootstrap.injected_fault);
-        watch_peer_certificates(&peer_setup, air, meter, runtimes);
-        let address = peer_setup.peer_address.as_ref().map(|(_, said)| said.clone()).unwrap_or_default();
-        let shape = groups_settings(settings, identity, databases, address);
-        let ports = groups::GroupsPorts {
-            log: Arc::clone(&databases.log) as _,
-            tables: leads.observe_commits(Arc::clone(&databases.rows) as _),
-            snapshots: Arc::clone(&databases.rows) as _,
-            audit: Arc::clone(&databases.audit) as _,
-            spawn: runtimes.groups(),
-            clock: Arc::clone(&air.clock),
-            views: Arc::clone(&view_store) as _,
-            observer: Arc::clone(&leads) as _,
-            peers: Arc::clone(&peer_setup.peers),
-            upgrade: Arc::new(UpgradeFile::at(folder.upgrade())),
-            ending: runtimes.ending.clone(),
-        };
-        // openraft starts its tasks on the runtime that it is called on.
-        let started = runtimes.raft.spawn(async move { Groups::start(&shape, ports).await }).await;
-        let panicked =
-            |_| StartError::Stopped { group: GroupId::CONTROL, why: "it panicked during startup".to_owned() };
-        let groups = started.map_err(panicked)??;
-        let audit = (&databases.audit, &auditor);
-        let audit_copies = AuditCopies::connect(identity.node, settings, audit, (&groups, &view_store), air, runtimes);
-        let leader_queries: Arc<dyn LeaderQueries> = LocalQueries::new(leader_queries::QueryPorts {
-            leadership: Arc::clone(&leads),
-            tables: Arc::clone(&databases.rows) as _,
-            propose: auditor.wrap(bootstrap.injected_fault.wrap_proposer(Arc::clone(&groups) as _)),
-            view_store: Arc::clone(&view_store),
-            clock: Arc::clone(&air.clock),
-            spawn: runtimes.tasks(),
-        });
-        groups.set_query_handler(&leader_queries);
-        let leaders: Arc<dyn LeaderQueries> = LeaderRouter::new(leader_queries, Arc::clone(&groups));
-        bootstrap.key_providers.connect(&mut peer_setup, &view_store, &leaders);
-        serve_peers(&mut peer_setup, settings, bootstrap, (&groups, &view_store, &auditor), air, runtimes);
-        let put = put_service(&view_store, bootstrap, auditor.wrap(Arc::clone(&groups) as _), air, meter);
-        Ok(Self {
-            token_issuer: crate::token_issuer::new(settings, bootstrap, (&groups, &view_store), air),
-            regions: Regions::connect(settings, bootstrap, (&groups, &view_store, &auditor), &leaders, air, meter),
-            groups,
-            replicas: databases.replicas(),
-            snapshots: Arc::clone(&databases.rows) as _,
-            view_store,
-            leaders,
-            put: Arc::new(put),
-            bus_rates: Arc::new(bascule_ingress::stack::BusRates::new(settings.limits.bus_events_per_second)),
-            peer: peer_setup.peer_address,
-            key_status: KeyStatus::new(Arc::clone(&air.clock)),
-            peer_tls: peer_setup.tls,
-            audit: Arc::clone(&databases.audit),
-            audit_copies,
-            auditor,
-            leads,
-        })
-    }
-}
-
-/// Returns the settings of the node's groups. `address` is the one that it advertises to peers.
-fn groups_settings(
-    settings: &Settings,
-    identity: &NodeIdentity,
-    databases: &Databases,
-    address: String,
-) -> groups::GroupsSettings {
-    // Only the first node forms groups, on its first start. Any other node with an empty log gets the log from its
-    // peers.
-    let formation = if identity.begun == InitState::New { Formation::Initialized } else { Formation::Joined };
-    groups::GroupsSettings {
-        node: identity.node,
-        advertised: AdvertisedIdentity {
-            cluster: identity.cluster,
-            build: env!("CARGO_PKG_VERSION"),
-            address: address.clone(),
-        },
-        formation,
-        peer: Peer { address, zone: settings.node.zone.clone() },
-        timing: settings.timing,
-        retention: LogRetention::default(),
-        shards: identity.shards(),
-        start_limit: settings.start_limit,
-        term_floors: databases.term_floors.clone(),
-    }
-}
-
-/// Builds the service that accepts and routes events.
-fn put_service(
-    view_store: &Arc<ViewStore>,
-    bootstrap: &Bootstrap,
-    propose: Arc<dyn Propose>,
-    env: &Env,
-    meter: &Meter,
-) -> EventPublisher {
-    let (view_store, payload_crypto) = (Arc::clone(view_store), Arc::clone(&bootstrap.payload_crypto));
-    EventPublisher::new(view_store, payload_crypto, propose, Arc::clone(&env.clock), Arc::clone(&env.entropy), meter)
 }
 
 impl RunningNode {
@@ -200,10 +71,15 @@ impl RunningNode {
         folder: &DataDir,
         (bootstrap, databases): (&Bootstrap, &Databases),
         env: &Env,
-        meter: &Meter,
+        metrics: &MetricsRegistry,
         runtimes: &Runtimes,
     ) -> Result<Self, Error> {
-        let services = BaseServices::start(settings, folder, (bootstrap, databases), env, meter, runtimes).await?;
+        let (meter, storage, views) = (&metrics.meter(), (bootstrap, databases), ViewStore::start(runtimes.tasks()));
+        // They start first, because the groups apply their logs again as they start.
+        let observers = Observers::start(settings, folder, bootstrap, &views, env, metrics, runtimes)?;
+        let observed = (views, Arc::clone(&observers.steps));
+        let services = BaseServices::start(settings, folder, storage, observed, env, meter, runtimes).await?;
+        observers.connect(&services);
         telemetry::groups::watch(meter, &services.groups);
         bootstrap.key_providers.start(meter, &*runtimes.tasks());
         let auditor = Arc::clone(&services.auditor);
@@ -217,8 +93,8 @@ impl RunningNode {
         let open_api = async || {
             let (grpc_socket, grpc) = bind("listen.grpc", settings.listen.grpc).await?;
             let (aws_socket, aws) = bind_if_set("listen.aws", settings.listen.aws).await?.unzip();
-            let sockets = (grpc_socket, aws_socket);
-            let ingress = serve_api(settings, bootstrap, (&services, &delivery), sockets, env, meter, runtimes);
+            let (sockets, behind) = ((grpc_socket, aws_socket), (&services, &delivery, &observers));
+            let ingress = serve_api(settings, bootstrap, behind, sockets, env, meter, runtimes);
             Ok::<_, Error>((grpc, aws, ingress))
         };
         let mut early_api = None;
@@ -242,12 +118,7 @@ impl RunningNode {
         enforcer.apply();
         services.view_store.freshness().confirmed(confirmed);
         rotation::start(rotated, bootstrap, &services, meter, runtimes.tasks());
-        let interval = settings.audit.anchor_interval;
-        crate::audit_anchors::start(bootstrap.identity.node, interval, &services, meter, runtimes);
-        services.audit_copies.start(meter);
-        flag_first_peer(folder, &services.groups, runtimes);
-        let recorder = peer_addresses::keep_current(folder.path().to_owned(), Arc::downgrade(&services.view_store));
-        runtimes.tasks().spawn(TaskKind::Maintenance, Box::pin(recorder));
+        start_member_tasks(settings, folder, bootstrap, &services, meter, runtimes);
         let freshness = start_view_tasks(folder, bootstrap, &services, env, meter, runtimes);
         let (grpc, aws, ingress) = match early_api {
             Some(api) => api,
@@ -256,8 +127,9 @@ impl RunningNode {
         let (region_socket, region) = bind_if_set("listen.region", settings.listen.region).await?.unzip();
         let links = regions::start(settings, &services, region_socket, env, meter, runtimes);
         let delivery = ServiceHandle::start(&*runtimes.permanent_tasks(), TaskKind::Leading, |stop| delivery.run(stop));
-        let revocations = Arc::clone(&enforcer.status);
-        Ok(Self { services, grpc, aws, region, revocations, ingress, links, delivery, freshness })
+        let (revocations, alarms) =
+            (Arc::clone(&enforcer.status), observers.start_alarms(&services, env, meter, runtimes));
+        Ok(Self { services, grpc, aws, region, revocations, observers, alarms, ingress, links, delivery, freshness })
     }
 
     /// Returns the groups and the view, for readiness checks.
@@ -268,9 +140,10 @@ impl RunningNode {
 
     /// Stops the API, then deliveries, then the groups. Returns `false` if any stage times out.
     pub async fn stop(self, limit: Duration) -> bool {
-        let Self { services, ingress, links, delivery, freshness, .. } = self;
+        let Self { services, observers, alarms, ingress, links, delivery, freshness, .. } = self;
         tracing::info!("no longer accepting calls");
         services.audit.stopping();
+        alarms.signal();
         let eighth = limit / 8;
         // Calls get the largest share, because a queue receive can wait for 20 s.
         let stopped = tokio::join!(ingress.stop(eighth * 5), links.stop(eighth * 5));
@@ -283,9 +156,26 @@ impl RunningNode {
         let stopped = tokio::time::timeout(eighth, services.groups.stop()).await.is_ok();
         orderly &= log_stop("groups", stopped);
         services.auditor.flush_summaries();
+        observers.stop().await;
         services.view_store.stop();
         orderly
     }
+}
+
+/// Starts the tasks that need the node to be a member of its cluster, and that end with the runtime.
+fn start_member_tasks(
+    settings: &Settings,
+    folder: &DataDir,
+    bootstrap: &Bootstrap,
+    services: &BaseServices,
+    meter: &Meter,
+    runtimes: &Runtimes,
+) {
+    crate::audit_anchors::start(bootstrap.identity.node, settings.audit.anchor_interval, services, meter, runtimes);
+    services.audit_copies.start(meter);
+    flag_first_peer(folder, &services.groups, runtimes);
+    let recorder = peer_addresses::keep_current(folder.path().to_owned(), Arc::downgrade(&services.view_store));
+    runtimes.tasks().spawn(TaskKind::Maintenance, Box::pin(recorder));
 }
 
 /// Creates a flag file when the node first sees a peer. If the node later loses its rows, the flag still shows that
@@ -328,15 +218,6 @@ fn watch_disk_space(
     runtimes.tasks().spawn(TaskKind::Maintenance, Box::pin(watch.run()));
 }
 
-/// Starts reloading the peer certificates whenever their files change.
-fn watch_peer_certificates(peer_setup: &PeerSetup, env: &Env, meter: &Meter, runtimes: &Runtimes) {
-    let Some(tls) = &peer_setup.tls else { return };
-    let tls = Arc::clone(tls.material());
-    let failures = metrics::watch_peer_certificates(meter, &tls);
-    let watcher = CertWatcher { tls, clock: Arc::clone(&env.clock), spawn: runtimes.tasks(), failures };
-    runtimes.tasks().spawn(TaskKind::Listener, Box::pin(watcher.watch()));
-}
-
 /// Starts enforcing certificate revocations.
 fn enforce_revocations(
     settings: &Settings,
@@ -364,32 +245,6 @@ fn enforce_revocations(
     // This is a critical task: without it, the listeners would accept revoked certificates.
     runtimes.tasks().spawn(TaskKind::Listener, Box::pin(Arc::clone(&enforcer).run()));
     enforcer
-}
-
-/// Starts serving peers and joining nodes.
-fn serve_peers(
-    peer_setup: &mut PeerSetup,
-    settings: &Settings,
-    bootstrap: &Bootstrap,
-    (groups, view_store, auditor): (&Arc<Groups>, &Arc<ViewStore>, &Arc<Auditor>),
-    env: &Env,
-    runtimes: &Runtimes,
-) {
-    let registrar = JoinHandler {
-        identity: bootstrap.identity.clone(),
-        data: settings.node.data.clone(),
-        root_key: settings.root_key.clone(),
-        renewal: Arc::clone(&bootstrap.renewal),
-        groups: Arc::clone(groups),
-        auditor: Arc::clone(auditor),
-        view_store: Arc::clone(view_store),
-        spawn: runtimes.groups(),
-        clock: Arc::clone(&env.clock),
-        entropy: Arc::clone(&env.entropy),
-    };
-    if let Some(serving) = peer_setup.service(groups, Arc::new(registrar), env, runtimes) {
-        runtimes.groups().spawn(TaskKind::Listener, Box::pin(serving));
-    }
 }
 
 fn log_stop(what: &'static str, orderly: bool) -> bool {
@@ -480,24 +335,16 @@ async fn bind_if_set(
     bind(key, address).await.map(Some)
 }
 
-fn serve_api(
+/// Collects what the handlers use.
+fn api_services(
     settings: &Settings,
     bootstrap: &Bootstrap,
-    (services, delivery): (&BaseServices, &Service),
-    (grpc_socket, aws_socket): (TcpListener, Option<TcpListener>),
+    (services, delivery, observers): (&BaseServices, &Service, &Observers),
     env: &Env,
     meter: &Meter,
     runtimes: &Runtimes,
-) -> ServiceHandle {
-    let admission = stack::StackSettings {
-        scope: settings.node.scope.clone(),
-        auditor: Arc::clone(&services.auditor),
-        calls_limit: settings.limits.calls,
-        principal_calls_per_second: settings.limits.principal_calls_per_second,
-        bus_rates: Arc::clone(&services.bus_rates),
-    };
-    let view_store = Arc::clone(&services.view_store);
-    let api_services = Services {
+) -> Services {
+    Services {
         view_store: Arc::clone(&services.view_store),
         put: Arc::clone(&services.put),
         crypto: Arc::clone(&bootstrap.payload_crypto),
@@ -514,11 +361,40 @@ fn serve_api(
         probe: delivery.probe(),
         nodes: Arc::clone(&services.groups) as _,
         regions: Arc::clone(&services.regions.status) as _,
+        recent_events: Arc::clone(&observers.history) as _,
+        history: Arc::new(Explainer::new(
+            Arc::clone(&observers.history),
+            Arc::clone(&services.leaders),
+            Arc::clone(&env.clock),
+            runtimes.tasks(),
+        )),
+        metrics: Arc::clone(&observers.metrics) as _,
+        log_outputs: observers.log_outputs(settings),
         key_status: Arc::clone(&services.key_status),
         expiring_certs: Arc::clone(bootstrap.renewal.expiring()),
         recorder: bootstrap.recorder.clone(),
         lend_aws_credentials: settings.delivery.lend_aws_credentials.as_slice().into(),
+    }
+}
+
+fn serve_api(
+    settings: &Settings,
+    bootstrap: &Bootstrap,
+    behind @ (services, ..): (&BaseServices, &Service, &Observers),
+    (grpc_socket, aws_socket): (TcpListener, Option<TcpListener>),
+    env: &Env,
+    meter: &Meter,
+    runtimes: &Runtimes,
+) -> ServiceHandle {
+    let admission = stack::StackSettings {
+        scope: settings.node.scope.clone(),
+        auditor: Arc::clone(&services.auditor),
+        calls_limit: settings.limits.calls,
+        principal_calls_per_second: settings.limits.principal_calls_per_second,
+        bus_rates: Arc::clone(&services.bus_rates),
     };
+    let view_store = Arc::clone(&services.view_store);
+    let api_services = api_services(settings, bootstrap, behind, env, meter, runtimes);
     let (tls, sessions) = (Arc::clone(&bootstrap.tls), Arc::clone(&bootstrap.keys.sessions));
     let stack = Arc::new(Stack::new(
         &admission,

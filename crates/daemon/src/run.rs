@@ -380,8 +380,8 @@ impl NodeRun<'_> {
             tracing::warn!(%error, "cannot update the format of the file `keys`; the next start tries again");
         }
         let storage = (&bootstrap, &*databases);
-        let running_node =
-            RunningNode::build(settings, &self.options.folder, storage, &context.env, &meter, &self.runtimes).await?;
+        let (folder, metrics) = (&self.options.folder, &context.metrics);
+        let running_node = RunningNode::build(settings, folder, storage, &context.env, metrics, &self.runtimes).await?;
         let scrub = self.watch_for_damage(context, storage, &running_node);
         Ok(StartedNode { bootstrap, running_node, reload_failures, _scrub: scrub })
     }

@@ -4,7 +4,7 @@
 //! Out: each step to each reader, on the thread where it happened.
 //! Never: waiting, or failing what is observed.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -149,53 +149,45 @@ pub trait Reader: Send + Sync {
 /// Passes a node's steps to its readers.
 #[derive(Default)]
 pub struct Steps {
-    readers: OnceLock<Vec<Arc<dyn Reader>>>,
-    sampler: OnceLock<Sampler>,
+    readers: Vec<Arc<dyn Reader>>,
+    sampler: Option<Sampler>,
 }
 
 impl Steps {
-    /// Sets the readers, once. Earlier steps are not observed.
-    pub fn set_readers(&self, readers: Vec<Arc<dyn Reader>>) {
-        self.readers.get_or_init(|| readers);
-    }
-
-    /// Makes this node trace events. Without this, it passes their trace context on unchanged.
-    pub fn set_sampler(&self, sampler: Sampler) {
-        self.sampler.get_or_init(|| sampler);
-    }
-
-    fn readers(&self) -> impl Iterator<Item = &Arc<dyn Reader>> {
-        self.readers.get().into_iter().flatten()
+    /// With a `sampler`, this node traces events. Without one, it passes their trace context on unchanged.
+    #[must_use]
+    pub const fn new(readers: Vec<Arc<dyn Reader>>, sampler: Option<Sampler>) -> Self {
+        Self { readers, sampler }
     }
 
     /// Passes a step to all readers.
     pub fn observe(&self, view: &View, step: Step<'_>) {
-        self.readers().for_each(|reader| reader.read(view, step));
+        self.readers.iter().for_each(|reader| reader.read(view, step));
     }
 
     /// See [`Reader::wants_dropped_payload`].
     #[must_use]
     pub fn wants_dropped_payload(&self, bus: &Bus) -> bool {
         // Every reader is asked, because some count the questions.
-        self.readers().filter(|reader| reader.wants_dropped_payload(bus)).count() > 0
+        self.readers.iter().filter(|reader| reader.wants_dropped_payload(bus)).count() > 0
     }
 
     /// See [`Reader::wants_input`].
     #[must_use]
     pub fn wants_input(&self, bus: &Bus) -> bool {
-        self.readers().any(|reader| reader.wants_input(bus))
+        self.readers.iter().any(|reader| reader.wants_input(bus))
     }
 
     /// Starts a span under `parent` or in a new trace, if this node traces and its sampler agrees. `seed` returns
     /// bytes that no other span has, from which the new ids are derived.
     pub fn start_span(&self, parent: Option<&TraceContext>, seed: impl FnOnce() -> [u8; 16]) -> Option<Span> {
-        self.sampler.get()?.start(parent, seed())
+        self.sampler?.start(parent, seed())
     }
 
     /// Whether this node traces events at all.
     #[must_use]
-    pub fn is_tracing(&self) -> bool {
-        self.sampler.get().is_some()
+    pub const fn is_tracing(&self) -> bool {
+        self.sampler.is_some()
     }
 }
 

@@ -15,6 +15,7 @@ use bascule_routing::archiving;
 use bascule_routing::error::PayloadCryptoError;
 use bascule_routing::payload_crypto::FrameBinding;
 use bascule_routing::view::View;
+use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::key::Key;
 use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::shard::payload_rows::{self, StoredPayload};
@@ -57,7 +58,8 @@ pub fn verify(source: &BackupSource, parent: &Path) -> Result<(BackupReport, Opt
     with_node(&settings, (&folder, &identity), &root, async |node| {
         let OfflineNode { databases, env, meter, runtimes } = node;
         let bootstrap = bootstrap::load(&settings, &folder, env, InjectedFault::Nothing, runtimes.tasks())?;
-        let services = BaseServices::start(&settings, &folder, (&bootstrap, databases), env, meter, runtimes).await?;
+        let (storage, unobserved) = ((&bootstrap, databases), (ViewStore::start(runtimes.tasks()), Arc::default()));
+        let services = BaseServices::start(&settings, &folder, storage, unobserved, env, meter, runtimes).await?;
         bootstrap.payload_crypto.connect(Arc::clone(&services.view_store), Arc::clone(&bootstrap.key_providers.stores));
         let report = read_back(source, &folder, node, (&bootstrap, &services)).await;
         services.groups.stop().await;

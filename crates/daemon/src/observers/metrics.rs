@@ -70,7 +70,9 @@ impl MetricFile for EncryptedFile {
         let content = match fs::read(&self.path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return None,
             Err(error) => Err(error.to_string()),
-            Ok(encrypted) => self.cipher.decrypt(self.context.as_bytes(), &encrypted).map_err(|error| error.to_string()),
+            Ok(encrypted) => {
+                self.cipher.decrypt(self.context.as_bytes(), &encrypted).map_err(|error| error.to_string())
+            }
         };
         if let Err(error) = &content {
             tracing::warn!(path = %self.path.display(), %error, "cannot read the saved metrics; starting without them");
@@ -81,7 +83,8 @@ impl MetricFile for EncryptedFile {
     fn write(&self, content: &[u8]) {
         let next = self.path.with_extension("next");
         let encrypted = self.cipher.encrypt(self.context.as_bytes(), content).map_err(|error| error.to_string());
-        let written = encrypted.and_then(|it| data_dir::replace(&self.path, &next, &it).map_err(|error| error.to_string()));
+        let written =
+            encrypted.and_then(|it| data_dir::replace(&self.path, &next, &it).map_err(|error| error.to_string()));
         if let Err(error) = written {
             // The disk may be full.
             let _ = fs::remove_file(&next);

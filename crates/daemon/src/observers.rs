@@ -1,0 +1,104 @@
+//! Starts and stops the readers of an event's steps: history, metrics, the delivery log and spans.
+//!
+//! In: the settings, and the node's services.
+//! Out: the `Steps` that puts, deliveries and apply report to, and the ports of the handlers that read them.
+//! Never: a reader that keeps the Raft groups alive, since the groups keep the readers.
+
+mod alarms;
+mod delivery_log;
+mod history;
+mod metrics;
+mod otlp;
+
+use std::sync::Arc;
+
+use opentelemetry::metrics::Meter;
+
+use bascule_history::query::History;
+use bascule_ingress::services::LogOutputs;
+use bascule_routing::steps::{Reader, Steps};
+use bascule_routing::view_store::ViewStore;
+use bascule_telemetry::delivery_log::DeliveryLog;
+use bascule_telemetry::metrics::Metrics;
+use bascule_telemetry::otlp::Exporter;
+use bascule_telemetry::spans;
+
+use crate::base_services::BaseServices;
+use crate::bootstrap::Bootstrap;
+use crate::config::Settings;
+use crate::data_dir::DataDir;
+use crate::error::Error;
+use crate::runtimes::Runtimes;
+use crate::service_handle::ServiceHandle;
+use crate::system::Env;
+use crate::telemetry::metrics::MetricsRegistry;
+
+/// The readers of a node's steps.
+pub struct Observers {
+    /// Passes steps to the readers.
+    pub steps: Arc<Steps>,
+    /// The history of events.
+    pub history: Arc<History>,
+    /// The metrics of accounts, buses and rules.
+    pub metrics: Arc<Metrics>,
+    log: Arc<DeliveryLog>,
+    exporter: Arc<Exporter>,
+}
+
+impl Observers {
+    /// Starts all readers.
+    ///
+    /// # Errors
+    /// Fails if the file of the delivery log cannot be opened, or the metrics cannot be registered.
+    pub fn start(
+        settings: &Settings,
+        folder: &DataDir,
+        bootstrap: &Bootstrap,
+        views: &Arc<ViewStore>,
+        env: &Env,
+        registry: &MetricsRegistry,
+        runtimes: &Runtimes,
+    ) -> Result<Self, Error> {
+        let meter = &registry.meter();
+        let exporter = otlp::start(settings, bootstrap, env, registry);
+        let log = delivery_log::start(settings, bootstrap, views, &exporter, env, meter, runtimes)?;
+        let metrics = metrics::start(folder, bootstrap, views, env, &registry.registry(), runtimes)?;
+        let history = history::start(settings, folder, bootstrap, views, env, meter, runtimes)?;
+        let mut readers: Vec<Arc<dyn Reader>> = vec![Arc::clone(&metrics) as _, Arc::clone(&log) as _];
+        readers.extend(history.reader());
+        readers.extend(exporter.sampler().map(|_| spans::reader(&exporter)));
+        let steps = Arc::new(Steps::new(readers, exporter.sampler()));
+        Ok(Self { steps, history, metrics, log, exporter })
+    }
+
+    /// Lets the readers ask other nodes, and answer them.
+    pub fn connect(&self, services: &BaseServices) {
+        history::connect(&self.history, services);
+        metrics::connect(&self.metrics, services);
+    }
+
+    /// Starts evaluating alarms on the metrics.
+    pub fn start_alarms(
+        &self,
+        services: &BaseServices,
+        env: &Env,
+        meter: &Meter,
+        runtimes: &Runtimes,
+    ) -> ServiceHandle {
+        alarms::start(services, Arc::clone(&self.metrics) as _, env, meter, runtimes)
+    }
+
+    /// Returns where this node can write delivery logs.
+    pub fn log_outputs(&self, settings: &Settings) -> LogOutputs {
+        delivery_log::outputs(settings, &self.exporter)
+    }
+
+    /// Writes and sends what is queued.
+    pub async fn stop(&self) {
+        let logs = async {
+            delivery_log::stop(&self.log).await;
+            otlp::stop(&self.exporter).await;
+        };
+        tokio::join!(history::stop(&self.history), metrics::stop(&self.metrics), logs);
+    }
+}
