@@ -20,7 +20,7 @@ mod nodes;
 pub mod regions;
 
 /// For each command, a successful invocation and its most likely mistake.
-const LINES: [(&str, &str); 65] = [
+const LINES: &[(&str, &str)] = &[
     ("bus create orders --description d", "bus create"),
     ("bus list", "bus list orders"),
     ("bus describe orders", "bus describe hidden"),
@@ -166,9 +166,9 @@ fn every_command_has_a_snapshot() {
     for verb in all {
         let shown = LINES
             .iter()
-            .chain(&iam::LINES)
-            .chain(&nodes::LINES)
-            .chain(&regions::LINES)
+            .chain(iam::LINES)
+            .chain(nodes::LINES)
+            .chain(regions::LINES)
             .any(|(line, mistake)| begins(&verb, line) || begins(&verb, mistake));
         assert!(
             shown || ELSEWHERE.iter().any(|(elsewhere, _)| *elsewhere == verb),
@@ -230,7 +230,7 @@ async fn output_matches_the_snapshots() {
         fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
     }
     let mut text = String::new();
-    for (line, mistake) in LINES.iter().chain(&iam::LINES).chain(&nodes::LINES).chain(&regions::LINES) {
+    for (line, mistake) in LINES.iter().chain(iam::LINES).chain(nodes::LINES).chain(regions::LINES) {
         text.push_str(&shown(line, folder.path()).await);
         text.push_str(&shown(&format!("{line} -o json"), folder.path()).await);
         text.push_str(&shown(mistake, folder.path()).await);

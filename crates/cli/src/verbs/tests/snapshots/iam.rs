@@ -1,7 +1,7 @@
 //! Snapshot cases for the access control commands.
 
 /// For each command, a successful invocation and its most likely mistake.
-pub const LINES: [(&str, &str); 93] = [
+pub const LINES: &[(&str, &str)] = &[
     ("encryption-key create k", "encryption-key create k --cache-seconds 0"),
     ("encryption-key list", "encryption-key list x"),
     ("encryption-key update k --description d", "encryption-key update k"),

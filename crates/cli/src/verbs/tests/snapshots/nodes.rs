@@ -1,7 +1,7 @@
 //! Snapshot cases for the cluster and node commands.
 
 /// For each command, a successful invocation and its most likely mistake.
-pub const LINES: [(&str, &str); 21] = [
+pub const LINES: &[(&str, &str)] = &[
     ("cluster status", "cluster status 1"),
     ("cluster members", "cluster member"),
     ("cluster token create --zone b", "cluster token create --zone again"),

@@ -5,7 +5,7 @@ use bascule_model::time::Millis;
 use bascule_pki::link_token::LinkToken;
 
 /// For each command, a successful invocation and its most likely mistake.
-pub const LINES: [(&str, &str); 9] = [
+pub const LINES: &[(&str, &str)] = &[
     ("region link create eu-west-1 --endpoint eu1.example", "region link create eu-west-1 --endpoint a --max-age 2w"),
     ("region link accept --token-file DIR/link.token --bus orders", "region link accept bascule-link1.cut"),
     ("region link list --allow-stale", "region link list eu-west-1"),
