@@ -102,7 +102,7 @@ impl NodeOutputs {
         let mut lines = records.iter().map(|record| {
             // Readers drop lines that repeat an id, so each record has its own.
             let delivery_id = DeliveryId(id::hash("delivery log record", &[record.text.as_bytes()]));
-            log_target::render(&Line { group, event: &record.text, delivery_id }, &now, message)
+            log_target::render(&Line { group, event: &record.text, delivery_id, trace: None }, &now, message)
         });
         match &self.groups {
             Some(files) => files.append_unsynced(group, &lines.collect::<String>()),
