@@ -132,10 +132,10 @@ async fn a_policy_trial_decides_the_calls_of_users_and_roles_again() -> Outcome 
     ensure!(found["Groups"][0]["Reason"].to_string().contains("`events:source`"), "{found}");
     // Nothing was stored, and the draft does what its trial said once it is.
     ensure!(!list_queues(&shop).await);
-    principals.operator.allow("shop", &list).await?;
+    principals.operator().allow("shop", &list).await?;
     ensure!(list_queues(&shop).await && shop.put_one(entry("shop", "order", "{}")).await.is_err());
 
-    let role = principals.operator.role("night", &trust(&format!(r#"{{"AWS":"{ACCOUNT}"}}"#)), "").await?;
+    let role = principals.operator().role("night", &trust(&format!(r#"{{"AWS":"{ACCOUNT}"}}"#)), "").await?;
     fixture.cli(&format!("policy create lister --document {}", fixture.file("lister.json", &list)?), 0)?;
     fixture.cli(&format!("role attach night arn:aws:iam::{ACCOUNT}:policy/lister"), 0)?;
     ensure!(list_queues(&principals.operator().assume(&role, "shift").await?).await);
