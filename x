@@ -490,7 +490,7 @@ bench_cluster() {
     cargo bench --manifest-path benches/cluster/Cargo.toml --locked -- --evidence "$CARGO_TARGET_DIR/reports" "$@"
 }
 
-# Installs the real brokers and the gRPC receiver of the tests, and sets BASCULE_PEERS.
+# Installs the real peers of the tests, and sets BASCULE_PEERS.
 real_peers() {
     export BASCULE_PEERS="$cache/peers"
     for script in tests/peers/install-*; do

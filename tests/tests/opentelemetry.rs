@@ -143,15 +143,22 @@ async fn one_trace_spans_a_retry_and_a_failover_over_grpc() -> Outcome {
     Box::pin(check_one_trace(&Fake::start()?, "grpc")).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_real_collector_shows_one_trace_and_takes_metrics_and_logs() -> Outcome {
+async fn check_real_collector(protocol: &str) -> Outcome {
     let Some(installed) = peers::installed("otlp") else {
-        return Ok(skip("opentelemetry::the_real_collector", "`./x test --long` installs the peer")?);
+        let name = format!("opentelemetry::the_real_collector over {protocol}");
+        return Ok(skip(&name, "`./x test --long` installs the peer")?);
     };
-    for protocol in PROTOCOLS {
-        Box::pin(check_one_trace(&Real::start(&installed)?, protocol)).await.context(protocol)?;
-    }
-    Ok(())
+    Box::pin(check_one_trace(&Real::start(&installed)?, protocol)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_real_collector_shows_one_trace_over_http() -> Outcome {
+    check_real_collector("http/protobuf").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_real_collector_shows_one_trace_over_grpc() -> Outcome {
+    check_real_collector("grpc").await
 }
 
 fn quick(endpoint: &str, protocol: &str) -> Options {
