@@ -17,7 +17,7 @@ use bascule_routing::authorizer::target_authz::EventAttributes;
 
 use super::delivery::Delivery;
 use super::live::Live;
-use super::missed::{Search, is_for_all_rules};
+use super::missed::{NEWER_RULES, Search, is_for_all_rules, may_compare};
 use super::reasons::{Names, labelled, quote};
 use super::to_api;
 use crate::query::NoPayload;
@@ -168,6 +168,9 @@ fn without_delivery(facts: &Facts, first: &EventRecord, names: Names<'_>, closes
     match content {
         _ if !has_pattern => names.diagnosis(outcome, Reason::NoRule, ""),
         _ if !records.iter().any(is_for_all_rules) => names.diagnosis(outcome, Reason::RuleNotAddressed, ""),
+        Ok(_) if !query.bus.rules.values().all(|rule| may_compare(query, first, rule)) => {
+            names.diagnosis(outcome, Reason::ContentUnavailable, NEWER_RULES)
+        }
         Ok(_) => names.diagnosis(outcome, Reason::ContentUnavailable, "It is too large to compare with the rules."),
         Err(why) => names.diagnosis(outcome, Reason::ContentUnavailable, &labelled("Cause", "", &why.to_string())),
     }

@@ -22,6 +22,9 @@ const OTHER_RULES_LIMIT_COUNT: usize = 3;
 const FIELDS_LIMIT_COUNT: usize = 10;
 /// The most comparisons for one answer. They suffice for 100,000 rules of ten fields each.
 const WORK_LIMIT_COUNT: usize = 5_000_000;
+/// Why [`may_compare`] leaves a rule out.
+pub(super) const NEWER_RULES: &str =
+    "Comparing it with a rule that was created or changed after it needs `bascule:GetEvent` on the bus.";
 
 /// A search for the rules that missed one arrival.
 pub(super) struct Search<'a> {
@@ -36,6 +39,12 @@ pub(super) struct Search<'a> {
 /// Whether an event of this origin is offered to all rules of its bus.
 pub(super) fn is_for_all_rules(record: &EventRecord) -> bool {
     !matches!(origin(record), OriginKind::Schedule | OriginKind::Replay | OriginKind::Redrive)
+}
+
+/// Whether the answer may say if the rule matches. A caller who writes rules could otherwise find out the event's values
+/// by trying one pattern after another.
+pub(super) fn may_compare(query: &ExplainQuery, record: &EventRecord, rule: &Rule) -> bool {
+    query.shows_content || rule.changed_at.0 <= record.control_index
 }
 
 fn origin(record: &EventRecord) -> OriginKind {
@@ -75,6 +84,11 @@ impl Search<'_> {
             Some(name) => bus.rules.get(name.as_str()).map(|rule| &**rule).into_iter().collect(),
             None => bus.rules.values().map(|rule| &**rule).collect(),
         };
+        let (rules, newer): (Vec<&Rule>, Vec<&Rule>) =
+            rules.into_iter().partition(|rule| may_compare(self.query, self.record, rule));
+        if newer.iter().any(|rule| rule.pattern.is_some() && !self.matched.contains(&rule.uid.0)) {
+            notes.push(format!("The event was not compared with all rules. {NEWER_RULES}"));
+        }
         let (mut found, mut budget) = (Vec::new(), WORK_LIMIT_COUNT);
         for (at, &rule) in rules.iter().enumerate() {
             let Some(pattern) = rule.pattern.as_ref().filter(|_| !self.matched.contains(&rule.uid.0)) else { continue };
@@ -103,7 +117,8 @@ impl Search<'_> {
             }
             let names = numbers.iter().filter_map(|number| bus.rule_matcher.name(*number));
             let names = names.filter(|name| self.query.rule.as_deref().is_none_or(|wanted| wanted == *name));
-            for rule in names.filter_map(|name| bus.rules.get(name)) {
+            let rules = names.filter_map(|name| bus.rules.get(name));
+            for rule in rules.filter(|rule| may_compare(self.query, self.record, rule)) {
                 let it = rule.pattern.as_ref().and_then(|pattern| distance(pattern, self.event, &mut budget));
                 found.extend(it.map(|it| (it, &**bus, &**rule)));
             }

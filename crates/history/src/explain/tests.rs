@@ -289,6 +289,24 @@ fn values_are_withheld_without_the_right_to_read_events() {
 }
 
 #[test]
+fn later_rules_reveal_nothing_without_the_right_to_read_events() {
+    let guess = |shows_content: bool, bus_uid: u64, prefix: &str| {
+        let mut case = Case::new();
+        let pattern = r#"{"detail":{"card":[{"prefix":"PREFIX"}]}}"#.replace("PREFIX", prefix);
+        case.unmatched().add_rule(RULE.0, bus_uid, "paid", &pattern);
+        case.rule().changed_at = 6;
+        case.shows_content = shows_content;
+        answer(&case.facts())
+    };
+    for bus_uid in [1, 2] {
+        assert_ne!(guess(true, bus_uid, "41"), guess(true, bus_uid, "42"));
+        assert_eq!(guess(false, bus_uid, "41"), guess(false, bus_uid, "42"));
+    }
+    let summary = guess(false, 1, "41").diagnosis.unwrap().summary;
+    assert!(summary.contains("needs `bascule:GetEvent`"), "{summary}");
+}
+
+#[test]
 fn a_redrive_supersedes_its_dead_letter() {
     let found = answer(&facts(|it| {
         let again = it.records[0].clone();
