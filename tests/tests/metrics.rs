@@ -101,7 +101,8 @@ async fn any_node_reports_the_whole_cluster_and_names_a_silent_one() -> Outcome 
     let read = async || Ok(get(&reader, sums.clone()).await.ok());
     let response = until_every(LONG_PAUSE, "node 3 answers", FORM_LIMIT, read).await?;
     ensure!(response.results.iter().all(|result| result.is_partial), "{response:?}");
-    ensure!(response.notes.iter().any(|note| note.starts_with("the counts of node 1 are missing")), "{response:?}");
+    let missing = "the counts of node 1 are missing: it did not answer";
+    ensure!(response.notes.iter().any(|note| note == missing), "{response:?}");
     Ok(())
 }
 

@@ -307,6 +307,12 @@ fn later_rules_reveal_nothing_without_the_right_to_read_events() {
 }
 
 #[test]
+fn an_answer_has_no_address_of_a_node() {
+    let found = answer(&facts(|it| it.coverage.silent.push((NodeId(2), "`node-2:6473`: refused".to_owned()))));
+    assert_eq!(found.coverage.unwrap().gaps, ["Node 2 did not answer."]);
+}
+
+#[test]
 fn a_redrive_supersedes_its_dead_letter() {
     let found = answer(&facts(|it| {
         let again = it.records[0].clone();

@@ -42,7 +42,8 @@ pub(super) fn origin(origin: &Origin) -> EventOrigin {
 }
 
 pub(super) fn coverage(coverage: &Coverage) -> HistoryCoverage {
-    let silent = coverage.silent.iter().map(|(node, why)| format!("Node {} did not answer: {why}", node.0));
+    // The reason names addresses, which are only for the cluster's operator.
+    let silent = coverage.silent.iter().map(|(node, _)| format!("Node {} did not answer", node.0));
     let gaps = silent.chain(coverage.notes.iter().cloned());
     let mut gaps: Vec<String> = gaps.map(sentence).collect();
     if coverage.since_ms == 0 && gaps.is_empty() {

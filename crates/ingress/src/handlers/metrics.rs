@@ -133,8 +133,9 @@ impl ApiService {
         let found = self.services.metrics.read(&queries).await;
         let mut response = GetMetricDataResponse { period_seconds: query.period_s, ..Default::default() };
         for ((metric, statistic), data) in metrics.into_iter().zip(found) {
-            let silent =
-                data.silent.iter().map(|(node, why)| format!("the counts of node {} are missing: {why}", node.0));
+            // The reason names addresses, which are only for the cluster's operator.
+            let silent = data.silent.iter().map(|(node, _)| node.0);
+            let silent = silent.map(|node| format!("the counts of node {node} are missing: it did not answer"));
             for note in silent.chain(data.notes) {
                 if !response.notes.contains(&note) {
                     response.notes.push(note);
