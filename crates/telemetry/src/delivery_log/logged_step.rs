@@ -115,6 +115,13 @@ impl LoggedStep {
         Self { level: LogLevel::Error, is_full: false, time, trace: None, kind: StepKind::Gap(steps, reason) }
     }
 
+    /// Leaves the source, detail type, time and resources out of its records, which have them even without content.
+    pub(super) fn remove_event(&mut self) {
+        if let StepKind::Arrived(arrived) = &mut self.kind {
+            arrived.body = None;
+        }
+    }
+
     pub(super) fn size_bytes(&self) -> usize {
         match &self.kind {
             StepKind::Arrived(it) => {

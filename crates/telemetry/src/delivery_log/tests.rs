@@ -225,6 +225,7 @@ fn content_needs_full_both_then_and_now_and_stays_in_the_region() {
         (false, false, false, false, false),
         (true, true, false, true, true),
         (true, true, true, true, false),
+        (false, false, true, false, false),
         (true, false, false, false, false),
         (false, true, false, false, false),
     ] {
@@ -235,6 +236,8 @@ fn content_needs_full_both_then_and_now_and_stays_in_the_region() {
         node.view = view(LogLevel::Trace, is_full, region_only);
         let (files, otlp) = (node.records(), node.written.otlp);
         assert_eq!((files.len(), otlp.len()), (9, 9));
+        let has_resources = [&files, &otlp].map(|records| records[0]["details"]["resources"].is_array());
+        assert_eq!(has_resources, [true, !region_only]);
         for (records, expected) in [(files, in_file), (otlp, in_otlp)] {
             let text = Value::from(records).to_string();
             let found = ["4111", "what was sent", "X-Key", "answer"].map(|content| text.contains(content));

@@ -70,7 +70,10 @@ impl Writer {
         let records = to_records(&scope, bus, &steps, is_full);
         let (to, arn) = (&bus.log.destinations, Arn::bus(&scope, &bus.name));
         // The collector can be in any region.
-        let without_content = (to.otlp && is_full && bus.region_only).then(|| to_records(&scope, bus, &steps, false));
+        let without_content = (to.otlp && bus.region_only).then(|| {
+            steps.iter_mut().for_each(LoggedStep::remove_event);
+            to_records(&scope, bus, &steps, false)
+        });
         let group = to.group_name(bus.name.as_str());
         let all = [
             group.as_deref().map(|name| (Destination::LogGroup(name), &records)),
