@@ -107,6 +107,20 @@ async fn any_node_reports_the_whole_cluster_and_names_a_silent_one() -> Outcome 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_replay_into_a_plain_queue_counts_as_an_invocation() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let client = Client::operator(&daemon).await?;
+    client.archive("all", "default", "").await?;
+    client.rule("", "ship", SHOP).await?;
+    let index = client.targets("", "ship", vec![target("t", &client.queue("orders").await?)]).await?;
+    client.put_after(index, entry("shop", "paid", "{}")).await?;
+    let is_archived = async || Ok((client.archive_totals("all").await?.0 > 0).then_some(()));
+    until_every(LONG_PAUSE, "the event is archived", FORM_LIMIT, is_archived).await?;
+    command::run_json(&daemon, &["replay", "start", "again", "--archive", "all", "--all"])?;
+    counts_become(&client, ("", "ship"), &[("MatchedEvents", 1), ("Invocations", 2)]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn failures_are_counted_and_survive_a_restart_but_not_their_rule() -> Outcome {
     let mut daemon = Daemon::start(&Options::small())?;
     let (client, receiver) = (Client::operator(&daemon).await?, Receiver::start(&daemon)?);

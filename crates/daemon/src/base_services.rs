@@ -102,8 +102,6 @@ impl BaseServices {
         watch_peer_certificates(&peer_setup, air, meter, runtimes);
         let address = peer_setup.peer_address.as_ref().map(|(_, said)| said.clone()).unwrap_or_default();
         let shape = groups_settings(settings, identity, databases, address);
-        let next = Arc::clone(&leads) as _;
-        let observer = CommitReporter { steps: Arc::clone(&steps), view_store: Arc::clone(&view_store), next };
         let ports = groups::GroupsPorts {
             log: Arc::clone(&databases.log) as _,
             tables: leads.observe_commits(Arc::clone(&databases.rows) as _),
@@ -112,7 +110,7 @@ impl BaseServices {
             spawn: runtimes.groups(),
             clock: Arc::clone(&air.clock),
             views: Arc::clone(&view_store) as _,
-            observer: Arc::new(observer),
+            observer: Arc::new(CommitReporter::new(&steps, &view_store, Arc::clone(&leads) as _)),
             peers: Arc::clone(&peer_setup.peers),
             upgrade: Arc::new(UpgradeFile::at(folder.upgrade())),
             ending: runtimes.ending.clone(),

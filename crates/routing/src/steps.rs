@@ -4,6 +4,8 @@
 //! Out: each step to each reader, on the thread where it happened.
 //! Never: waiting, or failing what is observed.
 
+mod commits;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -14,12 +16,12 @@ use bascule_model::trace::{Sampler, Span, TraceContext};
 use bascule_model::uid::GroupId;
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::codec::shard::{Attempt, Origin, Stamp};
-use bascule_statemachine::ports::shard_observer::{AppliedEntries, ShardObserver};
 use bascule_statemachine::shard::facts::Fact;
 use bascule_statemachine::shard::stored::StoredEvent;
 
 use crate::view::{Bus, Lane, View};
-use crate::view_store::ViewStore;
+
+pub use commits::CommitReporter;
 
 /// Something that happened to an event. Except for `Committed`, only the node where it happened observes it.
 #[derive(Clone, Copy)]
@@ -188,33 +190,5 @@ impl Steps {
     #[must_use]
     pub const fn is_tracing(&self) -> bool {
         self.sampler.is_some()
-    }
-}
-
-/// Reports what shard groups apply as steps, and passes everything on to another observer.
-pub struct CommitReporter {
-    /// Gets the steps.
-    pub steps: Arc<Steps>,
-    /// Provides their view.
-    pub view_store: Arc<ViewStore>,
-    /// The other observer.
-    pub next: Arc<dyn ShardObserver>,
-}
-
-impl ShardObserver for CommitReporter {
-    fn leading(&self, group: GroupId, term: u64) {
-        self.next.leading(group, term);
-    }
-
-    fn stopped(&self, group: GroupId) {
-        self.next.stopped(group);
-    }
-
-    fn applied(&self, group: GroupId, index: u64, mut entries: AppliedEntries) {
-        let facts = std::mem::take(&mut entries.facts);
-        self.next.applied(group, index, entries);
-        if !facts.is_empty() {
-            self.steps.observe(&self.view_store.current(), Step::Committed(group, index, &facts));
-        }
     }
 }
