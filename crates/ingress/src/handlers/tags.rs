@@ -45,7 +45,13 @@ impl TaggedResource {
         if let Some(key) = resources::tagged(&arn).or_else(|| encryption_keys::tagged(&arn)) {
             return Ok(Self { arn, which: TaggedKind::Other(key) });
         }
-        let other = || errors::field("ResourceArn", "only buses, rules and API destinations can be tagged", text);
+        let other = || {
+            errors::field(
+                "ResourceArn",
+                "it does not name a kind of resource that this call can tag, such as a bus or a rule",
+                text,
+            )
+        };
         let (kind, rest) = arn.resource().split_once('/').filter(|_| arn.service() == "events").ok_or_else(other)?;
         let bus = |name: &str| BusName::parse(name).map(|name| name.as_str().to_owned()).map_err(errors::fault);
         let rule = |name: &str| RuleName::parse(name).map(|name| Some(name.as_str().to_owned())).map_err(errors::fault);
