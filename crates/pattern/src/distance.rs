@@ -9,7 +9,9 @@ use crate::event::{Event, Leaf, Value};
 use crate::explain::{Mismatch, explain, mismatch};
 
 /// From this likeness on, a string looks like a misspelling of another.
-const TYPO_PERCENT: usize = 75;
+const TYPO_PERCENT: usize = 60;
+/// The most bytes that a misspelling changes. Without this limit, all names with a long common prefix would be alike.
+const TYPO_MAX_BYTES: usize = 2;
 
 /// How an event fares with the fields of a pattern's closest alternative, each taken alone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,12 +110,15 @@ fn best_likeness(matchers: &[Matcher], leaves: &[Leaf]) -> usize {
     found.flat_map(|found| matchers.iter().map(move |matcher| of(matcher, found))).max().unwrap_or(0)
 }
 
-/// The share of the longer string that both have at their start or end, ignoring case. One slip leaves it high.
+/// The share of the longer string that both have at their start or end, ignoring case. It reaches
+/// [`TYPO_PERCENT`] only if they differ in one short part.
 fn likeness(one: &[u8], other: &[u8]) -> usize {
     let is_same = |(one, other): &(&u8, &u8)| one.eq_ignore_ascii_case(other);
     let start = one.iter().zip(other).take_while(is_same).count();
     let end = one[start..].iter().rev().zip(other[start..].iter().rev()).take_while(is_same).count();
-    (start + end) * 100 / one.len().max(other.len()).max(1)
+    let (shared, length) = (start + end, one.len().max(other.len()));
+    let percent = shared * 100 / length.max(1);
+    if length - shared > TYPO_MAX_BYTES { percent.min(TYPO_PERCENT - 1) } else { percent }
 }
 
 #[cfg(test)]
@@ -143,5 +148,18 @@ mod tests {
             ranks.push(it.rank());
         }
         assert!(ranks.is_sorted(), "{ranks:?}");
+    }
+
+    #[test]
+    fn a_typo_is_one_short_difference() {
+        let rows = [
+            ("paid", "payed", true),
+            ("com.example.orders", "com.example.odrers", true),
+            ("com.example.orders", "com.example.users", false),
+            ("v1", "v2", false),
+        ];
+        for (one, other, is_typo) in rows {
+            assert_eq!(likeness(one.as_bytes(), other.as_bytes()) >= TYPO_PERCENT, is_typo, "{one} {other}");
+        }
     }
 }
