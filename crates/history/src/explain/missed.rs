@@ -71,11 +71,22 @@ impl Search<'_> {
             (Some((here, _)), Some((there, ..))) => !here.is_typo() && there.passed > here.passed,
             _ => false,
         };
+        let is_far = self.query.rule.is_none() && !is_elsewhere && own.first().is_some_and(|(it, _)| !it.is_near());
         let own = own.into_iter().map(|(it, rule)| self.of_own_rule(rule, it));
         let others = others
             .into_iter()
             .map(|(_, bus, rule)| missed(bus, rule, Reason::OtherBusMatches, &format!("Its bus is `{}`.", bus.name)));
-        if is_elsewhere { others.chain(own).collect() } else { own.chain(others).collect() }
+        let mut all: Vec<MissedRule> =
+            if is_elsewhere { others.chain(own).collect() } else { own.chain(others).collect() };
+        if is_far && let Some(diagnosis) = all.first_mut().and_then(|it| it.diagnosis.as_mut()) {
+            diagnosis.summary.push_str(" This is the closest rule, but it is far from matching and may be unrelated.");
+            diagnosis.advice = format!(
+                "Check that the producer uses the right bus, and that `bascule rule list --bus {}` has a rule for the \
+                 event. If it does, `--rule NAME` shows why that one missed it.",
+                self.query.bus.name
+            );
+        }
+        all
     }
 
     fn closest(&self, notes: &mut Vec<String>) -> Vec<(Distance, &Rule)> {

@@ -262,6 +262,17 @@ fn the_likeliest_rule_comes_first() {
 }
 
 #[test]
+fn a_rule_that_is_far_from_matching_is_not_blamed() {
+    for (pattern, is_far) in [(r#"{"source":["billing"]}"#, true), (r#"{"source":["shops"]}"#, false)] {
+        let mut case = Case::new();
+        case.unmatched().add_rule(RULE.0, 1, "paid", pattern);
+        let it = answer(&case.facts()).diagnosis.unwrap();
+        let said = (it.summary.contains("may be unrelated"), it.advice.contains("`bascule rule list --bus shop`"));
+        assert_eq!(said, (is_far, is_far), "{it:?}");
+    }
+}
+
+#[test]
 fn many_rules_give_a_short_answer_and_a_large_event_limits_the_work() {
     let mut case = Case::new();
     case.unmatched().add_rule(RULE.0, 1, "paid", r#"{"source":["shop"],"detail-type":["Placd"]}"#);
