@@ -71,15 +71,17 @@ pub(super) const REASONS: &[(Reason, &str, &str)] = &[
     (
         Reason::NotFound,
         "The history of the bus has no such event.",
-        "Check the id, the bus, the account and the region. A denied, throttled or invalid put gets no id; see \
-         `bascule audit lookup --category all --event-name PutEvents`. The AWS endpoint returns an id for a bus that \
-         does not exist, and drops the event.",
+        "Check the id, the bus, the account and the region. A denied, throttled or invalid put gets no id. The \
+         AWS endpoint returns an id for a bus that does not exist, and drops the event. Look for both with \
+         `bascule audit lookup --category all --event-name PutEvents --refused`.",
     ),
     (
         Reason::HistoryIncomplete,
         "The event was not found, but a part of the history is missing.",
-        "If a node did not answer, ask again when it is back: only the node that received an unmatched event knows it. \
-         If the event cannot be in the missing part, check the id, the bus, the account and the region.",
+        "If a node did not answer, ask again when it is back: only the node that received an unmatched event \
+         knows it. If the event cannot be in the missing part, check the id, the bus, the account and the region. \
+         Look for a put that failed or named a missing bus with `bascule audit lookup --category all --event-name \
+         PutEvents --refused`.",
     ),
     (Reason::PutRefused, "The bus refused the event, and told its sender.", "Fix the cause, and put the event again."),
     (
@@ -106,7 +108,7 @@ pub(super) const REASONS: &[(Reason, &str, &str)] = &[
     (
         Reason::RuleHasNoTarget,
         "The rule matches, but has no target.",
-        "Add one with `bascule target put --bus {bus} --rule {rule}`, and put the event again.",
+        "Add one with `bascule target put --bus {bus} --rule {rule} --id ID --arn ARN`, and put the event again.",
     ),
     (
         Reason::RuleChanged,
@@ -150,8 +152,8 @@ pub(super) const REASONS: &[(Reason, &str, &str)] = &[
     (
         Reason::PermissionDenied,
         "A policy denies the delivery.",
-        "Grant the permission to the rule's role, or in the target's policy. The event is then delivered, \
-         unless it has reached its maximum age.",
+        "Grant the permission to the rule's role with `bascule role put-policy`, or in the target's policy. The \
+         event is then delivered, unless it has reached its maximum age.",
     ),
     (
         Reason::RegionOnly,
@@ -161,7 +163,7 @@ pub(super) const REASONS: &[(Reason, &str, &str)] = &[
     (
         Reason::KeyUnavailable,
         "An encryption key of the bus, queue or connection cannot be used.",
-        "Enable the key with `bascule encryption-key enable`, or restore its provider. The event is then \
+        "Enable the key with `bascule encryption-key enable NAME`, or restore its provider. The event is then \
          delivered.",
     ),
     (
@@ -216,7 +218,8 @@ pub(super) const REASONS: &[(Reason, &str, &str)] = &[
     (
         Reason::TransformFailed,
         "The target's input path or template did not give valid JSON.",
-        "Correct it with `bascule target put`, and try it with `bascule target test --dry-run`.",
+        "Correct it with `bascule target put`, and try it with `bascule target test --bus {bus} --rule {rule} \
+         --id {target} --dry-run --detail JSON`.",
     ),
     (
         Reason::RequestInvalid,
