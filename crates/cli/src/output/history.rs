@@ -145,12 +145,16 @@ fn delivery_lines(delivery: &ExplainedDelivery, top: &Diagnosis) -> Vec<String> 
         _ => format!("  rule `{rule_name}`, target `{target_id}` ({target_arn}): {}", outcome(&diagnosis)),
     }];
     let mut previous = 0;
-    for attempt in &delivery.attempts {
+    for repeats in delivery.attempts.chunk_by(is_repeated) {
+        let [attempt, later @ ..] = repeats else { continue };
         if attempt.number > previous + 1 {
             lines.push(format!("    … {} attempts are not listed", attempt.number - previous - 1));
         }
         previous = attempt.number;
         lines.push(attempt_line(attempt));
+        if let Some(last) = later.last() {
+            lines.push(format!("    {}  still the same", time(last.start_time.as_ref().and_then(millis))));
+        }
     }
     if let Some(next) = &delivery.next_attempt_time {
         lines.push(format!("    {}  the next attempt is due", time(millis(next))));
@@ -164,6 +168,11 @@ fn delivery_lines(delivery: &ExplainedDelivery, top: &Diagnosis) -> Vec<String> 
         lines.extend((!diagnosis.advice.is_empty()).then(|| format!("    do:  {}", diagnosis.advice)));
     }
     lines
+}
+
+/// An attempt that a key or a policy prevents keeps its number, and recurs every few seconds.
+fn is_repeated(one: &DeliveryAttempt, next: &DeliveryAttempt) -> bool {
+    one.number == next.number && one.result == next.result && one.error_message == next.error_message
 }
 
 fn attempt_line(attempt: &DeliveryAttempt) -> String {
@@ -201,4 +210,27 @@ fn outcome(diagnosis: &Diagnosis) -> &'static str {
 
 fn reason(diagnosis: &Diagnosis) -> &'static str {
     diagnosis.reason().as_str_name().trim_start_matches("DIAGNOSIS_REASON_")
+}
+
+#[cfg(test)]
+mod tests {
+    use bascule_api::v1::DeliveryAttemptResult;
+
+    use super::*;
+
+    #[test]
+    fn an_attempt_that_stays_prevented_takes_two_lines() {
+        let attempt = |result: DeliveryAttemptResult| DeliveryAttempt {
+            number: 1,
+            result: result.into(),
+            ..DeliveryAttempt::default()
+        };
+        let mut attempts = vec![attempt(DeliveryAttemptResult::KeyUnavailable); 9];
+        attempts.push(attempt(DeliveryAttemptResult::Delivered));
+        let delivery = ExplainedDelivery { attempts, ..ExplainedDelivery::default() };
+        let lines = delivery_lines(&delivery, &Diagnosis::default());
+        let expected =
+            ["    -  attempt 1, 0 ms, KEY_UNAVAILABLE", "    -  still the same", "    -  attempt 1, 0 ms, DELIVERED"];
+        assert_eq!(lines[1..].join("\n"), expected.join("\n"));
+    }
 }

@@ -50,11 +50,13 @@ pub async fn run(args: ExplainArgs, ctx: &mut CliContext) -> Result<CliOutcome, 
             listed => listed?,
         },
     };
-    let answers = ask(&client, &args.id, &args.rule.unwrap_or_default(), &buses, &mut notes).await?;
+    // An id from a file or a clipboard often has a line end.
+    let id = args.id.trim();
+    let answers = ask(&client, id, &args.rule.unwrap_or_default(), &buses, &mut notes).await?;
     let (mut found, unknown): (Vec<_>, Vec<_>) = answers.into_iter().partition(|it| !it.arrivals.is_empty());
     if found.is_empty() {
         let least_sure = unknown.iter().max_by_key(|it| reason(it) == DiagnosisReason::HistoryIncomplete);
-        let view = history::not_found(&args.id, least_sure, &unknown, &notes);
+        let view = history::not_found(id, least_sure, &unknown, &notes);
         return Ok(CliOutcome { exit: Exit::Negative, ..CliOutcome::done(view) });
     }
     // Buses that could not be asked matter less now, and the hop names its own.
@@ -65,7 +67,7 @@ pub async fn run(args: ExplainArgs, ctx: &mut CliContext) -> Result<CliOutcome, 
     }
     follow(&client, &mut found, &mut notes).await;
     found.sort_by_key(|it| it.arrivals.first().and_then(|it| it.received_time).map(|it| (it.seconds, it.nanos)));
-    Ok(CliOutcome::done(history::explanation(&args.id, headline(&found), &found, &notes)))
+    Ok(CliOutcome::done(history::explanation(id, headline(&found), &found, &notes)))
 }
 
 async fn bus_names(client: &ApiClient) -> Result<Vec<String>, Error> {
