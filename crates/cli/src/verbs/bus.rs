@@ -88,13 +88,13 @@ pub struct BusSettingsArgs {
     #[arg(long, value_name = "ARN")]
     dead_letter_arn: Option<String>,
     /// Steps to write to the bus's delivery log
-    #[arg(long, value_name = "LEVEL")]
+    #[arg(long, value_name = "LEVEL", ignore_case = true)]
     log_level: Option<Level>,
     /// Event content in logged steps, in plain text; `--log-level` without this means `none`
-    #[arg(long, value_name = "DETAIL", requires = "log_level")]
+    #[arg(long, value_name = "DETAIL", ignore_case = true, requires = "log_level")]
     log_detail: Option<Detail>,
     /// Where the log goes; may be repeated, and replaces earlier destinations. At first it is the log group
-    #[arg(long, value_name = "DESTINATION", value_delimiter = ',', requires = "log_level")]
+    #[arg(long, value_name = "DESTINATION", value_delimiter = ',', ignore_case = true, requires = "log_level")]
     log_to: Vec<Destination>,
     /// Name of the log group, in place of `/aws/vendedlogs/events/event-bus/NAME`
     #[arg(long, value_name = "NAME", requires = "log_level")]
@@ -179,7 +179,8 @@ pub struct Describe {
 /// The bus settings to update.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true)
-    .args(["description", "kms_key_identifier", "dead_letter_arn", "log_level", "audit_full_events", "region_only"]))]
+    .args(["description", "kms_key_identifier", "dead_letter_arn", "log_level", "log_detail", "log_to", "log_group"])
+    .args(["audit_full_events", "region_only"]))]
 pub struct Update {
     /// Name or ARN
     name: String,
