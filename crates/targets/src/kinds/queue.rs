@@ -20,6 +20,7 @@ use bascule_routing::error::EntryError;
 use bascule_routing::payload_crypto::FrameBinding;
 use bascule_routing::queue_space::{QueueReservation, ReserveError, SizeSources};
 use bascule_routing::view::{self, Lane, View};
+use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::codec::shard::{Command, Enqueue, Kind};
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::query::QueueSize;
@@ -101,6 +102,15 @@ fn limited(view: &View, queue: Uid) -> Option<&Settings> {
     view.queue_by_uid(queue).filter(|queue| queue.has_limit()).map(|queue| &queue.settings)
 }
 
+/// Returns the payload in a form that every node can read. A span or a test event may have added W3C trace context.
+fn storable(view: &View, payload: &Payload) -> Payload {
+    let mut payload = payload.clone();
+    if !view.cluster.as_ref().is_some_and(|cluster| cluster.has(Feature::TraceContext)) {
+        payload.keep_only_xray_header();
+    }
+    payload
+}
+
 impl QueueInvoker {
     async fn send(&self, target: &Target, invocation: &Invocation<'_>) -> Result<AttemptOutcome, AttemptOutcome> {
         let found = invocation.view.queue_of(&target.arn).ok_or_else(|| {
@@ -112,7 +122,8 @@ impl QueueInvoker {
         let bus = invocation.view.bus_by_uid(invocation.binding.bus).ok_or(AttemptOutcome::Cancelled)?;
         let binding = FrameBinding { kind: RecordKind::Input, ..invocation.binding };
         let key = invocation.view.keys.own_key(queue).unwrap_or(bus.key);
-        let frame = self.ports.crypto.encrypt(&invocation.view, key, binding, &invocation.payload).await;
+        let payload = storable(&invocation.view, &invocation.payload);
+        let frame = self.ports.crypto.encrypt(&invocation.view, key, binding, &payload).await;
         let frame = frame.map_err(|error| AttemptOutcome::NoKey { message: error.to_string() })?;
         // Held until the message is stored.
         let _reserved = match limited(&invocation.view, queue) {
@@ -142,7 +153,8 @@ impl QueueInvoker {
     ) -> Result<AttemptOutcome, AttemptOutcome> {
         let (put, view) = (&self.ports.put, &invocation.view);
         let failed = |error: EntryError| AttemptOutcome::failed(DeadLetterCode::InternalError, error.to_string());
-        let message = put.new_message(view, queue, &invocation.payload, queue.delay_s).await.map_err(failed)?;
+        let payload = storable(view, &invocation.payload);
+        let message = put.new_message(view, queue, &payload, queue.delay_s).await.map_err(failed)?;
         let _reserved = match limited(view, queue.uid) {
             Some(settings) => Some(self.reserve(view, (queue.uid, settings), message.frame.len() as u64).await?),
             None => None,
@@ -172,5 +184,19 @@ impl QueueInvoker {
             Ok(Err(error)) => Err(AttemptOutcome::internal(error)),
             Err(_) => Err(AttemptOutcome::internal("the messages of the queue are still being counted")),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bascule_model::trace::TraceContext;
+
+    use super::{Payload, View, storable};
+
+    #[test]
+    fn below_its_feature_level_a_trace_context_is_stored_as_a_trace_header() {
+        let context = TraceContext { trace_id: [1; 16], span_id: [2; 8], flags: 1, state: "a=1".to_owned() };
+        let stored = storable(&View::default(), &Payload::default().with_trace(Some(&context)));
+        assert_eq!(stored, Payload { trace_header: context.xray(), ..Payload::default() });
     }
 }
