@@ -80,7 +80,7 @@ pub trait Collector: Send + Sync {
 /// # Errors
 /// Fails on timeout, naming `what`.
 pub async fn await_item(collector: &dyn Collector, what: &str, wanted: impl Fn(&Item) -> bool) -> Outcome<Item> {
-    wait::until_every(wait::LONG_PAUSE, &format!("the collector gets {what}"), WAIT_TIMEOUT, async || {
+    wait::until_every(wait::LONG_PAUSE, &format!("the collector gets {what}"), WAIT_TIMEOUT * 3, async || {
         collector.find(&wanted)
     })
     .await

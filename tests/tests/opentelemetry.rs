@@ -73,19 +73,22 @@ async fn check_one_trace(collector: &dyn Collector, protocol: &str) -> Outcome {
         Nodes::form(&Plan { groups: 2, ways: Ways::Straight, environment: environment.collect(), ..Plan::zones(3) })
             .await?;
     let (receiver, client) = (nodes.receiver()?, nodes.client(1).await?);
+    // This comes first, because the pause between retries grows for as long as the webhook fails.
+    client.put_one(order(2, true)).await?;
+    check_metrics_and_logs(collector).await?;
     receiver.behave("/hook", "/status/503")?;
     client.webhook("hook", PATTERN, &receiver.url("/hook")).await?;
     export_span(collector, "checkout", PRODUCER_SPAN, "")?;
     let event_id = client.put_one(order(1, true)).await?;
 
-    let put = await_item(collector, "the put's span", |it| it.name == "send default").await?;
+    let put =
+        await_item(collector, "the put's span", |it| it.name == "send default" && it.trace_id == trace_id(1)).await?;
     let is_failure = |it: &Item| it.name == "process default" && it.attribute("http.response.status_code") == "503";
     let failed = await_item(collector, "the span of a failed attempt", is_failure).await?;
     ensure!(
         failed.is_error && !failed.attribute("error.type").is_empty() && failed.parent_id == put.span_id,
         "{failed:?}"
     );
-    check_metrics_and_logs(collector).await?;
     let killed = failed.attribute("service.instance.id");
     nodes.node_mut(killed.rsplit('/').next().context("no node")?.parse()?)?.kill9()?;
     receiver.behave("/hook", "/ok")?;
