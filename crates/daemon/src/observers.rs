@@ -63,7 +63,7 @@ impl Observers {
         let exporter = otlp::start(settings, bootstrap, env, registry);
         let log = delivery_log::start(settings, bootstrap, views, &exporter, env, meter, runtimes)?;
         let metrics = metrics::start(folder, bootstrap, views, env, &registry.registry(), runtimes)?;
-        let history = history::start(settings, folder, bootstrap, views, env, meter, runtimes)?;
+        let history = history::start(settings, folder, bootstrap, views, env, meter, runtimes);
         let mut readers: Vec<Arc<dyn Reader>> = vec![Arc::clone(&metrics) as _, Arc::clone(&log) as _];
         readers.extend(history.reader());
         readers.extend(exporter.sampler().map(|_| spans::reader(&exporter)));

@@ -16,17 +16,14 @@ use crate::base_services::BaseServices;
 use crate::bootstrap::Bootstrap;
 use crate::config::Settings;
 use crate::data_dir::DataDir;
-use crate::error::Error;
 use crate::runtimes::Runtimes;
 use crate::system::Env;
 
 /// The history's folder in the data folder.
 const FOLDER: &str = "history";
 
-/// Opens the history, or deletes it if it is off.
-///
-/// # Errors
-/// Never fails: the history reports its problems as gaps, and does not stop the node.
+/// Opens the history, or deletes it if it is off. It reports its problems as gaps, and does not stop the node.
+#[must_use]
 pub fn start(
     settings: &Settings,
     folder: &DataDir,
@@ -35,7 +32,7 @@ pub fn start(
     env: &Env,
     meter: &Meter,
     runtimes: &Runtimes,
-) -> Result<Arc<History>, Error> {
+) -> Arc<History> {
     let (thresholds, data, config) = (settings.space, folder.path().to_owned(), settings.history);
     let disk_allowance = move |used_bytes: u64| {
         let disk = thresholds.measure(&data, DiskPressure::Ample);
@@ -51,7 +48,7 @@ pub fn start(
         spawn: runtimes.tasks(),
         disk_allowance: Box::new(disk_allowance),
     };
-    Ok(History::start(config, ports, meter))
+    History::start(config, ports, meter)
 }
 
 /// Lets the history ask the other nodes, and answer them.
