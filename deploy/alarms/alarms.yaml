@@ -1,7 +1,7 @@
 # Alarms for a whole account: `bascule apply` this folder. Add EventBusName and Rule to narrow one. See docs/alarms.md.
 Alarms:
 - Name: failed-invocations
-  Description: Deliveries failed for good. See docs/troubleshooting.md#dead-letters
+  Description: Deliveries failed permanently. See docs/troubleshooting.md#dead-letters
   MetricName: FailedInvocations
   EvaluationPeriods: 5
   DatapointsToAlarm: 1

@@ -45,7 +45,7 @@ groups:
     expr: rule:failed_invocations:increase10m > 0
     labels: {severity: warning}
     annotations:
-      summary: Deliveries of rule {{ $labels.rule }} on bus {{ $labels.bus }} failed for good.
+      summary: Deliveries of rule {{ $labels.rule }} on bus {{ $labels.bus }} failed permanently.
       runbook_url: docs/troubleshooting.md#dead-letters
   - alert: BasculeRuleBacklog
     expr: max by (job, account, bus, rule) (bascule_rule_backlog_age_seconds) > 300

@@ -128,9 +128,9 @@ metrics! {
         ["bascule_bus_triggered_rules_total"];
     InvocationsCreated Count Rule "Deliveries that new events need, one per target"
         ["bascule_bus_invocations_created_total", "bascule_rule_invocations_created_total"];
-    Invocations Count Rule "Deliveries that succeeded or failed for good"
+    Invocations Count Rule "Deliveries that succeeded or failed permanently"
         ["bascule_bus_invocations_total", "bascule_rule_invocations_total"];
-    FailedInvocations Count Rule "Deliveries that failed for good"
+    FailedInvocations Count Rule "Deliveries that failed permanently"
         ["bascule_bus_failed_invocations_total", "bascule_rule_failed_invocations_total"];
     InvocationAttempts Count Rule "Attempts to deliver, including retries"
         ["bascule_bus_invocation_attempts_total", "bascule_rule_invocation_attempts_total"];

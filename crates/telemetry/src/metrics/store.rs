@@ -112,7 +112,7 @@ impl Store {
             }
             let frame = self.open_frame(tier, &|_| true);
             self.tiers[tier].push(frame, resolution, now_s);
-            // Otherwise the first rules to match would keep their places for good. Their past stays in the frames.
+            // Otherwise the first rules to match would keep their places forever. Their past stays in the frames.
             if tier + 1 == RESOLUTIONS.len() && std::mem::take(&mut self.is_crowded) {
                 self.retain(&|series| !series.open[tier].tallies().is_empty());
             }
