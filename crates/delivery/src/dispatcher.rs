@@ -260,6 +260,7 @@ impl Dispatcher {
             *self.open_breakers.lock() = state.delivery_state.open_breakers();
             let mut commands = state.delivery_state.commands(now);
             state.steps.add_to(&mut commands);
+            self.context.meters.unrecorded(state.steps.take_dropped());
             if !commands.is_empty() {
                 let (context, group, term) = (Arc::clone(&self.context), self.group, self.term);
                 state.answer = Some(Box::pin(async move { context.propose.shard(group, Some(term), commands).await }));

@@ -17,6 +17,7 @@ pub(crate) struct DeliveryMetrics {
     broken: Counter<u64>,
     full: Counter<u64>,
     dead_letters: Counter<u64>,
+    unrecorded: Counter<u64>,
 }
 
 impl DeliveryMetrics {
@@ -39,8 +40,12 @@ impl DeliveryMetrics {
             .u64_counter("bascule.delivery.dead_letters")
             .with_description("Dead letters written to a dead-letter queue or to the table of a bus.")
             .build();
+        let unrecorded = meter
+            .u64_counter("bascule.delivery.attempts.unrecorded")
+            .with_description("Attempts that the history lacks, because too many failed between two checkpoints.")
+            .build();
         // A counter is exported only once it has a value, and an alert on its rate would miss the first increase.
-        for counter in [&broken, &full, &dead_letters] {
+        for counter in [&broken, &full, &dead_letters, &unrecorded] {
             counter.add(0, &[]);
         }
         for kind in kinds::labels() {
@@ -48,11 +53,17 @@ impl DeliveryMetrics {
                 attempts.add(0, &[KeyValue::new("kind", kind), KeyValue::new("outcome", outcome)]);
             }
         }
-        Self { attempts, durations, broken, full, dead_letters }
+        Self { attempts, durations, broken, full, dead_letters, unrecorded }
     }
 
     pub(crate) fn dead_lettered(&self, letters: u64) {
         self.dead_letters.add(letters, &[]);
+    }
+
+    pub(crate) fn unrecorded(&self, attempts: u64) {
+        if attempts > 0 {
+            self.unrecorded.add(attempts, &[]);
+        }
     }
 
     pub(crate) fn count_restart(&self) {

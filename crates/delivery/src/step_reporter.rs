@@ -89,6 +89,8 @@ pub(crate) struct StepReporter {
     /// The attempts for the next proposal, and their encoded size.
     attempts: Vec<Attempt>,
     attempt_bytes: usize,
+    /// The number of attempts that did not fit.
+    dropped: u64,
     /// The attempts in the proposal in flight.
     sent_attempts: Vec<Attempt>,
     /// The dead letters that are not confirmed yet, by target and sequence.
@@ -105,6 +107,7 @@ impl StepReporter {
             steps,
             attempts: Vec::new(),
             attempt_bytes: 0,
+            dropped: 0,
             sent_attempts: Vec::new(),
             letters: BTreeMap::new(),
             sent_letters: Vec::new(),
@@ -127,7 +130,14 @@ impl StepReporter {
             // A field's tag and length take up to three bytes.
             self.attempt_bytes += codec::size(&attempt) + 3;
             self.attempts.push(attempt);
+        } else {
+            self.dropped += 1;
         }
+    }
+
+    /// Returns how many attempts the history will lack, since the last call.
+    pub(crate) fn take_dropped(&mut self) -> u64 {
+        std::mem::take(&mut self.dropped)
     }
 
     pub(crate) fn throttled(&mut self, view: &View, target: Uid, now: Millis) {
@@ -222,6 +232,8 @@ mod tests {
         for sequence in 0..10_000 {
             reporter.keep(Attempt { sequence, message: "x".repeat(1_000), ..Attempt::default() });
         }
-        assert!((500..=ATTEMPTS_LIMIT_BYTES / 1_000).contains(&sent(&mut reporter).len()));
+        let kept = sent(&mut reporter).len();
+        assert!((500..=ATTEMPTS_LIMIT_BYTES / 1_000).contains(&kept));
+        assert_eq!(kept as u64 + reporter.take_dropped(), 10_000);
     }
 }

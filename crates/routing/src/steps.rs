@@ -30,7 +30,7 @@ pub enum Step<'a> {
     Arrived(&'a Arrival<'a>),
     /// An attempt ended. A direct queue target has one successful attempt, right after its event's arrival.
     Attempted(&'a Attempted<'a>),
-    /// A delivery failed for good, and its dead letter was stored or dropped.
+    /// A delivery failed permanently, and its dead letter was stored or dropped.
     GaveUp(&'a GaveUp<'a>),
     /// A delivery was due, but had to wait for its target's rate limit. At most once a second per lane.
     Throttled(&'a Lane),
@@ -105,7 +105,7 @@ pub struct Attempted<'a> {
     pub span: Option<&'a Span>,
 }
 
-/// A delivery that failed for good.
+/// A delivery that failed permanently.
 pub struct GaveUp<'a> {
     /// The target.
     pub lane: &'a Lane,
