@@ -6,6 +6,7 @@
 
 mod answer;
 mod delivery;
+mod hints;
 mod live;
 mod missed;
 mod reasons;

@@ -11,6 +11,7 @@ use bascule_pattern::matcher::Scratch;
 use bascule_routing::view::{Bus, Rule};
 use bascule_statemachine::codec::shard::OriginKind;
 
+use super::hints::FieldNames;
 use super::reasons::{Names, quote};
 use crate::record::EventRecord;
 
@@ -18,6 +19,8 @@ use crate::record::EventRecord;
 const RULES_LIMIT_COUNT: usize = 5;
 /// The most rules of other buses.
 const OTHER_RULES_LIMIT_COUNT: usize = 3;
+/// The most rules whose fields are tried at other paths of the event.
+const MISPLACED_LIMIT_COUNT: usize = 20;
 /// The most fields per rule.
 const FIELDS_LIMIT_COUNT: usize = 10;
 /// The most comparisons for one answer. They suffice for 100,000 rules of ten fields each.
@@ -55,24 +58,34 @@ impl Search<'_> {
     /// Returns the rules, the likeliest first. Adds a note if not all were examined or are shown.
     pub(super) fn run(&self, notes: &mut Vec<String>) -> Vec<MissedRule> {
         let is_unmatched = self.query.rule.is_some() || self.matched.is_empty();
-        let own = self.closest(notes);
-        let near_count = own.iter().take_while(|(it, _)| it.is_near()).count();
+        let mut own = self.closest(notes);
+        // The names of the event's fields are content, and the order of the rules must not reveal them either.
+        let is_needed = self.query.shows_content && !own.is_empty();
+        let names = if is_needed { FieldNames::of(self.text) } else { FieldNames::default() };
+        let misplaced = self.misplaced(&own, &names);
+        let is_misplaced = |rule: &Rule| misplaced.contains(&rule.uid.0);
+        let is_near = |it: Distance, rule: &Rule| it.is_near() || is_misplaced(rule);
+        own.sort_by_key(|(it, rule)| (it.failed > 0, !is_misplaced(rule)));
+        let near_count = own.iter().take_while(|(it, rule)| is_near(*it, rule)).count();
         if near_count > RULES_LIMIT_COUNT {
             let more = near_count - RULES_LIMIT_COUNT;
             notes.push(format!("{more} more rules nearly match. Name a rule to see why it missed the event."));
         }
         // A rule that is further off is shown only if no rule got the event. Then the closest is always shown.
-        let is_shown = |at: usize, it: Distance| it.is_near() || (is_unmatched && (at == 0 || it.passed > 0));
+        let is_shown = |at: usize, it: Distance| at < near_count || (is_unmatched && (at == 0 || it.passed > 0));
         let own = own.into_iter().enumerate().filter(|(at, (it, _))| is_shown(*at, *it));
         let own: Vec<(Distance, &Rule)> = own.map(|(_, rule)| rule).take(RULES_LIMIT_COUNT).collect();
         let others = if is_unmatched { self.on_other_buses() } else { Vec::new() };
         // A rule elsewhere is the better guess if it matches more fields than the closest one here, unless that has a typo.
         let is_elsewhere = match (own.first(), others.first()) {
-            (Some((here, _)), Some((there, ..))) => !here.is_typo() && there.passed > here.passed,
+            (Some((here, rule)), Some((there, ..))) => {
+                !here.is_typo() && !is_misplaced(rule) && there.passed > here.passed
+            }
             _ => false,
         };
-        let is_far = self.query.rule.is_none() && !is_elsewhere && own.first().is_some_and(|(it, _)| !it.is_near());
-        let own = own.into_iter().map(|(it, rule)| self.of_own_rule(rule, it));
+        let is_far =
+            self.query.rule.is_none() && !is_elsewhere && own.first().is_some_and(|(it, rule)| !is_near(*it, rule));
+        let own = own.into_iter().map(|(it, rule)| self.of_own_rule(rule, it, &names));
         let others = others
             .into_iter()
             .map(|(_, bus, rule)| missed(bus, rule, Reason::OtherBusMatches, &format!("Its bus is `{}`.", bus.name)));
@@ -114,6 +127,16 @@ impl Search<'_> {
         found
     }
 
+    /// Returns the uids of the rules that fail only because the event has their fields with another case or depth.
+    fn misplaced(&self, rules: &[(Distance, &Rule)], names: &FieldNames) -> BTreeSet<u64> {
+        let mut budget = WORK_LIMIT_COUNT;
+        let failing = rules.iter().filter(|(it, _)| it.failed > 0);
+        let patterns = failing.filter_map(|(_, rule)| Some((rule.uid.0, rule.pattern.as_ref()?)));
+        let likely = patterns.filter(|(_, pattern)| names.has_elsewhere(pattern)).take(MISPLACED_LIMIT_COUNT);
+        let found = likely.filter(|(_, pattern)| names.matches_elsewhere(pattern, self.event, &mut budget));
+        found.map(|(uid, _)| uid).collect()
+    }
+
     /// Returns the enabled rules of other buses that match, those with the most fields first.
     fn on_other_buses(&self) -> Vec<(Distance, &Bus, &Rule)> {
         // Only a producer can choose the wrong bus.
@@ -139,7 +162,7 @@ impl Search<'_> {
         found
     }
 
-    fn of_own_rule(&self, rule: &Rule, distance: Distance) -> MissedRule {
+    fn of_own_rule(&self, rule: &Rule, distance: Distance, names: &FieldNames) -> MissedRule {
         let bus = &self.query.bus;
         let is_changed = rule.changed_at.0 > self.record.control_index;
         let changed = if is_changed { " The rule was created or changed after the event." } else { "" };
@@ -155,7 +178,7 @@ impl Search<'_> {
         let fields = failing.into_iter().map(|it| FieldMismatch {
             path: quote(&it.path),
             expected: quote(&it.expected),
-            found: if self.query.shows_content { it.found.to_string() } else { String::new() },
+            found: if self.query.shows_content { names.found(&it) } else { String::new() },
         });
         let fields: Vec<FieldMismatch> = fields.collect();
         let sentences = fields.iter().map(|FieldMismatch { path, expected, found }| match found.as_str() {

@@ -273,6 +273,53 @@ fn a_rule_that_is_far_from_matching_is_not_blamed() {
 }
 
 #[test]
+fn a_field_with_another_case_or_depth_is_named_and_ranks_above_a_typo() {
+    let (state, top) = (r#"{"detail":{"state":["paid"]}}"#, r#"{"state":["paid"]}"#);
+    let deep = format!(r#"{{"State":"paid","a":{}1{}}}"#, "[".repeat(900), "]".repeat(900));
+    let rows = [
+        (state, r#"{"State":"paid"}"#, "paid", "`detail.State`"),
+        (state, r#"{"order":{"state":"paid"}}"#, "paid", "`detail.order.state`"),
+        (state, r#"{"orders":[{"state":["new","paid"]}]}"#, "paid", "`detail.orders.state`"),
+        (top, r#"{"state":"paid"}"#, "paid", "`detail.state`"),
+        (state, deep.as_str(), "paid", "`detail.State`"),
+        // The rule would not match with the right name either.
+        (r#"{"source":["shop"],"detail":{"state":["paid"]}}"#, r#"{"State":"new"}"#, "typo", "`detail.State`"),
+    ];
+    for (pattern, detail, first, path) in rows {
+        for shows_content in [true, false] {
+            let mut case = Case::new();
+            case.unmatched().add_rule(RULE.0, 1, "paid", pattern);
+            case.add_rule(20, 1, "typo", r#"{"source":["shops"]}"#);
+            case.content = Ok(format!(r#"{{"source":"shop","detail":{detail}}}"#));
+            case.shows_content = shows_content;
+            let found = answer(&case.facts());
+            let diagnoses = found.missed_rules.iter().filter_map(|it| it.diagnosis.as_ref());
+            let text: String = diagnoses.map(|it| it.summary.as_str()).collect();
+            assert_eq!(found.missed_rules[0].rule_name, if shows_content { first } else { "typo" }, "{text}");
+            assert_eq!(text.contains(&format!("no value (the event has {path};")), shows_content, "{text}");
+            assert!(!text.contains("may be unrelated"), "{text}");
+        }
+    }
+}
+
+#[test]
+fn a_value_of_the_other_type_is_said_in_words() {
+    let rows = [
+        ("250", r#""250""#, r#""250" (a string, but the pattern has a number)"#),
+        (r#"{"numeric":[">",9]}"#, r#""250""#, r#""250" (a string, but the pattern has a number)"#),
+        (r#""250""#, "250", "250 (a number, but the pattern has a string)"),
+        ("250", r#""251""#, r#""251""#),
+        ("250", "251", "251"),
+    ];
+    for (expected, value, said) in rows {
+        let mut case = Case::new();
+        case.unmatched().add_rule(RULE.0, 1, "paid", &format!(r#"{{"detail":{{"sum":[{expected}]}}}}"#));
+        case.content = Ok(format!(r#"{{"source":"shop","detail":{{"sum":{value}}}}}"#));
+        assert_eq!(answer(&case.facts()).missed_rules[0].mismatches[0].found, said, "{expected}");
+    }
+}
+
+#[test]
 fn many_rules_give_a_short_answer_and_a_large_event_limits_the_work() {
     let mut case = Case::new();
     case.unmatched().add_rule(RULE.0, 1, "paid", r#"{"source":["shop"],"detail-type":["Placd"]}"#);
