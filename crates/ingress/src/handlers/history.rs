@@ -13,6 +13,7 @@ use bascule_api::v1::{
 use bascule_model::arn::Arn;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::id::EventId;
+use bascule_model::limits::{DETAIL_TYPE_LIMIT_CHARS, PUT_EVENTS_LIMIT_BYTES};
 use bascule_model::name::RuleName;
 use bascule_model::time::Millis;
 use bascule_routing::view::{Bus, View};
@@ -81,8 +82,11 @@ fn check_search(permit: &Authorized, request: SearchEventsRequest) -> Result<Sea
             Ok(outcome) => outcomes.push(outcome),
         }
     }
-    let (source, detail_type) = (text("Source", &request.source, 256)?, text("DetailType", &request.detail_type, 128)?);
-    let rest = format!("{outcomes:?} {} {}", from.0, to.0);
+    // Only the size of a put limits a source.
+    let source = text("Source", &request.source, PUT_EVENTS_LIMIT_BYTES)?;
+    let detail_type = text("DetailType", &request.detail_type, DETAIL_TYPE_LIMIT_CHARS)?;
+    // A token is a position, and is not bound to the times: "an hour ago" is another time in each call.
+    let rest = format!("{outcomes:?}");
     let filters: [&str; 4] = [&request.event_bus_name, &request.source, &request.detail_type, &rest];
     let limits = (PAGE_LIMIT_ITEMS, SEARCH_TOKEN_LIMIT_CHARS);
     let page = Page::check_within(permit, request.page_size, request.page_token, &filters, limits)?;
