@@ -26,6 +26,7 @@ use crate::verbs::{CliContext, CliOutcome};
 
 mod args;
 mod client;
+mod clock;
 mod context;
 mod entries;
 mod entropy;

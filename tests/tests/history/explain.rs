@@ -222,14 +222,15 @@ async fn a_search_filters_pages_and_refuses_bad_input() -> Outcome {
     for (flags, expected) in rows {
         assert_eq!(Vec::from_iter(search(flags)?.0), expected, "{flags}");
     }
-    let (first, token) = search("--limit 3")?;
+    assert!(search(&format!("--source {}", "x".repeat(300)))?.0.is_empty());
+    let (first, token) = search("--from 1d --limit 3")?;
     let page_token = token.context("no token")?;
-    let (rest, token) = search(&format!("--page-token {page_token}"))?;
+    let (rest, token) = search(&format!("--from 1d --page-token {page_token}"))?;
     assert_eq!((first.len(), rest.len(), first.is_disjoint(&rest), token), (3, 1, true, None));
     let time = |ms| Some(bascule_api::time::timestamp(bascule_model::time::Millis(ms)));
     let refused = [
         (SearchEventsRequest { source: "shop".to_owned(), page_token, ..Default::default() }, "PAGE_TOKEN_INVALID"),
-        (SearchEventsRequest { source: "x".repeat(257), ..Default::default() }, "VALIDATION_FAILED"),
+        (SearchEventsRequest { source: "x".repeat(1_048_577), ..Default::default() }, "VALIDATION_FAILED"),
         (
             SearchEventsRequest { outcomes: vec![EventOutcome::Unknown.into()], ..Default::default() },
             "VALIDATION_FAILED",

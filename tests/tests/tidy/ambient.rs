@@ -1,4 +1,4 @@
-//! Checks that time, randomness and task spawning are passed in, and that only one file accesses them directly.
+//! Checks that time, randomness and task spawning are passed in, and that only a few named files access them directly.
 
 use super::paths::{self, ScanExtent, TestOnly};
 use super::project::{self, Finding, Source};
@@ -8,6 +8,9 @@ const FILLS_THE_PORTS: &str = "crates/daemon/src/system.rs";
 
 /// openraft gets randomness from its runtime type, which takes no arguments. Simulations seed it in this file.
 const OPENRAFTS_RUNTIME: &str = "crates/replication/src/runtime.rs";
+
+/// The CLI is a program of its own, and needs the time to read "an hour ago".
+const CLI_CLOCK: &str = "crates/cli/src/clock.rs";
 
 /// What is banned, and what to do instead.
 const BANNED: &[(&[&str], &str)] = &[
@@ -57,7 +60,7 @@ fn findings(sources: &[Source]) -> Vec<Finding> {
     let tests = TestOnly::of(sources);
     let mut found = Vec::new();
     for source in sources.iter().filter(|source| {
-        ![FILLS_THE_PORTS, OPENRAFTS_RUNTIME].contains(&source.path.as_str()) && !tests.has(&source.path)
+        ![FILLS_THE_PORTS, OPENRAFTS_RUNTIME, CLI_CLOCK].contains(&source.path.as_str()) && !tests.has(&source.path)
     }) {
         let names = match paths::named(source, ScanExtent::OutsideTests) {
             Ok(names) => names,

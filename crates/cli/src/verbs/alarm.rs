@@ -15,6 +15,7 @@ use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
 use crate::client::{list_all, send_change};
 use crate::error::Error;
+use crate::inputs::time;
 use crate::output::CommandOutput;
 use crate::output::record::Record;
 use crate::verbs::pairs::parse_pairs;
@@ -92,8 +93,8 @@ pub struct Settings {
     /// sum, average, minimum, maximum or sample-count; defaults to that of the metric
     #[arg(long, value_name = "NAME", ignore_case = true, hide_possible_values = true)]
     statistic: Option<StatisticArg>,
-    /// Length of a period, a multiple of 10; 60 for a new alarm
-    #[arg(long, value_name = "SECONDS")]
+    /// Length of a period, such as `300` or `5m`; a multiple of 10 seconds; 60 for a new alarm
+    #[arg(long, value_name = "DURATION", value_parser = time::period)]
     period: Option<u32>,
     /// How many of the latest periods are evaluated; 1 for a new alarm
     #[arg(long, value_name = "COUNT")]

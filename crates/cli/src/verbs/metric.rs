@@ -43,14 +43,14 @@ pub struct Get {
     /// How a period's measurements become one value [default: the metric's first in `metric list -o wide`]
     #[arg(long, value_enum, ignore_case = true)]
     statistic: Option<StatisticArg>,
-    /// Seconds per value, a multiple of 10 [default: 60, or 3600 from more than three hours ago]
-    #[arg(long, value_name = "SECONDS", default_value_t = 0, hide_default_value = true)]
+    /// Time per value, such as `300` or `5m`; a multiple of 10 seconds [default: 60, or 3600 from more than three hours ago]
+    #[arg(long, value_name = "DURATION", value_parser = time::period, default_value_t = 0, hide_default_value = true)]
     period: u32,
-    /// The start: an RFC 3339 time, or a date in UTC [default: an hour before the end]
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    /// The start: an RFC 3339 time, a date in UTC, or a duration ago such as `1h` [default: an hour before the end]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_or_ago)]
     from: Option<Millis>,
     /// The end [default: now]
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_or_ago)]
     to: Option<Millis>,
 }
 

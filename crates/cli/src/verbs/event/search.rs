@@ -30,11 +30,11 @@ pub struct SearchArgs {
     /// Only events whose worst delivery has one of these outcomes; may be repeated
     #[arg(long = "outcome", value_name = "OUTCOME", value_delimiter = ',', ignore_case = true)]
     outcomes: Vec<Outcome>,
-    /// Only events received at or after this time, in RFC 3339 format, or this date
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    /// Only events received at or after this: an RFC 3339 time, a date in UTC, or a duration ago such as `1h`
+    #[arg(long, value_name = "TIME", value_parser = time::parse_or_ago)]
     from: Option<Millis>,
     /// Only events received before this time
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_or_ago)]
     to: Option<Millis>,
     /// Maximum number of events to list
     #[arg(long, value_name = "COUNT", default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=100_000))]

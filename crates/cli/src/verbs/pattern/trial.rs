@@ -36,11 +36,11 @@ pub struct Trial {
     /// Show which events this rule would gain and lose with the pattern
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     rule: Option<String>,
-    /// Only events from this time on: an RFC 3339 time, or a date in UTC
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    /// Only events from this time on: an RFC 3339 time, a date in UTC, or a duration ago such as `1h`
+    #[arg(long, value_name = "TIME", value_parser = time::parse_or_ago)]
     from: Option<Millis>,
     /// Only events before this time
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_or_ago)]
     to: Option<Millis>,
     /// Maximum number of events to read
     #[arg(long, value_name = "COUNT", default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..))]

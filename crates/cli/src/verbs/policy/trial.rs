@@ -34,11 +34,11 @@ pub struct Trial {
     /// The inline policy of the user or role to replace or add [default for a role: its trust policy]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Only calls from this time on: an RFC 3339 time, or a date in UTC
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    /// Only calls from this time on: an RFC 3339 time, a date in UTC, or a duration ago such as `1h`
+    #[arg(long, value_name = "TIME", value_parser = time::parse_or_ago)]
     from: Option<Millis>,
     /// Only calls before this time
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_or_ago)]
     to: Option<Millis>,
     /// Leave out allowed puts, sends, receives and acknowledgements, which need `bascule:ReadAuditData`
     #[arg(long)]

@@ -6,6 +6,7 @@ use bascule_api::iam::v1::AssumeRoleRequest;
 use clap::Args;
 
 use crate::error::Error;
+use crate::inputs::time;
 use crate::output::{CommandOutput, session};
 use crate::quote;
 use crate::session::VARIABLE;
@@ -129,34 +130,8 @@ fn usage_lines(same: &str) -> Vec<String> {
 
 /// Parses a duration such as `1h30m`, `45m`, `900s` or `900` into seconds.
 fn seconds(text: &str) -> Result<u32, String> {
-    let wrong = || "expected a duration such as `45m`, `1h30m` or `900s`".to_owned();
-    let (mut total, mut count) = (0_u32, None::<u32>);
-    let mut below = u32::MAX;
-    for c in text.chars() {
-        if let Some(digit) = c.to_digit(10) {
-            count = Some(count.unwrap_or(0).checked_mul(10).and_then(|ten| ten.checked_add(digit)).ok_or_else(wrong)?);
-            continue;
-        }
-        let unit = match c {
-            'h' => 3_600,
-            'm' => 60,
-            's' => 1,
-            _ => return Err(wrong()),
-        };
-        // Require strictly descending units, to catch typos such as `1m1h`.
-        if unit >= below {
-            return Err(wrong());
-        }
-        below = unit;
-        let part = count.take().and_then(|count| count.checked_mul(unit)).ok_or_else(wrong)?;
-        total = total.checked_add(part).ok_or_else(wrong)?;
-    }
-    match (count, below) {
-        (None, below) if below < u32::MAX => {}
-        // A bare number is in seconds.
-        (Some(count), u32::MAX) => total = count,
-        _ => return Err(wrong()),
-    }
+    let total =
+        time::duration(text, time::HOUR_SECONDS).ok_or("expected a duration such as `45m`, `1h30m` or `900s`")?;
     // The API would treat 0 as the default duration.
     if total == 0 { Err("a session must last at least 15m".to_owned()) } else { Ok(total) }
 }
