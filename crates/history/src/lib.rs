@@ -6,6 +6,7 @@
 
 mod block;
 pub mod explain;
+mod follower_frames;
 mod lookup;
 mod node;
 pub mod query;

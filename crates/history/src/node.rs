@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,12 +15,13 @@ use tokio::sync::{Semaphore, oneshot, watch};
 
 use bascule_keyring::at_rest::AtRestCipher;
 use bascule_model::ambient::{Clock, Spawn, TaskKind};
-use bascule_model::uid::NodeId;
+use bascule_model::uid::{GroupId, NodeId};
 use bascule_routing::payload_crypto::PayloadCrypto;
 use bascule_routing::view::View;
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::ports::node_queries::ANSWER_LIMIT_BYTES;
+use bascule_statemachine::ports::propose::Propose;
 
 use crate::lookup::{Lookup, Scan};
 use crate::query::NoPayload;
@@ -179,6 +180,8 @@ pub(crate) struct NodeHistory {
     /// Copies of the store's values, for the metrics.
     pub(crate) disk_bytes: AtomicU64,
     pub(crate) since_ms: AtomicU64,
+    /// Weak, so that the history does not keep the databases open.
+    pub(crate) groups: OnceLock<Weak<dyn Propose>>,
     folder: Arc<Folder>,
     queries: Arc<Semaphore>,
 }
@@ -200,6 +203,7 @@ impl NodeHistory {
             disk_bytes: AtomicU64::new(store.disk_bytes()),
             since_ms: AtomicU64::new(store.since_ms()),
             store: Mutex::new(store),
+            groups: OnceLock::new(),
             folder,
             queries: Arc::new(Semaphore::new(QUERIES_LIMIT_COUNT)),
         });
@@ -235,6 +239,11 @@ impl NodeHistory {
         counter("bascule_history_damaged_reads", "Reads that found a part of the history damaged.", |it| {
             it.folder.damaged_reads.load(Ordering::Relaxed)
         });
+    }
+
+    /// Returns the shard groups that another node leads.
+    pub(crate) fn followed_groups(&self) -> Vec<GroupId> {
+        self.groups.get().and_then(Weak::upgrade).map(|groups| groups.remote_groups()).unwrap_or_default()
     }
 
     /// Runs work on a thread that may block. Returns `None` if the node stops first.
@@ -367,7 +376,8 @@ impl NodeHistory {
                 let payload = self.payload(&view, &record).await.ok();
                 let heading = payload.as_ref().and_then(|it| serde_json::from_slice::<Heading<'_>>(&it.body).ok());
                 let Some(heading) = heading else {
-                    unreadable += 1;
+                    // The leader of its group has the frame of a stored event, and compares it.
+                    unreadable += usize::from(record.group == 0 || !record.frame.is_empty());
                     continue;
                 };
                 let differs = |wanted: Option<&str>, found: &str| wanted.is_some_and(|wanted| wanted != found);

@@ -16,9 +16,11 @@ use bascule_routing::steps::Reader;
 use bascule_routing::view::View;
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::ports::node_queries::{NodeQueries, Topic};
+use bascule_statemachine::ports::propose::Propose;
 
 use crate::node::{Answer, Asked, Find, NodeHistory, PAGE_LIMIT_EVENTS, Places, Question, Search};
 use crate::record::{Coverage, EventRecord, Filter, Position};
+use crate::writer;
 
 pub use crate::node::{HistoryConfig, HistoryPorts};
 
@@ -66,8 +68,9 @@ impl History {
         (self.node.config.max_bytes > 0).then(|| Arc::clone(&self.node.recorder) as Arc<dyn Reader>)
     }
 
-    /// Lets this node ask all nodes, and answer them.
-    pub fn connect(&self, peers: &Arc<dyn NodeQueries>) {
+    /// Lets this node ask all nodes, and answer them. `groups` says which groups other nodes lead.
+    pub fn connect(&self, peers: &Arc<dyn NodeQueries>, groups: &Arc<dyn Propose>) {
+        self.node.groups.get_or_init(|| Arc::downgrade(groups));
         self.peers.get_or_init(|| Arc::downgrade(peers));
         let node = Arc::downgrade(&self.node);
         let answer = move |body: Bytes| -> PortFuture<'static, Result<Bytes, String>> {
@@ -122,6 +125,13 @@ impl History {
                 if let Some(known) = merged.get_mut(&record.position()) {
                     known.merge_from(record);
                 }
+            }
+        }
+        // If only followers have answered, the names may be missing.
+        let view = self.node.ports.views.current();
+        for target in merged.values_mut().flat_map(|record| &mut record.targets).filter(|it| it.rule_uid == 0) {
+            if let Some(named) = writer::name_of(&view, Uid(target.uid)) {
+                *target = named;
             }
         }
         (merged.into_values().rev().collect(), floor, coverage)

@@ -232,6 +232,9 @@ impl EventRecord {
 
     /// Adds what another replica, or a second recording, knows about the same arrival.
     pub(crate) fn merge_from(&mut self, other: Self) {
+        if self.frame.is_empty() {
+            self.frame = other.frame;
+        }
         self.targets.extend(other.targets);
         self.attempts.extend(other.attempts);
         self.ends.extend(other.ends);

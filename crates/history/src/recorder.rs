@@ -32,7 +32,8 @@ const BLOCK_BYTES: usize = 64 << 10;
 const RECORD_BYTES: usize = 160;
 /// The views that one batch keeps alive.
 const VIEWS_LIMIT_COUNT: usize = 16;
-/// How many of a bus's unmatched and refused events keep their payload: per second, and in a burst.
+/// How many of a bus's unmatched and refused events keep their payload: per second, and in a burst. A follower keeps as
+/// many of its stored events' payloads.
 const PAYLOAD_EVENTS: (u64, u64) = (500, 2_000);
 /// The same in bytes.
 const PAYLOAD_BYTES: (u64, u64) = (1 << 20, 8 << 20);
@@ -184,6 +185,11 @@ impl Allowance {
         self.0.iter().zip(Self::RATES).all(|(full_at, (rate, burst))| *full_at < now_us + burst * 1_000_000 / rate)
     }
 
+    /// Whether it differs from a new one.
+    pub(crate) fn is_in_use(&self, now_us: u64) -> bool {
+        self.0.iter().any(|full_at| *full_at > now_us)
+    }
+
     pub(crate) fn take(&mut self, bytes: usize, now_us: u64) -> bool {
         let is_left = self.is_left(now_us);
         if is_left {
@@ -228,7 +234,7 @@ impl Recorder {
     /// Takes all that waits.
     pub(crate) fn take(&self) -> Batch {
         let (now_us, mut queue) = (self.now_us(), self.queue.lock());
-        queue.allowances.retain(|_, allowance| allowance.0.iter().any(|full_at| *full_at > now_us));
+        queue.allowances.retain(|_, allowance| allowance.is_in_use(now_us));
         let next = Batch { number: queue.batch.number + 1, ..Batch::default() };
         std::mem::replace(&mut queue.batch, next)
     }

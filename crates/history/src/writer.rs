@@ -12,6 +12,7 @@ use bascule_routing::view::View;
 use bascule_statemachine::codec::shard::Stamp;
 
 use crate::block::{Block, KeptEvent};
+use crate::follower_frames::FollowerFrames;
 use crate::node::NodeHistory;
 use crate::record::TargetName;
 use crate::recorder::{Batch, Plaintext, is_below_level};
@@ -46,6 +47,7 @@ struct Writer {
     previous_view: Option<Arc<View>>,
     was_below_level: bool,
     next_idle_write_ms: u64,
+    follower_frames: FollowerFrames,
 }
 
 impl Writer {
@@ -65,6 +67,7 @@ impl Writer {
             return;
         }
         self.next_idle_write_ms = boot_ms + IDLE_INTERVAL_MS;
+        self.follower_frames.limit(&mut blocks, &node.followed_groups(), boot_ms * 1_000);
         encrypt_payloads(node, &view, plaintexts, &mut blocks).await;
         let views: Vec<Arc<View>> = previous.into_iter().chain(views).chain([view]).collect();
         let begins_now = std::mem::take(&mut self.was_below_level);
@@ -128,14 +131,15 @@ fn name_targets(block: &mut Block, views: &[Arc<View>]) {
         targets.extend(stamp.direct.iter().map(|direct| direct.target));
         targets.sort_unstable();
         targets.dedup();
-        for uid in targets.iter() {
+        // The node that keeps the frame keeps the names.
+        for uid in targets.iter().filter(|_| !event.frame.is_empty()) {
             names.entry(*uid).or_insert_with(|| name_of(view, Uid(*uid)));
         }
     }
     block.names = names.into_values().flatten().collect();
 }
 
-fn name_of(view: &View, target: Uid) -> Option<TargetName> {
+pub(crate) fn name_of(view: &View, target: Uid) -> Option<TargetName> {
     let lane = view.lane(target)?;
     Some(TargetName {
         uid: target.0,

@@ -11,6 +11,7 @@ use bascule_history::query::{History, HistoryPorts};
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::ports::disk_space::{DataDisk, DiskPressure};
 use bascule_statemachine::ports::node_queries::NodeQueries;
+use bascule_statemachine::ports::propose::Propose;
 
 use crate::base_services::BaseServices;
 use crate::bootstrap::Bootstrap;
@@ -53,7 +54,8 @@ pub fn start(
 
 /// Lets the history ask the other nodes, and answer them.
 pub fn connect(history: &Arc<History>, services: &BaseServices) {
-    history.connect(&(Arc::clone(&services.groups) as Arc<dyn NodeQueries>));
+    let groups = || Arc::clone(&services.groups);
+    history.connect(&(groups() as Arc<dyn NodeQueries>), &(groups() as Arc<dyn Propose>));
 }
 
 /// Writes what is queued, and closes the files.
