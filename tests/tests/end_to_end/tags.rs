@@ -120,7 +120,7 @@ async fn invalid_tags_are_rejected() -> Outcome {
         (set(BUS, &many), "VALIDATION_FAILED", "at most 50"),
         (set(BUS, &[("aws:x", "")]), "VALIDATION_FAILED", "aws:"),
         (set(BUS, &[("", "v")]), "VALIDATION_FAILED", "Tags.Key"),
-        (set(queue, &[("a", "b")]), "VALIDATION_FAILED", "buses, rules and API destinations"),
+        (set(queue, &[("a", "b")]), "VALIDATION_FAILED", "such as a bus or a rule"),
         (set("orders", &[("a", "b")]), "VALIDATION_FAILED", "ResourceArn"),
         (set(RULE, &[("a", "b")]), "RESOURCE_NOT_FOUND", "paid"),
         (set(&BUS.replace("us-east-1", "eu-west-1"), &[("a", "b")]), "RESOURCE_NOT_FOUND", "eu-west-1"),

@@ -310,7 +310,11 @@ pub(crate) mod tests {
         };
         let numbers: std::collections::BTreeSet<_> =
             every().iter().map(|reply| number(&codec::encode(&reply.to_wire()))).collect();
-        assert_eq!(numbers, (1..=15).chain([20, 30, 50]).collect(), "each variant has a row and a number of its own");
+        assert_eq!(
+            numbers,
+            (1..=15).chain([20, 30, 50, 51]).collect(),
+            "each variant has a row and a number of its own"
+        );
     }
 
     #[test]
