@@ -2,7 +2,7 @@
 //!
 //! `jsonschema` decides what each keyword means, but cannot limit its work. So it gets no reference and never moves from
 //! one value to the next by itself: `graph` resolves the references, `units` cuts the result into one validator for each
-//! kind of value, and `meter` counts steps between and inside them.
+//! kind of value, and `meter` counts steps between and inside them. `plain` decides the simplest units by itself.
 //!
 //! In: the text of a schema; the text of an event.
 //! Out: the verdict, and the place and rule of a violation.
@@ -15,6 +15,7 @@ mod json;
 mod keywords;
 mod meter;
 mod openapi;
+mod plain;
 mod regex;
 #[cfg(test)]
 mod tests;

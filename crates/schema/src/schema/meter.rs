@@ -57,8 +57,15 @@ impl<'a> Meter<'a> {
         left.is_some()
     }
 
-    fn spend_on(&self, text: &str) -> bool {
+    /// Takes the steps for reading a text.
+    pub fn spend_on(&self, text: &str) -> bool {
         self.spend(1 + (text.len() / BYTES_PER_STEP) as u64)
+    }
+
+    /// Takes the steps for finding a name among `count` sorted ones.
+    pub fn spend_on_search(&self, count: usize, name: &str) -> bool {
+        let comparisons = 1 + u64::from((count + 1).ilog2());
+        self.spend(comparisons * (1 + (name.len() / BYTES_PER_STEP) as u64))
     }
 
     fn end(&self, stop: Stop) {
@@ -73,7 +80,10 @@ impl<'a> Meter<'a> {
             self.end(Stop::Stack);
         }
         self.levels.set(outer + own.cost.levels);
-        let is_valid = self.pay(unit, value, 1) && own.validator.is_valid(self.node(value));
+        let is_valid = self.pay(unit, value, 1) && {
+            let verdict = own.plain.as_ref().and_then(|plain| plain.accepts(value, self));
+            verdict.unwrap_or_else(|| own.validator.is_valid(self.node(value)))
+        };
         self.levels.set(outer);
         is_valid
     }
@@ -106,6 +116,14 @@ impl<'a> Meter<'a> {
         self.spend(steps + (2 * steps + clearing).saturating_mul(runs))
     }
 
+    /// Whether the regular expression matches somewhere in the text.
+    pub fn is_match(&self, regex: usize, text: &str) -> bool {
+        self.spend(1) && {
+            let (is_match, steps) = self.search(regex, text);
+            self.spend(steps) && is_match
+        }
+    }
+
     fn search(&self, regex: usize, text: &str) -> (bool, u64) {
         self.units.regexes.search(regex, text.as_bytes(), &mut self.scratch.borrow_mut(), self.steps_left.get())
     }
@@ -134,9 +152,9 @@ impl<'a> Meter<'a> {
             }
     }
 
-    fn get<'b>(&self, members: &'b [Member<'b>], name: &str) -> Option<&'b Json<'b>> {
-        let comparisons = 1 + u64::from((members.len() + 1).ilog2());
-        self.spend(comparisons * (1 + (name.len() / BYTES_PER_STEP) as u64)).then(|| json::member(members, name))?
+    /// Finds a member of an object.
+    pub fn get<'b>(&self, members: &'b [Member<'b>], name: &str) -> Option<&'b Json<'b>> {
+        self.spend_on_search(members.len(), name).then(|| json::member(members, name))?
     }
 
     /// Sorts a canonical form of each element. Unlike hashing, that has no input on which it is slow.
@@ -222,12 +240,7 @@ pub(super) struct Search(pub usize);
 impl<'a> Keyword<'a, Metered> for Search {
     fn is_valid(&self, node: Node<'a>) -> bool {
         let Json::String(text) = node.value else { return true };
-        node.meter.is_some_and(|meter| {
-            meter.spend(1) && {
-                let (is_match, steps) = meter.search(self.0, text);
-                meter.spend(steps) && is_match
-            }
-        })
+        node.meter.is_some_and(|meter| meter.is_match(self.0, text))
     }
 
     fn validate(&self, node: Node<'a>) -> Result<(), ValidationError<'a>> {

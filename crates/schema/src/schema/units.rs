@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::graph::{self, Graph, Subschema};
 use super::meter::{Apply, Metered, Search};
+use super::plain::Plain;
 use super::regex::Regexes;
 use crate::SchemaError;
 use crate::limits::{AUTOMATA_LIMIT_BYTES, COMBINATION_LIMIT_LEVELS, EXPANDED_LIMIT_BYTES};
@@ -32,6 +33,8 @@ pub(super) struct Units {
 
 pub(super) struct Unit {
     pub validator: Validator<Metered>,
+    /// Gives the same verdicts faster.
+    pub plain: Option<Plain>,
     pub subschema: usize,
     pub cost: Cost,
 }
@@ -86,7 +89,7 @@ impl Units {
                 Entry::Occupied(known) => known.get().clone(),
                 Entry::Vacant(new) => new.insert(options.build(&body).map_err(refuse)?).clone(),
             };
-            all.push(Unit { validator, subschema, cost });
+            all.push(Unit { validator, plain: Plain::of(&body), subschema, cost });
         }
         Ok(Self { all, root, regexes: compiler.regexes })
     }

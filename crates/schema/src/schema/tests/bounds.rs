@@ -75,6 +75,13 @@ fn usual_patterns_take_a_small_part_of_an_events_steps() {
 }
 
 #[test]
+fn an_alternative_that_lacks_a_required_property_is_not_entered() {
+    let kind = |name| json!({"properties": {"c": {"required": [name], "properties": {"n": {"$ref": "#"}}}}});
+    let event = (0..40).fold(json!({}), |inner, _| json!({"c": {"b": 1, "n": inner}}));
+    assert_eq!(compile(&json!({"anyOf": [kind("a"), kind("b")]})).validate(&event.to_string()), Ok(()));
+}
+
+#[test]
 fn the_deepest_schemas_and_events_fit_half_of_a_threads_stack() {
     let test = || {
         let wrap = |inner, levels| (0..levels).fold(inner, |inner, _| json!({"oneOf": [inner, false], "minItems": 0}));

@@ -1,6 +1,6 @@
 //! Compares our verdicts with those of `jsonschema` alone, on generated schemas and values.
 
-use proptest::collection::{btree_map, vec};
+use proptest::collection::{btree_map, btree_set, vec};
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
@@ -64,9 +64,46 @@ fn schema() -> impl Strategy<Value = Value> {
     })
 }
 
+/// Schemas with only the keywords that `plain` decides.
+fn plain_schema() -> impl Strategy<Value = Value> {
+    let types = &["object", "array", "string", "integer", "number", "boolean", "null"];
+    let bounds = json!([-1, 0, 1, 1.5, 9_007_199_254_740_993_u64, u64::MAX]).as_array().unwrap().clone();
+    let texts = |names| btree_set(select(names), 1..4).prop_map(Value::from_iter);
+    let assertion = prop_oneof![
+        (Just("type"), texts(&types[..])),
+        (select(&["enum", "required"]), texts(NAMES)),
+        (select(&["minimum", "maximum"]), select(bounds)),
+        (select(&["minLength", "maxLength", "minItems", "maxItems"]), (0..3).prop_map(Value::from)),
+        (Just("pattern"), select(PATTERNS).prop_map(Value::from)),
+    ];
+    vec(assertion.clone(), 0..3).prop_map(Value::from_iter).prop_recursive(3, 16, 3, move |inner| {
+        let keyword = prop_oneof![
+            assertion.clone(),
+            (select(&["items", "additionalProperties"]), inner.clone()),
+            (Just("additionalProperties"), any::<bool>().prop_map(Value::from)),
+            (Just("properties"), btree_map(select(NAMES), inner, 1..4).prop_map(Value::from_iter)),
+        ];
+        vec(keyword, 1..4).prop_map(Value::from_iter)
+    })
+}
+
 proptest! {
     // A generated schema can exceed a limit, so every run uses the same ones.
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn plain_units_give_the_verdicts_of_the_library(written in plain_schema(), values in vec(value(), 64)) {
+        for (format, library) in [
+            (Format::Draft4, jsonschema::draft4::new(&written).unwrap()),
+            (Format::Draft2020, jsonschema::draft202012::new(&written).unwrap()),
+        ] {
+            let ours = Schema::compile(format, &written.to_string()).unwrap();
+            for value in &values {
+                let result = ours.validate(&value.to_string());
+                prop_assert_eq!(result.is_ok(), library.is_valid(value), "{} on {}: {:?}", written, value, result);
+            }
+        }
+    }
 
     #[test]
     fn verdicts_equal_those_of_the_library(root in schema(), shared in schema(), values in vec(value(), 16)) {

@@ -64,6 +64,7 @@ pub fn cases(size: usize) -> Vec<Case> {
     let recursive = json!({"items": {"$ref": "#"}});
     let alternatives: Vec<Value> = names[..60].iter().map(|name| json!({"properties": {name: true}})).collect();
     let dependencies = Map::from_iter(names.iter().map(|name| (name.clone(), json!(["a"]))));
+    let listed = Map::from_iter((0..2_000).map(|at| (format!("m{at}"), json!({"minimum": 0}))));
     let object = Value::from_iter((0..1_000).map(|at| (format!("m{at}"), 0)));
     let all = [
         ("doubled references", each(json!({"minimum": 0}), 12), array("0")),
@@ -74,6 +75,7 @@ pub fn cases(size: usize) -> Vec<Case> {
         ),
         ("elements", doubled(json!({"items": {"minimum": 0}}), 8), array("0")),
         ("members", doubled(json!({"properties": {"a": true}, "additionalProperties": {"minimum": 0}}), 8), members()),
+        ("simple members", doubled(json!({"items": {"properties": listed}}), 8), array(&object.to_string())),
         ("names", doubled(json!({"propertyNames": {"maxLength": 20}}), 8), members()),
         ("look-ups", each(json!({"dependentRequired": dependencies}), 4), array(&object.to_string())),
         ("string lengths", doubled(json!({"minLength": size - 2}), 12), text.clone()),
