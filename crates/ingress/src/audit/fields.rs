@@ -1,5 +1,9 @@
 //! Decides which text fields of requests are recorded. A field that is not listed is hidden, and fails a test.
 
+use std::collections::HashMap;
+use std::iter::repeat;
+use std::sync::LazyLock;
+
 /// What a record shows of a text field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Shown {
@@ -69,12 +73,17 @@ const FIELDS: [(Shown, &str); 5] = [
     ),
 ];
 
-/// Returns `None` if the field is not listed.
+/// The position in [`FIELDS`] of each message and field. The message is empty for a name that applies to all.
+static LISTS: LazyLock<HashMap<(&str, &str), usize>> = LazyLock::new(|| {
+    let names = FIELDS.iter().enumerate().flat_map(|(at, (_, names))| names.split_ascii_whitespace().zip(repeat(at)));
+    names.map(|(name, at)| (name.split_once('.').unwrap_or(("", name)), at)).collect()
+});
+
+/// Returns `None` if the field is not listed. If it is listed twice, the later list wins.
 pub(super) fn shown(message: &str, field: &str) -> Option<Shown> {
-    let matches = |name: &str| {
-        name.strip_suffix(field).is_some_and(|rest| rest.is_empty() || rest.strip_suffix('.') == Some(message))
-    };
-    FIELDS.iter().rev().find(|(_, names)| names.split_ascii_whitespace().any(matches)).map(|(shown, _)| *shown)
+    let lists: &HashMap<(&str, &str), usize> = &LISTS;
+    let at = lists.get(&("", field)).max(lists.get(&(message, field)))?;
+    Some(FIELDS[*at].0)
 }
 
 #[cfg(test)]
