@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{env, fs, future};
 
 use anyhow::{Context as _, ensure};
@@ -13,6 +14,7 @@ use bascule_egress::aws::sigv4;
 use bascule_egress::{Address, Egress, Failure, Outbound, Resolve, Security, TlsSettings};
 use bascule_model::ambient::{Clock, PortFuture};
 use bascule_model::connection::Secret;
+use bascule_model::limits::CONCURRENT_LIMIT_CALLS;
 use bascule_model::time::Millis;
 use bascule_pki::TlsSource;
 use bascule_pki::authority::{Authority, IssuedCert, Leaf, Validity};
@@ -20,11 +22,13 @@ use bascule_pki::client::{Roots, outbound};
 use bascule_pki::server::ServerTls;
 use bascule_tests::chance::{SystemAmbient, now_s};
 use bascule_tests::tasks::Tasks;
-use bascule_tests::wait::WAIT_TIMEOUT;
+use bascule_tests::wait::{self, WAIT_TIMEOUT};
 use bascule_tests::{Outcome, skip};
 use bytes::Bytes;
+use futures_util::future::try_join_all;
 use http_body_util::Full;
 use hyper::body::Incoming;
+use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -33,6 +37,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpListener;
+use tokio::sync::Barrier;
 
 const ALLOWED: &str = "127.0.0.1";
 const FORBIDDEN: &str = "127.0.0.2";
@@ -274,4 +279,51 @@ fn signatures_equal_those_that_aws_publishes() -> Outcome {
     }
     ensure!(checked >= 27, "only {checked} cases apply");
     Ok(())
+}
+
+/// Answers once `calls` requests are open. Returns such a request, and the number of connections that were closed.
+async fn server_for_bursts(calls: usize) -> Outcome<(Request<Full<Bytes>>, Arc<AtomicUsize>)> {
+    let listener = TcpListener::bind((ALLOWED, 0)).await?;
+    let request = Request::get(format!("http://{}/", listener.local_addr()?)).body(Full::default())?;
+    let (all_open, closed) = (Arc::new(Barrier::new(calls)), Arc::new(AtomicUsize::new(0)));
+    let counted = Arc::clone(&closed);
+    tokio::spawn(async move {
+        while let Ok((tcp, _)) = listener.accept().await {
+            let (all_open, closed) = (Arc::clone(&all_open), Arc::clone(&counted));
+            tokio::spawn(async move {
+                let service = service_fn(|_: Request<Incoming>| async {
+                    all_open.wait().await;
+                    Ok::<_, Infallible>(Response::new(Full::<Bytes>::default()))
+                });
+                let _ = http1::Builder::new().serve_connection(TokioIo::new(tcp), service).await;
+                closed.fetch_add(1, Ordering::Relaxed);
+            });
+        }
+    });
+    Ok((request, closed))
+}
+
+/// Each connection that is closed between two bursts costs a TLS handshake in the second.
+#[tokio::test]
+async fn the_connections_of_a_burst_of_calls_stay_open() -> Outcome {
+    let calls = CONCURRENT_LIMIT_CALLS as usize;
+    let (request, closed) = server_for_bursts(calls).await?;
+    let client = node(&Authority::create("node", this_hour(), [1; 16])?, &[])?.http(&Security::Plaintext);
+    for _ in 0..2 {
+        try_join_all((0..calls).map(|_| client.call_within(request.clone(), 8, WAIT_TIMEOUT))).await?;
+    }
+    assert_eq!(closed.load(Ordering::Relaxed), 0);
+    Ok(())
+}
+
+#[tokio::test]
+async fn all_clients_of_a_node_share_one_limit_on_open_connections() -> Outcome {
+    let node = node(&Authority::create("node", this_hour(), [1; 16])?, &[])?.with_kept_connections(2);
+    let (request, closed) = server_for_bursts(1).await?;
+    let clients = [(); 5].map(|()| node.http(&Security::Plaintext));
+    for client in &clients {
+        assert_eq!(client.call_within(request.clone(), 8, WAIT_TIMEOUT).await?.status, 200);
+    }
+    let are_closed = async || Ok((closed.load(Ordering::Relaxed) == 3).then_some(()));
+    wait::until("the connections beyond the limit are closed", WAIT_TIMEOUT, are_closed).await
 }

@@ -10,11 +10,13 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{HeaderMap, Request, Uri};
+use http::header::CONNECTION;
+use http::{HeaderMap, HeaderValue, Request, Uri};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Body;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::sync::Semaphore;
 use tower::Service;
 
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
@@ -62,6 +64,7 @@ pub(crate) enum Protocol {
 pub struct Http {
     client: Arc<Client<Connector, Full<Bytes>>>,
     protocol: Protocol,
+    kept: Arc<Semaphore>,
 }
 
 impl Http {
@@ -75,7 +78,7 @@ impl Http {
             .http2_keep_alive_interval(Duration::from_millis(PING_INTERVAL_MS))
             .http2_keep_alive_timeout(Duration::from_millis(PING_LIMIT_MS))
             .build(Connector(Arc::new((outbound.clone(), security))));
-        Self { client: Arc::new(client), protocol }
+        Self { client: Arc::new(client), protocol, kept: Arc::clone(&outbound.kept) }
     }
 
     /// Calls [`Self::call_within`] with the default timeout.
@@ -95,10 +98,13 @@ impl Http {
     /// Fails if the address is forbidden, the connection fails or the request times out.
     pub async fn call_within(
         &self,
-        request: Request<Full<Bytes>>,
+        mut request: Request<Full<Bytes>>,
         limit_bytes: usize,
         timeout: Duration,
     ) -> Result<HttpResponse, Failure> {
+        if self.protocol == Protocol::Http1 && self.kept.available_permits() == 0 {
+            request.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
         let response = tokio::time::timeout(timeout, self.client.request(request)).await;
         let (head, body) = response.map_err(|_| Failure::Timeout)?.map_err(|error| Failure::of(&error))?.into_parts();
         let body_limit = match self.protocol {
@@ -144,7 +150,8 @@ impl Service<Uri> for Connector {
         Box::pin(async move {
             let (outbound, security) = &*shared;
             let address = address_of(&url, security)?;
-            outbound.connect(&address, security).await.map(TokioIo::new)
+            let permit = Arc::clone(&outbound.kept).try_acquire_owned().ok();
+            Ok(TokioIo::new(Stream { _permit: permit, ..outbound.connect(&address, security).await? }))
         })
     }
 }

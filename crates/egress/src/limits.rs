@@ -6,8 +6,11 @@ pub const CONNECT_LIMIT_MS: u64 = 5_000;
 pub const HTTP_LIMIT_MS: u64 = 5_000;
 /// Additional timeout for reading the response body.
 pub const HTTP_BODY_LIMIT_MS: u64 = 1_000;
-/// Maximum idle connections per host.
-pub const HTTP_IDLE_LIMIT_CONNECTIONS: usize = 32;
+/// Maximum idle connections per host. Concurrent calls tend to end together, and each connection that then finds no
+/// room costs a TLS handshake. The most recent one is used first, so those that a host does not need time out.
+pub const HTTP_IDLE_LIMIT_CONNECTIONS: usize = 512;
+/// While this many HTTP connections are open, to all hosts together, each is closed after its call.
+pub const HTTP_KEPT_LIMIT_CONNECTIONS: usize = 8_192;
 /// How long an idle connection is kept.
 pub const HTTP_IDLE_LIMIT_MS: u64 = 30_000;
 /// How long an HTTP/2 connection with open calls may be silent before it is pinged. gRPC servers close a connection

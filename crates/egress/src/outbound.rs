@@ -9,6 +9,7 @@ use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::dns::Name;
 use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tower::{Service, service_fn};
 
@@ -19,7 +20,7 @@ use bascule_pki::external::{Tls, TlsSettings};
 use crate::address::Address;
 use crate::failure::Failure;
 use crate::http::{Http, Protocol};
-use crate::limits::CONNECT_LIMIT_MS;
+use crate::limits::{CONNECT_LIMIT_MS, HTTP_KEPT_LIMIT_CONNECTIONS};
 use crate::resolver::{Resolve, SystemResolver};
 use crate::rules::Egress;
 use crate::stream::{Stream, Transport};
@@ -43,6 +44,8 @@ pub struct Outbound {
     resolver: Arc<dyn Resolve>,
     clock: Arc<dyn Clock>,
     spawn: Arc<dyn Spawn>,
+    /// One permit for each further HTTP connection that may stay open, to all hosts together.
+    pub(crate) kept: Arc<Semaphore>,
 }
 
 impl Outbound {
@@ -50,7 +53,14 @@ impl Outbound {
     #[must_use]
     pub fn new(roots: OutboundConfig, rules: Egress, clock: Arc<dyn Clock>, spawn: Arc<dyn Spawn>) -> Self {
         let resolver = Arc::new(SystemResolver::new(Arc::clone(&spawn)));
-        Self { roots, rules: Arc::new(rules), resolver, clock, spawn }
+        let kept = Arc::new(Semaphore::new(HTTP_KEPT_LIMIT_CONNECTIONS));
+        Self { roots, rules: Arc::new(rules), resolver, clock, spawn, kept }
+    }
+
+    /// Replaces the limit on the HTTP connections that stay open between calls.
+    #[must_use]
+    pub fn with_kept_connections(self, limit: usize) -> Self {
+        Self { kept: Arc::new(Semaphore::new(limit)), ..self }
     }
 
     /// Replaces the resolver.
@@ -114,7 +124,7 @@ impl Outbound {
         if !addresses.iter().all(|address| self.rules.allows_plaintext(address.ip())) {
             return Err(Failure::PlaintextForbidden);
         }
-        Ok(Stream(Transport::Tcp(dial(addresses).await?)))
+        Ok(Stream::new(Transport::Tcp(dial(addresses).await?)))
     }
 
     /// Opens a connection for a protocol that greets in plain text. Write nothing to it before [`Self::start_tls`].
@@ -122,7 +132,7 @@ impl Outbound {
     /// # Errors
     /// Fails if any address of the host is forbidden, or none can be reached.
     pub async fn connect_before_tls(&self, to: &Address) -> Result<Stream, Failure> {
-        Ok(Stream(Transport::Tcp(self.connect_tcp(to).await?)))
+        Ok(Stream::new(Transport::Tcp(self.connect_tcp(to).await?)))
     }
 
     /// Opens a connection for a caller that performs its own TLS handshake.
@@ -138,9 +148,9 @@ impl Outbound {
     /// # Errors
     /// Fails if the handshake fails or times out.
     pub async fn start_tls(&self, stream: Stream, to: &Address, tls: &Tls) -> Result<Stream, Failure> {
-        let Transport::Tcp(tcp) = stream.0 else { return Err(io::Error::other("it already uses TLS").into()) };
+        let Transport::Tcp(tcp) = stream.transport else { return Err(io::Error::other("it already uses TLS").into()) };
         let handshake = timeout(CONNECT_LIMIT, Box::pin(tls.connect(tcp, &to.host)));
-        Ok(Stream(Transport::Tls(handshake.await.map_err(|_| Failure::Timeout)??)))
+        Ok(Stream::new(Transport::Tls(handshake.await.map_err(|_| Failure::Timeout)??)))
     }
 
     async fn checked_addresses(&self, to: &Address) -> Result<Vec<SocketAddr>, Failure> {

@@ -7,12 +7,17 @@ use std::task::{Context, Poll};
 use hyper_util::client::legacy::connect::{Connected, Connection};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::sync::OwnedSemaphorePermit;
 
 use bascule_pki::stream::TlsStream;
 
 /// A connection to a checked address. Flush it after writing, because TLS buffers.
 #[derive(Debug)]
-pub struct Stream(pub(crate) Transport);
+pub struct Stream {
+    pub(crate) transport: Transport,
+    /// Counts a connection that an HTTP client may keep, for as long as it is open.
+    pub(crate) _permit: Option<OwnedSemaphorePermit>,
+}
 
 #[derive(Debug)]
 pub(crate) enum Transport {
@@ -25,8 +30,12 @@ trait Duplex: AsyncRead + AsyncWrite + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Unpin> Duplex for T {}
 
 impl Stream {
+    pub(crate) const fn new(transport: Transport) -> Self {
+        Self { transport, _permit: None }
+    }
+
     fn inner(&mut self) -> Pin<&mut dyn Duplex> {
-        let inner: &mut dyn Duplex = match &mut self.0 {
+        let inner: &mut dyn Duplex = match &mut self.transport {
             Transport::Tcp(tcp) => tcp,
             Transport::Tls(tls) => tls,
         };
