@@ -9,7 +9,7 @@ use crate::limits::{
     TABLE_STOP_FILES,
 };
 
-/// Whether SST files are compressed, with zstd in the last level and lz4 in the others.
+/// Whether SST files are compressed, with zstd in the last level of archives and lz4 elsewhere.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Compression {
     /// lz4 and zstd.
@@ -83,7 +83,10 @@ impl FamilySettings {
         match self.compression {
             Compression::On => {
                 options.set_compression_type(DBCompressionType::Lz4);
-                options.set_bottommost_compression_type(DBCompressionType::Zstd);
+                // Other rows are short-lived or small. Each compaction of a backlog would compress all of it again.
+                if family == Family::Archive {
+                    options.set_bottommost_compression_type(DBCompressionType::Zstd);
+                }
             }
             Compression::Off => options.set_compression_type(DBCompressionType::None),
         }

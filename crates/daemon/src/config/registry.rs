@@ -137,7 +137,7 @@ pub const KEYS: &[ConfigKey] = &[
          same providers.",
     ),
     ConfigKey::new("storage.compress_tables", Flag, Value("true")).about(
-        "Compresses rows on disk with lz4, and with zstd in the last level. Encrypted values barely shrink, \
+        "Compresses rows on disk with lz4, and older archived events with zstd. Encrypted values barely shrink, \
          but the data around them does.",
     ),
     ConfigKey::new("storage.row_memory_mib", Count(1, 4_096), Value("256")).unit("MiB").about(
