@@ -39,6 +39,7 @@ use crate::limits::{
 use crate::loader::{self, LoadProgress, Lookup};
 use crate::lookup::TargetLookup;
 use crate::permissions::{PermissionChecker, PermissionUpdate};
+use crate::read_ahead::ReadAhead;
 use crate::step_reporter::{AttemptDetails, StepReporter};
 
 /// An error that makes the dispatcher discard its state and reload it.
@@ -86,6 +87,7 @@ struct DispatchState {
     lookup: TargetLookup,
     permissions: PermissionChecker,
     steps: StepReporter,
+    read_ahead: ReadAhead,
     /// Whether there may be unread events.
     unread: bool,
     /// The control index that the view must reach before reading can continue.
@@ -184,6 +186,7 @@ impl Dispatcher {
             lookup,
             permissions: PermissionChecker::default(),
             steps: StepReporter::new(Arc::clone(self.context.put.steps())),
+            read_ahead: ReadAhead::default(),
             unread: true,
             waits: None,
             attempts: FuturesUnordered::new(),
@@ -246,6 +249,7 @@ impl Dispatcher {
             let target = state.lookup.target(uid);
             state.delivery_state.references_added(uid, target);
         }
+        state.read_ahead.expire(now);
         let more = self.read(state, now)?;
         self.check_permissions(state, now);
         state.delivery_state.cancel_gone();
@@ -350,14 +354,15 @@ impl Dispatcher {
             if !state.unread || state.waits.is_some() {
                 break;
             }
-            match loader::events(&*rows, &state.lookup, &mut state.delivery_state)? {
+            match loader::events(&*rows, &state.lookup, &mut state.delivery_state, &mut state.read_ahead)? {
                 LoadProgress::End => state.unread = false,
                 LoadProgress::More => more = state.delivery_state.wants_events().is_some(),
                 LoadProgress::NeedsView(index) => state.waits = Some(index),
             }
         }
         for wanted in wanted {
-            match loader::references(&*rows, &state.lookup, &mut state.delivery_state, wanted, now)? {
+            let DispatchState { lookup, delivery_state, read_ahead, .. } = state;
+            match loader::references(&*rows, lookup, delivery_state, read_ahead, wanted, now)? {
                 LoadProgress::End => {}
                 LoadProgress::More => more = true,
                 LoadProgress::NeedsView(index) => state.waits = Some(index),
@@ -369,7 +374,7 @@ impl Dispatcher {
         Ok(more)
     }
 
-    /// Starts all due attempts. Those for `recent` events do not read their rows.
+    /// Starts all due attempts. Those for `recent` events, and for events that were just read, do not read their rows.
     fn start_due(&self, state: &mut DispatchState, recent: &[PendingEvent], now: Millis) {
         let (boot, mut inline_bytes) = (self.context.clock.boot(), 0);
         while !state.held_back
@@ -379,9 +384,9 @@ impl Dispatcher {
             })
         {
             let found = recent.binary_search_by_key(&start.sequence, |event| event.sequence).ok();
-            let known = found.map(|position| &recent[position].stored);
-            inline_bytes += known.map_or(0, |event| event.frame.len());
-            self.start(state, start, known.filter(|_| inline_bytes <= INLINE_LIMIT_BYTES).cloned());
+            let known = found.map(|at| recent[at].stored.clone()).or_else(|| state.read_ahead.take(start.sequence));
+            inline_bytes += known.as_ref().map_or(0, |event| event.frame.len());
+            self.start(state, start, known.filter(|_| inline_bytes <= INLINE_LIMIT_BYTES));
         }
     }
 

@@ -26,6 +26,7 @@ pub mod pacing;
 mod payload_shares;
 mod permissions;
 mod probe;
+pub mod read_ahead;
 pub mod recent_events;
 mod replay;
 mod retention;

@@ -48,6 +48,10 @@ pub const EVENTS_CHUNK_ROWS: usize = 16;
 pub const STEP_LIMIT_READS: usize = 8;
 /// Maximum size of the log entries whose events wait in memory for a group's dispatcher.
 pub const RECENT_EVENTS_LIMIT_BYTES: usize = 8 * 1_048_576;
+/// Maximum size of the events that a group keeps between reading their rows and starting their attempts.
+pub const READ_AHEAD_LIMIT_BYTES: usize = 2 * 1_048_576;
+/// How long it keeps them at most.
+pub const READ_AHEAD_LIMIT_MS: u64 = 1_000;
 /// Maximum payload bytes whose attempts a dispatcher begins on its own task in one step, during which other lanes wait.
 pub const INLINE_LIMIT_BYTES: usize = 256 * 1_024;
 /// How often outcomes are written, if there are any.

@@ -5,11 +5,13 @@ use bascule_model::uid::{ControlIndex, Sequence, Uid};
 use bascule_statemachine::codec::shard::DetachReason;
 use bascule_statemachine::ports::tables::Read;
 use bascule_statemachine::shard::{self, read};
+use bascule_statemachine::table_ids::Table;
 use bascule_targets::code::DeadLetterCode;
 
 use crate::delivery_state::{GroupDeliveryState, LaneTarget, ReferenceRead};
 use crate::limits::{EVENTS_CHUNK_ROWS, REFS_CHUNK_ROWS};
 use crate::pacing::{LaneFull, PendingDelivery, RETRY_AFTER_LONGEST_MS};
+use crate::read_ahead::ReadAhead;
 use crate::recent_events::RecentEvents;
 
 /// Looks up rules and targets in a view.
@@ -87,6 +89,7 @@ pub fn events(
     rows: &dyn Read,
     lookup: &dyn Lookup,
     delivery_state: &mut GroupDeliveryState,
+    read_ahead: &mut ReadAhead,
 ) -> Result<LoadProgress, Error> {
     let Some(from) = delivery_state.wants_events() else { return Ok(LoadProgress::More) };
     let next_sequence = read::meta(rows)?.next_sequence;
@@ -102,7 +105,8 @@ pub fn events(
         }
         let is_referenced =
             |target| Ok(event.stored.owners > 0 && read::reference(rows, target, event.sequence)?.is_some());
-        load_event(lookup, delivery_state, &event, is_referenced)?;
+        let deliveries = load_event(lookup, delivery_state, &event, is_referenced)?;
+        read_ahead.keep(event.sequence, event.stored, deliveries);
     }
     if full {
         return Ok(LoadProgress::More);
@@ -141,12 +145,13 @@ pub fn recent(
     Ok(loaded)
 }
 
+/// Returns the number of deliveries that it added.
 fn load_event(
     lookup: &dyn Lookup,
     delivery_state: &mut GroupDeliveryState,
     event: &read::PendingEvent,
     is_referenced: impl Fn(Uid) -> Result<bool, Error>,
-) -> Result<(), Error> {
+) -> Result<usize, Error> {
     let index = event.stored.stamped_at();
     let is_done = |uid: Uid| event.done.binary_search(&uid).is_ok();
     let mut pending = Vec::new();
@@ -168,7 +173,7 @@ fn load_event(
         }
     }
     delivery_state.event(event.sequence, event.stored.accepted, &pending)?;
-    Ok(())
+    Ok(pending.len())
 }
 
 /// Loads the requested references.
@@ -179,45 +184,50 @@ pub fn references(
     rows: &dyn Read,
     lookup: &dyn Lookup,
     delivery_state: &mut GroupDeliveryState,
-    wanted: ReferenceRead,
+    read_ahead: &mut ReadAhead,
+    ReferenceRead { target, from }: ReferenceRead,
     now: Millis,
 ) -> Result<LoadProgress, Error> {
-    let found = read::refs_of(rows, wanted.target, wanted.from, REFS_CHUNK_ROWS)?;
-    let full = found.len() == REFS_CHUNK_ROWS;
+    let found = read::refs_of(rows, target, from, REFS_CHUNK_ROWS)?;
+    let mut next = found.get(REFS_CHUNK_ROWS - 1).map(|(last, _)| Sequence(last.0 + 1));
     // Cap due times, because an earlier leader's clock may have been ahead.
     let latest = now.plus(RETRY_AFTER_LONGEST_MS);
-    let mut pending = Vec::with_capacity(found.len());
-    let mut next = None;
-    let mut progress = LoadProgress::End;
+    let most = delivery_state.reference_room(target);
+    let (mut pending, mut wanted) = (Vec::with_capacity(found.len()), Vec::new());
     for (sequence, row) in found {
-        let refused = row.fault == DeadLetterCode::NoPermissions.as_str();
-        let due = Millis(row.due_ms).min(latest);
-        let due = if refused { delivery_state.refused_until(wanted.target, due) } else { due };
-        if !delivery_state.is_wanted((wanted.target, sequence), due, now) {
-            // This reference will be skipped, so its acceptance time is not needed.
-            pending.push(PendingDelivery { sequence, accepted: Millis(0), attempts: row.attempts, due, refused });
-            continue;
-        }
-        let Some(event) = read::event(rows, sequence)? else {
-            // INVARIANT SH-2: an event's row is kept as long as a reference to it exists.
-            let torn =
-                shard::Error::Inconsistent { table: bascule_statemachine::table_ids::Table::Refs, invariant: "SH-2" };
-            return Err(Error::Rows(torn));
-        };
-        let stamped = event.stamped_at();
-        if stamped > lookup.index() {
-            (next, progress) = (Some(sequence), LoadProgress::NeedsView(stamped));
+        if wanted.len() == most {
+            next = Some(sequence);
             break;
         }
-        let accepted = event.accepted;
-        pending.push(PendingDelivery { sequence, accepted, attempts: row.attempts, due, refused });
+        let refused = row.fault == DeadLetterCode::NoPermissions.as_str();
+        let due = Millis(row.due_ms).min(latest);
+        let due = if refused { delivery_state.refused_until(target, due) } else { due };
+        // A reference that will be skipped needs no acceptance time, and so no event.
+        wanted.extend(delivery_state.is_wanted((target, sequence), due, now).then_some(sequence.0));
+        pending.push(PendingDelivery { sequence, accepted: Millis(0), attempts: row.attempts, due, refused });
     }
-    if full && next.is_none() {
-        next = pending.last().map(|last| Sequence(last.sequence.0 + 1));
-        progress = LoadProgress::More;
+    let (mut stored, mut too_new) = (0, None);
+    read::events(rows, &wanted, |sequence, event| {
+        stored += 1;
+        let Ok(position) = pending.binary_search_by_key(&sequence, |it| it.sequence) else { return };
+        if event.stamped_at() > lookup.index() {
+            pending.truncate(position);
+            (next, too_new) = (Some(sequence), Some(event.stamped_at()));
+        } else {
+            pending[position].accepted = event.accepted;
+            read_ahead.keep(sequence, event, 1);
+        }
+    })?;
+    if stored < wanted.len() {
+        // INVARIANT SH-2: an event's row is kept as long as a reference to it exists.
+        return Err(Error::Rows(shard::Error::Inconsistent { table: Table::Refs, invariant: "SH-2" }));
     }
-    delivery_state.references(wanted.target, &pending, next, now);
-    Ok(progress)
+    delivery_state.references(target, &pending, next, now);
+    Ok(match (too_new, next) {
+        (Some(index), _) => LoadProgress::NeedsView(index),
+        (None, Some(_)) => LoadProgress::More,
+        (None, None) => LoadProgress::End,
+    })
 }
 
 /// Loads a lane's oldest references that exceed `age_ms`. They expire regardless of their due time.

@@ -28,6 +28,8 @@ pub const TOMBSTONE_LIMIT_ROWS: usize = 10_000;
 pub const MEASURE_LIMIT_ROWS: usize = SCAN_CHUNK_ROWS;
 /// Maximum messages or dead letters per expire command.
 pub const EXPIRE_LIMIT_ROWS: usize = 1_024;
+/// Maximum events held in memory while a leader reads a backlog.
+pub const EVENTS_SCAN_CHUNK_ROWS: usize = 16;
 /// Maximum messages held in memory while scanning for expired ones.
 pub const EXPIRY_SCAN_CHUNK_ROWS: usize = 16;
 /// Retention period of a bus's dead-letter table (14 days).
@@ -110,6 +112,7 @@ pub const VISIBLE_LIMIT_MS: u64 = 60_000;
 /// Maximum length of an error text sent to another node.
 pub const ERROR_TEXT_LIMIT_CHARS: usize = 256;
 
+const _: () = assert!(EVENTS_SCAN_CHUNK_ROWS <= SCAN_CHUNK_ROWS);
 const _: () = assert!(SCAN_CHUNK_ROWS <= DETACH_SCAN_LIMIT_ROWS);
 const _: () = assert!(SCAN_CHUNK_ROWS <= CHECKPOINT_STEP_LIMIT_ROWS);
 // One checkpoint can finish a whole batch of parked deliveries.

@@ -13,6 +13,7 @@ use bascule_delivery::delivery_state::{AttemptStart, GroupDeliveryState, LaneTar
 use bascule_delivery::limits::LANE_HELD_LIMIT_DELIVERIES;
 use bascule_delivery::loader::{self, LoadProgress, Lookup};
 use bascule_delivery::pacing::LaneLimits;
+use bascule_delivery::read_ahead::ReadAhead;
 use bascule_delivery::recent_events::RecentEvents;
 use bascule_model::ambient::{Clock, PortFuture};
 use bascule_model::time::Millis;
@@ -217,11 +218,12 @@ impl SimDeliveryWorker {
 
     fn read(&mut self, now: Millis) -> Option<()> {
         let rows = self.begin.rows.view(self.group).ok()?;
+        let ahead = &mut ReadAhead::default();
         while self.book.wants_events().is_some()
-            && matches!(loader::events(&*rows, &Rules, &mut self.book).ok()?, LoadProgress::More)
+            && matches!(loader::events(&*rows, &Rules, &mut self.book, ahead).ok()?, LoadProgress::More)
         {}
         for wanted in self.book.wants_references(now) {
-            loader::references(&*rows, &Rules, &mut self.book, wanted, now).ok()?;
+            loader::references(&*rows, &Rules, &mut self.book, ahead, wanted, now).ok()?;
         }
         Some(())
     }

@@ -228,6 +228,11 @@ impl LaneState {
         }
     }
 
+    /// Returns how many more references may be loaded.
+    pub(super) fn reference_room(&self) -> usize {
+        self.references_limit().saturating_sub(self.references)
+    }
+
     /// Returns the sequence number from which to read references now, if any.
     pub(super) fn wants(&mut self, now: Millis) -> Option<Sequence> {
         if !self.has_capacity() {

@@ -205,6 +205,12 @@ impl GroupDeliveryState {
         }
     }
 
+    /// Returns how many more references a lane may load.
+    #[must_use]
+    pub fn reference_room(&self, target: Uid) -> usize {
+        self.lane_states.get(&target).map_or(0, LaneState::reference_room)
+    }
+
     /// Whether a reference that is due at `due` would be loaded now.
     #[must_use]
     pub fn is_wanted(&self, (target, sequence): (Uid, Sequence), due: Millis, now: Millis) -> bool {

@@ -128,6 +128,11 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
         rows::fetch(self.overlay, key)
     }
 
+    /// The rows, without the changes that are cached here.
+    pub(super) fn rows(&self) -> &dyn Read {
+        &*self.overlay
+    }
+
     pub(super) fn contains(&self, key: &Key) -> Result<bool, Error> {
         Ok(self.overlay.get(key)?.is_some())
     }
@@ -272,6 +277,19 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             self.count_outcome(sequence, target, end)?;
         }
         Ok(was_pending)
+    }
+
+    /// Like [`Self::end`], for a delivery that is known to be the only reference to an event below the watermark.
+    /// `index` is the event's key in the event id index.
+    pub(super) fn end_last_reference(
+        &mut self,
+        (sequence, index): (u64, Option<Key>),
+        target: u64,
+        end: &OutcomeRow,
+    ) -> Result<(), Error> {
+        self.delete(rows::reference(target, sequence));
+        event_rows::delete(self, sequence, index);
+        self.count_outcome(sequence, target, end)
     }
 
     /// Counts an outcome, and stores it as a row unless the delivery succeeded.

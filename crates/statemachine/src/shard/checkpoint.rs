@@ -1,5 +1,7 @@
 //! Applies checkpoints: records finished deliveries, advances the watermark and deletes unreferenced events.
 
+use std::collections::BTreeMap;
+
 use bascule_model::uid::Sequence;
 
 use crate::codec;
@@ -8,7 +10,7 @@ use crate::key::{Key, Range};
 use crate::limits::{CHECKPOINT_STEP_LIMIT_ROWS, SCAN_CHUNK_ROWS};
 use crate::shard::apply_context::{ShardApplyContext, stamp};
 use crate::shard::reply::Reply;
-use crate::shard::{Error, event_rows, rows};
+use crate::shard::{Error, event_rows, event_scan, rows};
 use crate::table_ids::Table;
 
 /// What a checkpoint needs of an event that the watermark is about to pass. It holds no payload.
@@ -33,8 +35,15 @@ pub(super) fn checkpoint(ctx: &mut ShardApplyContext<'_, '_>, checkpoint: &Check
     // INVARIANT SH-3: the watermark never goes back and never passes the next sequence.
     let before = ctx.meta.watermark;
     let (mut passed, reached) = read_passed(ctx, before, checkpoint.watermark.clamp(before, ctx.meta.next_sequence))?;
+    let mut last_references = read_last_references(ctx, &checkpoint.outcomes)?;
     let mut ended = 0;
     for outcome in &checkpoint.outcomes {
+        if let Some(index) = last_references.remove(&(outcome.target, outcome.sequence)) {
+            let end = ctx.outcome(outcome.terminal(), &outcome.reason);
+            ctx.end_last_reference((outcome.sequence, index), outcome.target, &end)?;
+            ended += 1;
+            continue;
+        }
         let position = passed.binary_search_by_key(&outcome.sequence, |event| event.sequence).ok();
         if record(ctx, outcome, position.and_then(|position| passed.get_mut(position)))? {
             ended += 1;
@@ -66,6 +75,32 @@ fn record(
         event.owners = row.owners;
     }
     Ok(true)
+}
+
+/// The deliveries that are the only reference to an event below the watermark, by target and sequence number, each with
+/// the event's key in the event id index.
+type LastReferences = BTreeMap<(u64, u64), Option<Key>>;
+
+/// Finds such deliveries among the outcomes of a backlog, with two scans per run instead of two searches per event.
+fn read_last_references(ctx: &ShardApplyContext<'_, '_>, outcomes: &[Outcome]) -> Result<LastReferences, Error> {
+    let mut by_target: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
+    for outcome in outcomes.iter().filter(|outcome| outcome.sequence < ctx.meta.watermark) {
+        by_target.entry(outcome.target).or_default().push(outcome.sequence);
+    }
+    let mut found = LastReferences::new();
+    for (target, mut sequences) in by_target {
+        sequences.sort_unstable();
+        for run in event_scan::runs(&sequences, SCAN_CHUNK_ROWS).filter(|run| run.len() > 1) {
+            let references = ctx.scan(&event_scan::span(run, Range::all(Table::Refs, [target])), SCAN_CHUNK_ROWS)?;
+            let referenced = references.iter().map(|(key, _)| rows::number(key, 1)).collect::<Result<Vec<_>, _>>()?;
+            for (sequence, row) in event_scan::read(ctx.rows(), run)? {
+                if row.owners == 1 && referenced.binary_search(&sequence).is_ok() {
+                    found.insert((target, sequence), event_rows::index(sequence, &row));
+                }
+            }
+        }
+    }
+    Ok(found)
 }
 
 /// Reads the events in `from..to`, up to the limit of one step, and returns how far the watermark can advance.

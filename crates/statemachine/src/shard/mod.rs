@@ -13,6 +13,7 @@ pub mod archive_read;
 mod checkpoint;
 mod delivery_outcome;
 mod event_rows;
+mod event_scan;
 mod expire;
 pub mod facts;
 pub mod forward;

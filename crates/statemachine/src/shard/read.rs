@@ -10,10 +10,10 @@ use crate::codec::shard::{
     CountRow, DeadLetterRow, EventRow, ExceptionRow, Item, LaneRow, MessageRow, MetaRow, RefRow,
 };
 use crate::key::Range;
-use crate::limits::EXPIRY_SCAN_CHUNK_ROWS;
+use crate::limits::{EVENTS_SCAN_CHUNK_ROWS, EXPIRY_SCAN_CHUNK_ROWS};
 use crate::ports::tables::Read;
 use crate::shard::stored::{StoredEvent, StoredMessage};
-use crate::shard::{Error, rows};
+use crate::shard::{Error, event_scan, rows};
 use crate::table_ids::Table;
 
 /// An event at or above the watermark.
@@ -107,6 +107,19 @@ pub fn pending_targets(
 /// Fails if a row is unreadable or corrupt.
 pub fn event(read: &dyn Read, sequence: Sequence) -> Result<Option<StoredEvent>, Error> {
     rows::fetch(read, &rows::event(sequence.0))?.map(stored_event).transpose()
+}
+
+/// Like [`event`], for many rising sequence numbers. Passes each stored event to `visit`, in order.
+///
+/// # Errors
+/// Fails if a row is unreadable or corrupt.
+pub fn events(read: &dyn Read, sequences: &[u64], mut visit: impl FnMut(Sequence, StoredEvent)) -> Result<(), Error> {
+    for run in event_scan::runs(sequences, EVENTS_SCAN_CHUNK_ROWS) {
+        for (sequence, row) in event_scan::read(read, run)? {
+            visit(Sequence(sequence), stored_event(row)?);
+        }
+    }
+    Ok(())
 }
 
 /// Returns a delivery's reference, if it has one.

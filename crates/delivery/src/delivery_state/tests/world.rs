@@ -19,6 +19,7 @@ use super::super::*;
 use crate::limits::LANE_HELD_LIMIT_DELIVERIES;
 use crate::loader::{self, LoadProgress, Lookup};
 use crate::pacing::LaneLimits;
+use crate::read_ahead::ReadAhead;
 use crate::recent_events::RecentEvents;
 
 pub(super) const TARGETS: [u64; 3] = [11, 12, 21];
@@ -328,17 +329,17 @@ impl World {
             loader::aged(&self.rows, &mut self.delivery_state, aged, self.now).unwrap();
         }
         let wanted = self.delivery_state.wants_references(self.now);
-        let mut more = false;
+        let (mut more, ahead) = (false, &mut ReadAhead::default());
         if self.unread && self.delivery_state.wants_events().is_some() {
-            match loader::events(&self.rows, &self.rules, &mut self.delivery_state).unwrap() {
+            match loader::events(&self.rows, &self.rules, &mut self.delivery_state, ahead).unwrap() {
                 LoadProgress::End => self.unread = false,
                 LoadProgress::More => more = true,
                 LoadProgress::NeedsView(_) => unreachable!("the lookup is never behind"),
             }
         }
         for wanted in wanted {
-            let read = loader::references(&self.rows, &self.rules, &mut self.delivery_state, wanted, self.now).unwrap();
-            more |= read == LoadProgress::More;
+            let read = loader::references(&self.rows, &self.rules, &mut self.delivery_state, ahead, wanted, self.now);
+            more |= read.unwrap() == LoadProgress::More;
         }
         more
     }

@@ -111,3 +111,35 @@ fn a_large_queue_is_counted_in_steps() {
     assert_eq!((counted.messages, counted.whole), (lying(&rows), true));
     assert_eq!(counted.bytes, counted.messages * b"sealed".len() as u64);
 }
+
+/// A backlog's outcomes take a shorter way through a checkpoint than single ones.
+#[test]
+fn outcomes_of_a_backlog_leave_the_same_rows_together_as_one_by_one() {
+    let mut backlog = InMemory::default();
+    run(&mut backlog, 1, &entry(1, [append((0..100).map(|_| event(1, 5, &[10], &[])))]));
+    // Target 11 waits for most events, target 12 for some, and a few events wait for neither.
+    for (target, every) in [(11, 7), (12, 2)] {
+        let owed = (1..=100_u64).filter(|sequence| !sequence.is_multiple_of(every));
+        let pending = owed.map(|sequence| ParkedDelivery { sequence, ..ParkedDelivery::default() }).collect();
+        let why = DetachReason::Slow as i32;
+        let detach = Detach { target, rule: 10, pending, followed: 100, lane: false, why, created_at: 0 };
+        run(&mut backlog, 1, &entry(1, [Kind::Detach(detach)]));
+    }
+    let checkpoint = |outcomes| entry(1, [Kind::Checkpoint(Checkpoint { watermark: 91, outcomes })]);
+    run(&mut backlog, 1, &checkpoint(Vec::new()));
+    for targets in [&[11][..], &[12], &[11, 11], &[12, 11]] {
+        let outcome = |target, sequence: u64| {
+            let status = if sequence.is_multiple_of(5) { FinalStatus::Cancelled } else { FinalStatus::Delivered };
+            Outcome { sequence, target, terminal: status as i32, ..Outcome::default() }
+        };
+        let outcomes: Vec<_> = targets.iter().flat_map(|it| (1..=100).rev().map(move |at| outcome(*it, at))).collect();
+        let (mut together, mut one_by_one, mut facts) = (backlog.clone(), backlog.clone(), Vec::new());
+        for outcome in &outcomes {
+            facts.extend(run(&mut one_by_one, 1, &checkpoint(vec![outcome.clone()])).facts);
+        }
+        let applied = run(&mut together, 1, &checkpoint(outcomes));
+        assert_eq!(applied.replies, [Reply::Checkpointed { watermark: Sequence(91), ended: facts.len() as u32 }]);
+        assert_eq!((applied.facts, &together), (facts, &one_by_one), "{targets:?}");
+        assert_ne!(together, backlog);
+    }
+}
