@@ -46,6 +46,8 @@ help() {
 ./x bench [NAME]     measure a release build against a peer or the machine's limit
 ./x bench cluster [--rounds N] [--only throughput,latency] [--kills N] [--pauses N] [--help]
                      compare three nodes, built as for the package, with three NATS JetStream nodes
+./x bench delivery [--rounds N] [--only webhook,backlog,queue,broker,dead-target] [--backlog N] [--nodes 6] [--help]
+                     compare deliveries, live and from a backlog, with a NATS consumer that feeds the same receiver
 ./x bench aws [--events N] [--processes N] [--timeout SECONDS]
                      put 100,000 events from 16 processes with boto3, then with gRPC
 ./x bench regions [--events N] [--groups N]
@@ -55,7 +57,7 @@ help() {
 ./x sample SEED      print 100 random comments, errors and help texts for a readability check
 ./x cargo ARGS       run cargo with the compilers, RocksDB and build folder of the commands above
 
-Campaigns and `bench cluster` write their reports to reports/ in the build folder, below ~/.cache/bascule.
+Campaigns, `bench cluster` and `bench delivery` write their reports to reports/ in the build folder, below ~/.cache/bascule.
 TEXT
 }
 
@@ -456,8 +458,7 @@ bench() {
         exclusive programs release
         run_and_exit "$BASCULE_AWS_PYTHON" -B tests/aws/load.py "$@"
     fi
-    if [ "${1:-}" = cluster ]; then
-        shift
+    if [ "${1:-}" = cluster ] || [ "${1:-}" = delivery ]; then
         bench_cluster "$@"
         return
     fi
@@ -488,8 +489,10 @@ bench() {
     fi
 }
 
-# Compares three nodes with NATS. It takes long, so `./x bench` without a name leaves it out.
+# `bench_cluster NAME ARGS...` compares a cluster with NATS. That takes long, so `./x bench` without a name leaves it out.
 bench_cluster() {
+    name=$1
+    shift
     if tests/peers/install-nats "$cache/peers/nats"; then
         export BASCULE_BENCH_NATS="$cache/peers/nats/nats-server"
     else
@@ -499,7 +502,7 @@ bench_cluster() {
     say "building for release (the first build takes minutes)"
     cargo build --profile dist --locked --bin basculed -p bascule-daemon -p bascule-cli
     export BASCULED="$CARGO_TARGET_DIR/dist/basculed"
-    cargo bench --manifest-path benches/cluster/Cargo.toml --locked -- --evidence "$CARGO_TARGET_DIR/reports" "$@"
+    cargo bench --manifest-path benches/cluster/Cargo.toml --locked --bench "$name" -- --evidence "$CARGO_TARGET_DIR/reports" "$@"
 }
 
 # Installs the real peers of the tests, and sets BASCULE_PEERS.

@@ -1,4 +1,4 @@
-//! A closed-loop load generator and its latency statistics.
+//! Load generators and their latency statistics.
 
 use std::time::{Duration, Instant};
 
@@ -52,12 +52,26 @@ where
     F: Future<Output = Outcome<u64>> + Send + 'static,
 {
     let began = Instant::now();
+    closed_while(callers, move || began.elapsed() < span, call).await
+}
+
+/// Like [`closed`], but asks `goes_on` before each call.
+///
+/// # Errors
+/// As [`closed`].
+pub async fn closed_while<G, C, F>(callers: usize, goes_on: G, call: C) -> Outcome<Calls>
+where
+    G: Fn() -> bool + Clone + Send + 'static,
+    C: Fn(usize) -> F + Clone + Send + 'static,
+    F: Future<Output = Outcome<u64>> + Send + 'static,
+{
+    let began = Instant::now();
     let mut tasks = JoinSet::new();
     for caller in 0..callers {
-        let call = call.clone();
+        let (goes_on, call) = (goes_on.clone(), call.clone());
         tasks.spawn(async move {
             let (mut times, mut events) = (Vec::new(), 0);
-            while began.elapsed() < span {
+            while goes_on() {
                 let at = Instant::now();
                 events += call(caller).await?;
                 times.push(u64::try_from(at.elapsed().as_micros())?);
@@ -69,6 +83,31 @@ where
     while let Some(done) = tasks.join_next().await {
         let (more, acknowledged) = done??;
         times.extend(more);
+        events += acknowledged;
+    }
+    Calls::of(times, events, began.elapsed())
+}
+
+/// Starts `per_second` calls each second for `span`, without waiting for earlier ones, so that a stall does not hide
+/// itself by lowering the load. `call` takes the call's number and returns the number of acknowledged events.
+///
+/// # Errors
+/// As [`closed`].
+pub async fn paced<F>(per_second: u32, span: Duration, call: impl Fn(usize) -> F) -> Outcome<Calls>
+where
+    F: Future<Output = Outcome<u64>> + Send + 'static,
+{
+    let (began, mut tasks) = (Instant::now(), JoinSet::new());
+    let mut ticks = tokio::time::interval(Duration::from_secs(1) / per_second);
+    for nth in 0..(span.as_secs_f64() * f64::from(per_second)).ceil() as usize {
+        ticks.tick().await;
+        let (at, call) = (Instant::now(), call(nth));
+        tasks.spawn(async move { Outcome::Ok((call.await?, u64::try_from(at.elapsed().as_micros())?)) });
+    }
+    let (mut times, mut events) = (Vec::new(), 0);
+    while let Some(done) = tasks.join_next().await {
+        let (acknowledged, time) = done??;
+        times.push(time);
         events += acknowledged;
     }
     Calls::of(times, events, began.elapsed())

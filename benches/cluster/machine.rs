@@ -22,6 +22,8 @@ const BLOCK_BYTES: usize = 1_024;
 pub struct Spent {
     /// CPU time of the measured servers.
     pub servers: f64,
+    /// CPU time of the measured server that used most.
+    pub busiest: f64,
     /// CPU time of this process, which runs all clients.
     pub clients: f64,
     /// CPU time of the other system's idle servers.
@@ -37,6 +39,7 @@ pub struct Watch<'a> {
     servers: &'a [u32],
     beside: &'a [u32],
     at: [f64; 5],
+    each_at: Vec<f64>,
 }
 
 impl<'a> Watch<'a> {
@@ -45,7 +48,7 @@ impl<'a> Watch<'a> {
     /// # Errors
     /// Fails if `/proc` is unavailable or a process does not exist.
     pub fn start(servers: &'a [u32], beside: &'a [u32]) -> Outcome<Self> {
-        Ok(Self { servers, beside, at: read(servers, beside)? })
+        Ok(Self { servers, beside, at: read(servers, beside)?, each_at: of_each(servers)? })
     }
 
     /// Returns the CPU time used since the start.
@@ -56,12 +59,13 @@ impl<'a> Watch<'a> {
         let now = read(self.servers, self.beside)?;
         let [servers, clients, beside, all, written_bytes] = [0, 1, 2, 3, 4].map(|nth| now[nth] - self.at[nth]);
         let strangers = (all - servers - clients - beside).max(0.0);
-        Ok(Spent { servers, clients, beside, strangers, written_bytes })
+        let busiest = of_each(self.servers)?.iter().zip(&self.each_at).map(|(now, at)| now - at).fold(0.0, f64::max);
+        Ok(Spent { servers, busiest, clients, beside, strangers, written_bytes })
     }
 }
 
 fn read(servers: &[u32], beside: &[u32]) -> Outcome<[f64; 5]> {
-    let sum = |pids: &[u32]| pids.iter().map(|pid| of(&pid.to_string())).sum::<Outcome<f64>>();
+    let sum = |pids: &[u32]| of_each(pids).map(|each| each.iter().sum::<f64>());
     Ok([sum(servers)?, of("self")?, sum(beside)?, busy()?, servers.iter().map(|pid| written(*pid)).sum()])
 }
 
@@ -69,6 +73,26 @@ fn read(servers: &[u32], beside: &[u32]) -> Outcome<[f64; 5]> {
 fn written(pid: u32) -> f64 {
     let text = fs::read_to_string(format!("/proc/{pid}/io")).unwrap_or_default();
     text.lines().find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok()).unwrap_or(f64::NAN)
+}
+
+/// Returns the CPU time that this process's threads with this name have used, in seconds.
+///
+/// # Errors
+/// Fails if `/proc` is unavailable.
+pub fn of_threads(name: &str) -> Outcome<f64> {
+    let mut seconds = 0.0;
+    for thread in fs::read_dir("/proc/self/task")? {
+        let thread = thread?;
+        if fs::read_to_string(thread.path().join("comm")).is_ok_and(|own| own.trim_end() == name) {
+            // A thread may end at any time.
+            seconds += of(&format!("self/task/{}", thread.file_name().display())).unwrap_or(0.0);
+        }
+    }
+    Ok(seconds)
+}
+
+fn of_each(pids: &[u32]) -> Outcome<Vec<f64>> {
+    pids.iter().map(|pid| of(&pid.to_string())).collect()
 }
 
 fn of(process: &str) -> Outcome<f64> {

@@ -5,12 +5,13 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
 
+use bascule_bench_cluster::run::{Folders, say};
 use bascule_tests::Outcome;
 
+use crate::WARM_UP;
 use crate::arguments::Arguments;
 use crate::ours::Ours;
 use crate::rows::{ROWS, Sides};
-use crate::{Folders, WARM_UP, say};
 
 /// Prints this build's rate as a share of the other's, for each selected workload.
 ///
@@ -21,7 +22,7 @@ pub async fn compare(arguments: &Arguments, folders: &Folders, other: &Path) -> 
     for (name, program) in [("this", None), ("other", Some(other.to_owned()))] {
         say(&format!("forming the cluster of {name} build"))?;
         let ours = Ours::form(&folders.disk.path().join(name), &folders.discarded(name)?, program).await?;
-        let mut sides = Sides::new(Arc::new(ours), None);
+        let mut sides = Sides::new(Arc::new(ours), None).await?;
         sides.measure(ROWS[0], WARM_UP).await?;
         clusters.push(sides);
     }
@@ -42,7 +43,7 @@ pub async fn compare(arguments: &Arguments, folders: &Folders, other: &Path) -> 
     }
     for sides in clusters {
         let Some(ours) = Arc::into_inner(sides.ours) else { anyhow::bail!("a caller is still running") };
-        ours.nodes.end()?;
+        ours.cluster.nodes.end()?;
     }
     Ok(())
 }

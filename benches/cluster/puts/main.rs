@@ -7,82 +7,48 @@
 
 mod against;
 mod arguments;
+mod discard;
 mod figures;
 mod gaps;
-mod load;
-mod machine;
-mod nats;
 mod ours;
 mod page;
 mod rows;
 
 use std::env;
 use std::fs;
-use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use bascule_bench_cluster::machine::{self, Traced};
+use bascule_bench_cluster::nats::Nats;
+use bascule_bench_cluster::run::{Folders, peer_program, said, say};
 use bascule_tests::Outcome;
 use bascule_tests::binaries::Program;
 
 use crate::arguments::Arguments;
 use crate::figures::{Figures, Synced};
 use crate::gaps::Fault;
-use crate::machine::Traced;
-use crate::nats::Nats;
 use crate::ours::Ours;
 use crate::rows::{ROWS, Sides};
 
-/// The variable with the path of the NATS server binary.
-const PEER_ENV: &str = "BASCULE_BENCH_NATS";
+/// The size limit of the NATS stream. Older messages are discarded.
+const STREAM_BYTES: i64 = 1 << 30;
 /// Warm-up time before measuring.
 const WARM_UP: Duration = Duration::from_secs(2);
 /// The workloads whose syncs are counted: 128 in flight, 1 in flight, and batches.
 const COUNTED: [usize; 8] = [0, 1, 2, 3, 4, 5, 6, 7];
-
-/// Prints a progress line to standard error.
-///
-/// # Errors
-/// Fails if the output cannot be written.
-pub fn say(text: &str) -> Outcome {
-    Ok(writeln!(io::stderr(), "{text}")?)
-}
-
-/// A run's temporary folders: one on disk for data, and one in memory for discarded deliveries.
-struct Folders {
-    disk: tempfile::TempDir,
-    memory: tempfile::TempDir,
-}
-
-impl Folders {
-    fn make() -> Outcome<Self> {
-        // Use the build folder, because the temporary folder may be in memory.
-        let near = env::current_exe()?;
-        let near = near.parent().context("the benchmark's own binary lies nowhere")?;
-        let disk = tempfile::Builder::new().prefix("bench-").tempdir_in(near)?;
-        let shm = Path::new("/dev/shm");
-        let memory = if shm.is_dir() { shm.to_owned() } else { env::temp_dir() };
-        Ok(Self { disk, memory: tempfile::Builder::new().prefix("bascule-bench-").tempdir_in(memory)? })
-    }
-
-    fn discarded(&self, name: &str) -> Outcome<PathBuf> {
-        let folder = self.memory.path().join(name);
-        fs::create_dir_all(&folder)?;
-        Ok(folder)
-    }
-}
 
 async fn load(arguments: &Arguments, folders: &Folders, peer: Option<&Path>, figures: &mut Figures) -> Outcome {
     say("forming both clusters")?;
     let home = folders.disk.path();
     let ours = Arc::new(Ours::form(&home.join("ours"), &folders.discarded("ours")?, None).await?);
     let nats = match peer {
-        Some(program) => Some(Arc::new(Nats::form(&home.join("nats"), program).await?)),
+        Some(program) => Some(Arc::new(Nats::form(&home.join("nats"), program, Some(STREAM_BYTES)).await?)),
         None => None,
     };
-    let mut sides = Sides::new(ours, nats);
+    let mut sides = Sides::new(ours, nats).await?;
     if arguments.wants_load() {
         for place in [0, 1] {
             if !ROWS[place].is_of_peer() || peer.is_some() {
@@ -107,7 +73,7 @@ async fn load(arguments: &Arguments, folders: &Folders, peer: Option<&Path>, fig
     if arguments.wants_pauses() && arguments.pauses > 0 {
         figures.pauses = gaps::measure(&mut ours, nats.as_mut(), Fault::Pause, arguments.pauses).await?;
     }
-    ours.nodes.end()
+    ours.cluster.nodes.end()
 }
 
 /// Counts syncs on separate clusters. Nothing is timed, because tracing slows them down.
@@ -122,13 +88,13 @@ async fn count(arguments: &Arguments, folders: &Folders, peer: Option<&Path>, fi
     let nats = match peer {
         Some(program) => {
             let traced = Traced::of(program, &home.join("traced-nats"))?.context("the tracer is gone")?;
-            let nats = Nats::form(&home.join("counted-nats"), &traced.program).await?;
+            let nats = Nats::form(&home.join("counted-nats"), &traced.program, Some(STREAM_BYTES)).await?;
             traces.push(traced);
             Some(Arc::new(nats))
         }
         None => None,
     };
-    let mut sides = Sides::new(ours, nats);
+    let mut sides = Sides::new(ours, nats).await?;
     for place in COUNTED {
         let row = ROWS[place];
         if row.is_of_peer() && peer.is_none() {
@@ -145,7 +111,7 @@ async fn count(arguments: &Arguments, folders: &Folders, peer: Option<&Path>, fi
         });
     }
     match Arc::into_inner(sides.ours) {
-        Some(ours) => ours.nodes.end(),
+        Some(ours) => ours.cluster.nodes.end(),
         None => anyhow::bail!("a caller is left"),
     }
 }
@@ -156,10 +122,7 @@ async fn run(arguments: &Arguments) -> Outcome {
     if let Some(other) = &arguments.against {
         return against::compare(arguments, &folders, other).await;
     }
-    let peer = env::var_os(PEER_ENV).map(PathBuf::from);
-    if peer.is_none() {
-        say("THE PEER IS NOT HERE: FIGURES WITHOUT RATIOS")?;
-    }
+    let peer = peer_program()?;
     let mut figures = Figures::new(machine::commit(), machine::described(), said());
     load(arguments, &folders, peer.as_deref(), &mut figures).await?;
     if arguments.wants_load() && arguments.counts {
@@ -171,14 +134,6 @@ async fn run(arguments: &Arguments) -> Outcome {
         fs::write(folder.join("cluster-bench.md"), page::text(&figures))?;
     }
     Ok(())
-}
-
-/// Returns the command-line arguments without the report path.
-fn said() -> Vec<String> {
-    let words: Vec<String> = env::args().skip(1).collect();
-    let place = words.iter().position(|word| word == "--evidence");
-    let dropped = |at: usize| place.is_some_and(|place| at == place || at == place + 1);
-    words.into_iter().enumerate().filter_map(|(at, word)| (!dropped(at)).then_some(word)).collect()
 }
 
 fn main() -> Outcome {

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use bascule_bench_cluster::spread::Spread;
+
 use crate::gaps::Gaps;
 use crate::rows::{ROWS, Round, Sample};
 
@@ -16,26 +18,6 @@ pub struct Synced {
     pub events: u64,
     /// The duration of the workload.
     pub took: Duration,
-}
-
-/// The median, minimum and maximum.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Spread {
-    /// The median.
-    pub median: f64,
-    /// The minimum.
-    pub least: f64,
-    /// The maximum.
-    pub most: f64,
-}
-
-impl Spread {
-    /// Summarizes the finite values. Returns `None` if there are none.
-    pub fn of(figures: impl IntoIterator<Item = f64>) -> Option<Self> {
-        let mut all: Vec<f64> = figures.into_iter().filter(|figure| figure.is_finite()).collect();
-        all.sort_by(f64::total_cmp);
-        Some(Self { median: *all.get(all.len() / 2)?, least: *all.first()?, most: *all.last()? })
-    }
 }
 
 /// A performance goal, its measured value, and whether the goal is met.
@@ -82,7 +64,6 @@ impl Figures {
     /// Creates an empty result.
     pub fn new(commit: String, machine: String, words: Vec<String>) -> Self {
         let (kills, pauses) = (Gaps::default(), Gaps::default());
-        let words = words.into_iter().filter(|word| word != "--bench").collect();
         Self { commit, machine, words, rounds: Vec::new(), kills, pauses, synced: Vec::new(), took: Duration::ZERO }
     }
 

@@ -1,4 +1,4 @@
-//! The Bascule side of the benchmark: three nodes, their rules, a discarding target, and clients.
+//! The Bascule side of the benchmark: three nodes whose rules deliver to a discarding target.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{BufReader, Read};
@@ -7,31 +7,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, ensure};
-use bascule_api::admin::v1::UpdateQuotasRequest;
+use anyhow::ensure;
 use bascule_api::client::endpoints::Endpoints;
 use bascule_api::client::publisher::Publisher;
 use bascule_api::v1::PutEventsRequestEntry;
+use bascule_bench_cluster::cluster::{Cluster, RULES};
 use bascule_tests::Outcome;
 use bascule_tests::chance::SystemAmbient;
-use bascule_tests::client::{Client, entry, target};
-use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
+use bascule_tests::client::target;
 use tokio::task::JoinSet;
 
-/// The number of rules on the bus. An event matches at most one.
-pub const RULES: u64 = 1_000;
-/// The approximate size of an event, including its envelope.
-pub const EVENT_BYTES: usize = 1_024;
-/// The size of an event without its padding.
-const BESIDE_BYTES: usize = 250;
 /// Nodes, each in a zone of its own.
-pub const NODES: u32 = 3;
-/// Shard groups: the default of a cluster.
-const GROUPS: u32 = 12;
-/// The total number of client connections, across all nodes.
-pub const CONNECTIONS: usize = 6;
-/// The number of rules created concurrently.
-const MAKERS: usize = 8;
+const NODES: u32 = 3;
 
 /// Whether the events match a rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,15 +31,13 @@ pub enum Wanted {
 
 /// The cluster.
 pub struct Ours {
-    /// The daemons.
-    pub nodes: Nodes,
-    clients: Vec<Client>,
+    /// The daemons and their clients.
+    pub cluster: Cluster,
     publishers: Vec<Publisher>,
     /// The publishers' background tasks.
     _couriers: JoinSet<()>,
     next: AtomicU64,
     discarded: PathBuf,
-    filler: String,
 }
 
 impl Ours {
@@ -61,54 +46,17 @@ impl Ours {
     /// # Errors
     /// Fails if a daemon does not start or a call is rejected.
     pub async fn form(home: &Path, discarded: &Path, binary: Option<PathBuf>) -> Outcome<Self> {
-        fs::create_dir_all(home)?;
-        let plan =
-            Plan { groups: GROUPS, home: Some(home.to_owned()), binary, ways: Ways::Straight, ..Plan::zones(NODES) };
-        let plan = plan
-            .set("log.level=warn")
-            // Raise the rate limits, since all load comes from one principal on one bus.
-            .set("limits.principal_calls_per_second=1000000")
-            .set("limits.bus_events_per_second=10000000")
-            .set(&format!("delivery.log_folder={}", discarded.display()));
-        let nodes = Nodes::form(&plan).await?;
-        let mut clients = Vec::new();
-        for nth in 0..CONNECTIONS as u64 {
-            clients.push(nodes.client(nth % u64::from(NODES) + 1).await?);
-        }
+        let setting = format!("delivery.log_folder={}", discarded.display());
+        let cluster = Cluster::form(home, NODES, binary, &setting).await?;
+        cluster.create_rules(Some(target("log", "arn:aws:logs:us-east-1:000000000000:log-group:bench"))).await?;
         let (mut publishers, mut couriers) = (Vec::new(), JoinSet::new());
-        for context in nodes.contexts()? {
+        for context in cluster.nodes.contexts()? {
             let (publisher, courier) =
                 Publisher::new(Endpoints::new(&[context], Arc::new(SystemAmbient), Arc::new(SystemAmbient))?);
             publishers.push(publisher);
             couriers.spawn(courier.run());
         }
-        let (discarded, filler) = (discarded.to_owned(), "x".repeat(EVENT_BYTES - BESIDE_BYTES));
-        let ours = Self { nodes, clients, publishers, _couriers: couriers, next: AtomicU64::new(0), discarded, filler };
-        ours.prepare().await?;
-        Ok(ours)
-    }
-
-    async fn prepare(&self) -> Outcome {
-        let first = self.clients.first().context("no client")?;
-        let quotas = UpdateQuotasRequest { rules_per_event_bus: Some(2_000), ..UpdateQuotasRequest::default() };
-        first.session().quotas().update_quotas(quotas).await?;
-        let mut makers = JoinSet::new();
-        for maker in 0..MAKERS {
-            let client = self.clients[maker % self.clients.len()].clone();
-            makers.spawn(async move {
-                let arn = "arn:aws:logs:us-east-1:000000000000:log-group:bench";
-                for number in (maker as u64..RULES).step_by(MAKERS) {
-                    let name = format!("rule-{number}");
-                    client.rule("", &name, &pattern(number)).await?;
-                    client.targets("", &name, vec![target("log", arn)]).await?;
-                }
-                Outcome::Ok(())
-            });
-        }
-        while let Some(made) = makers.join_next().await {
-            made??;
-        }
-        self.nodes.whole(FORM_LIMIT).await
+        Ok(Self { cluster, publishers, _couriers: couriers, next: AtomicU64::new(0), discarded: discarded.to_owned() })
     }
 
     /// Puts `batch` events in one call and returns their number.
@@ -118,9 +66,7 @@ impl Ours {
     pub async fn put(&self, caller: usize, batch: usize, wanted: Wanted) -> Outcome<u64> {
         let first = self.next.fetch_add(batch as u64, Ordering::Relaxed);
         let entries = (first..first + batch as u64).map(|number| self.event(number, wanted)).collect();
-        let ids = self.clients[caller % self.clients.len()].put(entries).await?;
-        ensure!(ids.len() == batch, "{} answers to {batch} entries", ids.len());
-        Ok(ids.len() as u64)
+        self.cluster.put(caller, entries).await
     }
 
     /// Puts one event through the client's batching publisher, and returns 1.
@@ -139,16 +85,7 @@ impl Ours {
             Wanted::ByOne => number % RULES,
             Wanted::ByNone => RULES + number % RULES,
         };
-        let detail = format!(r#"{{"number":{number},"kind":"kind-{kind}","filler":"{}"}}"#, self.filler);
-        entry("bench", "Benched", &detail)
-    }
-
-    /// Returns the daemons' process ids.
-    ///
-    /// # Errors
-    /// Fails if a daemon is not running.
-    pub fn pids(&self) -> Outcome<Vec<u32>> {
-        self.nodes.numbers().into_iter().map(|number| self.nodes.node(number)?.pid()).collect()
+        self.cluster.event(Some(number), format_args!("kind-{kind}"))
     }
 
     /// Counts the lines written since the log target's output was last cleared.
@@ -198,8 +135,4 @@ impl Ours {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
-}
-
-fn pattern(number: u64) -> String {
-    format!(r#"{{"source":["bench"],"detail-type":["Benched"],"detail":{{"kind":["kind-{number}"]}}}}"#)
 }

@@ -7,6 +7,9 @@ use anyhow::{Context as _, ensure};
 use async_nats::jetstream;
 use bascule_api::client::Context;
 use bascule_api::v1::TagResourceRequest;
+use bascule_bench_cluster::cluster::EVENT_BYTES;
+use bascule_bench_cluster::nats::Nats;
+use bascule_bench_cluster::run::say;
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::nodes::FORM_LIMIT;
@@ -17,8 +20,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::nats::Nats;
-use crate::ours::{EVENT_BYTES, Ours};
+use crate::ours::Ours;
 
 /// The number of concurrent producers, initially spread across the nodes.
 const PRODUCERS: usize = 6;
@@ -93,16 +95,14 @@ pub async fn measure(ours: &mut Ours, mut nats: Option<&mut Nats>, fault: Fault,
             gaps.peer.push(hit_peer(nats, fault).await?);
         }
         let peer = gaps.peer.last().copied().unwrap_or(f64::NAN);
-        crate::say(&format!(
-            "{fault:?} {nth} of {times}: puts {puts:.0} ms, control {control:.0} ms, NATS {peer:.0} ms"
-        ))?;
+        say(&format!("{fault:?} {nth} of {times}: puts {puts:.0} ms, control {control:.0} ms, NATS {peer:.0} ms"))?;
     }
     Ok(gaps)
 }
 
 async fn hit_ours(ours: &mut Ours, fault: Fault) -> Outcome<(f64, f64)> {
     let (puts, control, mut tasks) = (Times::default(), Times::default(), JoinSet::new());
-    let contexts = ours.nodes.contexts()?;
+    let contexts = ours.cluster.nodes.contexts()?;
     for producer in 0..PRODUCERS {
         tasks.spawn(produce(contexts.clone(), producer, puts.clone()));
     }
@@ -111,14 +111,14 @@ async fn hit_ours(ours: &mut Ours, fault: Fault) -> Outcome<(f64, f64)> {
     }
     let began = Instant::now();
     let (_, _) = (puts.settled(began).await?, control.settled(began).await?);
-    let victim = ours.nodes.leader(0, &ours.nodes.numbers()).await?;
+    let victim = ours.cluster.nodes.leader(0, &ours.cluster.nodes.numbers()).await?;
     let from = Instant::now();
     match fault {
-        Fault::Kill => ours.nodes.node_mut(victim)?.kill9()?,
+        Fault::Kill => ours.cluster.nodes.node_mut(victim)?.kill9()?,
         Fault::Pause => {
-            ours.nodes.node(victim)?.pause()?;
+            ours.cluster.nodes.node(victim)?.pause()?;
             sleep(STILL).await;
-            ours.nodes.node(victim)?.go_on()?;
+            ours.cluster.nodes.node(victim)?.go_on()?;
         }
     }
     // Ignore acknowledgements of calls sent before the fault.
@@ -126,8 +126,8 @@ async fn hit_ours(ours: &mut Ours, fault: Fault) -> Outcome<(f64, f64)> {
     let (_, to) = (puts.settled(after).await?, control.settled(after).await?);
     let told = (puts.longest(from, to), control.longest(from, to));
     tasks.shutdown().await;
-    ours.nodes.node_mut(victim)?.start_again()?;
-    ours.nodes.whole(FORM_LIMIT).await?;
+    ours.cluster.nodes.node_mut(victim)?.start_again()?;
+    ours.cluster.nodes.whole(FORM_LIMIT).await?;
     Ok(told)
 }
 

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use bascule_bench_cluster::run::say;
 use bascule_tests::Outcome;
 
 const HELP: &str = "\
@@ -89,7 +90,7 @@ impl Arguments {
                 "--evidence" => read.evidence = Some(PathBuf::from(value()?)),
                 "--against" => read.against = Some(PathBuf::from(value()?)),
                 "--help" | "-h" => {
-                    crate::say(HELP)?;
+                    say(HELP)?;
                     return Ok(None);
                 }
                 other => bail!("`{other}` is not known\n{HELP}"),

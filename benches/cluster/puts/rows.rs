@@ -4,17 +4,22 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bascule_bench_cluster::cluster::EVENT_BYTES;
+use bascule_bench_cluster::load::{self, Calls};
+use bascule_bench_cluster::machine::{self, Spent, Watch};
+use bascule_bench_cluster::nats::Nats;
 use bascule_tests::Outcome;
+use bytes::Bytes;
 
-use crate::load::{self, Calls};
-use crate::machine::{self, Spent, Watch};
-use crate::nats::Nats;
+use crate::discard::Discard;
 use crate::ours::{Ours, Wanted};
 
 /// Timeout for pending deliveries after a measurement.
 const DRAIN_LIMIT: Duration = Duration::from_secs(120);
 /// The duration of the raw disk measurement in each round.
 const BARE_SPAN: Duration = Duration::from_secs(1);
+/// The payload of every NATS message.
+static PAYLOAD: Bytes = Bytes::from_static(&[b'x'; EVENT_BYTES]);
 
 /// The system and kind of call to measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,14 +97,23 @@ pub struct Sides {
     pub ours: Arc<Ours>,
     /// The NATS cluster, if available.
     pub nats: Option<Arc<Nats>>,
+    /// The consumer of NATS.
+    discard: Option<Discard>,
     /// The total number of messages that NATS has stored.
     stored: u64,
 }
 
 impl Sides {
-    /// Wraps two unused clusters.
-    pub const fn new(ours: Arc<Ours>, nats: Option<Arc<Nats>>) -> Self {
-        Self { ours, nats, stored: 0 }
+    /// Wraps two unused clusters, and starts the consumer of NATS.
+    ///
+    /// # Errors
+    /// Fails if the consumer cannot be created.
+    pub async fn new(ours: Arc<Ours>, nats: Option<Arc<Nats>>) -> Outcome<Self> {
+        let discard = match &nats {
+            Some(nats) => Some(Discard::start(nats).await?),
+            None => None,
+        };
+        Ok(Self { ours, nats, discard, stored: 0 })
     }
 
     /// Measures the disk, then each workload that the selected goals need.
@@ -127,7 +141,7 @@ impl Sides {
     /// # Errors
     /// As [`Sides::round`].
     pub async fn measure(&mut self, row: Row, span: Duration) -> Outcome<Sample> {
-        let ours = self.ours.pids()?;
+        let ours = self.ours.cluster.pids()?;
         let nats = self.nats.as_ref().map(|nats| nats.pids()).transpose()?.unwrap_or_default();
         let (servers, beside) = if row.is_of_peer() { (&nats, &ours) } else { (&ours, &nats) };
         let watch = Watch::start(servers, beside)?;
@@ -159,7 +173,7 @@ impl Sides {
                 let nats = Arc::clone(nats);
                 let call = move |caller| {
                     let nats = Arc::clone(&nats);
-                    async move { nats.publish(caller).await }
+                    async move { nats.publish(caller, PAYLOAD.clone()).await }
                 };
                 load::closed(row.in_flight, span, call).await
             }
@@ -167,7 +181,7 @@ impl Sides {
                 let nats = Arc::clone(nats);
                 let call = move |caller| {
                     let nats = Arc::clone(&nats);
-                    async move { nats.publish_batch(caller, batch).await }
+                    async move { nats.publish_batch(caller, vec![PAYLOAD.clone(); batch]).await }
                 };
                 load::closed(row.in_flight, span, call).await
             }
@@ -176,7 +190,7 @@ impl Sides {
     }
 
     async fn drain(&mut self, row: Row, events: u64) -> Outcome<(u64, Duration)> {
-        match (row.work, &self.nats) {
+        match (row.work, &self.discard) {
             (Work::Put { wanted: Wanted::ByNone, .. }, _) => Ok((0, Duration::ZERO)),
             (Work::Put { .. } | Work::Hand, _) => {
                 let behind = events.saturating_sub(self.ours.delivered()?);
@@ -184,10 +198,10 @@ impl Sides {
                 self.ours.discard()?;
                 Ok((behind, drained))
             }
-            (_, Some(nats)) => {
+            (_, Some(discard)) => {
                 self.stored += events;
-                let behind = self.stored.saturating_sub(nats.delivered());
-                Ok((behind, nats.drained(self.stored, DRAIN_LIMIT).await?))
+                let behind = self.stored.saturating_sub(discard.delivered());
+                Ok((behind, discard.drained(self.stored, DRAIN_LIMIT).await?))
             }
             (_, None) => Ok((0, Duration::ZERO)),
         }

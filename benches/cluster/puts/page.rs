@@ -3,10 +3,11 @@
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
 
+use bascule_bench_cluster::machine;
+use bascule_bench_cluster::spread::{Spread, fine, whole};
 use bascule_tests::Outcome;
 
-use crate::figures::{Figures, Spread, Verdict};
-use crate::machine;
+use crate::figures::{Figures, Verdict};
 use crate::rows::{ROWS, Sample};
 
 /// Shows the tables.
@@ -106,12 +107,4 @@ fn syncs(out: &mut String, figures: &Figures) -> std::fmt::Result {
         writeln!(out, "| {} | {:.0} | {:.0} | {:.2} |", synced.row, events / took, syncs / took, syncs / events)?;
     }
     writeln!(out)
-}
-
-fn whole(spread: Option<Spread>) -> String {
-    spread.map_or_else(String::new, |Spread { median, least, most }| format!("{median:.0} ({least:.0}–{most:.0})"))
-}
-
-fn fine(spread: Option<Spread>) -> String {
-    spread.map_or_else(String::new, |Spread { median, least, most }| format!("{median:.2} ({least:.2}–{most:.2})"))
 }
