@@ -2,18 +2,21 @@
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use bascule_tests::Outcome;
+use rustix::fs::{major, minor, syncfs};
 
 use crate::load::Calls;
 
 /// Clock ticks per second in `/proc`, on all current Linux architectures.
 const TICKS_PER_SECOND: f64 = 100.0;
+/// The unit of a block device's counters.
+const SECTOR_BYTES: f64 = 512.0;
 /// The size of a raw append, equal to that of an event.
 const BLOCK_BYTES: usize = 1_024;
 
@@ -30,7 +33,7 @@ pub struct Spent {
     pub beside: f64,
     /// CPU time of all other processes.
     pub strangers: f64,
-    /// Bytes that the measured servers wrote to disk.
+    /// Bytes that reached the disk, from any process and from the file system itself.
     pub written_bytes: f64,
 }
 
@@ -38,8 +41,9 @@ pub struct Spent {
 pub struct Watch<'a> {
     servers: &'a [u32],
     beside: &'a [u32],
-    at: [f64; 5],
+    at: [f64; 4],
     each_at: Vec<f64>,
+    written_at: f64,
 }
 
 impl<'a> Watch<'a> {
@@ -48,7 +52,8 @@ impl<'a> Watch<'a> {
     /// # Errors
     /// Fails if `/proc` is unavailable or a process does not exist.
     pub fn start(servers: &'a [u32], beside: &'a [u32]) -> Outcome<Self> {
-        Ok(Self { servers, beside, at: read(servers, beside)?, each_at: of_each(servers)? })
+        let written_at = written().unwrap_or(f64::NAN);
+        Ok(Self { servers, beside, at: read(servers, beside)?, each_at: of_each(servers)?, written_at })
     }
 
     /// Returns the CPU time used since the start.
@@ -57,22 +62,29 @@ impl<'a> Watch<'a> {
     /// As [`Watch::start`].
     pub fn stop(&self) -> Outcome<Spent> {
         let now = read(self.servers, self.beside)?;
-        let [servers, clients, beside, all, written_bytes] = [0, 1, 2, 3, 4].map(|nth| now[nth] - self.at[nth]);
+        let [servers, clients, beside, all] = [0, 1, 2, 3].map(|nth| now[nth] - self.at[nth]);
         let strangers = (all - servers - clients - beside).max(0.0);
         let busiest = of_each(self.servers)?.iter().zip(&self.each_at).map(|(now, at)| now - at).fold(0.0, f64::max);
+        let written_bytes = written().unwrap_or(f64::NAN) - self.written_at;
         Ok(Spent { servers, busiest, clients, beside, strangers, written_bytes })
     }
 }
 
-fn read(servers: &[u32], beside: &[u32]) -> Outcome<[f64; 5]> {
+fn read(servers: &[u32], beside: &[u32]) -> Outcome<[f64; 4]> {
     let sum = |pids: &[u32]| of_each(pids).map(|each| each.iter().sum::<f64>());
-    Ok([sum(servers)?, of("self")?, sum(beside)?, busy()?, servers.iter().map(|pid| written(*pid)).sum()])
+    Ok([sum(servers)?, of("self")?, sum(beside)?, busy()?])
 }
 
-/// Returns the bytes that a process has written to disk, or NaN if the kernel does not count them.
-fn written(pid: u32) -> f64 {
-    let text = fs::read_to_string(format!("/proc/{pid}/io")).unwrap_or_default();
-    text.lines().find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok()).unwrap_or(f64::NAN)
+/// Syncs the file system of the build folder, and returns the bytes that its device has written, if it counts them.
+///
+/// A process's own counter will not do: it counts a whole block of the page cache for each write to it, and such a block
+/// can be many times as large as what reaches the disk.
+fn written() -> Option<f64> {
+    let file = File::open(std::env::current_exe().ok()?).ok()?;
+    syncfs(&file).ok()?;
+    let device = file.metadata().ok()?.dev();
+    let counters = fs::read_to_string(format!("/sys/dev/block/{}:{}/stat", major(device), minor(device))).ok()?;
+    Some(counters.split_ascii_whitespace().nth(6)?.parse::<f64>().ok()? * SECTOR_BYTES)
 }
 
 /// Returns the CPU time that this process's threads with this name have used, in seconds.

@@ -267,10 +267,11 @@ impl Meter {
         let result = work.await.map_err(|error| error.context(format!("cannot measure {label}")))?;
         tokio::time::sleep(TAIL).await;
         let cost = Cost {
-            spent: watch.stop()?,
             consumers: consumers::processor_time()? - consumers,
             connections: self.receiver.connections() - connections,
             took: began.elapsed(),
+            // Last, because it waits for the disk.
+            spent: watch.stop()?,
         };
         Ok((result, cost))
     }
