@@ -1,8 +1,7 @@
 //! Measures a million one-time schedules on three nodes: their creation, their memory, how late they run at a steady
 //! rate, and how fast a backlog runs while the control leader is killed. It fails unless each runs exactly once.
 //!
-//! Most schedules are created while there is only one node, which is faster when all nodes share one machine. The other
-//! two then join, and get them by snapshot.
+//! Most schedules are created while there is only one node. The other two then join, and get them by snapshot.
 //!
 //! `--count N` sets the number of schedules. `--rate R` of them are due in each of `--seconds S` seconds, and all
 //! others together afterwards. `--kills K` sets the number of kills.
@@ -22,7 +21,7 @@ use bascule_tests::{Outcome, wait};
 const GROUPS: u32 = 12;
 const LIMIT: Duration = Duration::from_secs(3_600);
 /// How long the schedules may take to reach two new nodes, for each 1,000 of them.
-const JOIN_MS: u64 = 200;
+const JOIN_MS: u64 = 150;
 const DAY_MS: u64 = 86_400_000;
 
 #[derive(Clone, Copy)]
@@ -68,7 +67,7 @@ fn memory(nodes: &Nodes, when: &str) -> Outcome {
 
 /// Returns how long `count` creates may take at the measured rate, which falls as the tables grow.
 fn allowance_ms(count: u32, per_second: f64) -> u64 {
-    let allowance = Duration::from_secs_f64(2.0 * f64::from(count) / per_second + 5.0);
+    let allowance = Duration::from_secs_f64(1.5 * f64::from(count) / per_second + 5.0);
     allowance.as_secs() * 1_000
 }
 
@@ -97,7 +96,7 @@ async fn create_and_pace(nodes: &mut Nodes, load: &mut Load, arguments: Argument
     let (steady, steady_ms) = (rate * seconds, u64::from(seconds) * 1_000);
     let expected = warm_up(nodes, load, count).await?;
     let join_ms = 30_000 + JOIN_MS * u64::from(count / 1_000);
-    // Three nodes create the steady ones, at less than a third of the rate.
+    // Three nodes on one machine create the steady ones, which counts as three times the work.
     let backlog_ms = now_ms() + allowance_ms(count + 3 * steady, expected) + join_ms + steady_ms + 15_000;
     let per_second = load.create(nodes, ("default", steady..count), move |_| backlog_ms).await?;
     say(&format!("created on one node: {per_second:.0} per second"))?;

@@ -64,6 +64,7 @@ use bascule_statemachine::ports::views::Views;
 use bascule_statemachine::shard::archive_check::ArchiveReport;
 use bascule_statemachine::shard::reply::Reply as ShardReply;
 
+use crate::command_gate::CommandGate;
 use crate::counters::GroupCounters;
 use crate::encode;
 use crate::entry_records::EntryRecords;
@@ -173,7 +174,15 @@ struct Control {
     time: Arc<GroupTime>,
     heard: Arc<LastHeard>,
     open: Semaphore,
+    gate: CommandGate,
     audit: Arc<dyn EntryAudit>,
+}
+
+impl Control {
+    fn new(group: Group<ControlMachine>, time: Arc<GroupTime>, audit: Arc<dyn EntryAudit>) -> Self {
+        let open = Semaphore::new(CONTROL_OPEN_LIMIT_COMMANDS);
+        Self { group, time, heard: Arc::default(), open, gate: CommandGate::default(), audit }
+    }
 }
 
 /// The running groups.
@@ -274,13 +283,7 @@ impl Groups {
         let ended = record_failure(control.clone().wait_until_stopped(), control.clone(), ports.ending.clone());
         ports.spawn.spawn(TaskKind::Leading, Box::pin(ended));
         let (stop, stopped) = watch::channel(false);
-        let control = Control {
-            group: control,
-            time: GroupTime::new(GroupId::CONTROL, Arc::clone(&times)),
-            heard: Arc::default(),
-            open: Semaphore::new(CONTROL_OPEN_LIMIT_COMMANDS),
-            audit: ports.audit,
-        };
+        let control = Control::new(control, GroupTime::new(GroupId::CONTROL, Arc::clone(&times)), ports.audit);
         let groups = Arc::new(Self {
             node: settings.node,
             silence_limit_ms: settings.timing.election_min_ms,
@@ -416,6 +419,7 @@ impl Groups {
         let Ok(_permit) = self.control.open.try_acquire() else {
             return Err(ProposeError::Busy { group, waiting_bytes: 0, limit_bytes: GROUP_WAITING_LIMIT_BYTES });
         };
+        let _open = self.control.gate.enter().await;
         let term = change.only_in_term.or_else(|| self.control.group.term()).unwrap_or_default();
         let time = self.control.time.now(term);
         let entry = Entry {

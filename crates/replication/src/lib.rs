@@ -7,6 +7,7 @@
 
 mod batch_target;
 pub mod clocks;
+mod command_gate;
 pub mod counters;
 pub mod encode;
 mod entry_records;

@@ -36,6 +36,10 @@ pub const APPEND_PAUSE_MS: u64 = 50;
 pub const STOP_GATE_LIMIT_MS: u64 = 100;
 /// Maximum control commands in flight.
 pub const CONTROL_OPEN_LIMIT_COMMANDS: usize = 256;
+/// With this many control commands in flight, further ones wait to enter the log together.
+pub const CONTROL_UNGATED_COMMANDS: usize = 4;
+/// How long they wait at most.
+pub const CONTROL_GATE_LIMIT_MS: u64 = 200;
 /// How far a leader's timestamps may run ahead of its boot clock.
 pub const STAMP_AHEAD_LIMIT_MS: u64 = 2_000;
 /// Interval between log compaction checks.
