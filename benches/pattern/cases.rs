@@ -15,11 +15,9 @@ use crate::bare;
 /// The implementation to measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
-    /// Our matcher in early-exit mode.
-    Early,
-    /// Our matcher in validating mode, including a UTF-8 check.
-    Validating,
-    /// The crate `quamina`, which also exits early.
+    /// Our matcher, which validates the whole event, after a UTF-8 check.
+    Ours,
+    /// The crate `quamina`, which does not validate and stops after the last field that it needs.
     Quamina,
     /// sonic-rs, which validates the whole text but looks up no fields.
     Sonic,
@@ -28,7 +26,7 @@ pub enum Side {
 }
 
 /// All implementations.
-pub const SIDES: [Side; 5] = [Side::Early, Side::Validating, Side::Quamina, Side::Sonic, Side::Bare];
+pub const SIDES: [Side; 4] = [Side::Ours, Side::Quamina, Side::Sonic, Side::Bare];
 
 /// How long each implementation is measured per round.
 const STRETCH: Duration = Duration::from_millis(15);
@@ -67,11 +65,9 @@ impl Case {
         let began = Instant::now();
         let matcher = Matcher::build((0..).zip(patterns.iter().cloned()));
         let build = began.elapsed();
-        let (mut found, mut early, mut matched) = (Vec::with_capacity(1_000), Vec::with_capacity(1_000), 0);
+        let (mut found, mut matched) = (Vec::with_capacity(1_000), 0);
         for (at, event) in events.iter().enumerate() {
             matcher.find(event, scratch, &mut found)?;
-            matcher.find_early(event, scratch, &mut early)?;
-            ensure!(found == early, "{name}: the two modes differ on {event}");
             if at < (400_000 / patterns.len().max(1)).clamp(1, 50) {
                 ensure!(found == plainly(&patterns, event)?, "{name}: the evaluator differs on {event}");
             }
@@ -80,7 +76,6 @@ impl Case {
         let info = allocation_counter::measure(|| {
             for event in &events[..] {
                 let _ = black_box(matcher.find(event, scratch, &mut found));
-                let _ = black_box(matcher.find_early(event, scratch, &mut found));
             }
         });
         let peer = if rules.len() > 100_000 { None } else { peer(rules) };
@@ -112,13 +107,12 @@ impl Case {
         })
     }
 
-    /// Matches all events once in each mode. Not inlined, so that it shows up in profiles.
+    /// Matches all events once. Not inlined, so that it shows up in profiles.
     #[inline(never)]
     pub fn alone(&mut self, scratch: &mut Scratch) {
         let mut found = Vec::with_capacity(1_000);
         for event in &self.events[..] {
             let _ = black_box(self.matcher.find(event, scratch, &mut found));
-            let _ = black_box(self.matcher.find_early(event, scratch, &mut found));
         }
     }
 
@@ -128,8 +122,7 @@ impl Case {
         for side in SIDES {
             let (matcher, peer) = (&self.matcher, &self.peer);
             let time = match (side, peer) {
-                (Side::Early, _) => time(&self.events, |event| drop(matcher.find_early(event, scratch, &mut found))),
-                (Side::Validating, _) => time(&self.events, |event| {
+                (Side::Ours, _) => time(&self.events, |event| {
                     // Real input arrives as bytes, so include UTF-8 validation.
                     if let Ok(event) = std::str::from_utf8(black_box(event.as_bytes())) {
                         drop(matcher.find(event, scratch, &mut found));

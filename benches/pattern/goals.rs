@@ -41,7 +41,7 @@ impl<'c> Figures<'c> {
     pub fn table(cases: &'c [Case], worst: Option<Spread>, changes: Option<[f64; 2]>) -> String {
         let out = "| benchmark | what | figure | goal | |\n|---|---|---|---|---|\n".to_owned();
         let mut figures = Self { cases, out };
-        figures.lazy();
+        figures.few();
         figures.strict();
         figures.large();
         figures.memory(changes);
@@ -79,30 +79,17 @@ impl<'c> Figures<'c> {
         let _ = writeln!(self.out, "| {goal} | {what} | {figure} | {sign} {limit} | {word} |");
     }
 
-    fn lazy(&mut self) {
-        for (goal, name, limit) in [
-            ("strings", "exact", 2.5),
-            ("strings", "prefix", 2.5),
-            ("strings", "suffix", 2.5),
-            ("strings", "wildcard", 2.5),
-            ("strings", "ignore-case", 2.5),
-            ("other-operators", "numeric", 3.0),
-            ("other-operators", "anything-but", 3.0),
-            ("other-operators", "arrays", 4.0),
-        ] {
-            let figure = self.ratio((name, Side::Quamina), (name, Side::Early));
-            self.add(goal, &format!("early exit, five {name}: quamina's time by ours"), figure, Limit::AtLeast(limit));
-        }
+    fn few(&mut self) {
+        let figure = self.ratio(("exact", Side::Quamina), ("exact", Side::Ours));
+        self.add("few-exact", "five exact: quamina's time by ours", figure, Limit::AtLeast(1.0));
         for (set, recorded) in [("partial combo", 77_000.0), ("combo", 34_000.0)] {
             for name in [set.to_owned(), format!("ruler: {set}")] {
                 // event-ruler's rule sets are optional.
                 if self.case(&name).is_none() {
                     continue;
                 }
-                for (how, side) in [("early exit", Side::Early), ("validating", Side::Validating)] {
-                    let what = format!("{how}, {name}: event-ruler's time (*) by ours");
-                    self.add("combinations", &what, self.by_ruler((&name, side), recorded), Limit::AtLeast(15.0));
-                }
+                let what = format!("{name}: event-ruler's time (*) by ours");
+                self.add("combinations", &what, self.by_ruler((&name, Side::Ours), recorded), Limit::AtLeast(15.0));
             }
         }
     }
@@ -118,33 +105,28 @@ impl<'c> Figures<'c> {
         for name in
             ["exact", "prefix", "suffix", "wildcard", "ignore-case", "numeric", "anything-but", "small", "trails"]
         {
-            let figure = self.ratio((name, Side::Validating), (name, Side::Sonic));
-            self.add(
-                "validation",
-                &format!("validating, five {name}: our time by sonic-rs'"),
-                figure,
-                Limit::AtMost(0.9),
-            );
+            let figure = self.ratio((name, Side::Ours), (name, Side::Sonic));
+            self.add("validation", &format!("five {name}: our time by sonic-rs'"), figure, Limit::AtMost(0.9));
         }
-        let figure = self.by_ruler(("exact", Side::Validating), 345_000.0);
-        self.add("validation", "validating, five exact: event-ruler's time (*) by ours", figure, Limit::AtLeast(5.0));
-        let figure = self.ratio(("last field", Side::Early), ("last field", Side::Bare));
+        let figure = self.by_ruler(("exact", Side::Ours), 345_000.0);
+        self.add("validation", "five exact: event-ruler's time (*) by ours", figure, Limit::AtLeast(5.0));
+        let figure = self.ratio(("last field", Side::Ours), ("last field", Side::Bare));
         self.add("scan", "the last field: our time by a bare structural scan's", figure, Limit::AtMost(1.8));
     }
 
     fn large(&mut self) {
         for (name, limit) in [("exact 10000", 1.1), ("exact 100000", 1.3), ("exact 1000000", 1.6)] {
-            let figure = self.ratio((name, Side::Early), ("exact 1", Side::Early));
+            let figure = self.ratio((name, Side::Ours), ("exact 1", Side::Ours));
             self.add("many-exact", &format!("{name} by exact 1"), figure, Limit::AtMost(limit));
         }
         let many = "mixed 100000";
-        let figure = self.ratio((many, Side::Quamina), (many, Side::Early));
+        let figure = self.ratio((many, Side::Quamina), (many, Side::Ours));
         self.add("many-mixed", "100,000 mixed: quamina's time by ours", figure, Limit::AtLeast(10.0));
-        let figure = self.by_ruler((many, Side::Validating), 37_000.0);
+        let figure = self.by_ruler((many, Side::Ours), 37_000.0);
         self.add("many-mixed", "100,000 mixed: event-ruler's time (*) by ours", figure, Limit::AtLeast(30.0));
-        let figure = self.ratio((many, Side::Early), ("mixed 10", Side::Early));
+        let figure = self.ratio((many, Side::Ours), ("mixed 10", Side::Ours));
         self.add("many-mixed", "100,000 mixed by 10 mixed", figure, Limit::AtMost(1.6));
-        let figure = self.ratio(("wild 10000", Side::Quamina), ("wild 10000", Side::Early));
+        let figure = self.ratio(("wild 10000", Side::Quamina), ("wild 10000", Side::Ours));
         self.add("many-wildcards", "10,000 wildcards: quamina's time by ours", figure, Limit::AtLeast(9.0));
         let build = self.case("wild 10000").and_then(|case| Spread::of([case.build.as_secs_f64()]));
         self.add("many-wildcards", "built in so many seconds", build, Limit::AtMost(0.1));

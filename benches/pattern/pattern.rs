@@ -4,6 +4,7 @@
 //! Events and rules come from fixed seeds; most resemble the parcels in event-ruler's benchmarks. All implementations
 //! run warm, in one process and in interleaved rounds. Results are medians and ranges of thread CPU time. Matches must
 //! agree wherever both matchers accept the rules. `BASCULE_BENCH_ROUNDS` and `BASCULE_BENCH_RULES_MAX` shorten the run.
+//! `BASCULE_BENCH_CASES` selects cases by name, separated by commas, and leaves out the hostile events.
 //! For profiling, set `BASCULE_BENCH_PROFILE` to a case name to run only our matcher on it, `BASCULE_BENCH_ROUNDS`
 //! times (default 500).
 
@@ -43,7 +44,7 @@ fn cases(scratch: &mut Scratch, only: Option<&str>) -> Result<Vec<Case>> {
     sets.extend([("partial combo", partial), ("combo", all), ("last field", sets::last_field())]);
     let mut cases = Vec::new();
     let mut add = |name: &str, rules: &dyn Fn() -> Vec<String>, events: &Arc<[String]>| {
-        if only.is_none_or(|only| only == name) {
+        if only.is_none_or(|only| only.split(',').any(|only| only == name)) {
             cases.push(Case::new(name, &rules(), events, scratch)?);
         }
         anyhow::Ok(())
@@ -78,11 +79,14 @@ fn main() -> Result<()> {
         (0..setting("BASCULE_BENCH_ROUNDS", PROFILED_ROUNDS)).for_each(|_| case.alone(&mut scratch));
         return Ok(());
     }
-    let mut cases = cases(&mut scratch, None)?;
+    let only = std::env::var("BASCULE_BENCH_CASES").ok();
+    let mut cases = cases(&mut scratch, only.as_deref())?;
     let mut worst = Vec::new();
     for _ in 0..rounds {
         cases.iter_mut().for_each(|case| case.round(&mut scratch));
-        worst.push(worst::round(&mut scratch)?);
+        if only.is_none() {
+            worst.push(worst::round(&mut scratch)?);
+        }
     }
     let most = Spread::of(worst.iter().map(|round| round.iter().map(|(_, figure)| *figure).fold(0.0, f64::max)));
     let changes = cases.iter().find(|case| case.name == "mixed 100000").map(changes);
@@ -92,11 +96,8 @@ fn main() -> Result<()> {
         out,
         "(*) event-ruler is not here: its time is sonic-rs' of this run by the factor recorded between the two.\n"
     )?;
-    writeln!(
-        out,
-        "| ns an event | bytes | early exit | validating | quamina | sonic-rs | bare scan | matches an event |"
-    )?;
-    writeln!(out, "|---|---|---|---|---|---|---|---|")?;
+    writeln!(out, "| ns an event | bytes | ours | quamina | sonic-rs | bare scan | matches an event |")?;
+    writeln!(out, "|---|---|---|---|---|---|---|")?;
     for case in &cases {
         write!(out, "| {} | {} |", case.name, case.bytes())?;
         for side in SIDES {
@@ -112,7 +113,7 @@ fn main() -> Result<()> {
         }
     }
     writeln!(out, "\n| hostile event | ns a byte by a usual event's |\n|---|---|")?;
-    for (at, (name, _)) in worst[0].iter().enumerate() {
+    for (at, (name, _)) in worst.first().into_iter().flatten().enumerate() {
         let Some(Spread { median, least, most }) = Spread::of(worst.iter().map(|round| round[at].1)) else { continue };
         writeln!(out, "| {name} | {median:.1} ({least:.1}–{most:.1}) |")?;
     }

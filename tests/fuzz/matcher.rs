@@ -4,7 +4,6 @@
 #![no_main]
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bascule_pattern::matcher::{Matcher, Scratch, Unmatched};
@@ -14,15 +13,6 @@ use libfuzzer_sys::fuzz_target;
 thread_local! {
     /// Reused across inputs, as on a real node, to detect state that leaks between events.
     static MEMORY: RefCell<(Scratch, Vec<u32>, Vec<u32>)> = RefCell::default();
-}
-
-/// Whether an object may repeat a key, in which case early exit may give a different result. Conservatively true for
-/// text with escapes.
-fn may_repeat(text: &str) -> bool {
-    let parts: Vec<&str> = text.split('"').collect();
-    let keys = parts.windows(2).filter(|pair| pair[1].trim_start().starts_with(':')).map(|pair| pair[0]);
-    let mut seen = BTreeSet::new();
-    text.contains('\\') || !keys.map(|key| key.split('.').next()).all(|key| seen.insert(key))
 }
 
 fuzz_target!(|data: &[u8]| {
@@ -45,17 +35,9 @@ fuzz_target!(|data: &[u8]| {
                     }
                 }
                 assert_eq!((grown.find(text, scratch, again), &*again), (Ok(()), &*found), "built in pieces");
-                let early = matcher.find_early(text, scratch, again);
-                if !may_repeat(text) {
-                    assert_eq!((early, &*again), (Ok(()), &*found), "read in part");
-                }
             }
             (Err(Unmatched::TooManyCombinations(_)), Ok(_)) => {}
-            (Err(Unmatched::Event(ours)), Err(expected)) => {
-                assert_eq!(ours, expected);
-                // Any result is fine, but the call must terminate.
-                let _ = matcher.find_early(text, scratch, again);
-            }
+            (Err(Unmatched::Event(ours)), Err(expected)) => assert_eq!(ours, expected),
             (ours, expected) => panic!("{ours:?}, expected {:?}", expected.map(|_| ())),
         }
     });

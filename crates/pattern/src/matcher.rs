@@ -9,17 +9,12 @@
 //! (`grammar`), which yields bitmaps of its structure (`marks`). `scan` follows the `paths` that rules use and collects
 //! their `leaves`. `search` looks up their keys (`anchor`) in a `segment`, where `build` has indexed each rule by its
 //! most selective field (`selectivity`). It then checks each candidate's remaining conditions (`bytecode`, `elements`,
-//! `except`). An update adds a small new `part` and marks deleted rules (`gone`), so earlier copies of the matcher are
+//! `except`). An update adds a small new `part` and marks deleted rules (`removed`), so earlier copies of the matcher are
 //! unaffected.
 //!
-//! There are two modes for reading an event:
-//!
-//! - *validating* ([`Matcher::find`], [`Matcher::find_in`]): validates the whole object as JSON, regardless of the
-//!   rules. Rejects the same events as [`Event::parse`], with the same error. All values of a repeated key count, as in
-//!   EventBridge. The `str` type guarantees UTF-8. Text after the closing brace is ignored.
-//! - *early exit* ([`Matcher::find_early`]): stops once every key that rules use has been seen, and does not
-//!   validate. Gives the same result for valid events without repeated keys (`a.b` counts as a repeat of `a`). Only the
-//!   first value of a repeated key counts. Invalid JSON gives an arbitrary result or an error.
+//! The whole object is validated as JSON, regardless of the rules. The matcher rejects the same events as
+//! [`Event::parse`], with the same error. All values of a repeated key count, as in EventBridge. The `str` type
+//! guarantees UTF-8. Text after the closing brace is ignored.
 
 mod anchor;
 #[cfg(target_arch = "x86_64")]
@@ -63,7 +58,7 @@ use crate::event::Event;
 use crate::limits::{MERGE_NOW_LIMIT_RULES, PART_LIMIT_RATIO, SCRATCH_KEPT_BYTES, SCRATCH_KEPT_EVENTS};
 use crate::matcher::block::SelectedKernel;
 use crate::matcher::leaves::{Leaves, ScannedEvent};
-use crate::matcher::marks::{LazyOutlines, Marks, OutlineSource};
+use crate::matcher::marks::Marks;
 use crate::matcher::order::BitmapSorter;
 use crate::matcher::part::Part;
 use crate::matcher::paths::{PathId, Paths};
@@ -145,7 +140,6 @@ impl Scratch {
             (self.events, self.most_bytes) = (0, 0);
         }
         self.leaves.clear(places);
-        self.marks.clear();
     }
 }
 
@@ -291,19 +285,6 @@ impl Matcher {
         self.search(text, scratch, out)
     }
 
-    /// Like [`Matcher::find`], but reads only as far as the rules need. See the module documentation.
-    ///
-    /// # Errors
-    /// Fails if the event is found to be malformed or needs too many comparisons of array elements.
-    pub fn find_early(&self, text: &str, scratch: &mut Scratch, out: &mut Vec<u32>) -> Result<(), Unmatched> {
-        scratch.begin(text, self.paths.len());
-        let Scratch { marks, leaves, stack, .. } = scratch;
-        let (machine, source) = (marks.machine, LazyOutlines { marks, text: text.as_bytes() });
-        scan(machine, Scan::new(&self.paths, leaves, stack, source, text.as_bytes()), Paths::ROOT)
-            .map_err(|MalformedJson| BadEvent { why: "unexpected end of input".to_owned() })?;
-        self.search(text, scratch, out)
-    }
-
     /// Like [`Matcher::find`], for an event made of `fields` plus the JSON object `text` under `key`. Keys must be
     /// unique and contain no dots.
     ///
@@ -331,7 +312,12 @@ impl Matcher {
     fn read(&self, text: &str, (node, around): (PathId, usize), scratch: &mut Scratch) -> Result<(), MalformedJson> {
         let Scratch { marks, leaves, stack, .. } = scratch;
         let (machine, source) = (marks.machine, marks.read(text.as_bytes(), around)?);
-        scan(machine, Scan::new(&self.paths, leaves, stack, source, text.as_bytes()), node)
+        let scan = Scan::new(&self.paths, leaves, stack, source, text.as_bytes());
+        match machine {
+            #[cfg(target_arch = "x86_64")]
+            SelectedKernel::Avx2(kernel) => kernel.object(scan, node),
+            SelectedKernel::Portable(_) => scan.object(node),
+        }
     }
 
     fn search(&self, text: &str, scratch: &mut Scratch, out: &mut Vec<u32>) -> Result<(), Unmatched> {
@@ -360,15 +346,6 @@ impl Matcher {
     #[must_use]
     pub fn heap_bytes(&self) -> usize {
         self.paths.heap_bytes() + self.parts.iter().map(Part::heap_bytes).sum::<usize>()
-    }
-}
-
-/// Scans with the widest instructions available.
-fn scan<S: OutlineSource>(machine: SelectedKernel, scan: Scan<'_, '_, S>, node: PathId) -> Result<(), MalformedJson> {
-    match machine {
-        #[cfg(target_arch = "x86_64")]
-        SelectedKernel::Avx2(kernel) => kernel.object(scan, node),
-        SelectedKernel::Portable(_) => scan.object(node),
     }
 }
 

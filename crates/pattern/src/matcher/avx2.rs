@@ -3,13 +3,13 @@
 
 use std::arch::x86_64::{
     __m256i, _mm_clmulepi64_si128, _mm_cvtsi128_si64, _mm_set_epi64x, _mm_set1_epi8, _mm256_add_epi8,
-    _mm256_cmpeq_epi8, _mm256_loadu_si256, _mm256_movemask_epi8, _mm256_or_si256, _mm256_set1_epi8, _pext_u64,
+    _mm256_loadu_si256, _mm256_movemask_epi8, _pext_u64,
 };
 
-use crate::matcher::block::{Block, BlockStep, Kernel, StructuralMasks};
+use crate::matcher::block::{Block, BlockStep, Kernel};
 use crate::matcher::bytes::ByteClasses;
 use crate::matcher::grammar::{self, TextSummary};
-use crate::matcher::marks::{Marks, Outline, OutlineSource};
+use crate::matcher::marks::Outline;
 use crate::matcher::paths::PathId;
 use crate::matcher::scan::Scan;
 use crate::matcher::text::MalformedJson;
@@ -42,21 +42,15 @@ impl Avx2 {
         unsafe { read(self, text, around, bytes, outlines) }
     }
 
-    /// AVX2 version of [`Marks::extend`].
-    pub fn extend(self, text: &[u8], marks: &mut Marks) {
-        // SAFETY: `self` exists, so `detect` has seen every feature that `extend` is compiled for.
-        unsafe { extend(self, text, marks) }
-    }
-
     /// AVX2 version of [`Scan::object`].
-    pub fn object<S: OutlineSource>(self, scan: Scan<'_, '_, S>, node: PathId) -> Result<(), MalformedJson> {
+    pub fn object(self, scan: Scan<'_, '_>, node: PathId) -> Result<(), MalformedJson> {
         // SAFETY: `self` exists, so `detect` has seen every feature that `object` is compiled for.
         unsafe { object(scan, node) }
     }
 }
 
 #[target_feature(enable = "avx2,pclmulqdq,bmi1,bmi2,lzcnt,popcnt")]
-fn object<S: OutlineSource>(scan: Scan<'_, '_, S>, node: PathId) -> Result<(), MalformedJson> {
+fn object(scan: Scan<'_, '_>, node: PathId) -> Result<(), MalformedJson> {
     scan.object(node)
 }
 
@@ -71,22 +65,11 @@ fn read(
     grammar::read(kernel, text, around, bytes, outlines)
 }
 
-#[target_feature(enable = "avx2,pclmulqdq,bmi1,bmi2,lzcnt,popcnt")]
-fn extend(kernel: Avx2, text: &[u8], marks: &mut Marks) {
-    marks.extend(kernel, text);
-}
-
 impl Kernel for Avx2 {
     #[inline(always)]
     fn bits(self, block: &Block) -> [u64; 8] {
         // SAFETY: `self` exists, so `detect` has seen AVX2.
         unsafe { bits(block) }
-    }
-
-    #[inline(always)]
-    fn signs(self, block: &Block) -> StructuralMasks {
-        // SAFETY: `self` exists, so `detect` has seen AVX2.
-        unsafe { signs(block) }
     }
 
     #[inline(always)]
@@ -135,23 +118,6 @@ fn bits(block: &Block) -> [u64; 8] {
         halves = halves.map(|half| _mm256_add_epi8(half, half));
     }
     bits
-}
-
-#[inline]
-#[target_feature(enable = "avx2")]
-fn signs(block: &Block) -> StructuralMasks {
-    let halves = load(block);
-    let is = |half, byte: u8| _mm256_cmpeq_epi8(half, _mm256_set1_epi8(byte as i8));
-    // `[` and `{` differ in one bit, and so do `]` and `}`.
-    let curled = halves.map(|half| _mm256_or_si256(half, _mm256_set1_epi8(0x20)));
-    StructuralMasks {
-        quote: tops(halves.map(|half| is(half, b'"'))),
-        backslash: tops(halves.map(|half| is(half, b'\\'))),
-        open: tops(curled.map(|half| is(half, b'{'))),
-        close: tops(curled.map(|half| is(half, b'}'))),
-        between: tops(halves.map(|half| _mm256_or_si256(is(half, b':'), is(half, b',')))),
-        point: tops(halves.map(|half| is(half, b'.'))),
-    }
 }
 
 /// Not inlined: inside a loop, the compiler vectorizes this differently and produces slower code.

@@ -10,26 +10,10 @@ pub const BLOCK_BYTES: usize = 64;
 /// Sixty-four bytes.
 pub type Block = [u8; BLOCK_BYTES];
 
-/// Bitmasks of a block's structural characters, including those inside strings.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct StructuralMasks {
-    pub quote: u64,
-    pub backslash: u64,
-    /// `{` and `[`.
-    pub open: u64,
-    /// `}` and `]`.
-    pub close: u64,
-    /// Colons and commas.
-    pub between: u64,
-    pub point: u64,
-}
-
 /// CPU-specific operations on blocks. Every kernel must give the same results as [`Portable`].
 pub trait Kernel: Copy {
     /// Transposes the block: mask `i` holds bit `i` of every byte.
     fn bits(self, block: &Block) -> [u64; 8];
-    /// Finds only the structural characters. Faster than [`Kernel::bits`].
-    fn signs(self, block: &Block) -> StructuralMasks;
     /// Prefix XOR: each result bit is the parity of the input bits up to that position.
     fn parity(self, bits: u64) -> u64;
     /// Extracts the bits selected by the mask `from` and packs them together.
@@ -85,20 +69,6 @@ impl Kernel for Portable {
     }
 
     #[inline]
-    fn signs(self, block: &Block) -> StructuralMasks {
-        let [b0, b1, b2, b3, b4, b5, b6, b7] = self.bits(block);
-        let (bracket, mark) = (b0 & b3 & b4 & b6 & !b7, !b0 & b3 & b5 & !b6 & !b7);
-        StructuralMasks {
-            quote: b1 & b5 & !(b0 | b2 | b3 | b4 | b6 | b7),
-            backslash: b2 & b3 & b4 & b6 & !(b0 | b1 | b5 | b7),
-            open: bracket & b1 & !b2,
-            close: bracket & b2 & !b1,
-            between: mark & (b1 & b4 & !b2 | b2 & !(b1 | b4)),
-            point: mark & b1 & b2 & !b4,
-        }
-    }
-
-    #[inline]
     fn parity(self, bits: u64) -> u64 {
         [1, 2, 4, 8, 16, 32].iter().fold(bits, |bits, shift| bits ^ (bits << shift))
     }
@@ -139,21 +109,10 @@ mod tests {
     fn check(block: &Block) {
         let of = |bit: usize| (0..64).fold(0, |bits, at| bits | u64::from(block[at] >> bit & 1) << at);
         let expected: [u64; 8] = std::array::from_fn(of);
-        let are = |signs: &[u8]| (0..64).fold(0, |bits, at| bits | u64::from(signs.contains(&block[at])) << at);
-        let signs = StructuralMasks {
-            quote: are(b"\""),
-            backslash: are(b"\\"),
-            open: are(b"{["),
-            close: are(b"}]"),
-            between: are(b":,"),
-            point: are(b"."),
-        };
-        assert_eq!(Portable.signs(block), signs, "portable, {block:?}");
         assert_eq!(Portable.bits(block), expected, "portable, {block:?}");
         #[cfg(target_arch = "x86_64")]
         if let Some(kernel) = Avx2::detect() {
             assert_eq!(kernel.bits(block), expected, "avx2, {block:?}");
-            assert_eq!(kernel.signs(block), signs, "avx2, {block:?}");
         }
     }
 

@@ -31,7 +31,7 @@ pub fn read(
     if text.iter().find(|byte| !is_whitespace(**byte)) != Some(&b'{') {
         return Err(MalformedJson);
     }
-    let blocks = Blocks::upto(text, outlines.len());
+    let blocks = Blocks::new(text);
     let mut levels = NestingStack { limit: JSON_LIMIT_DEPTH - around, ..NestingStack::default() };
     let (mut strings, mut order, mut brackets) = (StringState::default(), BlockCarry::default(), Brackets::default());
     let mut read = TextSummary { blocks: 0, slashed: false, dotted: false };

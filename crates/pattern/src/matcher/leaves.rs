@@ -101,10 +101,11 @@ impl Leaves {
         (self.all, self.elements, self.written) = (Vec::new(), Vec::new(), Vec::new());
     }
 
-    /// Records that `object` has the key of `node`. Returns whether this is its first occurrence there.
+    /// Records that `object` has the key of `node`.
     #[inline]
-    pub fn enter(&mut self, node: PathId, object: u32) -> bool {
-        std::mem::replace(&mut self.objects[node as usize], (self.event, object)) != (self.event, object)
+    pub fn enter(&mut self, node: PathId, object: u32) {
+        let now = (self.event, object);
+        self.repeated |= std::mem::replace(&mut self.objects[node as usize], now) == now;
     }
 
     #[inline]

@@ -185,12 +185,6 @@ impl Paths {
         !self.places[node as usize].children.is_empty()
     }
 
-    /// Returns the number of children of a node.
-    #[inline]
-    pub fn children(&self, node: PathId) -> u32 {
-        self.places[node as usize].children.len() as u32
-    }
-
     /// Returns the number of keys in a node's path.
     #[inline]
     pub fn depth(&self, node: PathId) -> u32 {

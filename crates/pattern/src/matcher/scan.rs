@@ -2,7 +2,7 @@
 
 use crate::matcher::block::BLOCK_BYTES;
 use crate::matcher::leaves::{LeafKind, Leaves};
-use crate::matcher::marks::OutlineSource;
+use crate::matcher::marks::Outlines;
 use crate::matcher::paths::{OUTSIDE, PathId, PathKey, Paths};
 use crate::matcher::text::{self, MalformedJson};
 
@@ -16,15 +16,6 @@ struct ScanFrame {
     /// For an array: the index of the next element.
     index: u32,
     is_object: bool,
-    /// For an object: the number of needed keys not yet seen.
-    missing: u32,
-}
-
-impl ScanFrame {
-    /// Whether this is an object whose needed keys have all been seen.
-    fn is_done(&self) -> bool {
-        self.is_object && self.missing == 0
-    }
 }
 
 /// Scan buffers, reused between events.
@@ -36,11 +27,11 @@ pub struct Stack {
 }
 
 /// The state of one scan.
-pub struct Scan<'s, 't, S> {
+pub struct Scan<'s, 't> {
     paths: &'s Paths,
     leaves: &'s mut Leaves,
     stack: &'s mut Stack,
-    source: S,
+    source: Outlines<'s>,
     text: &'t [u8],
     /// The innermost object or array.
     top: ScanFrame,
@@ -56,11 +47,17 @@ enum ScanPosition {
     End,
 }
 
-impl<'s, 't, S: OutlineSource> Scan<'s, 't, S> {
+impl<'s, 't> Scan<'s, 't> {
     /// Creates a scan. Positions are relative to the start of `text`.
-    pub fn new(paths: &'s Paths, leaves: &'s mut Leaves, stack: &'s mut Stack, source: S, text: &'t [u8]) -> Self {
+    pub fn new(
+        paths: &'s Paths,
+        leaves: &'s mut Leaves,
+        stack: &'s mut Stack,
+        source: Outlines<'s>,
+        text: &'t [u8],
+    ) -> Self {
         stack.open.clear();
-        let top = ScanFrame { node: OUTSIDE, element: 0, number: 0, index: 0, is_object: true, missing: 0 };
+        let top = ScanFrame { node: OUTSIDE, element: 0, number: 0, index: 0, is_object: true };
         Self { paths, leaves, stack, source, text, top, block: 0, rest: !0 }
     }
 
@@ -162,10 +159,9 @@ impl<'s, 't, S: OutlineSource> Scan<'s, 't, S> {
     fn open(&mut self, at: usize, node: PathId, element: u32) -> Result<ScanPosition, MalformedJson> {
         let is_object = self.text[at] == b'{';
         let number = self.leaves.container();
-        let missing = if is_object { self.paths.children(node) } else { 0 };
         // The bottom of the stack is a sentinel.
         self.stack.open.push(self.top);
-        self.top = ScanFrame { node, element, number, index: 0, is_object, missing };
+        self.top = ScanFrame { node, element, number, index: 0, is_object };
         let (at, byte) = self.skip_whitespace(at + 1)?;
         if !matches!(byte, b'}' | b']') {
             return Ok(ScanPosition::At(at));
@@ -179,13 +175,7 @@ impl<'s, 't, S: OutlineSource> Scan<'s, 't, S> {
     fn after(&mut self, mut mark: usize) -> Result<ScanPosition, MalformedJson> {
         loop {
             if self.text[mark] == b',' {
-                if S::WHOLE || !self.top.is_done() {
-                    return Ok(ScanPosition::At(self.skip_whitespace(mark + 1)?.0));
-                }
-                if self.stack.open.iter().all(ScanFrame::is_done) {
-                    return Ok(ScanPosition::End);
-                }
-                self.skip_container()?;
+                return Ok(ScanPosition::At(self.skip_whitespace(mark + 1)?.0));
             }
             match self.stack.open.pop() {
                 Some(around) if !self.stack.open.is_empty() => self.top = around,
@@ -212,9 +202,9 @@ impl<'s, 't, S: OutlineSource> Scan<'s, 't, S> {
             let at = number * BLOCK_BYTES + left.trailing_zeros() as usize;
             rest = !(left ^ (left - 1));
             if block.key & first != 0 {
-                let is_plain = has_few && !self.source.slashed();
+                let is_plain = has_few && !self.source.slashed;
                 let found = if is_plain { paths.child_at(node, text, at + 1) } else { None };
-                if found.is_none() && is_plain && !(self.source.dotted() && block.may_be_dotted(rest)) {
+                if found.is_none() && is_plain && !(self.source.dotted && block.may_be_dotted(rest)) {
                     continue;
                 }
                 (self.block, self.rest) = (number, rest);
@@ -244,8 +234,7 @@ impl<'s, 't, S: OutlineSource> Scan<'s, 't, S> {
             return Ok(None);
         }
         let node = match found {
-            Some(node) if self.record_key(node) => node,
-            Some(_) => OUTSIDE,
+            Some(node) => self.record_key(node),
             None => self.look_up(at, colon)?,
         };
         if node == OUTSIDE {
@@ -259,7 +248,7 @@ impl<'s, 't, S: OutlineSource> Scan<'s, 't, S> {
     #[inline(always)]
     fn look_up(&mut self, at: usize, colon: usize) -> Result<PathId, MalformedJson> {
         let [b'"', key @ .., b'"'] = self.upto(at, colon) else { return Err(MalformedJson) };
-        if !self.source.slashed() || !key.contains(&b'\\') {
+        if !self.source.slashed || !key.contains(&b'\\') {
             return Ok(self.descend(PathKey::within(self.text, at + 1, key.len())));
         }
         let mut written = std::mem::take(&mut self.stack.key);
@@ -307,7 +296,7 @@ impl<'s, 't, S: OutlineSource> Scan<'s, 't, S> {
             match byte {
                 b'"' => {
                     let [b'"', string @ .., b'"'] = value else { return Err(MalformedJson) };
-                    if self.source.slashed() && string.contains(&b'\\') {
+                    if self.source.slashed && string.contains(&b'\\') {
                         self.leaves.write(node, element, |out| text::unescape(string, out));
                     } else {
                         self.leaves.string(node, element, at + 1, string.len());
@@ -327,7 +316,7 @@ impl<'s, 't, S: OutlineSource> Scan<'s, 't, S> {
     #[inline(always)]
     fn descend(&mut self, key: PathKey<'_>) -> PathId {
         if let Some(node) = self.paths.step(self.top.node, key) {
-            return if self.record_key(node) { node } else { OUTSIDE };
+            return self.record_key(node);
         }
         if !key.has_point() {
             return OUTSIDE;
@@ -338,22 +327,17 @@ impl<'s, 't, S: OutlineSource> Scan<'s, 't, S> {
                 Some(next) => node = next,
                 None => return OUTSIDE,
             }
-            if at == 0 && !self.record_key(node) {
-                return OUTSIDE;
+            if at == 0 {
+                self.record_key(node);
             }
         }
         node
     }
 
-    /// Records that the current object has the key of `node`. Returns whether its value should be read.
+    /// Records that the current object has the key of `node`, and returns `node`.
     #[inline(always)]
-    fn record_key(&mut self, node: PathId) -> bool {
-        let is_first = self.leaves.enter(node, self.top.number);
-        if S::WHOLE {
-            self.leaves.repeated |= !is_first;
-            return true;
-        }
-        self.top.missing -= u32::from(is_first);
-        is_first
+    fn record_key(&mut self, node: PathId) -> PathId {
+        self.leaves.enter(node, self.top.number);
+        node
     }
 }

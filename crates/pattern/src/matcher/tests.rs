@@ -285,7 +285,7 @@ fn keys_with_quotes_and_backslashes() {
     let rows = [
         (format!(r#"{{"{zeros}\":":[""]}}"#), r#"{"@abcdefg":""}"#.to_owned(), false),
         (format!(r#"{{"{zeros}\":":[""]}}"#), format!(r#"{{"{zeros}\":":""}}"#), true),
-        // The backslash is the first byte of a block that was not read when the key began.
+        // The backslash is in a later block than the start of the key.
         (r#"{"a\\b":[1]}"#.to_owned(), format!(r#"{{"p":"{far}","a\b":1}}"#), false),
         (r#"{"a\\b":[1]}"#.to_owned(), format!(r#"{{"p":"{far}","a\\b":1}}"#), true),
         (r#"{"a\bcde":[1]}"#.to_owned(), format!(r#"{{"p":"{far}","a\bcde":1}}"#), true),
@@ -297,8 +297,6 @@ fn keys_with_quotes_and_backslashes() {
         let matcher = Matcher::build([(7, Arc::new(pattern))]);
         matcher.find(&event, &mut scratch, &mut found).unwrap();
         assert_eq!(found.len(), usize::from(expected), "{event}");
-        matcher.find_early(&event, &mut scratch, &mut found).unwrap();
-        assert_eq!(found.len(), usize::from(expected), "early: {event}");
     }
 }
 

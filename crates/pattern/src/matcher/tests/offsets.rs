@@ -162,36 +162,6 @@ fn event_can_end_at_every_offset() {
     }
 }
 
-/// Early exit gives the same result if no key is repeated.
-#[test]
-fn early_exit_gives_the_same_result() {
-    let (mut scratches, mut found, mut early) = (scratches(), Vec::new(), Vec::new());
-    let (mut same, mut matches) = (0, 0);
-    for seed in 0..2_000 {
-        let mut rng = PatternRng(seed + 3_000_000);
-        let base = generate::event(&mut rng);
-        let drawn = rules(&mut rng, 1 + seed as usize % 5, &base);
-        let matcher = Matcher::build(drawn.iter().map(|(number, _, pattern)| (*number, Arc::clone(pattern))));
-        for text in related::events(&mut rng, &base, 8) {
-            for scratch in &mut scratches {
-                if matcher.find(&text, scratch, &mut found).is_err() || scratch.leaves.repeated {
-                    // Any result is fine, but it must not panic.
-                    let _ = matcher.find_early(&text, scratch, &mut early);
-                    continue;
-                }
-                matcher.find_early(&text, scratch, &mut early).unwrap();
-                assert_eq!(early, found, "seed {seed}, {text}");
-                same += 1;
-                matches += found.len();
-            }
-            let cut = (0..=rng.roll(text.len())).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
-            let _ = matcher.find_early(&text[..cut], &mut scratches[0], &mut early);
-            let _ = matcher.find_early(&text[cut..], &mut scratches[1], &mut early);
-        }
-    }
-    assert!(same > 20_000 && matches > 10_000, "{same} {matches}");
-}
-
 /// A key may contain escaped quotes and other JSON syntax.
 #[test]
 fn keys_with_quotes() {
@@ -209,8 +179,6 @@ fn keys_with_quotes() {
         for scratch in &mut scratches() {
             matcher.find(event, scratch, &mut found).unwrap();
             assert_eq!(!found.is_empty(), expected, "{pattern} {event}");
-            matcher.find_early(event, scratch, &mut found).unwrap();
-            assert_eq!(!found.is_empty(), expected, "early, {pattern} {event}");
         }
     }
 }
