@@ -6,11 +6,13 @@
 //! once the scratch buffers are large enough.
 //!
 //! An event is read 64 bytes at a time (`block`). Its bytes are classified (`bytes`, `plane`) and validated
-//! (`grammar`), which yields bitmaps of its structure (`marks`). `scan` follows the `paths` that rules use and collects
-//! their `leaves`. `search` looks up their keys (`anchor`) in a `segment`, where `build` has indexed each rule by its
-//! most selective field (`selectivity`). It then checks each candidate's remaining conditions (`bytecode`, `elements`,
-//! `except`). An update adds a small new `part` and marks deleted rules (`removed`), so earlier copies of the matcher are
-//! unaffected.
+//! (`grammar`), which yields bitmaps of its structure (`marks`). Where the CPU allows, `avx512` and `nesting` do the
+//! same for common events with less work. `scan` follows the `paths` that rules use and collects their `leaves`.
+//!
+//! `search` looks up their keys (`anchor`) in a `segment`, where `build` has indexed each rule by its most selective
+//! field (`selectivity`). It then checks each candidate's remaining conditions (`program`, `bytecode`, `elements`,
+//! `except`). In a large segment, `prefetch` runs first. An update adds a small new `part` and marks deleted rules
+//! (`removed`), so earlier copies of the matcher are unaffected.
 //!
 //! The whole object is validated as JSON, regardless of the rules. The matcher rejects the same events as
 //! [`Event::parse`], with the same error. All values of a repeated key count, as in EventBridge. The `str` type
@@ -19,6 +21,8 @@
 mod anchor;
 #[cfg(target_arch = "x86_64")]
 mod avx2;
+#[cfg(target_arch = "x86_64")]
+mod avx512;
 mod block;
 mod build;
 mod bytecode;
@@ -32,6 +36,8 @@ mod hash;
 mod leaves;
 mod lengths;
 mod marks;
+#[cfg(target_arch = "x86_64")]
+mod nesting;
 mod order;
 mod part;
 mod paths;
@@ -311,11 +317,13 @@ impl Matcher {
     /// Validates and scans `text` as the value at `node`, nested `around` objects deep.
     fn read(&self, text: &str, (node, around): (PathId, usize), scratch: &mut Scratch) -> Result<(), MalformedJson> {
         let Scratch { marks, leaves, stack, .. } = scratch;
-        let (machine, source) = (marks.machine, marks.read(text.as_bytes(), around)?);
+        let (machine, source) = (marks.machine, marks.read(text.as_bytes(), around, self.paths.begins())?);
         let scan = Scan::new(&self.paths, leaves, stack, source, text.as_bytes());
         match machine {
             #[cfg(target_arch = "x86_64")]
             SelectedKernel::Avx2(kernel) => kernel.object(scan, node),
+            #[cfg(target_arch = "x86_64")]
+            SelectedKernel::Avx512(reader) => reader.avx2().object(scan, node),
             SelectedKernel::Portable(_) => scan.object(node),
         }
     }

@@ -1,4 +1,4 @@
-//! The AVX2 kernel, which processes 32 bytes per instruction and contains all of the project's `unsafe` code.
+//! The AVX2 kernel, which processes 32 bytes per instruction.
 #![allow(unsafe_code)]
 
 use std::arch::x86_64::{

@@ -2,6 +2,8 @@
 
 #[cfg(target_arch = "x86_64")]
 use crate::matcher::avx2::Avx2;
+#[cfg(target_arch = "x86_64")]
+use crate::matcher::avx512::Avx512;
 use crate::matcher::bytes::ByteClasses;
 
 /// Bytes that are read at once.
@@ -33,6 +35,8 @@ pub trait BlockStep {
 pub enum SelectedKernel {
     #[cfg(target_arch = "x86_64")]
     Avx2(Avx2),
+    #[cfg(target_arch = "x86_64")]
+    Avx512(Avx512),
     Portable(Portable),
 }
 
@@ -45,7 +49,7 @@ impl Default for SelectedKernel {
         }
         #[cfg(target_arch = "x86_64")]
         if let Some(kernel) = Avx2::detect() {
-            return Self::Avx2(kernel);
+            return Avx512::detect().map_or(Self::Avx2(kernel), Self::Avx512);
         }
         Self::Portable(Portable)
     }

@@ -35,8 +35,6 @@ pub struct ByteClasses {
     pub behind_lead: Plane,
     /// Positions where a value is unexpected or missing.
     pub odd: Plane,
-    /// Dots inside strings.
-    pub dot: Plane,
     /// Strings that may be keys: those after a comma or an opening bracket.
     pub key: Plane,
     /// Positions that are valid only inside an array.
@@ -98,13 +96,7 @@ impl ByteClasses {
     #[inline(always)]
     pub fn outline(&self, number: usize) -> Outline {
         let between = self.colon.get(number) | self.lead.get(number);
-        Outline {
-            open: self.open.get(number),
-            close: self.close.get(number),
-            between,
-            key: self.key.get(number),
-            dot: self.dot.get(number),
-        }
+        Outline { open: self.open.get(number), close: self.close.get(number), between, key: self.key.get(number) }
     }
 
     /// Returns a mask that distinguishes braces from square brackets. Only meaningful at bracket positions.
@@ -169,7 +161,6 @@ impl BlockStep for FindValues {
         let digit = low & b4 & !(b3 & (b2 | b1));
         let sign = low & !b4 & b3 & b2;
         let (minus, point) = (sign & b0 & !b1, sign & b1 & !b0);
-        bytes.dot.set_four(at, string & b5 & b3 & b2 & b1 & !(high | b4 | b0));
         bytes.white.set_four(at, white);
         bytes.scalar.set_four(at, scalar);
         bytes.digit.set_four(at, digit);
@@ -208,8 +199,10 @@ impl StringState {
     /// Finds the strings of the next block by its quotes and backslashes.
     #[inline(always)]
     pub fn next(&mut self, kernel: impl Kernel, quote: u64, backslash: u64) -> StringMasks {
-        let (mut escaped, mut escapes) = (self.escaped, 0);
-        if backslash != 0 {
+        let (mut quotes, mut escapes) = (quote, 0);
+        if backslash | self.escaped != 0 {
+            std::hint::cold_path();
+            let mut escaped = self.escaped;
             let slashes = backslash & !escaped;
             // In a run of backslashes, those at an odd offset from the first are escaped. The addition clears the runs
             // that start at even positions.
@@ -217,9 +210,9 @@ impl StringState {
             let from_even = slashes & !slashes.wrapping_add(firsts);
             escaped |= (from_even << 1 & !EVEN) | ((slashes & !from_even) << 1 & EVEN);
             escapes = slashes & !escaped;
+            self.escaped = escapes >> 63;
+            quotes &= !escaped;
         }
-        self.escaped = escapes >> 63;
-        let quotes = quote & !escaped;
         let inside = kernel.parity(quotes) ^ self.inside;
         // Carry the last byte's state into the next block.
         self.inside = ((inside as i64) >> 63) as u64;

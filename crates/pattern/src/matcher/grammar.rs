@@ -14,8 +14,8 @@ pub struct TextSummary {
     pub blocks: usize,
     /// Whether the text contains a backslash.
     pub slashed: bool,
-    /// Whether a key may contain a dot. Strings in arrays can cause false positives.
-    pub dotted: bool,
+    /// No key that rules use begins at or after this position.
+    pub keys_end: usize,
 }
 
 /// Validates the object at the start of `text` and writes one outline per block. `around` is the number of enclosing
@@ -34,7 +34,7 @@ pub fn read(
     let blocks = Blocks::new(text);
     let mut levels = NestingStack { limit: JSON_LIMIT_DEPTH - around, ..NestingStack::default() };
     let (mut strings, mut order, mut brackets) = (StringState::default(), BlockCarry::default(), Brackets::default());
-    let mut read = TextSummary { blocks: 0, slashed: false, dotted: false };
+    let mut read = TextSummary { blocks: 0, slashed: false, keys_end: text.len() };
     let mut known = 0;
     begin(bytes);
     for outlines in outlines.chunks_mut(PLANE_BLOCKS) {
@@ -70,14 +70,12 @@ pub fn read(
             brackets.add(kernel, bytes, number, here);
             if wrong != 0 || levels.is_closed {
                 levels.follow(&brackets)?;
-                read.dotted = order.dotted;
                 return if levels.is_closed { Ok(read) } else { Err(MalformedJson) };
             }
         }
         next_batch(bytes);
     }
     levels.follow(&brackets)?;
-    read.dotted = order.dotted;
     if levels.is_closed { Ok(read) } else { Err(MalformedJson) }
 }
 
@@ -210,7 +208,8 @@ fn from(at: usize, place: usize) -> u64 {
 }
 
 /// Returns the backslashes that start an invalid escape.
-fn escapes(text: &[u8], base: usize, mut escapes: u64) -> u64 {
+#[inline(always)]
+pub fn escapes(text: &[u8], base: usize, mut escapes: u64) -> u64 {
     let mut wrong = 0;
     while escapes != 0 {
         if !text::is_escape(text, base + escapes.trailing_zeros() as usize) {
@@ -228,8 +227,6 @@ struct BlockCarry {
     key: u64,
     /// 1 if the next byte follows a fraction digit.
     fraction: u64,
-    /// Whether a string that may be a key contained a dot.
-    dotted: bool,
 }
 
 impl BlockCarry {
@@ -239,13 +236,12 @@ impl BlockCarry {
         if bytes.has.odd || bytes.has.backslash {
             check_rare_cases(bytes, count, text, base);
         }
-        let (mut dots, mut faults) = (0, 0);
+        let mut faults = 0;
         for number in 0..count {
             // The byte after a string shows whether it is a key or an array element.
             let passed = bytes.string.get(number) | bytes.white.get(number);
             let (sum, over) = passed.overflowing_add(bytes.key.get(number) | self.key);
             self.key = u64::from(over);
-            dots |= passed & !sum & bytes.dot.get(number);
             let (behind_key, colon) = (sum & !passed, bytes.colon.get(number));
             bytes.element.set(number, bytes.element.get(number) | behind_key & !colon);
             let (digit, point) = (bytes.digit.get(number), bytes.point.get(number));
@@ -255,7 +251,6 @@ impl BlockCarry {
             bytes.fault.set(number, fault);
             faults |= fault;
         }
-        self.dotted |= dots != 0;
         faults != 0
     }
 }

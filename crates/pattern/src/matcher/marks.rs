@@ -2,7 +2,7 @@
 
 use crate::matcher::block::{BLOCK_BYTES, Block, SelectedKernel};
 use crate::matcher::bytes::ByteClasses;
-use crate::matcher::grammar;
+use crate::matcher::grammar::{self, TextSummary};
 use crate::matcher::text::MalformedJson;
 
 /// The structure in one block.
@@ -12,20 +12,8 @@ pub struct Outline {
     pub close: u64,
     /// Colons and commas, and perhaps opening brackets.
     pub between: u64,
-    /// Opening quotes of keys, and possibly of other strings.
+    /// Opening quotes of the keys that rules use, and possibly of other strings.
     pub key: u64,
-    /// Dots inside strings.
-    pub dot: u64,
-}
-
-impl Outline {
-    /// Whether the string that opens just before the mask `rest` may contain a dot.
-    #[inline(always)]
-    pub fn may_be_dotted(&self, rest: u64) -> bool {
-        let marks = (self.open | self.close | self.between) & rest;
-        // Without a later mark, the string may continue in the next block.
-        marks == 0 || (marks ^ (marks - 1)) & rest & self.dot != 0
-    }
 }
 
 /// The structure of a valid text.
@@ -33,8 +21,8 @@ pub struct Outlines<'m> {
     blocks: &'m [Outline],
     /// Whether the text contains a backslash.
     pub slashed: bool,
-    /// Whether a key may contain a dot.
-    pub dotted: bool,
+    /// No key that rules use begins at or after this position.
+    pub keys_end: usize,
 }
 
 impl Outlines<'_> {
@@ -52,27 +40,35 @@ pub struct Marks {
     /// One outline per block.
     blocks: Vec<Outline>,
     bytes: Box<ByteClasses>,
+    /// Used only by the AVX-512 reader.
+    tokens: Vec<u8>,
 }
 
 impl Marks {
-    /// Returns the size of the buffer that grows with the text.
+    /// Returns the size of the buffers that grow with the text.
     pub fn heap_bytes(&self) -> usize {
-        self.blocks.capacity() * size_of::<Outline>()
+        self.blocks.capacity() * size_of::<Outline>() + self.tokens.capacity()
     }
 
     /// Reads and validates the whole object at the start of `text`. `around` is the number of enclosing objects.
-    pub fn read(&mut self, text: &[u8], around: usize) -> Result<Outlines<'_>, MalformedJson> {
+    /// `begins` is [`Paths::begins`](crate::matcher::paths::Paths::begins).
+    pub fn read(&mut self, text: &[u8], around: usize, begins: u64) -> Result<Outlines<'_>, MalformedJson> {
         let count = Blocks::count(text);
         if self.blocks.len() < count {
             self.blocks.resize(count, Outline::default());
         }
         let (bytes, outlines) = (&mut *self.bytes, &mut self.blocks[..count]);
-        let read = match self.machine {
+        let TextSummary { blocks, slashed, keys_end } = match self.machine {
             #[cfg(target_arch = "x86_64")]
             SelectedKernel::Avx2(kernel) => kernel.read(text, around, bytes, outlines),
+            #[cfg(target_arch = "x86_64")]
+            SelectedKernel::Avx512(reader) => match reader.read(text, begins, &mut self.tokens, outlines) {
+                Some(read) => Ok(read),
+                None => reader.avx2().read(text, around, bytes, outlines),
+            },
             SelectedKernel::Portable(kernel) => grammar::read(kernel, text, around, bytes, outlines),
         }?;
-        Ok(Outlines { blocks: &outlines[..read.blocks], slashed: read.slashed, dotted: read.dotted })
+        Ok(Outlines { blocks: &outlines[..blocks], slashed, keys_end })
     }
 }
 

@@ -1,6 +1,7 @@
 //! A trie of the paths that rules use, which lets the scan skip all other parts of an event.
 
 use crate::ast::Text;
+use crate::matcher::text::same;
 
 /// The index of a node in the trie.
 pub type PathId = u32;
@@ -34,12 +35,22 @@ struct TrieNode {
 #[derive(Debug, Clone)]
 pub struct Paths {
     places: Vec<TrieNode>,
+    begins: u64,
 }
 
 impl Default for Paths {
     fn default() -> Self {
-        Self { places: vec![TrieNode::default()] }
+        // Any key can be written with an escape at its start.
+        Self { places: vec![TrieNode::default()], begins: bit(b'\\') }
     }
+}
+
+/// How a key in an event relates to the children of a node.
+pub enum KeyMatch {
+    Child(PathId),
+    /// The key is that of a child, a dot, and more.
+    Dotted,
+    Other,
 }
 
 /// A key to be looked up.
@@ -84,7 +95,7 @@ fn has_point(word: u64) -> bool {
 }
 
 /// Maximum number of children for a linear search.
-const LINEAR_SEARCH_CHILDREN: usize = 8;
+const LINEAR_SEARCH_CHILDREN: usize = 16;
 
 impl Paths {
     /// The root.
@@ -93,6 +104,11 @@ impl Paths {
     /// Returns the number of nodes.
     pub fn len(&self) -> usize {
         self.places.len()
+    }
+
+    /// Returns the bytes, modulo 64, that can follow the opening quote of a key that rules use, as a bit set.
+    pub fn begins(&self) -> u64 {
+        self.begins
     }
 
     /// Returns the child of `node` for a key without dots.
@@ -106,10 +122,10 @@ impl Paths {
     pub fn step(&self, node: PathId, PathKey { bytes: key, head }: PathKey<'_>) -> Option<PathId> {
         let children = &self.places[node as usize].children;
         if children.len() <= LINEAR_SEARCH_CHILDREN {
-            let same = |child: &&Child| {
+            let is = |child: &&Child| {
                 child.head == head && child.key.len() == key.len() && (key.len() <= 8 || *child.key == *key)
             };
-            return children.iter().find(same).map(|child| child.node);
+            return children.iter().find(is).map(|child| child.node);
         }
         self.search(node, head, key).ok().map(|at| children[at].node)
     }
@@ -120,23 +136,24 @@ impl Paths {
         self.places[node as usize].children.len() <= LINEAR_SEARCH_CHILDREN
     }
 
-    /// Returns the child for the quote-terminated key at `start` in `text`. The key must have no escapes.
+    /// Compares the quote-terminated key at `start` in `text` with the children. The key must have no escapes.
     #[inline(always)]
-    pub fn child_at(&self, node: PathId, text: &[u8], start: usize) -> Option<PathId> {
-        let rest = text.get(start..)?;
+    pub fn child_at(&self, node: PathId, text: &[u8], start: usize) -> KeyMatch {
+        let rest = text.get(start..).unwrap_or_default();
         let place = &self.places[node as usize];
-        // For an empty key, the first byte is its closing quote.
-        if rest.first().is_none_or(|first| place.begins >> (first % 64) & 1 == 0) {
-            return None;
+        if rest.first().is_none_or(|first| place.begins & bit(*first) == 0) {
+            return KeyMatch::Other;
         }
         let word = rest.first_chunk().map_or_else(|| head(rest), |chunk| u64::from_le_bytes(*chunk));
-        let is = |child: &&Child| {
+        for child in place.children.iter().filter(|child| word & child.mask == child.head) {
             let len = child.key.len();
-            word & child.mask == child.head
-                && rest.get(len) == Some(&b'"')
-                && (len <= 8 || rest.get(8..len) == child.key.get(8..))
-        };
-        place.children.iter().find(is).map(|child| child.node)
+            if let Some(end @ (b'"' | b'.')) = rest.get(len)
+                && (len <= 8 || same(&rest[..len], &child.key))
+            {
+                return if *end == b'"' { KeyMatch::Child(child.node) } else { KeyMatch::Dotted };
+            }
+        }
+        KeyMatch::Other
     }
 
     fn search(&self, node: PathId, head: u64, key: &[u8]) -> Result<usize, usize> {
@@ -162,7 +179,9 @@ impl Paths {
                     let new = self.places.len() as u32;
                     let place = &mut self.places[node as usize];
                     let depth = place.depth + 1;
-                    place.begins |= 1 << (key.first().unwrap_or(&b'"') % 64);
+                    // An empty key is followed by its closing quote, or by the dot of `.a`.
+                    place.begins |= key.first().map_or(bit(b'"') | bit(b'.'), |first| bit(*first));
+                    self.begins |= place.begins;
                     place.children.insert(at, Child { head, mask: mask(key), key: key.clone(), node: new });
                     self.places.push(TrieNode { parent: node, depth, ..TrieNode::default() });
                     new
@@ -212,6 +231,12 @@ impl Paths {
         };
         self.places.capacity() * size_of::<TrieNode>() + self.places.iter().map(of).sum::<usize>()
     }
+}
+
+/// The bit of a byte in a set of first bytes.
+#[inline]
+fn bit(byte: u8) -> u64 {
+    1 << (byte % 64)
 }
 
 /// Returns a mask for the first eight bytes of `key`, or fewer if it is shorter. A key that needs escapes must never

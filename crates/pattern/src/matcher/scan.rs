@@ -3,7 +3,7 @@
 use crate::matcher::block::BLOCK_BYTES;
 use crate::matcher::leaves::{LeafKind, Leaves};
 use crate::matcher::marks::Outlines;
-use crate::matcher::paths::{OUTSIDE, PathId, PathKey, Paths};
+use crate::matcher::paths::{KeyMatch, OUTSIDE, PathId, PathKey, Paths};
 use crate::matcher::text::{self, MalformedJson};
 
 /// An open object or array that contains paths used by rules.
@@ -76,9 +76,18 @@ impl<'s, 't> Scan<'s, 't> {
         }
         let mut next = scan.open(begin, node, 0)?;
         while let ScanPosition::At(at) = next {
+            if scan.is_done(at) {
+                break;
+            }
             next = if scan.top.is_object { scan.seek()? } else { scan.element(at)? };
         }
         Ok(())
+    }
+
+    /// Whether the text from `at` on has no value that rules test. Outside arrays, only a key leads to one.
+    #[inline(always)]
+    fn is_done(&self, at: usize) -> bool {
+        at >= self.source.keys_end && self.top.is_object && self.top.element == 0
     }
 
     /// Consumes the next bracket, colon or comma and returns its position.
@@ -203,10 +212,11 @@ impl<'s, 't> Scan<'s, 't> {
             rest = !(left ^ (left - 1));
             if block.key & first != 0 {
                 let is_plain = has_few && !self.source.slashed;
-                let found = if is_plain { paths.child_at(node, text, at + 1) } else { None };
-                if found.is_none() && is_plain && !(self.source.dotted && block.may_be_dotted(rest)) {
-                    continue;
-                }
+                let found = match is_plain.then(|| paths.child_at(node, text, at + 1)) {
+                    Some(KeyMatch::Other) => continue,
+                    Some(KeyMatch::Child(child)) => Some(child),
+                    Some(KeyMatch::Dotted) | None => None,
+                };
                 (self.block, self.rest) = (number, rest);
                 if let Some(next) = self.member(at, found)? {
                     return Ok(next);
@@ -215,6 +225,9 @@ impl<'s, 't> Scan<'s, 't> {
                 continue;
             }
             (self.block, self.rest) = (number, rest);
+            if self.is_done(at) {
+                return Ok(ScanPosition::End);
+            }
             if block.close & first != 0 {
                 return self.after(at);
             }

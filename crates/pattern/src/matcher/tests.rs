@@ -3,6 +3,8 @@
 mod generate;
 mod offsets;
 mod related;
+#[cfg(target_arch = "x86_64")]
+mod tokens;
 
 use generate::PatternRng;
 

@@ -5,8 +5,25 @@
 pub struct MalformedJson;
 
 /// Whether `byte` is a delimiter that ends a number or literal.
+#[inline]
 pub fn is_delimiter(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\n' | b'\r' | b',' | b':' | b'"' | b'{' | b'}' | b'[' | b']')
+}
+
+/// Whether two texts are equal. Most keys and values are so short that calling `memcmp` costs more than comparing them.
+#[inline(always)]
+pub fn same(one: &[u8], other: &[u8]) -> bool {
+    fn ends<const N: usize>(one: &[u8], other: &[u8]) -> bool {
+        (one.first_chunk::<N>() == other.first_chunk()) & (one.last_chunk::<N>() == other.last_chunk())
+    }
+    one.len() == other.len()
+        && match one.len() {
+            0..2 => one.first() == other.first(),
+            2..4 => ends::<2>(one, other),
+            4..8 => ends::<4>(one, other),
+            8..=16 => ends::<8>(one, other),
+            _ => one == other,
+        }
 }
 
 /// Whether the text from `at` to the next delimiter is a valid number or literal.
@@ -51,6 +68,7 @@ fn digits(text: &[u8], at: usize) -> usize {
 }
 
 /// Whether the backslash at `at` begins an escape.
+#[inline]
 pub fn is_escape(text: &[u8], at: usize) -> bool {
     match text.get(at + 1) {
         Some(b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't') => true,
@@ -102,4 +120,22 @@ fn unit_pair<'t>(text: &'t [u8], out: &mut Vec<u8>) -> &'t [u8] {
         ]),
     }
     rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn same_compares_every_byte_and_the_length() {
+        for len in 0..20 {
+            let plain = vec![b'a'; len];
+            assert!(same(&plain, &plain) && !same(&plain, &vec![b'a'; len + 1]), "{len}");
+            for at in 0..len {
+                let mut other = plain.clone();
+                other[at] = b'b';
+                assert!(!same(&plain, &other), "{len} {at}");
+            }
+        }
+    }
 }

@@ -110,10 +110,16 @@ const VALUES: &[&str] = &[
     "{}{}",
 ];
 
-fn scratches() -> [Scratch; 2] {
-    let mut portable = Scratch::default();
-    portable.marks.machine = SelectedKernel::Portable(Portable);
-    [Scratch::default(), portable]
+/// One scratch per kernel that this CPU has.
+fn scratches() -> Vec<Scratch> {
+    let mut all = vec![Scratch::default(), Scratch::default()];
+    all[1].marks.machine = SelectedKernel::Portable(Portable);
+    #[cfg(target_arch = "x86_64")]
+    if let SelectedKernel::Avx512(reader) = all[0].marks.machine {
+        all.push(Scratch::default());
+        all[2].marks.machine = SelectedKernel::Avx2(reader.avx2());
+    }
+    all
 }
 
 #[test]
@@ -179,6 +185,32 @@ fn keys_with_quotes() {
         for scratch in &mut scratches() {
             matcher.find(event, scratch, &mut found).unwrap();
             assert_eq!(!found.is_empty(), expected, "{pattern} {event}");
+        }
+    }
+}
+
+/// The scan ends after the last key that rules may use. No way of writing such a key may hide it.
+#[test]
+fn last_key_is_found_at_every_offset() {
+    let rows = [
+        (r#"{"a":{"b":[1]}}"#, r#""a":{"b":2},"z":{},"a":{"b":1}"#),
+        (r#"{"a":{"b":[1]}}"#, r#""z":[],"a.b":1"#),
+        (r#"{"a":{"b":[1]}}"#, r#""z":[],"\u0061":{"z":{},"\u0062":1}"#),
+        (r#"{"":{"b":[1]}}"#, r#""z":[],".b":1"#),
+        (r#"{"é":[1]}"#, r#""z":[], "é" : 1"#),
+        (r#"{"a":[1],"a.b":[{"exists":false}]}"#, r#""a":[{"z":{}},1]"#),
+    ];
+    let (mut scratches, mut found) = (scratches(), Vec::new());
+    for (pattern, members) in rows {
+        let pattern = Arc::new(Pattern::parse(pattern).unwrap());
+        let matcher = Matcher::build([(1, Arc::clone(&pattern))]);
+        for shift in 0..130 {
+            let text = format!(r#"{{"{}":{{}},{members},"z":[{{}}]}}"#, "z".repeat(shift + 1));
+            assert_eq!(pattern.matches(&Event::parse(&text).unwrap()), Ok(true), "{text}");
+            for scratch in &mut scratches {
+                matcher.find(&text, scratch, &mut found).unwrap();
+                assert_eq!(found, [1], "{text}");
+            }
         }
     }
 }
