@@ -35,6 +35,15 @@ pub const SPLIT_FIELD_MAX_KEYS: usize = 4;
 pub const LENGTHS_MAX_COUNT: usize = 8;
 /// Maximum kinds of keys looked up per path for `anything-but` exclusions.
 pub const EXCEPT_MAX_KINDS: usize = 16;
+/// From this many conjunctions on, a segment is not expected to stay in the CPU's cache. Tests use a small number, so
+/// that their random rule sets cover both kinds of segment.
+pub const SEGMENT_LARGE_CONJUNCTIONS: usize = if cfg!(test) { 16 } else { 8_192 };
+/// Maximum copies of one clause in a large segment. Further conjunctions share its verdict.
+pub const CLAUSE_MAX_COPIES: u8 = 16;
+/// Maximum size of a clause that is copied, and of a value that a copy is evaluated on.
+pub const COPY_MAX_BYTES: usize = 64;
+/// Maximum conjunctions that are prefetched from lists.
+pub const PREFETCH_MAX_CANDIDATES: usize = 64;
 /// The ratio of rule counts at which a part is merged with the next smaller part.
 pub const PART_LIMIT_RATIO: usize = 3;
 /// Maximum rules merged during an update. Larger merges are deferred until the caller asks for them.

@@ -43,6 +43,8 @@ mod part;
 mod paths;
 mod plane;
 mod posting;
+mod prefetch;
+mod program;
 mod ranges;
 mod removed;
 mod scan;

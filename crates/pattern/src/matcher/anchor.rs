@@ -223,6 +223,16 @@ impl<'p> Anchor<'p> {
     }
 }
 
+/// Returns the key of a string's two ends, each of at most eight bytes.
+#[inline]
+pub fn ends_key<'k>(value: &[u8], first: u8, last: u8, key: &'k mut [u8; 16]) -> &'k [u8] {
+    let (first, last) = (usize::from(first), usize::from(last));
+    // The bytes are collected in a register, because reading a word from several small writes stalls the CPU.
+    let ends = value[..first].iter().chain(&value[value.len() - last..]);
+    *key = ends.rev().fold(0, |all, byte| all << 8 | u128::from(*byte)).to_le_bytes();
+    &key[..first + last]
+}
+
 /// Returns the key of a double. Positive and negative zero have the same key.
 #[inline]
 pub fn number_key(value: f64) -> [u8; 8] {

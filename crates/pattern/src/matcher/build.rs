@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::ast::{Matcher, Pattern};
-use crate::limits::{GROUP_LIMIT_LEVELS, LIST_MAX_ITEMS, SPLIT_FIELD_MAX_KEYS};
+use crate::limits::{CLAUSE_MAX_COPIES, COPY_MAX_BYTES, GROUP_LIMIT_LEVELS, LIST_MAX_ITEMS, SPLIT_FIELD_MAX_KEYS};
 use crate::matcher::anchor::{Anchor, AnchorKind};
 use crate::matcher::bytecode;
 use crate::matcher::except::{self, ExclusionSet};
@@ -13,6 +13,7 @@ use crate::matcher::hash::IntMap;
 use crate::matcher::lengths::Lengths;
 use crate::matcher::paths::{OUTSIDE, PathId, Paths};
 use crate::matcher::posting::{Posting, PostingItem};
+use crate::matcher::program::Program;
 use crate::matcher::ranges::RangeTree;
 use crate::matcher::segment::{Clause, IndexGroup, KeyProbe, PathProbes, Ranges, RuleConjunction, Segment};
 use crate::matcher::selectivity::KeyCounts;
@@ -72,6 +73,8 @@ struct Builder<'p> {
     segment: Segment,
     owners: IntMap<ScopePurpose, TableScope>,
     scopes: u32,
+    /// Per clause: how many programs have a copy.
+    copies: Vec<u8>,
 }
 
 /// The kinds of key used by the group being built.
@@ -98,7 +101,8 @@ pub fn segment<'p>(rules: impl Iterator<Item = (u32, &'p Pattern)>, paths: &Path
     }
     let drafts: Vec<PendingConjunction> =
         (0..subs.len() as u32).map(|sub| PendingConjunction { sub, used: 0, known: NONE, settled: false }).collect();
-    let mut builder = Builder { fields, segment: Segment::empty(subs), owners: IntMap::default(), scopes: 0 };
+    let mut builder =
+        Builder { fields, segment: Segment::empty(subs), owners: IntMap::default(), scopes: 0, copies: Vec::new() };
     builder.root(&drafts);
     builder.finish(paths.len())
 }
@@ -357,9 +361,20 @@ impl<'p> Builder<'p> {
     fn program(&mut self, PendingConjunction { sub, known, .. }: PendingConjunction) -> u32 {
         let count = self.fields.of(sub).len();
         let clauses: Vec<u32> = (0..count).map(|at| self.clause(self.fields.of(sub)[at])).collect();
-        let at = self.segment.programs.len() as u32;
-        self.segment.programs.extend([count as u32, known]);
-        self.segment.programs.extend(clauses);
+        let Self { segment, copies, .. } = self;
+        copies.resize(segment.clauses.len(), 0);
+        let is_large = segment.is_large();
+        let with_copy = |(at, clause): (u32, u32)| {
+            let Clause { path, entry } = segment.clauses[clause as usize];
+            let (code, copies) = (segment.table.key(entry), &mut copies[clause as usize]);
+            let fits = (1..=COPY_MAX_BYTES).contains(&code.len()) && *copies < CLAUSE_MAX_COPIES;
+            let is_copied = fits && at != known && is_large;
+            *copies += u8::from(is_copied);
+            (clause, is_copied.then_some((path, code)))
+        };
+        let clauses: Vec<_> = (0..).zip(clauses).map(with_copy).collect();
+        let at = segment.programs.len() as u32;
+        Program::write(known, &clauses, &mut segment.programs);
         at
     }
 

@@ -8,6 +8,7 @@ use crate::fold;
 use crate::matcher::anchor::{address_key, number_key};
 use crate::matcher::leaves::{Leaf, LeafKind, ScannedEvent};
 use crate::matcher::table::{KeyTable, TableScope};
+use crate::matcher::text;
 use crate::number::Number;
 
 const ABSENT: u8 = 0;
@@ -181,7 +182,7 @@ fn is_member(scope: &[u8], key: &[u8], table: &KeyTable) -> bool {
 
 fn passes_string(test: u8, operand: &[u8], value: &[u8]) -> bool {
     match test {
-        STRING => value == operand,
+        STRING => text::same(value, operand),
         PREFIX => value.starts_with(operand),
         SUFFIX => value.ends_with(operand),
         FOLDED if operand.is_ascii() => value.eq_ignore_ascii_case(operand),

@@ -52,31 +52,33 @@ impl EdgeFilter {
 pub struct KeyFilter(u64);
 
 impl KeyFilter {
-    /// Derives a key's bit from its first byte, last byte and length, ignoring case.
+    /// Derives a key's bit from its first, middle and last byte and its length, ignoring case.
     #[inline]
-    fn of(first: u8, last: u8, len: usize) -> u64 {
-        let key = u64::from(first | 0x20) << 8 | u64::from(last | 0x20) | (len as u64) << 16;
+    fn of([first, middle, last]: [u8; 3], len: usize) -> u64 {
+        let key = u64::from(u32::from_le_bytes([last, first, middle, 0]) | 0x20_2020) | (len as u64) << 24;
         1 << (key.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 58)
+    }
+
+    #[inline]
+    fn sample(key: &[u8]) -> [u8; 3] {
+        if key.is_empty() { [0; 3] } else { [key[0], key[key.len() / 2], key[key.len() - 1]] }
     }
 
     /// Adds a key.
     pub fn add(&mut self, key: &[u8]) {
-        let ends = key.first().copied().zip(key.last().copied());
-        let (first, last) = ends.unwrap_or_default();
-        self.0 |= Self::of(first, last, key.len());
+        self.0 |= Self::of(Self::sample(key), key.len());
     }
 
     /// Whether `key` is certainly absent, ignoring case.
     #[inline]
     pub fn lacks(self, key: &[u8]) -> bool {
-        let ([first, ..], [.., last]) = (key, key) else { return self.lacks_any(0, 0, 0) };
-        self.lacks_any(*first, *last, key.len())
+        self.lacks_any(Self::sample(key), key.len())
     }
 
-    /// Whether there is certainly no key with these end bytes and this length, ignoring case.
+    /// Whether there is certainly no key with this length and these first, middle and last bytes, ignoring case.
     #[inline]
-    pub fn lacks_any(self, first: u8, last: u8, len: usize) -> bool {
-        self.0 & Self::of(first, last, len) == 0
+    pub fn lacks_any(self, sample: [u8; 3], len: usize) -> bool {
+        self.0 & Self::of(sample, len) == 0
     }
 }
 

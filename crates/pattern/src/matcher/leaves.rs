@@ -108,7 +108,7 @@ impl Leaves {
         self.repeated |= std::mem::replace(&mut self.objects[node as usize], now) == now;
     }
 
-    #[inline]
+    #[inline(always)]
     fn push(&mut self, path: PathId, element: u32, kind: LeafKind, span: Span) {
         let number = self.all.len() as u32;
         let last = &mut self.last[path as usize];
@@ -209,6 +209,12 @@ impl<'e> ScannedEvent<'e> {
             _ => NONE,
         };
         LeafIter { all: &self.leaves.all, next }
+    }
+
+    /// The leaf at a path, if it is the only one and outside all arrays.
+    #[inline]
+    pub fn only(&self, path: PathId) -> Option<&'e Leaf> {
+        self.at(path).next().filter(|leaf| leaf.before == NONE && leaf.element == 0)
     }
 
     /// The double nearest to a number.

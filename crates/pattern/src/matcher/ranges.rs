@@ -3,11 +3,16 @@
 
 use crate::ast::Range;
 
+/// The bounds that a search compares at once.
+const FANOUT: usize = 16;
+
 /// The layout of the segment tree. The caller stores its values by node number.
 #[derive(Debug, Clone, Default)]
 pub struct RangeTree {
     /// The range bounds, in ascending order.
     points: Vec<f64>,
+    /// Every 16th bound, every 256th and so on, the sparsest first. A binary search would miss the cache at each step.
+    samples: Vec<Vec<f64>>,
 }
 
 impl RangeTree {
@@ -18,7 +23,12 @@ impl RangeTree {
         points.sort_unstable_by(f64::total_cmp);
         points.dedup();
         points.shrink_to_fit();
-        Self { points }
+        let sample = |denser: &Vec<f64>| {
+            (denser.len() > FANOUT).then(|| denser.iter().copied().skip(FANOUT - 1).step_by(FANOUT).collect())
+        };
+        let mut samples: Vec<Vec<f64>> = std::iter::successors(sample(&points), sample).collect();
+        samples.reverse();
+        Self { points, samples }
     }
 
     /// How many leaves the tree has.
@@ -34,7 +44,13 @@ impl RangeTree {
     /// Returns the leaf for a value: odd for a bound, even for a gap between bounds.
     #[inline]
     fn leaf(&self, value: f64) -> usize {
-        let at = self.points.partition_point(|point| *point < value);
+        let below = |sampled: usize, level: &Vec<f64>| {
+            let first = sampled * FANOUT;
+            let count = |points: &[f64]| points.iter().filter(|point| **point < value).count();
+            // With a fixed length, the compiler compares without branches.
+            first + level[first..].first_chunk::<FANOUT>().map_or_else(|| count(&level[first..]), |full| count(full))
+        };
+        let at = below(self.samples.iter().fold(0, below), &self.points);
         2 * at + usize::from(self.points.get(at) == Some(&value))
     }
 
@@ -84,13 +100,23 @@ impl RangeTree {
 
     /// Returns the heap memory used.
     pub fn heap_bytes(&self) -> usize {
-        self.points.capacity() * size_of::<f64>()
+        (self.points.capacity() + self.samples.iter().map(Vec::capacity).sum::<usize>()) * size_of::<f64>()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn samples_lead_to_the_right_leaf() {
+        for count in [0, 1, 15, 16, 17, 32, 255, 256, 257, 271, 272, 273, 4_400] {
+            let ranges: Vec<Range> =
+                (0..count).map(|at| Range { bottom: Some((f64::from(2 * at + 1), true)), top: None }).collect();
+            let line = RangeTree::from_ranges(ranges.iter());
+            (0..=2 * count).for_each(|value| assert_eq!(line.leaf(f64::from(value)), value as usize, "{count}"));
+        }
+    }
 
     #[test]
     fn a_value_finds_exactly_its_ranges() {

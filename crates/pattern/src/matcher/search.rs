@@ -4,13 +4,16 @@ use std::ops::Range;
 
 use crate::address::Address;
 use crate::error::TooManyCombinations;
-use crate::matcher::anchor::{AnchorKind, address_key, block_key, number_key};
+use crate::limits::COPY_MAX_BYTES;
+use crate::matcher::anchor::{AnchorKind, address_key, block_key, ends_key, number_key};
 use crate::matcher::bytecode;
 use crate::matcher::elements::{ElementJoin, JoinFields};
 use crate::matcher::except::ExclusionSet;
 use crate::matcher::leaves::{Leaf, LeafKind, ScannedEvent, Span};
 use crate::matcher::paths::{PathId, Paths};
 use crate::matcher::posting::{DecodedPosting, Posting, PostingItem};
+use crate::matcher::prefetch::{Lookup, Prefetcher};
+use crate::matcher::program::{ClauseCopy, Program};
 use crate::matcher::removed::RemovedSet;
 use crate::matcher::segment::{KeyProbe, PathProbes, Ranges, Segment};
 use crate::matcher::table::{NONE, TableScope};
@@ -32,6 +35,7 @@ pub struct SearchScratch {
     /// The location of the string whose lower-case copy is in `folded`.
     folded_of: Option<Span>,
     ways: ElementJoin,
+    prefetcher: Prefetcher,
 }
 
 const NO: u32 = 1;
@@ -64,7 +68,7 @@ impl SearchScratch {
             self.excluded.resize(segment.subs.len(), 0);
         }
         let nodes = segment.lines.last().map_or(0, |last| last.before as usize + last.postings.len());
-        let postings = segment.lists.len() + segment.groups.len() + segment.excepts.len() + nodes;
+        let postings = segment.postings_before_ranges() + nodes;
         if self.visited.len() < postings {
             self.visited.resize(postings, 0);
         }
@@ -86,7 +90,9 @@ impl Segment {
         out: &mut Vec<u32>,
     ) -> Result<(), TooManyCombinations> {
         work.begin(self);
-        Search { segment: self, removed, paths, seen, work, out, outside: true }.group(0)
+        let mut search = Search { segment: self, removed, paths, seen, work, out, outside: true };
+        // A single lookup has nothing to overlap with.
+        if self.is_large() && self.probes.len() > 1 { search.large_root() } else { search.group(0) }
     }
 }
 
@@ -108,19 +114,11 @@ impl<'a> Search<'a> {
     // The builder's limit on group nesting bounds this recursion.
     fn group(&mut self, number: u32) -> SearchResult {
         let segment = self.segment;
-        let group = segment.groups[number as usize];
-        self.take(group.always)?;
-        let places = &segment.places[group.first as usize..][..group.count as usize];
+        self.take(segment.groups[number as usize].always)?;
+        let places = segment.places(number);
         if places.len() > self.seen.leaves.paths.len() {
-            let roots = if number == 0 { &segment.roots[..] } else { &[] };
-            for path in &self.seen.leaves.paths {
-                let at = match roots.get(*path as usize) {
-                    Some(at) => (*at as usize).checked_sub(1),
-                    None => places.binary_search_by_key(path, |place| place.path).ok(),
-                };
-                if let Some(at) = at {
-                    self.place(&places[at])?;
-                }
+            for place in self.seen.leaves.paths.iter().filter_map(|path| segment.place(number, *path)) {
+                self.place(place)?;
             }
         } else {
             for place in places {
@@ -130,8 +128,28 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
+    /// Like [`Search::group`] for the root group, but overlaps the cache misses of the lookups.
+    fn large_root(&mut self) -> SearchResult {
+        let (segment, seen) = (self.segment, self.seen);
+        self.take(segment.groups[0].always)?;
+        self.work.prefetcher.clear();
+        for place in seen.leaves.paths.iter().filter_map(|path| segment.place(0, *path)) {
+            match seen.only(place.path) {
+                Some(leaf) => self.work.prefetcher.begin(segment, place, leaf, seen),
+                None => self.place(place)?,
+            }
+        }
+        self.work.prefetcher.finish(segment, &self.work.visited[segment.postings_before_ranges()..]);
+        while let Some(Lookup { probe, path }) = self.work.prefetcher.remaining.pop() {
+            if let Some(leaf) = seen.only(path) {
+                self.probe(&segment.probes[probe as usize], leaf, seen.string(leaf))?;
+            }
+        }
+        Ok(())
+    }
+
     fn place(&mut self, place: &PathProbes) -> SearchResult {
-        let probes = &self.segment.probes[place.first as usize..][..place.count as usize];
+        let probes = self.segment.probes(place);
         let around = self.outside;
         for leaf in self.seen.at(place.path) {
             self.outside = around && leaf.element == 0;
@@ -176,13 +194,7 @@ impl<'a> Search<'a> {
     fn piece(&mut self, probe: &KeyProbe, leaf: &Leaf, value: &[u8], piece: Range<usize>) -> Posting {
         match probe.family {
             AnchorKind::Exact | AnchorKind::Prefix | AnchorKind::Suffix => self.segment.posting(probe, &value[piece]),
-            AnchorKind::Ends => {
-                let (first, last) = (usize::from(probe.first), usize::from(probe.last));
-                let mut key = [0; 16];
-                key[..first].copy_from_slice(&value[..first]);
-                key[first..first + last].copy_from_slice(&value[value.len() - last..]);
-                self.segment.posting(probe, &key[..first + last])
-            }
+            AnchorKind::Ends => self.segment.posting(probe, ends_key(value, probe.first, probe.last, &mut [0; 16])),
             _ => {
                 if self.work.folded_of != Some(leaf.span) {
                     self.work.folded.clear();
@@ -238,7 +250,7 @@ impl<'a> Search<'a> {
             return Ok(());
         }
         let mut is_final = leaf.before == NONE;
-        for probe in &segment.probes[place.first as usize..][..place.count as usize] {
+        for probe in segment.probes(place) {
             match self.posting(probe, leaf, string).decode() {
                 Some(DecodedPosting::Item(item)) => is_final &= self.exclude(item),
                 Some(DecodedPosting::List(list)) => {
@@ -277,7 +289,7 @@ impl<'a> Search<'a> {
     fn stab(&mut self, probe: &KeyProbe, leaf: &Leaf) -> SearchResult {
         let segment = self.segment;
         let Ranges { line, postings, next, before } = &segment.lines[probe.scope as usize];
-        let first = segment.lists.len() + segment.groups.len() + segment.excepts.len() + *before as usize;
+        let first = segment.postings_before_ranges() + *before as usize;
         let mut node = next[line.node(self.seen.double(leaf))] as usize;
         // In a long array, most numbers lead to a node that was already visited. Its ancestors have then been visited
         // too.
@@ -321,13 +333,13 @@ impl<'a> Search<'a> {
         let sub = self.segment.subs[item.sub() as usize];
         if !item.is_settled() {
             let mut inside = 0;
-            let (known, program) = self.segment.program(sub.program);
-            for (at, clause) in (0..).zip(program) {
+            let program = self.segment.program(sub.program);
+            for (at, (clause, copy)) in (0..).zip(program.clauses()) {
                 // The key lookup already proved this clause. Inside an array, the leaf's element still matters.
-                if at == known && self.outside {
+                if at == program.known && self.outside {
                     continue;
                 }
-                match self.verdict(*clause) {
+                match copy.and_then(|copy| self.decide_copy(copy)).unwrap_or_else(|| self.verdict(clause)) {
                     NO => return Ok(()),
                     INSIDE => inside += 1,
                     _ => {}
@@ -347,6 +359,13 @@ impl<'a> Search<'a> {
         }
         self.out.push(sub.rule);
         Ok(())
+    }
+
+    /// Evaluates the copy of a clause. Its result is not cached, so this is done only for a single short value.
+    #[inline]
+    fn decide_copy(&self, (path, code): ClauseCopy<'_>) -> Option<u32> {
+        let leaf = self.seen.only(path).filter(|leaf| leaf.span.len as usize <= COPY_MAX_BYTES)?;
+        Some(if bytecode::accepts(code, leaf, self.seen, &self.segment.table) { OUTSIDE } else { NO })
     }
 
     /// Evaluates a clause, caching the result for all rules that share it.
@@ -383,7 +402,7 @@ impl<'a> Search<'a> {
 /// A conjunction's clauses applied to an event.
 struct ClauseFields<'a> {
     segment: &'a Segment,
-    program: &'a [u32],
+    program: Program<'a>,
     seen: ScannedEvent<'a>,
 }
 
@@ -393,11 +412,11 @@ impl JoinFields for ClauseFields<'_> {
     }
 
     fn path(&self, at: usize) -> PathId {
-        self.segment.clauses[self.program[at] as usize].path
+        self.segment.clauses[self.program.clause(at) as usize].path
     }
 
     fn matching_elements(&self, at: usize, mut element: impl FnMut(u32)) -> bool {
-        let code = self.segment.code(self.program[at]);
+        let code = self.segment.code(self.program.clause(at));
         let mut any = false;
         for leaf in self.seen.at(self.path(at)) {
             any = true;

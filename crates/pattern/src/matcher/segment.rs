@@ -2,13 +2,16 @@
 
 use std::ops::Range;
 
+use crate::limits::SEGMENT_LARGE_CONJUNCTIONS;
 use crate::matcher::anchor::AnchorKind;
 use crate::matcher::except::ExclusionSet;
 use crate::matcher::filter::{EdgeFilter, KeyFilter};
 use crate::matcher::paths::PathId;
 use crate::matcher::posting::{Posting, PostingItem};
+use crate::matcher::program::Program;
 use crate::matcher::ranges::RangeTree;
 use crate::matcher::table::{KeyTable, NONE, TableScope};
+use crate::matcher::text;
 
 /// One conjunction of a rule.
 #[derive(Debug, Clone, Copy)]
@@ -102,7 +105,11 @@ impl KeyProbe {
         let end = if first > 0 && last == 0 { first } else { value.len() };
         let lacks = match &value[begin..end] {
             [] => self.filter.lacks(&[]),
-            piece => self.filter.lacks_any(piece[0], piece[piece.len() - 1], len),
+            piece => {
+                // A key of both ends omits what lies between them.
+                let middle = len / 2 + if len / 2 < first { 0 } else { piece.len() - len };
+                self.filter.lacks_any([piece[0], piece[middle], piece[piece.len() - 1]], len)
+            }
         };
         (!lacks).then_some(begin..end)
     }
@@ -113,9 +120,8 @@ impl KeyProbe {
 pub struct Segment {
     pub table: KeyTable,
     pub subs: Vec<RuleConjunction>,
-    /// All programs, concatenated. A program has three parts: the number of clauses, the position of the clause already
-    /// checked by the root lookup, and the clauses in path order.
-    pub programs: Vec<u32>,
+    /// The records of all programs, concatenated.
+    pub programs: Vec<u8>,
     pub clauses: Vec<Clause>,
     pub items: Vec<PostingItem>,
     /// Start offset of each list in `items`, followed by the end offset.
@@ -144,11 +150,45 @@ impl Segment {
         &self.items[ends[0] as usize..ends[1] as usize]
     }
 
-    /// Returns a program's contents: the position of the clause already checked by the root lookup, and all clauses.
+    /// Whether a search is expected to miss the cache.
+    pub fn is_large(&self) -> bool {
+        self.subs.len() >= SEGMENT_LARGE_CONJUNCTIONS
+    }
+
+    /// The number of lists, groups and exclusion sets. A search numbers the nodes of range trees after them.
     #[inline]
-    pub fn program(&self, program: u32) -> (u32, &[u32]) {
-        let rest = &self.programs[program as usize..];
-        (rest[1], &rest[2..][..rest[0] as usize])
+    pub fn postings_before_ranges(&self) -> usize {
+        self.lists.len() + self.groups.len() + self.excepts.len()
+    }
+
+    /// The paths at which a group looks for keys.
+    #[inline]
+    pub fn places(&self, group: u32) -> &[PathProbes] {
+        let group = self.groups[group as usize];
+        &self.places[group.first as usize..][..group.count as usize]
+    }
+
+    /// The keys that a group looks for at `path`.
+    #[inline]
+    pub fn place(&self, group: u32, path: PathId) -> Option<&PathProbes> {
+        let places = self.places(group);
+        let at = match self.roots.get(path as usize).filter(|_| group == 0) {
+            Some(at) => (*at as usize).checked_sub(1),
+            None => places.binary_search_by_key(&path, |place| place.path).ok(),
+        };
+        places.get(at?)
+    }
+
+    /// The lookups at a path.
+    #[inline]
+    pub fn probes(&self, place: &PathProbes) -> &[KeyProbe] {
+        &self.probes[place.first as usize..][..place.count as usize]
+    }
+
+    /// The program at an offset.
+    #[inline]
+    pub fn program(&self, program: u32) -> Program<'_> {
+        Program::read(&self.programs[program as usize..])
     }
 
     /// Looks up `key` among the probe's keys.
@@ -157,7 +197,7 @@ impl Segment {
         if probe.sole == NONE {
             return Posting(self.table.get(probe.scope, key));
         }
-        if self.table.key(probe.sole) == key { probe.posting } else { Posting::NONE }
+        if text::same(self.table.key(probe.sole), key) { probe.posting } else { Posting::NONE }
     }
 
     /// The code of a clause.
@@ -171,7 +211,8 @@ impl Segment {
         self.table.heap_bytes()
             + self.subs.capacity() * size_of::<RuleConjunction>()
             + self.clauses.capacity() * size_of::<Clause>()
-            + (self.programs.capacity() + self.items.capacity() + self.lists.capacity() + self.roots.capacity()) * 4
+            + self.programs.capacity()
+            + (self.items.capacity() + self.lists.capacity() + self.roots.capacity()) * 4
             + self.groups.capacity() * size_of::<IndexGroup>()
             + self.places.capacity() * size_of::<PathProbes>()
             + self.probes.capacity() * size_of::<KeyProbe>()

@@ -1,7 +1,7 @@
 //! An open-addressing hash table for all keys of a segment. Slots include part of the hash, so a miss costs one memory
 //! access.
 
-use crate::matcher::hash;
+use crate::matcher::{hash, prefetch, text};
 
 /// Marks a missing value or entry.
 pub const NONE: u32 = u32::MAX;
@@ -9,13 +9,11 @@ pub const NONE: u32 = u32::MAX;
 /// A namespace for keys. Keys in different scopes are never equal.
 pub type TableScope = u32;
 
-#[derive(Debug, Clone, Copy)]
-struct Entry {
-    scope: TableScope,
-    start: u32,
-    len: u32,
-    value: u32,
-}
+/// The positions of the words of an entry.
+const SCOPE: usize = 0;
+const VALUE: usize = 1;
+const LENGTH: usize = 2;
+const KEY: usize = 3;
 
 /// Maps scoped byte strings to numbers.
 #[derive(Debug, Clone)]
@@ -23,15 +21,16 @@ pub struct KeyTable {
     seed: u64,
     /// Each slot holds the upper half of the hash and the entry number plus one, or 0 if empty.
     slots: Vec<u64>,
-    entries: Vec<Entry>,
-    bytes: Vec<u8>,
+    /// The entries, each followed by its key, so that one cache miss reads both. An entry's number is its position.
+    words: Vec<[u8; 4]>,
+    count: usize,
 }
 
 impl KeyTable {
     /// Creates an empty table with capacity for `count` keys.
     pub fn with_capacity(count: usize) -> Self {
         let slots = vec![0; (count * 4 / 3 + 1).next_power_of_two().max(8)];
-        Self { seed: hash::seed(), slots, entries: Vec::with_capacity(count), bytes: Vec::new() }
+        Self { seed: hash::seed(), slots, words: Vec::new(), count: 0 }
     }
 
     #[inline]
@@ -50,8 +49,7 @@ impl KeyTable {
             }
             if slot >> 32 == hash >> 32 {
                 let number = slot as u32 - 1;
-                let entry = self.entries[number as usize];
-                if entry.scope == scope && self.text(entry) == key {
+                if self.word(number, SCOPE) == scope && text::same(self.key(number), key) {
                     return Ok(number);
                 }
             }
@@ -59,8 +57,27 @@ impl KeyTable {
         }
     }
 
-    fn text(&self, entry: Entry) -> &[u8] {
-        &self.bytes[entry.start as usize..][..entry.len as usize]
+    #[inline]
+    fn word(&self, entry: u32, at: usize) -> u32 {
+        u32::from_le_bytes(self.words[entry as usize + at])
+    }
+
+    /// Prefetches the key's slot. Returns the hash for [`KeyTable::prefetch_entry`].
+    #[inline]
+    pub fn prefetch_slot(&self, scope: TableScope, key: &[u8]) -> u64 {
+        let hash = self.hash(scope, key);
+        prefetch::hint(&self.slots, hash as usize & (self.slots.len() - 1));
+        hash
+    }
+
+    /// Prefetches and returns the entry that probably has the key with this hash. `None` means that the key is missing.
+    #[inline]
+    pub fn prefetch_entry(&self, hash: u64) -> Option<u32> {
+        let slots = (0..).map(|step| self.slots[(hash as usize).wrapping_add(step) & (self.slots.len() - 1)]);
+        let entry = slots.take_while(|slot| *slot != 0).find(|slot| slot >> 32 == hash >> 32)? as u32 - 1;
+        prefetch::hint(&self.words, entry as usize);
+        prefetch::hint(&self.words, entry as usize + KEY + 1);
+        Some(entry)
     }
 
     /// The number of the key's entry.
@@ -72,7 +89,7 @@ impl KeyTable {
     /// Returns the key's value, or [`NONE`] if the key is missing.
     #[inline]
     pub fn get(&self, scope: TableScope, key: &[u8]) -> u32 {
-        self.entry(scope, key).map_or(NONE, |entry| self.entries[entry as usize].value)
+        self.entry(scope, key).map_or(NONE, |entry| self.value(entry))
     }
 
     /// Returns the key's entry number, first inserting the key with the value [`NONE`] if it is missing.
@@ -82,26 +99,31 @@ impl KeyTable {
             Ok(entry) => return entry,
             Err(free) => free,
         };
-        let entry = Entry { scope, start: self.bytes.len() as u32, len: key.len() as u32, value: NONE };
-        self.bytes.extend_from_slice(key);
-        self.entries.push(entry);
-        self.slots[free] = slot(hash, self.entries.len());
-        if self.entries.len() * 4 > self.slots.len() * 3 {
+        let entry = self.words.len();
+        self.words.extend([scope, NONE, key.len() as u32].map(u32::to_le_bytes));
+        self.words.resize(entry + KEY + key.len().div_ceil(4), [0; 4]);
+        self.words[entry + KEY..].as_flattened_mut()[..key.len()].copy_from_slice(key);
+        self.slots[free] = slot(hash, entry + 1);
+        self.count += 1;
+        if self.count * 4 > self.slots.len() * 3 {
             self.grow();
         }
-        self.entries.len() as u32 - 1
+        entry as u32
     }
 
     fn grow(&mut self) {
         let mut slots = vec![0; self.slots.len() * 2];
         let mask = slots.len() - 1;
-        for (number, entry) in self.entries.iter().enumerate() {
-            let hash = self.hash(entry.scope, self.text(*entry));
+        let mut entry = 0;
+        while entry < self.words.len() {
+            let key = self.key(entry as u32);
+            let hash = self.hash(self.word(entry as u32, SCOPE), key);
             let mut at = hash as usize & mask;
             while slots[at] != 0 {
                 at = (at + 1) & mask;
             }
-            slots[at] = slot(hash, number + 1);
+            slots[at] = slot(hash, entry + 1);
+            entry += KEY + key.len().div_ceil(4);
         }
         self.slots = slots;
     }
@@ -109,29 +131,28 @@ impl KeyTable {
     /// The value of an entry.
     #[inline]
     pub fn value(&self, entry: u32) -> u32 {
-        self.entries[entry as usize].value
+        self.word(entry, VALUE)
     }
 
     /// Sets the value of an entry.
     pub fn set(&mut self, entry: u32, value: u32) {
-        self.entries[entry as usize].value = value;
+        self.words[entry as usize + VALUE] = value.to_le_bytes();
     }
 
     /// The key of an entry.
     #[inline]
     pub fn key(&self, entry: u32) -> &[u8] {
-        self.text(self.entries[entry as usize])
+        &self.words[entry as usize + KEY..].as_flattened()[..self.word(entry, LENGTH) as usize]
     }
 
     /// Releases spare capacity.
     pub fn shrink(&mut self) {
-        self.entries.shrink_to_fit();
-        self.bytes.shrink_to_fit();
+        self.words.shrink_to_fit();
     }
 
     /// Returns the heap memory used.
     pub fn heap_bytes(&self) -> usize {
-        self.slots.capacity() * 8 + self.entries.capacity() * size_of::<Entry>() + self.bytes.capacity()
+        self.slots.capacity() * 8 + self.words.capacity() * 4
     }
 }
 
@@ -157,6 +178,6 @@ mod tests {
             assert_eq!(table.get(number % 3 + 1, &key), NONE);
         }
         assert_eq!(table.get(0, b"x"), NONE);
-        assert_eq!(table.entries.len(), 5_000);
+        assert_eq!(table.count, 5_000);
     }
 }
