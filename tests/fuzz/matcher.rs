@@ -26,19 +26,17 @@ fuzz_target!(|data: &[u8]| {
     let matcher = Matcher::build(rules.iter().cloned());
     let mut grown = Matcher::default();
     rules.iter().for_each(|rule| grown.change([], [rule.clone()]));
-    MEMORY.with_borrow_mut(|(scratch, found, again)| {
-        match (matcher.find(text, scratch, found), Event::parse(text)) {
-            (Ok(()), Ok(event)) => {
-                for (number, pattern) in &rules {
-                    if let Ok(expected) = pattern.matches(&event) {
-                        assert_eq!(found.contains(number), expected, "{pattern:?}");
-                    }
+    MEMORY.with_borrow_mut(|(scratch, found, again)| match (matcher.find(text, scratch, found), Event::parse(text)) {
+        (Ok(()), Ok(event)) => {
+            for (number, pattern) in &rules {
+                if let Ok(expected) = pattern.matches(&event) {
+                    assert_eq!(found.contains(number), expected, "{pattern:?}");
                 }
-                assert_eq!((grown.find(text, scratch, again), &*again), (Ok(()), &*found), "built in pieces");
             }
-            (Err(Unmatched::TooManyCombinations(_)), Ok(_)) => {}
-            (Err(Unmatched::Event(ours)), Err(expected)) => assert_eq!(ours, expected),
-            (ours, expected) => panic!("{ours:?}, expected {:?}", expected.map(|_| ())),
+            assert_eq!((grown.find(text, scratch, again), &*again), (Ok(()), &*found), "built in pieces");
         }
+        (Err(Unmatched::TooManyCombinations(_)), Ok(_)) => {}
+        (Err(Unmatched::Event(ours)), Err(expected)) => assert_eq!(ours, expected),
+        (ours, expected) => panic!("{ours:?}, expected {:?}", expected.map(|_| ())),
     });
 });
