@@ -77,12 +77,16 @@ impl LocalQueries {
     fn next_visible(&self, queue: Uid) -> Vec<(u64, GroupId)> {
         let mut firsts = Vec::new();
         for group in self.0.leadership.led() {
-            let first = self.rows_and_time(group).and_then(|(rows, now)| {
-                let first = read::visible(&*rows, queue, 1).map_err(corrupt_row(group))?;
-                Ok(first.first().map(|(due_ms, ..)| (due_ms.saturating_sub(now.0), group)))
+            let Some(signal) = self.0.leadership.signal(group) else { continue };
+            let mut now = Millis(0);
+            let first = signal.first_due.find(queue, |from_ms| {
+                let rows;
+                (rows, now) = self.rows_and_time(group)?;
+                let first = read::visible_from(&*rows, queue, from_ms, 1).map_err(corrupt_row(group))?;
+                Ok(first.first().map(|(due_ms, ..)| *due_ms))
             });
             match first {
-                Ok(first) => firsts.extend(first),
+                Ok(first) => firsts.extend(first.map(|due_ms| (due_ms.saturating_sub(now.0), group))),
                 // Leadership is lost or unconfirmed. The next leader reports this group's messages.
                 Err(LeaderQueryError::NoLeader { .. }) => {}
                 Err(error) => tracing::warn!(%group, %error, "cannot read a queue's messages"),

@@ -12,6 +12,7 @@ use bascule_statemachine::ports::shard_observer::{AppliedEntries, ShardObserver}
 use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::shard::reply::Effect;
 
+use crate::first_due::FirstDue;
 use crate::last_attempts::AttemptTracker;
 use crate::recent_events::RecentEvents;
 use crate::row_counts::{CountedTables, RowCounts};
@@ -26,11 +27,12 @@ pub(crate) struct AppliedChanges {
     pub(crate) events: RecentEvents,
 }
 
-/// Notifies a group's dispatcher of applied changes.
+/// Tells a group's dispatcher and the receivers of its queues of applied changes.
 #[derive(Debug, Default)]
 pub(crate) struct ApplySignal {
     changes: Mutex<AppliedChanges>,
     wake: Notify,
+    pub(crate) first_due: FirstDue,
 }
 
 impl ApplySignal {
@@ -91,6 +93,11 @@ impl Leadership {
     /// Returns the groups that this node leads, sorted by id.
     pub(crate) fn led(&self) -> Vec<GroupId> {
         self.leadership.borrow().keys().copied().collect()
+    }
+
+    /// Returns the signal of the current term, if this node leads the group.
+    pub(crate) fn signal(&self, group: GroupId) -> Option<Arc<ApplySignal>> {
+        self.leadership.borrow().get(&group).map(|lead| Arc::clone(&lead.signal))
     }
 
     /// Returns the term if this node leads the group.
@@ -158,9 +165,8 @@ impl ShardObserver for Leadership {
     }
 
     fn applied(&self, group: GroupId, _: u64, entries: AppliedEntries) {
-        let signal = self.leadership.borrow().get(&group).map(|lead| Arc::clone(&lead.signal));
         // Only the leader acts on effects. A new leader reads the rows when it starts.
-        let Some(signal) = signal else { return };
+        let Some(signal) = self.signal(group) else { return };
         let mut heard = false;
         let mut changes = signal.changes.lock();
         for effect in &entries.effects {
@@ -173,7 +179,8 @@ impl ShardObserver for Leadership {
                     changes.references.insert(target);
                     heard = true;
                 }
-                Effect::MessagesVisible { queue, .. } => {
+                Effect::MessagesVisible { queue, at_ms } => {
+                    signal.first_due.added(queue, at_ms);
                     if let Some(waiting) = self.queues.lock().get(&queue) {
                         waiting.notify_waiters();
                     }

@@ -13,6 +13,7 @@ mod context;
 mod dead_letter;
 pub mod delivery_state;
 mod dispatcher;
+mod first_due;
 mod last_attempts;
 pub mod leader_queries;
 pub mod leadership;

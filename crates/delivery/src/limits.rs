@@ -113,6 +113,8 @@ pub const COUNT_KEPT_MS: u64 = 2 * BACKLOG_INTERVAL_MS * BACKLOG_PAUSE_FACTOR;
 /// Counting large backlogs lengthens the pause between samples this many times less than other work, so that it keeps
 /// up with a backlog that grows fast.
 pub const COUNT_PAUSE_DIVISOR: u64 = 10;
+/// Maximum queues for which a group remembers when their first message is due. Beyond that it starts over.
+pub const FIRST_DUE_LIMIT_QUEUES: usize = 16_384;
 /// Maximum stored events examined per event id and bus. Duplicates occur only if a bus-to-bus delivery was repeated.
 pub const ARRIVALS_LIMIT_ROWS: usize = 16;
 /// Minimum interval between permission checks while the view changes.
