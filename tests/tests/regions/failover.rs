@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use bascule_api::admin::v1::{CreateJoinTokenRequest, DescribeRotationRequest, RemoveNodeRequest};
+use bascule_api::admin::v1::{CreateJoinTokenRequest, DescribeRotationRequest, NodeState, RemoveNodeRequest};
 use bascule_api::v1::{DescribeRegionAcceptanceRequest, DescribeRegionLinkRequest, UpdateRegionLinkRequest};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::regions::drill::{self, Drill};
@@ -76,6 +76,12 @@ async fn replace(region: &mut Region, old: u64) -> Outcome {
     ensure!(said.code == Some(0), "node {new} of {} was not let in: {said:?}", region.name);
     region.nodes.start(new)?;
     region.client = region.nodes.client(new).await?;
+    // A node is ready a moment before it is active, and the last active one cannot be removed.
+    wait::until("the new node is active", FORM_LIMIT, async || {
+        let nodes = region.nodes.status(new).await?.nodes.into_iter().filter_map(|sight| sight.node);
+        Ok((nodes.filter(|node| node.state() == NodeState::Active).count() == 2).then_some(()))
+    })
+    .await?;
     let request = RemoveNodeRequest { node_id: old, ..Default::default() };
     region.client.session().cluster().remove_node(request).await?;
     let mut last = None;
