@@ -18,6 +18,7 @@ pub struct GroupCounters {
     append_bytes: AtomicU64,
     snapshots_sent: AtomicU64,
     snapshots_installed: AtomicU64,
+    snapshot_received_bytes: AtomicU64,
     /// The term of the leader that was counted last.
     led: Mutex<u64>,
     digests: Mutex<RowDigests>,
@@ -41,6 +42,8 @@ pub struct GroupCounts {
     pub snapshots_sent: u64,
     /// Snapshots installed.
     pub snapshots_installed: u64,
+    /// Bytes of snapshots received.
+    pub snapshot_received_bytes: u64,
     /// Log ranges for which another replica stored different rows.
     pub differences: u64,
     /// Stalled replicas that this node found as the leader.
@@ -80,6 +83,10 @@ impl GroupCounters {
         add(&self.snapshots_installed, 1);
     }
 
+    pub(crate) fn received_snapshot_chunk(&self, bytes: usize) {
+        add(&self.snapshot_received_bytes, bytes as u64);
+    }
+
     /// Locks the group's row digests.
     pub(crate) fn digests(&self) -> MutexGuard<'_, RowDigests> {
         self.digests.lock()
@@ -104,6 +111,7 @@ impl GroupCounters {
             append_bytes: read(&self.append_bytes),
             snapshots_sent: read(&self.snapshots_sent),
             snapshots_installed: read(&self.snapshots_installed),
+            snapshot_received_bytes: read(&self.snapshot_received_bytes),
             differences: read(&self.differences),
             stalls: read(&self.stalls),
         }

@@ -11,7 +11,7 @@ use bascule_tests::client::entry;
 use bascule_tests::nodes::{Nodes, Plan};
 
 /// Metrics that every node reports for every group.
-const GROUP_METRICS: [&str; 15] = [
+const GROUP_METRICS: [&str; 16] = [
     "bascule_raft_quorum_margin",
     "bascule_raft_stalls_total",
     "bascule_raft_role",
@@ -26,6 +26,7 @@ const GROUP_METRICS: [&str; 15] = [
     "bascule_raft_append_bytes_total",
     "bascule_raft_snapshots_sent_total",
     "bascule_raft_snapshots_installed_total",
+    "bascule_raft_snapshot_received_bytes_total",
     "bascule_raft_differing_rows_total",
 ];
 

@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 use bascule_tests::Outcome;
 use bascule_tests::client::entry;
 use bascule_tests::command;
@@ -12,22 +12,39 @@ use bascule_tests::wait::{self, WAIT_TIMEOUT};
 
 use super::metrics::{samples, scrape};
 
-/// Events in one group's queue: enough to compact the log and to make the snapshot take seconds.
-const EVENTS: usize = 480;
+/// Small puts, one entry each. They outnumber the flushed entries that a log keeps, so that it can be purged.
+const SMALL_PUTS: usize = 270;
+/// Events in the queue: enough to flush the rows, and to make the snapshot take a while.
+const EVENTS: usize = 400;
 /// Size of each event.
 const EVENT_BYTES: usize = 200_000;
-/// Concurrent puts.
+const QUEUE_BYTES: f64 = (EVENTS * EVENT_BYTES) as f64;
+/// Concurrent puts. Together they do not fill an entry, which would send the next ones to another group.
 const PUTTERS: usize = 4;
-/// Snapshot bytes to transfer before the partition.
-const RECEIVED_BYTES: u64 = 12_000_000;
+/// Snapshot bytes to transfer before the partition: several chunks, so that some of them are stored.
+const RECEIVED_BYTES: f64 = 4e6;
 /// Partition duration. Longer than it takes to detect the dead connection.
 const CUT_SPAN: Duration = Duration::from_secs(6);
 /// The leader's log message when it resumes a snapshot.
 const RESUME_MESSAGE: &str = "resuming an interrupted snapshot";
+/// On a busy machine, the snapshot may end before the partition begins, or a leader may change. Then the test starts over.
+const TRIES: usize = 3;
 
-async fn fill(nodes: &Nodes) -> Outcome {
+/// Reads a node's metric of one group.
+fn metric(nodes: &Nodes, number: u64, group: &str, name: &str) -> Outcome<f64> {
+    let samples = samples(&scrape(nodes, number)?, name);
+    Ok(samples.iter().filter(|(labels, _)| labels["group"] == group).map(|(_, value)| value).sum())
+}
+
+/// Puts events, which go to the first group that node 1 leads. Returns that group once a new replica needs its
+/// snapshot, or `None` if it did not get all of them.
+async fn fill(nodes: &Nodes) -> Outcome<Option<String>> {
     let client = nodes.client(1).await?;
+    client.queued("small", r#"{"source":["test.small"]}"#).await?;
     client.queued("kept", r#"{"source":["test.copied"]}"#).await?;
+    for _ in 0..SMALL_PUTS {
+        client.put_one(entry("test.small", "put", "{}")).await?;
+    }
     let detail = format!(r#"{{"filling":"{}"}}"#, "x".repeat(EVENT_BYTES));
     let putting = (0..PUTTERS).map(|_| async {
         for _ in 0..EVENTS / PUTTERS {
@@ -35,49 +52,67 @@ async fn fill(nodes: &Nodes) -> Outcome {
         }
         Outcome::Ok(())
     });
-    futures_util::future::try_join_all(putting).await.map(drop)
-}
-
-/// How many snapshots these nodes began to send.
-fn sent(nodes: &Nodes, numbers: &[u64]) -> Outcome<f64> {
-    let mut sum = 0.0;
-    for number in numbers {
-        let text = scrape(nodes, *number)?;
-        sum += samples(&text, "bascule_raft_snapshots_sent_total").iter().map(|(_, count)| count).sum::<f64>();
+    futures_util::future::try_join_all(putting).await?;
+    let written = samples(&scrape(nodes, 1)?, "bascule_raft_append_bytes_total");
+    let Some((labels, _)) = written.iter().find(|(_, bytes)| *bytes > QUEUE_BYTES) else { return Ok(None) };
+    let group = &labels["group"];
+    if metric(nodes, 1, group, "bascule_raft_last_log_index")? < (SMALL_PUTS + EVENTS / PUTTERS) as f64 {
+        return Ok(None);
     }
-    Ok(sum)
+    for number in [1, 2] {
+        let purged = async || Ok((metric(nodes, number, group, "bascule_raft_purged_index")? > 0.0).then_some(()));
+        wait::until("the log is purged", WAIT_TIMEOUT, purged).await?;
+    }
+    Ok(Some(group.clone()))
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn interrupted_snapshot_transfer_resumes() -> Outcome {
+/// Replaces node 3 with node 4, which is cut off while it receives the snapshot. Returns `None` unless the cut
+/// interrupted the transfer, and its leader stayed.
+async fn replace_through_a_cut() -> Outcome<Option<Nodes>> {
     let mut plan = Plan::zones(3);
     plan.zones.push("zone-3".to_owned());
     let mut nodes = Nodes::begin(&plan, 3).await?;
-    fill(&nodes).await?;
+    let Some(group) = fill(&nodes).await? else { return Ok(None) };
     nodes.node_mut(3)?.kill9()?;
-    let before = sent(&nodes, &[1, 2])?;
     let path = nodes.node(1)?.context_path();
     let waiting = tokio::task::spawn_blocking(move || {
         command::run_with_context(&path, &["cluster", "replace", "3", "--yes", "--wait", "120"])
     });
     nodes.admit(4).await?;
-    let empty = nodes.node(4)?.rss_bytes()?;
-    wait::until("rows are sent", WAIT_TIMEOUT, async || Ok((sent(&nodes, &[1, 2])? > before).then_some(()))).await?;
-    // Incoming rows show up first as memory growth.
-    let come = async || Ok((nodes.node(4)?.rss_bytes()? > empty + RECEIVED_BYTES).then_some(()));
-    wait::until("some rows have come", WAIT_TIMEOUT, come).await?;
+    let of_new_node = |name| metric(&nodes, 4, &group, name);
+    let received = || of_new_node("bascule_raft_snapshot_received_bytes_total");
+    wait::until("some rows have come", FORM_LIMIT, async || Ok((received()? > RECEIVED_BYTES).then_some(()))).await?;
     nodes.links().cut_off(4)?;
+    let term = of_new_node("bascule_raft_term")?;
     wait::let_pass(CUT_SPAN, "the connection times out").await;
+    let was_interrupted = received()? < QUEUE_BYTES;
     nodes.links().heal()?;
+    let installed = async || Ok((of_new_node("bascule_raft_snapshots_installed_total")? > 0.0).then_some(()));
+    wait::until("the snapshot is installed", 2 * FORM_LIMIT, installed).await?;
+    let leader_stayed = of_new_node("bascule_raft_term")? <= term;
     let said = waiting.await??;
     ensure!(said.code == Some(0), "{said:?}");
-    nodes.whole_among(&[1, 2, 4], FORM_LIMIT).await?;
-    let logs = [1, 2].map(|number| nodes.node(number).and_then(|node| Ok(fs::read_to_string(node.log_path())?)));
-    let mut goes_on = 0;
-    for log in logs {
-        goes_on += log?.matches(RESUME_MESSAGE).count();
+    Ok((was_interrupted && leader_stayed || has_resumed(&nodes)?).then_some(nodes))
+}
+
+fn has_resumed(nodes: &Nodes) -> Outcome<bool> {
+    let log = |number| Outcome::Ok(fs::read_to_string(nodes.node(number)?.log_path())?);
+    Ok(log(1)?.contains(RESUME_MESSAGE) || log(2)?.contains(RESUME_MESSAGE))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn interrupted_snapshot_transfer_resumes() -> Outcome {
+    for _ in 0..TRIES {
+        if let Some(nodes) = replace_through_a_cut().await? {
+            ensure!(has_resumed(&nodes)?, "the interrupted snapshot began anew");
+            return check_new_replica(nodes).await;
+        }
     }
-    ensure!(goes_on > 0, "no snapshot went on: all had come before the cut, or began anew");
+    bail!("in {TRIES} tries, no cut interrupted a snapshot under one leader")
+}
+
+async fn check_new_replica(mut nodes: Nodes) -> Outcome {
+    nodes.whole_among(&[1, 2, 4], FORM_LIMIT).await?;
     // Kill a node, so the cluster depends on the new node and its resumed snapshot.
     nodes.node_mut(1)?.kill9()?;
     let client = nodes.client(4).await?;

@@ -34,7 +34,7 @@ const GAUGES: [GroupMetricDef; 7] = [
     ("bascule_raft_purged_index", "Index of the last entry purged from this node's log.", |it| it.standing.purged),
 ];
 
-const COUNTERS: [GroupMetricDef; 8] = [
+const COUNTERS: [GroupMetricDef; 9] = [
     ("bascule_raft_stalls", "Stalled replicas that this node found as the group's leader.", |it| it.counts.stalls),
     ("bascule_raft_elections", "Elections in which this node was a candidate.", |it| it.counts.elections),
     ("bascule_raft_leaders_followed", "Leaders of the group that this node has seen, including itself.", |it| {
@@ -49,6 +49,9 @@ const COUNTERS: [GroupMetricDef; 8] = [
     }),
     ("bascule_raft_snapshots_installed", "Snapshots of the group that this node installed.", |it| {
         it.counts.snapshots_installed
+    }),
+    ("bascule_raft_snapshot_received_bytes", "Bytes of the group's snapshots that this node received.", |it| {
+        it.counts.snapshot_received_bytes
     }),
     (
         "bascule_raft_differing_rows",

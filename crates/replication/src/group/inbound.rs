@@ -124,7 +124,10 @@ impl<M: Machine> Inbound for Group<M> {
             }
             let damaged = move |why: String| TableError::Damaged { group, table: 0, why };
             let chunks = parts.map(move |part| match part {
-                Ok(SnapshotPart { chunk, head: None }) => Ok(chunk),
+                Ok(SnapshotPart { chunk, head: None }) => {
+                    self.counters.received_snapshot_chunk(chunk.len());
+                    Ok(chunk)
+                }
                 Ok(_) => Err(damaged("unexpected header between snapshot chunks".to_owned())),
                 Err(error) => Err(damaged(error.to_string())),
             });
