@@ -80,6 +80,8 @@ pub enum Feature {
     KeyAliases,
     /// Automatic rotation of keys, and the list of a key's rotations.
     KeyRotation,
+    /// Receives of more than ten messages. Older builds refuse them in apply.
+    LargeReceives,
     /// A target's newest attempts in its status.
     LastAttempts,
     /// Tasks that move messages out of a dead-letter queue.
@@ -163,7 +165,7 @@ impl Feature {
             Self::RoleTokens => 2,
             Self::ServiceDestinations => 2,
             Self::ArchiveGaps => 2,
-            Self::MoveTasks | Self::QueueAttributes => 2,
+            Self::LargeReceives | Self::MoveTasks | Self::QueueAttributes => 2,
             Self::OutsideTargets => 2,
             Self::ConnectionLogins => 2,
             // Release 0.2.0.

@@ -166,6 +166,24 @@ async fn inbox() -> Outcome<(Daemon, Client)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_backlog_is_received_in_hundreds_and_sent_in_tens() -> Outcome {
+    let (_daemon, client) = inbox().await?;
+    let put_ids = put(&client, 125).await?;
+    let mut wire = RawSubscription::start(&client, "inbox", 1_000, LONG_S).await?;
+    let mut got = Vec::new();
+    while got.len() < put_ids.len() {
+        let messages = wire.messages().await?;
+        assert!((1..=10).contains(&messages.len()), "{} messages in one response", messages.len());
+        got.extend(messages);
+    }
+    assert_eq!(ids(&got), put_ids);
+    // The messages of one receive have the same time.
+    let receives: BTreeSet<_> = got.iter().map(|it| it.first_received_time.map(|at| (at.seconds, at.nanos))).collect();
+    assert!(receives.len() <= 2, "{receives:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn credits_are_respected_and_acks_delete() -> Outcome {
     let (_daemon, client) = inbox().await?;
     let mut wire = RawSubscription::start(&client, "inbox", 3, LONG_S).await?;

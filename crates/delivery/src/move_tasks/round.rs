@@ -15,7 +15,7 @@ use bascule_routing::view::{Queue, View};
 use bascule_statemachine::codec::control::move_tasks::{MoveState, MoveTask};
 use bascule_statemachine::codec::payload::{MessageAttribute, Payload};
 use bascule_statemachine::codec::shard::{Command, Kind, NewMessage, SendMessages, Settlement};
-use bascule_statemachine::limits::RECEIVE_LIMIT_ROWS;
+use bascule_statemachine::limits::SMALL_RECEIVE_LIMIT_ROWS;
 use bascule_statemachine::ports::query::{LeaderQueries, QueueSize};
 use bascule_statemachine::shard::reply::{LeasedMessage, Reply};
 use bascule_statemachine::shard::stored::{BodyKind, REDRIVE_SOURCE, StoredMessage};
@@ -63,7 +63,7 @@ impl Round<'_> {
         task.reason.clear();
         for left in &mut groups {
             while left.messages > 0 && allowed > 0 && self.context.clock.boot().since(began) < ROUND_MS {
-                let limit = left.messages.min(allowed).min(RECEIVE_LIMIT_ROWS as u64);
+                let limit = left.messages.min(allowed).min(SMALL_RECEIVE_LIMIT_ROWS as u64);
                 allowed -= limit;
                 if let Err(why) = self.batch(task, GroupId(left.group), limit as u32, &mut left.messages).await {
                     task.reason = format!("Waiting: {why}");

@@ -3,12 +3,13 @@
 //!
 //! In: an opened stream of requests.
 //! Out: messages, each consuming one credit; results for receipt handles; stream state changes.
-//! Never: buffering messages for a client, busy polling, or spawning a task. The stream runs only when the connection
+//! Never: buffering more than one receive, busy polling, or spawning a task. The stream runs only when the connection
 //! can send. If the client disconnects, its messages reappear after the visibility timeout.
 
 mod flow;
 mod requests;
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use futures_util::{Stream, stream};
@@ -24,13 +25,15 @@ use bascule_api::v1::{
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::uid::{ControlIndex, GroupId, Uid};
 use bascule_routing::view::View;
+use bascule_statemachine::level::Feature;
+use bascule_statemachine::limits::{RECEIVE_LIMIT_ROWS, SMALL_RECEIVE_LIMIT_ROWS};
 use bascule_statemachine::ports::query::LeaderQueryError;
 use bascule_statemachine::shard::reply::{LeasedMessage, SettleResult};
 
 use crate::handlers::subscribe::flow::{FlowAction, FlowControl, PollResult};
 use crate::handlers::subscribe::requests::{SubscribeAction, SubscribeInput};
 use crate::handlers::{ApiService, queues, settlements};
-use crate::limits::{STREAM_RETRY_MS, SUBSCRIBE_LIMIT_CREDITS, SUBSCRIBE_START_LIMIT_MS};
+use crate::limits::{RECEIVE_LIMIT_MESSAGES, STREAM_RETRY_MS, SUBSCRIBE_LIMIT_CREDITS, SUBSCRIBE_START_LIMIT_MS};
 use crate::operation::Operation;
 use crate::stack::{OpenStream, OpeningStream, shutting_down};
 use crate::{audit, errors};
@@ -69,14 +72,20 @@ struct Subscription {
     visibility_ms: u64,
     flow: FlowControl,
     changes: watch::Receiver<ControlIndex>,
-    /// The next response to send. Each step produces at most one.
-    event: Option<Event>,
+    /// The responses of the last step that have not been sent yet.
+    events: VecDeque<Event>,
     /// The error that ends the stream after the last response is sent.
     end: Option<Refusal>,
 }
 
 fn attach_request_id(refusal: Refusal, request_id: &str) -> Refusal {
     if request_id.is_empty() { refusal } else { refusal.with_request_id(request_id) }
+}
+
+/// Returns how many messages one receive may take. Each receive is a replicated write, so large ones are cheaper.
+fn receive_limit(view: &View) -> u32 {
+    let is_large = view.cluster.as_ref().is_some_and(|cluster| cluster.has(Feature::LargeReceives));
+    u32::try_from(if is_large { RECEIVE_LIMIT_ROWS } else { SMALL_RECEIVE_LIMIT_ROWS }).unwrap_or(u32::MAX)
 }
 
 fn draining() -> Refusal {
@@ -105,7 +114,7 @@ impl Subscription {
             name: queue.name,
             visibility_ms: visibility_ms.unwrap_or(own_ms),
             flow: FlowControl::new(credits),
-            event: None,
+            events: VecDeque::new(),
             end: None,
             service,
             opened,
@@ -117,7 +126,10 @@ impl Subscription {
     /// Returns the next response, or `None` once the client has closed the stream.
     async fn next(&mut self) -> Result<Option<Event>, Refusal> {
         loop {
-            if let Some(event) = self.event.take() {
+            if let Some(event) = self.events.pop_front() {
+                if matches!(event, Event::Messages(_)) {
+                    self.opened.recheck()?;
+                }
                 return Ok(Some(event));
             }
             if let Some(refusal) = self.end.take() {
@@ -165,8 +177,8 @@ impl Subscription {
     }
 
     fn report_state(&mut self, state: State) {
-        self.event =
-            Some(Event::State(SubscribeState { state: state.into(), reason: state_description(state).to_owned() }));
+        let reason = state_description(state).to_owned();
+        self.events.push_back(Event::State(SubscribeState { state: state.into(), reason }));
     }
 
     fn finish(&mut self, state: State, refusal: Refusal) {
@@ -224,7 +236,7 @@ impl Subscription {
                 let response = SubscribeSettled { results };
                 audit.finish(Ok(&response));
                 audit.durable().await?;
-                self.event = Some(Event::Settled(response));
+                self.events.push_back(Event::Settled(response));
             }
         }
         Ok(())
@@ -237,7 +249,7 @@ impl Subscription {
             self.flow.record_poll(polled, self.service.services.clock.boot());
             return;
         }
-        let redrive = queues::redrive(view, self.queue);
+        let (redrive, limit) = (queues::redrive(view, self.queue), limit.min(receive_limit(view)));
         let mut polled = PollResult::Nothing;
         for group in self.service.services.leaders.groups_with_messages(self.queue).await {
             let audit = match self.opened.begin(Operation::ReceiveMessage) {
@@ -281,14 +293,18 @@ impl Subscription {
         }
     }
 
-    /// Decrypts received messages for the next response. Permanently unreadable messages are skipped.
+    /// Decrypts received messages for the next responses. Permanently unreadable messages are skipped.
     async fn send_messages(&mut self, view: &View, group: GroupId, received: Vec<LeasedMessage>) {
         let (messages, failure) = self.service.decrypt_messages(view, group, received).await;
         let polled = failure.map_or(PollResult::NothingYet, |refusal| self.failed(refusal));
         let now = self.service.services.clock.boot();
         if !messages.is_empty() {
             let count = u32::try_from(messages.len()).unwrap_or(u32::MAX);
-            self.event = Some(Event::Messages(SubscribeMessages { messages }));
+            let mut rest = messages.into_iter();
+            while rest.len() > 0 {
+                let messages = rest.by_ref().take(RECEIVE_LIMIT_MESSAGES as usize).collect();
+                self.events.push_back(Event::Messages(SubscribeMessages { messages }));
+            }
             self.flow.record_poll(PollResult::Messages(count), now);
             if polled == PollResult::NothingYet {
                 return;

@@ -486,7 +486,7 @@ pub struct Receive {
     /// The queue's uid.
     #[prost(uint64, tag = "1")]
     pub queue: u64,
-    /// Maximum number of messages, 1 to 10.
+    /// Maximum number of messages, 1 to 100.
     #[prost(uint32, tag = "2")]
     pub limit: u32,
     /// The visibility timeout.

@@ -1,7 +1,9 @@
 //! The feature of every command, row and reply of the shard groups.
 
 use crate::codec::shard::*;
+use crate::level::Feature;
 use crate::level::table::levels;
+use crate::limits::SMALL_RECEIVE_LIMIT_ROWS;
 
 levels! {
     struct Entry: Base { time_ms, only_in_term, commands };
@@ -41,7 +43,7 @@ levels! {
         first_received_ms, received_before: QueueAttributes,
     };
     struct DeadLetterRow: Base { message, target };
-    struct Receive: Base { queue, limit, visibility_ms, redrive };
+    struct Receive: Base { queue, limit, visibility_ms, redrive } and receive_level;
     struct Redrive: Base { queue, after, source, keeps_count: QueueAttributes };
     struct Receipt: Base { queue, sequence, target, received };
     struct Settlement: Base { receipt, visible_in_ms, unseen };
@@ -110,4 +112,9 @@ levels! {
     struct TransferLaneRow: Regions { floor, used_hour, arrivals, scan_from };
     struct reply::TransferResults: Regions { results as reply::TransferResultCode };
     enum reply::TransferResultCode: Regions { Unspecified, Stored, Repeated, BelowFloor, NoRoom: EventValidation };
+}
+
+fn receive_level(receive: &Receive) -> u32 {
+    let is_large = receive.limit as usize > SMALL_RECEIVE_LIMIT_ROWS;
+    if is_large { Feature::LargeReceives.level() } else { Feature::Base.level() }
 }

@@ -4,8 +4,8 @@ use bascule_api::v1::SubscriptionState as State;
 use bascule_model::time::BootMillis;
 
 use crate::limits::{
-    RECEIVE_LIMIT_MESSAGES, RECEIVE_PAUSE_MS, SUBSCRIBE_CHECK_INTERVAL_MS, SUBSCRIBE_LIMIT_CREDITS,
-    SUBSCRIBE_PAUSE_FIRST_MS, SUBSCRIBE_PAUSE_LIMIT_MS,
+    RECEIVE_PAUSE_MS, SUBSCRIBE_CHECK_INTERVAL_MS, SUBSCRIBE_LIMIT_CREDITS, SUBSCRIBE_PAUSE_FIRST_MS,
+    SUBSCRIBE_PAUSE_LIMIT_MS,
 };
 
 /// The subscription's next action.
@@ -121,7 +121,7 @@ impl FlowControl {
                 (State::WaitingForMessages, FlowAction::Wait { ms: SUBSCRIBE_CHECK_INTERVAL_MS })
             }
             PollResult::Messages(_) | PollResult::Failed(_) => {
-                return FlowAction::Poll { limit: self.credits.min(RECEIVE_LIMIT_MESSAGES) };
+                return FlowAction::Poll { limit: self.credits };
             }
         };
         if state == self.reported { wait } else { self.report(state) }
@@ -181,7 +181,7 @@ mod tests {
             "all is used and given again",
             12,
             vec![
-                (After(0), vec![look(10), look(10)]),
+                (After(0), vec![look(12), look(12)]),
                 (got(10), vec![look(2)]),
                 (got(2), vec![FlowAction::Report(State::WaitingForCredit), STARVED, STARVED]),
                 (Woken, vec![STARVED]),
