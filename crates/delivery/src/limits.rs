@@ -7,6 +7,10 @@ use bascule_targets::limits::{HTTP_BODY_LIMIT_MS, HTTP_LIMIT_MS};
 pub const WINDOW_LIMIT_EVENTS: usize = 4_096;
 /// No more events are loaded while the window has this many pending deliveries.
 pub const WINDOW_LIMIT_DELIVERIES: usize = 65_536;
+/// A dispatcher is behind, which slows puts down, when more than this many events wait to be loaded.
+pub const UNREAD_LIMIT_EVENTS: u64 = 4_096;
+/// It is behind only once that has lasted this long, by when slow lanes no longer hold it up.
+pub const UNREAD_LIMIT_MS: u64 = 2 * LANE_BEHIND_LIMIT_MS;
 /// A lane is detached when it lags by more than this many events.
 pub const LANE_BEHIND_LIMIT_EVENTS: usize = 1_000;
 /// A lane is detached when it lags by more than this time.
@@ -58,6 +62,8 @@ pub const INLINE_LIMIT_BYTES: usize = 256 * 1_024;
 pub const CHECKPOINT_INTERVAL_MS: u64 = 250;
 /// How long a dispatcher sleeps when nothing is due.
 pub const IDLE_LIMIT_MS: u64 = 1_000;
+/// Maximum unread events that the detaches of one proposal scan together.
+pub const DETACHES_SCAN_LIMIT_ROWS: usize = 16_384;
 /// Deliveries parked by one command.
 pub const PARK_LIMIT_ROWS: usize = 1_024;
 /// Maximum command bytes per proposal. A log entry allows twice as much.

@@ -93,6 +93,7 @@ pub fn events(
 ) -> Result<LoadProgress, Error> {
     let Some(from) = delivery_state.wants_events() else { return Ok(LoadProgress::More) };
     let next_sequence = read::meta(rows)?.next_sequence;
+    delivery_state.appended(Sequence(next_sequence.saturating_sub(1)));
     let found = read::pending_events(rows, from, EVENTS_CHUNK_ROWS)?;
     let full = found.len() == EVENTS_CHUNK_ROWS;
     for event in found {

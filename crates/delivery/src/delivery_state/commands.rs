@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 
 use bascule_model::time::Millis;
-use bascule_model::uid::Sequence;
+use bascule_model::uid::{Sequence, Uid};
 use bascule_statemachine::codec;
 use bascule_statemachine::codec::shard::{Attach, Checkpoint, Command, Kind, Outcome, ParkedDelivery as OwedRow};
-use bascule_statemachine::limits::CHECKPOINT_OUTCOMES_LIMIT_ROWS;
+use bascule_statemachine::limits::{CHECKPOINT_OUTCOMES_LIMIT_ROWS, DETACH_SCAN_LIMIT_ROWS};
 use bascule_targets::outcome::DeliveryScope;
 
 use crate::delivery_state::GroupDeliveryState;
 use crate::delivery_state::in_flight::InFlightCommand;
 use crate::delivery_state::lane_state::{AttachState, DeliverySource};
-use crate::limits::{COMMANDS_LIMIT_BYTES, COMMANDS_LIMIT_COUNT, PARK_LIMIT_ROWS};
+use crate::limits::{COMMANDS_LIMIT_BYTES, COMMANDS_LIMIT_COUNT, DETACHES_SCAN_LIMIT_ROWS, PARK_LIMIT_ROWS};
 
 /// The commands of one proposal, limited in count and size.
 #[derive(Default)]
@@ -37,12 +37,14 @@ impl GroupDeliveryState {
     /// Returns commands for the changes since the last call, or none while a proposal is in flight. Report the result
     /// with [`GroupDeliveryState::answered`] or [`GroupDeliveryState::requeue_commands`].
     pub fn commands(&mut self, now: Millis) -> Vec<Command> {
+        self.checked = now;
         if !self.sent.is_empty() {
             return Vec::new();
         }
         let mut batch = CommandBatch::default();
+        let detaching = self.choose_detaches(now);
         self.parks(&mut batch);
-        self.detaches(&mut batch, now);
+        self.detaches(&mut batch, &detaching, now);
         while batch.has_capacity()
             && let Some(letter) = self.dead.pop_front()
         {
@@ -93,10 +95,27 @@ impl GroupDeliveryState {
         }
     }
 
-    /// Adds detach commands for lanes that are too far behind.
-    fn detaches(&mut self, batch: &mut CommandBatch, now: Millis) {
+    /// Returns the lanes that are too far behind and can be detached now.
+    ///
+    /// Every replica scans the unread events once for each detach, and gives up if there are too many. The other lanes
+    /// park their deliveries instead, which needs no scan. That frees the window, so the unread events become fewer.
+    fn choose_detaches(&mut self, now: Millis) -> BTreeSet<Uid> {
         let (late, window) = (self.lagging_targets(now), self.window.len());
+        let unread = usize::try_from(self.unread()).unwrap_or(usize::MAX);
+        let most = if unread < DETACH_SCAN_LIMIT_ROWS { DETACHES_SCAN_LIMIT_ROWS / unread.max(1) } else { 0 };
+        let mut chosen = BTreeSet::new();
         for lane_state in self.lane_states.values_mut().filter(|lane_state| lane_state.is_behind(&late, window)) {
+            if chosen.len() < most {
+                chosen.insert(lane_state.target.uid);
+            } else {
+                lane_state.park_until_detached();
+            }
+        }
+        chosen
+    }
+
+    fn detaches(&mut self, batch: &mut CommandBatch, chosen: &BTreeSet<Uid>, now: Millis) {
+        for lane_state in self.lane_states.values_mut().filter(|lane_state| chosen.contains(&lane_state.target.uid)) {
             if !batch.has_capacity() {
                 return;
             }

@@ -46,6 +46,8 @@ pub(super) struct LaneState {
     pub(super) target: LaneTarget,
     pub(super) lane: LanePacer,
     pub(super) attach_state: AttachState,
+    /// Whether the lane was found to be behind, and has not been detached since.
+    pub(super) awaits_detach: bool,
     /// Whether the target was deleted, so that its pending deliveries must be cancelled.
     pub(super) gone: bool,
     pub(super) held: BTreeMap<Sequence, DeliverySource>,
@@ -84,6 +86,7 @@ impl LaneState {
             target,
             lane: LanePacer::new(target.limits),
             attach_state: AttachState::Attached,
+            awaits_detach: false,
             gone: false,
             held: BTreeMap::new(),
             settling: BTreeSet::new(),
@@ -131,7 +134,7 @@ impl LaneState {
     pub(super) fn is_behind(&self, late: &BTreeSet<Uid>, window: usize) -> bool {
         let settled = matches!(self.attach_state, AttachState::Attached | AttachState::Detached) && !self.gone;
         let mut following = self.in_window();
-        let late = late.contains(&self.target.uid) && following.next().is_some();
+        let late = (self.awaits_detach || late.contains(&self.target.uid)) && following.next().is_some();
         let paused = self.target.limits.paused && self.attach_state == AttachState::Attached && !self.held.is_empty();
         let has_too_many = if self.target.limits.is_forwarder {
             window > FORWARDER_WINDOW_LIMIT_EVENTS && self.in_window().next().is_some()
@@ -139,6 +142,14 @@ impl LaneState {
             self.in_window().count() > LANE_BEHIND_LIMIT_EVENTS
         };
         settled && (late || paused || self.is_reason_stale() || has_too_many)
+    }
+
+    /// Has the deliveries that hold back the watermark parked, now and with each later proposal.
+    pub(super) fn park_until_detached(&mut self) {
+        self.awaits_detach = true;
+        for sequence in self.in_window().collect::<Vec<_>>() {
+            self.parks.entry(sequence).or_insert_with(|| OwedRow { sequence: sequence.0, ..OwedRow::default() });
+        }
     }
 
     /// Returns the current reason for detaching the lane.

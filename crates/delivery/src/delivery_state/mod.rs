@@ -35,7 +35,8 @@ pub use items::{AttemptStart, DeadDelivery, LaneTarget, ReferenceRead};
 /// An event that holds back the watermark: at least one of its deliveries is unfinished and has no stored reference.
 #[derive(Debug)]
 struct WindowEvent {
-    accepted: Millis,
+    /// Since when it does. The time that it waited to be loaded is not the fault of its lanes.
+    since: Millis,
     outstanding: BTreeSet<Uid>,
 }
 
@@ -48,6 +49,8 @@ pub struct GroupDeliveryState {
     /// Number of unfinished deliveries in the window.
     outstanding: usize,
     followed: Sequence,
+    /// The last event that is known to be stored.
+    appended: Sequence,
     /// The newest event for which a reference was loaded.
     last_referenced: Sequence,
     /// The committed watermark.
@@ -60,8 +63,10 @@ pub struct GroupDeliveryState {
     forwarded: Forwarded,
     /// The lane whose turn is next.
     turn: Uid,
-    /// The start of the term. Lane lag is measured from here at the earliest.
+    /// The start of the term.
     began: Millis,
+    /// When commands were last built. Events that are loaded now have not held back the watermark before that.
+    checked: Millis,
 }
 
 impl GroupDeliveryState {
@@ -71,6 +76,8 @@ impl GroupDeliveryState {
         Self {
             unconfirmed_limit,
             began: now,
+            checked: now,
+            appended: Sequence(0),
             lane_states: Lanes::default(),
             last_referenced: Sequence(0),
             window: BTreeMap::new(),
@@ -92,6 +99,17 @@ impl GroupDeliveryState {
         let capacity = self.window.len() < WINDOW_LIMIT_EVENTS && self.outstanding < WINDOW_LIMIT_DELIVERIES;
         let capacity = capacity && self.ended.len() < self.unconfirmed_limit + self.forwarded.ended.len();
         capacity.then_some(Sequence(self.followed.0 + 1))
+    }
+
+    /// Records that the events up to `last` are stored.
+    pub fn appended(&mut self, last: Sequence) {
+        self.appended = self.appended.max(last);
+    }
+
+    /// Returns how many sequence numbers have not been loaded.
+    #[must_use]
+    pub const fn unread(&self) -> u64 {
+        self.appended.0.saturating_sub(self.followed.0)
     }
 
     /// Like [`GroupDeliveryState::wants_events`], for events that come straight from apply.
@@ -124,7 +142,7 @@ impl GroupDeliveryState {
         }
         self.outstanding += outstanding.len();
         if !outstanding.is_empty() {
-            self.window.insert(sequence, WindowEvent { accepted, outstanding });
+            self.window.insert(sequence, WindowEvent { since: accepted.max(self.checked), outstanding });
         }
         self.followed(sequence);
         Ok(())
@@ -483,7 +501,7 @@ impl GroupDeliveryState {
 
     /// Returns the targets that have held back the watermark for too long.
     fn lagging_targets(&self, now: Millis) -> BTreeSet<Uid> {
-        let behind_ms = |above: &&WindowEvent| now.since(above.accepted.max(self.began));
+        let behind_ms = |above: &&WindowEvent| now.since(above.since);
         let old = self.window.values().take_while(|above| behind_ms(above) > LANE_BEHIND_LIMIT_MS);
         old.flat_map(|above| above.outstanding.iter().copied()).collect()
     }

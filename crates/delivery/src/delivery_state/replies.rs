@@ -126,7 +126,7 @@ impl GroupDeliveryState {
                 if lane_state.stored_reason.is_some() { AttachState::Detached } else { AttachState::Attached };
             return;
         }
-        lane_state.stored_reason = why;
+        (lane_state.stored_reason, lane_state.awaits_detach) = (why, false);
         lane_state.attach_state = AttachState::Detached;
         lane_state.reading = Some(Sequence(0));
         let named = |sequence: &Sequence| *sequence > followed || pending.contains(sequence);

@@ -1,6 +1,7 @@
 //! Tests the delivery state against the real shard state machine in virtual time. After random appends, lost replies
 //! and crashes, each delivery must finish exactly once.
 
+mod far_behind;
 mod forwarders;
 mod pauses;
 mod permissions;

@@ -217,7 +217,10 @@ impl World {
         self.recent.applied(AppliedEntries { effects, events, bytes: self.frame.len(), facts: Vec::new() });
         for effect in applied.effects {
             match effect {
-                Effect::Appended { .. } => self.unread = true,
+                Effect::Appended { last, .. } => {
+                    self.unread = true;
+                    self.delivery_state.appended(last);
+                }
                 Effect::RefsAdded { target } => {
                     let known = self.rules.target(target);
                     self.delivery_state.references_added(target, known);
