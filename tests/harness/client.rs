@@ -1,11 +1,12 @@
 //! A test client with shortcuts for common API calls; use [`Client::session`] for the rest.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use bascule_api::admin::v1::{DeadLetter, DescribeDeliveryRequest, ListDeadLettersRequest, TargetDelivery};
 use bascule_api::client::{Context, Deadlines, Session};
+use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::connection_authorization::Method;
 use bascule_api::v1::{
@@ -259,12 +260,21 @@ impl Client {
         Ok(told.event_id)
     }
 
-    /// Puts entries and returns their event ids.
+    /// Puts entries and returns their event ids. Like the client library, it waits and tries again while the node is
+    /// overloaded, which a busy test machine can cause.
     ///
     /// # Errors
     /// Fails if the call or any entry is rejected.
     pub async fn put(&self, entries: Vec<PutEventsRequestEntry>) -> Outcome<Vec<String>> {
-        let answer = self.try_put(entries).await?;
+        let began = Instant::now();
+        let answer = loop {
+            let answer = self.try_put(entries.clone()).await;
+            let refusal = answer.as_ref().err().and_then(|status| Refusal::from_status(status).ok());
+            match refusal.filter(|it| it.reason == Reason::Overloaded).and_then(|it| it.retry_after) {
+                Some(pause) if began.elapsed() < wait::WAIT_TIMEOUT => wait::let_pass(pause, "the node asks").await,
+                _ => break answer?,
+            }
+        };
         ensure!(answer.failed_entry_count == 0, "entries were refused: {:?}", answer.entries);
         Ok(answer.entries.into_iter().map(|entry| entry.event_id).collect())
     }

@@ -17,6 +17,7 @@ mod garbage;
 mod handshakes;
 mod issued;
 mod operations;
+mod overload;
 mod permissions;
 mod rate_limits;
 mod raw;

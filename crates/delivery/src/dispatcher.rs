@@ -18,6 +18,7 @@ use bascule_model::ambient::{PortFuture, TaskKind};
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, GroupId, Uid};
 use bascule_routing::authorizer::target_authz::DeliveryPermission;
+use bascule_routing::put::DeliveryLag;
 use bascule_routing::steps::EventKey;
 use bascule_statemachine::control;
 use bascule_statemachine::ports::propose::ProposeError;
@@ -41,6 +42,7 @@ use crate::lookup::TargetLookup;
 use crate::permissions::{PermissionChecker, PermissionUpdate};
 use crate::read_ahead::ReadAhead;
 use crate::step_reporter::{AttemptDetails, StepReporter};
+use crate::unread_events::UnreadEvents;
 
 /// An error that makes the dispatcher discard its state and reload it.
 #[derive(Debug, thiserror::Error)]
@@ -90,6 +92,9 @@ struct DispatchState {
     read_ahead: ReadAhead,
     /// Whether there may be unread events.
     unread: bool,
+    unread_events: UnreadEvents,
+    /// Held while this dispatcher is behind.
+    lag: Option<DeliveryLag>,
     /// The control index that the view must reach before reading can continue.
     waits: Option<ControlIndex>,
     attempts: FuturesUnordered<PortFuture<'static, (AttemptStart, EndedAttempt)>>,
@@ -188,6 +193,8 @@ impl Dispatcher {
             steps: StepReporter::new(Arc::clone(self.context.put.steps())),
             read_ahead: ReadAhead::default(),
             unread: true,
+            unread_events: UnreadEvents::default(),
+            lag: None,
             waits: None,
             attempts: FuturesUnordered::new(),
             answer: None,
@@ -243,6 +250,7 @@ impl Dispatcher {
         let applied = self.signal.take();
         let now = self.now();
         self.refresh_view(state);
+        state.delivery_state.appended(applied.last);
         let recent = loader::recent(applied.events, &state.lookup, &mut state.delivery_state)?;
         state.unread |= state.delivery_state.wants_events().is_some_and(|from| applied.last >= from);
         for uid in applied.references {
@@ -251,6 +259,8 @@ impl Dispatcher {
         }
         state.read_ahead.expire(now);
         let more = self.read(state, now)?;
+        let is_behind = state.unread_events.is_behind(state.delivery_state.unread(), now);
+        state.lag = is_behind.then(|| state.lag.take().unwrap_or_else(|| self.context.put.report_delivery_lag()));
         self.check_permissions(state, now);
         state.delivery_state.cancel_gone();
         for dead in state.delivery_state.expired(now) {

@@ -39,3 +39,4 @@ mod scheduler;
 pub mod service;
 mod step_reporter;
 mod tombstone_sync;
+mod unread_events;

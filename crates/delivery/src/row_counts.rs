@@ -140,6 +140,10 @@ impl Tables for CountedTables {
         }
         self.below.commit(group, batch, applied)
     }
+
+    fn is_behind(&self) -> bool {
+        self.below.is_behind()
+    }
 }
 
 fn note_changes(batch: &Batch, changed: &mut BTreeMap<Counted, BTreeSet<u64>>) {

@@ -236,6 +236,9 @@ pub(crate) fn write_error(error: &EntryError) -> Refusal {
     match error {
         EntryError::Internal(why) => internal(why),
         EntryError::Key(error) => key_error(error),
+        EntryError::Busy => {
+            Refusal::new(Reason::Overloaded, error.to_string()).with_retry_after(Duration::from_millis(BUSY_RETRY_MS))
+        }
         _ => Refusal::new(entry(error), error.to_string()),
     }
 }

@@ -153,6 +153,18 @@ pub const LOG_FILTER_LIMIT_CHARS: usize = 1_024;
 pub const LOG_FILTER_LIMIT_LEVELS: usize = 16;
 /// Retry delay suggested to clients when the node is overloaded.
 pub const BUSY_RETRY_MS: u64 = 250;
+/// The longest that an overloaded node asks a put to wait.
+pub const OVERLOAD_RETRY_LIMIT_MS: u64 = 5_000;
+/// When puts take longer than this, a node admits fewer at a time.
+pub const PUT_TARGET_MS: u64 = 500;
+/// The most that a node admits at a time.
+pub const OPEN_PUTS_MAX_BYTES: usize = 32 * 1_048_576;
+/// It always admits this much, which fills two log entries.
+pub const OPEN_PUTS_MIN_BYTES: usize = 2 * 1_048_576;
+/// A put counts as this much besides its content, for the work that each call needs.
+pub const PUT_CALL_COST_BYTES: usize = 4_096;
+/// What each account may still put on a node whose storage or delivery is behind.
+pub const LAGGING_ACCOUNT_KIB_PER_SECOND: u32 = 256;
 /// Retry delay suggested to clients when a disk is nearly full, which takes longer to fix.
 pub const FULL_RETRY_MS: u64 = 5_000;
 /// Maximum streaming calls per connection. Lower than the limit for all calls.

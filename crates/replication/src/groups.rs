@@ -482,7 +482,8 @@ impl Propose for Groups {
         let led = self.shards.iter().filter_map(|(id, shard)| {
             let waiting_bytes = shard.handle.waiting_bytes();
             let term = shard.group.term()?;
-            Some(LedGroup { group: *id, term, waiting_bytes, limit_bytes: GROUP_WAITING_LIMIT_BYTES })
+            let limit_bytes = if shard.handle.is_stalled() { 0 } else { GROUP_WAITING_LIMIT_BYTES };
+            Some(LedGroup { group: *id, term, waiting_bytes, limit_bytes })
         });
         led.collect()
     }
@@ -513,6 +514,10 @@ impl Propose for Groups {
 
     fn disk_shortage(&self, group: GroupId) -> Option<DiskShortage> {
         self.disk_shortage(group)
+    }
+
+    fn is_storage_behind(&self) -> bool {
+        self.tables.is_behind()
     }
 
     fn is_paused(&self) -> bool {

@@ -16,6 +16,8 @@ pub const GROUP_WAITING_LIMIT_BYTES: usize = 8 * 1_048_576;
 pub const NODE_WAITING_LIMIT_BYTES: usize = 64 * 1_048_576;
 /// Maximum pending calls per group. Each has at least one command.
 pub const GROUP_WAITING_LIMIT_CALLS: usize = 8_192;
+/// New events that have not entered the log after this long are refused.
+pub const QUEUED_LIMIT_MS: u64 = 2_000;
 /// Size of the in-memory cache of each group's newest log entries.
 pub const RECENT_LIMIT_BYTES: usize = 2 * 1_048_576;
 /// Maximum log entries in flight per group. An entry for commands that did not fit into the batch is not counted. The
@@ -150,4 +152,5 @@ pub const LEADER_POLL_MS: u64 = 25;
 const _: () = assert!(HEARTBEAT_LIMIT_MS < HEARTBEAT_INTERVAL_MS && HEARTBEAT_INTERVAL_MS < PEER_INFO_TTL_MS);
 const _: () = assert!(GATHER_LIMIT_MS < GATE_WAIT_LIMIT_MS && GATE_WAIT_LIMIT_MS < HEARTBEAT_LIMIT_MS);
 const _: () = assert!(ENTRY_SOFT_BYTES <= ENTRY_LIMIT_BYTES && ENTRY_LIMIT_BYTES <= GROUP_WAITING_LIMIT_BYTES);
+const _: () = assert!(QUEUED_LIMIT_MS < PROPOSE_LIMIT_MS);
 const _: () = assert!(GROUP_WAITING_LIMIT_BYTES <= NODE_WAITING_LIMIT_BYTES);

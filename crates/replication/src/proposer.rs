@@ -1,15 +1,17 @@
 //! Batches a shard group's commands into one log entry while the previous entry is being written.
+//!
+//! If that takes too long, new events are refused before they enter the log, where their outcome would be unknown.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use prost::Message;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use bascule_model::ambient::PortFuture;
 use bascule_model::time::Millis;
@@ -25,7 +27,7 @@ use crate::entry_records::EntryRecords;
 use crate::group::Group;
 use crate::limits::{
     BATCH_WAIT_LIMIT_US, ENTRY_LIMIT_BYTES, ENTRY_LIMIT_COMMANDS, ENTRY_SOFT_BYTES, GROUP_OPEN_LIMIT_ENTRIES,
-    GROUP_WAITING_LIMIT_BYTES, GROUP_WAITING_LIMIT_CALLS, NODE_WAITING_LIMIT_BYTES,
+    GROUP_WAITING_LIMIT_BYTES, GROUP_WAITING_LIMIT_CALLS, NODE_WAITING_LIMIT_BYTES, QUEUED_LIMIT_MS,
 };
 use crate::machine::ApplyReply;
 use crate::machines::ShardMachine;
@@ -41,6 +43,23 @@ struct ProposalCall {
     bytes: usize,
     only_in_term: Option<u64>,
     replied: ReplySender,
+    claim: Claim,
+}
+
+/// Decides whether the proposer writes a call or its caller withdraws it.
+#[derive(Clone, Default)]
+struct Claim(Arc<AtomicBool>);
+
+impl Claim {
+    /// Returns true only the first time.
+    fn take(&self) -> bool {
+        !self.0.swap(true, Ordering::AcqRel)
+    }
+}
+
+/// Whether a command stores new events or messages. The other commands work a backlog off, so they always wait.
+const fn adds_events(command: &Command) -> bool {
+    matches!(command.kind, Some(Kind::Append(_) | Kind::AppendTransfer(_) | Kind::SendMessages(_) | Kind::AppendLog(_)))
 }
 
 /// Counts the puts among `calls`.
@@ -66,6 +85,8 @@ struct AnsweredEntry {
 pub(crate) struct PendingBytes {
     group: AtomicUsize,
     node: Arc<AtomicUsize>,
+    /// Whether a call has waited for [`QUEUED_LIMIT_MS`], and no entry has been applied since.
+    is_overdue: AtomicBool,
 }
 
 impl PendingBytes {
@@ -109,7 +130,7 @@ impl ProposerHandle {
         audit: Arc<dyn EntryAudit>,
     ) -> (Self, Proposer) {
         let (send, calls) = mpsc::channel(GROUP_WAITING_LIMIT_CALLS);
-        let waiting = Arc::new(PendingBytes { group: AtomicUsize::new(0), node });
+        let waiting = Arc::new(PendingBytes { group: AtomicUsize::new(0), node, is_overdue: AtomicBool::new(false) });
         let handle = Self { group: group.clone(), calls: send, waiting: Arc::clone(&waiting), time: Arc::clone(&time) };
         (handle, Proposer { id, group, calls, held: None, waiting, time, audit, records: EntryRecords::default() })
     }
@@ -134,20 +155,55 @@ impl ProposerHandle {
             return Err(ProposeError::TooLarge { group, bytes, limit_bytes: ENTRY_LIMIT_BYTES });
         }
         self.group.check_commits()?;
+        let may_refuse = commands.iter().any(adds_events);
+        if may_refuse && self.is_stalled() {
+            return Err(self.too_slow());
+        }
         self.waiting.reserve(group, bytes)?;
-        let (replied, reply) = oneshot::channel();
-        let call = ProposalCall { commands, bytes, only_in_term, replied };
+        let ((replied, mut reply), claim) = (oneshot::channel(), Claim::default());
+        let call = ProposalCall { commands, bytes, only_in_term, replied, claim: claim.clone() };
         if let Err(refused) = self.calls.try_send(call) {
             self.waiting.release(bytes);
             return Err(match refused {
-                mpsc::error::TrySendError::Full(_) => {
-                    let waiting_bytes = self.waiting_bytes();
-                    ProposeError::Busy { group, waiting_bytes, limit_bytes: GROUP_WAITING_LIMIT_BYTES }
-                }
+                mpsc::error::TrySendError::Full(_) => self.busy(),
                 mpsc::error::TrySendError::Closed(_) => ProposeError::NotLeading { group, leader: None },
             });
         }
-        reply.await.unwrap_or_else(|_| Err(ProposeError::Unknown { group, why: "the group stopped".to_owned() }))
+        let replies = match timeout(Duration::from_millis(QUEUED_LIMIT_MS), &mut reply).await {
+            Ok(replies) => replies,
+            Err(_) => {
+                self.waiting.is_overdue.store(true, Ordering::Release);
+                if may_refuse && claim.take() {
+                    return Err(self.too_slow());
+                }
+                reply.await
+            }
+        };
+        replies.unwrap_or_else(|_| Err(ProposeError::Unknown { group, why: "the group stopped".to_owned() }))
+    }
+
+    /// Whether an overdue write is still unfinished. Its callers may already have been told that its outcome is unknown.
+    pub(crate) fn is_stalled(&self) -> bool {
+        if !self.waiting.is_overdue.load(Ordering::Acquire) {
+            return false;
+        }
+        let log = self.group.log_progress();
+        let is_unfinished = self.waiting_bytes() > 0 || log.applied < log.last;
+        self.waiting.is_overdue.fetch_and(is_unfinished, Ordering::AcqRel);
+        is_unfinished
+    }
+
+    fn busy(&self) -> ProposeError {
+        let (group, waiting_bytes) = (self.group.id(), self.waiting_bytes());
+        ProposeError::Busy { group, waiting_bytes, limit_bytes: GROUP_WAITING_LIMIT_BYTES }
+    }
+
+    /// Without a majority the cause is not the load, and another group may take the events.
+    fn too_slow(&self) -> ProposeError {
+        match self.group.lease_term() {
+            Some(_) => self.busy(),
+            None => ProposeError::NotLeading { group: self.group.id(), leader: None },
+        }
     }
 }
 
@@ -230,9 +286,12 @@ impl Proposer {
         batch
     }
 
-    async fn submit(&mut self, batch: Vec<ProposalCall>) -> Option<PortFuture<'static, AnsweredEntry>> {
+    async fn submit(&mut self, mut batch: Vec<ProposalCall>) -> Option<PortFuture<'static, AnsweredEntry>> {
+        for withdrawn in batch.extract_if(.., |call| !call.claim.take()) {
+            self.waiting.release(withdrawn.bytes);
+        }
         let load = put_load(&batch);
-        let only_in_term = batch.first().and_then(|call| call.only_in_term);
+        let only_in_term = batch.first()?.only_in_term;
         let term = only_in_term.or_else(|| self.group.term()).unwrap_or_default();
         let time = self.time.now(term);
         let mut callers = VecDeque::with_capacity(batch.len());
@@ -295,6 +354,9 @@ fn send_replies(
     answer: Result<ApplyReply, ProposeError>,
     waiting: &PendingBytes,
 ) {
+    if answer.is_ok() {
+        waiting.is_overdue.store(false, Ordering::Release);
+    }
     let mut answer = answer.map(|answer| match answer {
         ApplyReply::Shard(replies) => replies.into_iter(),
         ApplyReply::Nothing | ApplyReply::Control(_) => Vec::new().into_iter(),

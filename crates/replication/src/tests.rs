@@ -29,6 +29,7 @@ use crate::no_peers::NoPeers;
 use crate::raft::{Entry, LogId, Payload, Peer, Proposal, Types};
 
 mod peers;
+mod slow_disk;
 mod stop;
 
 const GROUP: GroupId = GroupId(1);
@@ -36,8 +37,8 @@ const GROUP: GroupId = GroupId(1);
 #[derive(Default)]
 struct MemoryLog {
     state: Mutex<(BTreeMap<u64, Record>, State)>,
-    /// If set, appends are not synced, and their callbacks are collected here.
-    unsynced: Option<Mutex<Vec<SyncCallback>>>,
+    /// While set, appends are not synced, and their callbacks are collected here.
+    unsynced: Mutex<Option<Vec<SyncCallback>>>,
 }
 
 impl Log for MemoryLog {
@@ -63,8 +64,8 @@ impl Log for MemoryLog {
 
     fn append(&self, _: GroupId, new: Vec<Record>, synced: SyncCallback) -> Result<(), LogError> {
         self.state.lock().unwrap().0.extend(new.into_iter().map(|record| (record.index, record)));
-        match &self.unsynced {
-            Some(unsynced) => unsynced.lock().unwrap().push(synced),
+        match &mut *self.unsynced.lock().unwrap() {
+            Some(unsynced) => unsynced.push(synced),
             None => synced(Ok(())),
         }
         Ok(())
@@ -292,12 +293,12 @@ async fn long_log_range_is_applied_in_ordered_batches() {
 async fn control_rows_are_written_only_after_their_entries_are_synced() {
     let failed = LogError::Poisoned { why: "the disk failed".to_owned() };
     for synced in [Ok(()), Err(failed)] {
-        let log = Arc::new(MemoryLog { unsynced: Some(Mutex::default()), ..MemoryLog::default() });
+        let log = Arc::new(MemoryLog { unsynced: Mutex::new(Some(Vec::new())), ..MemoryLog::default() });
         let (mut store, tables) = (LogStore::new(Arc::clone(&log) as _, GroupId::CONTROL), MemoryTables::default());
         let mut machine = machine(&tables, Recorder::default()).with_log(&store);
         store.append(commands(1..2), IOFlushed::noop()).await.unwrap();
         store.append(commands(2..3), IOFlushed::noop()).await.unwrap();
-        let mut callbacks = std::mem::take(&mut *log.unsynced.as_ref().unwrap().lock().unwrap());
+        let mut callbacks = log.unsynced.lock().unwrap().take().unwrap();
         callbacks.remove(0)(Ok(()));
         let mut apply = Box::pin(machine.apply(stream::iter(commands(1..3).into_iter().map(|it| Ok((it, None))))));
         assert!(apply.as_mut().now_or_never().is_none(), "apply does not wait");

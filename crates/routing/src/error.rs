@@ -51,8 +51,10 @@ pub enum EntryError {
     /// A key that the entry needs cannot be used. Nothing was written.
     #[error(transparent)]
     Key(KeyError),
-    /// The write queue is full. Nothing was written.
-    #[error("not stored: too many events are waiting to be written; try again")]
+    /// The write queue is full, or does not move. Nothing was written.
+    #[error(
+        "not stored: earlier events are still waiting to be written, because of the load or a slow disk; try again"
+    )]
     Busy,
     /// The disks of too many nodes are nearly full. Nothing was written.
     #[error(

@@ -15,10 +15,9 @@ const SLOTS_COUNT: u16 = 1_024;
 
 /// Selects a group with capacity for `bytes`. Returns `None` if this node leads no group or all are full.
 pub(crate) fn pick(led: &[LedGroup], bytes: usize) -> Option<GroupId> {
-    let unfilled = led.iter().find(|led| led.waiting_bytes + bytes <= FILLED_BYTES);
-    let emptiest = || led.iter().min_by_key(|led| (led.waiting_bytes, led.group));
-    let found = unfilled.or_else(emptiest)?;
-    (found.waiting_bytes + bytes <= found.limit_bytes).then_some(found.group)
+    let with_room = || led.iter().filter(|led| led.waiting_bytes + bytes <= led.limit_bytes);
+    let unfilled = with_room().find(|led| led.waiting_bytes + bytes <= FILLED_BYTES);
+    unfilled.or_else(|| with_room().min_by_key(|led| (led.waiting_bytes, led.group))).map(|led| led.group)
 }
 
 /// Returns the group for a key. The 1,024 hash slots are assigned to groups round-robin.
@@ -70,5 +69,8 @@ mod tests {
         ] {
             assert_eq!(pick(&led(waiting), bytes), group.map(GroupId), "{waiting:?} {bytes}");
         }
+        let mut stalled = led(&[0, full]);
+        stalled[0].limit_bytes = 0;
+        assert_eq!(pick(&stalled, 1), Some(GroupId(2)));
     }
 }

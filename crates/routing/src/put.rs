@@ -10,6 +10,7 @@ pub mod audit;
 mod direct;
 mod entrance;
 mod forwarded;
+mod lag;
 mod log;
 mod partner;
 mod proposal;
@@ -21,6 +22,7 @@ mod scheduled;
 mod tests;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Meter};
@@ -50,6 +52,7 @@ use entrance::{Admitted, Audience, Content};
 
 pub use entrance::Transferred;
 pub use forwarded::{ForwardedEvent, Hop, Transfer};
+pub use lag::{DeliveryLag, Lag};
 pub use log::LogEntry;
 pub use partner::SOURCE_DEACTIVATED;
 pub use released::Released;
@@ -91,6 +94,7 @@ pub struct EventPublisher {
     scratches: ScratchPool,
     queue_spaces: QueueSpaces,
     validation: Validation,
+    lagging_dispatchers: Arc<AtomicUsize>,
 }
 
 impl EventPublisher {
@@ -127,6 +131,7 @@ impl EventPublisher {
             authz_cache: AuthzCache::default(),
             scratches: ScratchPool::default(),
             validation: Validation::new(spawn, ACCOUNT_COMPILED_SCHEMAS_LIMIT_KIB),
+            lagging_dispatchers: Arc::default(),
         }
     }
 

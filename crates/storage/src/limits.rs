@@ -56,6 +56,8 @@ pub const ARCHIVE_DELETIONS_ROWS: usize = 4_096;
 pub const GROUP_MEMORY_PART: usize = 8;
 /// A background write starts when the rows of all groups exceed the memory limit divided by this.
 pub const NODE_MEMORY_PART: usize = 2;
+/// The tables are behind while less than the memory limit divided by this is free.
+pub const RESERVE_MEMORY_PART: usize = 4;
 /// Maximum rows of a table whose stored keys are listed in memory.
 pub const STORED_KEYS_LIMIT_ROWS: usize = 1_024;
 /// Maximum bytes read to list a table's keys.

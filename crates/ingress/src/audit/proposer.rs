@@ -124,6 +124,10 @@ impl Propose for RecordingProposer {
         self.0.disk_shortage(group)
     }
 
+    fn is_storage_behind(&self) -> bool {
+        self.0.is_storage_behind()
+    }
+
     fn is_paused(&self) -> bool {
         self.0.is_paused()
     }

@@ -115,6 +115,10 @@ impl ApiService {
                 }
             }
         }
+        // Only the refusal of a whole call can say when to try again.
+        if !entries.is_empty() && entries.iter().all(|entry| entry.error_code == Reason::Overloaded.name()) {
+            return Err(errors::write_error(&EntryError::Busy));
+        }
         let failed = entries.iter().filter(|entry| !entry.error_code.is_empty()).count();
         Ok(PutEventsResponse { failed_entry_count: u32::try_from(failed).unwrap_or(u32::MAX), entries, control_index })
     }

@@ -102,7 +102,7 @@ pub(crate) use handlers;
 
 impl ApiService {
     pub(crate) fn new(stack: &Arc<Stack>, services: &Services) -> Self {
-        stack.count_puts_in(&services.metrics);
+        stack.observe_puts(services);
         Self { stack: Arc::clone(stack), services: services.clone(), long_polls: Arc::default() }
     }
 }

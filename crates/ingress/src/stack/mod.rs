@@ -11,6 +11,7 @@
 //! [`streams`] for streams.
 
 mod access;
+mod admission;
 mod authenticated;
 mod authorization;
 mod authorized;
@@ -30,7 +31,7 @@ mod streams;
 mod unary;
 mod validated;
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use opentelemetry::KeyValue;
@@ -43,6 +44,7 @@ use bascule_keyring::session::SessionKeys;
 use bascule_model::ambient::Clock;
 use bascule_model::arn::Scope;
 use bascule_pki::server::ServerTls;
+use bascule_routing::put::EventPublisher;
 use bascule_routing::view_store::ViewStore;
 use bascule_statemachine::ports::cluster::Cluster;
 
@@ -50,6 +52,7 @@ use crate::audit::Auditor;
 use crate::limits::{NODE_LIMIT_PUT_STREAMS, NODE_LIMIT_RECEIVES, SIMULATIONS_LIMIT_COUNT};
 use crate::metrics::MetricSource;
 use crate::operation::Operation;
+use crate::stack::admission::Admission;
 use crate::stack::authorization::RequestAuthorizer;
 use crate::stack::majority::MajorityCheck;
 use crate::stack::rate_limits::KeyedRateLimiter;
@@ -99,6 +102,7 @@ pub struct Stack {
     callers: KeyedRateLimiter<String>,
     buses: Arc<BusRates>,
     open: Semaphore,
+    admission: Admission,
     receives: Semaphore,
     put_streams: Semaphore,
     slots: Arc<StreamSlots>,
@@ -108,6 +112,7 @@ pub struct Stack {
     durations: Histogram<f64>,
     streams: UpDownCounter<i64>,
     metrics: OnceLock<Arc<dyn MetricSource>>,
+    publisher: OnceLock<Weak<EventPublisher>>,
 }
 
 impl Stack {
@@ -151,6 +156,7 @@ impl Stack {
             )),
             tls,
             sessions,
+            admission: Admission::new(settings.calls_limit, Arc::clone(&clock), meter),
             clock,
             put_streams: Semaphore::new(NODE_LIMIT_PUT_STREAMS),
             receives: Semaphore::new(NODE_LIMIT_RECEIVES),
@@ -165,6 +171,7 @@ impl Stack {
             durations,
             streams,
             metrics: OnceLock::new(),
+            publisher: OnceLock::new(),
         }
     }
 

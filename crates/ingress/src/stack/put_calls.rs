@@ -1,4 +1,4 @@
-//! Counts PutEvents calls for their caller's account, also those that a stage refuses before the handler.
+//! Admits puts, and counts PutEvents calls for their caller's account, also those that a stage refuses before the handler.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -6,15 +6,40 @@ use std::sync::Arc;
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::{PutEventsRequest, PutEventsResponse};
+use bascule_routing::put::Lag;
 
-use crate::metrics::{MetricSource, PutCall};
+use crate::metrics::PutCall;
+use crate::operation::Operation;
+use crate::services::Services;
 use crate::stack::access::AnyRequest;
+use crate::stack::admission::{self, AdmittedPut};
 use crate::stack::{Authenticated, Stack};
 
 impl Stack {
-    /// Sets where calls are counted. Only the first call has an effect.
-    pub(crate) fn count_puts_in(&self, metrics: &Arc<dyn MetricSource>) {
-        self.metrics.get_or_init(|| Arc::clone(metrics));
+    /// Sets where puts are counted, and whose lag slows them down. Only the first call has an effect.
+    pub(crate) fn observe_puts(&self, services: &Services) {
+        self.metrics.get_or_init(|| Arc::clone(&services.metrics));
+        self.publisher.get_or_init(|| Arc::downgrade(&services.put));
+    }
+
+    /// Admits a put. Returns `None` for another operation, and for a caller without an account, who is denied next.
+    pub(super) fn admit_put(
+        &self,
+        operation: Operation,
+        authenticated: &Authenticated,
+        request: &dyn AnyRequest,
+    ) -> Result<Option<AdmittedPut<'_>>, Refusal> {
+        if !admission::is_put(operation) {
+            return Ok(None);
+        }
+        let account = authenticated.principal().account(&self.authority.view().iam);
+        let admitted = account.map(|account| self.admission.admit(account, request.size_bytes())).transpose();
+        admitted.inspect_err(|_| self.authority.note_caller(authenticated))
+    }
+
+    /// Returns what is behind on this node, if anything.
+    pub(super) fn lag(&self) -> Option<Lag> {
+        self.publisher.get()?.upgrade()?.lag()
     }
 
     /// Describes a put. Returns `None` for another request, a dry run, or a caller without an account.

@@ -164,9 +164,11 @@ impl Stack {
         let authenticated = self.authenticate(call)?;
         *put = self.put_call(&authenticated, unary.request());
         self.check_caller_rate(&authenticated)?;
+        let admitted = self.admit_put(operation, &authenticated, unary.request())?;
         audit.admit(operation)?;
         audit::note_parameters(unary.request());
         let permit = Authorized::authorize(authenticated, unary.request(), &self.authority)?;
+        admitted.as_ref().map_or(Ok(()), |put| put.check_lag(self.lag()))?;
         let is_stored = |value: &str| secret_guard::is_stored(&self.authority.view(), permit.opened_on(), value);
         secret_guard::check(operation, unary.request(), is_stored)?;
         let handler = unary.validate(permit)?;

@@ -103,7 +103,7 @@ pub struct LedGroup {
     pub term: u64,
     /// Bytes of pending commands.
     pub waiting_bytes: usize,
-    /// The limit for pending bytes.
+    /// The limit for pending bytes. It is zero while a write is overdue.
     pub limit_bytes: usize,
 }
 
@@ -144,6 +144,11 @@ pub trait Propose: Send + Sync {
 
     /// Whether this node has paused shard writes for lack of disk space, so that delivery outcomes cannot be recorded.
     fn is_paused(&self) -> bool {
+        false
+    }
+
+    /// Whether this node writes rows to its disk more slowly than they come.
+    fn is_storage_behind(&self) -> bool {
         false
     }
 

@@ -117,4 +117,9 @@ pub trait Tables: Send + Sync {
     /// # Errors
     /// Fails with [`TableError::Disk`], leaving the rows unchanged.
     fn commit(&self, group: GroupId, batch: Batch, applied: AppliedState) -> Result<(), TableError>;
+
+    /// Whether so many committed rows wait for the disk that further commits may soon have to wait too.
+    fn is_behind(&self) -> bool {
+        false
+    }
 }

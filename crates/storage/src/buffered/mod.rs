@@ -23,7 +23,7 @@ use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, TableError,
 use parking_lot::RwLock;
 
 use crate::buffered::group::{GroupBuffer, Store};
-use crate::limits::{GROUP_MEMORY_PART, NODE_MEMORY_PART};
+use crate::limits::{GROUP_MEMORY_PART, NODE_MEMORY_PART, RESERVE_MEMORY_PART};
 
 /// The rows of every group on this node, with recent changes in memory. Dropping it loses those changes, like a crash;
 /// the Raft log replays them.
@@ -135,6 +135,15 @@ impl Tables for BufferedTables {
             self.write_in_background();
         }
         Ok(())
+    }
+
+    fn is_behind(&self) -> bool {
+        let is_behind = self.used_bytes() > self.limit_bytes - self.limit_bytes / RESERVE_MEMORY_PART;
+        if is_behind {
+            // The caller now holds back the commits that would start the next write.
+            self.write_in_background();
+        }
+        is_behind
     }
 }
 

@@ -71,6 +71,23 @@ fn backlog_stays_within_the_limit_and_stalls_only_without_background_writes() {
 }
 
 #[test]
+fn tables_are_behind_before_a_commit_stalls_and_recover_without_further_commits() {
+    let node = TestNode::new(MIB);
+    let mut commits = (0..60).flat_map(|nth| (1..=12).map(move |group| (nth, GroupId(group))));
+    while !node.tables.is_behind() {
+        let (nth, group) = commits.next().unwrap();
+        node.tables.commit(group, events(nth * 10..nth * 10 + 10, Some(&[7; 500])), applied(nth)).unwrap();
+    }
+    assert_eq!(node.tables.store.stalls.load(Relaxed), 0);
+    for nth in 60..63 {
+        let group = GroupId(nth as u32 - 59);
+        node.tables.commit(group, events(nth * 10..nth * 10 + 50, Some(&[7; 500])), applied(nth)).unwrap();
+    }
+    let writes = (0..12).take_while(|_| node.tables.is_behind()).inspect(|_| node.jobs.run()).count();
+    assert!((2..12).contains(&writes), "{writes} writes");
+}
+
+#[test]
 fn backlog_goes_to_disk_while_a_flush_waits() {
     let node = TestNode::new(MIB);
     node.tables.commit(GROUP, events(0..10, Some(b"row")), applied(1)).unwrap();
