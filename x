@@ -44,7 +44,7 @@ help() {
 ./x campaign fuzz [--minutes M]
                      fuzz the matcher under AddressSanitizer; failing inputs are kept
 ./x bench [NAME]     measure a release build against a peer or the machine's limit
-./x bench cluster [--rounds N] [--only throughput,latency] [--kills N] [--pauses N] [--help]
+./x bench cluster [--rounds N] [--only throughput,latency,overload] [--kills N] [--pauses N] [--help]
                      compare three nodes, built as for the package, with three NATS JetStream nodes
 ./x bench delivery [--rounds N] [--only webhook,backlog,queue,broker,dead-target] [--backlog N] [--nodes 6] [--help]
                      compare deliveries, live and from a backlog, with a NATS consumer that feeds the same receiver

@@ -13,7 +13,8 @@ const HELP: &str = "\
     --against P     compare the rates with those of another basculed, given by its full path, instead of NATS
     --rounds N      interleaved rounds (default 5)
     --only NAMES    run only these benchmarks, separated by commas:
-                    throughput, batches, latency, unmatched, failover-puts, failover-control, paused-leader
+                    throughput, batches, latency, unmatched, overload, failover-puts, failover-control,
+                    paused-leader
     --seconds S     length of each measurement (default 3)
     --kills N       leaders to kill on each side for failover-puts and failover-control (default 20)
     --pauses N      leaders to pause for paused-leader (default 10)
@@ -22,7 +23,7 @@ const HELP: &str = "\
 ";
 
 /// Each benchmark's name, and its former id. `--only` accepts both, so that existing scripts keep working.
-const BENCHMARKS: [(&str, &str); 7] = [
+const BENCHMARKS: [(&str, &str); 8] = [
     ("throughput", "PD1"),
     ("batches", "PD2"),
     ("latency", "PD3"),
@@ -30,6 +31,7 @@ const BENCHMARKS: [(&str, &str); 7] = [
     ("failover-puts", "PD7a"),
     ("failover-control", "PD7b"),
     ("paused-leader", "PD8"),
+    ("overload", "PD12"),
 ];
 
 /// Returns the name of the benchmark that `word` selects. A typo is refused, because the run would measure nothing.

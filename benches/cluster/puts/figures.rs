@@ -5,6 +5,7 @@ use std::time::Duration;
 use bascule_bench_cluster::spread::Spread;
 
 use crate::gaps::Gaps;
+use crate::overload;
 use crate::rows::{ROWS, Round, Sample};
 
 /// The syncs of one system during a traced workload.
@@ -50,6 +51,8 @@ pub struct Figures {
     pub words: Vec<String>,
     /// Rounds of load.
     pub rounds: Vec<Round>,
+    /// Floods.
+    pub overload: Vec<overload::Sample>,
     /// Gaps after leader kills.
     pub kills: Gaps,
     /// Gaps during leader pauses.
@@ -64,7 +67,8 @@ impl Figures {
     /// Creates an empty result.
     pub fn new(commit: String, machine: String, words: Vec<String>) -> Self {
         let (kills, pauses) = (Gaps::default(), Gaps::default());
-        Self { commit, machine, words, rounds: Vec::new(), kills, pauses, synced: Vec::new(), took: Duration::ZERO }
+        let (rounds, overload, synced) = (Vec::new(), Vec::new(), Vec::new());
+        Self { commit, machine, words, rounds, overload, kills, pauses, synced, took: Duration::ZERO }
     }
 
     /// Returns one statistic of a workload for each round.

@@ -11,6 +11,7 @@ mod discard;
 mod figures;
 mod gaps;
 mod ours;
+mod overload;
 mod page;
 mod rows;
 
@@ -62,6 +63,9 @@ async fn load(arguments: &Arguments, folders: &Folders, peer: Option<&Path>, fig
         }
         // Print the results so far, since the remaining steps are slow.
         page::show(figures)?;
+    }
+    if arguments.rounds > 0 && arguments.wants(&["overload"]) {
+        figures.overload = overload::measure(&sides.ours, arguments).await?;
     }
     let Sides { ours, nats, .. } = sides;
     let (Some(mut ours), mut nats) = (Arc::into_inner(ours), nats.and_then(Arc::into_inner)) else {

@@ -64,9 +64,13 @@ impl Ours {
     /// # Errors
     /// Fails if a call is rejected.
     pub async fn put(&self, caller: usize, batch: usize, wanted: Wanted) -> Outcome<u64> {
-        let first = self.next.fetch_add(batch as u64, Ordering::Relaxed);
-        let entries = (first..first + batch as u64).map(|number| self.event(number, wanted)).collect();
-        self.cluster.put(caller, entries).await
+        self.cluster.put(caller, self.events(batch, wanted)).await
+    }
+
+    /// Builds the next `count` events.
+    pub fn events(&self, count: usize, wanted: Wanted) -> Vec<PutEventsRequestEntry> {
+        let first = self.next.fetch_add(count as u64, Ordering::Relaxed);
+        (first..first + count as u64).map(|number| self.event(number, wanted)).collect()
     }
 
     /// Puts one event through the client's batching publisher, and returns 1.

@@ -8,6 +8,7 @@ use bascule_bench_cluster::spread::{Spread, fine, whole};
 use bascule_tests::Outcome;
 
 use crate::figures::{Figures, Verdict};
+use crate::overload;
 use crate::rows::{ROWS, Sample};
 
 /// Shows the tables.
@@ -45,6 +46,9 @@ fn tables(figures: &Figures) -> String {
     let _ = goals(&mut out, figures);
     if !figures.rounds.is_empty() {
         let _ = rows(&mut out, figures);
+    }
+    if !figures.overload.is_empty() {
+        let _ = writeln!(out, "{}", overload::table(&figures.overload));
     }
     if !figures.synced.is_empty() {
         let _ = syncs(&mut out, figures);
