@@ -37,7 +37,11 @@ async fn stalled_cluster() -> Outcome<(Nodes, Client)> {
 
 /// Puts an event, and returns whether it was acknowledged.
 async fn put(client: &Client) -> Outcome<bool> {
-    let answer = client.try_put(vec![entry("test.stalled", "small", "{}")]).await?;
+    let answer = match client.try_put(vec![entry("test.stalled", "small", "{}")]).await {
+        // A put that has waited behind the stalled write is refused as a whole.
+        Err(status) if status.code() == tonic::Code::Unavailable => return Ok(false),
+        answer => answer?,
+    };
     Ok(answer.entries.first().context("no answer to the entry")?.error_code.is_empty())
 }
 

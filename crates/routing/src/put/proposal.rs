@@ -31,17 +31,23 @@ impl EventPublisher {
         bytes: usize,
         origin: EventOrigin,
     ) -> Result<Reply, EntryError> {
-        let (began, mut passed) = (self.clock.boot(), Vec::new());
+        let (began, mut passed, mut was_busy) = (self.clock.boot(), Vec::new(), false);
         loop {
-            let group = self.candidate(&passed, bytes, origin);
-            let refused = match group {
-                Ok(group) => match self.propose(group, kind.clone()).await {
-                    Err(EntryError::NoLeader) => {
-                        passed.push(group);
-                        continue;
+            let refused = match self.candidate(&passed, bytes, origin) {
+                Ok(group) => {
+                    match self.propose(group, kind.clone()).await {
+                        Err(EntryError::NoLeader) => {}
+                        // Only here is it known that another node's group is busy. A put that has waited goes back to
+                        // its producer, so that an overload does not make it wait in every group.
+                        Err(EntryError::Busy) if self.clock.boot().since(began) < PUT_LEADER_LIMIT_MS => {
+                            was_busy = true
+                        }
+                        done => return done,
                     }
-                    done => return done,
-                },
+                    passed.push(group);
+                    continue;
+                }
+                Err(EntryError::NoLeader) if was_busy => EntryError::Busy,
                 Err(refused) => refused,
             };
             let waited_ms = self.clock.boot().since(began);

@@ -28,21 +28,26 @@ use Transferred::{BelowFloor, Repeated, Stored, Unmatched};
 
 const BUS: Uid = Uid(1);
 
-/// One shard group.
+/// One shard group, which comes after those in `busy`.
 #[derive(Default)]
 struct Group {
     rows: Mutex<InMemory>,
     shortage: Mutex<Option<DiskShortage>>,
+    /// Groups that refuse every command.
+    busy: Mutex<Vec<GroupId>>,
 }
 
 impl Propose for Group {
     fn shard(
         &self,
-        _: GroupId,
+        group: GroupId,
         _: Option<u64>,
         commands: Vec<shard_wire::Command>,
     ) -> PortFuture<'_, Result<Vec<Reply>, ProposeError>> {
         assert!(forward::write_commands(commands.clone()).len() <= COMMANDS_LIMIT_BYTES, "too large for an entry");
+        if self.busy.lock().contains(&group) {
+            return Box::pin(std::future::ready(Err(ProposeError::Busy { group, waiting_bytes: 1, limit_bytes: 1 })));
+        }
         let mut rows = self.rows.lock();
         let mut overlay = Overlay::over(&*rows);
         let entry = shard_wire::Entry { time_ms: 1, only_in_term: 0, commands };
@@ -77,7 +82,7 @@ impl Propose for Group {
     }
 
     fn remote_groups(&self) -> Vec<GroupId> {
-        vec![GroupId(1)]
+        self.busy.lock().iter().copied().chain([GroupId(1)]).collect()
     }
 
     fn holds_lease(&self, _: GroupId, _: u64) -> bool {
@@ -198,6 +203,16 @@ async fn a_refused_transfer_is_neither_stored_nor_shown() {
     *bus.group.shortage.lock() = Some(shortage);
     assert_eq!(bus.send(1, &events, true).await, Err(EntryError::StorageFull(shortage)));
     assert_eq!(bus.seen(), (0, Vec::new()));
+}
+
+#[tokio::test]
+async fn a_busy_group_passes_a_write_on_to_the_others() {
+    let bus = Fixture::new().await;
+    for (busy, is_taken) in [(&[2][..], true), (&[3, 2], true), (&[2, 1], false)] {
+        *bus.group.busy.lock() = busy.iter().copied().map(GroupId).collect();
+        let refusal = bus.publisher.send(Uid(9), Vec::new()).await.err();
+        assert_eq!(refusal, (!is_taken).then_some(EntryError::Busy), "{busy:?}");
+    }
 }
 
 #[tokio::test]
