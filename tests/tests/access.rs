@@ -19,6 +19,7 @@ mod issued;
 mod operations;
 mod overload;
 mod permissions;
+mod proxy_protocol;
 mod rate_limits;
 mod raw;
 mod regions;

@@ -422,6 +422,7 @@ fn serve_api(
             address_limit_connections: settings.limits.address_connections,
             age_limit_ms: settings.limits.connection_age_ms,
         },
+        proxies: settings.proxies.clone(),
         spawn: runtimes.tasks(),
         meter: meter.clone(),
     };

@@ -112,6 +112,7 @@ pub fn start(
             address_limit_connections: settings.limits.address_connections,
             age_limit_ms: settings.limits.connection_age_ms,
         },
+        proxies: settings.proxies.clone(),
         auditor: Arc::clone(&services.auditor),
         clock: Arc::clone(&env.clock),
         spawn: runtimes.tasks(),

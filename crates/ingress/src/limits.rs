@@ -21,6 +21,8 @@ pub const PARTNER_EVENT_ID_KEPT_MS: u64 = 3 * PARTNER_SIGNATURE_LIMIT_SECONDS * 
 
 /// Timeout for a TLS handshake.
 pub const HANDSHAKE_LIMIT_MS: u64 = 5_000;
+/// The longest PROXY protocol header. Load balancers add a few hundred bytes of their own to the addresses.
+pub(crate) const PROXY_HEADER_LIMIT_BYTES: usize = 4_096;
 /// Maximum concurrent handshakes per client address.
 pub const ADDRESS_LIMIT_HANDSHAKES: usize = 256;
 /// Interval between checks of all connections. A client whose certificate is no longer valid is disconnected within

@@ -6,12 +6,15 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 /// `address/bits`, or one address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CidrBlock {
+    /// An IPv4 network and its mask.
     V4(u32, u32),
+    /// An IPv6 network and its mask.
     V6(u128, u128),
 }
 
 impl CidrBlock {
     /// Parses a CIDR block, ignoring any host bits.
+    #[must_use]
     pub fn read(text: &str) -> Option<Self> {
         let (address, bits) = match text.split_once('/') {
             Some((address, bits)) => (address, Some(bits)),
@@ -33,6 +36,7 @@ impl CidrBlock {
 
     /// Returns whether the block contains `address`. An IPv4-mapped IPv6 address from a dual-stack socket counts as
     /// IPv4.
+    #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
         match (self, address.to_canonical()) {
             (Self::V4(own, mask), IpAddr::V4(other)) => u32::from(other) & mask == *own,

@@ -47,6 +47,7 @@ mod truth;
 #[cfg(test)]
 mod tests;
 
+pub use address::CidrBlock;
 pub use decide::{Layers, decide};
 pub use decision::Decision;
 pub use error::InvalidPolicy;

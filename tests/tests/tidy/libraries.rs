@@ -58,6 +58,7 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("protox", Only(&["api"]), "compiles proto/ without protoc"),
     ("prost-reflect", Only(&["api"]), "one JSON form of all messages, by their descriptors"),
     ("tonic-types", Only(&["telemetry", "api"]), "rich errors on the wire"),
+    ("ppp", Only(&["ingress"]), "parses the headers of the PROXY protocol"),
     ("tonic-health", Only(&["ingress"]), "the standard health service"),
     ("tonic-reflection", Only(&["ingress"]), "the standard reflection service"),
     ("tower", Only(&["egress", "ingress"]), "the stack's bytes tier, and the connector of the HTTP client"),

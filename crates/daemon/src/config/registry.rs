@@ -76,6 +76,11 @@ pub const KEYS: &[ConfigKey] = &[
         "The listen address for linked regions, usually on port 6474. It trusts only the clusters of paired \
          acceptances. A region that only sends does not need it. If unset, the listener is off.",
     ),
+    ConfigKey::new("listen.proxy_protocol_from", Texts, Value("")).about(
+        "The addresses or ranges of load balancers that send the PROXY protocol, version 1 or 2, to `listen.grpc`, \
+         `listen.aws` and `listen.region`. A connection from them must start with its header, and policies, audit \
+         records and limits then use the address in it.",
+    ),
     ConfigKey::new("listen.admin", Address, Value("127.0.0.1:6472"))
         .about("The listen address for `/healthz`, `/readyz` and `/metrics`. Uses plain HTTP without authentication."),
     ConfigKey::new("listen.admin_exposed", Flag, Value("false"))

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bascule_egress::Egress;
 use bascule_history::query::HistoryConfig;
+use bascule_ingress::listener::TrustedProxies;
 use bascule_model::arn::Scope;
 use bascule_model::fault::Fault;
 use bascule_model::limits::USER_IDENTITIES_LIMIT_COUNT;
@@ -41,6 +42,8 @@ pub struct Settings {
     pub sandbox: SandboxConfig,
     /// `[listen]`.
     pub listen: ListenConfig,
+    /// `[listen] proxy_protocol_from`.
+    pub proxies: TrustedProxies,
     /// `[peers]`.
     pub peers: PeersConfig,
     /// `[tls]`.
@@ -221,7 +224,7 @@ pub enum LogFormat {
 pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
     let mut reading = SettingsReader { values };
     let node = reading.node();
-    let listen = reading.listen();
+    let (listen, proxies) = (reading.listen(), reading.proxies());
     let peers = reading.peers(listen.peer);
     let tls = reading.tls();
     let root_key = reading.path("keys.root");
@@ -263,6 +266,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
             sandbox,
             node,
             listen,
+            proxies,
             peers,
             tls,
             key_folder: key_folder.unwrap_or_else(|| root_key.with_file_name("managed")),
@@ -329,6 +333,14 @@ impl SettingsReader {
         let admin_bus_metrics =
             matches!(self.values.take("listen.admin_bus_metrics"), Some((ConfigValue::Flag(true), _)));
         ListenConfig { grpc: grpc.0, aws, peer, region, admin, admin_bus_metrics }
+    }
+
+    fn proxies(&mut self) -> TrustedProxies {
+        let (ranges, source) = self.texts("listen.proxy_protocol_from");
+        TrustedProxies::parse(&ranges).unwrap_or_else(|why| {
+            self.values.problem(source, format!("`listen.proxy_protocol_from`: {why}"));
+            TrustedProxies::default()
+        })
     }
 
     fn peers(&mut self, listen: Option<SocketAddr>) -> PeersConfig {

@@ -10,17 +10,18 @@ use std::time::Duration;
 
 use opentelemetry::metrics::Meter;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 
-use bascule_api::reasons::Reason;
-use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
+use bascule_model::ambient::{Clock, PortFuture, Spawn};
 use bascule_pki::peer::TlsPeer;
 use bascule_pki::server::ServerTls;
 use bascule_pki::stream::TlsStream;
 
 use crate::audit::Auditor;
-use crate::limits::{ACCEPT_PAUSE_MS, HANDSHAKE_LIMIT_MS};
+use crate::limits::HANDSHAKE_LIMIT_MS;
+use crate::listener::accept_loop::{AcceptLoop, ServeClient};
 use crate::listener::connections::{ClientSlot, ConnectionLimits, ConnectionTracker};
+use crate::listener::proxy_protocol::TrustedProxies;
 use crate::stack::ClientInfo;
 
 /// A listener's dependencies and limits.
@@ -35,6 +36,8 @@ pub struct AcceptOptions {
     pub connections_limit: usize,
     /// Per-address and age limits.
     pub bounds: ConnectionLimits,
+    /// The load balancers that name their clients with the PROXY protocol.
+    pub proxies: TrustedProxies,
     /// Counts refused connections.
     pub auditor: Arc<Auditor>,
     /// The clock.
@@ -60,43 +63,23 @@ pub type Handshake =
     Box<dyn Fn(TcpStream, SocketAddr, Duration) -> PortFuture<'static, Result<Established, String>> + Send + Sync>;
 
 /// Serves until `stop` is set, then returns when the last connection has closed.
-pub async fn serve(options: AcceptOptions, handshake: Handshake, mut stop: watch::Receiver<bool>) {
-    let AcceptOptions { name, socket, callers, connections_limit, bounds, auditor, clock, spawn, meter } = options;
+pub async fn serve(options: AcceptOptions, handshake: Handshake, stop: watch::Receiver<bool>) {
+    let AcceptOptions { name, socket, callers, connections_limit, bounds, proxies, auditor, clock, spawn, meter } =
+        options;
     let connections = ConnectionTracker::new(bounds, clock, &meter);
     let (alive, mut all_closed) = mpsc::channel(1);
     let acceptor = Arc::new(Acceptor {
         name,
-        auditor,
         connections: Arc::clone(&connections),
         handshake,
         stop: stop.clone(),
         _alive: alive,
     });
-    let accept_loop = async move {
-        let slots = Arc::new(Semaphore::new(connections_limit));
-        while let Ok(permit) = Arc::clone(&slots).acquire_owned().await {
-            let (tcp, from) = match socket.accept().await {
-                Ok((tcp, from)) => (tcp, SocketAddr::new(from.ip().to_canonical(), from.port())),
-                Err(error) => {
-                    tracing::warn!(%error, listener = name, "cannot accept a connection");
-                    tokio::time::sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await;
-                    continue;
-                }
-            };
-            match acceptor.connections.reserve_slot(from.ip(), permit) {
-                Some(slot) => spawn.spawn(TaskKind::Call, Box::pin(Arc::clone(&acceptor).connection(tcp, from, slot))),
-                None => {
-                    acceptor.connections.count_rejected("address");
-                    acceptor.auditor.summarize(name, "Connect", Some(from.ip()), Reason::Throttled.name());
-                }
-            }
-        }
-    };
+    let serve: ServeClient =
+        Box::new(move |tcp, from, slot| Box::pin(Arc::clone(&acceptor).connection(tcp, from, slot)));
+    let accept_loop = AcceptLoop { name, proxies, connections: Arc::clone(&connections), auditor, serve, stop };
     let serving = async {
-        tokio::select! {
-            () = accept_loop => {}
-            _ = stop.wait_for(|stop| *stop) => {}
-        }
+        accept_loop.run(socket, connections_limit, &*spawn).await;
         all_closed.recv().await;
     };
     tokio::select! {
@@ -107,7 +90,6 @@ pub async fn serve(options: AcceptOptions, handshake: Handshake, mut stop: watch
 
 struct Acceptor {
     name: &'static str,
-    auditor: Arc<Auditor>,
     connections: Arc<ConnectionTracker>,
     handshake: Handshake,
     stop: watch::Receiver<bool>,
@@ -118,8 +100,6 @@ struct Acceptor {
 impl Acceptor {
     async fn connection(self: Arc<Self>, tcp: TcpStream, address: SocketAddr, mut slot: ClientSlot) {
         let (mut stop, from) = (self.stop.clone(), address.ip());
-        // A failure only adds latency.
-        let _ = tcp.set_nodelay(true);
         let handshake = tokio::select! {
             result = (self.handshake)(tcp, address, Duration::from_millis(HANDSHAKE_LIMIT_MS)) => result,
             _ = stop.wait_for(|stop| *stop) => return,

@@ -99,7 +99,7 @@ impl ConnectionTracker {
             .u64_counter("bascule.connections.ended")
             .with_description("Established connections that this node closed, by reason.")
             .build();
-        for reason in ["address", "handshake"] {
+        for reason in ["address", "handshake", "proxy_header"] {
             refused.add(0, &[KeyValue::new("reason", reason)]);
         }
         for reason in ["flood", "retired", "slow", "unknown"] {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::{StreamExt, stream};
 use opentelemetry::metrics::Meter;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic_health::pb::health_server::{Health, HealthServer};
@@ -20,7 +20,7 @@ use tower::util::MapResponseLayer;
 
 use bascule_api::FILE_DESCRIPTOR_SET;
 use bascule_api::reasons::Reason;
-use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
+use bascule_model::ambient::{PortFuture, Spawn};
 use bascule_pki::server::ServerTls;
 
 use crate::audit::Auditor;
@@ -28,13 +28,15 @@ use crate::cert_expiry::ExpiryTracker;
 use crate::handlers::ApiService;
 use crate::key_status::KeyStatus;
 use crate::limits::{
-    ACCEPT_PAUSE_MS, ARRIVAL_LIMIT_MS, CONNECTION_LIMIT_RESETS_LOCAL, CONNECTION_LIMIT_RESETS_PENDING,
-    CONNECTION_LIMIT_STREAMS, CONNECTION_WINDOW_BYTES, HANDSHAKE_LIMIT_MS, HEADERS_LIMIT_BYTES, KEEPALIVE_INTERVAL_MS,
-    KEEPALIVE_LIMIT_MS, STREAM_WINDOW_BYTES,
+    ARRIVAL_LIMIT_MS, CONNECTION_LIMIT_RESETS_LOCAL, CONNECTION_LIMIT_RESETS_PENDING, CONNECTION_LIMIT_STREAMS,
+    CONNECTION_WINDOW_BYTES, HANDSHAKE_LIMIT_MS, HEADERS_LIMIT_BYTES, KEEPALIVE_INTERVAL_MS, KEEPALIVE_LIMIT_MS,
+    STREAM_WINDOW_BYTES,
 };
+use crate::listener::accept_loop::AcceptLoop;
 use crate::listener::audited::Audited;
-use crate::listener::connections::{ConnectionLimits, ConnectionTracker};
+use crate::listener::connections::{ClientSlot, ConnectionLimits, ConnectionTracker};
 use crate::listener::drain::DrainSignal;
+use crate::listener::proxy_protocol::TrustedProxies;
 use crate::listener::routes::{self, ApiRoutes};
 use crate::listener::tls_connection::ClientTlsConnection;
 use crate::listener::transport_errors;
@@ -63,6 +65,8 @@ pub struct ListenerOptions {
     pub connections_limit: usize,
     /// Per-address and age limits.
     pub bounds: ConnectionLimits,
+    /// The load balancers that name their clients with the PROXY protocol.
+    pub proxies: TrustedProxies,
     /// Spawns connection tasks.
     pub spawn: Arc<dyn Spawn>,
     /// Creates the connection metrics.
@@ -79,8 +83,8 @@ type ClosedReceiver = oneshot::Receiver<()>;
 ///
 /// # Errors
 /// Fails if the reflection service cannot be built.
-pub async fn serve(options: ListenerOptions, mut stop: watch::Receiver<bool>) -> Result<(), Error> {
-    let ListenerOptions { socket, tls, stack, services, connections_limit, bounds, spawn, meter } = options;
+pub async fn serve(options: ListenerOptions, stop: watch::Receiver<bool>) -> Result<(), Error> {
+    let ListenerOptions { socket, tls, stack, services, connections_limit, bounds, proxies, spawn, meter } = options;
     let connections = ConnectionTracker::new(bounds, Arc::clone(&services.clock), &meter);
     let auditor = Arc::clone(stack.auditor());
     let standard_services = Routes::new(health().await).add_service(reflection()?).into_axum_router();
@@ -123,20 +127,15 @@ pub async fn serve(options: ListenerOptions, mut stop: watch::Receiver<bool>) ->
         auditor: Arc::clone(stack.auditor()),
         tls: Arc::clone(&tls),
         connections: Arc::clone(&connections),
-        serve_connection: Arc::new(serve_connection),
+        serve_connection: Box::new(serve_connection),
         expiring_certs: Arc::clone(&services.expiring_certs),
         key_status: Arc::clone(&services.key_status),
-        spawn,
-        stop: stop.clone(),
+        stop,
     };
     let living = async {
-        tokio::select! {
-            () = acceptor.accept_loop(&socket, connections_limit) => {}
-            _ = stop.wait_for(|stop| *stop) => {}
-        }
+        acceptor.into_loop(proxies).run(socket, connections_limit, &*spawn).await;
         stack.drain();
-        // Each connection task and the acceptor hold a sender, so `recv` returns once all of them are gone.
-        drop((acceptor, socket));
+        // Only connection tasks still hold a sender, so `recv` returns once all of them are gone.
         let _ = ended.recv().await;
     };
     tokio::select! {
@@ -164,68 +163,50 @@ fn reflection() -> Result<ServerReflectionServer<impl ServerReflection>, Error> 
         .map_err(|error| Error::Descriptors(error.to_string()))
 }
 
-/// Accepts connections and spawns a task for each.
+/// Performs the handshake of each connection, and serves it.
 struct ClientAcceptor {
     auditor: Arc<Auditor>,
     tls: Arc<ServerTls>,
     connections: Arc<ConnectionTracker>,
-    serve_connection: Arc<ServeConnection>,
+    serve_connection: Box<ServeConnection>,
     expiring_certs: Arc<ExpiryTracker>,
     key_status: Arc<KeyStatus>,
-    spawn: Arc<dyn Spawn>,
     stop: watch::Receiver<bool>,
 }
 
 impl ClientAcceptor {
-    /// Runs the accept loop.
-    async fn accept_loop(&self, socket: &TcpListener, connections_limit: usize) {
-        let places = Arc::new(Semaphore::new(connections_limit));
-        loop {
-            let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
-            match socket.accept().await {
-                Ok((tcp, from)) => self.spawn_connection(tcp, from.ip().to_canonical(), place),
-                Err(error) => {
-                    tracing::warn!(%error, "cannot accept a connection; retrying");
-                    tokio::time::sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await;
-                }
-            }
+    fn into_loop(self, proxies: TrustedProxies) -> AcceptLoop {
+        let acceptor = Arc::new(self);
+        AcceptLoop {
+            name: "grpc",
+            proxies,
+            connections: Arc::clone(&acceptor.connections),
+            auditor: Arc::clone(&acceptor.auditor),
+            stop: acceptor.stop.clone(),
+            serve: Box::new(move |tcp, from, slot| Box::pin(Arc::clone(&acceptor).connection(tcp, from.ip(), slot))),
         }
     }
 
-    /// Spawns a task that performs the handshake and serves the connection.
-    fn spawn_connection(&self, tcp: TcpStream, from: IpAddr, place: OwnedSemaphorePermit) {
-        let Some(slot) = self.connections.reserve_slot(from, place) else {
-            tracing::debug!(%from, "connection rejected: too many connections from this address");
-            self.connections.count_rejected("address");
-            self.auditor.summarize("grpc", "Connect", Some(from), Reason::Throttled.name());
-            return;
+    async fn connection(self: Arc<Self>, tcp: TcpStream, from: IpAddr, slot: ClientSlot) {
+        let mut stop = self.stop.clone();
+        let handshake = tokio::select! {
+            result = self.tls.accept(tcp, Duration::from_millis(HANDSHAKE_LIMIT_MS)) => result,
+            _ = stop.wait_for(|stop| *stop) => return,
         };
-        let (tls, connections, serve_connection) =
-            (Arc::clone(&self.tls), Arc::clone(&self.connections), Arc::clone(&self.serve_connection));
-        let (key_status, auditor) = (Arc::clone(&self.key_status), Arc::clone(&self.auditor));
-        let (expiring_certs, mut stop) = (Arc::clone(&self.expiring_certs), self.stop.clone());
-        let handshake = async move {
-            // Responses are small, so send them without delay.
-            let _ = tcp.set_nodelay(true);
-            let shaken = tokio::select! {
-                shaken = tls.accept(tcp, Duration::from_millis(HANDSHAKE_LIMIT_MS)) => shaken,
-                _ = stop.wait_for(|stop| *stop) => return,
-            };
-            match shaken {
-                Ok((stream, peer)) => {
-                    expiring_certs.observe_client(&peer);
-                    key_status.observe_client(&peer);
-                    let (secured, gone) = ClientTlsConnection::new(stream, from, Arc::new(peer), slot, connections);
-                    let drain = secured.drain_signal().clone();
-                    serve_connection(secured, gone, &drain).await;
-                }
-                Err(error) => {
-                    connections.count_rejected("handshake");
-                    auditor.summarize("grpc", "TlsHandshake", Some(from), Reason::Unauthenticated.name());
-                    tracing::info!(%error, %from, "connection rejected: TLS handshake failed");
-                }
+        match handshake {
+            Ok((stream, peer)) => {
+                self.expiring_certs.observe_client(&peer);
+                self.key_status.observe_client(&peer);
+                let connections = Arc::clone(&self.connections);
+                let (secured, gone) = ClientTlsConnection::new(stream, from, Arc::new(peer), slot, connections);
+                let drain = secured.drain_signal().clone();
+                (self.serve_connection)(secured, gone, &drain).await;
             }
-        };
-        self.spawn.spawn(TaskKind::Call, Box::pin(handshake));
+            Err(error) => {
+                self.connections.count_rejected("handshake");
+                self.auditor.summarize("grpc", "TlsHandshake", Some(from), Reason::Unauthenticated.name());
+                tracing::info!(%error, %from, "connection rejected: TLS handshake failed");
+            }
+        }
     }
 }

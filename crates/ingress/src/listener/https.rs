@@ -17,13 +17,14 @@ pub type HttpHandler = Box<dyn Fn(TlsStream, ClientInfo) -> PortFuture<'static, 
 
 /// Serves until `stop` is set, then returns when the last connection has closed.
 pub async fn serve(options: ListenerOptions, handler: HttpHandler, stop: watch::Receiver<bool>) {
-    let ListenerOptions { socket, tls, services, connections_limit, bounds, spawn, meter, stack } = options;
+    let ListenerOptions { socket, tls, services, connections_limit, bounds, proxies, spawn, meter, stack } = options;
     let options = AcceptOptions {
         name: "https",
         socket,
         callers: Some(Arc::clone(&tls)),
         connections_limit,
         bounds,
+        proxies,
         auditor: Arc::clone(stack.auditor()),
         clock: services.clock,
         spawn,

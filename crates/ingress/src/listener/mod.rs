@@ -6,6 +6,7 @@
 
 mod abort;
 pub mod accept;
+mod accept_loop;
 mod audited;
 mod codec;
 mod connections;
@@ -13,6 +14,7 @@ mod drain;
 mod frame_monitor;
 pub mod grpc;
 pub mod https;
+mod proxy_protocol;
 mod request;
 mod routes;
 mod tls_connection;
@@ -21,3 +23,4 @@ mod transport_errors;
 pub(crate) use abort::AbortSignal;
 pub use connections::{ConnectionLimits, network};
 pub(crate) use drain::DrainSignal;
+pub use proxy_protocol::TrustedProxies;
