@@ -171,6 +171,9 @@ pub struct Doctor {
     /// Print the report as JSON.
     #[arg(long)]
     pub json: bool,
+    /// Show what Bascule secures, what the operator must, and what an account's owner must, with the result of each.
+    #[arg(long)]
+    pub responsibilities: bool,
     /// Exit with a non-zero code if any check has this severity or worse.
     #[arg(long, value_name = "VERDICT", default_value = "fail")]
     pub fail_on: FailOn,

@@ -8,6 +8,7 @@ pub mod checks;
 pub mod finding;
 pub mod read;
 pub mod readings;
+mod responsibilities;
 
 use std::sync::Arc;
 
@@ -50,6 +51,8 @@ pub struct DoctorOptions {
     pub sources: ConfigSources,
     /// The output format.
     pub form: ReportFormat,
+    /// Whether to report by responsibility instead of by check.
+    pub by_responsibility: bool,
     /// Exit with a non-zero code if any check has this severity or worse.
     pub fail_on: FailOn,
     /// How long before a certificate expires to warn.
@@ -61,7 +64,7 @@ pub struct DoctorOptions {
 /// # Errors
 /// Fails if the report cannot be encoded as JSON.
 pub fn doctor(options: DoctorOptions) -> Result<(String, u8), Error> {
-    let DoctorOptions { mut sources, form, fail_on, expiry_seconds } = options;
+    let DoctorOptions { mut sources, form, by_responsibility, fail_on, expiry_seconds } = options;
     let read = node_settings::read(&mut sources);
     let problems = read.as_ref().err().map(|refused| refused.0.iter().map(ToString::to_string).collect());
     let providers = read.as_ref().ok().and_then(|settings| crate::key_providers::configured(settings).err());
@@ -71,12 +74,13 @@ pub fn doctor(options: DoctorOptions) -> Result<(String, u8), Error> {
     let readings = read::read(configuration, read.as_ref().ok(), &air);
     let report = checks::evaluate(&readings, CheckOptions { expiry_seconds });
     let exit = if read.is_err() { EXIT_CONFIG } else { exit(&report, fail_on) };
-    let text = match form {
-        ReportFormat::Text => report.text(),
-        ReportFormat::Json => report
-            .json(env!("CARGO_PKG_VERSION"))
-            .map_err(|error| Error::System { what: "the JSON report", source: error.into() })?,
+    let text = match (form, by_responsibility) {
+        (ReportFormat::Text, false) => Ok(report.text()),
+        (ReportFormat::Text, true) => Ok(responsibilities::text(&report)),
+        (ReportFormat::Json, false) => report.json(env!("CARGO_PKG_VERSION")),
+        (ReportFormat::Json, true) => responsibilities::json(&report),
     };
+    let text = text.map_err(|error| Error::System { what: "the JSON report", source: error.into() })?;
     Ok((text, exit))
 }
 

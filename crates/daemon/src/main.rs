@@ -175,10 +175,16 @@ fn run_node(configured: ConfigArgs, loss: LossPolicy) -> Result<(), Error> {
 }
 
 fn run_doctor(args: Doctor) -> Result<(), Error> {
-    let Doctor { looking: OptionalConfigArgs { config, set }, json, fail_on, cert_expiry } = args;
+    let Doctor { looking: OptionalConfigArgs { config, set }, json, responsibilities, fail_on, cert_expiry } = args;
     let form = if json { doctor::ReportFormat::Json } else { doctor::ReportFormat::Text };
     let sources = sources_or_default(config, set)?;
-    let (text, exit) = doctor::doctor(doctor::DoctorOptions { sources, form, fail_on, expiry_seconds: cert_expiry })?;
+    let (text, exit) = doctor::doctor(doctor::DoctorOptions {
+        sources,
+        form,
+        by_responsibility: responsibilities,
+        fail_on,
+        expiry_seconds: cert_expiry,
+    })?;
     write_stdout(&text)?;
     if exit == 0 { Ok(()) } else { Err(Error::AlreadyReported { exit }) }
 }

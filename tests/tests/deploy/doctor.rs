@@ -45,6 +45,27 @@ fn write(folder: &Path, grpc: &str, admin: &str) -> Outcome<std::path::PathBuf> 
 }
 
 #[test]
+fn responsibilities_are_checked_or_marked_as_not_checkable() -> Outcome {
+    let folder = tempfile::tempdir()?;
+    let config = write(folder.path(), "127.0.0.1:0", "127.0.0.1:0")?;
+    let statuses = || -> Outcome<_> {
+        let (report, exit) = doctor(&config, &["--responsibilities"])?;
+        let items = report["responsibilities"].as_array().context("no list")?;
+        let status = |name: &str| items.iter().find(|it| it["name"] == name).map(|it| it["status"].to_string());
+        Ok((["client_tls", "key_files", "backups"].map(status).map(Option::unwrap_or_default).join(" "), exit))
+    };
+    let before = statuses()?;
+    ensure!(before == (r#""skipped" "skipped" "not_checkable""#.to_owned(), 0), "{before:?}");
+    ensure!(run(&["init"], &config)?.status.success());
+    fs::set_permissions(folder.path().join("keys/root.key"), fs::Permissions::from_mode(0o644))?;
+    let after = statuses()?;
+    ensure!(after == (r#""ok" "fail" "not_checkable""#.to_owned(), 2), "{after:?}");
+    let text = String::from_utf8(run(&["doctor", "--responsibilities"], &config)?.stdout)?;
+    ensure!(text.contains("What the operator must do\n  fail ") && text.contains("chmod 0600"), "{text}");
+    Ok(())
+}
+
+#[test]
 fn doctor_works_before_and_after_init() -> Outcome {
     let folder = tempfile::tempdir()?;
     let config = write(folder.path(), "127.0.0.1:0", "127.0.0.1:0")?;

@@ -22,7 +22,7 @@ pub enum CheckStatus {
 impl CheckStatus {
     const ALL: [Self; 4] = [Self::Ok, Self::Warn, Self::Fail, Self::Skipped];
 
-    const fn word(self) -> &'static str {
+    pub(super) const fn word(self) -> &'static str {
         match self {
             Self::Ok => "ok",
             Self::Skipped => "skipped",
