@@ -6,6 +6,7 @@
 
 mod cases;
 mod contexts;
+mod diagnostics;
 mod folders;
 mod full_export;
 mod patterns;

@@ -5,6 +5,8 @@ use bascule_policy::limits::DOCUMENT_LIMIT_BYTES;
 
 /// Maximum size of a context file.
 pub const CONTEXT_FILE_MAX_BYTES: u64 = 64 * 1024;
+/// Maximum number of rules in a debug bundle, each of which costs a call.
+pub const BUNDLE_RULES_MAX_COUNT: u32 = 1_000;
 /// Longest name of a context.
 pub const CONTEXT_NAME_MAX_CHARS: usize = 64;
 /// Maximum number of files in a resource folder.

@@ -123,6 +123,7 @@ async fn run_command(arguments: CliArgs) -> io::Result<Exit> {
         },
         inputs: Inputs::new(Box::new(io::BufReader::new(io::stdin()))),
         format,
+        stdout_is_terminal: io::stdout().is_terminal(),
         stderr_is_terminal: io::stderr().is_terminal(),
         out: async_output(io::stdout().as_fd())?,
         stderr: async_output(io::stderr().as_fd())?,

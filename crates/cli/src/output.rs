@@ -41,6 +41,7 @@ pub mod rotation;
 pub mod rule;
 pub mod session;
 pub mod target;
+pub mod top;
 pub mod tree;
 pub mod warning;
 pub mod yaml;

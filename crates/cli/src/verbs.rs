@@ -32,6 +32,7 @@ pub mod cluster;
 pub mod connection;
 pub mod context;
 pub mod dead_letter;
+pub mod debug;
 pub mod delivery;
 pub mod destination;
 pub mod discoverer;
@@ -72,6 +73,7 @@ pub mod shell;
 pub mod streaming;
 pub mod tag;
 pub mod target;
+pub mod top;
 mod trace_args;
 pub mod user;
 pub mod validator;
@@ -89,6 +91,8 @@ pub struct CliContext {
     pub inputs: Inputs,
     /// The output format.
     pub format: OutputFormat,
+    /// Whether stdout is a terminal.
+    pub stdout_is_terminal: bool,
     /// Whether stderr is a terminal.
     pub stderr_is_terminal: bool,
     /// Stdout, for streamed results.
@@ -109,6 +113,7 @@ impl CliContext {
             connector,
             inputs,
             format,
+            stdout_is_terminal: false,
             stderr_is_terminal: false,
             out: Box::new(tokio::io::sink()),
             stderr: Box::new(tokio::io::sink()),
@@ -299,6 +304,8 @@ pub enum Noun {
     /// Show the metrics of the account, its buses and its rules.
     #[command(subcommand)]
     Metric(metric::Verb),
+    /// Watch the nodes, and the rates and backlogs of buses or rules.
+    Top(top::Top),
     /// Manage schedules, which invoke a target once or repeatedly, in any time zone.
     #[command(subcommand)]
     Schedule(schedule::Verb),
@@ -332,6 +339,9 @@ pub enum Noun {
     /// Find out who has access, what is public, and what a policy change allows.
     #[command(subcommand)]
     Analyze(analyze::Verb),
+    /// Collect what a report of a problem needs.
+    #[command(subcommand)]
+    Debug(debug::Verb),
     /// Show your current identity.
     #[command(after_help = whoami::AFTER_HELP)]
     Whoami,
@@ -432,6 +442,8 @@ fn dispatch(noun: Noun, ctx: &mut CliContext) -> Pending<'_, CliOutcome> {
         Noun::DeadLetter(verb) => Box::pin(dead_letter::run(verb, ctx)),
         Noun::Delivery(verb) => Box::pin(delivery::run(verb, ctx)),
         Noun::Metric(verb) => Box::pin(metric::run(verb, ctx)),
+        Noun::Top(it) => Box::pin(top::run(it, ctx)),
+        Noun::Debug(verb) => Box::pin(debug::run(verb, ctx)),
         Noun::Plan(it) => Box::pin(folder::show(it, ctx)),
         Noun::Apply(it) => Box::pin(folder::apply(it, ctx)),
         Noun::Export(it) => Box::pin(folder::export(it, ctx)),

@@ -38,7 +38,8 @@ impl Float {
 
 impl Value {
     /// Converts a number so that a count is written without a fraction. JSON has no form for one that is not finite.
-    pub(super) fn of_double(number: f64) -> Option<Self> {
+    #[must_use]
+    pub fn of_double(number: f64) -> Option<Self> {
         // In this range the cast is lossless.
         if (0.0..1e15).contains(&number) && number.fract() == 0.0 {
             return Some(Self::Unsigned(number as u64));

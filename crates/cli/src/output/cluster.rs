@@ -2,7 +2,7 @@
 
 use bascule_api::admin::v1::{
     CertificateOwner, DescribeClusterResponse, DiskStage, EndingCertificate, Group, GroupAssignment, JoinToken, Node,
-    NodeDisk, NodeSight, NodeState, Plan, PlanAction, PlanStep, Upgrade,
+    NodeDisk, NodeState, Plan, PlanAction, PlanStep, Upgrade,
 };
 
 use bascule_model::size;
@@ -106,8 +106,14 @@ pub fn upgrade_lines(it: &Upgrade) -> Vec<String> {
     lines
 }
 
-fn node_status_record(it: &NodeSight) -> Record {
-    Record::of(it).without(&["ModifiedIndex"])
+/// The status of each node.
+pub fn node_statuses(response: &DescribeClusterResponse) -> Vec<Record> {
+    response.nodes.iter().map(|it| Record::of(it).without(&["ModifiedIndex"])).collect()
+}
+
+/// The table of [`node_statuses`].
+pub fn node_table(nodes: &[Record]) -> OutputBlock {
+    rows(nodes, &NODE_COLUMNS)
 }
 
 /// Converts a node's disk status to a record with human-readable sizes.
@@ -146,7 +152,7 @@ fn group(it: &Group) -> Record {
 
 /// Shows the cluster's status, with problems first.
 pub fn status(response: &DescribeClusterResponse) -> CommandOutput {
-    let nodes: Vec<Record> = response.nodes.iter().map(node_status_record).collect();
+    let nodes = node_statuses(response);
     let groups: Vec<Record> = response.groups.iter().map(group).collect();
     let wrong = find_problems(response);
     let head = format!("cluster {} as node {} sees it", response.cluster_id, response.seen_from_node_id);
@@ -157,7 +163,7 @@ pub fn status(response: &DescribeClusterResponse) -> CommandOutput {
     });
     parts.extend(archive_gap::unchecked(response).map(OutputBlock::Line));
     if !nodes.is_empty() {
-        parts.push(rows(&nodes, &NODE_COLUMNS));
+        parts.push(node_table(&nodes));
     }
     if !response.disks.is_empty() {
         parts.push(rows(&response.disks.iter().map(disk).collect::<Vec<Record>>(), &DISK_COLUMNS));
@@ -302,7 +308,7 @@ fn disk_warning(it: &NodeDisk) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use bascule_api::admin::v1::GroupReplica;
+    use bascule_api::admin::v1::{GroupReplica, NodeSight};
 
     fn node(id: u64, state: NodeState, reachable: bool, clock_ahead_ms: i64) -> NodeSight {
         let node = Node { id, zone: format!("z{id}"), state: state.into(), ..Default::default() };

@@ -67,6 +67,13 @@ impl Record {
         self
     }
 
+    /// Keeps only the given fields.
+    #[must_use]
+    pub fn only(mut self, keys: &[&str]) -> Self {
+        self.0.retain(|(key, _)| keys.contains(&key.as_ref()));
+        self
+    }
+
     /// Replaces the values of the given fields with strings.
     #[must_use]
     pub fn with_replaced<const N: usize>(mut self, texts: [(&str, String); N]) -> Self {
@@ -103,6 +110,15 @@ impl Record {
     #[must_use]
     pub fn number(self, key: &'static str, number: u64) -> Self {
         self.with(key, RecordValue::Number(number))
+    }
+
+    /// Adds a measure, if there is one.
+    #[must_use]
+    pub fn measure(self, key: &'static str, measure: Option<f64>) -> Self {
+        match measure.and_then(Value::of_double) {
+            Some(value) => self.with(key, value.into()),
+            None => self,
+        }
     }
 
     /// Adds a flag.

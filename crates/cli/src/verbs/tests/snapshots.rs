@@ -223,6 +223,8 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("cluster init", "verbs::cluster::offline::tests, and tests/deploy"),
     ("cluster join", "verbs::cluster::offline::tests, and tests/deploy"),
     ("cluster recover", "tests/recovery"),
+    ("top", "tests/cli/diagnostics.rs"),
+    ("debug bundle", "tests/cli/diagnostics.rs"),
     ("backup create", "tests/backup"),
     ("backup verify", "tests/backup"),
     ("backup restore", "tests/backup"),

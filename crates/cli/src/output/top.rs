@@ -1,0 +1,186 @@
+//! One screen of `bascule top`: the cluster's problems and nodes, then a row of figures for each bus or rule.
+
+use std::collections::BTreeSet;
+
+use bascule_api::admin::v1::DescribeClusterResponse;
+use bascule_api::v1::{Datapoint, GetMetricDataResponse};
+use bascule_model::time::Millis;
+
+use crate::output::record::{Record, RecordValue};
+use crate::output::{CommandOutput, OutputBlock, cluster, truncate_cell};
+
+/// The shortest period that metrics have.
+pub const PERIOD_SECONDS: u32 = 10;
+
+/// How a metric's periods become one figure.
+#[derive(Debug, Clone, Copy)]
+enum Figure {
+    /// The count of the last complete period, per second.
+    Rate,
+    /// The value of the last complete period.
+    Value,
+    /// The newest value, also from the period in progress.
+    Newest,
+}
+
+/// Each column's header, JSON key, metric and figure. Rules have all but the first two.
+const COLUMNS: [(&str, &str, &str, Figure); 9] = [
+    ("PUT/S", "PublishedPerSecond", "EventsPublished", Figure::Rate),
+    ("REFUSED/S", "RefusedPerSecond", "RefusedEvents", Figure::Rate),
+    ("MATCHED/S", "MatchedPerSecond", "MatchedEvents", Figure::Rate),
+    ("DELIVERED/S", "DeliveredPerSecond", "SuccessfulInvocationAttempts", Figure::Rate),
+    ("RETRIED/S", "RetriedPerSecond", "RetryInvocationAttempts", Figure::Rate),
+    ("FAILED/S", "FailedPerSecond", "FailedInvocations", Figure::Rate),
+    ("MEAN MS", "MeanLatencyMs", "IngestionToInvocationSuccessLatency", Figure::Value),
+    ("PENDING", "Pending", "PendingEvents", Figure::Newest),
+    ("OLDEST S", "OldestPendingAgeInSeconds", "ApproximateBacklogAge", Figure::Newest),
+];
+
+/// What the rows are.
+#[derive(Debug, Clone, Copy)]
+pub enum Level {
+    /// The buses of an account.
+    Bus,
+    /// The rules of a bus.
+    Rule,
+}
+
+impl Level {
+    /// The word for the rows.
+    pub const fn plural(self) -> &'static str {
+        match self {
+            Self::Bus => "buses",
+            Self::Rule => "rules",
+        }
+    }
+
+    /// The metrics that a row needs.
+    pub fn metric_names(self) -> Vec<String> {
+        self.columns().iter().map(|(_, _, metric, _)| (*metric).to_owned()).collect()
+    }
+
+    fn columns(self) -> &'static [(&'static str, &'static str, &'static str, Figure)] {
+        match self {
+            Self::Bus => &COLUMNS,
+            Self::Rule => &COLUMNS[2..],
+        }
+    }
+}
+
+/// What was read for one screen.
+#[derive(Debug)]
+pub struct Screen {
+    /// When it was read.
+    pub time: Millis,
+    /// What the rows are.
+    pub level: Level,
+    /// The cluster's status, if it could be read.
+    pub cluster: Option<DescribeClusterResponse>,
+    /// Each bus or rule with its metrics, which are empty if they could not be read.
+    pub rows: Vec<(String, GetMetricDataResponse)>,
+    /// What the screen lacks.
+    pub notes: Vec<String>,
+}
+
+/// Renders a screen, with the largest backlog first. A figure that is unknown is `-`, and absent from JSON.
+pub fn screen(screen: &Screen) -> CommandOutput {
+    let (time, columns) = (screen.time.rfc3339_seconds(), screen.level.columns());
+    let mut parts = vec![OutputBlock::Line(format!("{time}: rates of the last complete {PERIOD_SECONDS} seconds"))];
+    let mut json = Record::new().text("Time", &time);
+    if let Some(response) = &screen.cluster {
+        let problems = cluster::find_problems(response);
+        parts.extend(problems.iter().cloned().map(OutputBlock::Line));
+        let nodes = cluster::node_statuses(response);
+        // A development node registers no nodes.
+        parts.extend((!nodes.is_empty()).then(|| cluster::node_table(&nodes)));
+        json = json.items("Problems", problems.into_iter().map(RecordValue::Text).collect());
+        json = json.items("Nodes", nodes.into_iter().map(RecordValue::Record).collect());
+    }
+    let mut sorted: Vec<_> = screen.rows.iter().collect();
+    let pending = |metrics| figure(metrics, "PendingEvents", Figure::Newest).unwrap_or_default();
+    sorted.sort_by(|(_, a), (_, b)| pending(b).total_cmp(&pending(a)));
+    let (mut rows, mut records) = (Vec::new(), Vec::new());
+    for (name, metrics) in sorted {
+        let (mut cells, mut record) = (vec![truncate_cell(name)], Record::new().text("Name", name));
+        for &(_, key, metric, kind) in columns {
+            let value = figure(metrics, metric, kind).map(|value| (value * 10.0).round() / 10.0);
+            cells.push(value.map_or_else(|| "-".to_owned(), |value| value.to_string()));
+            record = record.measure(key, value);
+        }
+        rows.push(cells);
+        records.push(RecordValue::Record(record));
+    }
+    let (header, key) = match screen.level {
+        Level::Bus => ("BUS", "EventBuses"),
+        Level::Rule => ("RULE", "Rules"),
+    };
+    parts.push(OutputBlock::Rows { head: [header].into_iter().chain(columns.iter().map(|it| it.0)).collect(), rows });
+    // A node that does not answer gives every row the same note.
+    let of_metrics: BTreeSet<_> = screen.rows.iter().flat_map(|(_, metrics)| &metrics.notes).collect();
+    let notes: Vec<String> = screen.notes.iter().chain(of_metrics).cloned().collect();
+    parts.extend(notes.iter().cloned().map(OutputBlock::Line));
+    CommandOutput::new(parts, json.items(key, records).texts("Notes", &notes))
+}
+
+fn figure(metrics: &GetMetricDataResponse, metric: &str, kind: Figure) -> Option<f64> {
+    let start = |point: &Datapoint| point.timestamp.map(|time| time.seconds);
+    // Counts have a value in every period, so the newest of all is in progress by the cluster's clock.
+    let in_progress = metrics.results.iter().flat_map(|result| &result.datapoints).filter_map(start).max()?;
+    let points = &metrics.results.iter().find(|result| result.metric_name == metric)?.datapoints;
+    let complete = points.iter().find(|point| start(point) == Some(in_progress - i64::from(PERIOD_SECONDS)));
+    match kind {
+        Figure::Rate => Some(complete?.value / f64::from(PERIOD_SECONDS)),
+        Figure::Value => Some(complete?.value),
+        Figure::Newest => Some(points.last()?.value),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bascule_api::time::timestamp;
+    use bascule_api::v1::MetricDataResult;
+
+    use super::*;
+    use crate::output::OutputFormat;
+
+    fn metrics(series: &[(&str, &[(u64, f64)])]) -> GetMetricDataResponse {
+        let point =
+            |&(second, value): &(u64, f64)| Datapoint { timestamp: Some(timestamp(Millis(second * 1_000))), value };
+        let results = series.iter().map(|(name, points)| MetricDataResult {
+            metric_name: (*name).to_owned(),
+            datapoints: points.iter().map(point).collect(),
+            ..MetricDataResult::default()
+        });
+        GetMetricDataResponse {
+            results: results.collect(),
+            notes: vec!["node 3 is silent".to_owned()],
+            period_seconds: 10,
+        }
+    }
+
+    #[test]
+    fn rows_show_the_last_complete_period_with_the_largest_backlog_first() {
+        let latency = "IngestionToInvocationSuccessLatency";
+        let calm = metrics(&[("MatchedEvents", &[(10, 990.0), (20, 25.0), (30, 1.0)]), (latency, &[(20, 1.26)])]);
+        let late =
+            metrics(&[("MatchedEvents", &[(30, 1.0)]), (latency, &[(10, 9.0)]), ("PendingEvents", &[(30, 7.0)])]);
+        let rows = [("calm", calm), ("late\u{1b}", late), ("denied", GetMetricDataResponse::default())];
+        let rows = rows.map(|(name, metrics)| (name.to_owned(), metrics)).to_vec();
+        let shown = screen(&Screen { time: Millis(0), level: Level::Rule, cluster: None, rows, notes: Vec::new() });
+        let text = |format| {
+            let mut bytes = Vec::new();
+            shown.write(format, false, &mut bytes).unwrap();
+            String::from_utf8(bytes).unwrap()
+        };
+        let table = text(OutputFormat::Table);
+        let lines: Vec<_> =
+            table.lines().skip(3).map(|it| it.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
+        let rows = ["late\\u{1b} - - - - - 7 -", "calm 2.5 - - - 1.3 - -", "denied - - - - - - -"];
+        assert_eq!(lines, [&rows[..], &["", "node 3 is silent"]].concat());
+        let json = text(OutputFormat::Jsonl);
+        assert!(
+            json.contains(r#"{"Name":"calm","MatchedPerSecond":2.5,"MeanLatencyMs":1.3},{"Name":"denied"}"#),
+            "{json}"
+        );
+    }
+}

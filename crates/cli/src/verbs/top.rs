@@ -1,0 +1,129 @@
+//! `bascule top`: shows the nodes, and the rates and backlogs of buses or rules, and refreshes them.
+
+use std::time::Duration;
+
+use bascule_api::admin::v1::DescribeClusterRequest;
+use bascule_api::time::timestamp;
+use bascule_api::v1::{GetMetricDataRequest, ListEventBusesRequest, ListRulesRequest};
+use bascule_model::time::Millis;
+use clap::Args;
+use futures_util::future::join_all;
+
+use crate::client::ApiClient;
+use crate::clock;
+use crate::error::Error;
+use crate::explain::{Exit, explain};
+use crate::output::top::{self, Level, PERIOD_SECONDS, Screen};
+use crate::output::{CommandOutput, OutputFormat};
+use crate::verbs::streaming::{InterruptListener, PipeState, write_flushed};
+use crate::verbs::{CliContext, CliOutcome};
+
+/// Moves the cursor to the top of a terminal, and erases the rest.
+const CLEAR: &[u8] = b"\x1b[H\x1b[J";
+/// How far back metrics are read. This holds a complete period even if this machine's clock is somewhat ahead.
+const LOOK_BACK_MS: u64 = 60_000;
+
+/// What to show, and how often.
+#[derive(Debug, Args)]
+pub struct Top {
+    /// Show the rules of this bus instead of the buses
+    #[arg(long, value_name = "NAME")]
+    bus: Option<String>,
+    /// Only buses or rules whose name starts with this
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    prefix: String,
+    /// Show at most this many buses or rules, the first by name; 1 to 100
+    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=100))]
+    limit: u32,
+    /// Seconds between refreshes; 1 to 3600
+    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    interval: u64,
+    /// Stop after this many screens [default: at Ctrl-C]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    count: Option<u64>,
+}
+
+/// Shows screens until the count is reached or the user stops it. The exit code is that of the last screen.
+///
+/// # Errors
+/// Fails if no node can be reached at the start, or if writing fails.
+pub async fn run(top: Top, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let mut interrupt = InterruptListener::install();
+    let exit = tokio::select! {
+        () = interrupt.wait() => Exit::Done,
+        exit = Box::pin(refresh(&top, &client, ctx)) => exit?,
+    };
+    Ok(CliOutcome { exit, ..CliOutcome::done(CommandOutput::already_streamed()) })
+}
+
+async fn refresh(top: &Top, client: &ApiClient, ctx: &mut CliContext) -> Result<Exit, Error> {
+    let mut left = top.count.unwrap_or(u64::MAX);
+    loop {
+        let (screen, exit) = read(top, client).await;
+        let mut bytes = match ctx.format {
+            OutputFormat::Table | OutputFormat::Wide if ctx.stdout_is_terminal => CLEAR.to_vec(),
+            OutputFormat::Yaml => b"---\n".to_vec(),
+            _ => Vec::new(),
+        };
+        top::screen(&screen).write(ctx.format, false, &mut bytes).map_err(Error::Output)?;
+        left -= 1;
+        if write_flushed(&mut ctx.out, &bytes).await? == PipeState::Closed || left == 0 {
+            return Ok(exit);
+        }
+        tokio::time::sleep(Duration::from_secs(top.interval)).await;
+    }
+}
+
+/// Reads one screen. A call that fails becomes a note on it, because a screen matters most during an outage.
+async fn read(top: &Top, client: &ApiClient) -> (Screen, Exit) {
+    let level = if top.bus.is_some() { Level::Rule } else { Level::Bus };
+    let mut screen = Screen { time: clock::now(), level, cluster: None, rows: Vec::new(), notes: Vec::new() };
+    let mut failures = Vec::new();
+    let (cluster, names) = tokio::join!(client.read(DescribeClusterRequest {}), names(top, client));
+    screen.cluster = cluster.map_err(|error| failures.push(("the nodes".to_owned(), error))).ok();
+    let (names, has_more) =
+        names.map_err(|error| failures.push((level.plural().to_owned(), error))).unwrap_or_default();
+    let metrics = join_all(names.iter().map(|name| client.read(metrics_of(name, top, level, screen.time)))).await;
+    for (name, metrics) in names.into_iter().zip(metrics) {
+        let metrics = metrics.map_err(|error| failures.push((format!("the metrics of `{name}`"), error)));
+        screen.rows.push((name, metrics.unwrap_or_default()));
+    }
+    if has_more {
+        screen.notes.push(format!("there are more {}: use --prefix or --limit", level.plural()));
+    }
+    let mut exit = Exit::Done;
+    for (what, error) in failures {
+        let report = explain(&error);
+        screen.notes.push(format!("cannot read {what}: {} ({})", report.what, report.code));
+        exit = exit.max(report.exit);
+    }
+    (screen, exit)
+}
+
+/// Returns the first names of buses or rules, and whether there are more.
+async fn names(top: &Top, client: &ApiClient) -> Result<(Vec<String>, bool), Error> {
+    let (name_prefix, page_size, page_token) = (top.prefix.clone(), top.limit, String::new());
+    let Some(event_bus_name) = top.bus.clone() else {
+        let page = client.read(ListEventBusesRequest { name_prefix, allow_stale: true, page_size, page_token }).await?;
+        return Ok((page.event_buses.into_iter().map(|bus| bus.name).collect(), !page.next_page_token.is_empty()));
+    };
+    let request = ListRulesRequest { event_bus_name, name_prefix, allow_stale: true, page_size, page_token };
+    let page = client.read(request).await?;
+    Ok((page.rules.into_iter().map(|rule| rule.name).collect(), !page.next_page_token.is_empty()))
+}
+
+fn metrics_of(name: &str, top: &Top, level: Level, now: Millis) -> GetMetricDataRequest {
+    let (event_bus_name, rule) = match &top.bus {
+        Some(bus) => (bus.clone(), name.to_owned()),
+        None => (name.to_owned(), String::new()),
+    };
+    GetMetricDataRequest {
+        metric_names: level.metric_names(),
+        event_bus_name,
+        rule,
+        period_seconds: PERIOD_SECONDS,
+        start_time: Some(timestamp(Millis(now.0.saturating_sub(LOOK_BACK_MS)))),
+        ..GetMetricDataRequest::default()
+    }
+}
