@@ -58,6 +58,8 @@ pub const BACKOFF_MAX_MS: u64 = 5_000;
 pub const RETRY_AFTER_MAX_MS: u64 = 20_000;
 /// Maximum number of outstanding messages on one Subscribe stream.
 pub const SUBSCRIBE_CREDITS_MAX_COUNT: u32 = 1_000;
+/// Maximum number of messages that a subscription buffers beyond its credit. Each reconnect can add one.
+pub const SUBSCRIBE_SPARE_MAX_COUNT: u32 = 10;
 /// Maximum number of unconfirmed acks, nacks and extends per subscription. Further ones wait.
 pub const SUBSCRIBE_UNANSWERED_MAX_COUNT: usize = 256;
 

@@ -2,10 +2,10 @@
 //!
 //! In: a session, a queue name and a credit limit; acks, nacks and extends.
 //! Out: messages, receipt results, state changes and disconnect reasons.
-//! Never: buffers more messages than the credit allows, or loses an ack when a stream ends.
+//! Never: buffers messages without a limit, or loses an ack when a stream ends.
 //!
-//! Buffered messages are limited by the credit, and unconfirmed receipts by a fixed limit. Only the latest state change
-//! and disconnect are kept. The result of each ack, nack and extend stays queued until read. Dropping a subscription
+//! Buffered messages are limited by the credit plus ten, and unconfirmed receipts by a fixed limit. Only the latest state
+//! change and disconnect are kept. The result of each ack, nack and extend stays queued until read. Dropping a subscription
 //! leaves its messages hidden until their visibility timeout; [closing](Subscription::close) it first waits for pending
 //! results and messages.
 

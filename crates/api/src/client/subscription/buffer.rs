@@ -68,7 +68,7 @@ impl SubscriptionBuffer {
 
     /// Buffers messages and returns the receipt handles of those that do not fit.
     pub(super) fn messages(&mut self, messages: Vec<QueueMessage>) -> Vec<String> {
-        let mut room = self.credit.window().saturating_sub(self.message_count());
+        let mut room = self.credit.capacity().saturating_sub(self.message_count());
         let mut refused = Vec::new();
         for message in messages {
             self.credit.on_received();
@@ -155,13 +155,27 @@ mod tests {
                 held.sent(ack("refused"), Requester::Internal);
             }
             held.ended(end(turn));
-            assert!(held.unread_count() <= 5 && held.message_count() <= 3, "{held:?}");
+            assert!(held.unread_count() <= 15 && held.message_count() <= 13, "{held:?}");
             assert_eq!(held.requests_to_resend().collect::<Vec<_>>(), [ack("a")]);
         }
-        assert_eq!(refused_count, 999);
+        assert_eq!(refused_count, 989);
         // Only the latest state change and disconnect remain, in arrival order.
         let mut told: Vec<_> = std::iter::from_fn(|| held.next()).collect();
-        assert_eq!(told.split_off(3), [state(999), end(999)]);
+        assert_eq!(told.split_off(13), [state(999), end(999)]);
+    }
+
+    #[test]
+    fn reconnecting_with_a_full_buffer_releases_only_what_the_caller_does_not_want() {
+        for (wanted, released_count) in [(u64::MAX, 0), (4, 0), (3, 1)] {
+            let mut held = SubscriptionBuffer::new(3);
+            held.credit.at_most(wanted);
+            let mut released = Vec::new();
+            for _ in 0..2 {
+                let credits = held.credit.start_stream(held.message_count());
+                released.extend(held.messages((0..credits).map(message).collect()));
+            }
+            assert_eq!(released.len(), released_count, "{wanted}");
+        }
     }
 
     #[test]

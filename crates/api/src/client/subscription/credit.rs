@@ -1,5 +1,7 @@
 //! Tracks flow-control credit and replenishes it in batches, before the server runs out.
 
+use crate::limits::SUBSCRIBE_SPARE_MAX_COUNT;
+
 /// The credit of one subscription, over all its streams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Credit {
@@ -31,6 +33,12 @@ impl Credit {
         u32::try_from(self.left).unwrap_or(u32::MAX).min(self.limit)
     }
 
+    /// The number of messages that may be buffered. It exceeds the window, because releasing the extra message of a new
+    /// stream would count as a receive that the caller never saw, and bring it closer to the dead-letter queue.
+    pub(super) fn capacity(&self) -> u32 {
+        u32::try_from(self.left).unwrap_or(u32::MAX).min(self.limit.saturating_add(SUBSCRIBE_SPARE_MAX_COUNT))
+    }
+
     /// Records that a message arrived.
     pub(super) const fn on_received(&mut self) {
         self.lent = self.lent.saturating_sub(1);
@@ -42,7 +50,7 @@ impl Credit {
     }
 
     /// Returns a new stream's initial credit, given the number of buffered messages. The credit is always at least 1,
-    /// so one message too many may arrive. That message is not buffered.
+    /// so one message too many may arrive.
     pub(super) fn start_stream(&mut self, held: u32) -> u32 {
         self.lent = self.window().saturating_sub(held).max(1);
         self.lent
