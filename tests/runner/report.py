@@ -2,11 +2,13 @@
 
 import json
 import os
+import re
 from pathlib import Path
 
 from execution import Result
 
 SLOWEST_COUNT = 10
+REASON_LIMIT_CHARACTERS = 400
 
 
 def verdict(result: Result) -> str:
@@ -19,12 +21,18 @@ def progress(result: Result, done: int, total: int) -> str:
     return f"{line}: {result.failure}" if result.failure else line
 
 
+def reason(failure: str) -> str:
+    """The error or panic message in one line, since CI services often keep only the end of a log."""
+    start = re.search(r"^(Error: |thread .* panicked at )", failure, re.MULTILINE)
+    return " ".join(failure[start.start() if start else 0 :].split())[:REASON_LIMIT_CHARACTERS]
+
+
 def summary(results: list[Result], steps: dict[str, float]) -> str:
     slowest = sorted(results, key=lambda result: -result.seconds)[:SLOWEST_COUNT]
     lines = ["", "Slowest tests:", *(f"{result.seconds:7.1f} s  {result.test.label}" for result in slowest)]
     lines += ["Steps:", *(f"{seconds:7.0f} s  {name}" for name, seconds in steps.items())]
     lines += sorted({f"SKIPPED {skip}" for result in results for skip in result.skips})
-    lines += [f"FAILED {result.test.label}" for result in results if result.failure]
+    lines += [f"FAILED {result.test.label}: {reason(result.failure)}" for result in results if result.failure]
     count = [verdict(result) for result in results].count
     return "\n".join([*lines, f"{count('PASS')} passed, {count('FAIL')} failed, {count('SKIP')} skipped"])
 

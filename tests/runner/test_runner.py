@@ -60,7 +60,7 @@ def test_only_a_test_that_ran_and_succeeded_counts_as_passed(tmp_path):
     bodies = {
         "passes": passed,
         "skips": f'echo "skips: no disk" >"$BASCULE_SKIPS"; {passed}',
-        "fails": f"{passed}; echo why; exit 101",
+        "fails": f"{passed}; printf 'noise\\nError: why\\n  and how\\n'; exit 101",
         "crashes": "kill -KILL $$",
         "runs_nothing": "echo 'test result: ok. 0 passed'",
     }
@@ -70,6 +70,7 @@ def test_only_a_test_that_ran_and_succeeded_counts_as_passed(tmp_path):
     summary = report.summary(results, {"build": 3})
     assert summary.endswith("\n1 passed, 3 failed, 1 skipped")
     assert "SKIPPED skips: no disk" in summary and "3 s  build" in summary
+    assert "FAILED program fails: Error: why and how\n" in summary
 
 
 def test_a_test_past_its_limit_fails(tmp_path):
