@@ -6,19 +6,19 @@ use serde::Serialize;
 
 use crate::doctor::finding::{Check, CheckResult, CheckStatus, DoctorReport};
 use Evidence::{ByHand, Checks};
-use Owner::{AccountOwner, Bascule, Operator};
+use Party::{AccountOwner, Bascule, Operator};
 
 /// Who is responsible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-enum Owner {
+enum Party {
     Bascule,
     Operator,
     AccountOwner,
 }
 
-/// The owners in report order, with their headings.
-const OWNERS: [(Owner, &str); 3] = [
+/// The parties in report order, with their headings.
+const PARTIES: [(Party, &str); 3] = [
     (Bascule, "What Bascule secures"),
     (Operator, "What the operator must do"),
     (AccountOwner, "What an account's owner must do"),
@@ -32,7 +32,7 @@ enum Evidence {
 }
 
 /// Each responsibility's owner, stable name, description and evidence.
-const RESPONSIBILITIES: &[(Owner, &str, &str, Evidence)] = &[
+const RESPONSIBILITIES: &[(Party, &str, &str, Evidence)] = &[
     (Bascule, "encrypted_data", "Encrypts stored events and settings under the root key", Checks(&[Check::RootKey])),
     (
         Bascule,
@@ -147,7 +147,7 @@ const RESPONSIBILITIES: &[(Owner, &str, &str, Evidence)] = &[
 /// One responsibility on this node.
 #[derive(Debug, Serialize)]
 struct Assessment {
-    owner: Owner,
+    owner: Party,
     name: &'static str,
     description: &'static str,
     /// A check's status, or `not_checkable`.
@@ -158,7 +158,7 @@ struct Assessment {
 }
 
 fn assess(report: &DoctorReport) -> Vec<Assessment> {
-    let assess = |(owner, name, description, evidence): &(Owner, &'static str, &'static str, Evidence)| {
+    let assess = |(owner, name, description, evidence): &(Party, &'static str, &'static str, Evidence)| {
         let (status, checks, notes) = match evidence {
             ByHand(advice) => ("not_checkable", Vec::new(), vec![(*advice).to_owned()]),
             Checks(checks) => {
@@ -187,7 +187,7 @@ fn note(result: &CheckResult) -> String {
 /// Renders the responsibilities as text, by owner.
 pub fn text(report: &DoctorReport) -> String {
     let assessments = assess(report);
-    let section = |(owner, heading): (Owner, &str)| {
+    let section = |(owner, heading): (Party, &str)| {
         let mut text = format!("{heading}\n");
         for it in assessments.iter().filter(|it| it.owner == owner) {
             // Writing to a `String` cannot fail.
@@ -198,7 +198,7 @@ pub fn text(report: &DoctorReport) -> String {
         }
         text
     };
-    OWNERS.map(section).join("\n")
+    PARTIES.map(section).join("\n")
 }
 
 /// Renders the responsibilities as JSON.
@@ -244,7 +244,7 @@ mod tests {
     #[test]
     fn the_manual_lists_the_same_responsibilities() {
         let mut tables = String::new();
-        for (owner, heading) in OWNERS {
+        for (owner, heading) in PARTIES {
             write!(tables, "\n## {heading}\n\n| Responsibility | Checks of `doctor` |\n|---|---|\n").unwrap();
             for (_, _, description, evidence) in RESPONSIBILITIES.iter().filter(|it| it.0 == owner) {
                 let evidence = match evidence {
