@@ -14,6 +14,7 @@ pub mod json;
 pub mod limits;
 pub mod method;
 pub mod partner;
+pub mod problems;
 pub mod reasons;
 mod redact;
 pub mod status;

@@ -37,7 +37,6 @@ mod import;
 mod inputs;
 mod limits;
 mod output;
-mod quote;
 mod session;
 mod verbs;
 

@@ -14,14 +14,11 @@ use crate::limits::CELL_MAX_CHARS;
 use crate::output::record::{Record, RecordValue};
 
 pub mod access_key;
-pub mod archive_gap;
 pub mod authorization;
-mod availability;
 pub mod bus;
 pub mod certificate;
 pub mod cluster;
 pub mod connection;
-mod damage;
 pub mod dead_letter;
 pub mod delivery;
 pub mod document;

@@ -22,6 +22,7 @@ pub mod organization;
 pub mod policy;
 pub mod principal;
 pub mod queue;
+pub mod quote;
 pub mod rate;
 pub mod rule;
 pub mod schedule;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use bascule_api::reasons::Reason;
+use bascule_model::quote;
 
-use crate::quote;
 use crate::session::{FLAG, TokenLocation, VARIABLE};
 
 /// The hint for missing randomness, which request ids and retry jitter need.

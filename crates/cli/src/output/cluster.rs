@@ -1,18 +1,14 @@
 //! Output for cluster status: nodes, groups, rebalancing plans, and problems with their remedies.
 
 use bascule_api::admin::v1::{
-    CertificateOwner, DescribeClusterResponse, DiskStage, EndingCertificate, Group, GroupAssignment, JoinToken, Node,
-    NodeDisk, NodeState, Plan, PlanAction, PlanStep, Upgrade,
+    DescribeClusterResponse, Group, GroupAssignment, JoinToken, Node, NodeDisk, Plan, PlanAction, PlanStep, Upgrade,
 };
-
+use bascule_api::problems::{self, archive_gap, damage};
 use bascule_model::size;
 use bascule_model::time::Millis;
 
 use crate::output::record::{Record, RecordValue};
-use crate::output::{CommandOutput, OutputBlock, archive_gap, availability, damage, rows};
-
-/// A node whose clock is off by more than this gives up leadership of its groups.
-const CLOCK_LIMIT_MS: u64 = 2_000;
+use crate::output::{CommandOutput, OutputBlock, rows};
 
 /// Converts a node to a record, omitting `ModifiedIndex`.
 pub fn node(node: &Node) -> Record {
@@ -154,7 +150,7 @@ fn group(it: &Group) -> Record {
 pub fn status(response: &DescribeClusterResponse) -> CommandOutput {
     let nodes = node_statuses(response);
     let groups: Vec<Record> = response.groups.iter().map(group).collect();
-    let wrong = find_problems(response);
+    let wrong = problems::find(response);
     let head = format!("cluster {} as node {} sees it", response.cluster_id, response.seen_from_node_id);
     let mut parts = vec![OutputBlock::Line(head)];
     parts.push(match wrong.is_empty() {
@@ -230,148 +226,9 @@ const GROUP_COLUMNS: [(&str, &str); 7] = [
     ("TERM", "Term"),
 ];
 
-/// Lists the cluster's problems and their remedies, most severe first.
-pub fn find_problems(response: &DescribeClusterResponse) -> Vec<String> {
-    let mut lines = Vec::from_iter(availability::outage(response));
-    lines.extend(availability::stalled(response));
-    lines.extend(response.incomplete_archives.iter().map(archive_gap::problem));
-    lines.extend(response.disks.iter().filter_map(disk_warning));
-    lines.extend(damage::problems(response));
-    for it in &response.nodes {
-        let node = it.node.clone().unwrap_or_default();
-        if !it.reachable && node.state() != NodeState::Joining {
-            lines.push(availability::unresponsive(&node, it.silent_ms, !response.majority_unconfirmed));
-        }
-        if it.clock_ahead_ms.is_some_and(|ahead| ahead.unsigned_abs() > CLOCK_LIMIT_MS) {
-            let ahead = it.clock_ahead_ms.unwrap_or_default();
-            lines.push(format!(
-                "the clock of node {} is off by {ahead} ms, so it gives up leadership: fix its time \
-                 synchronization",
-                node.id
-            ));
-        }
-        if node.state() == NodeState::Joining {
-            lines.push(format!(
-                "node {} has been admitted but is not up yet: start it, or run `bascule cluster remove {}`",
-                node.id, node.id
-            ));
-        }
-        if node.state() == NodeState::Draining {
-            lines.push(format!(
-                "node {} is drained: run `bascule cluster resume {}` when its maintenance is done",
-                node.id, node.id
-            ));
-        }
-    }
-    lines.extend(availability::at_risk(response));
-    lines.extend(response.ending_certificates.iter().map(expiry_warning));
-    lines
-}
-
-/// Describes a certificate that expires soon, and the remedy.
-fn expiry_warning(it: &EndingCertificate) -> String {
-    let seconds = it.expiration_time.as_ref().map_or(0, |time| time.seconds);
-    let until = Millis(seconds.unsigned_abs().saturating_mul(1_000)).rfc3339_seconds();
-    // A server certificate has no SPIFFE id.
-    let identity = if it.identity.is_empty() && it.owner() == CertificateOwner::Node { "server" } else { &it.identity };
-    match it.owner() {
-        CertificateOwner::Authority => format!(
-            "the cluster's certificate authority `{identity}` expires at {until}, and so do all certificates \
-             it issued: rotate and retire it before then (docs/rotation.md)"
-        ),
-        CertificateOwner::Node => format!(
-            "the responding node's certificate `{identity}` expires at {until} and could not be renewed: {}",
-            it.reason
-        ),
-        _ => format!(
-            "the client certificate of `{identity}` expires at {until}: issue a new one with `basculed \
-             issue`; for the operator's certificate, run `basculed renew` and copy the new operator.pem and \
-             operator.key"
-        ),
-    }
-}
-
-/// Describes a disk that is low on space.
-fn disk_warning(it: &NodeDisk) -> Option<String> {
-    let (free, refuse) = (size::format(it.free_bytes), size::format(it.refuse_below_bytes));
-    let what = match it.stage() {
-        DiskStage::Unspecified | DiskStage::Ample => return None,
-        DiskStage::Low => format!("is filling up: {free} free; below {refuse} the node rejects new events"),
-        DiskStage::Refusing => {
-            format!("is nearly full, so the node rejects new events: {free} free, {refuse} needed")
-        }
-        DiskStage::Paused => format!("is full, so the node has stopped writing: {free} free"),
-    };
-    Some(format!("the disk of node {} {what}. Free some space or enlarge the disk", it.node_id))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use bascule_api::admin::v1::{GroupReplica, NodeSight};
-
-    fn node(id: u64, state: NodeState, reachable: bool, clock_ahead_ms: i64) -> NodeSight {
-        let node = Node { id, zone: format!("z{id}"), state: state.into(), ..Default::default() };
-        NodeSight {
-            node: Some(node),
-            reachable,
-            silent_ms: Some(if reachable { 0 } else { 9_000 }),
-            clock_ahead_ms: Some(clock_ahead_ms),
-            ..Default::default()
-        }
-    }
-
-    fn group(leader: u64, margin: i32, caught_up: [bool; 3]) -> Group {
-        let replica = |(at, caught_up): (usize, &bool)| GroupReplica {
-            node_id: at as u64 + 1,
-            votes: true,
-            lag_entries: Some(0),
-            caught_up: *caught_up,
-            stalled: false,
-        };
-        let replicas = caught_up.iter().enumerate().map(replica).collect();
-        Group {
-            id: 1,
-            name: "shard-1".to_owned(),
-            leader_node_id: leader,
-            quorum_margin: margin,
-            replicas,
-            ..Default::default()
-        }
-    }
-
-    #[test]
-    fn cluster_problems_are_shown_with_remedies() {
-        let well = || node(1, NodeState::Active, true, 0);
-        let mut stalled = group(1, 0, [true, true, false]);
-        stalled.replicas[2].stalled = true;
-        let named = "STALLED: node 3 responds but stores no new entries of shard-1, so it does not count towards a \
-                     majority there. If this lasts a minute, check the disk and the log of node 3, then restart node 1";
-        for (nodes, groups, starts) in [
-            (vec![well()], vec![stalled], vec![named, "shard-1 still works, but would stop"]),
-            (vec![well()], vec![group(1, 1, [true; 3])], vec![]),
-            (vec![well()], vec![group(0, 1, [true; 3])], vec!["UNAVAILABLE: no leader or no majority in shard-1."]),
-            (vec![well()], vec![group(1, -1, [true, false, false])], vec!["UNAVAILABLE"]),
-            (
-                vec![well(), node(2, NodeState::Active, false, 0)],
-                vec![group(1, 0, [true, false, true]); 12],
-                vec![
-                    "node 2 in zone `z2` has not responded for 9 s",
-                    "12 groups still work, but would stop with one more failure: node 2 is down or behind",
-                ],
-            ),
-            (vec![node(3, NodeState::Active, true, -2_001)], vec![], vec!["the clock of node 3 is off by -2001 ms"]),
-            (vec![node(3, NodeState::Joining, false, 0)], vec![], vec!["node 3 has been admitted"]),
-            (vec![node(3, NodeState::Draining, true, 0)], vec![], vec!["node 3 is drained"]),
-        ] {
-            let response = DescribeClusterResponse { nodes, groups, ..Default::default() };
-            let lines = find_problems(&response);
-            assert_eq!(lines.len(), starts.len(), "{lines:?}");
-            for (line, start) in lines.iter().zip(starts) {
-                assert!(line.starts_with(start), "{line}");
-            }
-        }
-    }
 
     #[test]
     fn upgrade_status_shows_the_remaining_steps() {
@@ -397,53 +254,6 @@ mod tests {
             let lines = upgrade_lines(&upgrade);
             assert_eq!(lines.len(), says.len(), "{lines:?}");
             assert!(lines.iter().zip(says).all(|(line, says)| line.contains(says)), "{lines:?}");
-        }
-    }
-
-    #[test]
-    fn expiring_certificates_are_shown_with_remedies() {
-        for (owner, start, part) in [
-            (
-                CertificateOwner::Caller,
-                "the client certificate of `x` expires at 2026-11-23T09:30:00Z",
-                "basculed renew",
-            ),
-            (CertificateOwner::Node, "the responding node's certificate `x` expires at 2026-", "no key"),
-            (
-                CertificateOwner::Authority,
-                "the cluster's certificate authority `x` expires at 2026-",
-                "rotate and retire",
-            ),
-        ] {
-            let expiration_time = Some(bascule_api::time::timestamp(Millis(1_795_426_200_000)));
-            let (identity, reason) = ("x".to_owned(), "no key".to_owned());
-            let ending =
-                EndingCertificate { owner: owner.into(), identity, reason, expiration_time, ..Default::default() };
-            let lines =
-                find_problems(&DescribeClusterResponse { ending_certificates: vec![ending], ..Default::default() });
-            assert!(lines.len() == 1 && lines[0].starts_with(start) && lines[0].contains(part), "{lines:?}");
-        }
-    }
-
-    #[test]
-    fn low_disk_space_is_shown_with_sizes() {
-        let mib = 1 << 20;
-        for (stage, expected) in [
-            (DiskStage::Ample, None),
-            (DiskStage::Low, Some("the disk of node 2 is filling up: 90.0 MiB free; below 50.0 MiB")),
-            (DiskStage::Refusing, Some("the disk of node 2 is nearly full, so the node rejects new events: 90.0 MiB")),
-            (DiskStage::Paused, Some("the disk of node 2 is full, so the node has stopped writing")),
-        ] {
-            let disk = NodeDisk {
-                node_id: 2,
-                free_bytes: 90 * mib,
-                total_bytes: 900 * mib,
-                refuse_below_bytes: 50 * mib,
-                stage: stage.into(),
-            };
-            let lines = find_problems(&DescribeClusterResponse { disks: vec![disk], ..Default::default() });
-            assert_eq!(lines.len(), usize::from(expected.is_some()), "{lines:?}");
-            assert!(expected.is_none_or(|expected| lines[0].starts_with(expected)), "{lines:?}");
         }
     }
 

@@ -5,11 +5,11 @@ use bascule_api::v1::{
     DeliveryAttempt, Diagnosis, EventArrival, EventOriginKind, ExplainEventResponse, ExplainedDelivery,
     HistoryCoverage, SearchEventsResponse,
 };
+use bascule_model::quote;
 use bascule_model::time::Millis;
 
 use crate::output::record::{Record, RecordValue};
 use crate::output::{CommandOutput, OutputBlock};
-use crate::quote;
 
 /// The most bus names in the line that says where an event was looked for.
 const NAMED_BUSES_MAX_COUNT: usize = 10;

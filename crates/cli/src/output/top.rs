@@ -88,7 +88,7 @@ pub fn screen(screen: &Screen) -> CommandOutput {
     let mut parts = vec![OutputBlock::Line(format!("{time}: rates of the last complete {PERIOD_SECONDS} seconds"))];
     let mut json = Record::new().text("Time", &time);
     if let Some(response) = &screen.cluster {
-        let problems = cluster::find_problems(response);
+        let problems = bascule_api::problems::find(response);
         parts.extend(problems.iter().cloned().map(OutputBlock::Line));
         let nodes = cluster::node_statuses(response);
         // A development node registers no nodes.

@@ -4,13 +4,13 @@ use bascule_api::iam::v1::{
     AccessKeyStatus, CreateAccessKeyRequest, CreateAccessKeyResponse, DeleteAccessKeyRequest, ListAccessKeysRequest,
     UpdateAccessKeyRequest,
 };
+use bascule_model::quote;
 use clap::{Args, Subcommand};
 
 use crate::client::{ApiClient, list_all, send_change};
 use crate::error::Error;
 use crate::output::access_key;
 use crate::output::record::Record;
-use crate::quote;
 use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field, written_resource};
 
 /// The text shown after the help.

@@ -1,5 +1,6 @@
 //! `bascule archive read`: prints archived events page by page, or counts them.
 
+use bascule_api::problems::archive_gap;
 use bascule_api::time::timestamp;
 use bascule_api::v1::{ArchivedEvent, ReadArchiveRequest, ReadArchiveResponse, TailedEvent};
 use bascule_model::time::Millis;
@@ -12,7 +13,7 @@ use crate::inputs::{pattern, time};
 use crate::limits::PAGE_MAX_COUNT;
 use crate::output::event::write_tailed_event;
 use crate::output::record::Record;
-use crate::output::{CommandOutput, OutputFormat, archive_gap};
+use crate::output::{CommandOutput, OutputFormat};
 use crate::verbs::streaming::{PipeState, write_flushed};
 use crate::verbs::{CliContext, CliOutcome};
 

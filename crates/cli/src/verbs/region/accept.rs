@@ -6,6 +6,7 @@ use bascule_api::v1::{
     CreateRegionAcceptanceRequest, DeleteRegionAcceptanceRequest, RedeemRegionLinkTokenRequest,
     RedeemRegionLinkTokenResponse, RegionAcceptance, Secret, UpdateRegionAcceptanceRequest, Warning,
 };
+use bascule_model::quote;
 use bascule_pki::link_token::{LinkToken, PREFIX};
 use clap::{ArgGroup, Args};
 
@@ -15,7 +16,6 @@ use crate::inputs::STDIN;
 use crate::limits::PERMISSION_STEPS_MAX_COUNT;
 use crate::output::CommandOutput;
 use crate::output::record::Record;
-use crate::quote;
 use crate::verbs::archive::document;
 use crate::verbs::region::{check_step, if_found, trimmed, with_next_steps};
 use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message};

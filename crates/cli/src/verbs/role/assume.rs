@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use bascule_api::iam::v1::AssumeRoleRequest;
+use bascule_model::quote;
 use clap::Args;
 
 use crate::client::account::arn_in_own_account;
 use crate::error::Error;
 use crate::inputs::time;
 use crate::output::{CommandOutput, session};
-use crate::quote;
 use crate::session::VARIABLE;
 use crate::verbs::pairs::parse_pairs;
 use crate::verbs::streaming::write_flushed;

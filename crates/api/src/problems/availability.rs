@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bascule_api::admin::v1::{DescribeClusterResponse, Group, Node};
+use crate::admin::v1::{DescribeClusterResponse, Group, Node};
 use bascule_model::uid::name_nodes;
 
 /// Reports a lost majority, or the groups that cannot accept writes.
+#[must_use]
 pub fn outage(status: &DescribeClusterResponse) -> Option<String> {
     let silent = status.nodes.iter().filter(|it| !it.reachable).filter_map(|it| it.node.as_ref());
     let silent: Vec<u64> = silent.map(|node| node.id).collect();
@@ -30,6 +31,7 @@ pub fn outage(status: &DescribeClusterResponse) -> Option<String> {
 }
 
 /// Reports one node that does not respond. It can be replaced only while the cluster `has_majority`.
+#[must_use]
 pub fn unresponsive(node: &Node, silent_ms: Option<u64>, has_majority: bool) -> String {
     let Node { id, zone, .. } = node;
     let duration = silent_ms.map_or_else(|| "yet".to_owned(), |ms| format!("for {} s", ms / 1_000));
@@ -39,6 +41,7 @@ pub fn unresponsive(node: &Node, silent_ms: Option<u64>, has_majority: bool) -> 
 }
 
 /// Reports each node that has stalled replicas.
+#[must_use]
 pub fn stalled(status: &DescribeClusterResponse) -> Vec<String> {
     let mut nodes: BTreeMap<u64, Vec<&Group>> = BTreeMap::new();
     for group in &status.groups {
@@ -60,6 +63,7 @@ pub fn stalled(status: &DescribeClusterResponse) -> Vec<String> {
 }
 
 /// Reports, in one line, all replicated groups that cannot survive another failure.
+#[must_use]
 pub fn at_risk(status: &DescribeClusterResponse) -> Option<String> {
     if status.majority_unconfirmed {
         return None;

@@ -1,6 +1,7 @@
 //! Shell quoting for printed commands that users copy or evaluate.
 
 /// Quotes `text` as one POSIX shell word, if it needs quoting.
+#[must_use]
 pub fn word(text: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-+=./:@,%".contains(&byte);
     match !text.is_empty() && text.bytes().all(plain) {

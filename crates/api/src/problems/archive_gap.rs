@@ -1,10 +1,11 @@
 //! Describes events that are missing from archives.
 
-use bascule_api::admin::v1::{DescribeClusterResponse, IncompleteArchive};
-use bascule_api::time::millis;
-use bascule_api::v1::ArchiveGap;
+use crate::admin::v1::{DescribeClusterResponse, IncompleteArchive};
+use crate::time::millis;
+use crate::v1::ArchiveGap;
 
 /// Says how many events a gap has, and from when.
+#[must_use]
 pub fn describe(gap: &ArchiveGap) -> String {
     let [first, last] = [gap.first_event_time, gap.last_event_time]
         .map(|time| time.as_ref().and_then(millis).unwrap_or_default().rfc3339_seconds());
@@ -18,6 +19,7 @@ fn nodes(ids: &[u64]) -> String {
 }
 
 /// Describes an archive that lacks events, as a problem of the cluster.
+#[must_use]
 pub fn problem(archive: &IncompleteArchive) -> String {
     let missing = archive.missing.as_ref().map(describe).unwrap_or_default();
     let outlook = match archive.lost_event_count {
@@ -32,6 +34,7 @@ pub fn problem(archive: &IncompleteArchive) -> String {
 }
 
 /// Names the nodes whose archives the status says nothing about, if there are any.
+#[must_use]
 pub fn unchecked(status: &DescribeClusterResponse) -> Option<String> {
     let ids = &status.unchecked_archive_node_ids;
     (!ids.is_empty()).then(|| format!("archives are not yet fully checked for gaps on {}", nodes(ids)))

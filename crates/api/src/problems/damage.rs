@@ -1,10 +1,11 @@
 //! The lines of the cluster's status about damaged files, the scrub and repairs.
 
-use bascule_api::admin::v1::{DescribeClusterResponse, NodeStorage};
+use crate::admin::v1::{DescribeClusterResponse, NodeStorage};
 
-use crate::output::cluster::date;
+use crate::time::millis;
 
 /// Describes damage that remains, and repairs in progress.
+#[must_use]
 pub fn problems(response: &DescribeClusterResponse) -> Vec<String> {
     let remedy = if response.nodes.len() < 3 {
         "The cluster has too few nodes to repair it"
@@ -31,21 +32,24 @@ pub fn problems(response: &DescribeClusterResponse) -> Vec<String> {
 }
 
 /// Says what the scrub has checked on a node, and names its last repair.
+#[must_use]
 pub fn summary(it: &NodeStorage) -> String {
+    let date = |time| millis(time).unwrap_or_default().rfc3339_seconds();
     let scrub = match &it.scrub_time {
         _ if !it.damage.is_empty() => "the scrub found damage".to_owned(),
-        Some(time) => format!("the scrub found no damage (checked since {})", date(time.seconds)),
+        Some(time) => format!("the scrub found no damage (checked since {})", date(time)),
         None => "the scrub has not checked all files since the node started".to_owned(),
     };
-    let repair = it.repair_time.as_ref().map(|time| {
-        format!("; repairs: {}, the last at {} because {}", it.repair_count, date(time.seconds), it.repair_cause)
-    });
+    let repair = it
+        .repair_time
+        .as_ref()
+        .map(|time| format!("; repairs: {}, the last at {} because {}", it.repair_count, date(time), it.repair_cause));
     format!("node {}: {scrub}{}", it.node_id, repair.unwrap_or_default())
 }
 
 #[cfg(test)]
 mod tests {
-    use bascule_api::time::timestamp;
+    use crate::time::timestamp;
     use bascule_model::time::Millis;
 
     use super::*;
