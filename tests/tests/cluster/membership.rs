@@ -69,11 +69,12 @@ async fn three_nodes_become_five_and_three_again_under_load() -> Outcome {
     }
     let silence = load.longest_gap(began);
     ensure_zone_spread(&nodes, 3).await?;
+    // The load ends first: a node that exits during its start leaves the outcome of a put in progress unknown.
+    load.end(&nodes.client(3).await?).await?.ensure_acknowledged()?;
     // A removed node is rejected again after a restart, regardless of its certificate.
     let again = nodes.node_mut(1)?.start_again().err().context("a removed node serves")?;
     ensure!(format!("{again:#}").contains(&EXIT_NO_RESTART.to_string()), "{again:#}");
     ensure_removal_logged(&nodes, 1)?;
-    load.end(&nodes.client(3).await?).await?.ensure_acknowledged()?;
     ensure!(silence < SILENCE_LIMIT, "nothing was acknowledged for {silence:?}");
     Ok(())
 }
