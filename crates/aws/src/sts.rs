@@ -4,8 +4,6 @@
 //! Out: XML responses with credentials.
 //! Never: a secret or a token in an error or a log.
 
-mod issuer_keys;
-mod jwt;
 pub(crate) mod web_identity;
 
 use std::time::Duration;

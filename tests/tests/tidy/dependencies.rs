@@ -38,7 +38,8 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
         ],
     ),
     ("providers", &["egress", "api", "keyring", "pki", "model"]),
-    ("aws", &["webhooks", "schema", "ingress", "egress", "routing", "api", "keyring", "pki", "model"]),
+    ("oidc", &["egress", "routing", "api", "keyring", "model"]),
+    ("aws", &["oidc", "webhooks", "schema", "ingress", "egress", "routing", "api", "keyring", "pki", "model"]),
     (
         "regions",
         &["ingress", "targets", "egress", "routing", "api", "statemachine", "audit", "keyring", "pki", "model"],

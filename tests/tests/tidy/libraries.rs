@@ -65,12 +65,24 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("axum", Only(&["ingress", "console", "daemon"]), "HTTP listeners, pages, the admin listener"),
     (
         "http",
-        Only(&["telemetry", "regions", "adapters", "egress", "providers", "aws", "webhooks", "ingress", "targets"]),
+        Only(&[
+            "telemetry",
+            "regions",
+            "adapters",
+            "egress",
+            "providers",
+            "aws",
+            "webhooks",
+            "ingress",
+            "targets",
+            "oidc",
+            "console",
+        ]),
         "where HTTP is spoken",
     ),
     (
         "http-body-util",
-        Only(&["telemetry", "regions", "adapters", "egress", "providers", "aws", "ingress", "targets"]),
+        Only(&["telemetry", "regions", "adapters", "egress", "providers", "aws", "ingress", "targets", "oidc"]),
         "where HTTP is spoken",
     ),
     (

@@ -13,12 +13,12 @@ use bascule_ingress::signed::{SignedApi, SignedCaller};
 use bascule_ingress::stack::ClientInfo;
 use bascule_model::name::BusName;
 use bascule_model::policy::PolicyKind;
+use bascule_oidc::PROVIDER_KIND;
 use bascule_routing::view::{Bus, View};
 
 use crate::dev::{ACCOUNT_ROLE, DEADLINE, DevAccess};
 use crate::errors::AwsError;
 use crate::service::{Request, Response, respond};
-use crate::sts::web_identity::PROVIDER_KIND;
 
 pub(crate) const PATH: &str = "/_bascule/reset";
 

@@ -2,36 +2,28 @@
 
 use std::sync::Arc;
 
-use bascule_api::fields;
-use bascule_api::iam::v1::CreateOidcProviderRequest;
 use bascule_egress::Http;
 use bascule_ingress::signed::SignedApi;
 use bascule_ingress::stack::ClientInfo;
 use bascule_model::ambient::{Clock, Spawn};
 use bascule_model::arn::Arn;
-use bascule_model::name::AccountId;
+use bascule_oidc::{Error, Verifier};
 
 use crate::errors::AwsError;
 use crate::limits::SMALL_BODY_BYTES;
 use crate::query::{self, Params};
 use crate::service::{Request, Response, respond};
-use crate::sts::issuer_keys::IssuerKeys;
-use crate::sts::jwt::{KeySet, WebToken, untrusted};
 use crate::sts::{NAMESPACE, role_request, role_result, to_error};
 use crate::xml;
 
-pub(crate) const PROVIDER_KIND: &str = "oidc-provider";
 const ACTION: &str = "AssumeRoleWithWebIdentity";
 
 /// Exchanges tokens for role credentials.
-pub(crate) struct WebIdentities {
-    keys: IssuerKeys,
-    clock: Arc<dyn Clock>,
-}
+pub(crate) struct WebIdentities(Verifier);
 
 impl WebIdentities {
     pub(crate) fn new(http: Http, clock: Arc<dyn Clock>, spawn: Arc<dyn Spawn>) -> Self {
-        Self { keys: IssuerKeys::new(http, Arc::clone(&clock), spawn), clock }
+        Self(Verifier::new(Arc::new(http), clock, spawn))
     }
 
     /// The parameters, if the request is for this action. Large forms are not parsed before authentication.
@@ -54,31 +46,21 @@ impl WebIdentities {
         params.finish()?;
         let account = Arn::parse("RoleArn", &request.role_arn).ok().and_then(|arn| arn.account());
         let account = account.ok_or_else(|| query::invalid("RoleArn", "must be the ARN of a role"))?;
-        let token = WebToken::parse(&token)?;
-        let name = token.provider()?;
-        let downloaded = match registered(api, account, name)?.jwks.is_empty() {
-            true => self.keys.get(name, &token).await,
-            false => None,
-        };
-        // The provider may have been changed or deleted during the download.
-        let provider = registered(api, account, name)?;
-        let keys = match provider.jwks.as_str() {
-            "" => downloaded,
-            jwks => serde_json::from_str(jwks).ok().and_then(|document| KeySet::parse(&document)).map(Arc::new),
-        };
-        let message = "Cannot get the keys of the identity provider. The node's log has the cause.";
-        let keys = keys.ok_or_else(|| AwsError::new(400, "IDPCommunicationError", message))?;
-        let identity = token.verify(&keys, &provider.client_ids, self.clock.wall())?;
+        let identity = self.0.verify(&token, account, || api.view()).await.map_err(token_error)?;
         let mut result = role_result(&api.assume_role_with_web_identity(client, &identity, request).map_err(to_error)?);
         result["SubjectFromWebIdentityToken"] = identity.subject.into();
         result["Audience"] = identity.audience.into();
-        result["Provider"] = format!("https://{name}").into();
+        result["Provider"] = format!("https://{}", identity.provider).into();
         Ok(respond(xml::CONTENT_TYPE, xml::response(NAMESPACE, ACTION, &result, request_id)))
     }
 }
 
-fn registered(api: &SignedApi, account: AccountId, name: &str) -> Result<CreateOidcProviderRequest, AwsError> {
-    let view = api.view()?;
-    let provider = view.resource(PROVIDER_KIND, account, name).ok_or_else(untrusted)?;
-    fields::decode(&provider.spec).map_err(|_| untrusted())
+fn token_error(error: Error) -> AwsError {
+    let code = match error {
+        Error::Invalid(_) => "InvalidIdentityToken",
+        Error::Expired => "ExpiredTokenException",
+        Error::NoKeys => "IDPCommunicationError",
+        Error::NoView(refusal) => return (*refusal).into(),
+    };
+    AwsError::new(400, code, error.to_string())
 }

@@ -8,17 +8,17 @@ use bascule_keyring::signature::PublicKey;
 use bascule_model::time::Millis;
 use bascule_routing::authorizer::web_identity::WebIdentity;
 
-use crate::errors::AwsError;
+use crate::Error;
 use crate::limits::{
     ISSUER_AHEAD_LIMIT_MS, ISSUER_KEYS_TRIED_LIMIT_COUNT, WEB_SUBJECT_LIMIT_BYTES, WEB_TOKEN_LIMIT_BYTES,
 };
 
-fn invalid(problem: &str) -> AwsError {
-    AwsError::new(400, "InvalidIdentityToken", format!("The web identity token {problem}."))
+fn invalid(problem: &str) -> Error {
+    Error::Invalid(problem.to_owned())
 }
 
 /// The one error for an unregistered issuer and a wrong signature.
-pub(super) fn untrusted() -> AwsError {
+pub(crate) fn untrusted() -> Error {
     invalid(
         "is not signed with RS256, RS384, RS512, ES256, ES384 or ES512 by an OpenID Connect provider that is registered in the role's account",
     )
@@ -54,10 +54,10 @@ impl IssuerKey {
 }
 
 /// The signing keys of an issuer.
-pub(super) struct KeySet(Vec<IssuerKey>);
+pub(crate) struct KeySet(Vec<IssuerKey>);
 
 impl KeySet {
-    pub(super) fn parse(document: &Value) -> Option<Self> {
+    pub(crate) fn parse(document: &Value) -> Option<Self> {
         Some(Self(document["keys"].as_array()?.iter().filter_map(IssuerKey::parse).collect()))
     }
 
@@ -71,13 +71,13 @@ impl KeySet {
         matching.take(ISSUER_KEYS_TRIED_LIMIT_COUNT)
     }
 
-    pub(super) fn has_key_for(&self, token: &WebToken<'_>) -> bool {
+    pub(crate) fn has_key_for(&self, token: &WebToken<'_>) -> bool {
         self.candidates(token).next().is_some()
     }
 }
 
 /// A token that has not been verified yet.
-pub(super) struct WebToken<'a> {
+pub(crate) struct WebToken<'a> {
     header: Value,
     claims: Value,
     signed_text: &'a str,
@@ -85,7 +85,7 @@ pub(super) struct WebToken<'a> {
 }
 
 impl<'a> WebToken<'a> {
-    pub(super) fn parse(text: &'a str) -> Result<Self, AwsError> {
+    pub(crate) fn parse(text: &'a str) -> Result<Self, Error> {
         // SDKs send the contents of a token file, including its final newline.
         let token = Some(text.trim()).filter(|text| text.len() <= WEB_TOKEN_LIMIT_BYTES).and_then(Self::decode);
         token.ok_or_else(|| invalid(&format!("is not a JSON Web Token of at most {WEB_TOKEN_LIMIT_BYTES} bytes")))
@@ -100,12 +100,12 @@ impl<'a> WebToken<'a> {
     }
 
     /// The provider that the token claims to come from.
-    pub(super) fn provider(&self) -> Result<&str, AwsError> {
+    pub(crate) fn provider(&self) -> Result<&str, Error> {
         provider_name(&self.claims["iss"]).ok_or_else(|| invalid("must have an `iss` claim that starts with https://"))
     }
 
     /// Checks the token against the keys and client ids that are registered for [`Self::provider`].
-    pub(super) fn verify(&self, keys: &KeySet, client_ids: &[String], now: Millis) -> Result<WebIdentity, AwsError> {
+    pub(crate) fn verify(&self, keys: &KeySet, client_ids: &[String], now: Millis) -> Result<WebIdentity, Error> {
         let algorithm = self.header["alg"].as_str().unwrap_or_default();
         if !keys.candidates(self).any(|key| key.public.verify(algorithm, self.signed_text.as_bytes(), &self.signature))
         {
@@ -134,7 +134,7 @@ impl<'a> WebToken<'a> {
     }
 
     /// Returns the client that the token was issued to. As in AWS, that is `azp` if the token has one.
-    fn audience<'c>(&self, client_ids: &'c [String]) -> Result<&'c str, AwsError> {
+    fn audience<'c>(&self, client_ids: &'c [String]) -> Result<&'c str, Error> {
         let (given, problem) = match &self.claims["azp"] {
             Value::Null => (items(&self.claims["aud"]), "has no `aud` that is a client ID of the provider"),
             party => (
@@ -166,17 +166,13 @@ impl<'a> WebToken<'a> {
         all
     }
 
-    fn check_lifetime(&self, now: Millis) -> Result<(), AwsError> {
+    fn check_lifetime(&self, now: Millis) -> Result<(), Error> {
         let millis = |name: &str| {
             let seconds = self.claims[name].as_f64().ok_or_else(|| invalid(&format!("must have a numeric `{name}`")));
             seconds.map(|seconds| (seconds * 1_000.0) as u64)
         };
         if millis("exp")? <= now.0 {
-            return Err(AwsError::new(
-                400,
-                "ExpiredTokenException",
-                "The web identity token has expired. Get a new one.",
-            ));
+            return Err(Error::Expired);
         }
         for name in ["nbf", "iat"] {
             if !self.claims[name].is_null() && millis(name)? > now.plus(ISSUER_AHEAD_LIMIT_MS).0 {
@@ -193,6 +189,6 @@ fn items(value: &Value) -> &[Value] {
 }
 
 /// An issuer URL without the scheme: the name under which it is registered.
-pub(super) fn provider_name(issuer: &Value) -> Option<&str> {
+pub(crate) fn provider_name(issuer: &Value) -> Option<&str> {
     issuer.as_str()?.strip_prefix("https://")
 }

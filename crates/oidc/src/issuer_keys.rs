@@ -4,20 +4,18 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::header::{ACCEPT, USER_AGENT};
-use http_body_util::Full;
-use serde_json::Value;
 use tokio::sync::Mutex;
 
 use bascule_egress::Http;
 use bascule_model::ambient::{Clock, Spawn, TaskKind};
 use bascule_model::time::BootMillis;
 
+use crate::jwt::{KeySet, WebToken};
 use crate::limits::{
-    CALL_LIMIT_MS, ISSUER_DOCUMENT_LIMIT_BYTES, ISSUER_FETCH_INTERVAL_MS, ISSUER_KEYS_LIMIT_MS, ISSUER_OUTAGE_LIMIT_MS,
+    ISSUER_DOWNLOAD_WAIT_MS, ISSUER_FETCH_INTERVAL_MS, ISSUER_KEYS_LIMIT_MS, ISSUER_OUTAGE_LIMIT_MS,
     ISSUER_REFRESH_WAIT_MS, ISSUERS_LIMIT_COUNT,
 };
-use crate::sts::jwt::{KeySet, WebToken, provider_name};
+use crate::provider;
 
 #[derive(Default)]
 struct CachedKeys {
@@ -41,7 +39,7 @@ impl CachedKeys {
         let has_just_failed = self.is_down && self.last_attempt.is_some_and(|at| now.since(at) < ISSUER_KEYS_LIMIT_MS);
         match known.map_or(u64::MAX, |(_, at)| now.since(*at)) {
             ..ISSUER_KEYS_LIMIT_MS => None,
-            ISSUER_OUTAGE_LIMIT_MS.. => Some(Duration::from_millis(CALL_LIMIT_MS)),
+            ISSUER_OUTAGE_LIMIT_MS.. => Some(Duration::from_millis(ISSUER_DOWNLOAD_WAIT_MS)),
             _ if has_just_failed => Some(Duration::ZERO),
             _ => Some(Duration::from_millis(ISSUER_REFRESH_WAIT_MS)),
         }
@@ -55,7 +53,7 @@ struct IssuerEntry {
     download: Arc<Mutex<()>>,
 }
 
-pub(super) struct IssuerKeys {
+pub(crate) struct IssuerKeys {
     http: Arc<Http>,
     clock: Arc<dyn Clock>,
     spawn: Arc<dyn Spawn>,
@@ -63,13 +61,13 @@ pub(super) struct IssuerKeys {
 }
 
 impl IssuerKeys {
-    pub(super) fn new(http: Http, clock: Arc<dyn Clock>, spawn: Arc<dyn Spawn>) -> Self {
-        Self { http: Arc::new(http), clock, spawn, issuers: parking_lot::Mutex::default() }
+    pub(crate) fn new(http: Arc<Http>, clock: Arc<dyn Clock>, spawn: Arc<dyn Spawn>) -> Self {
+        Self { http, clock, spawn, issuers: parking_lot::Mutex::default() }
     }
 
     /// The keys of a registered provider. They are downloaded again if they are old or the token names a new key, and
     /// kept if that fails.
-    pub(super) async fn get(&self, provider: &str, token: &WebToken<'_>) -> Option<Arc<KeySet>> {
+    pub(crate) async fn get(&self, provider: &str, token: &WebToken<'_>) -> Option<Arc<KeySet>> {
         let entry = self.entry(provider);
         let wait = entry.cached.lock().wait(token, self.clock.boot());
         if let Some(wait) = wait {
@@ -88,7 +86,7 @@ impl IssuerKeys {
         let (http, clock) = (Arc::clone(&self.http), Arc::clone(&self.clock));
         let (provider, shared) = (provider.to_owned(), Arc::clone(entry));
         let download = async move {
-            let result = discover(&http, &provider).await;
+            let result = provider::keys(&http, &provider).await;
             let mut cached = shared.cached.lock();
             (cached.last_attempt, cached.is_down) = (Some(clock.boot()), result.is_err());
             match result {
@@ -114,31 +112,6 @@ impl IssuerKeys {
     }
 }
 
-async fn discover(http: &Http, provider: &str) -> Result<KeySet, String> {
-    let url = format!("https://{}/.well-known/openid-configuration", provider.trim_end_matches('/'));
-    let configuration = download(http, &url).await?;
-    if provider_name(&configuration["issuer"]) != Some(provider) {
-        return Err(format!("`issuer` in {url} is not https://{provider}"));
-    }
-    let keys_url = configuration["jwks_uri"].as_str().filter(|url| url.starts_with("https://"));
-    let keys_url = keys_url.ok_or_else(|| format!("{url} has no `jwks_uri` that starts with https://"))?;
-    KeySet::parse(&download(http, keys_url).await?).ok_or_else(|| "the document at `jwks_uri` has no `keys`".to_owned())
-}
-
-/// Uses the client for HTTP targets, which follows no redirects and applies `delivery.allow_private`.
-async fn download(http: &Http, url: &str) -> Result<Value, String> {
-    let failed = |problem: &dyn std::fmt::Display| format!("GET {url:.512}: {problem}");
-    let request = http::Request::get(url).header(ACCEPT, "application/json, */*").header(USER_AGENT, "bascule");
-    let request = request.body(Full::default()).map_err(|error| failed(&error))?;
-    let response =
-        http.call(request, ISSUER_DOCUMENT_LIMIT_BYTES).await.map_err(|error| failed(&format!("{error:?}")))?;
-    if response.status != 200 {
-        return Err(failed(&format!("HTTP status {}", response.status)));
-    }
-    serde_json::from_slice(&response.body)
-        .map_err(|_| failed(&format!("expected JSON of at most {ISSUER_DOCUMENT_LIMIT_BYTES} bytes")))
-}
-
 #[cfg(test)]
 mod tests {
     use base64::Engine as _;
@@ -155,9 +128,9 @@ mod tests {
             ("known", ISSUER_KEYS_LIMIT_MS - 1, false, None, true),
             ("known", ISSUER_KEYS_LIMIT_MS, false, Some(ISSUER_REFRESH_WAIT_MS), true),
             ("known", ISSUER_OUTAGE_LIMIT_MS - 1, true, Some(0), true),
-            ("known", ISSUER_OUTAGE_LIMIT_MS, true, Some(CALL_LIMIT_MS), false),
-            ("new", 0, false, Some(CALL_LIMIT_MS), true),
-            ("new", 0, true, Some(CALL_LIMIT_MS), false),
+            ("known", ISSUER_OUTAGE_LIMIT_MS, true, Some(ISSUER_DOWNLOAD_WAIT_MS), false),
+            ("new", 0, false, Some(ISSUER_DOWNLOAD_WAIT_MS), true),
+            ("new", 0, true, Some(ISSUER_DOWNLOAD_WAIT_MS), false),
         ] {
             let text = format!("{}.e30.", URL_SAFE_NO_PAD.encode(json!({"kid": key}).to_string()));
             let (token, now) = (WebToken::parse(&text).ok().unwrap(), BootMillis(age_ms));
