@@ -1,0 +1,9 @@
+# The Helm chart's name and versions. deploy/release/build requires both versions to be that of the programs.
+apiVersion: v2
+name: bascule
+description: A self-hosted event backbone, as three nodes in three zones
+type: application
+version: 0.3.0
+appVersion: 0.3.0
+# For `minDomains` and the label with a pod's index.
+kubeVersion: ">=1.30.0-0"

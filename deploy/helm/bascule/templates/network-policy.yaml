@@ -1,0 +1,25 @@
+{{- /* Limits who can reach each port. */ -}}
+{{- if .Values.networkPolicy.enabled -}}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "bascule.name" . }}
+  labels: {{- include "bascule.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "bascule.selector" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: 6470}, {port: 6473}, {port: 6475}]
+      from:
+        - podSelector:
+            matchLabels: {{- include "bascule.selector" . | nindent 14 }}
+    - ports: [{port: 6470}{{ if .Values.awsEndpoint }}, {port: 6471}{{ end }}]
+      {{- with .Values.networkPolicy.clients }}
+      from: {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- with .Values.networkPolicy.monitoring }}
+    - ports: [{port: 6472}]
+      from: {{- toYaml . | nindent 8 }}
+    {{- end }}
+{{- end }}

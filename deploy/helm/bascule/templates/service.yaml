@@ -1,0 +1,17 @@
+{{- /* One address for clients, which leads to the ready nodes. */ -}}
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "bascule.name" . }}
+  labels: {{- include "bascule.labels" . | nindent 4 }}
+  {{- with .Values.service.annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  type: {{ .Values.service.type }}
+  selector: {{- include "bascule.selector" . | nindent 4 }}
+  ports:
+    - {name: grpc, port: 6470, targetPort: grpc}
+    {{- if .Values.awsEndpoint }}
+    - {name: aws, port: 6471, targetPort: aws}
+    {{- end }}
