@@ -22,6 +22,10 @@ help() {
 ./x check            check formatting, lints, types, lock files, licenses and, if their database is downloaded, advisories; changes no file
 ./x advisories       download or update the RustSec advisory database, and check the dependencies against it
 ./x sbom             print the programs' bill of materials as CycloneDX JSON
+./x release [--programs DIR] [--out DIR]
+                     build the Debian package, tar archive, container image, Helm chart, bill of materials and checksums
+./x deployment [--programs DIR | --release DIR] [ARGS]
+                     test a release, its chart and its Compose file; most tests need root; ARGS go to pytest
 ./x fix              fix formatting and lints where a tool can
 ./x test [WORD...]   set up, build and run all tests, or those with WORD in their name; last line: N passed, N failed, N skipped
 ./x test -p CRATE    only the tests of that crate
@@ -222,6 +226,7 @@ schema_suite() {
 }
 
 ruff() {
+    set -- "$@" deploy/release tests/deployment
     python_env
     "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache benches/packet_relay.py docs/examples/python tests/aws tests/audit tests/runner tests/supply_chain
 }
@@ -245,6 +250,10 @@ check() {
     else
         say "the Go example is NOT checked: it needs the Go version in docs/examples/go/go.mod"
     fi
+    say "release and deployment files"
+    for script in deploy/release/build deploy/helm/bascule/scripts/* tests/deployment/run tests/deployment/install-tools; do sh -n "$script"; done
+    "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" deploy/release
+    deploy/release/version >/dev/null
     say "formatting"
     cargo fmt --all --check
     say "lock files of the separate workspaces"
@@ -617,6 +626,17 @@ sbom)
     }
     setup >&2
     python3 -B tests/supply_chain/sbom.py
+    ;;
+release)
+    setup >&2
+    exec env -C "$caller_folder" "$PWD/deploy/release/build" "$@"
+    ;;
+deployment)
+    setup
+    python_env
+    tools="$cache/deployment-tools-$(checksum 16 <tests/deployment/install-tools)"
+    locked deployment-tools tests/deployment/install-tools "$tools"
+    exec env -C "$caller_folder" PATH="$tools/bin:$PATH" "$PWD/tests/deployment/run" "$@"
     ;;
 fix)
     setup

@@ -96,13 +96,12 @@ def image(files: bytes, version: str, architecture: str, time: int) -> bytes:
             "layers": [descriptor("layer.v1.tar+gzip", layer)],
         }
     )
-    names = {
-        "org.opencontainers.image.ref.name": version,
-        "io.containerd.image.name": f"docker.io/library/bascule:{version}",
-    }
+    # A name without a host would stand for a public registry, where anybody could publish an image under it.
+    name = f"localhost/bascule:{version}"
+    names = {"org.opencontainers.image.ref.name": version, "io.containerd.image.name": name}
     listed = descriptor("manifest.v1+json", manifest) | {"platform": platform, "annotations": names}
     # `docker load` reads manifest.json instead of the index, unless it stores its images in containerd.
-    for_docker = {"Config": blob_path(config), "RepoTags": [f"bascule:{version}"], "Layers": [blob_path(layer)]}
+    for_docker = {"Config": blob_path(config), "RepoTags": [name], "Layers": [blob_path(layer)]}
     contents = {blob_path(blob): blob for blob in (layer, config, manifest)} | {
         "oci-layout": encode({"imageLayoutVersion": "1.0.0"}),
         "index.json": encode({"schemaVersion": 2, "mediaType": MEDIA_TYPE + "index.v1+json", "manifests": [listed]}),

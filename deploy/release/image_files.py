@@ -79,7 +79,7 @@ def system_files(programs: list[Path]) -> dict[str, Entry]:
 
 
 def image_files(folder: Path) -> dict[str, Entry]:
-    """Returns all entries by path. Bascule's own are those of deploy/container/Containerfile."""
+    """Returns all entries by path."""
     programs = [folder / "basculed", folder / "bascule"]
     users = f"root:x:0:0::/:/sbin/nologin\nbascule:x:{USER}:{USER}::/var/lib/bascule:/sbin/nologin\n"
     entries = system_files(programs) | {

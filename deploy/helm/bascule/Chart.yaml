@@ -1,4 +1,4 @@
-# The Helm chart's name and versions. deploy/release/build requires both versions to be that of the programs.
+# The Helm chart's name and versions. deploy/release/version requires both versions to be that of the programs.
 apiVersion: v2
 name: bascule
 description: A self-hosted event backbone, as three nodes in three zones

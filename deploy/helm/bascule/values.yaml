@@ -30,6 +30,11 @@ awsEndpoint: false
 service:
   type: ClusterIP
   annotations: {}
+  # For the types NodePort and LoadBalancer. With Cluster, nodes see the address of a machine instead of the sender's.
+  externalTrafficPolicy: Local
+
+# The addresses or ranges of load balancers that send the PROXY protocol; see docs/deploy.md#load-balancers.
+proxyProtocolFrom: []
 
 # The node label whose values must differ between the three pods. With kubernetes.io/hostname, one zone is enough.
 topologyKey: topology.kubernetes.io/zone

@@ -55,6 +55,9 @@ env:
   {{- if .Values.awsEndpoint }}
   - {name: BASCULE__LISTEN__AWS, value: "0.0.0.0:6471"}
   {{- end }}
+  {{- with .Values.proxyProtocolFrom }}
+  - {name: BASCULE__LISTEN__PROXY_PROTOCOL_FROM, value: {{ join "," . | quote }}}
+  {{- end }}
   - {name: BASCULE__LISTEN__ADMIN, value: "0.0.0.0:6472"}
   - {name: BASCULE__LISTEN__ADMIN_EXPOSED, value: "true"}
   - {name: BASCULE__LISTEN__PEER, value: "0.0.0.0:6473"}

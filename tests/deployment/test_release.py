@@ -1,0 +1,101 @@
+"""Checks the files of a release, and routes an event with the programs of the package and of the tar archive."""
+
+import json
+import socket
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from support import TREE, add_route, expect_event, put_event, run, succeeds, tool, wait_for
+
+
+def test_the_checksums_cover_every_file(release):
+    checked = {line.removesuffix(": OK") for line in run("sha256sum", "-c", "SHA256SUMS", cwd=release).splitlines()}
+    assert checked == {path.name for path in release.iterdir()} - {"SHA256SUMS"}
+    assert len(checked) == 6
+
+
+def test_the_bill_of_materials_lists_the_programs(release_file):
+    components = json.loads(release_file("*.cdx.json").read_text())["components"]
+    assert {"bascule-cli", "bascule-daemon"} <= {component["name"] for component in components}
+
+
+def test_a_build_refuses_wrong_folders(release, tmp_path):
+    build = TREE / "deploy/release/build"
+    assert "is not empty" in run(build, "--programs", tmp_path, "--out", release, code=1)
+    assert "has no program basculed" in run(build, "--programs", tmp_path, "--out", tmp_path / "out", code=1)
+
+
+def free_addresses(count):
+    listeners = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
+    addresses = [f"127.0.0.1:{listener.getsockname()[1]}" for listener in listeners]
+    for listener in listeners:
+        listener.close()
+    return addresses
+
+
+def test_the_tar_archive_routes_an_event(release_file, tmp_path):
+    run("tar", "--extract", "--strip-components=1", "--file", release_file("*.tar.gz"), "--directory", tmp_path)
+    programs = tmp_path / "bin"
+    settings = {"NODE__DATA": "data", "KEYS__ROOT": "keys/root.key", "TLS__FOLDER": "pki"}
+    environment = {f"BASCULE__{name}": str(tmp_path / path) for name, path in settings.items()}
+    for listener, address in zip(("GRPC", "ADMIN", "PEER"), free_addresses(3), strict=True):
+        environment[f"BASCULE__LISTEN__{listener}"] = address
+    environment |= {"BASCULE__TLS__NAMES": "127.0.0.1", "AWS_EC2_METADATA_DISABLED": "true"}
+    options = {"env": environment, "cwd": tmp_path}
+    daemon, config = programs / "basculed", ("--config", tmp_path / "etc/bascule/basculed.toml")
+
+    def bascule(*words):
+        return run(programs / "bascule", "--context", tmp_path / "pki/context.toml", *words, **options)
+
+    run(daemon, "init", *config, **options)
+    with subprocess.Popen(["timeout", "--signal", "KILL", "300", daemon, *config], **options) as node:
+        try:
+            wait_for("the node is ready", lambda: succeeds(daemon, "health", *config, **options))
+            add_route(bascule)
+            expect_event(bascule, put_event(bascule))
+        finally:
+            node.terminate()
+
+
+@pytest.fixture
+def machine(network, tmp_path):
+    """Returns the start of a command that runs in a copy of this machine. Changes stay in memory, in an overlay."""
+    host, _ = network.add_host()
+    steps = """mount -t tmpfs tmpfs . && cd "$PWD" && mkdir changes work root
+        mount -t overlay -o lowerdir=/,upperdir=changes,workdir=work overlay root
+        mount -t proc proc root/proc
+        for device in null urandom; do touch root/dev/$device && mount --bind /dev/$device root/dev/$device; done
+        echo ready && exec chroot root sleep 900"""
+    command = ["nsenter", "--target", host, "--net", "unshare", "--mount", "sh", "-ec", steps]
+    (tmp_path / "machine").mkdir()
+    holder = subprocess.Popen(command, cwd=tmp_path / "machine", stdout=subprocess.PIPE)
+    network.processes.append(holder)
+    if not holder.stdout.readline():
+        pytest.skip("SKIP: cannot mount an overlay of the root file system")
+    wait_for("the copy is entered", lambda: Path(f"/proc/{holder.pid}/comm").read_text() == "sleep\n")
+    environment = ("env", "-i", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "AWS_EC2_METADATA_DISABLED=true")
+    return ("nsenter", "--target", str(holder.pid), "--net", "--mount", "--root", "--wd", *environment)
+
+
+def test_the_installed_package_routes_an_event_as_its_user(release_file, machine):
+    # The package depends on it.
+    tool("systemd-sysusers")
+    with release_file("*.deb").open("rb") as package:
+        run(*machine, "sh", "-ec", "cat >/bascule.deb; dpkg --install /bascule.deb", stdin=package)
+    daemon = (*machine, "setpriv", "--reuid=bascule", "--regid=bascule", "--clear-groups", "basculed")
+    config = ("--config", "/etc/bascule/basculed.toml")
+
+    def bascule(*words):
+        return run(*machine, "bascule", "--context", "/etc/bascule/pki/context.toml", *words)
+
+    run(*daemon, "init", *config)
+    with subprocess.Popen([*daemon, *config]) as node:
+        try:
+            wait_for("the node is ready", lambda: succeeds(*daemon, "health", *config))
+            add_route(bascule)
+            expect_event(bascule, put_event(bascule))
+        finally:
+            node.terminate()
+    assert node.returncode == 0
