@@ -5,6 +5,7 @@ config: |
   allow_private = ["10.0.0.0/8"]
 tlsNames: [events.example]
 awsEndpoint: true
+console: {enabled: true, url: "https://events.example:6475"}
 proxyProtocolFrom: [10.0.5.0/28, "2001:db8::5"]
 service: {type: LoadBalancer, annotations: {example.com/internal: "true"}}
 storage: {data: {className: fast}, keys: {className: encrypted}}

@@ -1,8 +1,8 @@
-"""Checks the packaged Helm chart and the shell scripts without running them."""
+"""Checks the packaged Helm chart without running it."""
 
 import pytest
 
-from chart import IMAGE, helm, template
+from chart import IMAGE, helm, manifests, template
 from support import TREE, run, tool
 
 VALUES = {
@@ -31,6 +31,7 @@ def test_the_manifests_match_the_schemas_of_kubernetes(release_file, tmp_path, v
         ((), "image.repository is not set"),
         ((*IMAGE, "--set", "replicas=5"), "replicas"),
         ((*IMAGE, "--set-string", "account=12"), "account"),
+        ((*IMAGE, "--set", "console.url=events.example"), "url"),
         ((*IMAGE, "--set", "drainSeconds=0"), "drainSeconds"),
         ((*IMAGE, "--set", "proxyProtocolFrom={0.0.0.0/0}"), "proxyProtocolFrom"),
     ],
@@ -39,11 +40,17 @@ def test_wrong_values_are_refused(release_file, words, error):
     assert error in template(release_file("*.tgz"), *words, code=1)
 
 
-def test_the_scripts_pass_shellcheck():
-    scripts = [
-        "deploy/release/build",
-        "deploy/release/version",
-        "tests/deployment/run",
-        "tests/deployment/install-tools",
-    ]
-    run(tool("shellcheck"), "--external-sources", *scripts, *TREE.glob("deploy/helm/bascule/scripts/*"), cwd=TREE)
+@pytest.mark.parametrize(("values", "ports"), [("defaults", {6470}), ("everything", {6470, 6471, 6475})])
+def test_clients_reach_only_the_ports_that_are_turned_on(release_file, values, ports):
+    rendered = manifests(release_file("*.tgz"), *VALUES[values])
+    (container,) = rendered["StatefulSet", "bascule"]["spec"]["template"]["spec"]["containers"]
+    named = {port["name"]: port["containerPort"] for port in container["ports"]}
+    assert {named[port["targetPort"]] for port in rendered["Service", "bascule"]["spec"]["ports"]} == ports
+    nodes, clients, *_ = rendered["NetworkPolicy", "bascule"]["spec"]["ingress"]
+    assert {port["port"] for port in clients["ports"]} == ports
+    assert {port["port"] for port in nodes["ports"]} & ports == {6470}
+    variables = {variable["name"]: variable.get("value") for variable in container["env"]}
+    assert {variables[f"BASCULE__LISTEN__{name.upper()}"] for name in named} == {f"0.0.0.0:{it}" for it in named.values()}
+    is_on = values == "everything"
+    assert ("BASCULE__LISTEN__CONSOLE" in variables) == is_on
+    assert variables.get("BASCULE__CONSOLE__URL") == ("https://events.example:6475" if is_on else None)

@@ -27,6 +27,12 @@ tlsNames: []
 # Whether to serve the AWS endpoint, on port 6471.
 awsEndpoint: false
 
+console:
+  # Whether to serve the web console, with TLS on port 6475.
+  enabled: false
+  # The address at which browsers reach it, such as https://events.example:6475. Add its host to tlsNames.
+  url: ""
+
 service:
   type: ClusterIP
   annotations: {}
@@ -59,7 +65,7 @@ drainSeconds: 120
 
 networkPolicy:
   enabled: true
-  # Who may call the API, as the `from` of a NetworkPolicy. If empty, anyone may; calls are authenticated either way.
+  # Who may reach the API and the console, as the `from` of a NetworkPolicy. If empty, anyone may; both need authentication.
   clients: []
   # Who may read the metrics on port 6472, which has no authentication. If empty, nobody may.
   monitoring: []

@@ -55,6 +55,12 @@ env:
   {{- if .Values.awsEndpoint }}
   - {name: BASCULE__LISTEN__AWS, value: "0.0.0.0:6471"}
   {{- end }}
+  {{- if .Values.console.enabled }}
+  - {name: BASCULE__LISTEN__CONSOLE, value: "0.0.0.0:6475"}
+  {{- with .Values.console.url }}
+  - {name: BASCULE__CONSOLE__URL, value: {{ . | quote }}}
+  {{- end }}
+  {{- end }}
   {{- with .Values.proxyProtocolFrom }}
   - {name: BASCULE__LISTEN__PROXY_PROTOCOL_FROM, value: {{ join "," . | quote }}}
   {{- end }}

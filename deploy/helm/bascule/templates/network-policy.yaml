@@ -10,11 +10,18 @@ spec:
     matchLabels: {{- include "bascule.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: 6470}, {port: 6473}, {port: 6475}]
+    - ports: [{port: 6470}, {port: 6473}, {port: 6479}]
       from:
         - podSelector:
             matchLabels: {{- include "bascule.selector" . | nindent 14 }}
-    - ports: [{port: 6470}{{ if .Values.awsEndpoint }}, {port: 6471}{{ end }}]
+    - ports:
+        - {port: 6470}
+        {{- if .Values.awsEndpoint }}
+        - {port: 6471}
+        {{- end }}
+        {{- if .Values.console.enabled }}
+        - {port: 6475}
+        {{- end }}
       {{- with .Values.networkPolicy.clients }}
       from: {{- toYaml . | nindent 8 }}
       {{- end }}

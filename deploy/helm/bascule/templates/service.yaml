@@ -18,3 +18,6 @@ spec:
     {{- if .Values.awsEndpoint }}
     - {name: aws, port: 6471, targetPort: aws}
     {{- end }}
+    {{- if .Values.console.enabled }}
+    - {name: console, port: 6475, targetPort: console}
+    {{- end }}

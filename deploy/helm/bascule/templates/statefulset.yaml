@@ -73,6 +73,9 @@ spec:
             {{- end }}
             - {name: admin, containerPort: 6472}
             - {name: peer, containerPort: 6473}
+            {{- if .Values.console.enabled }}
+            - {name: console, containerPort: 6475}
+            {{- end }}
           # Only the process is checked here: a restart does not help a node that has no majority.
           startupProbe:
             httpGet: {path: /healthz, port: admin}
