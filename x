@@ -31,7 +31,7 @@ help() {
 ./x test -p CRATE    only the tests of that crate
 ./x test --changed[=COMMIT]
                      only the tests that the changes since COMMIT (default: HEAD) can affect
-./x test --long      also long fuzzing, power cuts (as root), injected faults and real brokers
+./x test --long      also long fuzzing, power cuts (as root), injected faults, real brokers and the files of a release
 ./x aws [ARGS]       run only the boto3 and AWS CLI tests; ARGS go to pytest; --update-docs writes docs/compatibility.md
 ./x aws-sdk [js] [rust]
                      check the AWS SDKs for JavaScript (needs Node.js 20) and Rust against a dev node
@@ -251,8 +251,9 @@ check() {
         say "the Go example is NOT checked: it needs the Go version in docs/examples/go/go.mod"
     fi
     say "release and deployment files"
-    for script in deploy/release/build deploy/helm/bascule/scripts/* tests/deployment/run tests/deployment/install-tools; do sh -n "$script"; done
-    "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" deploy/release
+    shellcheck --external-sources deploy/deb/* deploy/release/build deploy/release/version deploy/helm/bascule/scripts/* \
+        tests/deployment/run tests/deployment/install-tools
+    "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" deploy/release tests/deployment
     deploy/release/version >/dev/null
     say "formatting"
     cargo fmt --all --check
@@ -522,6 +523,15 @@ real_peers() {
     done
 }
 
+# Installs the tools of tests/deployment, and sets BASCULE_DEPLOYMENT_TOOLS to their folder.
+deployment_tools() {
+    # Only root can run the tests that need these packages.
+    [ "$(id -u)" != 0 ] || (PACKAGES="curl iproute2" && packages)
+    tools="$cache/deployment-tools-$(checksum 16 <tests/deployment/install-tools)"
+    locked deployment-tools tests/deployment/install-tools "$tools"
+    export BASCULE_DEPLOYMENT_TOOLS="$tools/bin"
+}
+
 # Builds the tests, then lets tests/runner run and count them.
 tests() {
     case " $* " in *" -h "* | *" --help "*) exec python3 -B tests/runner --help ;; esac
@@ -536,6 +546,7 @@ tests() {
     *" --long "*)
         export BASCULE_LONG=1
         real_peers
+        deployment_tools
         [ "$(id -u)" = 0 ] || say "POWER CUTS WILL BE SKIPPED: mounting a disk needs root"
         ;;
     esac
@@ -610,6 +621,7 @@ cargo)
     exec cargo "$@"
     ;;
 check)
+    PACKAGES="$PACKAGES shellcheck"
     setup
     build_env
     check
@@ -634,9 +646,8 @@ release)
 deployment)
     setup
     python_env
-    tools="$cache/deployment-tools-$(checksum 16 <tests/deployment/install-tools)"
-    locked deployment-tools tests/deployment/install-tools "$tools"
-    exec env -C "$caller_folder" PATH="$tools/bin:$PATH" "$PWD/tests/deployment/run" "$@"
+    deployment_tools
+    exec env -C "$caller_folder" "$PWD/tests/deployment/run" "$@"
     ;;
 fix)
     setup

@@ -6,33 +6,39 @@ import signal
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
-from support import run
+from support import Document, Word, run
+
+Process = subprocess.Popen[bytes]
+# Maps paths in a container to a path outside, and whether it is read-only.
+Mounts = dict[str, tuple[Path, bool]]
 
 
 @dataclass
 class Image:
     root: Path
-    settings: dict
+    settings: Document
 
 
 class Network:
     """A bridge in the tests' network namespace, and a hosts file in place of DNS."""
 
-    def __init__(self, folder):
-        self.folder, self.processes, self.count = folder, [], 0
+    def __init__(self, folder: Path) -> None:
+        self.folder, self.count = folder, 0
+        self.processes: list[Process] = []
         self.hosts = folder / "hosts"
         self.hosts.write_text("127.0.0.1 localhost\n")
         self.hosts.chmod(0o644)
         run("ip", "link", "add", "name", "bridge0", "type", "bridge")
         run("ip", "link", "set", "dev", "bridge0", "up")
 
-    def add_host(self):
+    def add_host(self) -> tuple[str, str]:
         """Returns the id of a process that holds a new network namespace, and its address."""
         self.count += 1
         holder = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; exec sleep 900"], stdout=subprocess.PIPE)
         self.processes.append(holder)
-        holder.stdout.readline()
+        assert holder.stdout and holder.stdout.readline(), "cannot create a network namespace"
         pid, link, address = str(holder.pid), f"host{holder.pid}", f"192.0.2.{self.count}"
         run("ip", "link", "add", "name", link, "type", "veth", "peer", "name", "eth0", "netns", pid)
         run("ip", "link", "set", "dev", link, "master", "bridge0", "up")
@@ -40,11 +46,11 @@ class Network:
         run("nsenter", "--target", pid, "--net", "ip", "-batch", "-", input=steps)
         return pid, address
 
-    def set_name(self, name, address):
+    def set_name(self, name: str, address: str) -> None:
         others = [line for line in self.hosts.read_text().splitlines(keepends=True) if line.split()[1] != name]
         self.hosts.write_text("".join(others) + f"{address} {name}\n")
 
-    def close(self):
+    def close(self) -> None:
         for process in self.processes:
             send_signal(process, signal.SIGKILL)
             process.kill()
@@ -55,22 +61,20 @@ class Network:
             print(f"--- {log.name}", *log.read_text().splitlines()[-25:], sep="\n")
 
 
-def send_signal(process, number):
+def send_signal(process: Process, number: int) -> None:
     """Signals process 1 of a container, which is the child of `unshare`."""
     if process.poll() is None:
         for child in Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().split():
             os.kill(int(child), number)
 
 
-def stop(process):
+def stop(process: Process) -> int:
     send_signal(process, signal.SIGTERM)
     return process.wait(60)
 
 
 class Container:
-    """`mounts` maps paths in the container to a path outside and whether it is read-only."""
-
-    def __init__(self, image, network, host, mounts, environment):
+    def __init__(self, image: Image, network: Network, host: str, mounts: Mounts, environment: dict[str, str]) -> None:
         self.image, self.network, self.host = image, network, host
         devices = {device: (Path(device), False) for device in ("/dev/null", "/dev/urandom")}
         self.mounts = mounts | devices | {"/etc/hosts": (network.hosts, True)}
@@ -82,24 +86,27 @@ class Container:
             place.parent.mkdir(parents=True, exist_ok=True)
             place.mkdir(exist_ok=True) if source.is_dir() else place.touch()
 
-    def command(self, *words):
+    def command(self, *words: Word) -> list[str]:
         """Returns the command that runs `words` in the container."""
         root = self.image.root
         user, group = self.image.settings["User"].split(":")
-        steps = [["mount", "--bind", "-o", "ro", root, root], ["mount", "-t", "proc", "proc", root / "proc"]]
+        steps: list[list[Word]] = [
+            ["mount", "--bind", "-o", "ro", root, root],
+            ["mount", "-t", "proc", "proc", root / "proc"],
+        ]
         for path, (source, read_only) in self.mounts.items():
             steps.append(["mount", "--bind", "-o", "ro" if read_only else "rw", source, root / path[1:]])
         variables = [f"{name}={value}" for name, value in self.environment.items()]
-        enter = ["/usr/bin/unshare", "--root", root, "--setuid", user, "--setgid", group]
+        enter: list[Word] = ["/usr/bin/unshare", "--root", root, "--setuid", user, "--setgid", group]
         steps.append(["exec", "setpriv", "--no-new-privs", "env", "-i", *variables, *enter, *words])
         script = " && ".join(shlex.join(map(str, step)) for step in steps)
         return ["nsenter", "--target", self.host, "--net", "unshare", "--mount", "--pid", "--fork", "sh", "-c", script]
 
-    def start(self, log, *words):
+    def start(self, log: str, *words: Word) -> Process:
         with open(self.network.folder / f"{log}.log", "a") as output:
             process = subprocess.Popen(self.command(*words), stdin=subprocess.DEVNULL, stdout=output, stderr=output)
         self.network.processes.append(process)
         return process
 
-    def run(self, *words, **options):
+    def run(self, *words: Word, **options: Any) -> str:
         return run(*self.command(*words), **options)

@@ -2,18 +2,22 @@
 
 import json
 import subprocess
+from collections.abc import Callable
+from functools import partial
 
 import pytest
 
 from chart import manifests
-from containers import Container
+from containers import Container, Image, Network
 from pods import Pod, wait_until_ready
-from support import add_route, expect_event, put_event, run, succeeds, tool, wait_for
+from support import ReleaseFile, add_route, expect_event, put_event, run, succeeds, tool, wait_for
+
+MakePods = Callable[..., list[Pod]]
 
 
 @pytest.fixture
-def make_pods(release_file, image, network):
-    def make(*values):
+def make_pods(release_file: ReleaseFile, image: Image, network: Network) -> MakePods:
+    def make(*values: str) -> list[Pod]:
         # Fewer groups need less processor time.
         rendered = manifests(release_file("*.tgz"), "--set", "config=node.groups = 2", *values)
         return [Pod(index, rendered, image, network) for index in range(3)]
@@ -21,7 +25,7 @@ def make_pods(release_file, image, network):
     return make
 
 
-def form_cluster(pods):
+def form_cluster(pods: list[Pod]) -> list[Pod]:
     for pod in pods:
         pod.create()
     wait_until_ready(*pods)
@@ -29,13 +33,13 @@ def form_cluster(pods):
     return pods
 
 
-def is_whole(pod):
+def is_whole(pod: Pod) -> bool:
     status = pod.status()
     states = [node["State"] for node in status["Nodes"] if node["State"] != "GONE"]
     return states == ["ACTIVE"] * 3 and all(group["QuorumMargin"] == "1" for group in status["Groups"])
 
 
-def test_three_pods_form_a_cluster_and_drain_restart_and_rejoin(make_pods):
+def test_three_pods_form_a_cluster_and_drain_restart_and_rejoin(make_pods: MakePods) -> None:
     cluster = form_cluster(make_pods())
     assert len({pod.status()["ClusterId"] for pod in cluster}) == 1
     assert [pod.node(pod)["Zone"] for pod in cluster] == ["zone-0", "zone-1", "zone-2"]
@@ -62,7 +66,7 @@ def test_three_pods_form_a_cluster_and_drain_restart_and_rejoin(make_pods):
         expect_event(pod.bascule, order)
 
 
-def test_a_majority_is_ready_after_all_pods_stopped_and_an_operators_drain_lasts(make_pods):
+def test_a_majority_is_ready_after_all_pods_stopped_and_an_operators_drain_lasts(make_pods: MakePods) -> None:
     cluster = form_cluster(make_pods())
     first, second, third = cluster
     first.bascule("cluster", "drain", str(second.node(first)["Id"]))
@@ -77,13 +81,13 @@ def test_a_majority_is_ready_after_all_pods_stopped_and_an_operators_drain_lasts
     expect_event(second.bascule, order)
 
 
-def test_an_emptied_first_pod_creates_no_cluster_and_can_be_replaced(make_pods):
+def test_an_emptied_first_pod_creates_no_cluster_and_can_be_replaced(make_pods: MakePods) -> None:
     cluster = form_cluster(make_pods())
     first, second, third = cluster
     identity, old = first.status()["ClusterId"], first.node(first)["Id"]
     order = put_event(first.bascule)
 
-    def restart_first(lost, expected):
+    def restart_first(lost: list[str], expected: str) -> None:
         first.stop()
         first.lose(*lost)
         first.create()
@@ -110,7 +114,7 @@ def test_an_emptied_first_pod_creates_no_cluster_and_can_be_replaced(make_pods):
     expect_event(first.bascule, order)
 
 
-def test_an_emptied_pod_gets_no_second_token(make_pods):
+def test_an_emptied_pod_gets_no_second_token(make_pods: MakePods) -> None:
     cluster = form_cluster(make_pods())
     first, second, _ = cluster
     wait_for("the first pod has no more pods to invite", lambda: not list((first.folder / "data").glob("invite-*")))
@@ -123,7 +127,9 @@ def test_an_emptied_pod_gets_no_second_token(make_pods):
 
 
 @pytest.mark.parametrize("third_is", ["missing", "another pod", "of another release"])
-def test_no_cluster_is_created_until_both_other_pods_prove_that_they_are_empty(make_pods, third_is):
+def test_no_cluster_is_created_until_both_other_pods_prove_that_they_are_empty(
+    make_pods: MakePods, third_is: str
+) -> None:
     first, second, third = make_pods()
     second.create()
     if third_is == "another pod":
@@ -139,7 +145,7 @@ def test_no_cluster_is_created_until_both_other_pods_prove_that_they_are_empty(m
     assert not first.has_node()
 
 
-def test_no_cluster_is_created_when_that_is_turned_off(make_pods):
+def test_no_cluster_is_created_when_that_is_turned_off(make_pods: MakePods) -> None:
     pods = make_pods("--set", "formCluster=false")
     for pod in pods:
         pod.create()
@@ -148,7 +154,7 @@ def test_no_cluster_is_created_when_that_is_turned_off(make_pods):
         assert not pod.has_node()
 
 
-def test_audit_records_name_the_client_behind_haproxy(make_pods, image, network):
+def test_audit_records_name_the_client_behind_haproxy(make_pods: MakePods, image: Image, network: Network) -> None:
     haproxy = tool("haproxy")
     (balancer, balancer_address), (client, client_address) = network.add_host(), network.add_host()
     network.set_name("events.example", balancer_address)
@@ -169,7 +175,7 @@ def test_audit_records_name_the_client_behind_haproxy(make_pods, image, network)
     workstation = Container(image, network, client, {"/tmp": (home, False)}, {"XDG_CONFIG_HOME": "/tmp"})
     files = ("--ca", "/tmp/authority.pem", "--certificate", "/tmp/operator.pem", "--key", "/tmp/operator.key")
 
-    def sources(bus):
+    def sources(bus: str) -> set[str]:
         found = cluster[1].bascule("audit", "lookup", "--resource-name", bus, "--read-only", "false", "-o", "jsonl")
         return {json.loads(line)["sourceIPAddress"] for line in found.splitlines()}
 
@@ -177,5 +183,5 @@ def test_audit_records_name_the_client_behind_haproxy(make_pods, image, network)
         workstation.run("bascule", "context", "add", name, "--use", *files, f"--endpoint=https://events.example:{port}")
         wait_for("HAProxy answers", lambda: succeeds(*workstation.command("bascule", "whoami")))
         workstation.run("bascule", "bus", "create", name)
-        wait_for("the call is in the audit log", lambda bus=name: sources(bus))
+        wait_for("the call is in the audit log", partial(sources, name))
         assert sources(name) == {client_address}

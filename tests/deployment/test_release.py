@@ -4,30 +4,32 @@ import json
 import socket
 import subprocess
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from support import TREE, add_route, expect_event, put_event, run, succeeds, tool, wait_for
+from containers import Network
+from support import TREE, ReleaseFile, Word, add_route, expect_event, put_event, run, succeeds, tool, wait_for
 
 
-def test_the_checksums_cover_every_file(release):
+def test_the_checksums_cover_every_file(release: Path) -> None:
     checked = {line.removesuffix(": OK") for line in run("sha256sum", "-c", "SHA256SUMS", cwd=release).splitlines()}
     assert checked == {path.name for path in release.iterdir()} - {"SHA256SUMS"}
     assert len(checked) == 6
 
 
-def test_the_bill_of_materials_lists_the_programs(release_file):
+def test_the_bill_of_materials_lists_the_programs(release_file: ReleaseFile) -> None:
     components = json.loads(release_file("*.cdx.json").read_text())["components"]
     assert {"bascule-cli", "bascule-daemon"} <= {component["name"] for component in components}
 
 
-def test_a_build_refuses_wrong_folders(release, tmp_path):
+def test_a_build_refuses_wrong_folders(release: Path, tmp_path: Path) -> None:
     build = TREE / "deploy/release/build"
     assert "is not empty" in run(build, "--programs", tmp_path, "--out", release, code=1)
     assert "has no program basculed" in run(build, "--programs", tmp_path, "--out", tmp_path / "out", code=1)
 
 
-def free_addresses(count):
+def free_addresses(count: int) -> list[str]:
     listeners = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
     addresses = [f"127.0.0.1:{listener.getsockname()[1]}" for listener in listeners]
     for listener in listeners:
@@ -35,7 +37,7 @@ def free_addresses(count):
     return addresses
 
 
-def test_the_tar_archive_routes_an_event(release_file, tmp_path):
+def test_the_tar_archive_routes_an_event(release_file: ReleaseFile, tmp_path: Path) -> None:
     run("tar", "--extract", "--strip-components=1", "--file", release_file("*.tar.gz"), "--directory", tmp_path)
     programs = tmp_path / "bin"
     settings = {"NODE__DATA": "data", "KEYS__ROOT": "keys/root.key", "TLS__FOLDER": "pki"}
@@ -43,10 +45,10 @@ def test_the_tar_archive_routes_an_event(release_file, tmp_path):
     for listener, address in zip(("GRPC", "ADMIN", "PEER"), free_addresses(3), strict=True):
         environment[f"BASCULE__LISTEN__{listener}"] = address
     environment |= {"BASCULE__TLS__NAMES": "127.0.0.1", "AWS_EC2_METADATA_DISABLED": "true"}
-    options = {"env": environment, "cwd": tmp_path}
+    options: dict[str, Any] = {"env": environment, "cwd": tmp_path}
     daemon, config = programs / "basculed", ("--config", tmp_path / "etc/bascule/basculed.toml")
 
-    def bascule(*words):
+    def bascule(*words: Word) -> str:
         return run(programs / "bascule", "--context", tmp_path / "pki/context.toml", *words, **options)
 
     run(daemon, "init", *config, **options)
@@ -60,7 +62,7 @@ def test_the_tar_archive_routes_an_event(release_file, tmp_path):
 
 
 @pytest.fixture
-def machine(network, tmp_path):
+def machine(network: Network, tmp_path: Path) -> tuple[str, ...]:
     """Returns the start of a command that runs in a copy of this machine. Changes stay in memory, in an overlay."""
     host, _ = network.add_host()
     steps = """mount -t tmpfs tmpfs . && cd "$PWD" && mkdir changes work root
@@ -72,14 +74,14 @@ def machine(network, tmp_path):
     (tmp_path / "machine").mkdir()
     holder = subprocess.Popen(command, cwd=tmp_path / "machine", stdout=subprocess.PIPE)
     network.processes.append(holder)
-    if not holder.stdout.readline():
+    if not (holder.stdout and holder.stdout.readline()):
         pytest.skip("SKIP: cannot mount an overlay of the root file system")
     wait_for("the copy is entered", lambda: Path(f"/proc/{holder.pid}/comm").read_text() == "sleep\n")
     environment = ("env", "-i", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "AWS_EC2_METADATA_DISABLED=true")
     return ("nsenter", "--target", str(holder.pid), "--net", "--mount", "--root", "--wd", *environment)
 
 
-def test_the_installed_package_routes_an_event_as_its_user(release_file, machine):
+def test_the_installed_package_routes_an_event_as_its_user(release_file: ReleaseFile, machine: tuple[str, ...]) -> None:
     # The package depends on it.
     tool("systemd-sysusers")
     with release_file("*.deb").open("rb") as package:
@@ -87,7 +89,7 @@ def test_the_installed_package_routes_an_event_as_its_user(release_file, machine
     daemon = (*machine, "setpriv", "--reuid=bascule", "--regid=bascule", "--clear-groups", "basculed")
     config = ("--config", "/etc/bascule/basculed.toml")
 
-    def bascule(*words):
+    def bascule(*words: Word) -> str:
         return run(*machine, "bascule", "--context", "/etc/bascule/pki/context.toml", *words)
 
     run(*daemon, "init", *config)

@@ -1,4 +1,4 @@
-//! Tests the deployment files: the systemd unit, example configurations, generated pages and runbooks.
+//! Tests the deployment files: the systemd unit, example configurations, generated pages, runbooks and releases.
 //!
 //! In: deploy/, config/, docs/, and the daemon's output.
 //! Out: a failure for each reference that systemd, the daemon or the code does not recognize.
@@ -7,4 +7,5 @@
 mod doctor;
 mod examples;
 mod offline;
+mod release;
 mod units;
