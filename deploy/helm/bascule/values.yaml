@@ -65,7 +65,8 @@ drainSeconds: 120
 
 networkPolicy:
   enabled: true
-  # Who may reach the API and the console, as the `from` of a NetworkPolicy. If empty, anyone may; both need authentication.
+  # Who may reach the API and the console, as the `from` of a NetworkPolicy. If empty, anyone may.
+  # Calls are authenticated either way.
   clients: []
   # Who may read the metrics on port 6472, which has no authentication. If empty, nobody may.
   monitoring: []
