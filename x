@@ -226,9 +226,9 @@ schema_suite() {
 }
 
 ruff() {
-    set -- "$@" deploy/release tests/deployment
     python_env
-    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache benches/packet_relay.py docs/examples/python tests/aws tests/audit tests/runner tests/supply_chain
+    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache benches/packet_relay.py deploy/release docs/examples/python \
+        tests/aws tests/audit tests/deployment tests/runner tests/supply_chain
 }
 
 check() {
