@@ -22,12 +22,16 @@ help() {
 ./x check            check formatting, lints, types, lock files, licenses and, if their database is downloaded, advisories; changes no file
 ./x advisories       download or update the RustSec advisory database, and check the dependencies against it
 ./x sbom             print the programs' bill of materials as CycloneDX JSON
+./x release [--programs DIR] [--out DIR]
+                     build the Debian package, tar archive, container image, Helm chart, bill of materials and checksums
+./x deployment [--programs DIR | --release DIR] [ARGS]
+                     test a release, its chart and its Compose file; most tests need root; ARGS go to pytest
 ./x fix              fix formatting and lints where a tool can
 ./x test [WORD...]   set up, build and run all tests, or those with WORD in their name; last line: N passed, N failed, N skipped
 ./x test -p CRATE    only the tests of that crate
 ./x test --changed[=COMMIT]
                      only the tests that the changes since COMMIT (default: HEAD) can affect
-./x test --long      also long fuzzing, power cuts (as root), injected faults and real brokers
+./x test --long      also long fuzzing, power cuts (as root), injected faults, real brokers and the files of a release
 ./x aws [ARGS]       run only the boto3 and AWS CLI tests; ARGS go to pytest; --update-docs writes docs/compatibility.md
 ./x aws-sdk [js] [rust]
                      check the AWS SDKs for JavaScript (needs Node.js 20) and Rust against a dev node
@@ -223,7 +227,8 @@ schema_suite() {
 
 ruff() {
     python_env
-    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache benches/packet_relay.py docs/examples/python tests/aws tests/audit tests/runner tests/supply_chain
+    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache benches/packet_relay.py deploy/release docs/examples/python \
+        tests/aws tests/audit tests/deployment tests/runner tests/supply_chain
 }
 
 check() {
@@ -245,6 +250,11 @@ check() {
     else
         say "the Go example is NOT checked: it needs the Go version in docs/examples/go/go.mod"
     fi
+    say "release and deployment files"
+    shellcheck --external-sources deploy/deb/* deploy/release/build deploy/release/version deploy/helm/bascule/scripts/* \
+        tests/deployment/run tests/deployment/install-tools
+    "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" deploy/release tests/deployment
+    deploy/release/version >/dev/null
     say "formatting"
     cargo fmt --all --check
     say "lock files of the separate workspaces"
@@ -513,6 +523,15 @@ real_peers() {
     done
 }
 
+# Installs the tools of tests/deployment, and sets BASCULE_DEPLOYMENT_TOOLS to their folder.
+deployment_tools() {
+    # Only root can run the tests that need these packages.
+    [ "$(id -u)" != 0 ] || (PACKAGES="curl iproute2" && packages)
+    tools="$cache/deployment-tools-$(checksum 16 <tests/deployment/install-tools)"
+    locked deployment-tools tests/deployment/install-tools "$tools"
+    export BASCULE_DEPLOYMENT_TOOLS="$tools/bin"
+}
+
 # Builds the tests, then lets tests/runner run and count them.
 tests() {
     case " $* " in *" -h "* | *" --help "*) exec python3 -B tests/runner --help ;; esac
@@ -527,6 +546,7 @@ tests() {
     *" --long "*)
         export BASCULE_LONG=1
         real_peers
+        deployment_tools
         [ "$(id -u)" = 0 ] || say "POWER CUTS WILL BE SKIPPED: mounting a disk needs root"
         ;;
     esac
@@ -601,6 +621,7 @@ cargo)
     exec cargo "$@"
     ;;
 check)
+    PACKAGES="$PACKAGES shellcheck"
     setup
     build_env
     check
@@ -617,6 +638,16 @@ sbom)
     }
     setup >&2
     python3 -B tests/supply_chain/sbom.py
+    ;;
+release)
+    setup >&2
+    exec env -C "$caller_folder" "$PWD/deploy/release/build" "$@"
+    ;;
+deployment)
+    setup
+    python_env
+    deployment_tools
+    exec env -C "$caller_folder" "$PWD/tests/deployment/run" "$@"
     ;;
 fix)
     setup
