@@ -1,0 +1,113 @@
+// Package bascule is the client of Bascule, with deadlines, safe retries, failover and subscriptions.
+//
+// The stubs are in the packages v1, admin/v1 and iam/v1. Calls fail with an [*Error].
+package bascule
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+)
+
+const attemptTimeoutMax = time.Minute
+
+// ErrClosed is the error, or its cause, after a client or subscription was closed.
+var ErrClosed = errors.New("the client or subscription is closed")
+
+// Options are the settings of a [Client]. The zero value has the defaults.
+type Options struct {
+	// AttemptTimeout limits one attempt. It is 10 seconds by default, and at most 60.
+	AttemptTimeout time.Duration
+	// CallTimeout limits a call with its retries. It is 30 seconds by default. A context.Context can shorten it.
+	CallTimeout time.Duration
+}
+
+// Client connects to the endpoints of a [Context] on first use. It is safe for concurrent use.
+type Client struct {
+	tls                         *tls.Config
+	attemptTimeout, callTimeout time.Duration
+	// A function, so that printing the client does not show the token.
+	token func() string
+	alive context.Context
+	end   context.CancelFunc
+
+	mutex sync.Mutex
+	nodes []*node
+	turn  uint
+}
+
+// NewClient creates a client that acts as the user of the certificate.
+func NewClient(cluster Context, options Options) (*Client, error) {
+	return NewRoleClient(cluster, "", options)
+}
+
+// NewRoleClient creates a client that acts as a role, with a session token from AssumeRole.
+func NewRoleClient(cluster Context, sessionToken string, options Options) (*Client, error) {
+	switch {
+	case !validEndpoints(cluster.Endpoints) || cluster.TLS == nil:
+		return nil, unusable("a context", "needs TLS settings, and one or more endpoints of the form https://host:port")
+	case strings.ContainsFunc(sessionToken, func(r rune) bool { return r < '!' || r > '~' }):
+		return nil, unusable("the session token", "has invalid characters; pass it as AssumeRole returned it")
+	case options.AttemptTimeout < 0 || options.CallTimeout < 0:
+		return nil, unusable("a timeout", "is negative; use 0 for the default")
+	}
+	c := &Client{
+		tls:            cluster.TLS.Clone(),
+		attemptTimeout: min(cmp.Or(options.AttemptTimeout, 10*time.Second), attemptTimeoutMax),
+		callTimeout:    cmp.Or(options.CallTimeout, 30*time.Second),
+		token:          func() string { return sessionToken },
+	}
+	c.alive, c.end = context.WithCancel(context.Background())
+	for _, endpoint := range cluster.Endpoints {
+		c.nodes = append(c.nodes, &node{endpoint: endpoint})
+	}
+	return c, nil
+}
+
+// Conn returns a connection for any stub. Its unary calls have deadlines, retries and failover:
+//
+//	basculev1.NewQueuesClient(client.Conn(bascule.Freely)).ListQueues(ctx, request)
+func (c *Client) Conn(repeat Repeat) grpc.ClientConnInterface { return retrying{c, repeat, roundsMax} }
+
+// Close ends the subscriptions. Each connection is closed once its calls in progress have ended.
+func (c *Client) Close() {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	c.end()
+	for _, node := range c.nodes {
+		if node.connection != nil {
+			node.connection.release()
+			node.connection = nil
+		}
+	}
+}
+
+type retrying struct {
+	client *Client
+	repeat Repeat
+	rounds int
+}
+
+func (r retrying) Invoke(ctx context.Context, method string, request, response any, options ...grpc.CallOption) error {
+	return asError(r.client.run(ctx, r.repeat, r.rounds, func(ctx context.Context, a *attempt) *Error {
+		return a.invoke(ctx, method, request, response, options...)
+	}))
+}
+
+func (retrying) NewStream(_ context.Context, _ *grpc.StreamDesc, method string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
+	return nil, unusable(method, "is a stream, which Conn cannot retry; use Client.Subscribe, or grpc.NewClient with Context.TLS")
+}
+
+// asError keeps a nil *Error from becoming an error that is not nil.
+func asError(e *Error) error {
+	if e == nil {
+		return nil
+	}
+	return e
+}

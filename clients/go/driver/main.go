@@ -1,0 +1,122 @@
+// Lets the conformance suite use the Go client. clients/conformance/README.md has the protocol.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"log"
+	"os"
+	"strings"
+	"time"
+
+	"example.com/bascule"
+	basculev1 "example.com/bascule/v1"
+)
+
+type object = map[string]any
+
+type request struct {
+	Op, Queue         string
+	Entries           []*basculev1.PutEventsRequestEntry
+	Credits, Seconds  uint32
+	VisibilityTimeout uint32 `json:"visibility_timeout"`
+	WaitMs            int    `json:"wait_ms"`
+	ReceiptHandle     string `json:"receipt_handle"`
+}
+
+type driver struct {
+	client       *bascule.Client
+	subscription *bascule.Subscription
+}
+
+func (d *driver) answer(ctx context.Context, r request) (object, error) {
+	switch r.Op {
+	case "put":
+		put, err := d.client.PutEvents(ctx, &basculev1.PutEventsRequest{Entries: r.Entries})
+		entries := []object{}
+		for _, it := range put.GetEntries() {
+			entries = append(entries, object{"event_id": it.EventId, "error_code": it.ErrorCode, "error_message": it.ErrorMessage})
+		}
+		return object{"failed_entry_count": put.GetFailedEntryCount(), "entries": entries}, err
+	case "describe_queue":
+		queues := basculev1.NewQueuesClient(d.client.Conn(bascule.Freely))
+		found, err := queues.DescribeQueue(ctx, &basculev1.DescribeQueueRequest{QueueName: r.Queue})
+		return object{"arn": found.GetQueue().GetArn()}, err
+	case "subscribe":
+		var err error
+		options := bascule.SubscribeOptions{Credits: r.Credits, VisibilityTimeout: &r.VisibilityTimeout}
+		d.subscription, err = d.client.Subscribe(ctx, r.Queue, options)
+		return object{}, err
+	case "receive":
+		ctx, cancel := context.WithTimeout(ctx, time.Duration(r.WaitMs)*time.Millisecond)
+		defer cancel()
+		it, err := d.subscription.Receive(ctx)
+		if err == context.DeadlineExceeded {
+			return object{"message": nil}, nil
+		}
+		message := object{"body": it.GetBody(), "receipt_handle": it.GetReceiptHandle(), "receive_count": it.GetReceiveCount()}
+		return object{"message": message}, err
+	case "ack":
+		return settled(d.subscription.Ack(ctx, r.ReceiptHandle))
+	case "nack":
+		return settled(d.subscription.Nack(ctx, r.ReceiptHandle, r.Seconds))
+	case "extend":
+		return settled(d.subscription.Extend(ctx, r.ReceiptHandle, r.Seconds))
+	case "close":
+		d.subscription.Close()
+		return object{}, nil
+	}
+	return nil, errors.New("unknown op: " + r.Op)
+}
+
+func settled(err error) (object, error) {
+	if e, ok := errors.AsType[*bascule.Error](err); ok && strings.HasPrefix(e.Reason, "RECEIPT_HANDLE_") {
+		return object{"error_code": e.Reason}, nil
+	}
+	return object{"error_code": ""}, err
+}
+
+func reply(answer object, err error) {
+	if e, ok := errors.AsType[*bascule.Error](err); ok {
+		answer = object{"error": object{"kind": e.Kind, "reason": e.Reason, "message": e.Error(), "outcome_unknown": e.OutcomeUnknown}}
+	} else if err != nil {
+		log.Fatal(err)
+	}
+	if err := json.NewEncoder(os.Stdout).Encode(answer); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func connect(file, attemptMs, callMs string) (*bascule.Client, error) {
+	attempt, attemptErr := time.ParseDuration(attemptMs + "ms")
+	call, callErr := time.ParseDuration(callMs + "ms")
+	cluster, err := bascule.LoadContext(file)
+	if err = errors.Join(attemptErr, callErr, err); err != nil {
+		return nil, err
+	}
+	return bascule.NewClient(cluster, bascule.Options{AttemptTimeout: attempt, CallTimeout: call})
+}
+
+func main() {
+	if len(os.Args) != 4 {
+		log.Fatal("usage: driver CONTEXT_FILE ATTEMPT_MS CALL_MS")
+	}
+	client, err := connect(os.Args[1], os.Args[2], os.Args[3])
+	reply(object{}, err)
+	if err != nil {
+		return
+	}
+	defer client.Close()
+	d := driver{client: client}
+	for requests := json.NewDecoder(os.Stdin); ; {
+		var r request
+		if err := requests.Decode(&r); err == io.EOF {
+			return
+		} else if err != nil {
+			log.Fatal(err)
+		}
+		reply(d.answer(context.Background(), r))
+	}
+}

@@ -1,0 +1,73 @@
+// This file decides whether and when to retry a failed attempt, without I/O.
+
+package bascule
+
+import (
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+)
+
+// Repeat says when a call is safe to send again.
+type Repeat int
+
+const (
+	// IfRefused repeats a call only if it certainly had no effect. For puts, and changes without a request id.
+	IfRefused Repeat = iota
+	// Freely repeats a call even if its outcome is unknown. For reads, deletions, and changes with a request id.
+	Freely
+)
+
+const (
+	roundsMax     = 4
+	backoffFirst  = 100 * time.Millisecond
+	backoffMax    = 5 * time.Second
+	retryAfterMax = 20 * time.Second
+)
+
+// With these reasons nothing was done, and the same call may succeed later.
+var laterReasons = []string{
+	"AUDIT_UNAVAILABLE", "CONCURRENT_MODIFICATION", "DRAINING", "IN_FLIGHT_LIMIT_EXCEEDED", "KEY_UNAVAILABLE",
+	"NO_LEADER", "OVERLOADED", "STALE_VIEW", "STORAGE_FULL", "THROTTLED",
+}
+
+// mayRepeat reports whether another attempt is safe and could succeed.
+func mayRepeat(e *Error, repeat Repeat) bool {
+	if e.Kind == KindUnreachable || slices.Contains(laterReasons, e.Reason) {
+		return true
+	}
+	broke := e.Kind == KindTransport && e.code == codes.Unavailable
+	unanswered := broke || e.Kind == KindDeadline || e.Reason == "OUTCOME_UNKNOWN" || e.Reason == "DEADLINE_EXCEEDED"
+	return unanswered && repeat == Freely
+}
+
+// mayReopen reports whether a subscription goes on after e. Proxies reset long streams with various codes.
+func mayReopen(e *Error) bool {
+	reset := e.Kind == KindTransport && (e.code == codes.Unknown || e.code == codes.Internal)
+	return (reset || mayRepeat(e, Freely)) && e.RetryAfter <= retryAfterMax
+}
+
+func backoff(round int) time.Duration { return min(backoffFirst<<min(round-1, 16), backoffMax) }
+
+// jitter is up to half of a round's backoff. Rounds count from 1, and chance is random, from 0 to 1.
+func jitter(round int, chance float64) time.Duration {
+	return time.Duration(float64(backoff(round)) * chance / 2)
+}
+
+// pause is the wait after a round.
+func pause(round int, chance float64) time.Duration { return backoff(round) - jitter(round, chance) }
+
+// waitAfter returns the wait before the next endpoint of a round is tried, or false to give up.
+func waitAfter(e *Error, repeat Repeat, round int, chance float64) (time.Duration, bool) {
+	switch {
+	case !mayRepeat(e, repeat) || e.RetryAfter > retryAfterMax:
+		return 0, false
+	case e.RetryAfter > 0:
+		return e.RetryAfter + jitter(round, chance), true
+	case e.Reason == "THROTTLED":
+		return pause(round, chance), true
+	default:
+		return 0, true
+	}
+}
