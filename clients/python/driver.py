@@ -1,0 +1,85 @@
+"""Lets the conformance suite use the Python client. ../conformance/README.md has the protocol."""
+
+import json
+import sys
+from typing import Any
+
+from bascule import Client, Context, Error, Repeat, Subscription
+from bascule.v1.events_pb2 import PutEventsRequestEntry
+from bascule.v1.queues_pb2 import DescribeQueueRequest
+from bascule.v1.queues_pb2_grpc import QueuesStub
+
+Json = dict[str, Any]
+
+
+def fields(message: object, *names: str) -> Json:
+    return {name: getattr(message, name) for name in names}
+
+
+def failure(error: Error) -> Json:
+    return {"error": fields(error, "kind", "reason", "outcome_unknown") | {"message": str(error)}}
+
+
+class Driver:
+    subscription: Subscription
+
+    def __init__(self, client: Client) -> None:
+        self.client = client
+
+    def answer(self, request: Json) -> Json:
+        match request["op"]:
+            case "put":
+                put = self.client.put_events(PutEventsRequestEntry(**entry) for entry in request["entries"])
+                entries = [fields(entry, "event_id", "error_code", "error_message") for entry in put.entries]
+                return {"failed_entry_count": put.failed_entry_count, "entries": entries}
+            case "describe_queue":
+                describe = DescribeQueueRequest(queue_name=request["queue"])
+                found = self.client.call(lambda channel: QueuesStub(channel).DescribeQueue, describe, Repeat.FREELY)
+                return {"arn": found.queue.arn}
+            case "subscribe":
+                self.subscription = self.client.subscribe(
+                    request["queue"], credits=request["credits"], visibility_timeout=request["visibility_timeout"]
+                )
+                return {}
+            case "receive":
+                message = self.subscription.receive(request["wait_ms"] / 1000)
+                return {"message": message and fields(message, "body", "receipt_handle", "receive_count")}
+            case "close":
+                self.subscription.close()
+                return {}
+            case _:
+                return {"error_code": self.settle(request)}
+
+    def settle(self, request: Json) -> str:
+        try:
+            if request["op"] == "ack":
+                self.subscription.ack(request["receipt_handle"])
+            else:
+                change = {"nack": self.subscription.nack, "extend": self.subscription.extend}[request["op"]]
+                change(request["receipt_handle"], request["seconds"])
+        except Error as error:
+            if not error.reason.startswith("RECEIPT_HANDLE_"):
+                raise
+            return error.reason
+        return ""
+
+
+def main(file: str, attempt_ms: str, call_ms: str) -> None:
+    try:
+        client = Client(Context.load(file), attempt_timeout=int(attempt_ms) / 1000, call_timeout=int(call_ms) / 1000)
+    except Error as error:
+        print(json.dumps(failure(error)))
+        return
+    with client:
+        driver = Driver(client)
+        print("{}", flush=True)
+        for line in sys.stdin:
+            try:
+                answer = driver.answer(json.loads(line))
+            except Error as error:
+                answer = failure(error)
+            print(json.dumps(answer), flush=True)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

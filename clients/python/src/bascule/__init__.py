@@ -1,0 +1,9 @@
+"""The client of Bascule. The stubs are in `bascule.v1`, `bascule.admin.v1` and `bascule.iam.v1`."""
+
+from .client import Client
+from .context import Context
+from .errors import Error, Kind
+from .retry import Repeat
+from .subscription import Subscription
+
+__all__ = ["Client", "Context", "Error", "Kind", "Repeat", "Subscription"]

@@ -1,0 +1,99 @@
+"""The client that applications use: calls, puts and subscriptions over a cluster's endpoints."""
+
+import re
+import weakref
+from collections.abc import Callable, Iterable
+from typing import Self, TypeVar
+
+import grpc
+
+from .context import Context
+from .endpoints import Attempt, Endpoints
+from .errors import Error, Kind
+from .puts import Put
+from .retry import Repeat
+from .subscription import Subscription
+from .v1.events_pb2 import PutEventsRequest, PutEventsRequestEntry, PutEventsResponse
+from .v1.events_pb2_grpc import EventsStub
+from .v1.queues_pb2 import SubscribeStart
+
+ATTEMPT_TIMEOUT_MAX = 60.0
+
+Request = TypeVar("Request")
+Response = TypeVar("Response")
+
+
+class Client:
+    """Connects to the endpoints of a context on first use. Safe to share between threads.
+
+    `attempt_timeout` limits one attempt, to at most 60, and `call_timeout` a call with its retries, in seconds. With a
+    `session_token` from AssumeRole, calls act as that role.
+    """
+
+    def __init__(
+        self, context: Context, *, attempt_timeout: float = 10, call_timeout: float = 30, session_token: str = ""
+    ) -> None:
+        if not (attempt_timeout > 0 and call_timeout > 0):
+            raise ValueError(f"timeouts must be above 0 seconds, but are {attempt_timeout} and {call_timeout}")
+        if not re.fullmatch(r"[!-~]*", session_token):
+            raise Error(Kind.CONTEXT, "the session token has invalid characters; pass it as AssumeRole returned it")
+        self._endpoints = Endpoints(context, min(attempt_timeout, ATTEMPT_TIMEOUT_MAX), call_timeout, session_token)
+        self._subscriptions: weakref.WeakSet[Subscription] = weakref.WeakSet()
+
+    def call(
+        self,
+        method: Callable[[grpc.Channel], "grpc.UnaryUnaryMultiCallable[Request, Response]"],
+        request: Request,
+        repeat: Repeat,
+    ) -> Response:
+        """Sends any unary request, with retries and failover. Raises `Error`.
+
+        For example: `client.call(lambda channel: QueuesStub(channel).ListQueues, ListQueuesRequest(), Repeat.FREELY)`.
+        """
+
+        def send(attempt: Attempt) -> Response:
+            return method(attempt.channel)(request, timeout=attempt.timeout, credentials=attempt.credentials())
+
+        return self._endpoints.run(send, repeat)
+
+    def put_events(self, events: PutEventsRequest | Iterable[PutEventsRequestEntry]) -> PutEventsResponse:
+        """Puts 1 to 10 events, and retries those that certainly were not written.
+
+        Check `failed_entry_count`: `Error` is raised only for a failure that applies to all entries. An entry with the
+        code `OUTCOME_UNKNOWN` or `DEADLINE_EXCEEDED` may have been written.
+        """
+        put = Put(events if isinstance(events, PutEventsRequest) else PutEventsRequest(entries=events))
+
+        def send(attempt: Attempt) -> None:
+            method = EventsStub(attempt.channel).PutEvents
+            put.record(method(put.remaining(), timeout=attempt.timeout, credentials=attempt.credentials()))
+
+        failure = None
+        try:
+            self._endpoints.run(send, Repeat.IF_REFUSED)
+        except Error as error:
+            failure = error
+        return put.finish(failure)
+
+    def subscribe(self, queue: str, *, credits: int = 10, visibility_timeout: int | None = None) -> Subscription:
+        """Subscribes to a queue, by name or ARN. Raises `Error` if the first stream cannot be opened.
+
+        At most `credits` messages, 1 to 1,000, wait to be read. Their `visibility_timeout`, in seconds and by default
+        the queue's, runs while they wait.
+        """
+        start = SubscribeStart(queue_name=queue, credits=credits, visibility_timeout=visibility_timeout)
+        subscription = Subscription(self._endpoints, start)
+        self._subscriptions.add(subscription)
+        return subscription
+
+    def close(self) -> None:
+        """Closes the subscriptions and connections. Calls in progress fail."""
+        for subscription in list(self._subscriptions):
+            subscription.close()
+        self._endpoints.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
