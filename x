@@ -31,6 +31,8 @@ help() {
 ./x aws [ARGS]       run only the boto3 and AWS CLI tests; ARGS go to pytest; --update-docs writes docs/compatibility.md
 ./x aws-sdk [js] [rust]
                      check the AWS SDKs for JavaScript (needs Node.js 20) and Rust against a dev node
+./x clients [LANG...]
+                     lint the client packages and run their conformance suite; LANG: python, go, java, typescript or rust
 ./x released-client  run the Rust client examples of both releases against the current daemon
 ./x demo             put 1,000 events, kill the daemon in the middle, and account for every delivery
 ./x demo --zones 3   the same with three nodes under load; one is killed, one zone is cut off
@@ -223,7 +225,8 @@ schema_suite() {
 
 ruff() {
     python_env
-    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache benches/packet_relay.py docs/examples/python tests/aws tests/audit tests/runner tests/supply_chain
+    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache benches/packet_relay.py clients/conformance clients/python docs/examples/python \
+        tests/aws tests/audit tests/runner tests/supply_chain
 }
 
 check() {
@@ -233,11 +236,13 @@ check() {
     sh -n scripts/build-rocksdb
     sh -n scripts/fetch-schema-suite
     sh -n tests/aws/sdk/run
-    for script in docs/examples/go/build tests/peers/install-*; do sh -n "$script"; done
+    for script in clients/run clients/tools.sh clients/*/run docs/examples/go/build tests/peers/install-*; do sh -n "$script"; done
     say "Python"
     ruff format --check
     ruff check
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" --exclude /test_ tests/runner benches/packet_relay.py
+    # The types of the Python client include its generated stubs, so this builds the package.
+    clients/run check python
     # The first command fails if Go is missing, or older than the example needs.
     if (cd docs/examples/go && GOTOOLCHAIN=local go list -m) >/dev/null 2>&1; then
         say "Go"
@@ -577,6 +582,14 @@ released_client() {
     done
 }
 
+# Builds the programs and the Rust client's driver for the conformance suite.
+client_programs() {
+    programs
+    cargo build --locked $PROGRAM_PACKAGES -p bascule-api --features bascule-api/client --example conformance_driver
+    ln "$CARGO_TARGET_DIR/debug/examples/conformance_driver" "$run/conformance_driver"
+    export BASCULE_RUST_DRIVER="$run/conformance_driver"
+}
+
 started=$(date +%s)
 verb="${1:-help}"
 [ $# -gt 0 ] && shift
@@ -650,6 +663,14 @@ aws-sdk)
     make_run_folder
     exclusive programs
     run_and_exit tests/aws/sdk/run "$BASCULED" "$@"
+    ;;
+clients)
+    setup
+    clients/run check "$@"
+    build_env
+    make_run_folder
+    exclusive client_programs
+    run_and_exit clients/run test "$@"
     ;;
 released-client)
     setup

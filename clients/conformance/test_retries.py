@@ -1,0 +1,114 @@
+"""Checks with scripted servers what is sent again, and when."""
+
+import pytest
+from conftest import Starter
+from grpc import StatusCode
+
+from drivers import codes, entry, failure
+from nodes import Json
+from scripted import Crash, Silence, Status, Step
+
+ACCEPTED: Json = {"entries": [{"event_id": "id"}]}
+DESCRIBED: Json = {"queue": {"arn": "arn"}}
+ACTIVE: Json = {"state": {"state": "SUBSCRIPTION_STATE_ACTIVE"}}
+NO_LEADER = Status(StatusCode.UNAVAILABLE, "NO_LEADER")
+
+# Failures after which a call may have taken effect, with the kind and reason of their error.
+UNKNOWN: dict[str, tuple[Step, str, str]] = {
+    "said so": (Status(StatusCode.UNKNOWN, "OUTCOME_UNKNOWN"), "refused", "OUTCOME_UNKNOWN"),
+    "server's deadline": (Status(StatusCode.DEADLINE_EXCEEDED, "DEADLINE_EXCEEDED"), "refused", "DEADLINE_EXCEEDED"),
+    "no reason": (Status(StatusCode.UNAVAILABLE), "transport", ""),
+    "server stops": (Crash(), "transport", ""),
+    "no response": (Silence(), "deadline", ""),
+}
+
+
+def results(*error_codes: str) -> Json:
+    return {"entries": [{"error_code": code} if code else {"event_id": "id"} for code in error_codes]}
+
+
+def messages(body: str) -> Json:
+    return {"messages": {"messages": [{"body": body, "receipt_handle": body}]}}
+
+
+@pytest.mark.parametrize("case", UNKNOWN)
+def test_a_put_with_an_unknown_outcome_is_not_repeated(start: Starter, case: str) -> None:
+    step, kind, reason = UNKNOWN[case]
+    context, servers = start.scripted(step, ACCEPTED)
+    assert failure(start.driver(context, attempt_ms=3_000).put(entry("a"))) == (kind, reason, True)
+    assert len(servers.requests) == 1
+
+
+@pytest.mark.parametrize("case", UNKNOWN)
+def test_a_read_with_an_unknown_outcome_is_repeated(start: Starter, case: str) -> None:
+    context, servers = start.scripted(UNKNOWN[case][0], DESCRIBED)
+    assert start.driver(context, attempt_ms=3_000).ask("describe_queue", queue="q") == {"arn": "arn"}
+    assert len(servers.requests) == 2
+
+
+def test_retries_end_after_four_rounds(start: Starter) -> None:
+    context, servers = start.scripted(NO_LEADER)
+    assert failure(start.driver(context).put(entry("a"))) == ("refused", "NO_LEADER", False)
+    assert len(servers.requests) == 4 * 2
+
+
+def test_deadlines_reach_the_server_and_end_the_call(start: Starter) -> None:
+    context, servers = start.scripted(Silence())
+    answer = start.driver(context, attempt_ms=2_000, call_ms=3_000).ask("describe_queue", queue="q")
+    assert failure(answer) == ("deadline", "", True)
+    assert 1 <= len(servers.requests) <= 2
+    # gRPC rounds a timeout up when it encodes it.
+    assert all(request.seconds_left < 2.1 for request in servers.requests)
+
+
+@pytest.mark.parametrize(
+    "step",
+    [
+        Status(StatusCode.RESOURCE_EXHAUSTED, "THROTTLED", retry_ms=700),
+        Status(StatusCode.UNAVAILABLE, "OVERLOADED", pushback="700"),
+    ],
+)
+def test_the_time_to_retry_is_honoured(start: Starter, step: Status) -> None:
+    context, servers = start.scripted(step, ACCEPTED)
+    assert codes(start.driver(context).put(entry("a"))) == [""]
+    first, second = servers.requests
+    assert second.time - first.time >= 0.7
+
+
+@pytest.mark.parametrize(
+    "step",
+    [
+        Status(StatusCode.RESOURCE_EXHAUSTED, "THROTTLED", retry_ms=21_000),
+        Status(StatusCode.UNAVAILABLE, "OVERLOADED", pushback="-1"),
+        Status(StatusCode.RESOURCE_EXHAUSTED, "LIMIT_EXCEEDED", retry_ms=10),
+        Status(StatusCode.UNAVAILABLE, "A_NEWER_REASON"),
+    ],
+)
+def test_final_errors_are_not_retried(start: Starter, step: Status) -> None:
+    context, servers = start.scripted(step, ACCEPTED)
+    assert "error" in start.driver(context).put(entry("a"))
+    assert len(servers.requests) == 1
+
+
+@pytest.mark.parametrize(
+    ("last", "code"), [(results(""), ""), (Status(StatusCode.UNAVAILABLE), "OUTCOME_UNKNOWN")], ids=["accepted", "lost"]
+)
+def test_only_unwritten_entries_are_sent_again(start: Starter, last: Step, code: str) -> None:
+    first = results("", "NO_LEADER", "OUTCOME_UNKNOWN", "OVERLOADED", "ENTRY_INVALID")
+    context, servers = start.scripted(first, NO_LEADER, results("", "STALE_VIEW"), last)
+    answer = start.driver(context).put(*map(entry, "abcde"))
+    assert codes(answer) == ["", "", "OUTCOME_UNKNOWN", code, "ENTRY_INVALID"]
+    sent = ["".join(it["source"] for it in request.fields["entries"]) for request in servers.requests]
+    assert sent == ["abcde", "bd", "bd", "d"]
+
+
+def test_a_subscription_reopens_more_often_than_a_call_is_retried(start: Starter) -> None:
+    draining = Status(StatusCode.UNAVAILABLE, "DRAINING", retry_ms=700)
+    script: list[Step | list[Step]] = [[ACTIVE, messages("a"), draining], [ACTIVE, messages("b")], *[NO_LEADER] * 4]
+    context, servers = start.scripted(*script, [ACTIVE, messages("c"), Silence()], count=1)
+    driver = start.driver(context)
+    assert driver.subscribe("q", visibility_timeout=7) == {}
+    assert [driver.message()["body"] for _ in range(3)] == ["a", "b", "c"]
+    assert servers.requests[1].time - servers.requests[0].time >= 0.7
+    starts = [request.fields["start"] for request in servers.requests]
+    assert [(it["queue_name"], it["visibility_timeout"]) for it in starts] == [("q", 7)] * 7

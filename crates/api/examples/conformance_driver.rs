@@ -1,0 +1,253 @@
+//! Lets the conformance suite use the Rust client. `clients/conformance/README.md` has the protocol.
+//!
+//! The client reads no files, and its subscriptions stay on one node. So this program reads the suite's context files
+//! itself, and moves a subscription to another node when its stream ends.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use bascule_api::client::endpoints::Endpoints;
+use bascule_api::client::retry::Repeat;
+use bascule_api::client::subscription::{Following, Heard, Subscription};
+use bascule_api::client::{Context, Deadlines, Session};
+use bascule_api::error::Error;
+use bascule_api::reasons::Reason;
+use bascule_api::v1::{DescribeQueueRequest, PutEventsRequest, PutEventsRequestEntry, QueueMessage};
+use bascule_model::ambient::{Clock, Entropy, NoEntropy};
+use bascule_model::time::{BootMillis, Millis};
+use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
+
+type Fatal = Box<dyn std::error::Error + Send + Sync>;
+
+/// The pause before a subscription is opened on another node.
+const REOPEN_PAUSE: Duration = Duration::from_millis(100);
+
+/// The system's randomness and time.
+struct System;
+
+impl Entropy for System {
+    fn fill(&self, buffer: &mut [u8]) -> Result<(), NoEntropy> {
+        File::open("/dev/urandom").and_then(|mut file| file.read_exact(buffer)).map_err(|_| NoEntropy)
+    }
+}
+
+impl Clock for System {
+    fn wall(&self) -> Millis {
+        Millis(u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(u64::MAX))
+    }
+
+    // It only orders the nodes, so a jump does no harm.
+    fn boot(&self) -> BootMillis {
+        BootMillis(self.wall().0)
+    }
+}
+
+struct Driver {
+    contexts: Vec<Context>,
+    endpoints: Endpoints,
+    deadlines: Deadlines,
+    following: Following,
+    subscription: Option<Subscription>,
+    /// Messages that arrived before the result of an ack, nack or extend.
+    unread: VecDeque<QueueMessage>,
+}
+
+impl Driver {
+    async fn answer(&mut self, request: &Value) -> Result<Value, Error> {
+        match text(request, "op").as_str() {
+            "put" => Box::pin(put(&self.endpoints, request)).await,
+            "describe_queue" => Box::pin(describe_queue(&self.endpoints, request)).await,
+            "subscribe" => {
+                self.following = Following {
+                    queue_name: text(request, "queue"),
+                    credits: number(request, "credits"),
+                    visibility_timeout: Some(number(request, "visibility_timeout")),
+                };
+                self.subscription = Some(Box::pin(subscribe(&self.contexts, &self.following)).await?);
+                Ok(json!({}))
+            }
+            "receive" => {
+                let wait = Duration::from_millis(u64::from(number(request, "wait_ms")));
+                let message = timeout(wait, Box::pin(self.receive())).await.ok().transpose()?;
+                let message = message.map(|it| {
+                    json!({ "body": it.body, "receipt_handle": it.receipt_handle, "receive_count": it.receive_count })
+                });
+                Ok(json!({ "message": message }))
+            }
+            "close" => {
+                if let Some(subscription) = self.subscription.take() {
+                    Box::pin(subscription.close()).await?;
+                }
+                Ok(json!({}))
+            }
+            _ => {
+                let deadline_ms = self.deadlines.call_ms;
+                let settled = timeout(Duration::from_millis(deadline_ms), Box::pin(self.settle(request))).await;
+                let error_code = settled.unwrap_or(Err(Error::Deadline { deadline_ms }))?;
+                Ok(json!({ "error_code": error_code }))
+            }
+        }
+    }
+
+    /// Returns the subscription, and opens it again if it was dropped. The callers limit the time.
+    async fn stream(&mut self) -> &mut Subscription {
+        let subscription = loop {
+            if let Some(subscription) = self.subscription.take() {
+                break subscription;
+            }
+            sleep(REOPEN_PAUSE).await;
+            self.subscription = Box::pin(subscribe(&self.contexts, &self.following)).await.ok();
+        };
+        self.subscription.insert(subscription)
+    }
+
+    /// Waits for the next item of the subscription. Returns the error code if it is the result of a request.
+    async fn hear(&mut self) -> Result<Option<String>, Error> {
+        let heard = Box::pin(self.stream().await.next()).await?;
+        match heard {
+            Heard::Message(message) => self.unread.push_back(*message),
+            Heard::Settled(results) => return Ok(results.into_iter().next().map(|result| result.error_code)),
+            Heard::Ended { .. } if self.contexts.len() > 1 => self.subscription = None,
+            Heard::Ended { .. } | Heard::State { .. } => {}
+        }
+        Ok(None)
+    }
+
+    async fn receive(&mut self) -> Result<QueueMessage, Error> {
+        loop {
+            if let Some(message) = self.unread.pop_front() {
+                return Ok(message);
+            }
+            self.hear().await?;
+        }
+    }
+
+    async fn settle(&mut self, request: &Value) -> Result<String, Error> {
+        loop {
+            let (handles, seconds) = (vec![text(request, "receipt_handle")], number(request, "seconds"));
+            let subscription = self.stream().await;
+            match text(request, "op").as_str() {
+                "ack" => Box::pin(subscription.ack(handles)).await?,
+                "nack" => Box::pin(subscription.nack(handles, seconds)).await?,
+                _ => Box::pin(subscription.extend(handles, seconds)).await?,
+            }
+            // A dropped subscription takes its unconfirmed request with it, so the request is sent again.
+            while self.subscription.is_some() {
+                if let Some(error_code) = self.hear().await? {
+                    return Ok(error_code);
+                }
+            }
+        }
+    }
+}
+
+async fn put(endpoints: &Endpoints, request: &Value) -> Result<Value, Error> {
+    let entries = request["entries"].as_array().into_iter().flatten().map(|entry| PutEventsRequestEntry {
+        source: text(entry, "source"),
+        detail_type: text(entry, "detail_type"),
+        detail: text(entry, "detail"),
+        event_bus_name: text(entry, "event_bus_name"),
+        ..PutEventsRequestEntry::default()
+    });
+    let request = PutEventsRequest { entries: entries.collect(), ..PutEventsRequest::default() };
+    let response = Box::pin(endpoints.put_events(&request)).await?;
+    let results: Vec<Value> = response
+        .entries
+        .iter()
+        .map(|it| json!({ "event_id": it.event_id, "error_code": it.error_code, "error_message": it.error_message }))
+        .collect();
+    Ok(json!({ "failed_entry_count": response.failed_entry_count, "entries": results }))
+}
+
+async fn describe_queue(endpoints: &Endpoints, request: &Value) -> Result<Value, Error> {
+    let request = DescribeQueueRequest { queue_name: text(request, "queue"), ..DescribeQueueRequest::default() };
+    let call = endpoints.call(Repeat::Freely, request, |session: Session, request| async move {
+        session.queues().describe_queue(request).await
+    });
+    let arn = Box::pin(call).await?.queue.map(|queue| queue.arn).unwrap_or_default();
+    Ok(json!({ "arn": arn }))
+}
+
+/// Subscribes on the first node that accepts a connection.
+async fn subscribe(contexts: &[Context], following: &Following) -> Result<Subscription, Error> {
+    let mut last = Error::Endpoint { endpoint: String::new() };
+    for context in contexts {
+        match timeout(Duration::from_secs(1), Box::pin(context.connect(Arc::new(System)))).await {
+            Ok(Ok(session)) => return Box::pin(session.subscribe(following.clone())).await,
+            Ok(Err(error)) => last = error,
+            Err(_) => last = Error::Silent { endpoint: context.endpoint.clone(), deadline_ms: 1_000 },
+        }
+    }
+    Err(last)
+}
+
+fn text(object: &Value, key: &str) -> String {
+    object[key].as_str().unwrap_or_default().to_owned()
+}
+
+fn number(object: &Value, key: &str) -> u32 {
+    object[key].as_u64().and_then(|value| u32::try_from(value).ok()).unwrap_or_default()
+}
+
+fn failure(error: &Error) -> Value {
+    let (kind, reason, unknown) = match error {
+        Error::Refused(refusal) => {
+            let reason = refusal.reason;
+            let unknown = matches!(reason, Reason::OutcomeUnknown | Reason::DeadlineExceeded | Reason::Cancelled);
+            ("refused", reason.name(), unknown)
+        }
+        Error::Unreachable { .. } | Error::Silent { .. } => ("unreachable", "", false),
+        Error::Deadline { .. } => ("deadline", "", true),
+        Error::Foreign { .. } => ("transport", "", true),
+        _ => ("context", "", false),
+    };
+    json!({ "error": { "kind": kind, "reason": reason, "message": error.to_string(), "outcome_unknown": unknown } })
+}
+
+/// Reads a context file in which each value is also valid JSON, as in those that the suite and `basculed` write.
+fn read_contexts(file: &Path) -> Result<Vec<Context>, Fatal> {
+    let content = fs::read_to_string(file)?;
+    let mut values: BTreeMap<&str, Value> = BTreeMap::new();
+    for (key, value) in content.lines().filter_map(|line| line.split_once(" = ")) {
+        values.insert(key, serde_json::from_str(value)?);
+    }
+    let read = |key: &str| {
+        let name = values.get(key).and_then(Value::as_str).unwrap_or_default();
+        fs::read(file.parent().unwrap_or(file).join(name))
+    };
+    let (ca, cert, key) = (read("ca")?, read("certificate")?, read("key")?);
+    let endpoints: Vec<String> = match values.get("endpoint") {
+        Some(Value::String(endpoint)) => vec![endpoint.clone()],
+        other => serde_json::from_value(other.cloned().unwrap_or_default())?,
+    };
+    let context = |endpoint| Context { endpoint, ca: ca.clone(), cert: cert.clone(), key: key.clone() };
+    Ok(endpoints.into_iter().map(context).collect())
+}
+
+#[tokio::main]
+async fn main() -> Result<(), Fatal> {
+    let given: Vec<String> = std::env::args().skip(1).collect();
+    let [file, attempt_ms, call_ms] = given.as_slice() else {
+        return Err("usage: conformance_driver CONTEXT_FILE ATTEMPT_MS CALL_MS".into());
+    };
+    let deadlines = Deadlines { attempt_ms: attempt_ms.parse()?, call_ms: call_ms.parse()? };
+    let contexts = read_contexts(Path::new(file))?;
+    let endpoints = Endpoints::new(&contexts, Arc::new(System), Arc::new(System))?.with_deadlines(deadlines);
+    let following = Following { queue_name: String::new(), credits: 1, visibility_timeout: None };
+    let mut driver = Driver { contexts, endpoints, deadlines, following, subscription: None, unread: VecDeque::new() };
+    writeln!(io::stdout(), "{{}}")?;
+    let mut line = String::new();
+    // Blocking here stalls no connection, because those run on the runtime's other threads.
+    while io::stdin().read_line(&mut line)? > 0 {
+        let request: Value = serde_json::from_str(&line)?;
+        let answer = Box::pin(driver.answer(&request)).await.unwrap_or_else(|error| failure(&error));
+        writeln!(io::stdout(), "{answer}")?;
+        line.clear();
+    }
+    Ok(())
+}
