@@ -1,0 +1,68 @@
+package bascule.client;
+
+import java.util.List;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
+
+/** Runs the attempts of a call in rounds over all endpoints. */
+final class Pool {
+    private static final int ROUNDS_MAX_COUNT = 4;
+
+    /** What ends the retries, besides a final error. */
+    enum Until {
+        LAST_ROUND_OR_DEADLINE,
+        DEADLINE,
+        INTERRUPTED
+    }
+
+    private final List<Endpoint> endpoints;
+    private final Deadlines deadlines;
+    private final AtomicInteger turn = new AtomicInteger();
+    private volatile boolean closed;
+
+    Pool(List<Endpoint> endpoints, Deadlines deadlines) {
+        this.endpoints = endpoints;
+        this.deadlines = deadlines;
+    }
+
+    /** Returns the first answer of the action, or throws its last failure. */
+    <T> T run(RetryPolicy policy, Until until, Attempt.Action<T> action) throws InterruptedException {
+        long start = Endpoint.now();
+        long callMs = until == Until.INTERRUPTED ? Long.MAX_VALUE : TimeUnit.MILLISECONDS.convert(deadlines.call());
+        boolean outcomeUnknown = false;
+        for (long round = 1; true; round++) {
+            List<Endpoint> order = Health.inOrder(endpoints, Endpoint::health, turn.getAndIncrement(), Endpoint.now());
+            for (Endpoint endpoint : order) {
+                if (closed) {
+                    throw BasculeException.closed().after(outcomeUnknown);
+                }
+                try {
+                    long leftMs = callMs - (Endpoint.now() - start);
+                    return endpoint.attempt(Math.min(deadlines.attempt().toMillis(), leftMs), action);
+                } catch (BasculeException failure) {
+                    outcomeUnknown |= failure.outcomeUnknown();
+                    long waitMs = policy.waitMs(failure, round, random());
+                    if (endpoint == order.get(order.size() - 1)) {
+                        boolean last = until == Until.LAST_ROUND_OR_DEADLINE && round == ROUNDS_MAX_COUNT;
+                        waitMs = Math.max(waitMs, last ? RetryPolicy.NEVER : RetryPolicy.pauseMs(round, random()));
+                    }
+                    // Waiting into the deadline would only replace this failure with one that says less.
+                    if (waitMs >= callMs - (Endpoint.now() - start)) {
+                        throw failure.after(outcomeUnknown);
+                    }
+                    Thread.sleep(waitMs);
+                }
+            }
+        }
+    }
+
+    void close() {
+        closed = true;
+        endpoints.forEach(Endpoint::close);
+    }
+
+    static double random() {
+        return ThreadLocalRandom.current().nextDouble();
+    }
+}

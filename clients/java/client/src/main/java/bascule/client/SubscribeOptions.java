@@ -1,0 +1,14 @@
+package bascule.client;
+
+import java.util.OptionalInt;
+
+/**
+ * The settings of a subscription.
+ *
+ * @param credits the most messages that are unread or in transit, 1 to 1,000
+ * @param visibilityTimeout how many seconds each message is hidden from other consumers; empty for the queue's setting
+ */
+public record SubscribeOptions(int credits, OptionalInt visibilityTimeout) {
+    /** Ten credits, and the queue's visibility timeout. */
+    public static final SubscribeOptions DEFAULT = new SubscribeOptions(10, OptionalInt.empty());
+}

@@ -1,0 +1,138 @@
+import bascule.client.BasculeException;
+import bascule.client.Client;
+import bascule.client.Context;
+import bascule.client.Deadlines;
+import bascule.client.Repeat;
+import bascule.client.SubscribeOptions;
+import bascule.client.Subscription;
+import bascule.v1.EventsOuterClass.PutEventsRequest;
+import bascule.v1.QueuesGrpc;
+import bascule.v1.QueuesOuterClass.DescribeQueueRequest;
+import com.google.gson.Gson;
+import com.google.gson.GsonBuilder;
+import com.google.gson.JsonElement;
+import com.google.gson.JsonNull;
+import com.google.gson.JsonObject;
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.io.PrintStream;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.Locale;
+import java.util.Map;
+import java.util.OptionalInt;
+
+/** Lets the conformance suite use the installed package, through lines of JSON. See clients/conformance/README.md. */
+final class Driver {
+    // Gson is a dependency of gRPC.
+    private static final Gson JSON = new GsonBuilder().serializeNulls().create();
+
+    private final Client client;
+    private Subscription subscription;
+
+    private Driver(Client client) {
+        this.client = client;
+    }
+
+    public static void main(String[] args) throws IOException, InterruptedException {
+        var input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+        var output = new PrintStream(System.out, true, StandardCharsets.UTF_8);
+        var attempt = Duration.ofMillis(Long.parseLong(args[1]));
+        var call = Duration.ofMillis(Long.parseLong(args[2]));
+        try (var client = new Client(Context.load(Path.of(args[0])), new Deadlines(attempt, call))) {
+            var driver = new Driver(client);
+            output.println("{}");
+            for (String line = input.readLine(); line != null; line = input.readLine()) {
+                output.println(JSON.toJson(driver.answer(JSON.fromJson(line, JsonObject.class))));
+            }
+        } catch (BasculeException error) {
+            output.println(JSON.toJson(failure(error)));
+            System.exit(1);
+        }
+    }
+
+    private Object answer(JsonObject request) throws InterruptedException {
+        String op = request.get("op").getAsString();
+        try {
+            return switch (op) {
+                case "put" -> put(request);
+                case "describe_queue" -> describeQueue(request);
+                case "subscribe" -> subscribe(request);
+                case "receive" -> receive(request);
+                case "ack", "nack", "extend" -> settle(op, request);
+                case "close" -> close();
+                default -> throw new IllegalArgumentException("the driver has no operation " + op);
+            };
+        } catch (BasculeException error) {
+            return failure(error);
+        }
+    }
+
+    private Object put(JsonObject request) throws InterruptedException {
+        var put = PutEventsRequest.newBuilder();
+        for (JsonElement element : request.getAsJsonArray("entries")) {
+            JsonObject entry = element.getAsJsonObject();
+            put.addEntriesBuilder()
+                    .setSource(entry.get("source").getAsString())
+                    .setDetailType(entry.get("detail_type").getAsString())
+                    .setDetail(entry.get("detail").getAsString())
+                    .setEventBusName(entry.get("event_bus_name").getAsString());
+        }
+        var response = client.putEvents(put.build());
+        var entries = response.getEntriesList().stream().map(it -> Map.of(
+                "event_id", it.getEventId(), "error_code", it.getErrorCode(), "error_message", it.getErrorMessage()));
+        return Map.of("failed_entry_count", response.getFailedEntryCount(), "entries", entries.toList());
+    }
+
+    private Object describeQueue(JsonObject request) throws InterruptedException {
+        var describe = DescribeQueueRequest.newBuilder().setQueueName(request.get("queue").getAsString()).build();
+        var response = client.call(QueuesGrpc.getDescribeQueueMethod(), describe, Repeat.FREELY);
+        return Map.of("arn", response.getQueue().getArn());
+    }
+
+    private Object subscribe(JsonObject request) throws InterruptedException {
+        close();
+        var visibilityTimeout = OptionalInt.of(request.get("visibility_timeout").getAsInt());
+        var options = new SubscribeOptions(request.get("credits").getAsInt(), visibilityTimeout);
+        subscription = client.subscribe(request.get("queue").getAsString(), options);
+        return Map.of();
+    }
+
+    private Object receive(JsonObject request) throws InterruptedException {
+        var message = subscription.receive(Duration.ofMillis(request.get("wait_ms").getAsLong()));
+        return Map.of("message", message.<Object>map(it -> Map.of(
+                "body", it.getBody(), "receipt_handle", it.getReceiptHandle(), "receive_count", it.getReceiveCount()))
+                .orElse(JsonNull.INSTANCE));
+    }
+
+    private Object settle(String op, JsonObject request) throws InterruptedException {
+        String handle = request.get("receipt_handle").getAsString();
+        try {
+            switch (op) {
+                case "nack" -> subscription.nack(handle, request.get("seconds").getAsInt());
+                case "extend" -> subscription.extend(handle, request.get("seconds").getAsInt());
+                default -> subscription.ack(handle);
+            }
+            return Map.of("error_code", "");
+        } catch (BasculeException error) {
+            return error.reason().startsWith("RECEIPT_HANDLE_") ? Map.of("error_code", error.reason()) : failure(error);
+        }
+    }
+
+    private Object close() {
+        if (subscription != null) {
+            subscription.close();
+        }
+        return Map.of();
+    }
+
+    private static Object failure(BasculeException error) {
+        return Map.of("error", Map.of(
+                "kind", error.kind().name().toLowerCase(Locale.ROOT),
+                "reason", error.reason(),
+                "message", error.getMessage(),
+                "outcome_unknown", error.outcomeUnknown()));
+    }
+}
