@@ -1,0 +1,70 @@
+// Sends one request, or starts one stream, on the connection to one endpoint.
+import {
+  create,
+  type DescMessage,
+  type DescMethod,
+  type DescMethodUnary,
+  fromBinary,
+  type MessageInitShape,
+  type MessageShape,
+  toBinary,
+} from "@bufbuild/protobuf";
+import { CallCredentials, type Client, type ClientDuplexStream, Metadata, type StatusObject } from "@grpc/grpc-js";
+import type { BasculeError } from "./error.js";
+import { errorOf } from "./status.js";
+
+/** Encodes a message before gRPC gets it, so that a value out of range is not mistaken for a transport error. */
+export function encode<D extends DescMessage>(schema: D, message: MessageInitShape<D>): Buffer {
+  return Buffer.from(toBinary(schema, create(schema, message)));
+}
+
+export class Attempt {
+  readonly #client: Client;
+  #sent = false;
+  // grpc-js asks for a call's credentials once it has a connection for the call. If it never asks, nothing was sent.
+  readonly #credentials = CallCredentials.createFromMetadataGenerator((_, done) => {
+    this.#sent = true;
+    done(null, new Metadata());
+  });
+
+  constructor(
+    client: Client,
+    readonly endpoint: string,
+    readonly limitMs: number,
+  ) {
+    this.#client = client;
+  }
+
+  unary<I extends DescMessage, O extends DescMessage>(
+    method: DescMethodUnary<I, O>,
+    request: MessageInitShape<I>,
+  ): Promise<MessageShape<O>> {
+    const options = { credentials: this.#credentials, deadline: Date.now() + this.limitMs };
+    const decode = (bytes: Buffer) => fromBinary(method.output, bytes);
+    return new Promise((resolve, reject) => {
+      const encoded = encode(method.input, request);
+      this.#client.makeUnaryRequest(pathOf(method), unchanged, decode, encoded, options, (error, response) => {
+        if (error) reject(this.errorOf(error));
+        else resolve(response ?? create(method.output));
+      });
+    });
+  }
+
+  /** Starts a stream without a deadline. Its requests must be encoded. */
+  stream<O extends DescMessage>(method: DescMethod & { output: O }): ClientDuplexStream<Buffer, MessageShape<O>> {
+    const decode = (bytes: Buffer) => fromBinary<O>(method.output, bytes);
+    return this.#client.makeBidiStreamRequest(pathOf(method), unchanged, decode, { credentials: this.#credentials });
+  }
+
+  errorOf(ended: StatusObject): BasculeError {
+    return errorOf(ended, this.endpoint, this.#sent);
+  }
+}
+
+function pathOf(method: Pick<DescMethod, "parent" | "name">): string {
+  return `/${method.parent.typeName}/${method.name}`;
+}
+
+function unchanged(bytes: Buffer): Buffer {
+  return bytes;
+}

@@ -1,0 +1,83 @@
+// The client: calls with deadlines, safe retries and failover between the nodes of a cluster.
+import {
+  create,
+  type DescMessage,
+  type DescMethodUnary,
+  type MessageInitShape,
+  type MessageShape,
+} from "@bufbuild/protobuf";
+import type { Context } from "./context.js";
+import { Endpoint } from "./endpoint.js";
+import { BasculeError } from "./error.js";
+import { Events, PutEventsRequestSchema, type PutEventsResponse } from "./generated/bascule/v1/events_pb.js";
+import { Pool } from "./pool.js";
+import { PutResults } from "./put.js";
+import type { Repeat } from "./retry.js";
+import { type SubscribeOptions, Subscription } from "./subscription.js";
+
+const ATTEMPT_MAX_MS = 60_000;
+
+export interface ClientOptions {
+  /** How long one attempt may take; 10,000 by default, and capped at 60,000. It must exceed the wait of a long poll. */
+  attemptMs?: number;
+  /** How long a call may take with all its attempts; 30,000 by default. */
+  callMs?: number;
+}
+
+/** Connects to each endpoint on first use. Share one client in a program. Its calls fail with a `BasculeError`. */
+export class Client {
+  readonly #pool: Pool;
+  readonly #subscriptions = new Set<Subscription>();
+
+  constructor(context: Context, { attemptMs = 10_000, callMs = 30_000 }: ClientOptions = {}) {
+    for (const [name, value] of Object.entries({ attemptMs, callMs })) {
+      if (!Number.isFinite(value) || value <= 0) throw new RangeError(`${name} is ${value}; set it to more than 0`);
+    }
+    if (context.endpoints.length === 0) throw new RangeError("the context has no endpoints; give it at least one");
+    const endpoints = context.endpoints.map((url) => new Endpoint(url, context.credentials()));
+    this.#pool = new Pool(endpoints, Math.min(attemptMs, ATTEMPT_MAX_MS), callMs);
+  }
+
+  /** Sends any unary request, as in `call(Queues.method.describeQueue, { queueName: "orders" }, "freely")`. */
+  call<I extends DescMessage, O extends DescMessage>(
+    method: DescMethodUnary<I, O>,
+    request: MessageInitShape<I>,
+    repeat: Repeat,
+  ): Promise<MessageShape<O>> {
+    return this.#pool.run({ policy: repeat }, (attempt) => attempt.unary(method, request));
+  }
+
+  /**
+   * Puts events, and sends again only those that were certainly not stored. The response has one result per entry, in
+   * order, so check `failedEntryCount`. An entry with `OUTCOME_UNKNOWN` or `DEADLINE_EXCEEDED` may have been stored.
+   */
+  async putEvents(request: MessageInitShape<typeof PutEventsRequestSchema>): Promise<PutEventsResponse> {
+    const results = new PutResults(create(PutEventsRequestSchema, request));
+    try {
+      await this.#pool.run({ policy: "ifRefused" }, async (attempt) => {
+        const refusal = results.record(await attempt.unary(Events.method.putEvents, results.nextRequest()));
+        if (refusal) throw refusal;
+      });
+    } catch (error) {
+      if (!(error instanceof BasculeError)) throw error;
+      results.fail(error);
+    }
+    return results.response();
+  }
+
+  /** Subscribes to a queue, by name or ARN. The first stream has the limits of a call; later ones are tried forever. */
+  async subscribe(queueName: string, options: SubscribeOptions = {}): Promise<Subscription> {
+    const subscription = new Subscription(this.#pool, queueName, options, () =>
+      this.#subscriptions.delete(subscription),
+    );
+    this.#subscriptions.add(subscription);
+    await subscription.start();
+    return subscription;
+  }
+
+  /** Closes the subscriptions and connections. Attempts in flight finish, but are not repeated. */
+  close(): void {
+    for (const subscription of this.#subscriptions) subscription.close();
+    this.#pool.close();
+  }
+}

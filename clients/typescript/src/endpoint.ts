@@ -1,0 +1,105 @@
+// The connection to one node, which is opened on first use and replaced after it fails.
+import { type ChannelCredentials, type ChannelOptions, Client, connectivityState } from "@grpc/grpc-js";
+import { Attempt } from "./attempt.js";
+import { BasculeError } from "./error.js";
+import { Health } from "./health.js";
+import { mayRepeat } from "./retry.js";
+import { unreachable } from "./status.js";
+
+/** How long one attempt waits for a connection. */
+const CONNECT_WAIT_MS = 1_000;
+/** How long a slow handshake may go on for the benefit of later attempts. */
+const CONNECT_MAX_MS = 5_000;
+
+const OPTIONS: ChannelOptions = {
+  "grpc.keepalive_time_ms": 20_000,
+  "grpc.keepalive_timeout_ms": 10_000,
+  // With the global pool, a new channel would get the connection that has just failed.
+  "grpc.use_local_subchannel_pool": 1,
+  // A retry policy from DNS could repeat a put.
+  "grpc.service_config_disable_resolution": 1,
+  // Like the CLI, connect only to the addresses of the context.
+  "grpc.enable_http_proxy": 0,
+};
+
+export class Endpoint {
+  readonly health = new Health();
+  readonly #url: string;
+  readonly #credentials: ChannelCredentials;
+  #client: Client | undefined;
+  #createdAt = 0;
+
+  constructor(url: string, credentials: ChannelCredentials) {
+    this.#url = url;
+    this.#credentials = credentials;
+  }
+
+  /** Connects if necessary, and runs `send`. Both together may take `limitMs`. */
+  async attempt<T>(limitMs: number, send: (attempt: Attempt) => Promise<T>): Promise<T> {
+    const start = performance.now();
+    const client = this.#open(start);
+    this.health.callsInFlight += 1;
+    try {
+      const waitMs = Math.ceil(Math.min(limitMs, CONNECT_WAIT_MS));
+      const deadline = Date.now() + waitMs;
+      while (isConnecting(client)) {
+        if (await changesState(client, deadline)) continue;
+        this.health.failed(performance.now());
+        if (performance.now() - this.#createdAt > CONNECT_MAX_MS) this.#discard(client);
+        throw unreachable(this.#url, `no connection within ${waitMs} ms`);
+      }
+      if (client !== this.#client) throw unreachable(this.#url, "the connection failed for another call");
+      // If connecting has failed, the call fails at once, with a status that says why.
+      return await this.#send(client, new Attempt(client, this.#url, start + limitMs - performance.now()), send);
+    } finally {
+      this.health.callsInFlight -= 1;
+    }
+  }
+
+  /** Closes the connection once its calls have ended. */
+  close(): void {
+    this.#client?.close();
+    this.#client = undefined;
+  }
+
+  async #send<T>(client: Client, attempt: Attempt, send: (attempt: Attempt) => Promise<T>): Promise<T> {
+    try {
+      const answer = await send(attempt);
+      this.health.succeeded();
+      return answer;
+    } catch (error) {
+      if (error instanceof BasculeError) {
+        // A new channel also connects at once, where the old one would wait for gRPC's own backoff.
+        if (error.kind !== "refused") this.#discard(client);
+        if (mayRepeat(error, "stream") || error.reason === "INTERNAL") this.health.failed(performance.now());
+      }
+      throw error;
+    }
+  }
+
+  #open(now: number): Client {
+    if (!this.#client) {
+      this.#client = new Client(`dns:${this.#url.slice("https://".length)}`, this.#credentials, OPTIONS);
+      this.#createdAt = now;
+    }
+    return this.#client;
+  }
+
+  #discard(client: Client): void {
+    if (client === this.#client) this.close();
+  }
+}
+
+function isConnecting(client: Client): boolean {
+  const state = client.getChannel().getConnectivityState(true);
+  return state === connectivityState.IDLE || state === connectivityState.CONNECTING;
+}
+
+function changesState(client: Client, deadline: number): Promise<boolean> {
+  const channel = client.getChannel();
+  return new Promise((resolve) => {
+    channel.watchConnectivityState(channel.getConnectivityState(false), deadline, (late) => {
+      resolve(!late);
+    });
+  });
+}

@@ -1,0 +1,68 @@
+// Runs the attempts of a call in rounds over all endpoints.
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Attempt } from "./attempt.js";
+import type { Endpoint } from "./endpoint.js";
+import { BasculeError, withUnknownOutcome } from "./error.js";
+import { inOrder } from "./health.js";
+import { pauseMs, type Policy, waitMs } from "./retry.js";
+
+const ROUNDS_MAX_COUNT = 4;
+
+export interface Plan {
+  policy: Policy;
+  /** What ends the retries. By default, the last round or the call's deadline does, whichever comes first. */
+  until?: "deadline" | AbortSignal;
+}
+
+export class Pool {
+  readonly #endpoints: readonly Endpoint[];
+  readonly #attemptMs: number;
+  readonly #callMs: number;
+  #turn = 0;
+  #closed = false;
+
+  constructor(endpoints: readonly Endpoint[], attemptMs: number, callMs: number) {
+    this.#endpoints = endpoints;
+    this.#attemptMs = attemptMs;
+    this.#callMs = callMs;
+  }
+
+  /** Returns the first answer of `send`, or throws its last failure. */
+  async run<T>({ policy, until }: Plan, send: (attempt: Attempt, endpoint: Endpoint) => Promise<T>): Promise<T> {
+    const signal = until instanceof AbortSignal ? until : undefined;
+    const end = signal ? Infinity : performance.now() + this.#callMs;
+    let outcomeUnknown = false;
+    for (let round = 1; ; round++) {
+      const endpoints = inOrder(this.#endpoints, this.#turn++, performance.now());
+      for (const endpoint of endpoints) {
+        if (this.#closed) throw closedError(outcomeUnknown);
+        signal?.throwIfAborted();
+        try {
+          const limitMs = Math.min(this.#attemptMs, end - performance.now());
+          return await endpoint.attempt(limitMs, (attempt) => send(attempt, endpoint));
+        } catch (error) {
+          if (!(error instanceof BasculeError)) throw error;
+          outcomeUnknown ||= error.outcomeUnknown;
+          let wait = waitMs(error, policy, round, Math.random()) ?? Infinity;
+          if (endpoint === endpoints.at(-1)) {
+            const isLastRound = !until && round === ROUNDS_MAX_COUNT;
+            wait = Math.max(wait, isLastRound ? Infinity : pauseMs(round, Math.random()));
+          }
+          // Waiting into the deadline would only replace this error with one that says less.
+          if (performance.now() + wait >= end) throw outcomeUnknown ? withUnknownOutcome(error) : error;
+          // A timer can fire up to a millisecond early.
+          if (wait > 0) await sleep(Math.ceil(wait) + 1, undefined, { signal });
+        }
+      }
+    }
+  }
+
+  close(): void {
+    this.#closed = true;
+    for (const endpoint of this.#endpoints) endpoint.close();
+  }
+}
+
+function closedError(outcomeUnknown: boolean): BasculeError {
+  return new BasculeError("unreachable", "the client is closed; create a new one", { outcomeUnknown });
+}

@@ -1,0 +1,43 @@
+// Tests the rounds of a call, with endpoints that fail as scripted.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { ChannelCredentials } from "@grpc/grpc-js";
+import { Endpoint } from "../src/endpoint.js";
+import { type BasculeError, refusal } from "../src/error.js";
+import { Pool } from "../src/pool.js";
+import type { Repeat } from "../src/retry.js";
+import { timedOut, unreachable } from "../src/status.js";
+
+const DOWN = unreachable("a", "refused");
+
+/** Fails with the next error of the script, and as unreachable after the last. */
+class Scripted extends Endpoint {
+  attempts = 0;
+
+  constructor(readonly script: BasculeError[]) {
+    super("https://127.0.0.1:1", ChannelCredentials.createInsecure());
+  }
+
+  override attempt<T>(): Promise<T> {
+    this.attempts += 1;
+    return Promise.reject(this.script.shift() ?? DOWN);
+  }
+}
+
+test("a call ends with its last failure, and remembers an unknown outcome", async () => {
+  const rows: [Repeat, BasculeError[], attempts: number[], kind: string, outcomeUnknown: boolean][] = [
+    ["ifRefused", [], [4, 4], "unreachable", false],
+    ["ifRefused", [timedOut("a")], [1, 0], "deadline", true],
+    ["freely", [timedOut("a"), refusal("RESOURCE_NOT_FOUND", "")], [1, 1], "refused", true],
+    ["freely", [refusal("THROTTLED", "", { retryAfterMs: 19_000 })], [1, 0], "refused", false],
+  ];
+  for (const [policy, script, attempts, kind, outcomeUnknown] of rows) {
+    const endpoints = [new Scripted(script), new Scripted(script)];
+    const call = new Pool(endpoints, 1_000, 18_000).run({ policy }, () => Promise.resolve());
+    await assert.rejects(call, { kind, outcomeUnknown });
+    assert.deepEqual(
+      endpoints.map((it) => it.attempts),
+      attempts,
+    );
+  }
+});
