@@ -9,8 +9,8 @@ import pytest
 from google.protobuf.descriptor_pool import DescriptorPool
 
 from drivers import Driver
-from nodes import Cluster, dev_node, write_context
-from scripted import Servers, Step, load_api
+from nodes import Cluster, dev_node, wait_until, write_context
+from scripted import WARM_UP_QUEUE, Servers, Step, load_api
 
 
 class Starter:
@@ -33,6 +33,15 @@ class Starter:
         servers = Servers(self.api, self.node.pki, [steps if isinstance(steps, list) else [steps] for steps in script])
         self.stack.callback(servers.stop)
         return self.context(*(servers.start() for _ in range(count))), servers
+
+    def connected(self, context: Path, attempt_ms: int = 10_000, call_ms: int = 30_000) -> Driver:
+        """Starts a driver and connects it to all scripted servers.
+
+        On a busy machine, a process's first handshake can outlast the wait for a connection, which costs an attempt.
+        """
+        driver = self.driver(context, attempt_ms, call_ms)
+        wait_until("the driver is connected", lambda: "error" not in driver.ask("describe_queue", queue=WARM_UP_QUEUE))
+        return driver
 
 
 @pytest.fixture(scope="session")

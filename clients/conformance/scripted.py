@@ -18,6 +18,8 @@ from google.rpc import error_details_pb2, status_pb2
 from nodes import TIMEOUT_SECONDS, Json
 
 PROTO = Path(__file__).resolve().parents[2] / "proto"
+# A DescribeQueue for this queue is not part of any script, and is not recorded.
+WARM_UP_QUEUE = "warm-up"
 
 
 @dataclass(frozen=True)
@@ -65,6 +67,7 @@ class Servers:
         self.api, self.script = api, script
         self.requests: list[Request] = []
         self.servers: list[grpc.Server] = []
+        self.reached: set[grpc.Server] = set()
         self.lock = threading.Lock()
         key, certificate, ca = ((pki / name).read_bytes() for name in ("server.key", "server.pem", "authority.pem"))
         self.tls = grpc.ssl_server_credentials([(key, certificate)], ca, require_client_auth=True)
@@ -90,6 +93,15 @@ class Servers:
     def _message(self, name: str) -> Message:
         return message_factory.GetMessageClass(self.api.FindMessageTypeByName(f"bascule.v1.{name}"))()
 
+    def _next_steps(self, server: grpc.Server, request: Request) -> list[Step]:
+        if request.fields.get("queue_name") == WARM_UP_QUEUE:
+            # Refusing sends the client on, until it has a connection to every server.
+            self.reached.add(server)
+            is_last = len(self.reached) == len(self.servers)
+            return [{} if is_last else Status(grpc.StatusCode.UNAVAILABLE, "NO_LEADER")]
+        self.requests.append(request)
+        return self.script[min(len(self.requests), len(self.script)) - 1]
+
     def _handler(self, server: grpc.Server, method: str) -> Callable[[Iterator[bytes], Any], Iterator[bytes]]:
         def handle(requests: Iterator[bytes], call: grpc.ServicerContext) -> Iterator[bytes]:
             ended = threading.Event()
@@ -97,8 +109,7 @@ class Servers:
             request = self._message(f"{method}Request").FromString(next(requests))
             fields = json_format.MessageToDict(request, preserving_proto_field_name=True)
             with self.lock:
-                steps = self.script[min(len(self.requests), len(self.script) - 1)]
-                self.requests.append(Request(time.monotonic(), call.time_remaining(), fields))
+                steps = self._next_steps(server, Request(time.monotonic(), call.time_remaining(), fields))
             for step in steps:
                 if isinstance(step, dict):
                     yield json_format.ParseDict(step, self._message(f"{method}Response")).SerializeToString()

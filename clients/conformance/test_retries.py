@@ -35,26 +35,26 @@ def messages(body: str) -> Json:
 def test_a_put_with_an_unknown_outcome_is_not_repeated(start: Starter, case: str) -> None:
     step, kind, reason = UNKNOWN[case]
     context, servers = start.scripted(step, ACCEPTED)
-    assert failure(start.driver(context, attempt_ms=3_000).put(entry("a"))) == (kind, reason, True)
+    assert failure(start.connected(context, attempt_ms=3_000).put(entry("a"))) == (kind, reason, True)
     assert len(servers.requests) == 1
 
 
 @pytest.mark.parametrize("case", UNKNOWN)
 def test_a_read_with_an_unknown_outcome_is_repeated(start: Starter, case: str) -> None:
     context, servers = start.scripted(UNKNOWN[case][0], DESCRIBED)
-    assert start.driver(context, attempt_ms=3_000).ask("describe_queue", queue="q") == {"arn": "arn"}
+    assert start.connected(context, attempt_ms=3_000).ask("describe_queue", queue="q") == {"arn": "arn"}
     assert len(servers.requests) == 2
 
 
 def test_retries_end_after_four_rounds(start: Starter) -> None:
     context, servers = start.scripted(NO_LEADER)
-    assert failure(start.driver(context).put(entry("a"))) == ("refused", "NO_LEADER", False)
+    assert failure(start.connected(context).put(entry("a"))) == ("refused", "NO_LEADER", False)
     assert len(servers.requests) == 4 * 2
 
 
 def test_deadlines_reach_the_server_and_end_the_call(start: Starter) -> None:
     context, servers = start.scripted(Silence())
-    answer = start.driver(context, attempt_ms=2_000, call_ms=3_000).ask("describe_queue", queue="q")
+    answer = start.connected(context, attempt_ms=2_000, call_ms=3_000).ask("describe_queue", queue="q")
     assert failure(answer) == ("deadline", "", True)
     assert 1 <= len(servers.requests) <= 2
     # gRPC rounds a timeout up when it encodes it.
@@ -70,7 +70,7 @@ def test_deadlines_reach_the_server_and_end_the_call(start: Starter) -> None:
 )
 def test_the_time_to_retry_is_honoured(start: Starter, step: Status) -> None:
     context, servers = start.scripted(step, ACCEPTED)
-    assert codes(start.driver(context).put(entry("a"))) == [""]
+    assert codes(start.connected(context).put(entry("a"))) == [""]
     first, second = servers.requests
     assert second.time - first.time >= 0.7
 
@@ -86,7 +86,7 @@ def test_the_time_to_retry_is_honoured(start: Starter, step: Status) -> None:
 )
 def test_final_errors_are_not_retried(start: Starter, step: Status) -> None:
     context, servers = start.scripted(step, ACCEPTED)
-    assert "error" in start.driver(context).put(entry("a"))
+    assert "error" in start.connected(context).put(entry("a"))
     assert len(servers.requests) == 1
 
 
@@ -96,7 +96,7 @@ def test_final_errors_are_not_retried(start: Starter, step: Status) -> None:
 def test_only_unwritten_entries_are_sent_again(start: Starter, last: Step, code: str) -> None:
     first = results("", "NO_LEADER", "OUTCOME_UNKNOWN", "OVERLOADED", "ENTRY_INVALID")
     context, servers = start.scripted(first, NO_LEADER, results("", "STALE_VIEW"), last)
-    answer = start.driver(context).put(*map(entry, "abcde"))
+    answer = start.connected(context).put(*map(entry, "abcde"))
     assert codes(answer) == ["", "", "OUTCOME_UNKNOWN", code, "ENTRY_INVALID"]
     sent = ["".join(it["source"] for it in request.fields["entries"]) for request in servers.requests]
     assert sent == ["abcde", "bd", "bd", "d"]
@@ -106,7 +106,7 @@ def test_a_subscription_reopens_more_often_than_a_call_is_retried(start: Starter
     draining = Status(StatusCode.UNAVAILABLE, "DRAINING", retry_ms=700)
     script: list[Step | list[Step]] = [[ACTIVE, messages("a"), draining], [ACTIVE, messages("b")], *[NO_LEADER] * 4]
     context, servers = start.scripted(*script, [ACTIVE, messages("c"), Silence()], count=1)
-    driver = start.driver(context)
+    driver = start.connected(context)
     assert driver.subscribe("q", visibility_timeout=7) == {}
     assert [driver.message()["body"] for _ in range(3)] == ["a", "b", "c"]
     assert servers.requests[1].time - servers.requests[0].time >= 0.7
