@@ -29,10 +29,10 @@ help() {
                      only the tests that the changes since COMMIT (default: HEAD) can affect
 ./x test --long      also long fuzzing, power cuts (as root), injected faults and real brokers
 ./x aws [ARGS]       run only the boto3 and AWS CLI tests; ARGS go to pytest; --update-docs writes docs/compatibility.md
-./x aws-sdk [js] [rust]
-                     check the AWS SDKs for JavaScript (needs Node.js 20) and Rust against a dev node
+./x aws-sdk [go] [java] [js] [rust]
+                     check these AWS SDKs against a dev node; they need Go 1.26, JDK 17 with Maven, and Node.js 20
 ./x clients [LANG...]
-                     lint the client packages and run their conformance suite; LANG: python, go, java, typescript or rust
+                     build the client packages and run their conformance suite; LANG: python, go, java, typescript or rust
 ./x released-client  run the Rust client examples of both releases against the current daemon
 ./x demo             put 1,000 events, kill the daemon in the middle, and account for every delivery
 ./x demo --zones 3   the same with three nodes under load; one is killed, one zone is cut off
@@ -236,13 +236,15 @@ check() {
     sh -n scripts/build-rocksdb
     sh -n scripts/fetch-schema-suite
     sh -n tests/aws/sdk/run
-    for script in clients/run clients/tools.sh clients/*/run docs/examples/go/build tests/peers/install-*; do sh -n "$script"; done
+    for script in clients/run clients/tools.sh clients/*/run docs/examples/go/build tests/aws/sdk/*/build tests/peers/install-*; do
+        sh -n "$script"
+    done
     say "Python"
     ruff format --check
     ruff check
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" --exclude /test_ tests/runner benches/packet_relay.py
-    # The types of the Python client include its generated stubs, so this builds the package.
-    clients/run check python
+    say "client packages"
+    clients/run check
     # The first command fails if Go is missing, or older than the example needs.
     if (cd docs/examples/go && GOTOOLCHAIN=local go list -m) >/dev/null 2>&1; then
         say "Go"
@@ -666,7 +668,6 @@ aws-sdk)
     ;;
 clients)
     setup
-    clients/run check "$@"
     build_env
     make_run_folder
     exclusive client_programs
