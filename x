@@ -27,7 +27,7 @@ help() {
 ./x test -p CRATE    only the tests of that crate
 ./x test --changed[=COMMIT]
                      only the tests that the changes since COMMIT (default: HEAD) can affect
-./x test --long      also long fuzzing, power cuts (as root), injected faults and real brokers
+./x test --long      also long fuzzing, power cuts (as root), injected faults, real brokers and the client packages
 ./x aws [ARGS]       run only the boto3 and AWS CLI tests; ARGS go to pytest; --update-docs writes docs/compatibility.md
 ./x aws-sdk [go] [java] [js] [rust]
                      check these AWS SDKs against a dev node; they need Go 1.26, JDK 17 with Maven, and Node.js 20
@@ -553,7 +553,10 @@ tests() {
 
 build_tests() {
     say "building the programs and tests"
-    [ -z "${BASCULE_LONG:-}" ] || [ "$crates" != --workspace ] || planted_daemon
+    if [ -n "${BASCULE_LONG:-}" ] && [ "$crates" = --workspace ]; then
+        planted_daemon
+        rust_driver
+    fi
     targets=--tests
     [ "$crates" != --workspace ] || targets="--tests --bins"
     cargo build --locked $crates $targets --message-format json-render-diagnostics >"$run/build.json"
@@ -587,6 +590,10 @@ released_client() {
 # Builds the programs and the Rust client's driver for the conformance suite.
 client_programs() {
     programs
+    rust_driver
+}
+
+rust_driver() {
     cargo build --locked $PROGRAM_PACKAGES -p bascule-api --features bascule-api/client --example conformance_driver
     ln "$CARGO_TARGET_DIR/debug/examples/conformance_driver" "$run/conformance_driver"
     export BASCULE_RUST_DRIVER="$run/conformance_driver"

@@ -11,7 +11,7 @@ from programs import Test
 
 ROOT = Path(__file__).parents[2]
 # The modules of the program `daemons` that read the manual.
-READERS_OF_DOCS = {"aws", "deploy", "examples", "manual", "operator", "providers"}
+READERS_OF_DOCS = {"aws", "clients", "deploy", "examples", "manual", "operator", "providers"}
 
 
 def changed_files(commit: str) -> list[str]:
@@ -70,6 +70,8 @@ def affects(file: str, test: Test, packages: Mapping[str, set[str]], modules: Ma
         return test.program == changed or module == "manual" or changed in modules.get(module, ())
     if parts[:2] == ("tests", "aws") and file.endswith(".py"):
         return module in {"aws", "manual"}
+    if parts[0] == "clients":
+        return module in {"clients", "manual"}
     if parts[:2] == ("tests", "harness"):
         return "bascule-tests" in packages[test.package]
     return True

@@ -39,6 +39,7 @@ TESTS = {
         ("tests/tests/operator/shell.rs", "tidy archives manual"),
         ("tests/tests/simulation/disk.rs", "simulation tidy manual"),
         ("tests/aws/test_sqs.py", "tidy aws manual"),
+        ("clients/go/client.go", "tidy manual"),
         ("tests/harness/wait.rs", "simulation tidy archives aws manual"),
         ("Cargo.lock", "model cli simulation tidy archives aws manual"),
         ("crates/removed/src/lib.rs", "model cli simulation tidy archives aws manual"),

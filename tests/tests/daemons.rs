@@ -17,6 +17,7 @@ mod backlog;
 mod backup;
 mod canary;
 mod cli;
+mod clients;
 mod cluster;
 mod crash;
 mod damage;
