@@ -72,7 +72,7 @@ class Servers:
         key, certificate, ca = ((pki / name).read_bytes() for name in ("server.key", "server.pem", "authority.pem"))
         self.tls = grpc.ssl_server_credentials([(key, certificate)], ca, require_client_auth=True)
 
-    def start(self) -> str:
+    def start(self, address: str = "127.0.0.1") -> str:
         """Starts one more server, and returns its endpoint."""
         server = grpc.server(ThreadPoolExecutor(8))
         self.servers.append(server)
@@ -82,9 +82,9 @@ class Servers:
             handler = grpc.stream_stream_rpc_method_handler(self._handler(server, method))
             generic = grpc.method_handlers_generic_handler(f"bascule.v1.{service}", {method: handler})
             server.add_generic_rpc_handlers([generic])
-        port = server.add_secure_port("127.0.0.1:0", self.tls)
+        port = server.add_secure_port(f"{address}:0", self.tls)
         server.start()
-        return f"https://127.0.0.1:{port}"
+        return f"https://{address}:{port}"
 
     def stop(self) -> None:
         for server in self.servers:

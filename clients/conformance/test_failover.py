@@ -48,6 +48,15 @@ def test_a_server_of_another_cluster_is_not_trusted(start: Starter, node: Cluste
     assert not servers.requests
 
 
+def test_the_certificate_must_be_for_the_endpoints_host(start: Starter) -> None:
+    _, servers = start.scripted({"entries": [{"event_id": "id"}]}, count=0)
+    # The certificate names localhost and 127.0.0.1.
+    other, named = servers.start("127.0.0.2"), servers.start().replace("127.0.0.1", "localhost")
+    assert failure(start.driver(start.context(other)).put(entry("a"))) == ("unreachable", "", False)
+    assert not servers.requests
+    assert codes(start.driver(start.context(named)).put(entry("a"))) == [""]
+
+
 class Traffic:
     """Puts numbered events and receives them, and keeps the event ids of each number."""
 

@@ -34,7 +34,7 @@ export class Client {
       if (!Number.isFinite(value) || value <= 0) throw new RangeError(`${name} is ${value}; set it to more than 0`);
     }
     if (context.endpoints.length === 0) throw new RangeError("the context has no endpoints; give it at least one");
-    const endpoints = context.endpoints.map((url) => new Endpoint(url, context.credentials()));
+    const endpoints = context.endpoints.map((url) => new Endpoint(url, context.tls));
     this.#pool = new Pool(endpoints, Math.min(attemptMs, ATTEMPT_MAX_MS), callMs);
   }
 

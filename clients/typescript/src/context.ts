@@ -3,7 +3,7 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { homedir } from "node:os";
 import { buffer } from "node:stream/consumers";
-import { ChannelCredentials } from "@grpc/grpc-js";
+import { createSecureContext, type SecureContext } from "node:tls";
 import { contextError, parseSettings } from "./settings.js";
 
 const CONTEXT_MAX_BYTES = 64 * 1024;
@@ -13,8 +13,8 @@ const PEM_MAX_BYTES = 1024 * 1024;
 export interface Context {
   /** Each is `https://host:port`. */
   readonly endpoints: readonly string[];
-  /** Returns the credentials for mutual TLS. A function, so that printing a context cannot show the key. */
-  credentials(): ChannelCredentials;
+  /** The CA, certificate and key for mutual TLS. Printing it does not show the key. */
+  readonly tls: SecureContext;
 }
 
 /** Loads a `context.toml`, as written by `basculed issue`. Fails with an error of the kind `context`. */
@@ -36,8 +36,8 @@ export async function loadContext(file: string): Promise<Context> {
     throw contextError(key.name, `it does not belong to ${settings.certificate}; use the key that was issued with it`);
   }
   try {
-    const credentials = ChannelCredentials.createSsl(ca.pem, key.pem, certificate.pem);
-    return { endpoints: settings.endpoints, credentials: () => credentials };
+    const tls = createSecureContext({ ca: ca.pem, cert: certificate.pem, key: key.pem });
+    return { endpoints: settings.endpoints, tls };
   } catch (error) {
     throw contextError(certificate.name, `TLS does not accept it (${codeOf(error)}); have a new certificate issued`);
   }

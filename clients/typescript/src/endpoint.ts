@@ -1,5 +1,7 @@
 // The connection to one node, which is opened on first use and replaced after it fails.
-import { type ChannelCredentials, type ChannelOptions, Client, connectivityState } from "@grpc/grpc-js";
+import { isIP } from "node:net";
+import { checkServerIdentity, type SecureContext } from "node:tls";
+import { ChannelCredentials, type ChannelOptions, Client, connectivityState } from "@grpc/grpc-js";
 import { Attempt } from "./attempt.js";
 import { BasculeError } from "./error.js";
 import { Health } from "./health.js";
@@ -22,16 +24,25 @@ const OPTIONS: ChannelOptions = {
   "grpc.enable_http_proxy": 0,
 };
 
+/** gRPC always sends a server name in the handshake, and newer versions of Node.js refuse to send an IP address. */
+const OPTIONS_FOR_ADDRESS: ChannelOptions = { ...OPTIONS, "grpc.ssl_target_name_override": "no-name.invalid" };
+
 export class Endpoint {
   readonly health = new Health();
   readonly #url: string;
   readonly #credentials: ChannelCredentials;
+  readonly #options: ChannelOptions;
   #client: Client | undefined;
   #createdAt = 0;
 
-  constructor(url: string, credentials: ChannelCredentials) {
+  constructor(url: string, tls: SecureContext) {
+    const host = url.slice("https://".length, url.lastIndexOf(":")).replace(/^\[|\]$/g, "");
     this.#url = url;
-    this.#credentials = credentials;
+    this.#options = isIP(host) ? OPTIONS_FOR_ADDRESS : OPTIONS;
+    // The certificate must be for the endpoint's host, whatever name was sent.
+    this.#credentials = ChannelCredentials.createFromSecureContext(tls, {
+      checkServerIdentity: (_name, certificate) => checkServerIdentity(host, certificate),
+    });
   }
 
   /** Connects if necessary, and runs `send`. Both together may take `limitMs`. */
@@ -79,7 +90,7 @@ export class Endpoint {
 
   #open(now: number): Client {
     if (!this.#client) {
-      this.#client = new Client(`dns:${this.#url.slice("https://".length)}`, this.#credentials, OPTIONS);
+      this.#client = new Client(`dns:${this.#url.slice("https://".length)}`, this.#credentials, this.#options);
       this.#createdAt = now;
     }
     return this.#client;

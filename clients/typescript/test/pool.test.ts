@@ -1,7 +1,7 @@
 // Tests the rounds of a call, with endpoints that fail as scripted.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ChannelCredentials } from "@grpc/grpc-js";
+import { createSecureContext } from "node:tls";
 import { Endpoint } from "../src/endpoint.js";
 import { type BasculeError, refusal } from "../src/error.js";
 import { Pool } from "../src/pool.js";
@@ -15,7 +15,7 @@ class Scripted extends Endpoint {
   attempts = 0;
 
   constructor(readonly script: BasculeError[]) {
-    super("https://127.0.0.1:1", ChannelCredentials.createInsecure());
+    super("https://127.0.0.1:1", createSecureContext());
   }
 
   override attempt<T>(): Promise<T> {
