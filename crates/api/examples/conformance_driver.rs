@@ -127,22 +127,34 @@ impl Driver {
         }
     }
 
+    /// A dropped subscription takes its unconfirmed request with it, so the request is sent again.
     async fn settle(&mut self, request: &Value) -> Result<String, Error> {
+        let limit = Duration::from_millis(self.deadlines.attempt_ms);
         loop {
-            let (handles, seconds) = (vec![text(request, "receipt_handle")], number(request, "seconds"));
-            let subscription = self.stream().await;
-            match text(request, "op").as_str() {
-                "ack" => Box::pin(subscription.ack(handles)).await?,
-                "nack" => Box::pin(subscription.nack(handles, seconds)).await?,
-                _ => Box::pin(subscription.extend(handles, seconds)).await?,
+            // While it sends, a subscription waits for its own node to return, and does not report the lost stream.
+            let attempt = timeout(limit, Box::pin(self.try_to_settle(request))).await;
+            if let Some(error_code) = attempt.unwrap_or(Ok(None))? {
+                return Ok(error_code);
             }
-            // A dropped subscription takes its unconfirmed request with it, so the request is sent again.
-            while self.subscription.is_some() {
-                if let Some(error_code) = self.hear().await? {
-                    return Ok(error_code);
-                }
+            self.subscription = None;
+        }
+    }
+
+    /// Returns `None` if the subscription was dropped before the result came.
+    async fn try_to_settle(&mut self, request: &Value) -> Result<Option<String>, Error> {
+        let (handles, seconds) = (vec![text(request, "receipt_handle")], number(request, "seconds"));
+        let subscription = self.stream().await;
+        match text(request, "op").as_str() {
+            "ack" => Box::pin(subscription.ack(handles)).await?,
+            "nack" => Box::pin(subscription.nack(handles, seconds)).await?,
+            _ => Box::pin(subscription.extend(handles, seconds)).await?,
+        }
+        while self.subscription.is_some() {
+            if let Some(error_code) = self.hear().await? {
+                return Ok(Some(error_code));
             }
         }
+        Ok(None)
     }
 }
 
