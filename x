@@ -31,10 +31,12 @@ help() {
 ./x test -p CRATE    only the tests of that crate
 ./x test --changed[=COMMIT]
                      only the tests that the changes since COMMIT (default: HEAD) can affect
-./x test --long      also long fuzzing, power cuts (as root), injected faults, real brokers and the files of a release
+./x test --long      also long fuzzing, power cuts (as root), injected faults, real brokers, the clients and a release
 ./x aws [ARGS]       run only the boto3 and AWS CLI tests; ARGS go to pytest; --update-docs writes docs/compatibility.md
-./x aws-sdk [js] [rust]
-                     check the AWS SDKs for JavaScript (needs Node.js 20) and Rust against a dev node
+./x aws-sdk [go] [java] [js] [rust]
+                     check these AWS SDKs against a dev node; they need Go 1.26, JDK 17 with Maven, and Node.js 20
+./x clients [LANG...]
+                     build the client packages and run their conformance suite; LANG: python, go, java, typescript or rust
 ./x released-client  run the Rust client examples of both releases against the current daemon
 ./x demo             put 1,000 events, kill the daemon in the middle, and account for every delivery
 ./x demo --zones 3   the same with three nodes under load; one is killed, one zone is cut off
@@ -227,8 +229,8 @@ schema_suite() {
 
 ruff() {
     python_env
-    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache benches/packet_relay.py deploy/release docs/examples/python \
-        tests/aws tests/audit tests/deployment tests/runner tests/supply_chain
+    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache benches/packet_relay.py clients/conformance clients/python deploy/release \
+        docs/examples/python tests/aws tests/audit tests/deployment tests/runner tests/supply_chain
 }
 
 check() {
@@ -238,11 +240,15 @@ check() {
     sh -n scripts/build-rocksdb
     sh -n scripts/fetch-schema-suite
     sh -n tests/aws/sdk/run
-    for script in docs/examples/go/build tests/peers/install-*; do sh -n "$script"; done
+    for script in clients/run clients/tools.sh clients/*/run docs/examples/go/build tests/aws/sdk/*/build tests/peers/install-*; do
+        sh -n "$script"
+    done
     say "Python"
     ruff format --check
     ruff check
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" --exclude /test_ tests/runner benches/packet_relay.py
+    say "client packages"
+    clients/run check
     # The first command fails if Go is missing, or older than the example needs.
     if (cd docs/examples/go && GOTOOLCHAIN=local go list -m) >/dev/null 2>&1; then
         say "Go"
@@ -566,7 +572,10 @@ tests() {
 
 build_tests() {
     say "building the programs and tests"
-    [ -z "${BASCULE_LONG:-}" ] || [ "$crates" != --workspace ] || planted_daemon
+    if [ -n "${BASCULE_LONG:-}" ] && [ "$crates" = --workspace ]; then
+        planted_daemon
+        rust_driver
+    fi
     targets=--tests
     [ "$crates" != --workspace ] || targets="--tests --bins"
     cargo build --locked $crates $targets --message-format json-render-diagnostics >"$run/build.json"
@@ -595,6 +604,18 @@ released_client() {
         ln "$examples/debug/examples/put_events" "$examples/debug/examples/follow_queue" "$run/$commit/"
         BASCULE_RELEASED_CLIENT="$run/$commit" cargo test --locked --workspace --test daemons releases::rust_client
     done
+}
+
+# Builds the programs and the Rust client's driver for the conformance suite.
+client_programs() {
+    programs
+    rust_driver
+}
+
+rust_driver() {
+    cargo build --locked $PROGRAM_PACKAGES -p bascule-api --features bascule-api/client --example conformance_driver
+    ln "$CARGO_TARGET_DIR/debug/examples/conformance_driver" "$run/conformance_driver"
+    export BASCULE_RUST_DRIVER="$run/conformance_driver"
 }
 
 started=$(date +%s)
@@ -681,6 +702,13 @@ aws-sdk)
     make_run_folder
     exclusive programs
     run_and_exit tests/aws/sdk/run "$BASCULED" "$@"
+    ;;
+clients)
+    setup
+    build_env
+    make_run_folder
+    exclusive client_programs
+    run_and_exit clients/run test "$@"
     ;;
 released-client)
     setup
