@@ -15,6 +15,7 @@ pub mod audit;
 pub mod backlog;
 pub mod backup;
 pub mod binaries;
+pub mod browser;
 pub mod certificates;
 pub mod chance;
 pub mod client;

@@ -3,11 +3,13 @@
 import json
 import subprocess
 import sys
+from pathlib import Path
 from urllib.parse import quote
 
 import crates
 
 PROGRAMS = ("bascule-cli", "bascule-daemon")
+CONSOLE_ASSETS = Path(__file__).resolve().parents[2] / "crates/console/assets"
 
 
 def reference(key):
@@ -28,6 +30,14 @@ def component(crate):
     return entry
 
 
+def htmx() -> dict[str, object]:
+    """The console's script, which is compiled into the daemon."""
+    [script] = CONSOLE_ASSETS.glob("htmx-*.min.js")
+    version = script.name.removeprefix("htmx-").removesuffix(".min.js")
+    entry = {"type": "library", "bom-ref": reference(("htmx.org", version)), "name": "htmx.org", "version": version}
+    return entry | {"licenses": [{"expression": "0BSD"}], "purl": f"pkg:npm/htmx.org@{version}"}
+
+
 def document(graph):
     roots = [key for key in graph if key[0] in PROGRAMS]
     used, pending = set(), set(roots)
@@ -41,7 +51,7 @@ def document(graph):
         "specVersion": "1.5",
         "version": 1,
         "metadata": {"component": product},
-        "components": [component(graph[key]) for key in sorted(used)],
+        "components": [*(component(graph[key]) for key in sorted(used)), htmx()],
         "dependencies": [{"ref": ref, "dependsOn": sorted(map(reference, keys))} for ref, keys in edges.items()],
     }
 

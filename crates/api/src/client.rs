@@ -211,6 +211,8 @@ stubs! {
     rotation admin::v1::rotation_client::RotationClient;
     /// The keys that sign role tokens.
     role_tokens admin::v1::role_tokens_client::RoleTokensClient;
+    /// Links to the web console.
+    console admin::v1::console_client::ConsoleClient;
     /// Signed heads and raw records of the audit logs.
     audit_proofs admin::v1::audit_proofs_client::AuditProofsClient;
     /// Users.

@@ -121,6 +121,7 @@ fn every_write_verb_is_declared_as_a_write() {
         "CheckPolicy",
         "CheckTargetHealth",
         "CreateBackup",
+        "CreateConsoleLink",
         "CreateEmergencyBackup",
         "Describe",
         "Explain",
@@ -182,6 +183,7 @@ fn responses_contain_no_secrets_except_a_generated_one() {
     for message in fields().keys().filter(|name| name.ends_with("Response")) {
         // A secret that the cluster generates must be returned once.
         let shown = [
+            ".bascule.admin.v1.CreateConsoleLinkResponse",
             ".bascule.iam.v1.CreateAccessKeyResponse",
             ".bascule.v1.IssueRegionLinkTokenResponse",
             ".bascule.v1.CreateWebhookSourceResponse",

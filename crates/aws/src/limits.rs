@@ -2,16 +2,6 @@
 
 /// Deadline of one API call. It exceeds the longest long poll.
 pub(crate) const CALL_LIMIT_MS: u64 = 30_000;
-/// Time for one HTTP request, from its headers until the response is ready. A request can make several API calls.
-pub(crate) const REQUEST_LIMIT_MS: u64 = 60_000;
-/// Time from the TLS handshake until the headers of the first request are complete.
-pub(crate) const FIRST_HEADERS_LIMIT_MS: u64 = 10_000;
-/// Time for an authenticated client to read a response and send the next headers. Load balancers often wait 60 s.
-pub(crate) const IDLE_LIMIT_MS: u64 = 65_000;
-/// Time for a client to read the last response on a connection.
-pub(crate) const CLOSE_LIMIT_MS: u64 = 2_000;
-/// Size of the request line and the headers.
-pub(crate) const HEADERS_LIMIT_BYTES: usize = 32 * 1_024;
 /// Length of the `Host` header: a DNS name and a port.
 pub(crate) const HOST_LIMIT_BYTES: usize = 260;
 /// Time for a request body to arrive.

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
 use std::sync::Arc;
 
+use bascule_ingress::limits::HTTP_REQUEST_LIMIT_MS;
 use bascule_model::id;
 use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
@@ -15,7 +16,6 @@ use bascule_model::time::Millis;
 use crate::errors::AwsError;
 use crate::limits::{
     CLOCK_SKEW_LIMIT_MS, REPLAY_ACCOUNT_LIMIT_ATTEMPTS, REPLAY_LIMIT_ATTEMPTS, REPLAY_ORIGIN_LIMIT_ATTEMPTS,
-    REQUEST_LIMIT_MS,
 };
 use crate::service::Request;
 use crate::sigv4::Signature;
@@ -122,7 +122,7 @@ impl ReplayCache {
     fn expire(&mut self, now: Millis) {
         // The margin covers requests that passed the time check and are still being authenticated.
         while let Some(oldest) = self.attempts.first_entry()
-            && oldest.key().0.plus(CLOCK_SKEW_LIMIT_MS + REQUEST_LIMIT_MS) < now
+            && oldest.key().0.plus(CLOCK_SKEW_LIMIT_MS + HTTP_REQUEST_LIMIT_MS) < now
         {
             let (account, origin) = oldest.remove();
             decrement(&mut self.account_counts, &account);

@@ -30,6 +30,7 @@ pub mod bus;
 pub mod certificate;
 pub mod cluster;
 pub mod connection;
+pub mod console;
 pub mod context;
 pub mod dead_letter;
 pub mod debug;
@@ -342,6 +343,8 @@ pub enum Noun {
     /// Collect what a report of a problem needs.
     #[command(subcommand)]
     Debug(debug::Verb),
+    /// Print a one-time link to the web console.
+    Console,
     /// Show your current identity.
     #[command(after_help = whoami::AFTER_HELP)]
     Whoami,
@@ -393,6 +396,7 @@ pub async fn run(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
 fn dispatch(noun: Noun, ctx: &mut CliContext) -> Pending<'_, CliOutcome> {
     match noun {
         Noun::Whoami => Box::pin(whoami::run(ctx)),
+        Noun::Console => Box::pin(console::run(ctx)),
         Noun::Schedule(verb) => Box::pin(schedule::run(verb, ctx)),
         Noun::ScheduleGroup(verb) => Box::pin(schedule_group::run(verb, ctx)),
         Noun::Discoverer(verb) => Box::pin(discoverer::run(verb, ctx)),

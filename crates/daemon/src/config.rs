@@ -9,6 +9,7 @@ use std::fmt;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+pub mod console;
 mod history;
 pub mod keys;
 pub mod layers;

@@ -14,7 +14,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bascule_aws::DevAccess;
+use bascule_ingress::logins::ConsoleLinks;
+use bascule_ingress::signed::Login;
 use bascule_model::ambient::{Clock, Entropy};
+use bascule_model::arn::Scope;
 
 use crate::certificates::{self, AUTHORITY, CertIssuer, RECEIVER, WriteMode};
 use crate::cluster_init::ADMINISTRATOR;
@@ -37,6 +40,9 @@ const CONTEXT: &str = "context.toml";
 const ADDRESSES: &str = "addresses";
 const DEFAULT_GRPC_PORT: u16 = 6470;
 const DEFAULT_AWS_PORT: u16 = 6471;
+const DEFAULT_CONSOLE_PORT: u16 = 6475;
+/// How long the printed link to the console works.
+const CONSOLE_LINK_MS: u64 = 24 * 3_600_000;
 
 /// The options of `basculed dev`.
 #[derive(Debug, Clone, Default)]
@@ -71,10 +77,11 @@ pub fn dev(options: DevOptions, variables: Vec<(String, String)>, injected_fault
     };
     let mut sources = sources(&home.path, &options, variables);
     let listen = config::read(&sources)?.listen;
-    let aws = listen.aws.unwrap_or_else(|| default_aws_address(listen));
-    sources.defaults.push(("listen.aws", aws.to_string()));
+    let aws = listen.aws.unwrap_or_else(|| default_address(listen, DEFAULT_AWS_PORT));
+    let console = listen.console.unwrap_or_else(|| default_address(listen, DEFAULT_CONSOLE_PORT));
+    sources.defaults.extend([("listen.aws", aws.to_string()), ("listen.console", console.to_string())]);
     let mut settings = config::read(&sources)?;
-    for address in [listen.grpc, listen.admin, aws] {
+    for address in [listen.grpc, listen.admin, aws, console] {
         if !address.ip().is_loopback() {
             return Err(Error::NotLoopback { address });
         }
@@ -84,8 +91,8 @@ pub fn dev(options: DevOptions, variables: Vec<(String, String)>, injected_fault
     let secret = aws_env::secret(&home.path)?;
     settings.dev_folder = Some(home.path.clone());
     settings.dev_access = Some(DevAccess { administrator: ADMINISTRATOR, secret, emulator: options.emulator });
-    let (path, region) = (home.path.clone(), folder.identity()?.scope.region().to_owned());
-    let bound = Box::new(move |addresses: &run::BoundAddresses| print_next_steps(&path, &region, addresses));
+    let (path, scope) = (home.path.clone(), folder.identity()?.scope);
+    let bound: run::OnBound = Box::new(move |addresses, links| print_next_steps(&path, &scope, addresses, links));
     run::run(RunOptions {
         settings,
         sources,
@@ -97,10 +104,11 @@ pub fn dev(options: DevOptions, variables: Vec<(String, String)>, injected_fault
     })
 }
 
-/// Takes port 6471 only next to the default gRPC port, so that several nodes can run without an `--aws` flag.
-fn default_aws_address(listen: ListenConfig) -> SocketAddr {
-    let usual = SocketAddr::new(listen.grpc.ip(), DEFAULT_AWS_PORT);
-    let is_assigned = listen.admin == usual || listen.peer == Some(usual);
+/// Takes the usual port only next to the default gRPC port, so that several nodes can run without more flags.
+fn default_address(listen: ListenConfig, port: u16) -> SocketAddr {
+    let usual = SocketAddr::new(listen.grpc.ip(), port);
+    let is_assigned =
+        [Some(listen.admin), listen.peer, listen.aws, listen.console, listen.region].contains(&Some(usual));
     let is_usual = listen.grpc.port() == DEFAULT_GRPC_PORT && usual.ip().is_loopback() && !is_assigned;
     if is_usual && TcpListener::bind(usual).is_ok() { usual } else { SocketAddr::new(usual.ip(), 0) }
 }
@@ -182,10 +190,16 @@ fn sources(home: &Path, options: &DevOptions, variables: Vec<(String, String)>) 
 }
 
 /// Writes the context file and prints the next steps.
-fn print_next_steps(home: &Path, region: &str, addresses: &run::BoundAddresses) -> Result<(), Error> {
+fn print_next_steps(
+    home: &Path,
+    scope: &Scope,
+    addresses: &run::BoundAddresses,
+    links: Option<&ConsoleLinks>,
+) -> Result<(), Error> {
     let path = home.join(ADDRESSES);
     fs::write(&path, format!("{} {}\n", addresses.grpc, addresses.admin)).map_err(file("written", &path))?;
-    let write_env = |aws| aws_env::write(home, &format!("https://{aws}"), region, &home.join(PKI).join(AUTHORITY));
+    let write_env =
+        |aws| aws_env::write(home, &format!("https://{aws}"), scope.region(), &home.join(PKI).join(AUTHORITY));
     let aws_steps = addresses.aws.map(write_env).transpose()?.unwrap_or_default();
     let context = home.join(CONTEXT);
     let endpoint = certificates::endpoint(&addresses.grpc.ip().to_string(), addresses.grpc.port());
@@ -193,8 +207,13 @@ fn print_next_steps(home: &Path, region: &str, addresses: &run::BoundAddresses) 
     let next = home.join("context.toml.next");
     data_dir::replace(&context, &next, text.as_bytes()).map_err(file("written", &context))?;
     let (context, receiver) = (context.display(), home.join(PKI).join(RECEIVER));
+    let link =
+        links.and_then(|links| links.create(&Login::of_dev_user(scope.account(), ADMINISTRATOR), CONSOLE_LINK_MS).ok());
+    let console = link
+        .map(|link| format!("Console: {}\n(The link works once. `bascule console` prints another.)\n", link.reveal()));
+    let console = console.unwrap_or_default();
     let words = format!(
-        "\nBascule is running in development mode. In another shell:\n\n  export BASCULE_CONTEXT={context}\n  bascule bus list\n\n{aws_steps}Metrics: http://{}/metrics\nLocal HTTPS receivers can use the certificate {} and its key.\n\n",
+        "\nBascule is running in development mode. In another shell:\n\n  export BASCULE_CONTEXT={context}\n  bascule bus list\n\n{aws_steps}{console}Metrics: http://{}/metrics\nLocal HTTPS receivers can use the certificate {} and its key.\n\n",
         addresses.admin,
         receiver.display()
     );

@@ -36,6 +36,7 @@ use crate::system::System;
 
 mod admin;
 mod admission;
+mod api_listeners;
 mod archive_check;
 mod args;
 mod audit_anchors;

@@ -6,24 +6,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use opentelemetry::metrics::Meter;
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 
 use bascule_delivery::service::{self, Service};
-use bascule_history::explain::Explainer;
-use bascule_ingress::audit_logs::AuditLogs;
-use bascule_ingress::listener::{ConnectionLimits, grpc};
-use bascule_ingress::services::Services;
-use bascule_ingress::signed::SignedApi;
-use bascule_ingress::stack::{self, Stack};
 use bascule_model::ambient::TaskKind;
 use bascule_replication::groups::Groups;
 use bascule_routing::freshness;
 use bascule_routing::keys::maintenance::KeyMaintenance;
 use bascule_routing::view_store::ViewStore;
 
+use crate::api_listeners::{self, ApiListeners, bind_if_set};
 use crate::audit_bus::AuditBusPublisher;
-use crate::backup::create::BackupService;
 use crate::base_services::BaseServices;
 use crate::bootstrap::Bootstrap;
 use crate::cluster_init;
@@ -46,10 +39,8 @@ use crate::telemetry::{self, metrics::MetricsRegistry};
 /// The services of a running node.
 pub struct RunningNode {
     services: BaseServices,
-    /// The bound gRPC address.
-    pub grpc: SocketAddr,
-    /// The bound address of the AWS endpoint, if enabled.
-    pub aws: Option<SocketAddr>,
+    /// The listeners of the API.
+    pub api: ApiListeners,
     /// The bound address for linked regions, if enabled.
     pub region: Option<SocketAddr>,
     /// The cluster-wide revocation status.
@@ -57,7 +48,6 @@ pub struct RunningNode {
     observers: Observers,
     /// The evaluation of alarms, and the discovery of schemas.
     tasks: [ServiceHandle; 2],
-    ingress: ServiceHandle,
     links: ServiceHandle,
     delivery: ServiceHandle,
     freshness: ServiceHandle,
@@ -92,13 +82,8 @@ impl RunningNode {
         let (shards, clock) = (bootstrap.identity.shards(), Arc::clone(&env.clock));
         crate::archive_check::start(shards, &databases.tables, &services.groups, clock, meter, runtimes.tasks()).await;
         let delivery = delivery_service(settings, bootstrap, databases, &services, env, meter, runtimes);
-        let open_api = async || {
-            let (grpc_socket, grpc) = bind("listen.grpc", settings.listen.grpc).await?;
-            let (aws_socket, aws) = bind_if_set("listen.aws", settings.listen.aws).await?.unzip();
-            let (sockets, behind) = ((grpc_socket, aws_socket), (&services, &delivery, &observers));
-            let ingress = serve_api(settings, bootstrap, behind, sockets, env, meter, runtimes);
-            Ok::<_, Error>((grpc, aws, ingress))
-        };
+        let behind = (&services, &delivery, &observers);
+        let open_api = || Box::pin(api_listeners::open(settings, bootstrap, behind, env, meter, runtimes));
         let mut early_api = None;
         let confirmed = {
             let mut begin =
@@ -122,7 +107,7 @@ impl RunningNode {
         rotation::start(rotated, bootstrap, &services, meter, runtimes.tasks());
         start_member_tasks(settings, folder, bootstrap, &services, meter, runtimes);
         let freshness = start_view_tasks(folder, bootstrap, &services, env, meter, runtimes);
-        let (grpc, aws, ingress) = match early_api {
+        let api = match early_api {
             Some(api) => api,
             None => open_api().await?,
         };
@@ -132,7 +117,7 @@ impl RunningNode {
         let revocations = Arc::clone(&enforcer.status);
         let alarms = observers.start_alarms(&services, env, meter, runtimes);
         let tasks = [alarms, observers.start_discovery(&services, runtimes)];
-        Ok(Self { services, grpc, aws, region, revocations, observers, tasks, ingress, links, delivery, freshness })
+        Ok(Self { services, api, region, revocations, observers, tasks, links, delivery, freshness })
     }
 
     /// Returns the groups and the view, for readiness checks.
@@ -143,13 +128,13 @@ impl RunningNode {
 
     /// Stops the API, then deliveries, then the groups. Returns `false` if any stage times out.
     pub async fn stop(self, limit: Duration) -> bool {
-        let Self { services, observers, tasks, ingress, links, delivery, freshness, .. } = self;
+        let Self { services, observers, tasks, api, links, delivery, freshness, .. } = self;
         tracing::info!("no longer accepting calls");
         services.audit.stopping();
         tasks.iter().for_each(ServiceHandle::signal);
         let eighth = limit / 8;
         // Calls get the largest share, because a queue receive can wait for 20 s.
-        let stopped = tokio::join!(ingress.stop(eighth * 5), links.stop(eighth * 5));
+        let stopped = tokio::join!(api.handle.stop(eighth * 5), links.stop(eighth * 5));
         let mut orderly = log_stop("calls", stopped == (true, true));
         orderly &= log_stop("deliveries", delivery.stop(eighth * 2).await);
         observers.stop_delivery_log().await;
@@ -325,135 +310,4 @@ fn delivery_service(
         meter: meter.clone(),
     };
     Service::new(settings, ports)
-}
-
-async fn bind(key: &'static str, address: SocketAddr) -> Result<(TcpListener, SocketAddr), Error> {
-    let failed = |source| Error::Socket { key, address, source };
-    let socket = TcpListener::bind(address).await.map_err(failed)?;
-    let bound = socket.local_addr().map_err(failed)?;
-    Ok((socket, bound))
-}
-
-async fn bind_if_set(
-    key: &'static str,
-    address: Option<SocketAddr>,
-) -> Result<Option<(TcpListener, SocketAddr)>, Error> {
-    let Some(address) = address else { return Ok(None) };
-    bind(key, address).await.map(Some)
-}
-
-/// Collects what the handlers use.
-fn api_services(
-    settings: &Settings,
-    bootstrap: &Bootstrap,
-    (services, delivery, observers): (&BaseServices, &Service, &Observers),
-    env: &Env,
-    meter: &Meter,
-    runtimes: &Runtimes,
-) -> Services {
-    Services {
-        view_store: Arc::clone(&services.view_store),
-        put: Arc::clone(&services.put),
-        crypto: Arc::clone(&bootstrap.payload_crypto),
-        propose: services.auditor.wrap(Arc::clone(&services.groups) as _),
-        leaders: Arc::clone(&services.leaders),
-        handles: Arc::clone(&bootstrap.keys.handles),
-        sessions: Arc::clone(&bootstrap.keys.sessions),
-        audit_logs: AuditLogs::new(Arc::clone(&services.audit_copies) as _, runtimes.tasks()),
-        root_keys: Arc::clone(&bootstrap.keys.root),
-        token_issuer: services.token_issuer.clone(),
-        backups: Arc::new(BackupService::new(bootstrap, services, env, meter, runtimes.tasks())),
-        clock: Arc::clone(&env.clock),
-        spawn: runtimes.tasks(),
-        probe: delivery.probe(),
-        nodes: Arc::clone(&services.groups) as _,
-        regions: Arc::clone(&services.regions.status) as _,
-        recent_events: Arc::clone(&observers.history) as _,
-        history: Arc::new(Explainer::new(
-            Arc::clone(&observers.history),
-            Arc::clone(&services.leaders),
-            Arc::clone(&env.clock),
-            runtimes.tasks(),
-        )),
-        metrics: Arc::clone(&observers.metrics) as _,
-        log_outputs: observers.log_outputs(settings),
-        key_status: Arc::clone(&services.key_status),
-        expiring_certs: Arc::clone(bootstrap.renewal.expiring()),
-        recorder: bootstrap.recorder.clone(),
-        lend_aws_credentials: settings.delivery.lend_aws_credentials.as_slice().into(),
-    }
-}
-
-fn serve_api(
-    settings: &Settings,
-    bootstrap: &Bootstrap,
-    behind @ (services, ..): (&BaseServices, &Service, &Observers),
-    (grpc_socket, aws_socket): (TcpListener, Option<TcpListener>),
-    env: &Env,
-    meter: &Meter,
-    runtimes: &Runtimes,
-) -> ServiceHandle {
-    let admission = stack::StackSettings {
-        scope: settings.node.scope.clone(),
-        auditor: Arc::clone(&services.auditor),
-        calls_limit: settings.limits.calls,
-        principal_calls_per_second: settings.limits.principal_calls_per_second,
-        bus_rates: Arc::clone(&services.bus_rates),
-    };
-    let view_store = Arc::clone(&services.view_store);
-    let api_services = api_services(settings, bootstrap, behind, env, meter, runtimes);
-    let (tls, sessions) = (Arc::clone(&bootstrap.tls), Arc::clone(&bootstrap.keys.sessions));
-    let stack = Arc::new(Stack::new(
-        &admission,
-        tls,
-        sessions,
-        view_store,
-        Arc::clone(&api_services.nodes),
-        Arc::clone(&env.clock),
-        meter,
-    ));
-    let listener = |socket| grpc::ListenerOptions {
-        socket,
-        tls: Arc::clone(&bootstrap.tls),
-        stack: Arc::clone(&stack),
-        services: api_services.clone(),
-        connections_limit: settings.limits.connections,
-        bounds: ConnectionLimits {
-            address_limit_connections: settings.limits.address_connections,
-            age_limit_ms: settings.limits.connection_age_ms,
-        },
-        proxies: settings.proxies.clone(),
-        spawn: runtimes.tasks(),
-        meter: meter.clone(),
-    };
-    let endpoint = || bascule_aws::EndpointOptions {
-        region: bootstrap.identity.scope.region().to_owned(),
-        http: bootstrap.outbound.https(),
-        dev: settings.dev_access.clone(),
-        index_key: Arc::clone(&bootstrap.index_key),
-    };
-    let aws = aws_socket.map(|socket| (listener(socket), endpoint()));
-    let (grpc, responses) = (listener(grpc_socket), SignedApi::new(&stack, &api_services));
-    services.responder.connect(&responses);
-    ServiceHandle::start(&*runtimes.tasks(), TaskKind::Listener, |stop| async move {
-        run_listeners(grpc, aws, stop).await;
-        // Responses can call the API until here.
-        drop(responses);
-    })
-}
-
-async fn run_listeners(
-    options: grpc::ListenerOptions,
-    aws: Option<(grpc::ListenerOptions, bascule_aws::EndpointOptions)>,
-    stop: watch::Receiver<bool>,
-) {
-    let https = async {
-        if let Some((listener, endpoint)) = aws {
-            bascule_aws::serve(listener, endpoint, stop.clone()).await;
-        }
-        Ok(())
-    };
-    if let Err(error) = tokio::try_join!(grpc::serve(options, stop.clone()), https) {
-        tracing::error!(error = &error as &dyn std::error::Error, "the gRPC listener failed");
-    }
 }

@@ -14,10 +14,12 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use bascule_ingress::audit::Auditor;
+use bascule_ingress::logins::ConsoleLinks;
 use bascule_model::ambient::TaskKind;
 use bascule_replication::groups::stop_cause::StopCauseSlot;
 
 use crate::admin::{self, Admin};
+use crate::api_listeners::ApiAddresses;
 use crate::audit_copies;
 use crate::bootstrap::{self, Bootstrap};
 use crate::cert_watcher::CertWatcher;
@@ -66,8 +68,8 @@ pub struct RunOptions {
     pub bound: Option<OnBound>,
 }
 
-/// A callback that receives the bound addresses.
-pub type OnBound = Box<dyn FnOnce(&BoundAddresses) -> Result<(), Error>>;
+/// A callback that receives the bound addresses, and the links to the console.
+pub type OnBound = Box<dyn FnOnce(&BoundAddresses, Option<&ConsoleLinks>) -> Result<(), Error>>;
 
 /// The bound listen addresses.
 #[derive(Debug, Clone, Copy)]
@@ -76,6 +78,8 @@ pub struct BoundAddresses {
     pub grpc: SocketAddr,
     /// The address of the AWS endpoint, if enabled.
     pub aws: Option<SocketAddr>,
+    /// The address of the console, if enabled.
+    pub console: Option<SocketAddr>,
     /// The address for linked regions, if enabled.
     pub region: Option<SocketAddr>,
     /// The address for health checks and metrics.
@@ -124,8 +128,8 @@ fn run_with_restarts(mut options: RunOptions, env: &Env, levels: &LogLevelHandle
         }
         if let Some(addresses) = state.addresses {
             // Reuse the bound ports so that clients and peers can reconnect even if port 0 was configured.
-            let ListenConfig { grpc, aws, peer, region, admin, .. } = &mut options.settings.listen;
-            (*aws, *region) = (addresses.aws, addresses.region);
+            let ListenConfig { grpc, aws, console, peer, region, admin, .. } = &mut options.settings.listen;
+            (*aws, *console, *region) = (addresses.aws, addresses.console, addresses.region);
             (*grpc, *admin, *peer) = (addresses.grpc, addresses.admin, state.peer.or(*peer));
             // `--accept-loss` applies only to the first start.
             options.loss = LossPolicy::Refuse;
@@ -258,8 +262,8 @@ impl NodeRun<'_> {
                 }
             }
         };
-        let RunningNode { grpc, aws, region, .. } = started.running_node;
-        let addresses = BoundAddresses { grpc, aws, region, admin };
+        let ApiAddresses { grpc, aws, console } = started.running_node.api.addresses;
+        let addresses = BoundAddresses { grpc, aws, console, region: started.running_node.region, admin };
         let services = started.running_node.services();
         let _ = context.revocations.set(Arc::clone(&started.running_node.revocations));
         let _ = context.auditor.set(Arc::clone(&services.auditor));
@@ -267,7 +271,7 @@ impl NodeRun<'_> {
         let clock = Arc::clone(&context.env.clock);
         context.readiness.serving(services, started.bootstrap.identity.groups as usize, clock);
         if let Some(bound) = self.options.bound.take() {
-            bound(&addresses)?;
+            bound(&addresses, started.running_node.api.console_links.as_deref())?;
         }
         self.print_ready(&addresses);
         context.notify.ready();
@@ -429,11 +433,11 @@ impl NodeRun<'_> {
     /// Prints the ready line, the only output on stdout.
     fn print_ready(&self, addresses: &BoundAddresses) {
         let data = serde_json::Value::String(self.options.settings.node.data.display().to_string());
-        let BoundAddresses { grpc, aws, region, admin } = addresses;
-        let aws = aws.map(|aws| format!(",\"aws\":\"{aws}\"")).unwrap_or_default();
-        let region = region.map(|region| format!(",\"region\":\"{region}\"")).unwrap_or_default();
+        let BoundAddresses { grpc, aws, console, region, admin } = *addresses;
+        let optional = [("aws", aws), ("console", console), ("region", region)].into_iter();
+        let optional: String = optional.filter_map(|(name, at)| Some(format!(",\"{name}\":\"{}\"", at?))).collect();
         let line =
-            format!("{{\"event\":\"ready\",\"grpc\":\"{grpc}\",\"admin\":\"{admin}\",\"data\":{data}{aws}{region}}}");
+            format!("{{\"event\":\"ready\",\"grpc\":\"{grpc}\",\"admin\":\"{admin}\",\"data\":{data}{optional}}}");
         let mut out = std::io::stdout().lock();
         if let Err(error) = writeln!(out, "{line}").and_then(|()| out.flush()) {
             tracing::warn!(%error, "cannot write to stdout");
@@ -522,6 +526,7 @@ fn changed_sections(now: &Settings, next: &Settings) -> Vec<&'static str> {
     let pairs = [
         ("node", now.node != next.node),
         ("listen", now.listen != next.listen),
+        ("console", now.console != next.console),
         ("peers", now.peers != next.peers),
         ("tls", now.tls.operators != next.tls.operators),
         (

@@ -13,7 +13,7 @@ use crate::config::Settings;
 use crate::error::Error;
 use crate::key_providers;
 
-/// Checks the providers' credentials, the local keys and the CA's key.
+/// Checks the providers' credentials, the local keys, the CA's key and the console's client secret.
 ///
 /// # Errors
 /// Fails if the provider file is invalid, or if one of these files is open to all users.
@@ -30,7 +30,9 @@ pub fn check(settings: &Settings) -> Result<(), Error> {
     let in_folder = settings.key_folder.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
     let local_keys = in_folder.filter(|path| path.extension().is_some_and(|extension| extension == "key"));
     let authority = (!settings.tls.external).then(|| settings.tls.folder.join(AUTHORITY_KEY));
-    for path in credentials.into_iter().chain(local_keys).chain(authority) {
+    for path in
+        credentials.into_iter().chain(local_keys).chain(authority).chain(settings.console.secret_file().cloned())
+    {
         let mode = path.metadata().map_or(0, |metadata| metadata.mode() & 0o7777);
         if is_open_to_all(mode) {
             return Err(Error::SecretExposed { path, mode });

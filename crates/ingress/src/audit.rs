@@ -23,7 +23,7 @@ mod summaries;
 pub use auditor::Auditor;
 pub use call::CallAudit;
 pub(crate) use call::{begin, note, note_decision, required};
-pub(crate) use connection::Connection;
+pub(crate) use connection::{Connection, TlsDetails};
 pub use facts::clean;
 pub(crate) use operations::is_data;
 pub(crate) use outcome::Failure;

@@ -21,6 +21,7 @@ pub mod key_status;
 pub mod limits;
 pub mod listener;
 pub mod log_deliveries;
+pub mod logins;
 pub mod metrics;
 pub mod operation;
 mod page;

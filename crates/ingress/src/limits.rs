@@ -347,3 +347,28 @@ pub const LINK_AGE_LIMIT_SECONDS: u32 = 14 * 86_400;
 pub const LINK_TOKEN_LIFETIME_MS: u64 = 24 * 3_600_000;
 /// How long after its expiry a link token can be redeemed. Only the sender's clock decides whether it still pairs.
 pub const LINK_TOKEN_GRACE_MS: u64 = 3_600_000;
+
+/// Time for one HTTP request, from its headers until the response is ready. A request can make several API calls.
+pub const HTTP_REQUEST_LIMIT_MS: u64 = 60_000;
+/// Time from the handshake until the headers of the first HTTP request are complete.
+pub const HTTP_FIRST_HEADERS_LIMIT_MS: u64 = 10_000;
+/// Time for a client to read an HTTP response and send the next headers. Load balancers often wait 60 s.
+pub const HTTP_IDLE_LIMIT_MS: u64 = 65_000;
+/// Time for a client to read the last HTTP response on a connection.
+pub const HTTP_CLOSE_LIMIT_MS: u64 = 2_000;
+/// Size of an HTTP request's first line and headers.
+pub const HTTP_HEADERS_LIMIT_BYTES: usize = 32 * 1_024;
+/// Size of the body of a browser's request.
+pub const FORM_LIMIT_BYTES: usize = 128 * 1_024;
+/// Time for that body to arrive.
+pub const FORM_LIMIT_MS: u64 = 10_000;
+/// Concurrent connections of browsers.
+pub const BROWSERS_LIMIT_CONNECTIONS: usize = 512;
+/// How long a link to the console can be used.
+pub const CONSOLE_LINK_LIMIT_MS: u64 = 300_000;
+/// Links to the console that are not used yet, and separately its sessions.
+pub const LOGINS_LIMIT_COUNT: usize = 4_096;
+/// The same for one user or web identity. A further one replaces the oldest.
+pub const ORIGIN_LOGINS_LIMIT_COUNT: usize = 16;
+/// How long a session of the console lasts.
+pub const CONSOLE_SESSION_LIMIT_SECONDS: u32 = 8 * 3_600;

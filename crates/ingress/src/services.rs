@@ -35,6 +35,7 @@ use crate::errors;
 use crate::history::EventHistory;
 use crate::key_status::KeyStatus;
 use crate::limits::CONFLICTS_LIMIT_COUNT;
+use crate::logins::ConsoleLinks;
 use crate::metrics::MetricSource;
 use crate::policy_review::PolicyReview;
 use crate::recent_events::RecentEvents;
@@ -64,6 +65,8 @@ pub struct Services {
     pub root_keys: Arc<RootKeys>,
     /// Issues role tokens, if the node has the setting for it.
     pub token_issuer: Option<Arc<TokenIssuer>>,
+    /// The links to this node's console, if it has one.
+    pub console_links: Option<Arc<ConsoleLinks>>,
     /// Creates backups.
     pub backups: Arc<dyn Backups>,
     /// The clock.

@@ -4,6 +4,7 @@
 //! Out: a caller that can make API calls and get temporary credentials.
 //! Never: an error that reveals whether a key exists.
 
+mod browser;
 mod for_rule;
 mod temporary;
 
@@ -23,6 +24,7 @@ use crate::services::Services;
 use crate::stack::{Answer, AuthenticatedPrincipal, Claims, ClientInfo, Incoming, Signer, Stack, Subject};
 use crate::{audit, errors};
 
+pub use browser::{Browser, Login};
 pub use for_rule::{RESPONSE_LISTENER, RuleSession};
 pub use temporary::{RoleCredentials, TemporaryCredentials};
 

@@ -50,6 +50,8 @@ pub(crate) struct LoadedServerTls {
     pub(crate) config: Arc<ServerConfig>,
     /// For HTTP/1.1 with an optional client certificate.
     https: Arc<ServerConfig>,
+    /// For HTTP/1.1 without a client certificate. A request for one would make browsers show a dialog.
+    browsers: Arc<ServerConfig>,
     /// The extra configurations of a peer listener.
     pub(crate) peering: Option<PeerConfigs>,
     verifier: Arc<dyn ClientCertVerifier>,
@@ -158,6 +160,14 @@ impl ServerTls {
     /// Fails like [`ServerTls::accept`]. A certificate that is sent must be valid.
     pub async fn accept_https(&self, tcp: TcpStream, limit: Duration) -> Result<(TlsStream, Option<TlsPeer>), Error> {
         self.accept_with(tcp, limit, |loaded| &loaded.https).await
+    }
+
+    /// Like [`ServerTls::accept_https`], but does not ask for a client certificate.
+    ///
+    /// # Errors
+    /// Fails like [`ServerTls::accept`].
+    pub async fn accept_browser(&self, tcp: TcpStream, limit: Duration) -> Result<TlsStream, Error> {
+        Ok(self.accept_with(tcp, limit, |loaded| &loaded.browsers).await?.0)
     }
 
     async fn accept_with(
@@ -295,11 +305,24 @@ impl LoadedServerTls {
         let config = without_resumption(builder.with_single_cert(chain, key).map_err(key_pair_error)?, protocols);
         let optional =
             versioned(versions, clock)?.with_client_cert_verifier(Arc::new(OptionalClient(Arc::clone(&verifier))));
-        let https = without_resumption(
-            optional.with_cert_resolver(Arc::clone(&config.cert_resolver)),
-            vec![b"http/1.1".to_vec()],
-        );
-        Ok(Self { config, https, peering, verifier, denied, leaf, crls_until_unix_s, roots_until_unix_s, generation })
+        let [https, browsers] = [optional, versioned(versions, clock)?.with_no_client_auth()].map(|builder| {
+            without_resumption(
+                builder.with_cert_resolver(Arc::clone(&config.cert_resolver)),
+                vec![b"http/1.1".to_vec()],
+            )
+        });
+        Ok(Self {
+            config,
+            https,
+            browsers,
+            peering,
+            verifier,
+            denied,
+            leaf,
+            crls_until_unix_s,
+            roots_until_unix_s,
+            generation,
+        })
     }
 }
 

@@ -135,11 +135,7 @@ impl Server {
         let memory = memory_of(&memories, &region);
         let peer = LinkPeer { region, cluster: peer.cluster, ca: peer.ca, address };
         let session = Arc::new(Session { server: self, peer, own_ca, memory });
-        Ok(Established {
-            stream,
-            caller: None,
-            serve: Box::new(move |stream, client| Box::pin(session.serve(stream, client))),
-        })
+        Ok(Established::new(stream, None, move |stream, client| Box::pin(session.serve(stream, client))))
     }
 }
 

@@ -32,6 +32,7 @@ const TEXTLESS: &[&str] = &[
     "bascule.admin.v1.Cluster/HoldUpgrade",
     "bascule.admin.v1.Cluster/ListJoinTokens",
     "bascule.admin.v1.Cluster/ResumeUpgrade",
+    "bascule.admin.v1.Console/CreateConsoleLink",
     "bascule.admin.v1.Quotas/DescribeQuotas",
     "bascule.admin.v1.RoleTokens/DescribeRoleTokenIssuer",
     "bascule.admin.v1.RoleTokens/RotateRoleTokenKey",

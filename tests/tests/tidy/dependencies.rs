@@ -17,7 +17,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("routing", &["statemachine", "pattern", "policy", "schema", "keyring", "model"]),
     ("audit", &["statemachine", "keyring", "model"]),
     ("audit-store", &["audit", "storage", "keyring", "model"]),
-    ("console", &["api", "model"]),
+    ("console", &["oidc", "ingress", "egress", "api", "keyring", "model"]),
     ("egress", &["keyring", "pki", "model"]),
     ("adapters", &["targets", "egress", "routing", "api", "keyring", "model"]),
     ("targets", &["egress", "routing", "api", "statemachine", "keyring", "pki", "model"]),

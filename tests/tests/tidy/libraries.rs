@@ -51,7 +51,7 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
         Only(&["telemetry", "regions", "history", "adapters", "statemachine", "api", "replication", "targets"]),
         "canonical encoding and the API",
     ),
-    ("prost-types", Only(&["aws", "api"]), "well-known protobuf types of the API"),
+    ("prost-types", Only(&["aws", "api", "console"]), "well-known protobuf types of the API"),
     ("tonic", Only(&["telemetry", "api", "ingress", "replication", "targets", "cli"]), "where gRPC is spoken"),
     ("tonic-prost", Only(&["api"]), "generated code names it"),
     ("tonic-prost-build", Only(&["api"]), "generates that code"),
@@ -62,7 +62,8 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("tonic-health", Only(&["ingress"]), "the standard health service"),
     ("tonic-reflection", Only(&["ingress"]), "the standard reflection service"),
     ("tower", Only(&["egress", "ingress"]), "the stack's bytes tier, and the connector of the HTTP client"),
-    ("axum", Only(&["ingress", "console", "daemon"]), "HTTP listeners, pages, the admin listener"),
+    ("axum", Only(&["ingress", "daemon"]), "HTTP listeners, the admin listener"),
+    ("maud", Only(&["console"]), "HTML that is checked when compiled, and escaped by default"),
     (
         "http",
         Only(&[
@@ -101,12 +102,14 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("httpdate", Only(&["targets"]), "`Retry-After` may be a date"),
     (
         "percent-encoding",
-        Only(&["telemetry", "adapters", "egress", "aws", "webhooks", "targets", "schema"]),
+        Only(&["telemetry", "adapters", "egress", "aws", "webhooks", "targets", "schema", "console"]),
         "path values, queries, forms, and references in schemas",
     ),
     (
         "serde_json",
         Only(&[
+            "console",
+            "oidc",
             "telemetry",
             "regions",
             "history",
@@ -133,12 +136,25 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ),
     (
         "base64",
-        Only(&["telemetry", "adapters", "providers", "aws", "api", "ingress", "targets", "cli", "pki", "audit"]),
+        Only(&[
+            "telemetry",
+            "adapters",
+            "providers",
+            "aws",
+            "api",
+            "ingress",
+            "targets",
+            "cli",
+            "pki",
+            "audit",
+            "oidc",
+            "console",
+        ]),
         "an edge's spelling of bytes, and of join tokens",
     ),
     (
         "hex",
-        Only(&["egress", "providers", "aws", "keyring", "ingress", "cli", "audit"]),
+        Only(&["egress", "providers", "aws", "keyring", "ingress", "cli", "audit", "console"]),
         "an edge's spelling of bytes, and names of key files",
     ),
     ("sha2", Only(&["model", "statemachine", "audit"]), "ids and state hashes need a pure hash"),

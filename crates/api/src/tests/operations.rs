@@ -340,6 +340,7 @@ pub(super) const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
         ],
     ),
     ("bascule.admin.v1.Certificates", &[("RevokeCertificate", true), ("ListRevokedCertificates", false)]),
+    ("bascule.admin.v1.Console", &[("CreateConsoleLink", false)]),
     ("bascule.admin.v1.RoleTokens", &[("DescribeRoleTokenIssuer", false), ("RotateRoleTokenKey", true)]),
     ("bascule.admin.v1.Rotation", &[("StartRotation", true), ("DescribeRotation", false), ("RetireOldKeys", true)]),
     (

@@ -15,6 +15,7 @@ use crate::limits::{
 pub const SECTIONS: &[(&str, &str)] = &[
     ("node", "The identity of the node and its cluster."),
     ("listen", "Listen addresses."),
+    ("console", "The web console, which `listen.console` turns on."),
     ("peers", "Addresses used between the nodes of the cluster."),
     ("tls", "Certificates and client authentication."),
     ("keys", "The root key and the providers of customer-managed keys."),
@@ -68,6 +69,10 @@ pub const KEYS: &[ConfigKey] = &[
         "The listen address of the HTTPS endpoint for AWS SDKs and tools, usually on port 6471. It uses the same \
          server certificate as gRPC. If unset, the endpoint is off.",
     ),
+    ConfigKey::new("listen.console", Address, Unset).about(
+        "The listen address of the web console, usually on port 6475. It uses plain HTTP on a loopback address, and \
+         otherwise HTTPS with the same server certificate as gRPC. If unset, the console is off.",
+    ),
     ConfigKey::new("listen.peer", Address, Value("127.0.0.1:6473")).about(
         "The listen address for peers and joining nodes. Peers authenticate with certificates from the \
          cluster CA. `basculed dev` opens this listener only if the key is set.",
@@ -78,8 +83,8 @@ pub const KEYS: &[ConfigKey] = &[
     ),
     ConfigKey::new("listen.proxy_protocol_from", Texts, Value("")).about(
         "The addresses or ranges of load balancers that send the PROXY protocol, version 1 or 2, to `listen.grpc`, \
-         `listen.aws` and `listen.region`. A connection from them must start with its header, and policies, audit \
-         records and limits then use the address in it.",
+         `listen.aws`, `listen.console` and `listen.region`. A connection from them must start with its header, and \
+         policies, audit records and limits then use the address in it.",
     ),
     ConfigKey::new("listen.admin", Address, Value("127.0.0.1:6472"))
         .about("The listen address for `/healthz`, `/readyz` and `/metrics`. Uses plain HTTP without authentication."),
@@ -89,6 +94,19 @@ pub const KEYS: &[ConfigKey] = &[
         "Whether `/metrics` includes the metrics of accounts, buses and rules, whose labels show their names to anyone \
          who can reach `listen.admin`. The API and OTLP have them either way.",
     ),
+    ConfigKey::new("console.url", Text, Unset).about(
+        "Where browsers reach this node's console, as `https://HOST[:PORT]`. Links and the OIDC redirect use it. The \
+         default is the listener's address on loopback, and otherwise its port at the first of `tls.names`.",
+    ),
+    ConfigKey::new("console.oidc_issuer", Text, Unset).about(
+        "The URL of the OpenID Connect provider with which people log in. It must be registered in the account of \
+         each role. If unset, only links from `bascule console` log in.",
+    ),
+    ConfigKey::new("console.oidc_client_id", Text, Unset).about("The console's client id at that provider."),
+    ConfigKey::new("console.oidc_client_secret_file", Path, Unset)
+        .about("A file with the client secret, which is read at each login. A public client needs none."),
+    ConfigKey::new("console.oidc_roles", Texts, Value(""))
+        .about("The ARNs of the roles that the login page offers. A role's trust policy decides who gets it."),
     ConfigKey::new("peers.address", Text, Unset).about(
         "The `host:port` at which other nodes reach this node. Required if `listen.peer` is a wildcard \
          address such as `0.0.0.0`. Defaults to `listen.peer`.",

@@ -20,6 +20,7 @@ use bascule_storage::tables::Compression;
 use bascule_targets::role_tokens::documents::check_url;
 use tracing::Level;
 
+use crate::config::console::ConsoleConfig;
 use crate::config::layers::{ConfigValue, LayeredValues};
 use crate::config::otlp::OtlpConfig;
 use crate::config::reader::SettingsReader;
@@ -44,6 +45,8 @@ pub struct Settings {
     pub listen: ListenConfig,
     /// `[listen] proxy_protocol_from`.
     pub proxies: TrustedProxies,
+    /// `[console]`.
+    pub console: ConsoleConfig,
     /// `[peers]`.
     pub peers: PeersConfig,
     /// `[tls]`.
@@ -102,6 +105,8 @@ pub struct ListenConfig {
     pub grpc: SocketAddr,
     /// The address of the AWS endpoint, if enabled.
     pub aws: Option<SocketAddr>,
+    /// The address of the web console, if enabled.
+    pub console: Option<SocketAddr>,
     /// The address for peers. `None` in `dev` unless set explicitly.
     pub peer: Option<SocketAddr>,
     /// The address for linked regions, if enabled.
@@ -225,7 +230,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
     let mut reading = SettingsReader { values };
     let node = reading.node();
     let (listen, proxies) = (reading.listen(), reading.proxies());
-    let peers = reading.peers(listen.peer);
+    let (peers, console) = (reading.peers(listen.peer), reading.console(listen.console));
     let tls = reading.tls();
     let root_key = reading.path("keys.root");
     let (key_folder, key_providers) = (reading.maybe_path("keys.folder"), reading.maybe_path("keys.providers"));
@@ -267,6 +272,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
             node,
             listen,
             proxies,
+            console,
             peers,
             tls,
             key_folder: key_folder.unwrap_or_else(|| root_key.with_file_name("managed")),
@@ -332,7 +338,8 @@ impl SettingsReader {
         let (aws, region) = (self.maybe_address("listen.aws"), self.maybe_address("listen.region"));
         let admin_bus_metrics =
             matches!(self.values.take("listen.admin_bus_metrics"), Some((ConfigValue::Flag(true), _)));
-        ListenConfig { grpc: grpc.0, aws, peer, region, admin, admin_bus_metrics }
+        let console = self.maybe_address("listen.console");
+        ListenConfig { grpc: grpc.0, aws, console, peer, region, admin, admin_bus_metrics }
     }
 
     fn proxies(&mut self) -> TrustedProxies {

@@ -245,7 +245,8 @@ fn example_config_is_valid_and_lists_every_default() {
 
 /// Returns the `key = value` of a commented-out line in the example.
 fn commented(line: &str) -> Option<&str> {
-    let starts = ["address = ", "aws = ", "endpoint = ", "region = ", "token_issuer = "];
+    let starts =
+        ["address = ", "aws = ", "console = ", "endpoint = ", "oidc_", "region = ", "token_issuer = ", "url = "];
     line.strip_prefix("# ").filter(|rest| rest.contains(" = \"/") || starts.iter().any(|start| rest.starts_with(start)))
 }
 
@@ -256,7 +257,11 @@ fn commented_out_example_settings_are_valid() {
     let uncommented: Vec<&str> = text
         .lines()
         .map(|line| commented(line).unwrap_or(line))
-        .map(|line| if line == "operators = []" { "operators = [\"spiffe://a/b\"]" } else { line })
+        .map(|line| match line {
+            "operators = []" => "operators = [\"spiffe://a/b\"]",
+            "oidc_roles = []" => "oidc_roles = [\"arn:aws:iam::000000000000:role/a\"]",
+            _ => line,
+        })
         .collect();
     let settings = load_config(&uncommented.join("\n"), &[], &[]).unwrap();
     assert!(settings.tls.external && settings.delivery.roots.is_some() && settings.delivery.log_folder.is_some());
@@ -343,6 +348,25 @@ fn every_value_is_printed_with_its_source() {
     assert_eq!(json["limits.calls"], serde_json::json!({"value": 4096, "layer": "default", "place": null}));
     let wrong = ConfigSources { flags: vec!["node.id=0".into()], ..sources };
     assert!(show::render(&wrong, show::ConfigFormat::Toml).is_err());
+}
+
+#[test]
+fn the_console_needs_a_usable_url_and_a_whole_login() {
+    let console = |listen: &str, more: &str| format!("{NEEDED}[listen]\nconsole = \"{listen}:1\"\n[console]\n{more}\n");
+    for (listen, url, is_valid) in [
+        ("0.0.0.0", "https://a.example/", true),
+        ("127.0.0.1", "http://localhost:1", true),
+        ("0.0.0.0", "http://localhost:1", false),
+        ("127.0.0.1", "http://a.example", false),
+        ("127.0.0.1", "https://a.example/console", false),
+    ] {
+        assert_eq!(load_config(&console(listen, &format!("url = \"{url}\"")), &[], &[]).is_ok(), is_valid, "{url}");
+    }
+    let together =
+        "configuration: `console.oidc_issuer`, `console.oidc_client_id` and `console.oidc_roles` must be set together";
+    check(&console("0.0.0.0", "oidc_client_id = \"a\""), &[together]);
+    let login = "oidc_issuer = \"https://a\"\noidc_client_id = \"a\"\noidc_roles = [\"viewers\"]";
+    check(&console("0.0.0.0", login), &["b.toml:9: `console.oidc_roles`: `viewers` is not a role's ARN"]);
 }
 
 #[test]

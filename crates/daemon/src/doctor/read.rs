@@ -19,6 +19,8 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+use bascule_ingress::limits::BROWSERS_LIMIT_CONNECTIONS;
+
 use crate::config::Settings;
 use crate::doctor::readings::{ConfigReadings, LockHolder, NodeReadings, Observation, Readings};
 use crate::error::Error;
@@ -57,7 +59,8 @@ fn node(settings: &Settings, env: &Env) -> NodeReadings {
         region_port: settings.listen.region.map(|address| ports::probe("listen.region", address)),
         sandbox: sandbox::read(settings, &folder.holder),
         connections: settings.limits.connections as u64
-            * (1 + u64::from(settings.listen.aws.is_some()) + u64::from(settings.listen.region.is_some())),
+            * (1 + u64::from(settings.listen.aws.is_some()) + u64::from(settings.listen.region.is_some()))
+            + settings.listen.console.map_or(0, |_| settings.limits.connections.min(BROWSERS_LIMIT_CONNECTIONS) as u64),
         election_min_ms: settings.timing.election_min_ms,
         folder,
     }

@@ -90,7 +90,7 @@ const RESPONSIBILITIES: &[(Party, &str, &str, Evidence)] = &[
     (
         Operator,
         "firewall",
-        "Let only those who need a port reach it, above all `listen.admin` and `listen.aws`",
+        "Let only those who need a port reach it, above all `listen.admin`, `listen.aws` and `listen.console`",
         ByHand("try the ports from another network"),
     ),
     (

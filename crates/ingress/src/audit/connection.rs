@@ -9,6 +9,24 @@ use bascule_pki::stream::TlsStream;
 
 use crate::audit::facts::clean;
 
+/// What a handshake agreed on. It is empty for a connection without TLS.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct TlsDetails {
+    version: String,
+    cipher_suite: String,
+    host: String,
+}
+
+impl TlsDetails {
+    pub(crate) fn of(stream: &TlsStream) -> Self {
+        Self {
+            version: stream.version().unwrap_or_default().replace('_', "."),
+            cipher_suite: stream.cipher_suite().unwrap_or_default().replace("TLS13_", "TLS_"),
+            host: clean(stream.server_name().unwrap_or_default()).into_owned(),
+        }
+    }
+}
+
 /// A client connection after its handshake.
 #[derive(Debug, Default)]
 pub(crate) struct Connection {
@@ -16,29 +34,28 @@ pub(crate) struct Connection {
     pub(super) address: Option<IpAddr>,
     /// The identity in the client certificate, or empty.
     pub(super) identity: String,
-    version: String,
-    cipher_suite: String,
-    host: String,
+    tls: TlsDetails,
     serial: String,
 }
 
 impl Connection {
-    pub(crate) fn new(
-        listener: &'static str,
-        address: IpAddr,
-        stream: &TlsStream,
-        peer: Option<&TlsPeer>,
-    ) -> Arc<Self> {
+    pub(crate) fn new(listener: &'static str, address: IpAddr, tls: TlsDetails, peer: Option<&TlsPeer>) -> Arc<Self> {
+        Self { listener, address: Some(address), tls, ..Self::default() }.with_certificate(peer)
+    }
+
+    /// The same connection, for calls that rest on this certificate.
+    pub(crate) fn with_certificate(&self, peer: Option<&TlsPeer>) -> Arc<Self> {
         let identity = peer.and_then(|peer| peer.identities().ok());
         Arc::new(Self {
-            listener,
-            address: Some(address),
             identity: identity.map(|identity| clean(identity.as_str()).into_owned()).unwrap_or_default(),
-            version: stream.version().unwrap_or_default().replace('_', "."),
-            cipher_suite: stream.cipher_suite().unwrap_or_default().replace("TLS13_", "TLS_"),
-            host: clean(stream.server_name().unwrap_or_default()).into_owned(),
             serial: peer.map(|peer| clean(&hex::encode(&peer.serial)).into_owned()).unwrap_or_default(),
+            tls: self.tls.clone(),
+            ..*self
         })
+    }
+
+    pub(crate) const fn listener(&self) -> &'static str {
+        self.listener
     }
 
     /// Stands for the connection of a call that the node makes itself, on behalf of `origin`.
@@ -48,9 +65,9 @@ impl Connection {
 
     pub(super) fn tls(&self) -> Tls<'_> {
         Tls {
-            version: &self.version,
-            cipher_suite: &self.cipher_suite,
-            host: &self.host,
+            version: &self.tls.version,
+            cipher_suite: &self.tls.cipher_suite,
+            host: &self.tls.host,
             certificate_serial: &self.serial,
         }
     }

@@ -115,6 +115,16 @@ impl Facts {
         self.checked.push(Checked { allowed: true, statement: 0, texts });
     }
 
+    /// Names the user or role session that has logged in to the console, unless a web identity is already named.
+    pub(crate) fn set_login(&mut self, arn: &str, account: Option<AccountId>) {
+        self.account = account;
+        if self.who.kind.is_empty() {
+            let kind = if arn.contains(":assumed-role/") { "AssumedRole" } else { "IAMUser" };
+            let [arn, name] = [arn, arn.rsplit('/').next().unwrap_or_default()].map(|it| self.add(it));
+            self.who = Who { kind, account: account.map(AccountId::number), arn, name, ..self.who };
+        }
+    }
+
     /// Sets the caller, unless it is already set. A session is recorded even if it was revoked.
     pub(crate) fn set_caller(&mut self, caller: Option<&Caller>, session: Option<Identity<'_>>) {
         if !self.who.kind.is_empty() {

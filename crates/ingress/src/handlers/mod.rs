@@ -15,6 +15,7 @@ mod bus_loops;
 mod certificates;
 mod cluster;
 pub(crate) mod connections;
+mod console;
 mod dead_letters;
 mod deliveries;
 mod encryption_keys;

@@ -17,7 +17,7 @@ use bascule_pki::peer::TlsPeer;
 use bascule_pki::server::ServerTls;
 use bascule_pki::stream::TlsStream;
 
-use crate::audit::Auditor;
+use crate::audit::{Auditor, TlsDetails};
 use crate::limits::HANDSHAKE_LIMIT_MS;
 use crate::listener::accept_loop::{AcceptLoop, ServeClient};
 use crate::listener::connections::{ClientSlot, ConnectionLimits, ConnectionTracker};
@@ -50,12 +50,25 @@ pub struct AcceptOptions {
 
 /// A connection after its handshake.
 pub struct Established {
-    /// The connection.
-    pub stream: TlsStream,
+    tls: TlsDetails,
     /// The certificate of an API caller.
-    pub caller: Option<TlsPeer>,
-    /// Serves it. It must enforce its own timeouts, and finish after [`ClientInfo::draining`].
-    pub serve: Box<dyn FnOnce(TlsStream, ClientInfo) -> PortFuture<'static, ()> + Send>,
+    caller: Option<TlsPeer>,
+    serve: Box<dyn FnOnce(ClientInfo) -> PortFuture<'static, ()> + Send>,
+}
+
+impl Established {
+    /// `serve` must enforce its own timeouts, and finish after [`ClientInfo::draining`].
+    pub fn new(
+        stream: TlsStream,
+        caller: Option<TlsPeer>,
+        serve: impl FnOnce(TlsStream, ClientInfo) -> PortFuture<'static, ()> + Send + 'static,
+    ) -> Self {
+        Self { tls: TlsDetails::of(&stream), caller, serve: Box::new(move |client| serve(stream, client)) }
+    }
+
+    pub(super) fn without_tls(serve: impl FnOnce(ClientInfo) -> PortFuture<'static, ()> + Send + 'static) -> Self {
+        Self { tls: TlsDetails::default(), caller: None, serve: Box::new(serve) }
+    }
 }
 
 /// Performs a handshake within a time limit, or records that it failed and says why.
@@ -104,7 +117,7 @@ impl Acceptor {
             result = (self.handshake)(tcp, address, Duration::from_millis(HANDSHAKE_LIMIT_MS)) => result,
             _ = stop.wait_for(|stop| *stop) => return,
         };
-        let Established { stream, caller, serve } = match handshake {
+        let Established { tls, caller, serve } = match handshake {
             Ok(established) => established,
             Err(error) => {
                 self.connections.count_rejected("handshake");
@@ -120,10 +133,10 @@ impl Acceptor {
             live.drain.trigger();
             std::future::pending().await
         };
-        let client = live.client(self.name, from, &stream);
+        let client = live.client(self.name, from, tls);
         let aborted = poll_fn(|cx| if live.abort.check(cx).is_ok() { Poll::Pending } else { Poll::Ready(()) });
         tokio::select! {
-            () = serve(stream, client) => {}
+            () = serve(client) => {}
             () = aborted => {}
             () = drain_on_stop => {}
         }

@@ -19,9 +19,8 @@ use bascule_model::ambient::Clock;
 use bascule_model::time::BootMillis;
 use bascule_pki::peer::TlsPeer;
 use bascule_pki::server::ServerTls;
-use bascule_pki::stream::TlsStream;
 
-use crate::audit::Connection;
+use crate::audit::{Connection, TlsDetails};
 use crate::limits::{
     ADDRESS_LIMIT_HANDSHAKES, CHECK_BATCH_LIMIT_CONNECTIONS, CONNECTION_CHECK_INTERVAL_MS, DRAIN_EARLY_LIMIT_MS,
     DRAIN_EARLY_PART, DRAIN_GRACE_MS, DRAIN_JITTER_PART, UNFINISHED_LIMIT_MS,
@@ -170,9 +169,9 @@ impl ConnectionTracker {
 }
 
 impl LiveConnection {
-    pub(super) fn client(&self, listener: &'static str, from: IpAddr, stream: &TlsStream) -> ClientInfo {
+    pub(super) fn client(&self, listener: &'static str, from: IpAddr, tls: TlsDetails) -> ClientInfo {
         let Self { peer, abort, drain, .. } = self;
-        let connection = Connection::new(listener, from, stream, peer.as_deref());
+        let connection = Connection::new(listener, from, tls, peer.as_deref());
         ClientInfo {
             connection,
             peer: peer.clone(),

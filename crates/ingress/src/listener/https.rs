@@ -42,7 +42,7 @@ pub async fn serve(options: ListenerOptions, handler: HttpHandler, stop: watch::
                 key_status.observe_client(caller);
                 expiring_certs.observe_client(caller);
             }
-            Ok(Established { stream, caller, serve: Box::new(move |stream, client| handler(stream, client)) })
+            Ok(Established::new(stream, caller, move |stream, client| handler(stream, client)))
         })
     });
     accept::serve(options, handshake, stop).await;

@@ -14,6 +14,7 @@ use tonic::transport::server::Connected;
 use bascule_pki::peer::TlsPeer;
 use bascule_pki::stream::TlsStream;
 
+use crate::audit::TlsDetails;
 use crate::listener::connections::{ClientSlot, ConnectionTracker, LiveConnection};
 use crate::listener::drain::DrainSignal;
 use crate::listener::frame_monitor::FrameMonitor;
@@ -70,7 +71,7 @@ impl Connected for ClientTlsConnection {
     type ConnectInfo = ClientInfo;
 
     fn connect_info(&self) -> ClientInfo {
-        self.live.client("grpc", self.from, &self.stream)
+        self.live.client("grpc", self.from, TlsDetails::of(&self.stream))
     }
 }
 

@@ -113,6 +113,17 @@ impl SignedApi {
         identity: &WebIdentity,
         request: AssumeRoleRequest,
     ) -> Result<RoleCredentials, Refusal> {
+        let (claims, origin) = self.web_identity_session(client, identity, request)?;
+        self.issue_for_role(claims, &origin)
+    }
+
+    /// Returns the session and its origin.
+    pub(super) fn web_identity_session(
+        &self,
+        client: &ClientInfo,
+        identity: &WebIdentity,
+        request: AssumeRoleRequest,
+    ) -> Result<(Claims, String), Refusal> {
         let (view, now) = (self.view()?, self.services.clock.wall());
         let WebIdentity { provider, subject, .. } = identity;
         audit::note_parameters(&request);
@@ -133,7 +144,7 @@ impl SignedApi {
             .authorize(&view, role, &request.role_session_name, client.from, now, audit::note_decision)
             .map_err(|why| denied(&why))?;
         secret_guard::check(Operation::AssumeRole, &request, |_| false)?;
-        self.issue_for_role(first_session(role, request, now)?, &origin)
+        Ok((first_session(role, request, now)?, origin))
     }
 }
 

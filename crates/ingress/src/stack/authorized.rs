@@ -15,6 +15,7 @@ use bascule_statemachine::codec::control::Epochs;
 
 use crate::audit;
 use crate::operation::Operation;
+use crate::signed::Login;
 use crate::stack::access::{Access, Accesses, AnyRequest, DenialScope, NamedResource, ResourceLookup};
 use crate::stack::authenticated::{Authenticated, AuthenticatedPrincipal};
 use crate::stack::authorization::{AuthzSnapshot, RequestAuthorizer};
@@ -79,6 +80,17 @@ impl Authorized {
         }
         let snapshot = self.authority.snapshot_of(&self.authenticated, view);
         check_all(&self.authenticated, &self.accesses, &snapshot).map(drop)
+    }
+
+    /// The caller's credentials, for later calls of the console.
+    pub(crate) fn login(&self) -> Login {
+        let call = self.authenticated.call();
+        Login {
+            origin: self.principal().to_string(),
+            peer: call.client().peer.clone(),
+            signer: call.client().signer.clone(),
+            token: call.token().ok().flatten().map(<[u8]>::to_vec),
+        }
     }
 
     /// Authorizes a later request on the same stream.

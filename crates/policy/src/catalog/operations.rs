@@ -269,6 +269,7 @@ operations! {
     RetireOldKeys "bascule:RetireOldKeys" changes [CLUSTER];
     DescribeRoleTokenIssuer "bascule:DescribeRoleTokenIssuer" reads [];
     RotateRoleTokenKey "bascule:RotateRoleTokenKey" changes [CLUSTER];
+    CreateConsoleLink "bascule:CreateConsoleLink" reads [];
     CreateRegionLink "bascule:CreateRegionLink" changes [REGION_LINK];
     DescribeRegionLink "bascule:DescribeRegionLink" reads [REGION_LINK];
     UpdateRegionLink "bascule:UpdateRegionLink" changes [REGION_LINK];

@@ -2,12 +2,13 @@
 //! error.
 
 use bascule_api::admin::v1::{
-    AuditCategory, AuditFilter, CanStopNodeRequest, CreateBackupRequest, CreateEmergencyBackupRequest,
-    CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest, DescribeRoleTokenIssuerRequest,
-    DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest, GetAuditManifestRequest, GetAuditPublicKeyRequest,
-    HoldUpgradeRequest, ListJoinTokensRequest, ListNodesRequest, ListRevokedCertificatesRequest, LookupEventsRequest,
-    ReadAuditLogRequest, RemoveNodeRequest, ResumeNodeRequest, ResumeUpgradeRequest, RetireOldKeysRequest,
-    RevokeCertificateRequest, RotateRoleTokenKeyRequest, StartRotationRequest, TailAuditRecordsRequest,
+    AuditCategory, AuditFilter, CanStopNodeRequest, CreateBackupRequest, CreateConsoleLinkRequest,
+    CreateEmergencyBackupRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
+    DescribeRoleTokenIssuerRequest, DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest,
+    GetAuditManifestRequest, GetAuditPublicKeyRequest, HoldUpgradeRequest, ListJoinTokensRequest, ListNodesRequest,
+    ListRevokedCertificatesRequest, LookupEventsRequest, ReadAuditLogRequest, RemoveNodeRequest, ResumeNodeRequest,
+    ResumeUpgradeRequest, RetireOldKeysRequest, RevokeCertificateRequest, RotateRoleTokenKeyRequest,
+    StartRotationRequest, TailAuditRecordsRequest,
 };
 use bascule_tests::Outcome;
 use bascule_tests::client::Client;
@@ -92,7 +93,7 @@ pub fn rows(id: &str) -> Vec<Row> {
         .chain(backups(cluster))
         .chain(certificates(cluster))
         .chain(rotation(cluster))
-        .chain(role_tokens(cluster))
+        .chain(tokens_and_links(cluster))
         .chain(audit_proofs(cluster))
         .chain(audit(cluster))
         .collect()
@@ -151,7 +152,7 @@ fn rotation(cluster: &str) -> [Row; 3] {
     ]
 }
 
-fn role_tokens(cluster: &str) -> [Row; 2] {
+fn tokens_and_links(cluster: &str) -> [Row; 3] {
     let (describe, rotate) = (DescribeRoleTokenIssuerRequest::default(), RotateRoleTokenKeyRequest::default());
     [
         row(
@@ -160,6 +161,11 @@ fn role_tokens(cluster: &str) -> [Row; 2] {
             &[("bascule:DescribeRoleTokenIssuer", "*")],
         ),
         row("bascule.admin.v1.RoleTokens/RotateRoleTokenKey", &rotate, &[("bascule:RotateRoleTokenKey", cluster)]),
+        row(
+            "bascule.admin.v1.Console/CreateConsoleLink",
+            &CreateConsoleLinkRequest {},
+            &[("bascule:CreateConsoleLink", "*")],
+        ),
     ]
 }
 

@@ -223,6 +223,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("cluster init", "verbs::cluster::offline::tests, and tests/deploy"),
     ("cluster join", "verbs::cluster::offline::tests, and tests/deploy"),
     ("cluster recover", "tests/recovery"),
+    ("console", "tests/console"),
     ("top", "tests/cli/diagnostics.rs"),
     ("debug bundle", "tests/cli/diagnostics.rs"),
     ("backup create", "tests/backup"),

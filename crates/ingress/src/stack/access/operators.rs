@@ -1,10 +1,10 @@
 //! Permissions required by admin requests: dead letters, delivery status, quotas, nodes, join tokens and revocations.
 
 use bascule_api::admin::v1::{
-    CanStopNodeRequest, CreateBackupRequest, CreateEmergencyBackupRequest, CreateJoinTokenRequest,
-    DeleteJoinTokenRequest, DescribeClusterRequest, DescribeDeliveryRequest, DescribeQuotasRequest,
-    DescribeRoleTokenIssuerRequest, DescribeRotationRequest, DrainNodeRequest, FinishUpgradeRequest,
-    HoldUpgradeRequest, ListDeadLettersRequest, ListJoinTokensRequest, ListNodesRequest,
+    CanStopNodeRequest, CreateBackupRequest, CreateConsoleLinkRequest, CreateEmergencyBackupRequest,
+    CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest, DescribeDeliveryRequest,
+    DescribeQuotasRequest, DescribeRoleTokenIssuerRequest, DescribeRotationRequest, DrainNodeRequest,
+    FinishUpgradeRequest, HoldUpgradeRequest, ListDeadLettersRequest, ListJoinTokensRequest, ListNodesRequest,
     ListRevokedCertificatesRequest, RedriveDeadLettersRequest, RemoveNodeRequest, ResumeNodeRequest,
     ResumeUpgradeRequest, RetireOldKeysRequest, RevokeCertificateRequest, RotateRoleTokenKeyRequest,
     StartRotationRequest, UpdateQuotasRequest,
@@ -20,6 +20,7 @@ use crate::stack::access::{
 requires_permission! {
     DescribeDeliveryRequest |request, asking| asking.rule(&request.event_bus_name, &request.rule);
     DescribeQuotasRequest |_request, asking| asking.everything();
+    CreateConsoleLinkRequest |_request, asking| asking.everything();
     UpdateQuotasRequest |_request, asking| asking.cluster();
     CreateBackupRequest |_request, asking| asking.whole_cluster();
     DescribeClusterRequest |_request, asking| asking.whole_cluster();

@@ -1,0 +1,142 @@
+//! The actions, which change something. Each is first shown as a dry run with its CLI command, and then confirmed.
+//!
+//! In: the query that names a resource, and the form that the user fills in.
+//! Out: API calls; the page that asks for confirmation, or a redirect after the change.
+//! Never: a change without a confirmed POST.
+
+mod cluster;
+pub(crate) mod confirmation;
+mod events;
+mod pattern_trial;
+pub(crate) mod prerequisites;
+mod replays;
+mod rules;
+pub(crate) mod targets;
+
+use maud::{Markup, html};
+
+use bascule_api::status::Refusal;
+use bascule_api::v1::Warning;
+use bascule_model::ambient::PortFuture;
+
+use crate::html::layout::{self, Page};
+use crate::html::{links, parts};
+use crate::pages;
+use crate::params::url;
+use crate::visit::Visit;
+
+pub(crate) const PATH_PREFIX: &str = "/do/";
+
+/// What a request leads to.
+pub(crate) enum Answer {
+    Page(Page),
+    Redirect(String),
+}
+
+/// A change that was checked or made.
+struct Change {
+    title: String,
+    /// The CLI command that does the same.
+    command: String,
+    /// What would happen, or what has happened.
+    result: Result<String, Refusal>,
+    /// The page that shows the changed resource.
+    back: String,
+    /// The fields that the user can edit.
+    inputs: Option<Markup>,
+    /// More about what would happen.
+    details: Option<Markup>,
+}
+
+impl Change {
+    fn new(title: String, command: String, result: Result<String, Refusal>, back: String) -> Self {
+        Self { title, command, result, back, inputs: None, details: None }
+    }
+
+    fn with_inputs(self, inputs: Markup) -> Self {
+        Self { inputs: Some(inputs), ..self }
+    }
+}
+
+/// Words the result of a change, such as "The rule was enabled." `consequence` holds before and after it.
+fn outcome(dry_run: bool, subject: &str, done: &str, consequence: &str) -> String {
+    format!("{subject} {} {done}. {consequence}", if dry_run { "will be" } else { "was" })
+}
+
+fn warnings(warnings: &[Warning]) -> String {
+    warnings.iter().map(|it| format!(" Warning: {}", it.warning_message)).collect()
+}
+
+/// The event whose page led to the action, so that the user sees its effect; or else `page`.
+fn back_to(visit: &Visit<'_>, page: String) -> String {
+    let event = visit.param("event");
+    if event.is_empty() { page } else { links::event(&visit.bus(), &event) }
+}
+
+fn run<'a>(visit: &'a Visit<'a>, name: &str, dry_run: bool) -> PortFuture<'a, Result<Change, Refusal>> {
+    match name {
+        "put-rule" => Box::pin(rules::put(visit, dry_run)),
+        "enable-rule" => Box::pin(rules::enable(visit, dry_run)),
+        "disable-rule" => Box::pin(rules::disable(visit, dry_run)),
+        "copy-rule" => Box::pin(rules::copy(visit, dry_run)),
+        "put-target" => Box::pin(targets::put(visit, dry_run)),
+        "pause-target" => Box::pin(targets::pause(visit, dry_run)),
+        "resume-target" => Box::pin(targets::resume(visit, dry_run)),
+        "test-target" => Box::pin(targets::test(visit, dry_run)),
+        "resend-event" => Box::pin(events::resend(visit, dry_run)),
+        "redrive" => Box::pin(events::redrive(visit, dry_run)),
+        "put-again" => Box::pin(events::put_again(visit, dry_run)),
+        "grant" => Box::pin(prerequisites::grant(visit, dry_run)),
+        "create-queue" => Box::pin(prerequisites::create_queue(visit, dry_run)),
+        "enable-key" => Box::pin(prerequisites::enable_key(visit, dry_run)),
+        "start-replay" => Box::pin(replays::start(visit, dry_run)),
+        "pause-replay" => Box::pin(replays::control(visit, "pause", dry_run)),
+        "resume-replay" => Box::pin(replays::control(visit, "resume", dry_run)),
+        "cancel-replay" => Box::pin(replays::control(visit, "cancel", dry_run)),
+        "drain-node" => Box::pin(cluster::drain_node(visit, dry_run)),
+        "resume-node" => Box::pin(cluster::resume_node(visit, dry_run)),
+        "pause-link" => Box::pin(cluster::set_link_paused(visit, true, dry_run)),
+        "resume-link" => Box::pin(cluster::set_link_paused(visit, false, dry_run)),
+        _ => Box::pin(async { Err(pages::not_found()) }),
+    }
+}
+
+pub(crate) async fn answer(visit: &Visit<'_>) -> Result<Answer, Refusal> {
+    let request = visit.request;
+    let confirmed = confirmation::take(visit);
+    let is_confirmed = matches!(confirmed, Ok(true));
+    let change = run(visit, request.path.trim_start_matches(PATH_PREFIX), !is_confirmed).await?;
+    if let (true, Ok(result)) = (is_confirmed, &change.result) {
+        *visit.session.result.lock() = Some(html! { p { (parts::prose(result)) } (parts::command(&change.command)) });
+        return Ok(Answer::Redirect(change.back));
+    }
+    let here = url(request.path, &request.query.pairs().collect::<Vec<_>>());
+    let body = html! {
+        @if let Err(refusal) = &confirmed { (parts::refusal(refusal)) }
+        form.change method="post" action=(here) hx-post=(here) hx-trigger="input delay:300ms" hx-sync="this:replace"
+            hx-select="#preview > *" hx-target="#preview" {
+            (layout::form_token(visit))
+            (confirmation::hidden_fields(visit, &change.command))
+            @if let Some(inputs) = &change.inputs { div { (inputs) } }
+            #preview aria-live="polite" {
+                h2 { @if is_confirmed { "It failed" } @else { "What will happen" } }
+                @match &change.result {
+                    Ok(result) => p.notice.plain { (parts::prose(result)) },
+                    Err(refusal) => (parts::refusal(refusal)),
+                }
+                @if let Some(details) = &change.details { (details) }
+                h2 { "The same with the CLI" }
+                (parts::command(&change.command))
+            }
+            p.buttons {
+                // It comes first, so that Enter in a field changes nothing.
+                @if change.inputs.is_some() { button { "Check" } }
+                @if change.inputs.is_some() || change.result.is_ok() || is_confirmed {
+                    button.primary name="confirm" value="yes" { "Confirm" }
+                }
+                (parts::button("Back", &change.back))
+            }
+        }
+    };
+    Ok(Answer::Page(Page::new(change.title, body)))
+}

@@ -1,0 +1,49 @@
+//! The web console. It renders pages on the node, from the responses of the public API.
+//!
+//! In: requests of browsers.
+//! Out: API calls with the credentials of the browser's login; HTML.
+//! Never: reading or changing anything except through the API, or loading anything from another site.
+
+mod actions;
+mod html;
+mod limits;
+mod login;
+mod oidc_login;
+mod pages;
+mod params;
+mod responses;
+mod sessions;
+mod site;
+mod visit;
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use bascule_egress::Http;
+use bascule_ingress::listener::browsers;
+use bascule_ingress::listener::grpc::ListenerOptions;
+use bascule_ingress::logins::ConsoleLinks;
+use bascule_model::ambient::Entropy;
+
+pub use oidc_login::OidcLogin;
+
+/// What the console needs in addition to its listener.
+pub struct Options {
+    /// The cluster's region, which every page shows.
+    pub region: String,
+    /// The one-time links, and the console's URL.
+    pub links: Arc<ConsoleLinks>,
+    /// The login with OpenID Connect, if there is one.
+    pub oidc: Option<OidcLogin>,
+    /// Calls the OpenID Connect provider.
+    pub http: Http,
+    /// Makes tokens.
+    pub entropy: Arc<dyn Entropy>,
+}
+
+/// Serves until `stop` is set, then returns when the requests in progress have finished.
+pub async fn serve(listener: ListenerOptions, options: Options, stop: watch::Receiver<bool>) {
+    let site = Arc::new(site::Console::new(&listener, options));
+    browsers::serve(listener, site, stop).await;
+}

@@ -1,0 +1,30 @@
+//! Limits of the console.
+
+/// Fields of a query or a form.
+pub(crate) const PARAMS_LIMIT_COUNT: usize = 32;
+/// Rows on a page that needs one call in all.
+pub(crate) const PAGE_ROWS: u32 = 50;
+/// Rows on a page that needs one call for each row.
+pub(crate) const DETAILED_PAGE_ROWS: u32 = 20;
+/// Events whose attempts the page of a target shows.
+pub(crate) const ATTEMPTS_LIMIT_EVENTS: usize = 10;
+/// Calls for the dead letters that one page groups. Each returns up to 100.
+pub(crate) const DEAD_LETTERS_LIMIT_CALLS: usize = 10;
+/// How long an action goes on with an operation that takes several calls.
+pub(crate) const ACTION_LIMIT_MS: u64 = 20_000;
+/// Forms of one session that can still be confirmed.
+pub(crate) const OPEN_FORMS_LIMIT_COUNT: usize = 256;
+/// Targets of a rule that is copied. One call stores them all.
+pub(crate) const COPY_LIMIT_TARGETS: usize = 10;
+/// Levels of JSON that are indented. Otherwise deep nesting would multiply a payload's size.
+pub(crate) const INDENT_LIMIT_LEVELS: usize = 12;
+/// JSON beyond this size is shown as it is.
+pub(crate) const INDENT_LIMIT_BYTES: usize = 64 * 1_024;
+/// Time for a person to log in at the OpenID Connect provider.
+pub(crate) const OIDC_LOGIN_LIMIT_SECONDS: u32 = 600;
+/// Logins that wait for the provider at once. Unauthenticated clients can start them.
+pub(crate) const OIDC_LOGINS_LIMIT_COUNT: usize = 8;
+/// How long the provider's discovery document is kept.
+pub(crate) const OIDC_CONFIGURATION_LIMIT_MS: u64 = 300_000;
+/// Size of the file with the client secret.
+pub(crate) const CLIENT_SECRET_LIMIT_BYTES: u64 = 4_096;

@@ -1,0 +1,111 @@
+//! The list of buses, each with its traffic.
+
+use futures_util::future::join_all;
+use maud::{Markup, html};
+
+use bascule_api::status::Refusal;
+use bascule_api::v1::{EventBus, ListEventBusesRequest};
+
+use crate::html::layout::Page;
+use crate::html::{format, forms, links, parts};
+use crate::limits::DETAILED_PAGE_ROWS;
+use crate::pages::metrics::{FAILED, Metrics, PUT, REFUSED, UNMATCHED};
+use crate::params::url;
+use crate::visit::Visit;
+
+const HEADINGS: [&str; 6] = ["Bus", "#Put", "#Unmatched", "#Refused", "#Failed", "#Waiting"];
+
+/// One page of buses.
+pub(super) struct Buses {
+    rows: Vec<(EventBus, Result<Metrics, Refusal>)>,
+    next_page_token: String,
+}
+
+impl Buses {
+    pub(super) async fn read(visit: &Visit<'_>) -> Result<Self, Refusal> {
+        let (name_prefix, page_token) = (visit.param("prefix"), visit.page_token());
+        let request =
+            ListEventBusesRequest { name_prefix, page_size: DETAILED_PAGE_ROWS, page_token, allow_stale: false };
+        let response = visit.call(request).await?;
+        let metrics = join_all(response.event_buses.iter().map(|bus| Metrics::read(visit, &bus.name, ""))).await;
+        Ok(Self {
+            rows: response.event_buses.into_iter().zip(metrics).collect(),
+            next_page_token: response.next_page_token,
+        })
+    }
+
+    pub(super) fn needing_attention(&self) -> Markup {
+        let is_calm = |it: &Metrics| !it.is_partial() && problems(it).iter().all(|(count, ..)| *count == 0);
+        let rows = self.rows.iter().filter(|(_, metrics)| !metrics.as_ref().is_ok_and(is_calm)).map(row);
+        let checked = format::count(self.rows.len() as u64);
+        let empty = format!("No unmatched, refused, failed or waiting events in this time. Buses checked: {checked}.");
+        html! {
+            p.muted { "These are the counts of the time range under Traffic. A bus that was mended stays until they are older." }
+            (parts::table(&HEADINGS, rows, &empty))
+            @if !self.next_page_token.is_empty() {
+                p.notice.plain { "Only the first " (checked) " buses were checked. " a href="/buses" { "See all buses" } "." }
+            }
+        }
+    }
+}
+
+/// Each count with its tone, and the outcome by which its events are found.
+fn problems(metrics: &Metrics) -> [(u64, &'static str, &'static str); 4] {
+    [
+        (metrics.total(UNMATCHED), "warning", "unmatched"),
+        (metrics.total(REFUSED), "bad", "refused"),
+        (metrics.total(FAILED), "bad", "dead-lettered"),
+        (metrics.waiting(), "warning", "waiting"),
+    ]
+}
+
+fn row((bus, metrics): &(EventBus, Result<Metrics, Refusal>)) -> Markup {
+    html! {
+        td {
+            a href=(links::bus(&bus.name)) { (bus.name) }
+            @if metrics.as_ref().is_ok_and(Metrics::is_partial) { " " span.badge.warning { "counts incomplete" } }
+            @if !bus.description.is_empty() { p.muted { (bus.description) } }
+        }
+        @match metrics {
+            Err(refusal) => td.muted colspan="5" { "No counts: " (parts::prose(&refusal.message)) },
+            Ok(metrics) => {
+                td.number { (format::count(metrics.total(PUT))) }
+                @for (count, tone, outcome) in problems(metrics) {
+                    @let events = url("/events", &[("bus", &bus.name), ("outcome", outcome)]);
+                    td.number {
+                        @if count == 0 { span.muted { "0" } } @else {
+                            a.badge.(tone) href=(events) { (format::count(count)) " " (outcome.replace('-', " ")) }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
+    let search = forms::line("Name starts with", "prefix", &visit.param("prefix"), "");
+    let list = parts::section("Events in the last hour", Buses::read(visit).await, |buses| {
+        let empty = "No bus has such a name. Create one with `bascule bus create`.";
+        html! { (parts::table(&HEADINGS, buses.rows.iter().map(row), empty)) (visit.pager(&buses.next_page_token)) }
+    });
+    Ok(Page::new("Buses", html! { (forms::filter(visit, "Search", &search)) (list) }))
+}
+
+/// The names of the first buses.
+pub(super) async fn names(visit: &Visit<'_>) -> Result<Vec<String>, Refusal> {
+    Ok(visit.call(ListEventBusesRequest::default()).await?.event_buses.into_iter().map(|bus| bus.name).collect())
+}
+
+/// Links to this page for other buses.
+pub(super) fn shortcuts(visit: &Visit<'_>, names: &[String]) -> Markup {
+    html! {
+        @if names.len() > 1 {
+            nav.tabs aria-label="Buses" {
+                @for name in names.iter().take(DETAILED_PAGE_ROWS as usize) {
+                    a href=(visit.url_with("bus", name)) aria-current=[(*name == visit.bus()).then_some("true")] { (name) }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! The timeline of one event: what became of it, why, and what to do.
+
+use futures_util::future::join_all;
+use maud::{Markup, html};
+
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_api::v1::{
+    Diagnosis, EventArrival, EventOutcome, ExplainEventRequest, ExplainEventResponse, ExplainedDelivery, MissedRule,
+};
+
+use crate::html::layout::Page;
+use crate::html::links::{self, TargetPath};
+use crate::html::{format, parts};
+use crate::limits::DETAILED_PAGE_ROWS;
+use crate::pages::{buses, events, next_steps};
+use crate::params::url;
+use crate::visit::Visit;
+
+pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
+    let (bus, event) = find(visit).await?;
+    let diagnosis = event.diagnosis.clone().unwrap_or_default();
+    let body = html! {
+        .notice.(parts::tone(diagnosis.outcome())) {
+            p { strong { (parts::prose(&diagnosis.summary)) } }
+            @if !diagnosis.advice.is_empty() { p { (parts::prose(&diagnosis.advice)) } }
+            p.buttons { (next_steps::for_event(&bus, &event)) }
+        }
+        (parts::facts(&[
+            ("Outcome", parts::badge(diagnosis.outcome())),
+            ("Bus", html! { a href=(links::bus(&bus)) { (bus) } }),
+            ("Source", parts::text(&event.source)),
+            ("Detail type", parts::text(&event.detail_type)),
+        ]))
+        @if !event.arrivals.is_empty() {
+            h2 { "Timeline" }
+            ol.timeline { @for it in &event.arrivals { (arrival(&bus, &event, it)) } }
+        }
+        @if !event.missed_rules.is_empty() {
+            h2 { "Rules that did not get it" }
+            @for rule in &event.missed_rules { (missed(&bus, &event, rule)) }
+        }
+        @if !event.event.is_empty() { h2 { "Content" } (parts::json(&event.event)) }
+        (parts::notes(&event.notes))
+        (events::coverage(event.coverage.as_ref()))
+    };
+    let page = Page::new(format!("Event `{}`", event.event_id), body);
+    Ok(page.below(format!("Events of {bus}"), url("/events", &[("bus", &bus)])))
+}
+
+/// Without a bus in the query, it looks on the first buses.
+async fn find(visit: &Visit<'_>) -> Result<(String, ExplainEventResponse), Refusal> {
+    let explain = |bus: &String| {
+        visit.call(ExplainEventRequest {
+            event_id: visit.param("event"),
+            event_bus_name: bus.clone(),
+            rule: String::new(),
+        })
+    };
+    if !visit.param("bus").is_empty() {
+        return Ok((visit.bus(), explain(&visit.bus()).await?));
+    }
+    let mut names = buses::names(visit).await?;
+    names.truncate(DETAILED_PAGE_ROWS as usize);
+    let (mut searched, mut refused) = (0, None);
+    for (bus, result) in names.iter().zip(join_all(names.iter().map(explain)).await) {
+        match result {
+            Ok(event) if !event.arrivals.is_empty() => return Ok((bus.clone(), event)),
+            Ok(_) => searched += 1,
+            Err(refusal) => refused = Some(refusal),
+        }
+    }
+    let message = format!("The event was not found. Buses searched: {searched}. Choose its bus to learn more.");
+    Err(refused.filter(|_| searched == 0).unwrap_or_else(|| Refusal::new(Reason::ResourceNotFound, message)))
+}
+
+fn arrival(bus: &str, event: &ExplainEventResponse, arrival: &EventArrival) -> Markup {
+    let origin = arrival.origin.clone().unwrap_or_default();
+    html! {
+        li.(if arrival.error_code.is_empty() { "accent" } else { "bad" }) {
+            h3 { (parts::time(arrival.received_time.as_ref())) " Reached the bus" }
+            p.muted { "Origin: " (format::words(origin.kind())) " " code { (origin.name) } }
+            @if !arrival.error_code.is_empty() { p { "Refused with " (arrival.error_code) ": " (parts::prose(&arrival.error_message)) } }
+            @if !arrival.violation.is_empty() { p { "Invalid: " (parts::prose(&arrival.violation)) } }
+            @if !arrival.archives.is_empty() { p { "Kept in the archives " (arrival.archives.join(", ")) "." } }
+            @if arrival.deliveries.is_empty() { p { "It went to no target." } }
+        }
+        @for it in &arrival.deliveries { (delivery(bus, event, it)) }
+    }
+}
+
+fn delivery(bus: &str, event: &ExplainEventResponse, delivery: &ExplainedDelivery) -> Markup {
+    let diagnosis = delivery.diagnosis.clone().unwrap_or_default();
+    let path = TargetPath::new(bus, &delivery.rule_name, &delivery.target_id);
+    html! {
+        li.(parts::tone(diagnosis.outcome())) {
+            h3 {
+                (parts::time(delivery.end_time.as_ref())) " "
+                @if path.rule.is_empty() { "A removed target" } @else {
+                    "Rule " a href=(links::rule(bus, &path.rule)) { (path.rule) } ", target " a href=(path.url()) { (path.id) }
+                }
+                " " (parts::badge(diagnosis.outcome()))
+            }
+            p.muted { code { (delivery.target_arn) } }
+            @if is_superseded(event, delivery) { p { (parts::prose(&diagnosis.summary)) " It was sent again later." } }
+            @else if is_news(event, &diagnosis) {
+                (explanation(&diagnosis))
+                p.buttons { (next_steps::for_delivery(bus, &event.event_id, delivery)) }
+            }
+            (attempts(delivery))
+        }
+    }
+}
+
+/// Whether a later arrival of the event went to the same target.
+fn is_superseded(event: &ExplainEventResponse, delivery: &ExplainedDelivery) -> bool {
+    let mut all = event.arrivals.iter().flat_map(|arrival| &arrival.deliveries);
+    let newest = all.rfind(|it| it.rule_name == delivery.rule_name && it.target_id == delivery.target_id);
+    !delivery.rule_name.is_empty() && newest.is_some_and(|newest| !std::ptr::eq(newest, delivery))
+}
+
+/// Whether the top of the page does not already say this.
+fn is_news(event: &ExplainEventResponse, diagnosis: &Diagnosis) -> bool {
+    let is_plain = diagnosis.outcome() == EventOutcome::Delivered && diagnosis.advice.is_empty();
+    !is_plain && next_steps::main_diagnosis(event) != Some(diagnosis)
+}
+
+fn explanation(diagnosis: &Diagnosis) -> Markup {
+    html! { p { (parts::prose(&diagnosis.summary)) " " (parts::prose(&diagnosis.advice)) } }
+}
+
+pub(super) fn attempts(delivery: &ExplainedDelivery) -> Markup {
+    // Attempts that do not count, such as denied ones, repeat with the same number.
+    let repeats = delivery
+        .attempts
+        .chunk_by(|a, b| (a.number, a.result, &a.error_message) == (b.number, b.result, &b.error_message));
+    let rows = repeats.filter_map(|same| Some((same.last()?, same.len()))).map(|(attempt, count)| {
+        html! {
+            td { (attempt.number) @if count > 1 { span.muted { " (repeated)" } } }
+            td { (parts::time(attempt.start_time.as_ref())) }
+            td { (parts::badge(attempt.result())) }
+            td.number { (format::count(attempt.latency_ms.into())) " ms" }
+            td {
+                @if attempt.http_status != 0 && attempt.error_message.is_empty() { "HTTP " (attempt.http_status) }
+                (parts::prose(&attempt.error_message))
+            }
+        }
+    });
+    html! {
+        @if !delivery.attempts.is_empty() { (parts::table(&["Attempt", "Started", "Result", "#Took", "Response"], rows, "")) }
+        @if delivery.next_attempt_time.is_some() { p { "The next attempt is at " (parts::time(delivery.next_attempt_time.as_ref())) "." } }
+    }
+}
+
+fn missed(bus: &str, event: &ExplainEventResponse, rule: &MissedRule) -> Markup {
+    let diagnosis = rule.diagnosis.clone().unwrap_or_default();
+    let rows = rule.mismatches.iter().map(|it| {
+        html! { td { code { (it.path) } } td { code { (it.expected) } } td { code { (it.found) } } }
+    });
+    html! {
+        .card {
+            h3 { a href=(links::rule(&rule.event_bus_name, &rule.rule_name)) { (rule.rule_name) } " on bus " (rule.event_bus_name) }
+            @if is_news(event, &diagnosis) {
+                (explanation(&diagnosis))
+                p.buttons { (next_steps::for_missed_rule(bus, &event.event_id, rule)) }
+            } @else { p.muted { "Reason: " (format::words(diagnosis.reason())) } }
+            @if !rule.mismatches.is_empty() { (parts::table(&["Field", "The pattern accepts", "The event has"], rows, "")) }
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! Searches the recent events of a bus.
+
+use maud::{Markup, html};
+
+use bascule_api::status::Refusal;
+use bascule_api::v1::{EventOutcome, HistoryCoverage, SearchEventsRequest, SearchEventsResponse};
+
+use crate::html::layout::Page;
+use crate::html::{forms, links, parts};
+use crate::limits::PAGE_ROWS;
+use crate::pages::buses;
+use crate::visit::{Visit, parse_time};
+
+/// Each choice has its value in the query, its label and its outcomes.
+const OUTCOMES: [(&str, &str, &[EventOutcome]); 9] = [
+    ("", "Any", &[]),
+    ("delivered", "Delivered", &[EventOutcome::Delivered]),
+    ("unmatched", "Unmatched or only archived", &[EventOutcome::Unmatched, EventOutcome::Archived]),
+    ("waiting", "Pending or retrying", &[EventOutcome::Pending, EventOutcome::Retrying]),
+    ("dead-lettered", "Dead lettered", &[EventOutcome::DeadLettered]),
+    ("refused", "Refused", &[EventOutcome::Refused]),
+    ("quarantined", "Quarantined", &[EventOutcome::Quarantined]),
+    ("cancelled", "Cancelled", &[EventOutcome::Cancelled]),
+    ("dropped", "Dropped", &[EventOutcome::Dropped]),
+];
+
+pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
+    let (names, found) = tokio::join!(buses::names(visit), search(visit));
+    let names = names.unwrap_or_default();
+    let line = |label, name, example| forms::line(label, name, &visit.param(name), example);
+    let fields = html! {
+        (forms::suggesting("Bus", "bus", &visit.bus(), &names))
+        (forms::choice("Outcome", "outcome", &visit.param("outcome"), &OUTCOMES.map(|(value, label, _)| (value, label))))
+        (line("Source", "source", "")) (line("Detail type", "type", "")) (line("Before", "to", "2026-11-23T09:30:00Z"))
+    };
+    let body = html! {
+        (buses::shortcuts(visit, &names))
+        (forms::filter(visit, "Search", &fields))
+        form.filter action="/event" {
+            input type="hidden" name="bus" value=(visit.param("bus"));
+            (forms::line("Or the id of an event", "event", "", ""))
+            button { "Explain" }
+        }
+        (parts::section(&format!("Newest on {}", visit.bus()), found, |found| list(visit, &visit.bus(), &found)))
+    };
+    Ok(Page::new("Events", body))
+}
+
+async fn search(visit: &Visit<'_>) -> Result<SearchEventsResponse, Refusal> {
+    let chosen = visit.param("outcome");
+    let (_, _, outcomes) = OUTCOMES.into_iter().find(|(value, ..)| *value == chosen).unwrap_or(OUTCOMES[0]);
+    let request = SearchEventsRequest {
+        event_bus_name: visit.bus(),
+        source: visit.param("source"),
+        detail_type: visit.param("type"),
+        outcomes: outcomes.iter().copied().map(i32::from).collect(),
+        end_time: parse_time("Before", &visit.param("to"))?,
+        page_size: PAGE_ROWS,
+        page_token: visit.page_token(),
+        ..Default::default()
+    };
+    visit.call(request).await
+}
+
+pub(super) fn list(visit: &Visit<'_>, bus: &str, found: &SearchEventsResponse) -> Markup {
+    let rows = found.events.iter().map(|event| {
+        html! {
+            td { (parts::time(event.received_time.as_ref())) }
+            td { a href=(links::event(bus, &event.event_id)) { code { (event.event_id) } } }
+            td { (event.source) }
+            td { (event.detail_type) }
+            td { (parts::badge(event.outcome())) }
+            td { (event.rule_names.join(", ")) }
+        }
+    });
+    let headings = ["Received", "Event", "Source", "Detail type", "Outcome", "Rules"];
+    html! {
+        (coverage(found.coverage.as_ref()))
+        (parts::table(&headings, rows, "The history of this bus has no such event."))
+        (visit.pager(&found.next_page_token))
+    }
+}
+
+/// Says what the history lacks.
+pub(super) fn coverage(coverage: Option<&HistoryCoverage>) -> Markup {
+    let HistoryCoverage { complete_since_time, gaps } = coverage.cloned().unwrap_or_default();
+    html! {
+        (parts::notes(&gaps))
+        @if complete_since_time.is_some() { p.muted { "The history goes back to " (parts::time(complete_since_time.as_ref())) "." } }
+    }
+}

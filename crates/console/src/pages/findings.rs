@@ -1,0 +1,61 @@
+//! What the analysis of policies and the security detectors have found.
+
+use maud::{Markup, html};
+
+use bascule_api::iam::v1::{AccessFinding, FindingType, ListFindingsRequest};
+use bascule_api::status::Refusal;
+use bascule_api::v1::SearchEventsRequest;
+
+use crate::html::layout::Page;
+use crate::html::{forms, parts};
+use crate::limits::PAGE_ROWS;
+use crate::pages::events;
+use crate::params::url;
+use crate::visit::Visit;
+
+/// Each list has its value in the query and its label. Those without a type of analysis are the detectors'.
+const LISTS: [(&str, &str, Option<FindingType>); 4] = [
+    ("", "Access from outside", Some(FindingType::ExternalAccess)),
+    ("escalation", "Ways to more rights", Some(FindingType::Escalation)),
+    ("statements", "Doubtful statements", Some(FindingType::Statements)),
+    ("security", "Security findings", None),
+];
+
+pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
+    let (chosen, page_size, page_token) = (visit.param("show"), PAGE_ROWS, visit.page_token());
+    let (_, label, analysis) = LISTS.into_iter().find(|(value, ..)| *value == chosen).unwrap_or(LISTS[0]);
+    let list = if let Some(analysis) = analysis {
+        let request =
+            ListFindingsRequest { finding_type: analysis.into(), page_size, page_token, ..Default::default() };
+        parts::section(label, visit.call(request).await, |it| {
+            let empty =
+                if it.next_page_token.is_empty() { "The analysis found nothing." } else { "Nothing on this page." };
+            html! { (parts::table(&["Finding", "About", "Details"], it.findings.iter().map(row), empty)) (visit.pager(&it.next_page_token)) }
+        })
+    } else {
+        let request =
+            SearchEventsRequest { source: "bascule.security".to_owned(), page_size, page_token, ..Default::default() };
+        parts::section(label, visit.call(request).await, |found| {
+            html! {
+                p { (parts::prose("Findings are events on the default bus, once `bascule finding enable` has turned the detectors on.")) }
+                (events::list(visit, "default", &found))
+            }
+        })
+    };
+    let tabs = forms::tabs(visit, "Lists", "show", &LISTS.map(|(value, label, _)| (value, label)));
+    Ok(Page::new("Findings", html! { (tabs) (list) }).below("Access", "/access".to_owned()))
+}
+
+fn row(finding: &AccessFinding) -> Markup {
+    html! {
+        td { span.badge.warning { (finding.code) } @if finding.undecided { " " span.badge.plain { "undecided" } } }
+        td { (finding.subject) p.muted { (parts::prose(&finding.place)) } }
+        td {
+            (parts::prose(&finding.message))
+            @for it in &finding.examples {
+                @let fields = [("principal", it.principal.as_str()), ("action", &it.action_name), ("resource", &it.resource_arn)];
+                p { a href=(url("/access", &fields)) { "Explain " (it.action_name) " by " (it.principal) } }
+            }
+        }
+    }
+}

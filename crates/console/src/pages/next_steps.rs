@@ -1,0 +1,95 @@
+//! Offers the actions that mend what a diagnosis has found.
+
+use maud::{Markup, html};
+
+use bascule_api::v1::{
+    Diagnosis, DiagnosisReason as Reason, EventOutcome, ExplainEventResponse, ExplainedDelivery, MissedRule,
+};
+
+use crate::actions::prerequisites::{action_for, queue_name};
+use crate::html::links::{self, TargetPath};
+use crate::html::parts;
+use crate::params::url;
+
+/// The delivery that the event's own diagnosis is about.
+fn main_delivery(event: &ExplainEventResponse) -> Option<&ExplainedDelivery> {
+    let deliveries = event.arrivals.iter().rev().flat_map(|arrival| &arrival.deliveries);
+    deliveries.into_iter().find(|delivery| is_main(event, delivery.diagnosis.as_ref()))
+}
+
+fn main_missed_rule(event: &ExplainEventResponse) -> Option<&MissedRule> {
+    event.missed_rules.iter().find(|rule| is_main(event, rule.diagnosis.as_ref()))
+}
+
+fn is_main(event: &ExplainEventResponse, diagnosis: Option<&Diagnosis>) -> bool {
+    event
+        .diagnosis
+        .as_ref()
+        .zip(diagnosis)
+        .is_some_and(|(main, it)| main.reason == it.reason && main.summary.contains(&it.summary))
+}
+
+/// The diagnosis of the delivery or rule whose steps [`for_event`] offers.
+pub(super) fn main_diagnosis(event: &ExplainEventResponse) -> Option<&Diagnosis> {
+    main_delivery(event).map_or_else(|| main_missed_rule(event)?.diagnosis.as_ref(), |it| it.diagnosis.as_ref())
+}
+
+pub(super) fn for_event(bus: &str, event: &ExplainEventResponse) -> Markup {
+    let outcome = event.diagnosis.as_ref().map(Diagnosis::outcome).unwrap_or_default();
+    let fields = [("bus", bus), ("event", &event.event_id)];
+    html! {
+        @if let Some(delivery) = main_delivery(event) { (for_delivery(bus, &event.event_id, delivery)) }
+        @else if let Some(rule) = main_missed_rule(event) { (for_missed_rule(bus, &event.event_id, rule)) }
+        @if matches!(outcome, EventOutcome::Unmatched | EventOutcome::Archived) && !event.event.is_empty() {
+            (links::action("Put the event again", "put-again", &fields))
+            (links::action("New rule for such events", "put-rule", &fields))
+        }
+        @if outcome == EventOutcome::Cancelled && !event.event.is_empty() { (links::action("Put the event again", "put-again", &fields)) }
+        @if outcome == EventOutcome::Quarantined { (links::action("Redrive", "redrive", &fields)) }
+    }
+}
+
+pub(super) fn for_delivery(bus: &str, event: &str, delivery: &ExplainedDelivery) -> Markup {
+    let diagnosis = delivery.diagnosis.clone().unwrap_or_default();
+    let (path, arn) = (TargetPath::new(bus, &delivery.rule_name, &delivery.target_id), &delivery.target_arn);
+    let action = |label, name| path.action(label, name, event);
+    let is_on_bus =
+        diagnosis.outcome() == EventOutcome::DeadLettered && delivery.dead_letter_arn.contains(":event-bus/");
+    html! {
+        @match diagnosis.reason() {
+            Reason::TargetPaused => (action("Resume the target", "resume-target")),
+            Reason::PermissionDenied if action_for(arn).is_some() => (action("Grant the permission", "grant")),
+            Reason::KeyUnavailable => (parts::button("Show the key", "/keys")),
+            Reason::TargetMissing if queue_name(arn).is_some() => {
+                (action("Create the queue", "create-queue")) (action("Edit the target", "put-target"))
+            },
+            Reason::TargetMissing | Reason::TransformFailed | Reason::RequestInvalid => (action("Edit the target", "put-target")),
+            Reason::LinkUnusable | Reason::RegionUnreachable | Reason::NoLeader | Reason::NodeProblem => (parts::button("Cluster", "/cluster")),
+            Reason::Forwarded if !delivery.forwarded_to_arn.is_empty() => {
+                (parts::button("Follow the event", &links::event(&delivery.forwarded_to_arn, event)))
+            },
+            Reason::Delivered | Reason::Forwarded | Reason::TargetRemoved | Reason::RuleDeleted => {},
+            _ => (parts::button("Check the target", &path.url())),
+        }
+        @if is_on_bus {
+            (links::action("Redrive this event", "redrive", &[("bus", bus), ("event", event)]))
+            (parts::button("All dead letters", &url("/dead-letters", &[("bus", bus)])))
+        }
+    }
+}
+
+pub(super) fn for_missed_rule(bus: &str, event: &str, rule: &MissedRule) -> Markup {
+    let fields = [("bus", rule.event_bus_name.as_str()), ("rule", &rule.rule_name), ("event", event)];
+    match rule.diagnosis.as_ref().map(Diagnosis::reason).unwrap_or_default() {
+        Reason::OtherBusMatches => {
+            let fields =
+                [("from", rule.event_bus_name.as_str()), ("bus", bus), ("rule", &rule.rule_name), ("event", event)];
+            links::action("Copy the rule to this bus", "copy-rule", &fields)
+        }
+        _ if rule.event_bus_name != bus => html! {},
+        Reason::PatternMismatch => links::action("Edit the pattern", "put-rule", &fields),
+        Reason::RuleDisabled => links::action("Enable the rule", "enable-rule", &fields),
+        Reason::RuleHasNoTarget => links::action("Add a target", "put-target", &fields),
+        _ => html! {},
+    }
+}

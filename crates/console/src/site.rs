@@ -1,0 +1,139 @@
+//! Decides what answers a request, and keeps out requests without a session and forms from other sites.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::{HeaderMap, Method, Request, StatusCode};
+
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_ingress::listener::browsers::Site;
+use bascule_ingress::listener::grpc::ListenerOptions;
+use bascule_ingress::logins::ConsoleLinks;
+use bascule_ingress::signed::{Browser, SignedApi};
+use bascule_ingress::stack::ClientInfo;
+use bascule_keyring::signature::constant_time_eq;
+use bascule_model::ambient::{Clock, PortFuture};
+
+use crate::actions::{self, Answer};
+use crate::html::layout::{self, FORM_TOKEN, Page};
+use crate::oidc_login::{self, OidcClient};
+use crate::params::{Params, invalid};
+use crate::responses::{self, Response};
+use crate::sessions::{Session, Sessions};
+use crate::visit::Visit;
+use crate::{Options, pages};
+
+pub(crate) struct Console {
+    pub(crate) api: Arc<SignedApi>,
+    pub(crate) links: Arc<ConsoleLinks>,
+    pub(crate) sessions: Sessions,
+    pub(crate) oidc: Option<OidcClient>,
+    pub(crate) region: String,
+    pub(crate) clock: Arc<dyn Clock>,
+}
+
+/// A request with its fields.
+pub(crate) struct Parsed<'a> {
+    pub(crate) browser: Browser<'a>,
+    pub(crate) headers: &'a HeaderMap,
+    pub(crate) path: &'a str,
+    pub(crate) query: Params,
+    /// Set for a POST.
+    pub(crate) form: Option<Params>,
+}
+
+impl Site for Console {
+    fn respond<'a>(&'a self, client: &'a ClientInfo, request: Request<Bytes>) -> PortFuture<'a, Response> {
+        Box::pin(async move {
+            let answered = async { self.route(&parse(client, &request, self.links.url())?).await };
+            answered.await.unwrap_or_else(|refusal| self.login_page(Some(&refusal)))
+        })
+    }
+}
+
+fn parse<'a>(client: &'a ClientInfo, request: &'a Request<Bytes>, url: &str) -> Result<Parsed<'a>, Refusal> {
+    let header = |name: &str| request.headers().get(name).and_then(|value| value.to_str().ok());
+    // Older browsers send only `Origin`.
+    let is_foreign = match header("sec-fetch-site") {
+        Some(site) => site != "same-origin",
+        None => header("origin").is_some_and(|origin| origin != url),
+    };
+    let form = match *request.method() {
+        Method::GET | Method::HEAD => None,
+        // This also protects the login, which has no form token yet.
+        Method::POST if is_foreign => {
+            return Err(foreign_form());
+        }
+        Method::POST => Some(Params::parse(request.body())?),
+        _ => return Err(invalid("The console answers only GET and POST.")),
+    };
+    let query = Params::parse(request.uri().query().unwrap_or_default().as_bytes())?;
+    let browser = Browser { client, user_agent: header("user-agent").unwrap_or_default() };
+    Ok(Parsed { browser, headers: request.headers(), path: request.uri().path(), query, form })
+}
+
+fn foreign_form() -> Refusal {
+    let message = "The form is from another site or an earlier session. Nothing was changed. Load the page again.";
+    Refusal::new(Reason::AccessDenied, message)
+}
+
+impl Console {
+    pub(crate) fn new(listener: &ListenerOptions, options: Options) -> Self {
+        let Options { region, links, oidc, http, entropy } = options;
+        let clock = Arc::clone(&listener.services.clock);
+        Self {
+            api: SignedApi::new(&listener.stack, &listener.services),
+            sessions: Sessions::new(links.url(), Arc::clone(&clock), Arc::clone(&entropy)),
+            oidc: oidc.map(|settings| OidcClient::new(settings, links.url(), http, entropy, listener)),
+            links,
+            region,
+            clock,
+        }
+    }
+
+    async fn route(&self, request: &Parsed<'_>) -> Result<Response, Refusal> {
+        if let Some(asset) = responses::asset(request.path) {
+            return Ok(asset);
+        }
+        match (request.path, &self.oidc) {
+            ("/login", _) => Box::pin(self.log_in_with_link(request)).await,
+            (oidc_login::START_PATH, Some(oidc)) => Box::pin(oidc.start(request)).await,
+            (oidc_login::CALLBACK_PATH, Some(oidc)) => {
+                let attempt = Box::pin(oidc.finish(&self.api, request));
+                Ok(responses::with_cookie(Box::pin(self.log_in(request, attempt)).await?, &oidc.forget()))
+            }
+            _ => match self.sessions.find(request.headers) {
+                Some(session) => Ok(Box::pin(self.visit(request, &session)).await),
+                None if request.form.is_some() => {
+                    Err(Refusal::new(Reason::Unauthenticated, "Your session has ended. Nothing was changed."))
+                }
+                None => Ok(responses::redirect("/login")),
+            },
+        }
+    }
+
+    async fn visit(&self, request: &Parsed<'_>, session: &Session) -> Response {
+        let visit = Visit::new(self, request, session);
+        let is_own = |form: &Params| {
+            let given = form.get(FORM_TOKEN).unwrap_or_default();
+            constant_time_eq(given.as_bytes(), session.form_token.reveal().as_bytes())
+        };
+        let answer = match (&request.form, request.path) {
+            (Some(form), _) if !is_own(form) => Err(foreign_form()),
+            (Some(_), "/logout") => return self.log_out(request, None),
+            (_, path) if path.starts_with(actions::PATH_PREFIX) => actions::answer(&visit).await,
+            _ => pages::page(&visit).await.map(Answer::Page),
+        };
+        if let Some(refusal) = visit.login_error().await {
+            return self.log_out(request, Some(&refusal));
+        }
+        match answer {
+            Ok(Answer::Redirect(location)) => responses::redirect(&location),
+            Ok(Answer::Page(page)) => responses::html(StatusCode::OK, layout::document(&visit, &page)),
+            Err(refusal) => {
+                responses::html(responses::status_of(refusal.reason), layout::document(&visit, &Page::error(&refusal)))
+            }
+        }
+    }
+}

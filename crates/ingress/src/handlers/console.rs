@@ -1,0 +1,28 @@
+//! Creates one-time links to the console.
+
+use bascule_api::admin::v1::{CreateConsoleLinkRequest, CreateConsoleLinkResponse};
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_api::time::timestamp;
+use bascule_api::v1::Secret;
+
+use crate::handlers::{ApiService, handlers};
+use crate::limits::CONSOLE_LINK_LIMIT_MS;
+use crate::stack::Validated;
+
+impl ApiService {
+    async fn create_console_link(&self, validated: Validated<()>) -> Result<CreateConsoleLinkResponse, Refusal> {
+        let (permit, ()) = validated.into_parts();
+        let message = "this node has no console: set `listen.console`, and restart it";
+        let links = self.services.console_links.as_ref().ok_or_else(|| Refusal::new(Reason::InvalidState, message))?;
+        let url = links.create(&permit.login(), CONSOLE_LINK_LIMIT_MS)?;
+        Ok(CreateConsoleLinkResponse {
+            url: Some(Secret { value: url.reveal().to_owned() }),
+            expiration_time: Some(timestamp(self.services.clock.wall().plus(CONSOLE_LINK_LIMIT_MS))),
+        })
+    }
+}
+
+handlers! {
+    CreateConsoleLinkRequest: |_, _| Ok(()) => create_console_link;
+}

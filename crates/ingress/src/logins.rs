@@ -1,0 +1,189 @@
+//! Random tokens that stand for a login to the console: its one-time links, and its sessions. They are only in this
+//! node's memory.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_keyring::signature::sha256_hex;
+use bascule_model::ambient::{Clock, Entropy};
+use bascule_model::connection::Secret;
+use bascule_model::time::BootMillis;
+
+use crate::errors;
+use crate::limits::{LOGINS_LIMIT_COUNT, ORIGIN_LOGINS_LIMIT_COUNT};
+use crate::signed::Login;
+
+/// Returns 256 random bits as text.
+///
+/// # Errors
+/// Fails if the system has no randomness.
+pub fn random_token(entropy: &dyn Entropy) -> Result<Secret, Refusal> {
+    let mut bytes = [0; 32];
+    entropy.fill(&mut bytes).map_err(|_| errors::internal("no randomness is available"))?;
+    Ok(Secret::new(hex::encode(bytes)))
+}
+
+struct Entry<T> {
+    origin: String,
+    expires: BootMillis,
+    value: T,
+}
+
+/// Values that a token gives access to, for a limited time.
+pub struct TokenTable<T> {
+    /// By the token's digest, so that the time of a lookup reveals nothing about a token.
+    entries: Mutex<BTreeMap<String, Entry<T>>>,
+    clock: Arc<dyn Clock>,
+    entropy: Arc<dyn Entropy>,
+}
+
+impl<T: Clone> TokenTable<T> {
+    /// An empty table.
+    #[must_use]
+    pub fn new(clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
+        Self { entries: Mutex::default(), clock, entropy }
+    }
+
+    /// Stores a value for the user or web identity `origin`, and returns its token.
+    ///
+    /// # Errors
+    /// [`Reason::LimitExceeded`] if the table is full. Nobody can push out the entries of others.
+    pub fn insert(&self, origin: &str, value: T, lifetime_ms: u64) -> Result<Secret, Refusal> {
+        let (token, now) = (random_token(&*self.entropy)?, self.clock.boot());
+        let mut entries = self.entries.lock();
+        entries.retain(|_, entry| now < entry.expires);
+        let own = entries.iter().filter(|(_, entry)| entry.origin == origin);
+        let mut own: Vec<_> = own.map(|(digest, entry)| (entry.expires, digest.clone())).collect();
+        own.sort_unstable();
+        if own.len() >= ORIGIN_LOGINS_LIMIT_COUNT {
+            entries.remove(&own[0].1);
+        }
+        if entries.len() >= LOGINS_LIMIT_COUNT {
+            let message = format!("this node's console has {LOGINS_LIMIT_COUNT} logins, its limit; use another node");
+            return Err(Refusal::new(Reason::LimitExceeded, message));
+        }
+        let entry = Entry { origin: origin.to_owned(), expires: BootMillis(now.0 + lifetime_ms), value };
+        entries.insert(sha256_hex(token.reveal().as_bytes()), entry);
+        Ok(token)
+    }
+
+    /// Returns the value of a token that has not expired.
+    #[must_use]
+    pub fn get(&self, token: &str) -> Option<T> {
+        let entries = self.entries.lock();
+        let entry = entries.get(&sha256_hex(token.as_bytes()))?;
+        (self.clock.boot() < entry.expires).then(|| entry.value.clone())
+    }
+
+    /// Like [`TokenTable::get`], and ends the token.
+    pub fn remove(&self, token: &str) -> Option<T> {
+        let entry = self.entries.lock().remove(&sha256_hex(token.as_bytes()))?;
+        (self.clock.boot() < entry.expires).then_some(entry.value)
+    }
+}
+
+/// The one-time links to this node's console.
+pub struct ConsoleLinks {
+    url: String,
+    links: TokenTable<Login>,
+}
+
+impl ConsoleLinks {
+    /// `url` is where browsers reach the console, without a path.
+    #[must_use]
+    pub fn new(url: String, clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
+        Self { url, links: TokenTable::new(clock, entropy) }
+    }
+
+    /// Where browsers reach the console.
+    #[must_use]
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    /// Returns a link that logs a browser in once.
+    ///
+    /// # Errors
+    /// As [`TokenTable::insert`].
+    pub fn create(&self, login: &Login, lifetime_ms: u64) -> Result<Secret, Refusal> {
+        let token = self.links.insert(login.origin(), login.clone(), lifetime_ms)?;
+        Ok(Secret::new(format!("{}/login?token={}", self.url, token.reveal())))
+    }
+
+    /// Uses up the token of a link.
+    #[must_use]
+    pub fn redeem(&self, token: &str) -> Option<Login> {
+        self.links.remove(token)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU64, Ordering};
+
+    use bascule_model::ambient::NoEntropy;
+    use bascule_model::time::Millis;
+
+    use super::*;
+
+    /// A clock that the test sets, or a counter in place of randomness.
+    #[derive(Default)]
+    struct Number(AtomicU64);
+
+    impl Clock for Number {
+        fn wall(&self) -> Millis {
+            Millis(0)
+        }
+
+        fn boot(&self) -> BootMillis {
+            BootMillis(self.0.load(Ordering::Relaxed))
+        }
+    }
+
+    impl Entropy for Number {
+        fn fill(&self, buffer: &mut [u8]) -> Result<(), NoEntropy> {
+            buffer[..8].copy_from_slice(&self.0.fetch_add(1, Ordering::Relaxed).to_be_bytes());
+            Ok(())
+        }
+    }
+
+    fn table() -> (TokenTable<usize>, Arc<Number>) {
+        let clock = Arc::new(Number::default());
+        (TokenTable::new(Arc::clone(&clock) as _, Arc::new(Number::default())), clock)
+    }
+
+    #[test]
+    fn a_token_ends_with_its_lifetime_or_its_removal() {
+        let (table, clock) = table();
+        let [used, old] = [1, 2].map(|value| table.insert("a", value, 100).unwrap());
+        assert_eq!([table.remove(used.reveal()), table.remove(used.reveal()), table.get("")], [Some(1), None, None]);
+        clock.0.store(99, Ordering::Relaxed);
+        assert_eq!(table.get(old.reveal()), Some(2));
+        clock.0.store(100, Ordering::Relaxed);
+        assert_eq!([table.get(old.reveal()), table.remove(old.reveal())], [None, None]);
+    }
+
+    #[test]
+    fn an_origin_replaces_only_its_own_oldest_token() {
+        let (table, _) = table();
+        let other = table.insert("other", 0, 1).unwrap();
+        let own: Vec<_> =
+            (0..=ORIGIN_LOGINS_LIMIT_COUNT).map(|at| table.insert("a", at, 9 + at as u64).unwrap()).collect();
+        assert_eq!([&other, &own[0], &own[1]].map(|token| table.get(token.reveal())), [Some(0), None, Some(1)]);
+    }
+
+    #[test]
+    fn a_full_table_refuses_until_tokens_expire() {
+        let (table, clock) = table();
+        for at in 0..LOGINS_LIMIT_COUNT {
+            table.insert(&at.to_string(), at, 100).unwrap();
+        }
+        assert_eq!(table.insert("new", 0, 100).unwrap_err().reason, Reason::LimitExceeded);
+        clock.0.store(100, Ordering::Relaxed);
+        assert!(table.insert("new", 0, 100).is_ok());
+    }
+}
