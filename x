@@ -24,6 +24,7 @@ help() {
 ./x sbom             print the programs' bill of materials as CycloneDX JSON
 ./x release [--programs DIR] [--out DIR]
                      build the Debian package, tar archive, container image, Helm chart, bill of materials and checksums
+./x browser          check every screen of the console in Chromium; needs Node.js for axe
 ./x deployment [--programs DIR | --release DIR] [ARGS]
                      test a release, its chart and its Compose file; most tests need root; ARGS go to pytest
 ./x fix              fix formatting and lints where a tool can
@@ -31,7 +32,7 @@ help() {
 ./x test -p CRATE    only the tests of that crate
 ./x test --changed[=COMMIT]
                      only the tests that the changes since COMMIT (default: HEAD) can affect
-./x test --long      also long fuzzing, power cuts (as root), injected faults, real brokers, the clients and a release
+./x test --long      also long fuzzing, power cuts (as root), injected faults, real brokers, Chromium, the clients and a release
 ./x aws [ARGS]       run only the boto3 and AWS CLI tests; ARGS go to pytest; --update-docs writes docs/compatibility.md
 ./x aws-sdk [go] [java] [js] [rust]
                      check these AWS SDKs against a dev node; they need Go 1.26, JDK 17 with Maven, and Node.js 20
@@ -230,7 +231,7 @@ schema_suite() {
 ruff() {
     python_env
     "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache benches/packet_relay.py clients/conformance clients/python deploy/release \
-        docs/examples/python tests/aws tests/audit tests/deployment tests/runner tests/supply_chain
+        docs/examples/python tests/aws tests/audit tests/browser tests/deployment tests/runner tests/supply_chain
 }
 
 check() {
@@ -258,7 +259,7 @@ check() {
     fi
     say "release and deployment files"
     shellcheck --external-sources deploy/deb/* deploy/release/build deploy/release/version deploy/helm/bascule/scripts/* \
-        tests/deployment/run tests/deployment/install-tools
+        tests/deployment/run tests/deployment/install-tools tests/browser/install
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" deploy/release tests/deployment
     deploy/release/version >/dev/null
     say "formatting"
@@ -538,6 +539,14 @@ deployment_tools() {
     export BASCULE_DEPLOYMENT_TOOLS="$tools/bin"
 }
 
+# Installs Chromium, Playwright and axe, and sets BASCULE_BROWSER_PYTHON.
+browser_tools() {
+    (PACKAGES=chromium && packages) || return
+    tools="$cache/browser-$( { python3 -V; cat tests/browser/install tests/browser/requirements.txt; } | checksum 16)"
+    locked browser "$PWD/tests/browser/install" "$tools" || return
+    export BASCULE_BROWSER_PYTHON="$tools/bin/python"
+}
+
 # Builds the tests, then lets tests/runner run and count them.
 tests() {
     case " $* " in *" -h "* | *" --help "*) exec python3 -B tests/runner --help ;; esac
@@ -553,6 +562,7 @@ tests() {
         export BASCULE_LONG=1
         real_peers
         deployment_tools
+        browser_tools || say "cannot install Chromium, Playwright or axe: the tests of the console in a browser will be skipped"
         [ "$(id -u)" = 0 ] || say "POWER CUTS WILL BE SKIPPED: mounting a disk needs root"
         ;;
     esac
@@ -663,6 +673,11 @@ sbom)
 release)
     setup >&2
     exec env -C "$caller_folder" "$PWD/deploy/release/build" "$@"
+    ;;
+browser)
+    setup
+    browser_tools
+    exec ./x test console::chromium
     ;;
 deployment)
     setup
