@@ -49,7 +49,8 @@ def test_clients_reach_only_the_ports_that_are_turned_on(
     rendered = manifests(release_file("*.tgz"), *VALUES[values])
     (container,) = rendered["StatefulSet", "bascule"]["spec"]["template"]["spec"]["containers"]
     named = {port["name"]: port["containerPort"] for port in container["ports"]}
-    assert {named[port["targetPort"]] for port in rendered["Service", "bascule"]["spec"]["ports"]} == ports
+    services = [rendered[key] for key in [("Service", "bascule"), ("Service", "bascule-console")] if key in rendered]
+    assert {named[port["targetPort"]] for service in services for port in service["spec"]["ports"]} == ports
     nodes, clients, *_ = rendered["NetworkPolicy", "bascule"]["spec"]["ingress"]
     assert {port["port"] for port in clients["ports"]} == ports
     assert {port["port"] for port in nodes["ports"]} & ports == {6470}

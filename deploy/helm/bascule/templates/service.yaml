@@ -18,6 +18,3 @@ spec:
     {{- if .Values.awsEndpoint }}
     - {name: aws, port: 6471, targetPort: aws}
     {{- end }}
-    {{- if .Values.console.enabled }}
-    - {name: console, port: 6475, targetPort: console}
-    {{- end }}

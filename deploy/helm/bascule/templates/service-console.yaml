@@ -1,0 +1,20 @@
+{{- /* The console of the first pod. Links and sessions work only on the node that made them. */ -}}
+{{- if .Values.console.enabled }}
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "bascule.name" . }}-console
+  labels: {{- include "bascule.labels" . | nindent 4 }}
+  {{- with .Values.service.annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  type: {{ .Values.service.type }}
+  {{- if ne .Values.service.type "ClusterIP" }}
+  externalTrafficPolicy: {{ .Values.service.externalTrafficPolicy }}
+  {{- end }}
+  selector:
+    statefulset.kubernetes.io/pod-name: {{ include "bascule.name" . }}-0
+  ports:
+    - {name: console, port: 6475, targetPort: console}
+{{- end }}
