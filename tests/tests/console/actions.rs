@@ -136,7 +136,10 @@ async fn a_new_arn_is_warned_about_and_redirects_no_other_change() -> Outcome {
     browser.get("/do/copy-rule?from=shop&rule=orders").await?.ensure_shows("a paused target")?;
     let (other, bus) = ("111111111111", format!("arn:aws:events:us-east-1:{ACCOUNT}:event-bus/shop"));
     let stranger = Browser::of(&principals.account(other, "").await?).await?;
-    let statement = json!({"Sid": "Read", "Effect": "Allow", "Principal": {"AWS": other}, "Action": ["events:DescribeRule", "events:ListTargetsByRule"], "Resource": "*"});
+    let statement = json!({
+        "Sid": "Read", "Effect": "Allow", "Principal": {"AWS": other},
+        "Action": ["events:DescribeRule", "events:ListTargetsByRule"], "Resource": "*",
+    });
     let policy = json!({"Version": "2012-10-17", "Statement": [statement]}).to_string();
     let permit = PutPermissionRequest { event_bus_name: "shop".to_owned(), policy, ..Default::default() };
     client.session().event_buses().put_permission(permit).await?;

@@ -51,7 +51,7 @@ pub(super) fn take(visit: &Visit<'_>) -> Result<bool, Refusal> {
     if is_open { Ok(true) } else { Err(invalid(message)) }
 }
 
-/// For a change that follows from stored settings. Whoever may edit those could otherwise redirect it after its dry run.
+/// For a change that follows from stored settings. Whoever may edit those could otherwise redirect it.
 pub(super) fn ensure_as_shown(visit: &Visit<'_>, dry_run: bool, command: &str) -> Result<(), Refusal> {
     if dry_run || visit.field("shown", "") == sha256_hex(command.as_bytes()) {
         return Ok(());

@@ -14,7 +14,12 @@ pub(super) async fn section(visit: &Visit<'_>, bus: &str, rule: &str, pattern: &
     let trial = visit.call(request).await;
     parts::section("On recent events", trial, |trial| {
         html! {
-            p { strong { "It matches " (format::count(trial.matched_count)) " of the newest " (format::counted(trial.examined_count, "event")) "." } }
+            p {
+                strong {
+                    "It matches " (format::count(trial.matched_count))
+                    " of the newest " (format::counted(trial.examined_count, "event")) "."
+                }
+            }
             (parts::notes(&trial.notes))
             @for it in &trial.groups { (group(bus, it)) }
         }
@@ -30,11 +35,16 @@ fn group(bus: &str, group: &PatternTrialGroup) -> Markup {
     };
     html! {
         .card {
-            h3 { (parts::badge(group.result())) " " (format::counted(group.event_count, "event")) " " (parts::prose(&meaning)) }
+            h3 {
+                (parts::badge(group.result())) " " (format::counted(group.event_count, "event")) " "
+                (parts::prose(&meaning))
+            }
             @for it in &group.examples {
                 p {
                     a href=(links::event(bus, &it.event_id)) { (parts::time(it.received_time.as_ref())) } " "
-                    @if it.mismatch.is_empty() { @for (path, value) in &it.fields { span.muted { (path) } " " code { (value) } " " } }
+                    @if it.mismatch.is_empty() {
+                        @for (path, value) in &it.fields { span.muted { (path) } " " code { (value) } " " }
+                    }
                     @else { (parts::prose(&it.mismatch)) }
                 }
             }

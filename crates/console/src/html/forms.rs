@@ -6,7 +6,9 @@ use crate::visit::Visit;
 
 /// A field for one line. `example` shows while it is empty.
 pub(crate) fn line(label: &str, name: &str, value: &str, example: &str) -> Markup {
-    html! { label { (label) input name=(name) value=(value) placeholder=(example) spellcheck="false" autocomplete="off"; } }
+    html! {
+        label { (label) input name=(name) value=(value) placeholder=(example) spellcheck="false" autocomplete="off"; }
+    }
 }
 
 pub(crate) fn lines(label: &str, name: &str, value: &str) -> Markup {
@@ -20,7 +22,9 @@ pub(crate) fn choice(label: &str, name: &str, chosen: &str, values: &[(&str, &st
     html! {
         label {
             (label)
-            select name=(name) { @for (value, label) in values { option value=(value) selected[*value == chosen] { (label) } } }
+            select name=(name) {
+                @for (value, label) in values { option value=(value) selected[*value == chosen] { (label) } }
+            }
         }
     }
 }

@@ -27,7 +27,8 @@ const MENU: [(&str, &str, &[&str]); 10] = [
 ];
 
 /// Keeps htmx from evaluating text, adding styles and storing pages, and lets it show error pages.
-const HTMX_CONFIG: &str = r#"{"allowEval":false,"allowScriptTags":false,"includeIndicatorStyles":false,"historyEnabled":false,"responseHandling":[{"code":".*","swap":true}]}"#;
+const HTMX_CONFIG: &str = r#"{"allowEval": false, "allowScriptTags": false, "includeIndicatorStyles": false,
+    "historyEnabled": false, "responseHandling": [{"code": ".*", "swap": true}]}"#;
 
 pub(crate) struct Page {
     title: String,
@@ -96,7 +97,11 @@ pub(crate) fn document(visit: &Visit<'_>, page: &Page) -> Markup {
                 }
             }
             form.user method="post" action="/logout" {
-                p { (identity.arn.rsplit(':').next().unwrap_or_default()) br; span.muted { "Account " (identity.account) } }
+                p {
+                    (identity.arn.rsplit(':').next().unwrap_or_default()) br; span.muted {
+                        "Account " (identity.account)
+                    }
+                }
                 (form_token(visit))
                 button { "Log out" }
             }
@@ -104,7 +109,9 @@ pub(crate) fn document(visit: &Visit<'_>, page: &Page) -> Markup {
         main #content tabindex="-1" {
             @if let Some(result) = result { .notice.good role="status" { (result) } }
             @if !page.parents.is_empty() {
-                nav.parents aria-label="Pages above" { @for (label, url) in &page.parents { a href=(url) { (label) } " / " } }
+                nav.parents aria-label="Pages above" {
+                    @for (label, url) in &page.parents { a href=(url) { (label) } " / " }
+                }
             }
             h1 { (parts::prose(&page.title)) }
             (page.body)

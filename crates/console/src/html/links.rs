@@ -48,7 +48,7 @@ impl TargetPath {
         url("/target", &self.fields())
     }
 
-    /// A button for an action on this target. `event` is the event that it is about, or that led to it; it may be empty.
+    /// A button for an action on this target. `event`, if not empty, is what it is about or what led to it.
     pub(crate) fn action(&self, label: &str, name: &str, event: &str) -> Markup {
         action(label, name, &[&self.fields()[..], &[("event", event)]].concat())
     }

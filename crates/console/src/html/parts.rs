@@ -12,9 +12,10 @@ use crate::html::format;
 use crate::params::url;
 
 const GOOD: &str = "active, allowed, completed, delivered, enabled, flowing, healthy, matched, ok, paired, up";
-const WARNING: &str = "delayed, disabled, draining, gained, joining, lost, near miss, paused, pending, retrying, slow, unmatched, unpaired";
-const BAD: &str = "alarm, dead lettered, denied, down, dropped, explicit deny, failed, failing, forbidden, implicit deny, \
-                   key unavailable, no key, quarantined, refused, undecryptable, unhealthy, unreachable";
+const WARNING: &str = "delayed, disabled, draining, gained, joining, lost, near miss, paused, pending, \
+                       retrying, slow, unmatched, unpaired";
+const BAD: &str = "alarm, dead lettered, denied, down, dropped, explicit deny, failed, failing, forbidden, \
+                   implicit deny, key unavailable, no key, quarantined, refused, undecryptable, unhealthy, unreachable";
 
 /// A message of the API, which marks names and commands with backticks.
 pub(crate) fn prose(text: &str) -> Markup {

@@ -61,9 +61,12 @@ fn decision(result: &EvaluationResult) -> Markup {
         .notice.(parts::tone(result.decision())) {
             p { strong { (format::words(result.decision())) ": " } (parts::prose(&result.reason)) }
             @if !result.missing_context_keys.is_empty() {
-                p { "A real call may be decided otherwise, because it has these condition keys: " (result.missing_context_keys.join(", ")) }
+                p {
+                    "A real call may be decided otherwise, because it has these condition keys: "
+                    (result.missing_context_keys.join(", "))
+                }
             }
         }
-        (parts::table(&["Kind", "Policy", "Statement", "Effect", "Applies"], rows, "No statement is about this action."))
+        (parts::table(&["Kind", "Policy", "Statement", "Effect", "Applies"], rows, "No statement names the action."))
     }
 }

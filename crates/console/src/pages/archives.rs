@@ -26,7 +26,10 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
         parts::section("Archives", archives, |it| {
             let headings = ["Archive", "Bus", "State", "#Events", "#Size", "Keeps events", "Actions"];
             let empty = "There are no archives. Create one with `bascule archive create`.";
-            html! { (parts::table(&headings, it.archives.iter().map(archive), empty)) (visit.pager(&it.next_page_token)) }
+            html! {
+                (parts::table(&headings, it.archives.iter().map(archive), empty))
+                (visit.pager(&it.next_page_token))
+            }
         })
     };
     let tabs = forms::tabs(visit, "Lists", "show", &[("", "Archives"), ("replays", "Replays")]);
@@ -40,11 +43,15 @@ fn archive(it: &Archive) -> Markup {
         td { a href=(links::bus(bus)) { (bus) } }
         td {
             (parts::badge(it.state())) p { (parts::prose(&it.state_reason)) }
-            @if let Some(gap) = &it.missing { p { span.badge.bad { "incomplete" } " It lacks " (archive_gap::describe(gap)) } }
+            @if let Some(gap) = &it.missing {
+                p { span.badge.bad { "incomplete" } " It lacks " (archive_gap::describe(gap)) }
+            }
         }
         td.number { (it.event_count.map_or("unknown".to_owned(), format::count)) }
         td.number { (it.size_bytes.map_or("unknown".to_owned(), size::format)) }
-        td { @if it.retention_days == 0 { "without limit" } @else { (format::counted(it.retention_days.into(), "day")) } }
+        td {
+            @if it.retention_days == 0 { "without limit" } @else { (format::counted(it.retention_days.into(), "day")) }
+        }
         td { (links::action("Replay", "start-replay", &[("archive", &it.name)])) }
     }
 }
@@ -63,7 +70,9 @@ fn replay(it: &Replay) -> Markup {
         td { (parts::time(it.replay_start_time.as_ref())) }
         td {
             @match it.state() {
-                ReplayState::Starting | ReplayState::Running => { (action("Pause", "pause-replay")) " " (action("Cancel", "cancel-replay")) },
+                ReplayState::Starting | ReplayState::Running => {
+                    (action("Pause", "pause-replay")) " " (action("Cancel", "cancel-replay"))
+                },
                 ReplayState::Paused => { (action("Resume", "resume-replay")) " " (action("Cancel", "cancel-replay")) },
                 _ => {},
             }

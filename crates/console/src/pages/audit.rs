@@ -61,7 +61,9 @@ pub(super) fn list(visit: &Visit<'_>, found: &LookupEventsResponse) -> Markup {
     let empty =
         if found.next_page_token.is_empty() { "No record was found." } else { "Nothing so far. The search goes on." };
     html! {
-        @for gap in &found.gaps { p.notice.warning { "Records of node " (gap.node_id) " are missing: " (parts::prose(&gap.reason)) } }
+        @for gap in &found.gaps {
+            p.notice.warning { "Records of node " (gap.node_id) " are missing: " (parts::prose(&gap.reason)) }
+        }
         (parts::table(&["Time", "Caller", "Call", "Result"], found.records.iter().map(row), empty))
         (visit.pager(&found.next_page_token))
     }
@@ -91,7 +93,9 @@ fn row(record: &AuditRecord) -> Markup {
     });
     html! {
         td { (parts::time(record.event_time.as_ref())) }
-        td { (format::name_of(caller)) p.muted { (text("/sourceIPAddress")) " " (text("/additionalEventData/listener")) } }
+        td {
+            (format::name_of(caller)) p.muted { (text("/sourceIPAddress")) " " (text("/additionalEventData/listener")) }
+        }
         td {
             details { summary { (text("/eventName")) } (parts::json(&record.cloud_trail_event)) }
             p.muted { (text("/resources/0/ARN")) }

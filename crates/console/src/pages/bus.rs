@@ -64,7 +64,9 @@ async fn map(visit: &Visit<'_>, bus: &str) -> Result<Markup, Refusal> {
     let response = visit.call(request).await?;
     let targets = join_all(response.rules.iter().map(|rule| deliveries(visit, bus, &rule.name))).await;
     Ok(html! {
-        @if response.rules.is_empty() { p.empty { "No rule was found. An event that matches no rule goes nowhere." } } @else {
+        @if response.rules.is_empty() {
+            p.empty { "No rule was found. An event that matches no rule goes nowhere." }
+        } @else {
             .card.bus { span.muted { "Bus " } strong { (bus) } }
             ul.map {
                 @for (rule, targets) in response.rules.iter().zip(targets) {
@@ -73,7 +75,9 @@ async fn map(visit: &Visit<'_>, bus: &str) -> Result<Markup, Refusal> {
                         ul {
                             @match targets {
                                 Err(refusal) => li { .card.muted { (parts::prose(&refusal.message)) } },
-                                Ok(targets) if targets.is_empty() => li { .card { span.badge.warning { "no target" } } },
+                                Ok(targets) if targets.is_empty() => li {
+                                    .card { span.badge.warning { "no target" } }
+                                },
                                 Ok(targets) => @for it in targets { li { (target_card(bus, &rule.name, &it)) } },
                             }
                         }
@@ -90,7 +94,9 @@ fn rule_card(bus: &str, rule: &Rule) -> Markup {
     let shown: String = selection.chars().take(PATTERN_SHOWN_CHARS).collect();
     html! {
         .card {
-            span.muted { "Rule " } a href=(links::rule(bus, &rule.name)) { (rule.name) } " " (parts::badge(rule.state()))
+            span.muted { "Rule " } a href=(links::rule(bus, &rule.name)) {
+                (rule.name)
+            } " " (parts::badge(rule.state()))
             p.muted { code { (shown) @if shown.len() < selection.len() { "…" } } }
         }
     }
@@ -105,7 +111,9 @@ pub(super) fn target_card(bus: &str, rule: &str, it: &TargetDelivery) -> Markup 
             p {
                 (format::count(it.delivered)) " delivered "
                 @if it.pending > 0 {
-                    span.badge.warning { (format::count(it.pending)) @if it.pending_is_lower_bound { "+" } " waiting" } " "
+                    span.badge.warning {
+                        (format::count(it.pending)) @if it.pending_is_lower_bound { "+" } " waiting"
+                    } " "
                 }
                 @if it.dead_lettered > 0 { span.badge.bad { (format::count(it.dead_lettered)) " dead lettered" } }
             }

@@ -40,10 +40,14 @@ impl Buses {
         let checked = format::count(self.rows.len() as u64);
         let empty = format!("No unmatched, refused, failed or waiting events in this time. Buses checked: {checked}.");
         html! {
-            p.muted { "These are the counts of the time range under Traffic. A bus that was mended stays until they are older." }
+            p.muted {
+                "The counts are for the time range under Traffic, so a bus stays here after it is mended."
+            }
             (parts::table(&HEADINGS, rows, &empty))
             @if !self.next_page_token.is_empty() {
-                p.notice.plain { "Only the first " (checked) " buses were checked. " a href="/buses" { "See all buses" } "." }
+                p.notice.plain {
+                    "Only the first " (checked) " buses were checked. " a href="/buses" { "See all buses" } "."
+                }
             }
         }
     }
@@ -103,7 +107,9 @@ pub(super) fn shortcuts(visit: &Visit<'_>, names: &[String]) -> Markup {
         @if names.len() > 1 {
             nav.tabs aria-label="Buses" {
                 @for name in names.iter().take(DETAILED_PAGE_ROWS as usize) {
-                    a href=(visit.url_with("bus", name)) aria-current=[(*name == visit.bus()).then_some("true")] { (name) }
+                    a href=(visit.url_with("bus", name)) aria-current=[(*name == visit.bus()).then_some("true")] {
+                        (name)
+                    }
                 }
             }
         }

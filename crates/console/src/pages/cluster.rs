@@ -22,7 +22,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
         (regions)
         @if let Some(groups) = groups {
             h2 { "Raft groups" }
-            (parts::table(&["Group", "Leader", "Replicas", "#Further failures it survives"], groups, "There are no groups."))
+            (parts::table(&["Group", "Leader", "Replicas", "#Further failures it survives"], groups, "None."))
         }
     };
     Ok(Page::new("Cluster", body))
@@ -38,7 +38,8 @@ pub(super) fn health(status: &DescribeClusterResponse) -> Markup {
                 "No problem was found in the groups, disks and certificates of "
                 // A development node registers no nodes.
                 @if status.nodes.is_empty() { "this node" } @else {
-                    (format::counted(status.nodes.len() as u64, "node")) " in " (format::counted(zones.len() as u64, "zone"))
+                    (format::counted(status.nodes.len() as u64, "node"))
+                    " in " (format::counted(zones.len() as u64, "zone"))
                 }
                 "."
             }
@@ -56,7 +57,10 @@ fn nodes(status: &DescribeClusterResponse) -> Markup {
         let action = |label, name| links::action(label, name, &[("node", &node.id.to_string())]);
         html! {
             td { (node.zone) }
-            td { (node.id) @if node.id == status.seen_from_node_id { span.muted { " (this one)" } } p.muted { (node.address) } }
+            td {
+                (node.id) @if node.id == status.seen_from_node_id { span.muted { " (this one)" } }
+                p.muted { (node.address) }
+            }
             td { @if sight.reachable { (parts::badge(node.state())) } @else { span.badge.bad { "not responding" } } }
             td { (node.build) }
             td.number { (sight.led_group_count) " of " (sight.group_count) }

@@ -57,9 +57,13 @@ async fn causes(visit: &Visit<'_>, bus: &str) -> Markup {
         let total = format::counted(letters.len() as u64, "dead letter");
         html! {
             @if !next_page_token.is_empty() || !visit.page_token().is_empty() {
-                p.notice.plain { "This page groups " (total) ", and the bus has more. A redrive counts all of them first." }
+                p.notice.plain {
+                    "This page groups " (total) ", and the bus has more. A redrive counts all of them first."
+                }
             }
-            @if letters.is_empty() { p.empty { "No dead letters. Those of a target with its own dead-letter queue are in that queue." } }
+            @if letters.is_empty() {
+                p.empty { "No dead letters. Those of a target with its own dead-letter queue are in that queue." }
+            }
             @else { p.buttons { (links::action("Redrive all causes", "redrive", &[("bus", bus)])) } }
             @for letters in by_cause(letters) { (group(bus, &letters)) }
             (visit.pager(&next_page_token))
@@ -108,11 +112,18 @@ fn group(bus: &str, letters: &[DeadLetter]) -> Markup {
                 ("Newest error", parts::prose(&newest.error_message)),
                 ("Rule", html! { @if !rule.is_empty() { a href=(links::rule(bus, rule)) { (rule) } } }),
                 ("Targets", html! {
-                    @for id in targets.iter().filter(|id| !id.is_empty()) { a href=(TargetPath::new(bus, rule, id).url()) { (id) } " " }
+                    @for id in targets.iter().filter(|id| !id.is_empty()) {
+                        a href=(TargetPath::new(bus, rule, id).url()) { (id) } " "
+                    }
                 }),
-                ("Time", html! { (parts::time(oldest.dead_lettered_time.as_ref())) " to " (parts::time(newest.dead_lettered_time.as_ref())) }),
+                ("Time", html! {
+                    (parts::time(oldest.dead_lettered_time.as_ref())) " to "
+                    (parts::time(newest.dead_lettered_time.as_ref()))
+                }),
                 ("Newest events", html! {
-                    @for it in letters.iter().take(EXAMPLES_COUNT) { div { a href=(links::event(bus, &it.event_id)) { code { (it.event_id) } } } }
+                    @for it in letters.iter().take(EXAMPLES_COUNT) {
+                        div { a href=(links::event(bus, &it.event_id)) { code { (it.event_id) } } }
+                    }
                 }),
             ]))
             p.buttons { (links::action("Redrive this cause", "redrive", &filters)) }

@@ -80,7 +80,9 @@ fn arrival(bus: &str, event: &ExplainEventResponse, arrival: &EventArrival) -> M
         li.(if arrival.error_code.is_empty() { "accent" } else { "bad" }) {
             h3 { (parts::time(arrival.received_time.as_ref())) " Reached the bus" }
             p.muted { "Origin: " (format::words(origin.kind())) " " code { (origin.name) } }
-            @if !arrival.error_code.is_empty() { p { "Refused with " (arrival.error_code) ": " (parts::prose(&arrival.error_message)) } }
+            @if !arrival.error_code.is_empty() {
+                p { "Refused with " (arrival.error_code) ": " (parts::prose(&arrival.error_message)) }
+            }
             @if !arrival.violation.is_empty() { p { "Invalid: " (parts::prose(&arrival.violation)) } }
             @if !arrival.archives.is_empty() { p { "Kept in the archives " (arrival.archives.join(", ")) "." } }
             @if arrival.deliveries.is_empty() { p { "It went to no target." } }
@@ -97,7 +99,8 @@ fn delivery(bus: &str, event: &ExplainEventResponse, delivery: &ExplainedDeliver
             h3 {
                 (parts::time(delivery.end_time.as_ref())) " "
                 @if path.rule.is_empty() { "A removed target" } @else {
-                    "Rule " a href=(links::rule(bus, &path.rule)) { (path.rule) } ", target " a href=(path.url()) { (path.id) }
+                    "Rule " a href=(links::rule(bus, &path.rule)) { (path.rule) }
+                    ", target " a href=(path.url()) { (path.id) }
                 }
                 " " (parts::badge(diagnosis.outcome()))
             }
@@ -147,8 +150,12 @@ pub(super) fn attempts(delivery: &ExplainedDelivery) -> Markup {
         }
     });
     html! {
-        @if !delivery.attempts.is_empty() { (parts::table(&["Attempt", "Started", "Result", "#Took", "Response"], rows, "")) }
-        @if delivery.next_attempt_time.is_some() { p { "The next attempt is at " (parts::time(delivery.next_attempt_time.as_ref())) "." } }
+        @if !delivery.attempts.is_empty() {
+            (parts::table(&["Attempt", "Started", "Result", "#Took", "Response"], rows, ""))
+        }
+        @if delivery.next_attempt_time.is_some() {
+            p { "The next attempt is at " (parts::time(delivery.next_attempt_time.as_ref())) "." }
+        }
     }
 }
 
@@ -159,12 +166,17 @@ fn missed(bus: &str, event: &ExplainEventResponse, rule: &MissedRule) -> Markup 
     });
     html! {
         .card {
-            h3 { a href=(links::rule(&rule.event_bus_name, &rule.rule_name)) { (rule.rule_name) } " on bus " (rule.event_bus_name) }
+            h3 {
+                a href=(links::rule(&rule.event_bus_name, &rule.rule_name)) { (rule.rule_name) }
+                " on bus " (rule.event_bus_name)
+            }
             @if is_news(event, &diagnosis) {
                 (explanation(&diagnosis))
                 p.buttons { (next_steps::for_missed_rule(bus, &event.event_id, rule)) }
             } @else { p.muted { "Reason: " (format::words(diagnosis.reason())) } }
-            @if !rule.mismatches.is_empty() { (parts::table(&["Field", "The pattern accepts", "The event has"], rows, "")) }
+            @if !rule.mismatches.is_empty() {
+                (parts::table(&["Field", "The pattern accepts", "The event has"], rows, ""))
+            }
         }
     }
 }

@@ -28,9 +28,10 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     let (names, found) = tokio::join!(buses::names(visit), search(visit));
     let names = names.unwrap_or_default();
     let line = |label, name, example| forms::line(label, name, &visit.param(name), example);
+    let outcomes = OUTCOMES.map(|(value, label, _)| (value, label));
     let fields = html! {
         (forms::suggesting("Bus", "bus", &visit.bus(), &names))
-        (forms::choice("Outcome", "outcome", &visit.param("outcome"), &OUTCOMES.map(|(value, label, _)| (value, label))))
+        (forms::choice("Outcome", "outcome", &visit.param("outcome"), &outcomes))
         (line("Source", "source", "")) (line("Detail type", "type", "")) (line("Before", "to", "2026-11-23T09:30:00Z"))
     };
     let body = html! {
@@ -86,6 +87,8 @@ pub(super) fn coverage(coverage: Option<&HistoryCoverage>) -> Markup {
     let HistoryCoverage { complete_since_time, gaps } = coverage.cloned().unwrap_or_default();
     html! {
         (parts::notes(&gaps))
-        @if complete_since_time.is_some() { p.muted { "The history goes back to " (parts::time(complete_since_time.as_ref())) "." } }
+        @if complete_since_time.is_some() {
+            p.muted { "The history goes back to " (parts::time(complete_since_time.as_ref())) "." }
+        }
     }
 }

@@ -30,14 +30,20 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
         parts::section(label, visit.call(request).await, |it| {
             let empty =
                 if it.next_page_token.is_empty() { "The analysis found nothing." } else { "Nothing on this page." };
-            html! { (parts::table(&["Finding", "About", "Details"], it.findings.iter().map(row), empty)) (visit.pager(&it.next_page_token)) }
+            html! {
+                (parts::table(&["Finding", "About", "Details"], it.findings.iter().map(row), empty))
+                (visit.pager(&it.next_page_token))
+            }
         })
     } else {
         let request =
             SearchEventsRequest { source: "bascule.security".to_owned(), page_size, page_token, ..Default::default() };
         parts::section(label, visit.call(request).await, |found| {
             html! {
-                p { (parts::prose("Findings are events on the default bus, once `bascule finding enable` has turned the detectors on.")) }
+                p {
+                    "Findings are events on the default bus. "
+                    (parts::prose("There are none until you run `bascule finding detector create`."))
+                }
                 (events::list(visit, "default", &found))
             }
         })
@@ -53,7 +59,9 @@ fn row(finding: &AccessFinding) -> Markup {
         td {
             (parts::prose(&finding.message))
             @for it in &finding.examples {
-                @let fields = [("principal", it.principal.as_str()), ("action", &it.action_name), ("resource", &it.resource_arn)];
+                @let fields = [
+                    ("principal", it.principal.as_str()), ("action", &it.action_name), ("resource", &it.resource_arn)
+                ];
                 p { a href=(url("/access", &fields)) { "Explain " (it.action_name) " by " (it.principal) } }
             }
         }

@@ -26,7 +26,10 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     let list = parts::section("Customer-managed keys", listed, |it| {
         let empty = "No key was found. Data without such a key is encrypted with the cluster's own keys.";
         let rows = it.encryption_keys.iter().zip(described).map(row);
-        html! { (parts::table(&["Key", "State", "Provider", "Used by", "Actions"], rows, empty)) (visit.pager(&it.next_page_token)) }
+        html! {
+            (parts::table(&["Key", "State", "Provider", "Used by", "Actions"], rows, empty))
+            (visit.pager(&it.next_page_token))
+        }
     });
     Ok(Page::new("Encryption keys", html! { (search) (list) }))
 }

@@ -90,10 +90,11 @@ impl Metrics {
         let deliveries = [("Delivered", "good", DELIVERED), ("Retried", "warning", RETRIED), ("Failed", "bad", FAILED)];
         let totals =
             [arrivals[0], deliveries[0], deliveries[2]].map(|(label, tone, name)| (label, tone, self.total(name)));
+        let waiting = ("Waiting, latest peak", "warning", self.waiting());
         html! {
             (parts::notes(&self.response.notes))
             dl.tiles {
-                @for (label, tone, total) in totals.into_iter().chain([("Waiting, latest peak", "warning", self.waiting())]) {
+                @for (label, tone, total) in totals.into_iter().chain([waiting]) {
                     div { dt { (label) } dd class=[(total > 0).then_some(tone)] { (format::count(total)) } }
                 }
             }

@@ -44,7 +44,9 @@ pub(super) fn for_event(bus: &str, event: &ExplainEventResponse) -> Markup {
             (links::action("Put the event again", "put-again", &fields))
             (links::action("New rule for such events", "put-rule", &fields))
         }
-        @if outcome == EventOutcome::Cancelled && !event.event.is_empty() { (links::action("Put the event again", "put-again", &fields)) }
+        @if outcome == EventOutcome::Cancelled && !event.event.is_empty() {
+            (links::action("Put the event again", "put-again", &fields))
+        }
         @if outcome == EventOutcome::Quarantined { (links::action("Redrive", "redrive", &fields)) }
     }
 }
@@ -63,8 +65,12 @@ pub(super) fn for_delivery(bus: &str, event: &str, delivery: &ExplainedDelivery)
             Reason::TargetMissing if queue_name(arn).is_some() => {
                 (action("Create the queue", "create-queue")) (action("Edit the target", "put-target"))
             },
-            Reason::TargetMissing | Reason::TransformFailed | Reason::RequestInvalid => (action("Edit the target", "put-target")),
-            Reason::LinkUnusable | Reason::RegionUnreachable | Reason::NoLeader | Reason::NodeProblem => (parts::button("Cluster", "/cluster")),
+            Reason::TargetMissing | Reason::TransformFailed | Reason::RequestInvalid => {
+                (action("Edit the target", "put-target"))
+            },
+            Reason::LinkUnusable | Reason::RegionUnreachable | Reason::NoLeader | Reason::NodeProblem => {
+                (parts::button("Cluster", "/cluster"))
+            },
             Reason::Forwarded if !delivery.forwarded_to_arn.is_empty() => {
                 (parts::button("Follow the event", &links::event(&delivery.forwarded_to_arn, event)))
             },

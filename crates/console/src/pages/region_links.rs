@@ -28,7 +28,7 @@ async fn outgoing(visit: &Visit<'_>) -> Result<Markup, Refusal> {
         let status = visit.call(GetRegionLinkStatusRequest { name: it.name.clone() }).await;
         row(&it.name, "outgoing", (it.state(), it.paused), status.map(|it| it.status.unwrap_or_default()))
     });
-    Ok(table(join_all(rows).await, &list.next_page_token, "There are no links. `bascule region link` creates one."))
+    Ok(table(join_all(rows).await, &list.next_page_token, "There are no links. See `bascule region link create`."))
 }
 
 async fn incoming(visit: &Visit<'_>) -> Result<Markup, Refusal> {
@@ -43,7 +43,9 @@ async fn incoming(visit: &Visit<'_>) -> Result<Markup, Refusal> {
 fn table(rows: Vec<Markup>, next_page_token: &str, empty: &str) -> Markup {
     html! {
         (parts::table(&HEADINGS, rows, empty))
-        @if !next_page_token.is_empty() { p.muted { (parts::prose("There are more. `bascule region link list` shows all.")) } }
+        @if !next_page_token.is_empty() {
+            p.muted { (parts::prose("There are more. `bascule region link list` shows all.")) }
+        }
     }
 }
 
@@ -66,7 +68,10 @@ fn row(
                         " " (format::count(status.pending_events)) @if status.pending_is_lower_bound { "+" } " waiting"
                     }
                     @if !status.last_error.is_empty() {
-                        p { "Last error, at " (parts::time(status.last_error_time.as_ref())) ": " (parts::prose(&status.last_error)) }
+                        p {
+                            "Last error, at " (parts::time(status.last_error_time.as_ref())) ": "
+                            (parts::prose(&status.last_error))
+                        }
                     }
                     @for note in &status.notes { p.muted { (parts::prose(note)) } }
                 }

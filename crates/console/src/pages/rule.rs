@@ -20,7 +20,11 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     let body = html! {
         p.buttons {
             (action("Edit and test", "put-rule"))
-            @if rule.state() == RuleState::Disabled { (action("Enable", "enable-rule")) } @else { (action("Disable", "disable-rule")) }
+            @if rule.state() == RuleState::Disabled {
+                (action("Enable", "enable-rule"))
+            } @else {
+                (action("Disable", "disable-rule"))
+            }
             (action("Add a target", "put-target"))
         }
         (parts::facts(&[

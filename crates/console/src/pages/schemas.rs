@@ -27,7 +27,10 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<Page, Refusal> {
     let response = visit.call(request).await?;
     let rows = response.schemas.iter().map(|it| {
         html! {
-            td { a href=(url("/schema", &[("registry", &registry), ("schema", &it.name)])) { (it.name) } p.muted { (it.description) } }
+            td {
+                a href=(url("/schema", &[("registry", &registry), ("schema", &it.name)])) { (it.name) }
+                p.muted { (it.description) }
+            }
             td { (it.source) }
             td { (it.detail_type) }
             td.number { (it.version_count) }
@@ -53,7 +56,10 @@ async fn registries(visit: &Visit<'_>) -> Markup {
             }
         });
         let empty = "There are no registries. `bascule discoverer create` infers schemas from the events on a bus.";
-        html! { (parts::table(&["Registry", "Description", "#Schemas"], rows, empty)) (visit.pager(&response.next_page_token)) }
+        html! {
+            (parts::table(&["Registry", "Description", "#Schemas"], rows, empty))
+            (visit.pager(&response.next_page_token))
+        }
     })
 }
 
@@ -82,7 +88,11 @@ pub(super) async fn one(visit: &Visit<'_>) -> Result<Page, Refusal> {
         (parts::json(&schema.content))
         (parts::section("Versions", versions, |response| {
             let rows = response.schema_versions.iter().map(|it| html! {
-                td { a href=(visit.url_with("version", &it.schema_version.to_string())) { "Version " (it.schema_version) } }
+                td {
+                    a href=(visit.url_with("version", &it.schema_version.to_string())) {
+                        "Version " (it.schema_version)
+                    }
+                }
                 td { (parts::time(it.creation_time.as_ref())) }
             });
             html! { (parts::table(&["Version", "Created"], rows, "None.")) (visit.pager(&response.next_page_token)) }

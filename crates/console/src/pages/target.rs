@@ -88,7 +88,10 @@ async fn attempts(visit: &Visit<'_>, path: &TargetPath) -> Result<Markup, Refusa
     Ok(html! {
         (forms::tabs(visit, "Events to show", "show", &[("", "All events"), ("undelivered", "Not delivered")]))
         (events::coverage(found.coverage.as_ref()))
-        p.muted { "Searched " (searched) " of the bus. At most the newest " (ATTEMPTS_LIMIT_EVENTS) " for this target are shown." }
+        p.muted {
+            "Searched " (searched) " of the bus. At most the newest "
+            (ATTEMPTS_LIMIT_EVENTS) " for this target are shown."
+        }
         @if cards.is_empty() { p.empty { "None of them was for this target." } }
         @for card in cards { (card) }
         (visit.pager(&found.next_page_token))
@@ -99,7 +102,11 @@ fn card(path: &TargetPath, event: &RecentEvent, delivery: &ExplainedDelivery) ->
     let diagnosis = delivery.diagnosis.clone().unwrap_or_default();
     html! {
         .card {
-            h3 { a href=(links::event(&path.bus, &event.event_id)) { (event.event_id) } " " (parts::badge(diagnosis.outcome())) }
+            h3 {
+                a href=(links::event(&path.bus, &event.event_id)) {
+                    (event.event_id)
+                } " " (parts::badge(diagnosis.outcome()))
+            }
             p.muted { (parts::time(event.received_time.as_ref())) " · " (event.source) " · " (event.detail_type) }
             @if diagnosis.outcome() != EventOutcome::Delivered { p { (parts::prose(&diagnosis.summary)) } }
             (event::attempts(delivery))
