@@ -1,5 +1,6 @@
 """The manual's example of a producer that fails over between two regions."""
 
+import os
 import runpy
 import signal
 from pathlib import Path
@@ -37,6 +38,8 @@ def test_puts_fail_over_return_and_admit_duplicates(daemon, tmp_path, monkeypatc
             put(Detail="[]")
 
         first.process.send_signal(signal.SIGSTOP)
+        # Until all its threads have stopped, the daemon can still answer.
+        os.waitid(os.P_PID, first.process.pid, os.WSTOPPED)
         assert put() == (daemon.region, True)
         first.process.send_signal(signal.SIGCONT)
         eventually(lambda: put() == (first.region, False))

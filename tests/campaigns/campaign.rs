@@ -65,7 +65,7 @@ impl CrashKind {
             // The negative control must lose all unsynced data, so it skips this case.
             Self::PowerCut(disk) if !is_planted && rng.below(PLAIN_CUTS) != 0 => {
                 daemon.pause()?;
-                let written = UnsyncedFiles::read(daemon.pid()?, &daemon.data())?;
+                let written = UnsyncedFiles::read(&daemon.data())?;
                 disk.cut()?;
                 daemon.kill9()?;
                 disk.remount()?;

@@ -8,12 +8,10 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use bascule_tests::Outcome;
 use bascule_tests::chance::TestRng;
-use bascule_tests::wait::WAIT_TIMEOUT;
 
 const PAGE_BYTES: usize = 4_096;
 
@@ -21,12 +19,11 @@ const PAGE_BYTES: usize = 4_096;
 pub struct UnsyncedFiles(BTreeMap<PathBuf, Vec<u8>>);
 
 impl UnsyncedFiles {
-    /// Reads the files, including unsynced data. The daemon `pid` must have been sent SIGSTOP.
+    /// Reads the files, including unsynced data. The daemon must be paused.
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn read(pid: u32, data: &Path) -> Outcome<Self> {
-        wait_until_stopped(pid)?;
+    pub fn read(data: &Path) -> Outcome<Self> {
         let mut files = BTreeMap::new();
         for folder in ["audit/data", "audit/management", "log", "tables"].map(|name| data.join(name)) {
             for entry in fs::read_dir(&folder).with_context(|| folder.display().to_string())? {
@@ -71,18 +68,6 @@ impl UnsyncedFiles {
         }
         Ok(count)
     }
-}
-
-/// Waits until all threads of a process have stopped. Until then, one could still write and acknowledge something.
-fn wait_until_stopped(pid: u32) -> Outcome {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    let runs =
-        |thread: fs::DirEntry| fs::read_to_string(thread.path().join("stat")).is_ok_and(|stat| !stat.contains(") T "));
-    while fs::read_dir(format!("/proc/{pid}/task"))?.flatten().any(runs) {
-        ensure!(Instant::now() < deadline, "the daemon did not stop");
-        std::thread::sleep(Duration::from_millis(1));
-    }
-    Ok(())
 }
 
 /// Adds a partly written record after the last one. A stopping process finishes its sync, so it rarely leaves one.

@@ -441,7 +441,7 @@ impl Daemon {
     /// # Errors
     /// Fails if the daemon is not running or cannot be signalled.
     pub fn pause(&self) -> Outcome {
-        self.signal(Signal::STOP)
+        crate::process::pause(&self.alive()?.child)
     }
 
     /// Resumes a paused daemon.

@@ -33,6 +33,7 @@ pub mod load;
 pub mod nodes;
 pub mod peers;
 pub mod principals;
+pub mod process;
 pub mod producers;
 pub mod receiver;
 pub mod regions;

@@ -110,9 +110,9 @@ async fn power_cut(
     let mut written = Vec::new();
     if is_planted == InjectedLoss::Nothing && rng.below(2) == 0 {
         for victim in victims {
-            cluster.nodes.node(*victim)?.pause()?;
             let node = cluster.nodes.node(*victim)?;
-            written.push(UnsyncedFiles::read(node.pid()?, &node.data())?);
+            node.pause()?;
+            written.push(UnsyncedFiles::read(&node.data())?);
         }
     }
     for victim in victims {

@@ -82,7 +82,7 @@ async fn an_outage_stops_only_expired_keys_and_loses_nothing() -> Outcome {
     let receiver = failing_webhook(&daemon, &client).await?;
     let (waiting, memory_before) = (client.put_one(event("short")).await?, daemon.rss_bytes()? >> 20);
 
-    peer.signal(Signal::STOP)?;
+    peer.pause()?;
     start_destruction(&daemon, "unused")?;
     let on = |bus| Box::pin(produce(&client, bus, Duration::from_secs(outage_s)));
     let (mut short, long, local) = tokio::try_join!(on("short"), on("long"), on("local"))?;

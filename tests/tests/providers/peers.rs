@@ -91,6 +91,10 @@ impl Peer {
         format!("keys.providers={}", self.path("providers.toml"))
     }
 
+    pub fn pause(&self) -> Outcome {
+        bascule_tests::process::pause(self.process.as_ref().context("no process")?)
+    }
+
     pub fn signal(&self, signal: Signal) -> Outcome {
         Ok(kill_process(Pid::from_child(self.process.as_ref().context("no process")?), signal)?)
     }
