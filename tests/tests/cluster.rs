@@ -23,6 +23,7 @@ mod snapshot_resume;
 mod stale_restore;
 #[cfg(debug_assertions)]
 mod stalled;
+mod subscriptions;
 mod tokens;
 mod wiped;
 mod zones;

@@ -1,7 +1,6 @@
 //! Lets the conformance suite use the Rust client. `clients/conformance/README.md` has the protocol.
 //!
-//! The client reads no files, and its subscriptions stay on one node. So this program reads the suite's context files
-//! itself, and moves a subscription to another node when its stream ends.
+//! The client reads no files, so this program reads the suite's context files itself.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File};
@@ -20,12 +19,10 @@ use bascule_api::v1::{DescribeQueueRequest, PutEventsRequest, PutEventsRequestEn
 use bascule_model::ambient::{Clock, Entropy, NoEntropy};
 use bascule_model::time::{BootMillis, Millis};
 use serde_json::{Value, json};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
+use tonic::Status;
 
 type Fatal = Box<dyn std::error::Error + Send + Sync>;
-
-/// The pause before a subscription is opened on another node.
-const REOPEN_PAUSE: Duration = Duration::from_millis(100);
 
 /// The system's randomness and time.
 struct System;
@@ -48,10 +45,8 @@ impl Clock for System {
 }
 
 struct Driver {
-    contexts: Vec<Context>,
     endpoints: Endpoints,
     deadlines: Deadlines,
-    following: Following,
     subscription: Option<Subscription>,
     /// Messages that arrived before the result of an ack, nack or extend.
     unread: VecDeque<QueueMessage>,
@@ -63,12 +58,12 @@ impl Driver {
             "put" => Box::pin(put(&self.endpoints, request)).await,
             "describe_queue" => Box::pin(describe_queue(&self.endpoints, request)).await,
             "subscribe" => {
-                self.following = Following {
+                let following = Following {
                     queue_name: text(request, "queue"),
                     credits: number(request, "credits"),
                     visibility_timeout: Some(number(request, "visibility_timeout")),
                 };
-                self.subscription = Some(Box::pin(subscribe(&self.contexts, &self.following)).await?);
+                self.subscription = Some(Box::pin(self.endpoints.subscribe(following)).await?);
                 Ok(json!({}))
             }
             "receive" => {
@@ -94,25 +89,16 @@ impl Driver {
         }
     }
 
-    /// Returns the subscription, and opens it again if it was dropped. The callers limit the time.
-    async fn stream(&mut self) -> &mut Subscription {
-        let subscription = loop {
-            if let Some(subscription) = self.subscription.take() {
-                break subscription;
-            }
-            sleep(REOPEN_PAUSE).await;
-            self.subscription = Box::pin(subscribe(&self.contexts, &self.following)).await.ok();
-        };
-        self.subscription.insert(subscription)
+    fn subscription(&mut self) -> Result<&mut Subscription, Error> {
+        Ok(self.subscription.as_mut().ok_or_else(|| Status::failed_precondition("there is no subscription"))?)
     }
 
     /// Waits for the next item of the subscription. Returns the error code if it is the result of a request.
     async fn hear(&mut self) -> Result<Option<String>, Error> {
-        let heard = Box::pin(self.stream().await.next()).await?;
+        let heard = Box::pin(self.subscription()?.next()).await?;
         match heard {
             Heard::Message(message) => self.unread.push_back(*message),
             Heard::Settled(results) => return Ok(results.into_iter().next().map(|result| result.error_code)),
-            Heard::Ended { .. } if self.contexts.len() > 1 => self.subscription = None,
             Heard::Ended { .. } | Heard::State { .. } => {}
         }
         Ok(None)
@@ -127,34 +113,19 @@ impl Driver {
         }
     }
 
-    /// A dropped subscription takes its unconfirmed request with it, so the request is sent again.
     async fn settle(&mut self, request: &Value) -> Result<String, Error> {
-        let limit = Duration::from_millis(self.deadlines.attempt_ms);
-        loop {
-            // While it sends, a subscription waits for its own node to return, and does not report the lost stream.
-            let attempt = timeout(limit, Box::pin(self.try_to_settle(request))).await;
-            if let Some(error_code) = attempt.unwrap_or(Ok(None))? {
-                return Ok(error_code);
-            }
-            self.subscription = None;
-        }
-    }
-
-    /// Returns `None` if the subscription was dropped before the result came.
-    async fn try_to_settle(&mut self, request: &Value) -> Result<Option<String>, Error> {
         let (handles, seconds) = (vec![text(request, "receipt_handle")], number(request, "seconds"));
-        let subscription = self.stream().await;
+        let subscription = self.subscription()?;
         match text(request, "op").as_str() {
             "ack" => Box::pin(subscription.ack(handles)).await?,
             "nack" => Box::pin(subscription.nack(handles, seconds)).await?,
             _ => Box::pin(subscription.extend(handles, seconds)).await?,
         }
-        while self.subscription.is_some() {
+        loop {
             if let Some(error_code) = self.hear().await? {
-                return Ok(Some(error_code));
+                return Ok(error_code);
             }
         }
-        Ok(None)
     }
 }
 
@@ -183,19 +154,6 @@ async fn describe_queue(endpoints: &Endpoints, request: &Value) -> Result<Value,
     });
     let arn = Box::pin(call).await?.queue.map(|queue| queue.arn).unwrap_or_default();
     Ok(json!({ "arn": arn }))
-}
-
-/// Subscribes on the first node that accepts a connection.
-async fn subscribe(contexts: &[Context], following: &Following) -> Result<Subscription, Error> {
-    let mut last = Error::Endpoint { endpoint: String::new() };
-    for context in contexts {
-        match timeout(Duration::from_secs(1), Box::pin(context.connect(Arc::new(System)))).await {
-            Ok(Ok(session)) => return Box::pin(session.subscribe(following.clone())).await,
-            Ok(Err(error)) => last = error,
-            Err(_) => last = Error::Silent { endpoint: context.endpoint.clone(), deadline_ms: 1_000 },
-        }
-    }
-    Err(last)
 }
 
 fn text(object: &Value, key: &str) -> String {
@@ -250,8 +208,7 @@ async fn main() -> Result<(), Fatal> {
     let deadlines = Deadlines { attempt_ms: attempt_ms.parse()?, call_ms: call_ms.parse()? };
     let contexts = read_contexts(Path::new(file))?;
     let endpoints = Endpoints::new(&contexts, Arc::new(System), Arc::new(System))?.with_deadlines(deadlines);
-    let following = Following { queue_name: String::new(), credits: 1, visibility_timeout: None };
-    let mut driver = Driver { contexts, endpoints, deadlines, following, subscription: None, unread: VecDeque::new() };
+    let mut driver = Driver { endpoints, deadlines, subscription: None, unread: VecDeque::new() };
     writeln!(io::stdout(), "{{}}")?;
     let mut line = String::new();
     // Blocking here stalls no connection, because those run on the runtime's other threads.

@@ -79,7 +79,7 @@ impl<T: Clone> TokenTable<T> {
         (self.clock.boot() < entry.expires).then(|| entry.value.clone())
     }
 
-    /// Like [`TokenTable::get`], and ends the token.
+    /// Like [`TokenTable::get`], and makes the token invalid.
     pub fn remove(&self, token: &str) -> Option<T> {
         let entry = self.entries.lock().remove(&sha256_hex(token.as_bytes()))?;
         (self.clock.boot() < entry.expires).then_some(entry.value)
@@ -114,7 +114,7 @@ impl ConsoleLinks {
         Ok(Secret::new(format!("{}/login?token={}", self.url, token.reveal())))
     }
 
-    /// Uses up the token of a link.
+    /// Returns the login of a link, which then no longer works.
     #[must_use]
     pub fn redeem(&self, token: &str) -> Option<Login> {
         self.links.remove(token)

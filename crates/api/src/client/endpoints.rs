@@ -33,9 +33,9 @@ pub struct Endpoints {
     places: Arc<[PooledNode]>,
     turn: Arc<AtomicUsize>,
     clock: Arc<dyn Clock>,
-    entropy: Arc<dyn Entropy>,
+    pub(super) entropy: Arc<dyn Entropy>,
     deadlines: Deadlines,
-    schedule: Schedule,
+    pub(super) schedule: Schedule,
     /// The session token, if calls act as a role.
     token: Option<SessionToken>,
 }

@@ -1,6 +1,6 @@
 //! A queue subscription with credit-based flow control and automatic reconnection.
 //!
-//! In: a session, a queue name and a credit limit; acks, nacks and extends.
+//! In: a session or a pool of nodes, a queue name and a credit limit; acks, nacks and extends.
 //! Out: messages, receipt results, state changes and disconnect reasons.
 //! Never: buffers messages without a limit, or loses an ack when a stream ends.
 //!
@@ -14,17 +14,14 @@ use std::pin::Pin;
 
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
-// Use the same stream types as tonic's generated code.
-use tonic::codegen::tokio_stream::StreamExt;
-use tonic::codegen::tokio_stream::{self, wrappers::ReceiverStream};
-use tonic::{Code, Status, Streaming};
+use tonic::{Code, Status};
 
+use crate::client::Session;
+use crate::client::endpoints::Endpoints;
 use crate::client::retry::{Repeat, Schedule};
-use crate::client::{Session, random_u64};
 use crate::error::Error;
-use crate::limits::{MESSAGE_MAX_BYTES, SUBSCRIBE_CREDITS_MAX_COUNT, SUBSCRIBE_UNANSWERED_MAX_COUNT};
+use crate::limits::{SUBSCRIBE_CREDITS_MAX_COUNT, SUBSCRIBE_UNANSWERED_MAX_COUNT};
 use crate::status::Refusal;
-use crate::v1::queues_client::QueuesClient;
 use crate::v1::subscribe_request::Action;
 use crate::v1::subscribe_response::Event;
 use crate::v1::{
@@ -34,11 +31,10 @@ use crate::v1::{
 
 mod buffer;
 mod credit;
+mod nodes;
 
 use buffer::{Requester, SubscriptionBuffer};
-
-/// The capacity of the outgoing request buffer.
-const REQUEST_BUFFER_COUNT: usize = 16;
+use nodes::{Nodes, Stream};
 
 /// The options of a subscription.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,9 +74,9 @@ pub enum Heard {
 /// The code for a stream that ended without a reason from the server.
 pub const CONNECTION_LOST: &str = "CONNECTION_LOST";
 
-/// A subscription to one queue, created by [`Session::subscribe`].
+/// A subscription to one queue, created by [`Session::subscribe`] or [`Endpoints::subscribe`].
 pub struct Subscription {
-    session: Session,
+    nodes: Nodes,
     following: Following,
     /// Unread items, and requests to resend after reconnecting. Receipt handles are valid on any stream.
     held: SubscriptionBuffer,
@@ -91,32 +87,37 @@ pub struct Subscription {
     stream: Option<Stream>,
 }
 
-struct Stream {
-    requests: mpsc::Sender<SubscribeRequest>,
-    responses: Streaming<SubscribeResponse>,
-}
-
 impl Session {
-    /// Subscribes to a queue.
+    /// Subscribes to a queue. The subscription stays on this node, and waits while the node is down.
     ///
     /// # Errors
     /// Fails like [`Session::call`]. An invalid queue or credit limit is reported by [`Subscription::next`].
     pub async fn subscribe(&self, following: Following) -> Result<Subscription, Error> {
-        let limit = following.credits.min(SUBSCRIBE_CREDITS_MAX_COUNT);
-        let mut subscription = Subscription {
-            session: self.clone(),
-            following,
-            held: SubscriptionBuffer::new(limit),
-            failures: 0,
-            pause: None,
-            stream: None,
-        };
+        let mut subscription = Subscription::new(Nodes::One(self.clone()), following);
         subscription.reconnect(self.schedule).await?;
         Ok(subscription)
     }
 }
 
+impl Endpoints {
+    /// Subscribes to a queue. When its stream ends, the subscription continues on any node that responds.
+    ///
+    /// # Errors
+    /// Fails like [`Endpoints::call`]. An invalid queue or credit limit is reported by [`Subscription::next`].
+    pub async fn subscribe(&self, following: Following) -> Result<Subscription, Error> {
+        let mut subscription = Subscription::new(Nodes::Pool(self.clone()), following);
+        let first = subscription.first_requests();
+        subscription.stream = Some(nodes::open_on_any(self, first).await?);
+        Ok(subscription)
+    }
+}
+
 impl Subscription {
+    fn new(nodes: Nodes, following: Following) -> Self {
+        let held = SubscriptionBuffer::new(following.credits.min(SUBSCRIBE_CREDITS_MAX_COUNT));
+        Self { nodes, following, held, failures: 0, pause: None, stream: None }
+    }
+
     /// Limits the subscription to `count` more messages; after that, [`Subscription::next`] returns only other items.
     /// To limit the total, call this before taking the first message, and start with at most `count` credits.
     pub const fn at_most(&mut self, count: u64) {
@@ -285,7 +286,7 @@ impl Subscription {
 
     /// The retry schedule for reconnecting, which has no attempt limit.
     fn reconnect_schedule(&self) -> Schedule {
-        Schedule { attempts_max_count: u32::MAX, ..self.session.schedule }
+        Schedule { attempts_max_count: u32::MAX, ..self.nodes.schedule() }
     }
 
     /// Starts the backoff after a stream failure.
@@ -294,12 +295,7 @@ impl Subscription {
     /// Fails with the stream's error if it cannot be retried.
     fn failed(&mut self, status: &Status, schedule: Schedule) -> Result<(), Error> {
         self.failures = self.failures.saturating_add(1);
-        let wait = schedule.wait(
-            self.failures,
-            Repeat::Freely,
-            &map_transport_error(status),
-            random_u64(&*self.session.entropy)?,
-        );
+        let wait = schedule.wait(self.failures, Repeat::Freely, &map_transport_error(status), self.nodes.random()?);
         let Some(wait) = wait else { return Err(Error::from(status.clone())) };
         self.pause = Some(Box::pin(tokio::time::sleep(wait)));
         Ok(())
@@ -311,7 +307,8 @@ impl Subscription {
                 pause.await;
             }
             self.pause = None;
-            match self.open().await {
+            let first = self.first_requests();
+            match self.nodes.open(first).await {
                 Ok(stream) => {
                     self.stream = Some(stream);
                     return Ok(());
@@ -321,7 +318,8 @@ impl Subscription {
         }
     }
 
-    async fn open(&mut self) -> Result<Stream, Status> {
+    /// The requests with which a new stream begins.
+    fn first_requests(&mut self) -> Vec<SubscribeRequest> {
         let limit = self.held.credit.limit();
         let start = SubscribeStart {
             queue_name: self.following.queue_name.clone(),
@@ -335,15 +333,7 @@ impl Subscription {
             request_id: String::new(),
         };
         let again = std::iter::once(Action::Start(start)).chain(self.held.requests_to_resend());
-        let first: Vec<_> = again.map(|action| SubscribeRequest { action: Some(action) }).collect();
-        let (requests, later) = mpsc::channel(REQUEST_BUFFER_COUNT);
-        let sent = tokio_stream::iter(first).chain(ReceiverStream::new(later));
-        // Streams are long-lived and have no deadline.
-        let mut stub = QueuesClient::new(self.session.connection.for_streams())
-            .max_decoding_message_size(MESSAGE_MAX_BYTES)
-            .max_encoding_message_size(MESSAGE_MAX_BYTES);
-        let responses = stub.subscribe(sent).await?.into_inner();
-        Ok(Stream { requests, responses })
+        again.map(|action| SubscribeRequest { action: Some(action) }).collect()
     }
 }
 

@@ -29,7 +29,7 @@ impl OpenForms {
     }
 }
 
-/// While the user types, htmx sends the form, and with it any button that has the focus.
+/// Whether htmx sent the form for a preview. That is no confirmation, even if the confirm button has the focus.
 fn is_typing(visit: &Visit<'_>) -> bool {
     visit.request.headers.contains_key("hx-request")
 }
@@ -51,7 +51,8 @@ pub(super) fn take(visit: &Visit<'_>) -> Result<bool, Refusal> {
     if is_open { Ok(true) } else { Err(invalid(message)) }
 }
 
-/// For a change that follows from stored settings. Whoever may edit those could otherwise redirect it.
+/// Refuses a change that differs from the one that its page showed. Some changes are computed from a rule or target,
+/// which another user could edit before the confirmation arrives.
 pub(super) fn ensure_as_shown(visit: &Visit<'_>, dry_run: bool, command: &str) -> Result<(), Refusal> {
     if dry_run || visit.field("shown", "") == sha256_hex(command.as_bytes()) {
         return Ok(());
