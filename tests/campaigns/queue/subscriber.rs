@@ -19,6 +19,8 @@ pub const BATCH_MESSAGES: usize = 10;
 const CLOSE_LIMIT: Duration = Duration::from_secs(10);
 /// Pause before retrying to open a stream.
 const PAUSE: Duration = Duration::from_millis(100);
+/// Pause after each batch, while a backlog is being built.
+const BACKLOG_PAUSE: Duration = Duration::from_millis(500);
 /// Extensions per visibility timeout for held messages.
 const EXTENSIONS: u32 = 4;
 /// Minimum and maximum hold time, in fifths of a visibility timeout. Messages are held until the backlog is small, so
@@ -179,6 +181,10 @@ impl Subscriber {
             until_left = until_left.saturating_sub(taken);
             if !batch.is_empty() {
                 self.act(stream, batch).await?;
+            }
+            // Subscribers can keep up with the producers, but only a backlog shows whether one of them starves.
+            if !self.shared.has_seen_backlog() {
+                tokio::time::sleep(BACKLOG_PAUSE).await;
             }
             self.extend_held(stream).await?;
         }

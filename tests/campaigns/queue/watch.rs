@@ -313,6 +313,12 @@ impl SubscriberMonitor {
         (period.standings.iter().all(|progress| progress.lately > 0), period.plenty_looks > 0)
     }
 
+    /// Whether the backlog has been large since the last kill.
+    #[must_use]
+    pub fn has_seen_backlog(&self) -> bool {
+        locked(&self.period).plenty_looks > 0
+    }
+
     /// Returns how long the backlog has been large since the last kill.
     #[must_use]
     pub fn plenty(&self) -> Duration {
