@@ -7,6 +7,7 @@ use bascule_tests::Outcome;
 use bascule_tests::browser::{Browser, Page};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::principals::{TestPrincipals, document};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 
 use super::samples::{self, MARKUP, PAYLOAD, TARGET};
 
@@ -51,6 +52,19 @@ async fn markup_stays_text_and_payloads_need_their_right() -> Outcome {
         ensure!(!page.html.contains(PAYLOAD), "{} shows the payload", page.url);
     }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_count_of_failed_deliveries_leads_to_their_events() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    let id = samples::create(principals.operator()).await?;
+    let browser = Browser::of(principals.operator()).await?;
+    let is_listed = async || {
+        let Ok(link) = browser.get("/buses").await?.link("1 failed") else { return Ok(None) };
+        Ok(browser.get(&link).await?.link(&id).ok())
+    };
+    until("the failed event is listed", WAIT_TIMEOUT, is_listed).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -58,7 +58,7 @@ fn problems(metrics: &Metrics) -> [(u64, &'static str, &'static str); 4] {
     [
         (metrics.total(UNMATCHED), "warning", "unmatched"),
         (metrics.total(REFUSED), "bad", "refused"),
-        (metrics.total(FAILED), "bad", "dead-lettered"),
+        (metrics.total(FAILED), "bad", "failed"),
         (metrics.waiting(), "warning", "waiting"),
     ]
 }
@@ -78,7 +78,7 @@ fn row((bus, metrics): &(EventBus, Result<Metrics, Refusal>)) -> Markup {
                     @let events = url("/events", &[("bus", &bus.name), ("outcome", outcome)]);
                     td.number {
                         @if count == 0 { span.muted { "0" } } @else {
-                            a.badge.(tone) href=(events) { (format::count(count)) " " (outcome.replace('-', " ")) }
+                            a.badge.(tone) href=(events) { (format::count(count)) " " (outcome) }
                         }
                     }
                 }

@@ -84,7 +84,7 @@ fn arrival(bus: &str, event: &ExplainEventResponse, arrival: &EventArrival) -> M
                 p { "Refused with " (arrival.error_code) ": " (parts::prose(&arrival.error_message)) }
             }
             @if !arrival.violation.is_empty() { p { "Invalid: " (parts::prose(&arrival.violation)) } }
-            @if !arrival.archives.is_empty() { p { "Kept in the archives " (arrival.archives.join(", ")) "." } }
+            @if !arrival.archives.is_empty() { p { "Archived in " code { (arrival.archives.join(", ")) } "." } }
             @if arrival.deliveries.is_empty() { p { "It went to no target." } }
         }
         @for it in &arrival.deliveries { (delivery(bus, event, it)) }

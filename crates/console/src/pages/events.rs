@@ -12,11 +12,12 @@ use crate::pages::buses;
 use crate::visit::{Visit, parse_time};
 
 /// Each choice has its value in the query, its label and its outcomes.
-const OUTCOMES: [(&str, &str, &[EventOutcome]); 9] = [
+const OUTCOMES: [(&str, &str, &[EventOutcome]); 10] = [
     ("", "Any", &[]),
     ("delivered", "Delivered", &[EventOutcome::Delivered]),
     ("unmatched", "Unmatched or only archived", &[EventOutcome::Unmatched, EventOutcome::Archived]),
     ("waiting", "Pending or retrying", &[EventOutcome::Pending, EventOutcome::Retrying]),
+    ("failed", "Dead lettered or dropped", &[EventOutcome::DeadLettered, EventOutcome::Dropped]),
     ("dead-lettered", "Dead lettered", &[EventOutcome::DeadLettered]),
     ("refused", "Refused", &[EventOutcome::Refused]),
     ("quarantined", "Quarantined", &[EventOutcome::Quarantined]),
@@ -68,7 +69,7 @@ pub(super) fn list(visit: &Visit<'_>, bus: &str, found: &SearchEventsResponse) -
         html! {
             td { (parts::time(event.received_time.as_ref())) }
             td { a href=(links::event(bus, &event.event_id)) { code { (event.event_id) } } }
-            td { (event.source) }
+            td.source { (event.source) }
             td { (event.detail_type) }
             td { (parts::badge(event.outcome())) }
             td { (event.rule_names.join(", ")) }
