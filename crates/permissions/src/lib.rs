@@ -72,17 +72,32 @@ pub fn required<F, Q: RequiresPermissions<F>>(request: &Q, request_scope: &Reque
     request.accesses(request_scope).with_effects(Q::OPERATION, request)
 }
 
-/// Implements [`RequiresPermissions`] for requests that need one action on one resource and supply no condition keys.
-/// The feature's `Handlers` must be in scope.
+/// Implements [`RequiresPermissions`] for the requests of a feature's operations. Its `Handlers` must be in scope.
+///
+/// The first line names the request, its [`RequestScope`], and the [`Access`] for the operation's action on the main
+/// resource. A row gives that resource, and after `=>` the [`Accesses`] if that one access is not all.
 #[macro_export]
 macro_rules! requires_permission {
-    ($($message:ident |$request:ident, $asking:ident| $resource:expr;)+) => {
-        $(impl $crate::RequiresPermissions<Handlers> for $message {
-            fn resource(&self, $asking: &$crate::RequestScope) -> $crate::NamedResource {
+    (@one $operation:ident |$request:ident, $scope:ident, $access:ident| [$resource:expr $(=> $all:expr)?]) => {
+        #[allow(unused_variables, reason = "few rows need all three")]
+        impl $crate::RequiresPermissions<Handlers> for $crate::operation::requests::$operation {
+            fn resource(&self, $scope: &$crate::RequestScope) -> $crate::NamedResource {
                 let $request = self;
                 $resource
             }
-        })+
+
+            $(fn accesses(&self, $scope: &$crate::RequestScope) -> $crate::Accesses {
+                let ($request, operation) = (self, $crate::operation::Operation::$operation);
+                let $access = $crate::Access::of(operation, self.resource($scope));
+                $all
+            })?
+        }
+    };
+    (@each $($operation:ident)+, |$request:ident, $scope:ident, $access:ident| $row:tt) => {
+        $($crate::requires_permission!(@one $operation |$request, $scope, $access| $row);)+
+    };
+    (|$request:ident, $scope:ident, $access:ident| $($($operation:ident)|+: $resource:expr $(=> $all:expr)?;)+) => {
+        $($crate::requires_permission!(@each $($operation)+, |$request, $scope, $access| [$resource $(=> $all)?]);)+
     };
 }
 

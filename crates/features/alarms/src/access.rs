@@ -1,13 +1,13 @@
 //! The permissions that this feature's requests need.
 
-use bascule_api::v1::{CreateAlarmRequest, UpdateAlarmRequest};
 use bascule_authz::Requirement;
 use bascule_handlers::resources::access;
 use bascule_model::name::BusName;
 use bascule_permissions::metrics::read_metric;
 use bascule_permissions::operation::{Operation, OperationRequest};
+use bascule_permissions::requires_permission;
 use bascule_permissions::updates::Update;
-use bascule_permissions::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions};
+use bascule_permissions::{Access, Accesses, RequestScope};
 
 use crate::Handlers;
 use crate::handlers::Alarms;
@@ -20,25 +20,14 @@ fn announce(scope: &RequestScope) -> Access {
     put.with_text("events:source", source).with_text("events:detail-type", detail_type)
 }
 
-impl RequiresPermissions<Handlers> for CreateAlarmRequest {
-    fn resource(&self, scope: &RequestScope) -> NamedResource {
-        access::resource::<Alarms, _>(self, scope)
-    }
-
-    fn accesses(&self, scope: &RequestScope) -> Accesses {
-        let read = read_metric(self.event_bus_name.clone(), self.rule.clone(), self.queue_name.clone(), scope);
-        access::accesses::<Alarms, _>(self, Self::OPERATION, scope).and([read, announce(scope)])
-    }
-}
-
-impl RequiresPermissions<Handlers> for UpdateAlarmRequest {
-    fn resource(&self, scope: &RequestScope) -> NamedResource {
-        access::resource::<Alarms, _>(self, scope)
-    }
-
-    fn accesses(&self, scope: &RequestScope) -> Accesses {
-        let update =
-            Update::Alarm { bus: self.event_bus_name.clone(), rule: self.rule.clone(), queue: self.queue_name.clone() };
-        Accesses::one(Access::of(Self::OPERATION, self.resource(scope))).and([announce(scope)]).updating(Some(update))
-    }
+requires_permission! {
+    |request, scope, access|
+    CreateAlarm: access::resource::<Alarms, _>(request, scope) => {
+        let read = read_metric(request.event_bus_name.clone(), request.rule.clone(), request.queue_name.clone(), scope);
+        access::accesses::<Alarms, _>(request, Self::OPERATION, scope).and([read, announce(scope)])
+    };
+    UpdateAlarm: access::resource::<Alarms, _>(request, scope) => {
+        let (bus, rule, queue) = (request.event_bus_name.clone(), request.rule.clone(), request.queue_name.clone());
+        Accesses::one(access).and([announce(scope)]).updating(Some(Update::Alarm { bus, rule, queue }))
+    };
 }

@@ -1,11 +1,8 @@
 //! The permissions that this feature's requests need.
 
-use bascule_api::admin::v1::{
-    AuditCategory, AuditFilter, GetAuditManifestRequest, GetAuditPublicKeyRequest, LookupEventsRequest,
-    ReadAuditLogRequest, TailAuditRecordsRequest,
-};
+use bascule_api::admin::v1::{AuditCategory, AuditFilter};
 use bascule_permissions::operation::{Operation, OperationRequest};
-use bascule_permissions::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions, requires_permission};
+use bascule_permissions::{Access, Accesses, RequestScope, requires_permission};
 
 use crate::Handlers;
 
@@ -21,38 +18,12 @@ fn accesses(operation: Operation, filter: Option<&AuditFilter>, scope: &RequestS
         .and(reads_others.then(|| Access::to("bascule:ReadOrganizationAudit", scope.whole_cluster())))
 }
 
-impl RequiresPermissions<Handlers> for LookupEventsRequest {
-    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
-        request_scope.everything()
-    }
-
-    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
-        accesses(Self::OPERATION, self.filter.as_ref(), request_scope)
-    }
-}
-
-impl RequiresPermissions<Handlers> for TailAuditRecordsRequest {
-    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
-        request_scope.everything()
-    }
-
-    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
-        accesses(Self::OPERATION, self.filter.as_ref(), request_scope)
-    }
-}
-
 requires_permission! {
-    GetAuditPublicKeyRequest |_request, asking| asking.whole_cluster();
-    GetAuditManifestRequest |_request, asking| asking.whole_cluster();
-}
-
-impl RequiresPermissions<Handlers> for ReadAuditLogRequest {
-    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
-        request_scope.whole_cluster()
-    }
-
-    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
-        Accesses::one(Access::of(Self::OPERATION, self.resource(request_scope)))
-            .and((self.log == "data").then(|| Access::to("bascule:ReadAuditData", request_scope.everything())))
-    }
+    |request, scope, access|
+    LookupEvents | TailAuditRecords: scope.everything() => accesses(Self::OPERATION, request.filter.as_ref(), scope);
+    GetAuditPublicKey | GetAuditManifest: scope.whole_cluster();
+    ReadAuditLog: scope.whole_cluster() => {
+        Accesses::one(access)
+            .and((request.log == "data").then(|| Access::to("bascule:ReadAuditData", scope.everything())))
+    };
 }

@@ -1,10 +1,6 @@
 //! The permissions that this feature's requests need.
 
-use bascule_api::admin::v1::{
-    CheckTargetHealthRequest, DescribeDeliveryRequest, ListDeadLettersRequest, ListRecordedDeliveriesRequest,
-    PauseTargetRequest, PurgeDeadLettersRequest, RedriveDeadLetterQueueRequest, RedriveDeadLettersRequest,
-    ResendEventRequest, ResumeTargetRequest, TestTargetRequest,
-};
+use bascule_api::admin::v1::{CheckTargetHealthRequest, ResendEventRequest, ResumeTargetRequest, TestTargetRequest};
 use bascule_permissions::operation::{Operation, OperationRequest};
 use bascule_permissions::target_use::TargetUse;
 use bascule_permissions::updates::Update;
@@ -17,7 +13,26 @@ use bascule_statemachine::level::resources::SCHEDULE_GROUP;
 use crate::Handlers;
 
 requires_permission! {
-    PurgeDeadLettersRequest |request, asking| dead_letter_owner(asking, &request.event_bus_name);
+    |request, scope, access|
+    PurgeDeadLetters: dead_letter_owner(scope, &request.event_bus_name);
+    RedriveDeadLetters: dead_letter_owner(scope, &request.event_bus_name) => {
+        let on_bus = |operation| Access::of(operation, request.resource(scope));
+        // Skipping the validation has the effect of turning the bus's validators off.
+        let more = [Operation::UpdateValidator, Operation::UpdateEventBus]
+            .into_iter()
+            .filter(|_| request.skip_validation);
+        Accesses::one(on_bus(Self::OPERATION)).and(more.map(on_bus))
+    };
+    ListDeadLetters: dead_letter_owner(scope, &request.event_bus_name)
+        => Accesses::one(access.with("bascule:OmitEvent", ConditionKeyValue::Bool(request.omit_event)));
+    // The handler adds [`Access::to_redrive`] for each target that it finds.
+    RedriveDeadLetterQueue: scope.queue(&request.queue_name) => {
+        let on_queue = |operation| Access::of(operation, request.resource(scope));
+        Accesses::one(on_queue(Self::OPERATION))
+            .and([Operation::ReceiveMessage, Operation::DeleteMessage].map(on_queue))
+    };
+    ListRecordedDeliveries: scope.bus(&request.event_bus_name);
+    DescribeDelivery | PauseTarget: scope.rule(&request.event_bus_name, &request.rule);
 }
 
 /// Returns the bus or the group of schedules whose dead letters a request names.
@@ -26,55 +41,6 @@ fn dead_letter_owner(request_scope: &RequestScope, name: &str) -> NamedResource 
         Some(group) => request_scope.generic(&SCHEDULE_GROUP, group),
         None => request_scope.bus(name),
     }
-}
-
-impl RequiresPermissions<Handlers> for RedriveDeadLettersRequest {
-    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
-        dead_letter_owner(request_scope, &self.event_bus_name)
-    }
-
-    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
-        let on_bus = |operation| Access::of(operation, self.resource(request_scope));
-        // Skipping the validation has the effect of turning the bus's validators off.
-        let more = [Operation::UpdateValidator, Operation::UpdateEventBus].into_iter().filter(|_| self.skip_validation);
-        Accesses::one(on_bus(Self::OPERATION)).and(more.map(on_bus))
-    }
-}
-
-impl RequiresPermissions<Handlers> for ListDeadLettersRequest {
-    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
-        dead_letter_owner(request_scope, &self.event_bus_name)
-    }
-
-    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
-        let access = Access::of(Self::OPERATION, self.resource(request_scope));
-        Accesses::one(access.with("bascule:OmitEvent", ConditionKeyValue::Bool(self.omit_event)))
-    }
-}
-
-impl RequiresPermissions<Handlers> for RedriveDeadLetterQueueRequest {
-    fn resource(&self, request_scope: &RequestScope) -> NamedResource {
-        request_scope.queue(&self.queue_name)
-    }
-
-    /// The handler adds [`Access::to_redrive`] for each target that it finds.
-    fn accesses(&self, request_scope: &RequestScope) -> Accesses {
-        let on_queue = |operation| Access::of(operation, self.resource(request_scope));
-        Accesses::one(on_queue(Self::OPERATION))
-            .and([Operation::ReceiveMessage, Operation::DeleteMessage].map(on_queue))
-    }
-}
-
-requires_permission! {
-    ListRecordedDeliveriesRequest |request, asking| asking.bus(&request.event_bus_name);
-}
-
-requires_permission! {
-    DescribeDeliveryRequest |request, asking| asking.rule(&request.event_bus_name, &request.rule);
-}
-
-requires_permission! {
-    PauseTargetRequest |request, asking| asking.rule(&request.event_bus_name, &request.rule);
 }
 
 macro_rules! uses_target {

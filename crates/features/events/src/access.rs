@@ -1,8 +1,6 @@
 //! The permissions that this feature's requests need.
 
-use bascule_api::v1::{
-    GetEventRequest, PutEventsRequest, PutEventsRequestEntry, StreamEventsRequest, TailEventsRequest,
-};
+use bascule_api::v1::{PutEventsRequest, PutEventsRequestEntry, StreamEventsRequest};
 use bascule_model::limits::PUT_EVENTS_LIMIT_ENTRIES;
 use bascule_permissions::operation::Operation;
 use bascule_permissions::{
@@ -12,10 +10,11 @@ use bascule_permissions::{
 use crate::Handlers;
 
 requires_permission! {
-    TailEventsRequest |request, asking| asking.bus(&request.event_bus_name);
-    GetEventRequest |request, asking| asking.bus(&request.event_bus_name);
+    |request, scope, access|
+    TailEvents | GetEvent: scope.bus(&request.event_bus_name);
 }
 
+// A row would build an access that puts do not use.
 impl RequiresPermissions<Handlers> for PutEventsRequest {
     /// Returns the first entry's bus. An empty request uses the default bus, so that an unauthorized caller is still
     /// denied.

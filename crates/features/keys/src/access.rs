@@ -1,70 +1,41 @@
 //! The permissions that this feature's requests need.
 
-use bascule_api::v1::{
-    CancelKeyDeletionRequest, CreateEncryptionKeyRequest, DescribeEncryptionKeyRequest, DestroyEncryptionKeyRequest,
-    DisableEncryptionKeyRequest, DisableKeyRotationRequest, EnableEncryptionKeyRequest, EnableKeyRotationRequest,
-    ListEncryptionKeysRequest, RotateDataKeysRequest, RotateEncryptionKeyRequest, ScheduleKeyDeletionRequest,
-    UpdateEncryptionKeyRequest,
-};
 use bascule_permissions::encryption_keys::key;
 use bascule_permissions::operation::{Operation, OperationRequest};
-use bascule_permissions::{Access, Accesses, NamedResource, RequestScope, RequiresPermissions, requires_permission};
+use bascule_permissions::{Access, Accesses, requires_permission};
 
 use crate::Handlers;
 
 requires_permission! {
-    DescribeEncryptionKeyRequest |request, scope| scope.key_or_alias(scope.account(), &request.name);
-    ListEncryptionKeysRequest |_request, scope| scope.everything();
-    RotateEncryptionKeyRequest |request, scope| key(&request.name, scope);
-    EnableKeyRotationRequest |request, scope| key(&request.name, scope);
-    DisableKeyRotationRequest |request, scope| key(&request.name, scope);
-    DisableEncryptionKeyRequest |request, scope| key(&request.name, scope);
-    EnableEncryptionKeyRequest |request, scope| key(&request.name, scope);
-    ScheduleKeyDeletionRequest |request, scope| key(&request.name, scope);
-    CancelKeyDeletionRequest |request, scope| key(&request.name, scope);
-    RotateDataKeysRequest |request, scope| match request.all {
+    |request, scope, access|
+    DescribeEncryptionKey: scope.key_or_alias(scope.account(), &request.name);
+    ListEncryptionKeys: scope.everything();
+    RotateEncryptionKey | EnableKeyRotation | DisableKeyRotation | DisableEncryptionKey | EnableEncryptionKey
+    | ScheduleKeyDeletion | CancelKeyDeletion: key(&request.name, scope);
+    RotateDataKeys: match request.all {
         true => scope.whole_cluster(),
         false => scope.by_arn(&request.resource_arn),
     };
-}
-
-impl RequiresPermissions<Handlers> for CreateEncryptionKeyRequest {
-    fn resource(&self, scope: &RequestScope) -> NamedResource {
-        if self.name.starts_with("arn:") { scope.everything() } else { key(&self.name, scope) }
-    }
-
-    fn accesses(&self, scope: &RequestScope) -> Accesses {
-        let key = self.resource(scope);
-        let tagging = Access::tagging("kms:TagResource", &key, &self.tags);
-        let policy = (!self.policy.is_empty()).then(|| Access::to("kms:PutKeyPolicy", key.clone()));
-        Accesses::one(Access::of(Self::OPERATION, key).with_tags(&self.tags)).and(tagging).and(policy)
-    }
-}
-
-impl RequiresPermissions<Handlers> for UpdateEncryptionKeyRequest {
-    fn resource(&self, scope: &RequestScope) -> NamedResource {
-        key(&self.name, scope)
-    }
-
-    /// The cache time is guarded like the policy, because it limits how soon a provider can withdraw the key.
-    fn accesses(&self, scope: &RequestScope) -> Accesses {
-        let description = Access::of(Self::OPERATION, self.resource(scope));
-        if self.policy.is_none() && self.cache_seconds.is_none() {
-            return Accesses::one(description);
+    CreateEncryptionKey: match request.name.starts_with("arn:") {
+        true => scope.everything(),
+        false => key(&request.name, scope),
+    } => {
+        let key = request.resource(scope);
+        let tagging = Access::tagging("kms:TagResource", &key, &request.tags);
+        let policy = (!request.policy.is_empty()).then(|| Access::to("kms:PutKeyPolicy", key.clone()));
+        Accesses::one(Access::of(Self::OPERATION, key).with_tags(&request.tags)).and(tagging).and(policy)
+    };
+    // The cache time is guarded like the policy, because it limits how soon a provider can withdraw the key.
+    UpdateEncryptionKey: key(&request.name, scope) => {
+        if request.policy.is_none() && request.cache_seconds.is_none() {
+            return Accesses::one(access);
         }
-        let policy = Access::to("kms:PutKeyPolicy", self.resource(scope));
-        Accesses::one(policy).and(self.description.is_some().then_some(description))
-    }
-}
-
-impl RequiresPermissions<Handlers> for DestroyEncryptionKeyRequest {
-    fn resource(&self, scope: &RequestScope) -> NamedResource {
-        key(&self.name, scope)
-    }
-
-    /// A policy written for AWS that denies deletion also denies this operation, which AWS does not have.
-    fn accesses(&self, scope: &RequestScope) -> Accesses {
-        let deletion = Access::of(Operation::ScheduleKeyDeletion, self.resource(scope));
-        Accesses::one(Access::of(Self::OPERATION, self.resource(scope))).and([deletion])
-    }
+        let policy = Access::to("kms:PutKeyPolicy", request.resource(scope));
+        Accesses::one(policy).and(request.description.is_some().then_some(access))
+    };
+    // A policy written for AWS that denies deletion also denies this operation, which AWS does not have.
+    DestroyEncryptionKey: key(&request.name, scope) => {
+        let deletion = Access::of(Operation::ScheduleKeyDeletion, request.resource(scope));
+        Accesses::one(access).and([deletion])
+    };
 }

@@ -2,11 +2,7 @@
 
 use std::sync::Arc;
 
-use bascule_api::v1::{
-    CreateLogDeliveryRequest, CreateLogGroupRequest, CreateLogStreamRequest, DeleteLogStreamRequest,
-    FilterLogEventsRequest, GetLogEventsRequest, ListLogGroupsRequest, ListLogStreamsRequest, PutLogEventsRequest,
-    UpdateLogDeliveryDestinationRequest, UpdateLogDeliveryRequest, UpdateLogGroupRequest,
-};
+use bascule_api::v1::{CreateLogDeliveryRequest, UpdateLogDeliveryDestinationRequest, UpdateLogDeliveryRequest};
 use bascule_handlers::resources::access;
 use bascule_permissions::log_deliveries::DeliveryChange;
 use bascule_permissions::operation::OperationRequest;
@@ -46,13 +42,31 @@ changes_deliveries! {
 const PUT_RETENTION: &str = "logs:PutRetentionPolicy";
 
 requires_permission! {
-    ListLogGroupsRequest |_request, scope| scope.log_groups();
-    CreateLogStreamRequest |request, scope| stream(scope, &request.log_group_name, &request.log_stream_name);
-    DeleteLogStreamRequest |request, scope| stream(scope, &request.log_group_name, &request.log_stream_name);
-    PutLogEventsRequest |request, scope| stream(scope, &request.log_group_name, &request.log_stream_name);
-    GetLogEventsRequest |request, scope| stream(scope, &request.log_group_name, &request.log_stream_name);
-    ListLogStreamsRequest |request, scope| scope.log_group(&request.log_group_name);
-    FilterLogEventsRequest |request, scope| scope.log_group(&request.log_group_name);
+    |request, scope, access|
+    ListLogGroups: scope.log_groups();
+    CreateLogStream | DeleteLogStream | PutLogEvents | GetLogEvents:
+        stream(scope, &request.log_group_name, &request.log_stream_name);
+    ListLogStreams | FilterLogEvents: scope.log_group(&request.log_group_name);
+    CreateLogGroup: scope.log_group(&request.name) => {
+        let retention = (request.retention_days != 0).then(|| Access::to(PUT_RETENTION, request.resource(scope)));
+        access::accesses::<LogGroups, _>(request, Self::OPERATION, scope).and(retention)
+    };
+    // AWS has an operation for each setting, and their actions replace that of this operation.
+    UpdateLogGroup: scope.log_group(&request.name) => {
+        let key = |key: &String| if key.is_empty() { "logs:DisassociateKmsKey" } else { "logs:AssociateKmsKey" };
+        let actions = [
+            request.description.as_ref().map(|_| Self::OPERATION.action()),
+            request.retention_days.map(|days| if days == 0 { "logs:DeleteRetentionPolicy" } else { PUT_RETENTION }),
+            request.kms_key_identifier.as_ref().map(key),
+            request.deletion_protection_enabled.map(|_| "logs:PutLogGroupDeletionProtection"),
+        ];
+        let mut each = actions.into_iter().flatten().map(|action| Access::to(action, request.resource(scope)));
+        let mut all = access::accesses::<LogGroups, _>(request, Self::OPERATION, scope);
+        if let Some(first) = each.next() {
+            all.first = Arc::new(first);
+        }
+        all.and(each)
+    };
 }
 
 /// A stream has the tags and the key of its group.
@@ -62,38 +76,4 @@ fn stream(scope: &RequestScope, group: &str, name: &str) -> NamedResource {
         return group;
     }
     NamedResource { arn: format!("{}:log-stream:{name}", group.arn), ..group }
-}
-
-impl RequiresPermissions<Handlers> for CreateLogGroupRequest {
-    fn resource(&self, scope: &RequestScope) -> NamedResource {
-        scope.log_group(&self.name)
-    }
-
-    fn accesses(&self, scope: &RequestScope) -> Accesses {
-        let retention = (self.retention_days != 0).then(|| Access::to(PUT_RETENTION, self.resource(scope)));
-        access::accesses::<LogGroups, _>(self, Self::OPERATION, scope).and(retention)
-    }
-}
-
-impl RequiresPermissions<Handlers> for UpdateLogGroupRequest {
-    fn resource(&self, scope: &RequestScope) -> NamedResource {
-        scope.log_group(&self.name)
-    }
-
-    /// AWS has an operation for each setting, and their actions replace that of this operation.
-    fn accesses(&self, scope: &RequestScope) -> Accesses {
-        let key = |key: &String| if key.is_empty() { "logs:DisassociateKmsKey" } else { "logs:AssociateKmsKey" };
-        let actions = [
-            self.description.as_ref().map(|_| Self::OPERATION.action()),
-            self.retention_days.map(|days| if days == 0 { "logs:DeleteRetentionPolicy" } else { PUT_RETENTION }),
-            self.kms_key_identifier.as_ref().map(key),
-            self.deletion_protection_enabled.map(|_| "logs:PutLogGroupDeletionProtection"),
-        ];
-        let mut each = actions.into_iter().flatten().map(|action| Access::to(action, self.resource(scope)));
-        let mut all = access::accesses::<LogGroups, _>(self, Self::OPERATION, scope);
-        if let Some(first) = each.next() {
-            all.first = Arc::new(first);
-        }
-        all.and(each)
-    }
 }

@@ -1,9 +1,6 @@
 //! The permissions that this feature's requests need.
 
-use bascule_api::v1::{
-    CreateScheduleRequest, DeleteScheduleGroupRequest, DeleteScheduleRequest, DescribeScheduleRequest,
-    ListSchedulesRequest, ScheduleTarget, UpdateScheduleRequest,
-};
+use bascule_api::v1::{CreateScheduleRequest, ScheduleTarget, UpdateScheduleRequest};
 use bascule_permissions::operation::{Operation, OperationRequest};
 use bascule_permissions::schedules::{pass_role, schedule};
 use bascule_permissions::updates::Update;
@@ -13,9 +10,13 @@ use bascule_statemachine::level::resources::SCHEDULE_GROUP;
 use crate::Handlers;
 
 requires_permission! {
-    DescribeScheduleRequest |request, asking| schedule(&request.group_name, &request.name, asking);
-    DeleteScheduleRequest |request, asking| schedule(&request.group_name, &request.name, asking);
-    ListSchedulesRequest |_request, asking| asking.everything();
+    |request, scope, access|
+    DescribeSchedule | DeleteSchedule: schedule(&request.group_name, &request.name, scope);
+    ListSchedules: scope.everything();
+    DeleteScheduleGroup: scope.generic(&SCHEDULE_GROUP, &request.name) => {
+        let schedules = Access::of(Operation::DeleteSchedule, schedule(&request.name, "*", scope));
+        Accesses::one(access).and([schedules])
+    };
 }
 
 macro_rules! defines_schedule {
@@ -38,15 +39,4 @@ defines_schedule!(CreateScheduleRequest, UpdateScheduleRequest);
 fn definition_accesses(own: Access, target: ScheduleTarget, scope: &RequestScope) -> Accesses {
     let pass = (!target.role_arn.is_empty()).then(|| pass_role(&target.role_arn, &own.resource, scope));
     Accesses::one(own).and(pass).updating(Some(Update::Schedule(Box::new(target))))
-}
-
-impl RequiresPermissions<Handlers> for DeleteScheduleGroupRequest {
-    fn resource(&self, scope: &RequestScope) -> NamedResource {
-        scope.generic(&SCHEDULE_GROUP, &self.name)
-    }
-
-    fn accesses(&self, scope: &RequestScope) -> Accesses {
-        let schedules = Access::of(Operation::DeleteSchedule, schedule(&self.name, "*", scope));
-        Accesses::one(Access::of(Self::OPERATION, self.resource(scope))).and([schedules])
-    }
 }

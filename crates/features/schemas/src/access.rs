@@ -1,12 +1,10 @@
 //! The permissions that this feature's requests need.
 
-use bascule_api::v1::GetDiscoveredSchemaRequest;
-use bascule_permissions::{NamedResource, RequestScope, RequiresPermissions};
+use bascule_permissions::requires_permission;
 
 use crate::Handlers;
 
-impl RequiresPermissions<Handlers> for GetDiscoveredSchemaRequest {
-    fn resource(&self, scope: &RequestScope) -> NamedResource {
-        scope.everything()
-    }
+requires_permission! {
+    |request, scope, access|
+    GetDiscoveredSchema: scope.everything();
 }

@@ -1,18 +1,12 @@
 //! The permissions that this feature's requests need.
 
-use bascule_api::v1::{GetMetricDataRequest, ListMetricsRequest};
-use bascule_permissions::{NamedResource, RequestScope, RequiresPermissions, metrics};
+use bascule_permissions::metrics;
+use bascule_permissions::requires_permission;
 
 use crate::Handlers;
 
-impl RequiresPermissions<Handlers> for ListMetricsRequest {
-    fn resource(&self, scope: &RequestScope) -> NamedResource {
-        scope.everything()
-    }
-}
-
-impl RequiresPermissions<Handlers> for GetMetricDataRequest {
-    fn resource(&self, scope: &RequestScope) -> NamedResource {
-        metrics::subject(&self.event_bus_name, &self.rule, &self.queue_name, scope)
-    }
+requires_permission! {
+    |request, scope, access|
+    ListMetrics: scope.everything();
+    GetMetricData: metrics::subject(&request.event_bus_name, &request.rule, &request.queue_name, scope);
 }
