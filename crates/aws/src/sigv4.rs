@@ -1,8 +1,9 @@
 //! Parses and verifies AWS Signature Version 4. It does no I/O: the time and the secret are arguments.
 
 use http::header::AUTHORIZATION;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
+use percent_encoding::{AsciiSet, percent_encode};
 
+use bascule_egress::aws::sigv4::{ESCAPED, canonical_query};
 use bascule_keyring::signature::{constant_time_eq, sha256_hex, sigv4};
 use bascule_model::time::Millis;
 
@@ -12,8 +13,7 @@ use crate::query::excerpt;
 use crate::service::Request;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
-const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-const ENCODED_IN_PATH: &AsciiSet = &ENCODED.remove(b'/');
+const ENCODED_IN_PATH: &AsciiSet = &ESCAPED.remove(b'/');
 /// Clients sign for this region when they treat IAM and STS as global services.
 const GLOBAL_REGION: &str = "us-east-1";
 
@@ -161,16 +161,6 @@ fn canonical_request(request: &Request, signed_headers: &str) -> Result<Vec<u8>,
 
 fn collapse_spaces(value: &[u8]) -> Vec<u8> {
     value.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty()).collect::<Vec<_>>().join(&b' ')
-}
-
-fn canonical_query(query: &str) -> String {
-    // The form parser reads `+` as a space, so it must not have the same signature as `%2B`.
-    let query = query.replace('+', " ");
-    let encode = |text| percent_encode(&percent_decode_str(text).collect::<Vec<u8>>(), ENCODED).to_string();
-    let pairs = query.split('&').filter(|pair| !pair.is_empty()).map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-    let mut pairs: Vec<_> = pairs.map(|(name, value)| (encode(name), encode(value))).collect();
-    pairs.sort_unstable();
-    pairs.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join("&")
 }
 
 #[cfg(test)]

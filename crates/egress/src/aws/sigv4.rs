@@ -98,7 +98,9 @@ fn canonical_path(path: &str) -> String {
     format!("/{}{end}", segments.join("/"))
 }
 
-fn canonical_query(query: &str) -> String {
+/// Sorts and escapes the parameters. Form parsers read `+` as a space, so it must not be signed like `%2B`.
+#[must_use]
+pub fn canonical_query(query: &str) -> String {
     let escape = |text: &str| {
         let bytes: Vec<u8> = percent_decode_str(&text.replace('+', " ")).collect();
         percent_encode(&bytes, ESCAPED).to_string()
