@@ -1315,7 +1315,7 @@ var File_bascule_v1_alarms_proto protoreflect.FileDescriptor
 const file_bascule_v1_alarms_proto_rawDesc = "" +
 	"\n" +
 	"\x17bascule/v1/alarms.proto\x12\n" +
-	"bascule.v1\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/metrics.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf5\b\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/metrics.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf5\b\n" +
 	"\x05Alarm\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\x14 \x01(\tR\x03arn\x12,\n" +
@@ -1348,16 +1348,16 @@ const file_bascule_v1_alarms_proto_rawDesc = "" +
 	"\x12last_modified_time\x18\x1b \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcf\x06\n" +
-	"\x12CreateAlarmRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x1f\n" +
-	"\vmetric_name\x18\x03 \x01(\tR\n" +
-	"metricName\x12$\n" +
-	"\x0eevent_bus_name\x18\x04 \x01(\tR\feventBusName\x12\x12\n" +
-	"\x04rule\x18\x05 \x01(\tR\x04rule\x12\x1d\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xff\x06\n" +
+	"\x12CreateAlarmRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12%\n" +
+	"\vmetric_name\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"metricName\x12*\n" +
+	"\x0eevent_bus_name\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x18\n" +
+	"\x04rule\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\x12#\n" +
 	"\n" +
-	"queue_name\x18\x12 \x01(\tR\tqueueName\x123\n" +
+	"queue_name\x18\x12 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x123\n" +
 	"\tstatistic\x18\x06 \x01(\x0e2\x15.bascule.v1.StatisticR\tstatistic\x12%\n" +
 	"\x0eperiod_seconds\x18\a \x01(\rR\rperiodSeconds\x12-\n" +
 	"\x12evaluation_periods\x18\b \x01(\rR\x11evaluationPeriods\x124\n" +
@@ -1368,32 +1368,32 @@ const file_bascule_v1_alarms_proto_rawDesc = "" +
 	"\n" +
 	"band_width\x18\f \x01(\rB\x04\xd8\xc1\x18\x01R\tbandWidth\x12-\n" +
 	"\x0fhistory_periods\x18\r \x01(\rB\x04\xd8\xc1\x18\x01R\x0ehistoryPeriods\x12J\n" +
-	"\x12treat_missing_data\x18\x10 \x01(\x0e2\x1c.bascule.v1.TreatMissingDataR\x10treatMissingData\x12<\n" +
-	"\x04tags\x18\x11 \x03(\v2(.bascule.v1.CreateAlarmRequest.TagsEntryR\x04tags\x12\x1d\n" +
+	"\x12treat_missing_data\x18\x10 \x01(\x0e2\x1c.bascule.v1.TreatMissingDataR\x10treatMissingData\x12B\n" +
+	"\x04tags\x18\x11 \x03(\v2(.bascule.v1.CreateAlarmRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"i\n" +
 	"\x13CreateAlarmResponse\x12-\n" +
 	"\x05alarm\x18\x01 \x01(\v2\x11.bascule.v1.AlarmB\x04\xd0\xc1\x18\x01R\x05alarm\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"K\n" +
-	"\x14DescribeAlarmRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"Q\n" +
+	"\x14DescribeAlarmRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"F\n" +
 	"\x15DescribeAlarmResponse\x12-\n" +
-	"\x05alarm\x18\x01 \x01(\v2\x11.bascule.v1.AlarmB\x04\xd0\xc1\x18\x01R\x05alarm\"\x87\b\n" +
-	"\x12UpdateAlarmRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x12$\n" +
-	"\vmetric_name\x18\x03 \x01(\tH\x01R\n" +
-	"metricName\x88\x01\x01\x12)\n" +
-	"\x0eevent_bus_name\x18\x04 \x01(\tH\x02R\feventBusName\x88\x01\x01\x12\x17\n" +
-	"\x04rule\x18\x05 \x01(\tH\x03R\x04rule\x88\x01\x01\x12\"\n" +
+	"\x05alarm\x18\x01 \x01(\v2\x11.bascule.v1.AlarmB\x04\xd0\xc1\x18\x01R\x05alarm\"\xb1\b\n" +
+	"\x12UpdateAlarmRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12*\n" +
+	"\vmetric_name\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\n" +
+	"metricName\x88\x01\x01\x12/\n" +
+	"\x0eevent_bus_name\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01H\x02R\feventBusName\x88\x01\x01\x12\x1d\n" +
+	"\x04rule\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x01H\x03R\x04rule\x88\x01\x01\x12(\n" +
 	"\n" +
-	"queue_name\x18\x12 \x01(\tH\x04R\tqueueName\x88\x01\x01\x128\n" +
+	"queue_name\x18\x12 \x01(\tB\x04\xf0\xc1\x18\x01H\x04R\tqueueName\x88\x01\x01\x128\n" +
 	"\tstatistic\x18\x06 \x01(\x0e2\x15.bascule.v1.StatisticH\x05R\tstatistic\x88\x01\x01\x12*\n" +
 	"\x0eperiod_seconds\x18\a \x01(\rH\x06R\rperiodSeconds\x88\x01\x01\x122\n" +
 	"\x12evaluation_periods\x18\b \x01(\rH\aR\x11evaluationPeriods\x88\x01\x01\x123\n" +
@@ -1405,9 +1405,9 @@ const file_bascule_v1_alarms_proto_rawDesc = "" +
 	"\n" +
 	"band_width\x18\f \x01(\rH\vR\tbandWidth\x88\x01\x01\x12,\n" +
 	"\x0fhistory_periods\x18\r \x01(\rH\fR\x0ehistoryPeriods\x88\x01\x01\x12O\n" +
-	"\x12treat_missing_data\x18\x10 \x01(\x0e2\x1c.bascule.v1.TreatMissingDataH\rR\x10treatMissingData\x88\x01\x01\x12\x1d\n" +
+	"\x12treat_missing_data\x18\x10 \x01(\x0e2\x1c.bascule.v1.TreatMissingDataH\rR\x10treatMissingData\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\x0e\n" +
 	"\f_metric_nameB\x11\n" +
@@ -1427,22 +1427,22 @@ const file_bascule_v1_alarms_proto_rawDesc = "" +
 	"\x13_treat_missing_data\"i\n" +
 	"\x13UpdateAlarmResponse\x12-\n" +
 	"\x05alarm\x18\x01 \x01(\v2\x11.bascule.v1.AlarmB\x04\xd0\xc1\x18\x01R\x05alarm\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"l\n" +
-	"\x12DeleteAlarmRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"x\n" +
+	"\x12DeleteAlarmRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\":\n" +
 	"\x13DeleteAlarmResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xab\x01\n" +
-	"\x11ListAlarmsRequest\x12\x1f\n" +
-	"\vname_prefix\x18\x01 \x01(\tR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb5\x01\n" +
+	"\x11ListAlarmsRequest\x12%\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
 	"namePrefix\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"v\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"v\n" +
 	"\x12ListAlarmsResponse\x12)\n" +
 	"\x06alarms\x18\x01 \x03(\v2\x11.bascule.v1.AlarmR\x06alarms\x125\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken*\xbd\x03\n" +
@@ -1553,6 +1553,7 @@ func file_bascule_v1_alarms_proto_init() {
 	if File_bascule_v1_alarms_proto != nil {
 		return
 	}
+	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_metrics_proto_init()
 	file_bascule_v1_alarms_proto_msgTypes[5].OneofWrappers = []any{}

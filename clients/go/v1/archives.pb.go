@@ -1251,7 +1251,7 @@ var File_bascule_v1_archives_proto protoreflect.FileDescriptor
 const file_bascule_v1_archives_proto_rawDesc = "" +
 	"\n" +
 	"\x19bascule/v1/archives.proto\x12\n" +
-	"bascule.v1\x1a\x1cbascule/v1/archive_gap.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xed\x05\n" +
+	"bascule.v1\x1a\x1cbascule/v1/archive_gap.proto\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xed\x05\n" +
 	"\aArchive\x12#\n" +
 	"\x04name\x18\x01 \x01(\tB\x0f\xca\xc1\x18\vArchiveNameR\x04name\x12 \n" +
 	"\x03arn\x18\x02 \x01(\tB\x0e\xca\xc1\x18\n" +
@@ -1274,18 +1274,18 @@ const file_bascule_v1_archives_proto_rawDesc = "" +
 	"\amissing\x18\x0f \x01(\v2\x16.bascule.v1.ArchiveGapR\amissing\x126\n" +
 	"\x14unchecked_node_count\x18\x10 \x01(\rB\x04\xd8\xc1\x18\x01R\x12uncheckedNodeCountB\x0e\n" +
 	"\f_event_countB\r\n" +
-	"\v_size_bytes\"\xe4\x03\n" +
-	"\x14CreateArchiveRequest\x12#\n" +
-	"\x04name\x18\x01 \x01(\tB\x0f\xca\xc1\x18\vArchiveNameR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\x126\n" +
-	"\revent_bus_arn\x18\x03 \x01(\tB\x12\xca\xc1\x18\x0eEventSourceArnR\veventBusArn\x12#\n" +
-	"\revent_pattern\x18\x04 \x01(\tR\feventPattern\x12%\n" +
-	"\x0eretention_days\x18\x05 \x01(\rR\rretentionDays\x12,\n" +
-	"\x12kms_key_identifier\x18\x06 \x01(\tR\x10kmsKeyIdentifier\x12\x16\n" +
-	"\x06policy\x18\a \x01(\tR\x06policy\x12>\n" +
-	"\x04tags\x18\b \x03(\v2*.bascule.v1.CreateArchiveRequest.TagsEntryR\x04tags\x12\x1d\n" +
+	"\v_size_bytes\"\x90\x04\n" +
+	"\x14CreateArchiveRequest\x12'\n" +
+	"\x04name\x18\x01 \x01(\tB\x13\xca\xc1\x18\vArchiveName\xf0\xc1\x18\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12:\n" +
+	"\revent_bus_arn\x18\x03 \x01(\tB\x16\xca\xc1\x18\x0eEventSourceArn\xf0\xc1\x18\x01R\veventBusArn\x12)\n" +
+	"\revent_pattern\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\feventPattern\x12%\n" +
+	"\x0eretention_days\x18\x05 \x01(\rR\rretentionDays\x122\n" +
+	"\x12kms_key_identifier\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x01R\x10kmsKeyIdentifier\x12\x1c\n" +
+	"\x06policy\x18\a \x01(\tB\x04\xf0\xc1\x18\x01R\x06policy\x12D\n" +
+	"\x04tags\x18\b \x03(\v2*.bascule.v1.CreateArchiveRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -1293,22 +1293,22 @@ const file_bascule_v1_archives_proto_rawDesc = "" +
 	"\x15CreateArchiveResponse\x123\n" +
 	"\aarchive\x18\x01 \x01(\v2\x13.bascule.v1.ArchiveB\x04\xd0\xc1\x18\x01R\aarchive\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"^\n" +
-	"\x16DescribeArchiveRequest\x12#\n" +
-	"\x04name\x18\x01 \x01(\tB\x0f\xca\xc1\x18\vArchiveNameR\x04name\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"b\n" +
+	"\x16DescribeArchiveRequest\x12'\n" +
+	"\x04name\x18\x01 \x01(\tB\x13\xca\xc1\x18\vArchiveName\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"N\n" +
 	"\x17DescribeArchiveResponse\x123\n" +
-	"\aarchive\x18\x01 \x01(\v2\x13.bascule.v1.ArchiveB\x04\xd0\xc1\x18\x01R\aarchive\"\xa3\x03\n" +
-	"\x14UpdateArchiveRequest\x12#\n" +
-	"\x04name\x18\x01 \x01(\tB\x0f\xca\xc1\x18\vArchiveNameR\x04name\x12%\n" +
-	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x12(\n" +
-	"\revent_pattern\x18\x04 \x01(\tH\x01R\feventPattern\x88\x01\x01\x12*\n" +
-	"\x0eretention_days\x18\x05 \x01(\rH\x02R\rretentionDays\x88\x01\x01\x121\n" +
-	"\x12kms_key_identifier\x18\x06 \x01(\tH\x03R\x10kmsKeyIdentifier\x88\x01\x01\x12\x1b\n" +
-	"\x06policy\x18\a \x01(\tH\x04R\x06policy\x88\x01\x01\x12\x1d\n" +
+	"\aarchive\x18\x01 \x01(\v2\x13.bascule.v1.ArchiveB\x04\xd0\xc1\x18\x01R\aarchive\"\xc5\x03\n" +
+	"\x14UpdateArchiveRequest\x12'\n" +
+	"\x04name\x18\x01 \x01(\tB\x13\xca\xc1\x18\vArchiveName\xf0\xc1\x18\x01R\x04name\x12+\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12.\n" +
+	"\revent_pattern\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\feventPattern\x88\x01\x01\x12*\n" +
+	"\x0eretention_days\x18\x05 \x01(\rH\x02R\rretentionDays\x88\x01\x01\x127\n" +
+	"\x12kms_key_identifier\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x01H\x03R\x10kmsKeyIdentifier\x88\x01\x01\x12!\n" +
+	"\x06policy\x18\a \x01(\tB\x04\xf0\xc1\x18\x01H\x04R\x06policy\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\x10\n" +
 	"\x0e_event_patternB\x11\n" +
@@ -1318,37 +1318,37 @@ const file_bascule_v1_archives_proto_rawDesc = "" +
 	"\x15UpdateArchiveResponse\x123\n" +
 	"\aarchive\x18\x01 \x01(\v2\x13.bascule.v1.ArchiveB\x04\xd0\xc1\x18\x01R\aarchive\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x7f\n" +
-	"\x14DeleteArchiveRequest\x12#\n" +
-	"\x04name\x18\x01 \x01(\tB\x0f\xca\xc1\x18\vArchiveNameR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x89\x01\n" +
+	"\x14DeleteArchiveRequest\x12'\n" +
+	"\x04name\x18\x01 \x01(\tB\x13\xca\xc1\x18\vArchiveName\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"<\n" +
 	"\x15DeleteArchiveResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x95\x02\n" +
-	"\x13ListArchivesRequest\x12\x1f\n" +
-	"\vname_prefix\x18\x01 \x01(\tR\n" +
-	"namePrefix\x126\n" +
-	"\revent_bus_arn\x18\x02 \x01(\tB\x12\xca\xc1\x18\x0eEventSourceArnR\veventBusArn\x12.\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa3\x02\n" +
+	"\x13ListArchivesRequest\x12%\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"namePrefix\x12:\n" +
+	"\revent_bus_arn\x18\x02 \x01(\tB\x16\xca\xc1\x18\x0eEventSourceArn\xf0\xc1\x18\x01R\veventBusArn\x12.\n" +
 	"\x05state\x18\x03 \x01(\x0e2\x18.bascule.v1.ArchiveStateR\x05state\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"~\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"~\n" +
 	"\x14ListArchivesResponse\x12/\n" +
 	"\barchives\x18\x01 \x03(\v2\x13.bascule.v1.ArchiveR\barchives\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xdb\x02\n" +
-	"\x12ReadArchiveRequest\x12#\n" +
-	"\x04name\x18\x01 \x01(\tB\x0f\xca\xc1\x18\vArchiveNameR\x04name\x12D\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xe9\x02\n" +
+	"\x12ReadArchiveRequest\x12'\n" +
+	"\x04name\x18\x01 \x01(\tB\x13\xca\xc1\x18\vArchiveName\xf0\xc1\x18\x01R\x04name\x12D\n" +
 	"\x10event_start_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x0eeventStartTime\x12@\n" +
-	"\x0eevent_end_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\feventEndTime\x12#\n" +
-	"\revent_pattern\x18\x04 \x01(\tR\feventPattern\x12\x1d\n" +
+	"\x0eevent_end_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\feventEndTime\x12)\n" +
+	"\revent_pattern\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x05R\feventPattern\x12\x1d\n" +
 	"\n" +
 	"count_only\x18\x05 \x01(\bR\tcountOnly\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\xc5\x02\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\xc5\x02\n" +
 	"\x13ReadArchiveResponse\x121\n" +
 	"\x06events\x18\x01 \x03(\v2\x19.bascule.v1.ArchivedEventR\x06events\x12\x1f\n" +
 	"\vevent_count\x18\x02 \x01(\x04R\n" +
@@ -1453,6 +1453,7 @@ func file_bascule_v1_archives_proto_init() {
 		return
 	}
 	file_bascule_v1_archive_gap_proto_init()
+	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_policy_warning_proto_init()
 	file_bascule_v1_archives_proto_msgTypes[0].OneofWrappers = []any{}

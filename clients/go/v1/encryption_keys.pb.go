@@ -2003,7 +2003,7 @@ var File_bascule_v1_encryption_keys_proto protoreflect.FileDescriptor
 const file_bascule_v1_encryption_keys_proto_rawDesc = "" +
 	"\n" +
 	" bascule/v1/encryption_keys.proto\x12\n" +
-	"bascule.v1\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe9\x05\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe9\x05\n" +
 	"\rEncryptionKey\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\x02 \x01(\tR\x03arn\x12*\n" +
@@ -2025,16 +2025,16 @@ const file_bascule_v1_encryption_keys_proto_rawDesc = "" +
 	"\trotations\x18\x11 \x03(\v2\x17.bascule.v1.KeyRotationR\trotations\"l\n" +
 	"\vKeyRotation\x12?\n" +
 	"\rrotation_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\frotationTime\x12\x1c\n" +
-	"\tautomatic\x18\x02 \x01(\bR\tautomatic\"\xee\x02\n" +
-	"\x1aCreateEncryptionKeyRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x1a\n" +
-	"\bprovider\x18\x03 \x01(\tR\bprovider\x12\x16\n" +
-	"\x06policy\x18\x04 \x01(\tR\x06policy\x12#\n" +
-	"\rcache_seconds\x18\x05 \x01(\rR\fcacheSeconds\x12D\n" +
-	"\x04tags\x18\x06 \x03(\v20.bascule.v1.CreateEncryptionKeyRequest.TagsEntryR\x04tags\x12\x1d\n" +
+	"\tautomatic\x18\x02 \x01(\bR\tautomatic\"\x92\x03\n" +
+	"\x1aCreateEncryptionKeyRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12 \n" +
+	"\bprovider\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\bprovider\x12\x1c\n" +
+	"\x06policy\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\x06policy\x12#\n" +
+	"\rcache_seconds\x18\x05 \x01(\rR\fcacheSeconds\x12J\n" +
+	"\x04tags\x18\x06 \x03(\v20.bascule.v1.CreateEncryptionKeyRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -2042,20 +2042,20 @@ const file_bascule_v1_encryption_keys_proto_rawDesc = "" +
 	"\x1bCreateEncryptionKeyResponse\x12F\n" +
 	"\x0eencryption_key\x18\x01 \x01(\v2\x19.bascule.v1.EncryptionKeyB\x04\xd0\xc1\x18\x01R\rencryptionKey\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"S\n" +
-	"\x1cDescribeEncryptionKeyRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"Y\n" +
+	"\x1cDescribeEncryptionKeyRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"g\n" +
 	"\x1dDescribeEncryptionKeyResponse\x12F\n" +
-	"\x0eencryption_key\x18\x01 \x01(\v2\x19.bascule.v1.EncryptionKeyB\x04\xd0\xc1\x18\x01R\rencryptionKey\"\x8f\x02\n" +
-	"\x1aUpdateEncryptionKeyRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x12\x1b\n" +
-	"\x06policy\x18\x04 \x01(\tH\x01R\x06policy\x88\x01\x01\x12(\n" +
-	"\rcache_seconds\x18\x05 \x01(\rH\x02R\fcacheSeconds\x88\x01\x01\x12\x1d\n" +
+	"\x0eencryption_key\x18\x01 \x01(\v2\x19.bascule.v1.EncryptionKeyB\x04\xd0\xc1\x18\x01R\rencryptionKey\"\xa7\x02\n" +
+	"\x1aUpdateEncryptionKeyRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12!\n" +
+	"\x06policy\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\x06policy\x88\x01\x01\x12(\n" +
+	"\rcache_seconds\x18\x05 \x01(\rH\x02R\fcacheSeconds\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\t\n" +
 	"\a_policyB\x10\n" +
@@ -2063,92 +2063,92 @@ const file_bascule_v1_encryption_keys_proto_rawDesc = "" +
 	"\x1bUpdateEncryptionKeyResponse\x12F\n" +
 	"\x0eencryption_key\x18\x01 \x01(\v2\x19.bascule.v1.EncryptionKeyB\x04\xd0\xc1\x18\x01R\rencryptionKey\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb3\x01\n" +
-	"\x19ListEncryptionKeysRequest\x12\x1f\n" +
-	"\vname_prefix\x18\x01 \x01(\tR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xbd\x01\n" +
+	"\x19ListEncryptionKeysRequest\x12%\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
 	"namePrefix\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\x97\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x97\x01\n" +
 	"\x1aListEncryptionKeysResponse\x12B\n" +
 	"\x0fencryption_keys\x18\x01 \x03(\v2\x19.bascule.v1.EncryptionKeyR\x0eencryptionKeys\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"t\n" +
-	"\x1aRotateEncryptionKeyRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\x80\x01\n" +
+	"\x1aRotateEncryptionKeyRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x8a\x01\n" +
 	"\x1bRotateEncryptionKeyResponse\x12F\n" +
 	"\x0eencryption_key\x18\x01 \x01(\v2\x19.bascule.v1.EncryptionKeyB\x04\xd0\xc1\x18\x01R\rencryptionKey\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xca\x01\n" +
-	"\x18EnableKeyRotationRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12:\n" +
-	"\x17rotation_period_in_days\x18\x02 \x01(\rH\x00R\x14rotationPeriodInDays\x88\x01\x01\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xd6\x01\n" +
+	"\x18EnableKeyRotationRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12:\n" +
+	"\x17rotation_period_in_days\x18\x02 \x01(\rH\x00R\x14rotationPeriodInDays\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x1a\n" +
 	"\x18_rotation_period_in_days\"\x88\x01\n" +
 	"\x19EnableKeyRotationResponse\x12F\n" +
 	"\x0eencryption_key\x18\x01 \x01(\v2\x19.bascule.v1.EncryptionKeyB\x04\xd0\xc1\x18\x01R\rencryptionKey\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"s\n" +
-	"\x19DisableKeyRotationRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x7f\n" +
+	"\x19DisableKeyRotationRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x89\x01\n" +
 	"\x1aDisableKeyRotationResponse\x12F\n" +
 	"\x0eencryption_key\x18\x01 \x01(\v2\x19.bascule.v1.EncryptionKeyB\x04\xd0\xc1\x18\x01R\rencryptionKey\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"u\n" +
-	"\x1bDisableEncryptionKeyRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x81\x01\n" +
+	"\x1bDisableEncryptionKeyRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x8b\x01\n" +
 	"\x1cDisableEncryptionKeyResponse\x12F\n" +
 	"\x0eencryption_key\x18\x01 \x01(\v2\x19.bascule.v1.EncryptionKeyB\x04\xd0\xc1\x18\x01R\rencryptionKey\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"t\n" +
-	"\x1aEnableEncryptionKeyRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x80\x01\n" +
+	"\x1aEnableEncryptionKeyRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x8a\x01\n" +
 	"\x1bEnableEncryptionKeyResponse\x12F\n" +
 	"\x0eencryption_key\x18\x01 \x01(\v2\x19.bascule.v1.EncryptionKeyB\x04\xd0\xc1\x18\x01R\rencryptionKey\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc9\x01\n" +
-	"\x1aScheduleKeyDeletionRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x128\n" +
-	"\x16pending_window_in_days\x18\x02 \x01(\rH\x00R\x13pendingWindowInDays\x88\x01\x01\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xd5\x01\n" +
+	"\x1aScheduleKeyDeletionRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x128\n" +
+	"\x16pending_window_in_days\x18\x02 \x01(\rH\x00R\x13pendingWindowInDays\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x19\n" +
 	"\x17_pending_window_in_days\"\x8a\x01\n" +
 	"\x1bScheduleKeyDeletionResponse\x12F\n" +
 	"\x0eencryption_key\x18\x01 \x01(\v2\x19.bascule.v1.EncryptionKeyB\x04\xd0\xc1\x18\x01R\rencryptionKey\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"r\n" +
-	"\x18CancelKeyDeletionRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"~\n" +
+	"\x18CancelKeyDeletionRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x88\x01\n" +
 	"\x19CancelKeyDeletionResponse\x12F\n" +
 	"\x0eencryption_key\x18\x01 \x01(\v2\x19.bascule.v1.EncryptionKeyB\x04\xd0\xc1\x18\x01R\rencryptionKey\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x9c\x01\n" +
-	"\x1bDestroyEncryptionKeyRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\x0eaccept_missing\x18\x02 \x01(\bR\racceptMissing\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa8\x01\n" +
+	"\x1bDestroyEncryptionKeyRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12%\n" +
+	"\x0eaccept_missing\x18\x02 \x01(\bR\racceptMissing\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x8b\x01\n" +
 	"\x1cDestroyEncryptionKeyResponse\x12F\n" +
 	"\x0eencryption_key\x18\x01 \x01(\v2\x19.bascule.v1.EncryptionKeyB\x04\xd0\xc1\x18\x01R\rencryptionKey\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x90\x01\n" +
-	"\x15RotateDataKeysRequest\x12!\n" +
-	"\fresource_arn\x18\x01 \x01(\tR\vresourceArn\x12\x10\n" +
-	"\x03all\x18\x02 \x01(\bR\x03all\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x9c\x01\n" +
+	"\x15RotateDataKeysRequest\x12'\n" +
+	"\fresource_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\vresourceArn\x12\x10\n" +
+	"\x03all\x18\x02 \x01(\bR\x03all\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"b\n" +
 	"\x16RotateDataKeysResponse\x12#\n" +
 	"\rpending_count\x18\x01 \x01(\rR\fpendingCount\x12#\n" +
@@ -2285,6 +2285,7 @@ func file_bascule_v1_encryption_keys_proto_init() {
 	if File_bascule_v1_encryption_keys_proto != nil {
 		return
 	}
+	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_policy_warning_proto_init()
 	file_bascule_v1_encryption_keys_proto_msgTypes[6].OneofWrappers = []any{}

@@ -1529,12 +1529,12 @@ var File_bascule_v1_event_buses_proto protoreflect.FileDescriptor
 const file_bascule_v1_event_buses_proto_rawDesc = "" +
 	"\n" +
 	"\x1cbascule/v1/event_buses.proto\x12\n" +
-	"bascule.v1\x1a bascule/v1/delivery_policy.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe7\x01\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a bascule/v1/delivery_policy.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xeb\x01\n" +
 	"\tLogConfig\x12*\n" +
 	"\x05level\x18\x01 \x01(\x0e2\x14.bascule.v1.LogLevelR\x05level\x12<\n" +
 	"\x0einclude_detail\x18\x02 \x01(\x0e2\x15.bascule.v1.LogDetailR\rincludeDetail\x12D\n" +
-	"\fdestinations\x18\x03 \x03(\x0e2\x1a.bascule.v1.LogDestinationB\x04\xd8\xc1\x18\x01R\fdestinations\x12*\n" +
-	"\x0elog_group_name\x18\x04 \x01(\tB\x04\xd8\xc1\x18\x01R\flogGroupName\"\xfe\x03\n" +
+	"\fdestinations\x18\x03 \x03(\x0e2\x1a.bascule.v1.LogDestinationB\x04\xd8\xc1\x18\x01R\fdestinations\x12.\n" +
+	"\x0elog_group_name\x18\x04 \x01(\tB\b\xd8\xc1\x18\x01\xf0\xc1\x18\x01R\flogGroupName\"\xfe\x03\n" +
 	"\bEventBus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\x02 \x01(\tR\x03arn\x12 \n" +
@@ -1549,18 +1549,18 @@ const file_bascule_v1_event_buses_proto_rawDesc = "" +
 	"\x11audit_full_events\x18\n" +
 	" \x01(\bB\x04\xd8\xc1\x18\x01R\x0fauditFullEvents\x12%\n" +
 	"\vregion_only\x18\v \x01(\bB\x04\xd8\xc1\x18\x01R\n" +
-	"regionOnly\"\xc0\x04\n" +
-	"\x15CreateEventBusRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12*\n" +
-	"\x11event_source_name\x18\x02 \x01(\tR\x0feventSourceName\x12 \n" +
-	"\vdescription\x18\x03 \x01(\tR\vdescription\x12,\n" +
-	"\x12kms_key_identifier\x18\x04 \x01(\tR\x10kmsKeyIdentifier\x12J\n" +
+	"regionOnly\"\xe2\x04\n" +
+	"\x15CreateEventBusRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x120\n" +
+	"\x11event_source_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x0feventSourceName\x12&\n" +
+	"\vdescription\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x122\n" +
+	"\x12kms_key_identifier\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\x10kmsKeyIdentifier\x12J\n" +
 	"\x12dead_letter_config\x18\x05 \x01(\v2\x1c.bascule.v1.DeadLetterConfigR\x10deadLetterConfig\x124\n" +
 	"\n" +
-	"log_config\x18\x06 \x01(\v2\x15.bascule.v1.LogConfigR\tlogConfig\x12E\n" +
-	"\x04tags\x18\a \x03(\v2+.bascule.v1.CreateEventBusRequest.TagsEntryB\x04\xe8\xc1\x18\x01R\x04tags\x12\x1d\n" +
+	"log_config\x18\x06 \x01(\v2\x15.bascule.v1.LogConfigR\tlogConfig\x12I\n" +
+	"\x04tags\x18\a \x03(\v2+.bascule.v1.CreateEventBusRequest.TagsEntryB\b\xe8\xc1\x18\x01\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x12*\n" +
 	"\x11audit_full_events\x18\b \x01(\bR\x0fauditFullEvents\x12%\n" +
 	"\vregion_only\x18\t \x01(\bB\x04\xd8\xc1\x18\x01R\n" +
@@ -1571,22 +1571,22 @@ const file_bascule_v1_event_buses_proto_rawDesc = "" +
 	"\x16CreateEventBusResponse\x127\n" +
 	"\tevent_bus\x18\x01 \x01(\v2\x14.bascule.v1.EventBusB\x04\xd0\xc1\x18\x01R\beventBus\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"N\n" +
-	"\x17DescribeEventBusRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"T\n" +
+	"\x17DescribeEventBusRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"S\n" +
 	"\x18DescribeEventBusResponse\x127\n" +
-	"\tevent_bus\x18\x01 \x01(\v2\x14.bascule.v1.EventBusB\x04\xd0\xc1\x18\x01R\beventBus\"\xef\x03\n" +
-	"\x15UpdateEventBusRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x121\n" +
-	"\x12kms_key_identifier\x18\x03 \x01(\tH\x01R\x10kmsKeyIdentifier\x88\x01\x01\x12J\n" +
+	"\tevent_bus\x18\x01 \x01(\v2\x14.bascule.v1.EventBusB\x04\xd0\xc1\x18\x01R\beventBus\"\x87\x04\n" +
+	"\x15UpdateEventBusRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x127\n" +
+	"\x12kms_key_identifier\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\x10kmsKeyIdentifier\x88\x01\x01\x12J\n" +
 	"\x12dead_letter_config\x18\x04 \x01(\v2\x1c.bascule.v1.DeadLetterConfigR\x10deadLetterConfig\x124\n" +
 	"\n" +
-	"log_config\x18\x05 \x01(\v2\x15.bascule.v1.LogConfigR\tlogConfig\x12\x1d\n" +
+	"log_config\x18\x05 \x01(\v2\x15.bascule.v1.LogConfigR\tlogConfig\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x12/\n" +
 	"\x11audit_full_events\x18\x06 \x01(\bH\x02R\x0fauditFullEvents\x88\x01\x01\x12$\n" +
 	"\vregion_only\x18\a \x01(\bH\x03R\n" +
@@ -1598,51 +1598,51 @@ const file_bascule_v1_event_buses_proto_rawDesc = "" +
 	"\x16UpdateEventBusResponse\x127\n" +
 	"\tevent_bus\x18\x01 \x01(\v2\x14.bascule.v1.EventBusB\x04\xd0\xc1\x18\x01R\beventBus\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"o\n" +
-	"\x15DeleteEventBusRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"{\n" +
+	"\x15DeleteEventBusRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"n\n" +
 	"\x16DeleteEventBusResponse\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xaf\x01\n" +
-	"\x15ListEventBusesRequest\x12\x1f\n" +
-	"\vname_prefix\x18\x01 \x01(\tR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb9\x01\n" +
+	"\x15ListEventBusesRequest\x12%\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
 	"namePrefix\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\x86\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x86\x01\n" +
 	"\x16ListEventBusesResponse\x125\n" +
 	"\vevent_buses\x18\x01 \x03(\v2\x14.bascule.v1.EventBusR\n" +
 	"eventBuses\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"Q\n" +
-	"\x13PermissionCondition\x12\x12\n" +
-	"\x04type\x18\x01 \x01(\tR\x04type\x12\x10\n" +
-	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x03 \x01(\tR\x05value\"\xb0\x02\n" +
-	"\x14PutPermissionRequest\x12$\n" +
-	"\x0eevent_bus_name\x18\x01 \x01(\tR\feventBusName\x12\x16\n" +
-	"\x06action\x18\x02 \x01(\tR\x06action\x12\x1c\n" +
-	"\tprincipal\x18\x03 \x01(\tR\tprincipal\x12!\n" +
-	"\fstatement_id\x18\x04 \x01(\tR\vstatementId\x12=\n" +
-	"\tcondition\x18\x05 \x01(\v2\x1f.bascule.v1.PermissionConditionR\tcondition\x12\x16\n" +
-	"\x06policy\x18\x06 \x01(\tR\x06policy\x12\x1d\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"c\n" +
+	"\x13PermissionCondition\x12\x18\n" +
+	"\x04type\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04type\x12\x16\n" +
+	"\x03key\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x03key\x12\x1a\n" +
+	"\x05value\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\x05value\"\xd4\x02\n" +
+	"\x14PutPermissionRequest\x12*\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x1c\n" +
+	"\x06action\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x06action\x12\"\n" +
+	"\tprincipal\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\tprincipal\x12'\n" +
+	"\fstatement_id\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\vstatementId\x12=\n" +
+	"\tcondition\x18\x05 \x01(\v2\x1f.bascule.v1.PermissionConditionR\tcondition\x12\x1c\n" +
+	"\x06policy\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x01R\x06policy\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x8b\x01\n" +
 	"\x15PutPermissionResponse\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xdc\x01\n" +
-	"\x17RemovePermissionRequest\x12$\n" +
-	"\x0eevent_bus_name\x18\x01 \x01(\tR\feventBusName\x12!\n" +
-	"\fstatement_id\x18\x02 \x01(\tR\vstatementId\x124\n" +
-	"\x16remove_all_permissions\x18\x03 \x01(\bR\x14removeAllPermissions\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xee\x01\n" +
+	"\x17RemovePermissionRequest\x12*\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12'\n" +
+	"\fstatement_id\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vstatementId\x124\n" +
+	"\x16remove_all_permissions\x18\x03 \x01(\bR\x14removeAllPermissions\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"W\n" +
 	"\x18RemovePermissionResponse\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12#\n" +
@@ -1761,6 +1761,7 @@ func file_bascule_v1_event_buses_proto_init() {
 	if File_bascule_v1_event_buses_proto != nil {
 		return
 	}
+	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_delivery_policy_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_policy_warning_proto_init()

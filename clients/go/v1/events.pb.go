@@ -1026,26 +1026,26 @@ var File_bascule_v1_events_proto protoreflect.FileDescriptor
 const file_bascule_v1_events_proto_rawDesc = "" +
 	"\n" +
 	"\x17bascule/v1/events.proto\x12\n" +
-	"bascule.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe4\x01\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xea\x01\n" +
 	"\x10PutEventsRequest\x12;\n" +
 	"\aentries\x18\x01 \x03(\v2!.bascule.v1.PutEventsRequestEntryR\aentries\x12*\n" +
-	"\x11min_control_index\x18\x02 \x01(\x04R\x0fminControlIndex\x12\x1d\n" +
+	"\x11min_control_index\x18\x02 \x01(\x04R\x0fminControlIndex\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x12#\n" +
-	"\rauthorize_all\x18\x03 \x01(\bR\fauthorizeAll\"\xc1\x02\n" +
-	"\x15PutEventsRequestEntry\x12\x16\n" +
-	"\x06source\x18\x01 \x01(\tR\x06source\x12\x1f\n" +
-	"\vdetail_type\x18\x02 \x01(\tR\n" +
-	"detailType\x12\x16\n" +
-	"\x06detail\x18\x03 \x01(\tR\x06detail\x12\x1c\n" +
-	"\tresources\x18\x04 \x03(\tR\tresources\x12.\n" +
-	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12$\n" +
-	"\x0eevent_bus_name\x18\x06 \x01(\tR\feventBusName\x12!\n" +
-	"\ftrace_header\x18\a \x01(\tR\vtraceHeader\x12 \n" +
-	"\vtraceparent\x18\b \x01(\tR\vtraceparent\x12\x1e\n" +
+	"\rauthorize_all\x18\x03 \x01(\bR\fauthorizeAll\"\xf1\x02\n" +
+	"\x15PutEventsRequestEntry\x12\x1c\n" +
+	"\x06source\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x05R\x06source\x12%\n" +
+	"\vdetail_type\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x05R\n" +
+	"detailType\x12\x1c\n" +
+	"\x06detail\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x05R\x06detail\x12\"\n" +
+	"\tresources\x18\x04 \x03(\tB\x04\xf0\xc1\x18\x05R\tresources\x12.\n" +
+	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12*\n" +
+	"\x0eevent_bus_name\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12'\n" +
+	"\ftrace_header\x18\a \x01(\tB\x04\xf0\xc1\x18\x05R\vtraceHeader\x12&\n" +
+	"\vtraceparent\x18\b \x01(\tB\x04\xf0\xc1\x18\x05R\vtraceparent\x12$\n" +
 	"\n" +
-	"tracestate\x18\t \x01(\tR\n" +
+	"tracestate\x18\t \x01(\tB\x04\xf0\xc1\x18\x05R\n" +
 	"tracestate\"\xa2\x01\n" +
 	"\x11PutEventsResponse\x12,\n" +
 	"\x12failed_entry_count\x18\x01 \x01(\rR\x10failedEntryCount\x12:\n" +
@@ -1057,10 +1057,10 @@ const file_bascule_v1_events_proto_rawDesc = "" +
 	"error_code\x18\x02 \x01(\tR\terrorCode\x12#\n" +
 	"\rerror_message\x18\x03 \x01(\tR\ferrorMessage\x12!\n" +
 	"\fwarning_code\x18\x04 \x01(\tR\vwarningCode\x12'\n" +
-	"\x0fwarning_message\x18\x05 \x01(\tR\x0ewarningMessage\"\x91\x01\n" +
-	"\x11TailEventsRequest\x12$\n" +
-	"\x0eevent_bus_name\x18\x01 \x01(\tR\feventBusName\x12#\n" +
-	"\revent_pattern\x18\x02 \x01(\tR\feventPattern\x121\n" +
+	"\x0fwarning_message\x18\x05 \x01(\tR\x0ewarningMessage\"\x9d\x01\n" +
+	"\x11TailEventsRequest\x12*\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12)\n" +
+	"\revent_pattern\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x05R\feventPattern\x121\n" +
 	"\x15max_events_per_second\x18\x03 \x01(\rR\x12maxEventsPerSecond\"\xb7\x01\n" +
 	"\x12TailEventsResponse\x123\n" +
 	"\astarted\x18\x01 \x01(\v2\x17.bascule.v1.TailStartedH\x00R\astarted\x12/\n" +
@@ -1076,10 +1076,10 @@ const file_bascule_v1_events_proto_rawDesc = "" +
 	"\vTailSkipped\x12,\n" +
 	"\x12rate_limited_count\x18\x01 \x01(\x04R\x10rateLimitedCount\x12#\n" +
 	"\roverrun_count\x18\x02 \x01(\x04R\foverrunCount\x12'\n" +
-	"\x0fundecided_count\x18\x03 \x01(\x04R\x0eundecidedCount\"R\n" +
-	"\x0fGetEventRequest\x12\x19\n" +
-	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12$\n" +
-	"\x0eevent_bus_name\x18\x02 \x01(\tR\feventBusName\"\xfc\x01\n" +
+	"\x0fundecided_count\x18\x03 \x01(\x04R\x0eundecidedCount\"^\n" +
+	"\x0fGetEventRequest\x12\x1f\n" +
+	"\bevent_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\aeventId\x12*\n" +
+	"\x0eevent_bus_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\"\xfc\x01\n" +
 	"\x10GetEventResponse\x12\x19\n" +
 	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12\"\n" +
 	"\revent_bus_arn\x18\x02 \x01(\tR\veventBusArn\x12?\n" +
@@ -1167,6 +1167,7 @@ func file_bascule_v1_events_proto_init() {
 	if File_bascule_v1_events_proto != nil {
 		return
 	}
+	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_events_proto_msgTypes[5].OneofWrappers = []any{
 		(*TailEventsResponse_Started)(nil),
 		(*TailEventsResponse_Event)(nil),

@@ -1653,11 +1653,11 @@ var File_bascule_v1_history_proto protoreflect.FileDescriptor
 const file_bascule_v1_history_proto_rawDesc = "" +
 	"\n" +
 	"\x18bascule/v1/history.proto\x12\n" +
-	"bascule.v1\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"j\n" +
-	"\x13ExplainEventRequest\x12\x19\n" +
-	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12$\n" +
-	"\x0eevent_bus_name\x18\x02 \x01(\tR\feventBusName\x12\x12\n" +
-	"\x04rule\x18\x03 \x01(\tR\x04rule\"\xa4\x03\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"|\n" +
+	"\x13ExplainEventRequest\x12\x1f\n" +
+	"\bevent_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\aeventId\x12*\n" +
+	"\x0eevent_bus_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x18\n" +
+	"\x04rule\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\"\xa4\x03\n" +
 	"\x14ExplainEventResponse\x12\x19\n" +
 	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12\"\n" +
 	"\revent_bus_arn\x18\x02 \x01(\tR\veventBusArn\x129\n" +
@@ -1731,20 +1731,20 @@ const file_bascule_v1_history_proto_rawDesc = "" +
 	"\x05found\x18\x03 \x01(\tB\x03\x80\x01\x01R\x05found\"q\n" +
 	"\x0fHistoryCoverage\x12J\n" +
 	"\x13complete_since_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x11completeSinceTime\x12\x12\n" +
-	"\x04gaps\x18\x02 \x03(\tR\x04gaps\"\x95\x03\n" +
-	"\x13SearchEventsRequest\x12$\n" +
-	"\x0eevent_bus_name\x18\x01 \x01(\tR\feventBusName\x12\x16\n" +
-	"\x06source\x18\x02 \x01(\tR\x06source\x12\x1f\n" +
-	"\vdetail_type\x18\x03 \x01(\tR\n" +
+	"\x04gaps\x18\x02 \x03(\tR\x04gaps\"\xab\x03\n" +
+	"\x13SearchEventsRequest\x12*\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x1c\n" +
+	"\x06source\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x05R\x06source\x12%\n" +
+	"\vdetail_type\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x05R\n" +
 	"detailType\x124\n" +
 	"\boutcomes\x18\x04 \x03(\x0e2\x18.bascule.v1.EventOutcomeR\boutcomes\x129\n" +
 	"\n" +
 	"start_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
 	"\bend_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12!\n" +
 	"\finvalid_only\x18\a \x01(\bR\vinvalidOnly\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\xb7\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\xb7\x01\n" +
 	"\x14SearchEventsResponse\x12/\n" +
 	"\x06events\x18\x01 \x03(\v2\x17.bascule.v1.RecentEventR\x06events\x127\n" +
 	"\bcoverage\x18\x02 \x01(\v2\x1b.bascule.v1.HistoryCoverageR\bcoverage\x125\n" +
@@ -1929,6 +1929,7 @@ func file_bascule_v1_history_proto_init() {
 	if File_bascule_v1_history_proto != nil {
 		return
 	}
+	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_json_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -2294,7 +2294,7 @@ var File_bascule_v1_log_deliveries_proto protoreflect.FileDescriptor
 const file_bascule_v1_log_deliveries_proto_rawDesc = "" +
 	"\n" +
 	"\x1fbascule/v1/log_deliveries.proto\x12\n" +
-	"bascule.v1\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9b\x03\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9b\x03\n" +
 	"\x11LogDeliverySource\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\a \x01(\tR\x03arn\x12 \n" +
@@ -2306,53 +2306,53 @@ const file_bascule_v1_log_deliveries_proto_rawDesc = "" +
 	"\x12last_modified_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdc\x02\n" +
-	"\x1eCreateLogDeliverySourceRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\"\n" +
-	"\revent_bus_arn\x18\x03 \x01(\tR\veventBusArn\x12\x19\n" +
-	"\blog_type\x18\x04 \x01(\tR\alogType\x12H\n" +
-	"\x04tags\x18\x06 \x03(\v24.bascule.v1.CreateLogDeliverySourceRequest.TagsEntryR\x04tags\x12\x1d\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x80\x03\n" +
+	"\x1eCreateLogDeliverySourceRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12(\n" +
+	"\revent_bus_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\veventBusArn\x12\x1f\n" +
+	"\blog_type\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\alogType\x12N\n" +
+	"\x04tags\x18\x06 \x03(\v24.bascule.v1.CreateLogDeliverySourceRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9b\x01\n" +
 	"\x1fCreateLogDeliverySourceResponse\x12S\n" +
 	"\x13log_delivery_source\x18\x01 \x01(\v2\x1d.bascule.v1.LogDeliverySourceB\x04\xd0\xc1\x18\x01R\x11logDeliverySource\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"W\n" +
-	" DescribeLogDeliverySourceRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"]\n" +
+	" DescribeLogDeliverySourceRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"x\n" +
 	"!DescribeLogDeliverySourceResponse\x12S\n" +
-	"\x13log_delivery_source\x18\x01 \x01(\v2\x1d.bascule.v1.LogDeliverySourceB\x04\xd0\xc1\x18\x01R\x11logDeliverySource\"\xaf\x01\n" +
-	"\x1eUpdateLogDeliverySourceRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x12\x1d\n" +
+	"\x13log_delivery_source\x18\x01 \x01(\v2\x1d.bascule.v1.LogDeliverySourceB\x04\xd0\xc1\x18\x01R\x11logDeliverySource\"\xc1\x01\n" +
+	"\x1eUpdateLogDeliverySourceRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_description\"\x9b\x01\n" +
 	"\x1fUpdateLogDeliverySourceResponse\x12S\n" +
 	"\x13log_delivery_source\x18\x01 \x01(\v2\x1d.bascule.v1.LogDeliverySourceB\x04\xd0\xc1\x18\x01R\x11logDeliverySource\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"x\n" +
-	"\x1eDeleteLogDeliverySourceRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x84\x01\n" +
+	"\x1eDeleteLogDeliverySourceRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"F\n" +
 	"\x1fDeleteLogDeliverySourceResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb7\x01\n" +
-	"\x1dListLogDeliverySourcesRequest\x12\x1f\n" +
-	"\vname_prefix\x18\x01 \x01(\tR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc1\x01\n" +
+	"\x1dListLogDeliverySourcesRequest\x12%\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
 	"namePrefix\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\xa8\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\xa8\x01\n" +
 	"\x1eListLogDeliverySourcesResponse\x12O\n" +
 	"\x14log_delivery_sources\x18\x01 \x03(\v2\x1d.bascule.v1.LogDeliverySourceR\x12logDeliverySources\x125\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xaf\x03\n" +
@@ -2367,57 +2367,57 @@ const file_bascule_v1_log_deliveries_proto_rawDesc = "" +
 	"\x12last_modified_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf0\x02\n" +
-	"#CreateLogDeliveryDestinationRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\"\n" +
-	"\rlog_group_arn\x18\x03 \x01(\tR\vlogGroupArn\x12#\n" +
-	"\routput_format\x18\x04 \x01(\tR\foutputFormat\x12M\n" +
-	"\x04tags\x18\x06 \x03(\v29.bascule.v1.CreateLogDeliveryDestinationRequest.TagsEntryR\x04tags\x12\x1d\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x94\x03\n" +
+	"#CreateLogDeliveryDestinationRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12(\n" +
+	"\rlog_group_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\vlogGroupArn\x12)\n" +
+	"\routput_format\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\foutputFormat\x12S\n" +
+	"\x04tags\x18\x06 \x03(\v29.bascule.v1.CreateLogDeliveryDestinationRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaf\x01\n" +
 	"$CreateLogDeliveryDestinationResponse\x12b\n" +
 	"\x18log_delivery_destination\x18\x01 \x01(\v2\".bascule.v1.LogDeliveryDestinationB\x04\xd0\xc1\x18\x01R\x16logDeliveryDestination\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\\\n" +
-	"%DescribeLogDeliveryDestinationRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"b\n" +
+	"%DescribeLogDeliveryDestinationRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"\x8c\x01\n" +
 	"&DescribeLogDeliveryDestinationResponse\x12b\n" +
-	"\x18log_delivery_destination\x18\x01 \x01(\v2\".bascule.v1.LogDeliveryDestinationB\x04\xd0\xc1\x18\x01R\x16logDeliveryDestination\"\xab\x02\n" +
-	"#UpdateLogDeliveryDestinationRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x12'\n" +
-	"\rlog_group_arn\x18\x03 \x01(\tH\x01R\vlogGroupArn\x88\x01\x01\x12(\n" +
-	"\routput_format\x18\x04 \x01(\tH\x02R\foutputFormat\x88\x01\x01\x12\x1d\n" +
+	"\x18log_delivery_destination\x18\x01 \x01(\v2\".bascule.v1.LogDeliveryDestinationB\x04\xd0\xc1\x18\x01R\x16logDeliveryDestination\"\xc9\x02\n" +
+	"#UpdateLogDeliveryDestinationRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12-\n" +
+	"\rlog_group_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\vlogGroupArn\x88\x01\x01\x12.\n" +
+	"\routput_format\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01H\x02R\foutputFormat\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\x10\n" +
 	"\x0e_log_group_arnB\x10\n" +
 	"\x0e_output_format\"\xaf\x01\n" +
 	"$UpdateLogDeliveryDestinationResponse\x12b\n" +
 	"\x18log_delivery_destination\x18\x01 \x01(\v2\".bascule.v1.LogDeliveryDestinationB\x04\xd0\xc1\x18\x01R\x16logDeliveryDestination\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"}\n" +
-	"#DeleteLogDeliveryDestinationRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x89\x01\n" +
+	"#DeleteLogDeliveryDestinationRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"K\n" +
 	"$DeleteLogDeliveryDestinationResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xbc\x01\n" +
-	"\"ListLogDeliveryDestinationsRequest\x12\x1f\n" +
-	"\vname_prefix\x18\x01 \x01(\tR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc6\x01\n" +
+	"\"ListLogDeliveryDestinationsRequest\x12%\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
 	"namePrefix\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\xbc\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\xbc\x01\n" +
 	"#ListLogDeliveryDestinationsResponse\x12^\n" +
 	"\x19log_delivery_destinations\x18\x01 \x03(\v2\".bascule.v1.LogDeliveryDestinationR\x17logDeliveryDestinations\x125\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\x88\x04\n" +
@@ -2435,61 +2435,61 @@ const file_bascule_v1_log_deliveries_proto_rawDesc = "" +
 	"\x12last_modified_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc9\x03\n" +
-	"\x18CreateLogDeliveryRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\x12.\n" +
-	"\x13delivery_source_arn\x18\x03 \x01(\tR\x11deliverySourceArn\x128\n" +
-	"\x18delivery_destination_arn\x18\x04 \x01(\tR\x16deliveryDestinationArn\x12#\n" +
-	"\rrecord_fields\x18\x05 \x01(\tR\frecordFields\x12'\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf9\x03\n" +
+	"\x18CreateLogDeliveryRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x124\n" +
+	"\x13delivery_source_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\x11deliverySourceArn\x12>\n" +
+	"\x18delivery_destination_arn\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\x16deliveryDestinationArn\x12)\n" +
+	"\rrecord_fields\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x01R\frecordFields\x12-\n" +
 	"\x0ffield_delimiter\x18\n" +
-	" \x01(\tR\x0efieldDelimiter\x12B\n" +
-	"\x04tags\x18\x06 \x03(\v2..bascule.v1.CreateLogDeliveryRequest.TagsEntryR\x04tags\x12\x1d\n" +
+	" \x01(\tB\x04\xf0\xc1\x18\x01R\x0efieldDelimiter\x12H\n" +
+	"\x04tags\x18\x06 \x03(\v2..bascule.v1.CreateLogDeliveryRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x82\x01\n" +
 	"\x19CreateLogDeliveryResponse\x12@\n" +
 	"\flog_delivery\x18\x01 \x01(\v2\x17.bascule.v1.LogDeliveryB\x04\xd0\xc1\x18\x01R\vlogDelivery\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"Q\n" +
-	"\x1aDescribeLogDeliveryRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"W\n" +
+	"\x1aDescribeLogDeliveryRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"_\n" +
 	"\x1bDescribeLogDeliveryResponse\x12@\n" +
-	"\flog_delivery\x18\x01 \x01(\v2\x17.bascule.v1.LogDeliveryB\x04\xd0\xc1\x18\x01R\vlogDelivery\"\xa7\x02\n" +
-	"\x18UpdateLogDeliveryRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x12(\n" +
-	"\rrecord_fields\x18\x05 \x01(\tH\x01R\frecordFields\x88\x01\x01\x12,\n" +
+	"\flog_delivery\x18\x01 \x01(\v2\x17.bascule.v1.LogDeliveryB\x04\xd0\xc1\x18\x01R\vlogDelivery\"\xc5\x02\n" +
+	"\x18UpdateLogDeliveryRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12.\n" +
+	"\rrecord_fields\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\frecordFields\x88\x01\x01\x122\n" +
 	"\x0ffield_delimiter\x18\n" +
-	" \x01(\tH\x02R\x0efieldDelimiter\x88\x01\x01\x12\x1d\n" +
+	" \x01(\tB\x04\xf0\xc1\x18\x01H\x02R\x0efieldDelimiter\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\x10\n" +
 	"\x0e_record_fieldsB\x12\n" +
 	"\x10_field_delimiter\"\x82\x01\n" +
 	"\x19UpdateLogDeliveryResponse\x12@\n" +
 	"\flog_delivery\x18\x01 \x01(\v2\x17.bascule.v1.LogDeliveryB\x04\xd0\xc1\x18\x01R\vlogDelivery\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"r\n" +
-	"\x18DeleteLogDeliveryRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"~\n" +
+	"\x18DeleteLogDeliveryRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"@\n" +
 	"\x19DeleteLogDeliveryResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb2\x01\n" +
-	"\x18ListLogDeliveriesRequest\x12\x1f\n" +
-	"\vname_prefix\x18\x01 \x01(\tR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xbc\x01\n" +
+	"\x18ListLogDeliveriesRequest\x12%\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
 	"namePrefix\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\x92\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x92\x01\n" +
 	"\x19ListLogDeliveriesResponse\x12>\n" +
 	"\x0elog_deliveries\x18\x01 \x03(\v2\x17.bascule.v1.LogDeliveryR\rlogDeliveries\x125\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken2\xdc\r\n" +
@@ -2632,6 +2632,7 @@ func file_bascule_v1_log_deliveries_proto_init() {
 	if File_bascule_v1_log_deliveries_proto != nil {
 		return
 	}
+	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_log_deliveries_proto_msgTypes[5].OneofWrappers = []any{}
 	file_bascule_v1_log_deliveries_proto_msgTypes[16].OneofWrappers = []any{}

@@ -1931,7 +1931,7 @@ var File_bascule_v1_log_groups_proto protoreflect.FileDescriptor
 const file_bascule_v1_log_groups_proto_rawDesc = "" +
 	"\n" +
 	"\x1bbascule/v1/log_groups.proto\x12\n" +
-	"bascule.v1\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf0\x04\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf0\x04\n" +
 	"\bLogGroup\x12$\n" +
 	"\x04name\x18\x01 \x01(\tB\x10\xca\xc1\x18\fLogGroupNameR\x04name\x12!\n" +
 	"\x03arn\x18\x02 \x01(\tB\x0f\xca\xc1\x18\vLogGroupArnR\x03arn\x12 \n" +
@@ -1949,38 +1949,38 @@ const file_bascule_v1_log_groups_proto_rawDesc = "" +
 	"\rcreation_time\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\x12H\n" +
 	"\x12last_modified_time\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTimeB\x0e\n" +
 	"\f_event_countB\x0f\n" +
-	"\r_stored_bytes\"\xfd\x03\n" +
-	"\x15CreateLogGroupRequest\x12$\n" +
-	"\x04name\x18\x01 \x01(\tB\x10\xca\xc1\x18\fLogGroupNameR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\x12&\n" +
-	"\x0flog_group_class\x18\x03 \x01(\tR\rlogGroupClass\x12:\n" +
-	"\x0eretention_days\x18\x05 \x01(\rB\x13\xca\xc1\x18\x0fRetentionInDaysR\rretentionDays\x12:\n" +
-	"\x12kms_key_identifier\x18\x06 \x01(\tB\f\xca\xc1\x18\bKmsKeyIdR\x10kmsKeyIdentifier\x12>\n" +
-	"\x1bdeletion_protection_enabled\x18\a \x01(\bR\x19deletionProtectionEnabled\x12?\n" +
-	"\x04tags\x18\b \x03(\v2+.bascule.v1.CreateLogGroupRequest.TagsEntryR\x04tags\x12\x1d\n" +
+	"\r_stored_bytes\"\x9d\x04\n" +
+	"\x15CreateLogGroupRequest\x12(\n" +
+	"\x04name\x18\x01 \x01(\tB\x14\xca\xc1\x18\fLogGroupName\xf0\xc1\x18\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12,\n" +
+	"\x0flog_group_class\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\rlogGroupClass\x12:\n" +
+	"\x0eretention_days\x18\x05 \x01(\rB\x13\xca\xc1\x18\x0fRetentionInDaysR\rretentionDays\x12>\n" +
+	"\x12kms_key_identifier\x18\x06 \x01(\tB\x10\xca\xc1\x18\bKmsKeyId\xf0\xc1\x18\x01R\x10kmsKeyIdentifier\x12>\n" +
+	"\x1bdeletion_protection_enabled\x18\a \x01(\bR\x19deletionProtectionEnabled\x12E\n" +
+	"\x04tags\x18\b \x03(\v2+.bascule.v1.CreateLogGroupRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"v\n" +
 	"\x16CreateLogGroupResponse\x127\n" +
 	"\tlog_group\x18\x01 \x01(\v2\x14.bascule.v1.LogGroupB\x04\xd0\xc1\x18\x01R\blogGroup\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"`\n" +
-	"\x17DescribeLogGroupRequest\x12$\n" +
-	"\x04name\x18\x01 \x01(\tB\x10\xca\xc1\x18\fLogGroupNameR\x04name\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"d\n" +
+	"\x17DescribeLogGroupRequest\x12(\n" +
+	"\x04name\x18\x01 \x01(\tB\x14\xca\xc1\x18\fLogGroupName\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"S\n" +
 	"\x18DescribeLogGroupResponse\x127\n" +
-	"\tlog_group\x18\x01 \x01(\v2\x14.bascule.v1.LogGroupB\x04\xd0\xc1\x18\x01R\blogGroup\"\xc9\x03\n" +
-	"\x15UpdateLogGroupRequest\x12$\n" +
-	"\x04name\x18\x01 \x01(\tB\x10\xca\xc1\x18\fLogGroupNameR\x04name\x12%\n" +
-	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x12?\n" +
-	"\x0eretention_days\x18\x05 \x01(\rB\x13\xca\xc1\x18\x0fRetentionInDaysH\x01R\rretentionDays\x88\x01\x01\x12?\n" +
-	"\x12kms_key_identifier\x18\x06 \x01(\tB\f\xca\xc1\x18\bKmsKeyIdH\x02R\x10kmsKeyIdentifier\x88\x01\x01\x12C\n" +
-	"\x1bdeletion_protection_enabled\x18\a \x01(\bH\x03R\x19deletionProtectionEnabled\x88\x01\x01\x12\x1d\n" +
+	"\tlog_group\x18\x01 \x01(\v2\x14.bascule.v1.LogGroupB\x04\xd0\xc1\x18\x01R\blogGroup\"\xdd\x03\n" +
+	"\x15UpdateLogGroupRequest\x12(\n" +
+	"\x04name\x18\x01 \x01(\tB\x14\xca\xc1\x18\fLogGroupName\xf0\xc1\x18\x01R\x04name\x12+\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12?\n" +
+	"\x0eretention_days\x18\x05 \x01(\rB\x13\xca\xc1\x18\x0fRetentionInDaysH\x01R\rretentionDays\x88\x01\x01\x12C\n" +
+	"\x12kms_key_identifier\x18\x06 \x01(\tB\x10\xca\xc1\x18\bKmsKeyId\xf0\xc1\x18\x01H\x02R\x10kmsKeyIdentifier\x88\x01\x01\x12C\n" +
+	"\x1bdeletion_protection_enabled\x18\a \x01(\bH\x03R\x19deletionProtectionEnabled\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\x11\n" +
 	"\x0f_retention_daysB\x15\n" +
@@ -1988,25 +1988,25 @@ const file_bascule_v1_log_groups_proto_rawDesc = "" +
 	"\x1c_deletion_protection_enabled\"v\n" +
 	"\x16UpdateLogGroupResponse\x127\n" +
 	"\tlog_group\x18\x01 \x01(\v2\x14.bascule.v1.LogGroupB\x04\xd0\xc1\x18\x01R\blogGroup\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x81\x01\n" +
-	"\x15DeleteLogGroupRequest\x12$\n" +
-	"\x04name\x18\x01 \x01(\tB\x10\xca\xc1\x18\fLogGroupNameR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x8b\x01\n" +
+	"\x15DeleteLogGroupRequest\x12(\n" +
+	"\x04name\x18\x01 \x01(\tB\x14\xca\xc1\x18\fLogGroupName\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"n\n" +
 	"\x16DeleteLogGroupResponse\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x93\x02\n" +
-	"\x14ListLogGroupsRequest\x127\n" +
-	"\vname_prefix\x18\x01 \x01(\tB\x16\xca\xc1\x18\x12LogGroupNamePrefixR\n" +
-	"namePrefix\x12#\n" +
-	"\rname_patterns\x18\x02 \x03(\tR\fnamePatterns\x12&\n" +
-	"\x0flog_group_class\x18\x03 \x01(\tR\rlogGroupClass\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa7\x02\n" +
+	"\x14ListLogGroupsRequest\x12;\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\x1a\xca\xc1\x18\x12LogGroupNamePrefix\xf0\xc1\x18\x01R\n" +
+	"namePrefix\x12)\n" +
+	"\rname_patterns\x18\x02 \x03(\tB\x04\xf0\xc1\x18\x01R\fnamePatterns\x12,\n" +
+	"\x0flog_group_class\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\rlogGroupClass\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\x83\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x83\x01\n" +
 	"\x15ListLogGroupsResponse\x123\n" +
 	"\n" +
 	"log_groups\x18\x01 \x03(\v2\x14.bascule.v1.LogGroupR\tlogGroups\x125\n" +
@@ -2016,81 +2016,81 @@ const file_bascule_v1_log_groups_proto_rawDesc = "" +
 	"\x03arn\x18\x02 \x01(\tR\x03arn\x12?\n" +
 	"\rcreation_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\x12B\n" +
 	"\x0flast_event_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\rlastEventTime\x12J\n" +
-	"\x13last_ingestion_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x11lastIngestionTime\"\xaa\x01\n" +
-	"\x16CreateLogStreamRequest\x12$\n" +
-	"\x0elog_group_name\x18\x01 \x01(\tR\flogGroupName\x12&\n" +
-	"\x0flog_stream_name\x18\x02 \x01(\tR\rlogStreamName\x12\x1d\n" +
+	"\x13last_ingestion_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x11lastIngestionTime\"\xbc\x01\n" +
+	"\x16CreateLogStreamRequest\x12*\n" +
+	"\x0elog_group_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\flogGroupName\x12,\n" +
+	"\x0flog_stream_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\rlogStreamName\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\">\n" +
 	"\x17CreateLogStreamResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xaa\x01\n" +
-	"\x16DeleteLogStreamRequest\x12$\n" +
-	"\x0elog_group_name\x18\x01 \x01(\tR\flogGroupName\x12&\n" +
-	"\x0flog_stream_name\x18\x02 \x01(\tR\rlogStreamName\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xbc\x01\n" +
+	"\x16DeleteLogStreamRequest\x12*\n" +
+	"\x0elog_group_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\flogGroupName\x12,\n" +
+	"\x0flog_stream_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\rlogStreamName\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\">\n" +
 	"\x17DeleteLogStreamResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x97\x02\n" +
-	"\x15ListLogStreamsRequest\x12$\n" +
-	"\x0elog_group_name\x18\x01 \x01(\tR\flogGroupName\x123\n" +
-	"\x16log_stream_name_prefix\x18\x02 \x01(\tR\x13logStreamNamePrefix\x12-\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa7\x02\n" +
+	"\x15ListLogStreamsRequest\x12*\n" +
+	"\x0elog_group_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\flogGroupName\x129\n" +
+	"\x16log_stream_name_prefix\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x13logStreamNamePrefix\x12-\n" +
 	"\x13order_by_last_event\x18\x03 \x01(\bR\x10orderByLastEvent\x12\x1e\n" +
 	"\n" +
 	"descending\x18\x04 \x01(\bR\n" +
 	"descending\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\x87\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x87\x01\n" +
 	"\x16ListLogStreamsResponse\x126\n" +
 	"\vlog_streams\x18\x01 \x03(\v2\x15.bascule.v1.LogStreamR\n" +
 	"logStreams\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xdf\x01\n" +
-	"\bLogEvent\x12\x1d\n" +
-	"\amessage\x18\x01 \x01(\tB\x03\x80\x01\x01R\amessage\x12.\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xef\x01\n" +
+	"\bLogEvent\x12!\n" +
+	"\amessage\x18\x01 \x01(\tB\a\xf0\xc1\x18\x05\x80\x01\x01R\amessage\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12A\n" +
-	"\x0eingestion_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\ringestionTime\x12&\n" +
-	"\x0flog_stream_name\x18\x04 \x01(\tR\rlogStreamName\x12\x19\n" +
-	"\bevent_id\x18\x05 \x01(\tR\aeventId\"\xd5\x01\n" +
-	"\x13PutLogEventsRequest\x12$\n" +
-	"\x0elog_group_name\x18\x01 \x01(\tR\flogGroupName\x12&\n" +
-	"\x0flog_stream_name\x18\x02 \x01(\tR\rlogStreamName\x12,\n" +
-	"\x06events\x18\x03 \x03(\v2\x14.bascule.v1.LogEventR\x06events\x12\x1d\n" +
+	"\x0eingestion_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\ringestionTime\x12,\n" +
+	"\x0flog_stream_name\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\rlogStreamName\x12\x1f\n" +
+	"\bevent_id\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x01R\aeventId\"\xe7\x01\n" +
+	"\x13PutLogEventsRequest\x12*\n" +
+	"\x0elog_group_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\flogGroupName\x12,\n" +
+	"\x0flog_stream_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\rlogStreamName\x12,\n" +
+	"\x06events\x18\x03 \x03(\v2\x14.bascule.v1.LogEventR\x06events\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x83\x01\n" +
 	"\x14PutLogEventsResponse\x12\"\n" +
 	"\rtoo_old_count\x18\x01 \x01(\rR\vtooOldCount\x12\"\n" +
 	"\rtoo_new_count\x18\x02 \x01(\rR\vtooNewCount\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xd3\x02\n" +
-	"\x13GetLogEventsRequest\x12$\n" +
-	"\x0elog_group_name\x18\x01 \x01(\tR\flogGroupName\x12&\n" +
-	"\x0flog_stream_name\x18\x02 \x01(\tR\rlogStreamName\x129\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xe3\x02\n" +
+	"\x13GetLogEventsRequest\x12*\n" +
+	"\x0elog_group_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\flogGroupName\x12,\n" +
+	"\x0flog_stream_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\rlogStreamName\x129\n" +
 	"\n" +
 	"start_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
 	"\bend_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12&\n" +
 	"\x0fstart_from_head\x18\x05 \x01(\bR\rstartFromHead\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\xcd\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\xcd\x01\n" +
 	"\x14GetLogEventsResponse\x12,\n" +
 	"\x06events\x18\x01 \x03(\v2\x14.bascule.v1.LogEventR\x06events\x12)\n" +
 	"\x10unreadable_count\x18\x02 \x01(\x04R\x0funreadableCount\x12,\n" +
 	"\x12next_forward_token\x18\x03 \x01(\tR\x10nextForwardToken\x12.\n" +
-	"\x13next_backward_token\x18\x04 \x01(\tR\x11nextBackwardToken\"\xaf\x03\n" +
-	"\x16FilterLogEventsRequest\x12$\n" +
-	"\x0elog_group_name\x18\x01 \x01(\tR\flogGroupName\x12(\n" +
-	"\x10log_stream_names\x18\x02 \x03(\tR\x0elogStreamNames\x129\n" +
+	"\x13next_backward_token\x18\x04 \x01(\tR\x11nextBackwardToken\"\xcb\x03\n" +
+	"\x16FilterLogEventsRequest\x12*\n" +
+	"\x0elog_group_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\flogGroupName\x12.\n" +
+	"\x10log_stream_names\x18\x02 \x03(\tB\x04\xf0\xc1\x18\x01R\x0elogStreamNames\x129\n" +
 	"\n" +
 	"start_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
-	"\bend_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x123\n" +
-	"\x16log_stream_name_prefix\x18\x05 \x01(\tR\x13logStreamNamePrefix\x12%\n" +
-	"\x0efilter_pattern\x18\x06 \x01(\tR\rfilterPattern\x12!\n" +
+	"\bend_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x129\n" +
+	"\x16log_stream_name_prefix\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x01R\x13logStreamNamePrefix\x12+\n" +
+	"\x0efilter_pattern\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x05R\rfilterPattern\x12!\n" +
 	"\fnewest_first\x18\a \x01(\bR\vnewestFirst\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\xcc\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\xcc\x01\n" +
 	"\x17FilterLogEventsResponse\x12,\n" +
 	"\x06events\x18\x01 \x03(\v2\x14.bascule.v1.LogEventR\x06events\x12)\n" +
 	"\x10unreadable_count\x18\x02 \x01(\x04R\x0funreadableCount\x12!\n" +
@@ -2208,6 +2208,7 @@ func file_bascule_v1_log_groups_proto_init() {
 	if File_bascule_v1_log_groups_proto != nil {
 		return
 	}
+	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_warning_proto_init()
 	file_bascule_v1_log_groups_proto_msgTypes[0].OneofWrappers = []any{}

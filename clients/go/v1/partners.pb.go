@@ -860,7 +860,7 @@ var File_bascule_v1_partners_proto protoreflect.FileDescriptor
 const file_bascule_v1_partners_proto_rawDesc = "" +
 	"\n" +
 	"\x19bascule/v1/partners.proto\x12\n" +
-	"bascule.v1\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdf\x03\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdf\x03\n" +
 	"\aPartner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\x02 \x01(\tR\x03arn\x12\x18\n" +
@@ -875,17 +875,17 @@ const file_bascule_v1_partners_proto_rawDesc = "" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa0\x03\n" +
-	"\x14CreatePartnerRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x18\n" +
-	"\aaccount\x18\x03 \x01(\tR\aaccount\x12!\n" +
-	"\fsigning_keys\x18\x04 \x03(\tR\vsigningKeys\x12\x1c\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc2\x03\n" +
+	"\x14CreatePartnerRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12\x1e\n" +
+	"\aaccount\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\aaccount\x12'\n" +
+	"\fsigning_keys\x18\x04 \x03(\tB\x04\xf0\xc1\x18\x04R\vsigningKeys\x12\x1c\n" +
 	"\tsuspended\x18\x05 \x01(\bR\tsuspended\x124\n" +
-	"\x16offer_lifetime_seconds\x18\x06 \x01(\rR\x14offerLifetimeSeconds\x12D\n" +
-	"\x04tags\x18\a \x03(\v2*.bascule.v1.CreatePartnerRequest.TagsEntryB\x04\xe8\xc1\x18\x01R\x04tags\x12\x1d\n" +
+	"\x16offer_lifetime_seconds\x18\x06 \x01(\rR\x14offerLifetimeSeconds\x12H\n" +
+	"\x04tags\x18\a \x03(\v2*.bascule.v1.CreatePartnerRequest.TagsEntryB\b\xe8\xc1\x18\x01\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -893,22 +893,22 @@ const file_bascule_v1_partners_proto_rawDesc = "" +
 	"\x15CreatePartnerResponse\x123\n" +
 	"\apartner\x18\x01 \x01(\v2\x13.bascule.v1.PartnerB\x04\xd0\xc1\x18\x01R\apartner\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"M\n" +
-	"\x16DescribePartnerRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"S\n" +
+	"\x16DescribePartnerRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"N\n" +
 	"\x17DescribePartnerResponse\x123\n" +
-	"\apartner\x18\x01 \x01(\v2\x13.bascule.v1.PartnerB\x04\xd0\xc1\x18\x01R\apartner\"\xfa\x02\n" +
-	"\x14UpdatePartnerRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x12\x1d\n" +
-	"\aaccount\x18\x03 \x01(\tH\x01R\aaccount\x88\x01\x01\x12!\n" +
-	"\fsigning_keys\x18\x04 \x03(\tR\vsigningKeys\x12!\n" +
+	"\apartner\x18\x01 \x01(\v2\x13.bascule.v1.PartnerB\x04\xd0\xc1\x18\x01R\apartner\"\x98\x03\n" +
+	"\x14UpdatePartnerRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12#\n" +
+	"\aaccount\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\aaccount\x88\x01\x01\x12'\n" +
+	"\fsigning_keys\x18\x04 \x03(\tB\x04\xf0\xc1\x18\x04R\vsigningKeys\x12!\n" +
 	"\tsuspended\x18\x05 \x01(\bH\x02R\tsuspended\x88\x01\x01\x129\n" +
-	"\x16offer_lifetime_seconds\x18\x06 \x01(\rH\x03R\x14offerLifetimeSeconds\x88\x01\x01\x12\x1d\n" +
+	"\x16offer_lifetime_seconds\x18\x06 \x01(\rH\x03R\x14offerLifetimeSeconds\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\n" +
 	"\n" +
@@ -919,23 +919,23 @@ const file_bascule_v1_partners_proto_rawDesc = "" +
 	"\x15UpdatePartnerResponse\x123\n" +
 	"\apartner\x18\x01 \x01(\v2\x13.bascule.v1.PartnerB\x04\xd0\xc1\x18\x01R\apartner\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"n\n" +
-	"\x14DeletePartnerRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"z\n" +
+	"\x14DeletePartnerRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"m\n" +
 	"\x15DeletePartnerResponse\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xad\x01\n" +
-	"\x13ListPartnersRequest\x12\x1f\n" +
-	"\vname_prefix\x18\x01 \x01(\tR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb7\x01\n" +
+	"\x13ListPartnersRequest\x12%\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
 	"namePrefix\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"~\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"~\n" +
 	"\x14ListPartnersResponse\x12/\n" +
 	"\bpartners\x18\x01 \x03(\v2\x13.bascule.v1.PartnerR\bpartners\x125\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken2\xbb\x03\n" +
@@ -1010,6 +1010,7 @@ func file_bascule_v1_partners_proto_init() {
 	if File_bascule_v1_partners_proto != nil {
 		return
 	}
+	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_warning_proto_init()
 	file_bascule_v1_partners_proto_msgTypes[5].OneofWrappers = []any{}

@@ -4922,7 +4922,7 @@ var File_bascule_v1_queues_proto protoreflect.FileDescriptor
 const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\n" +
 	"\x17bascule/v1/queues.proto\x12\n" +
-	"bascule.v1\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc7\a\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc7\a\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\x02 \x01(\tR\x03arn\x12S\n" +
@@ -4941,28 +4941,28 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"!kms_data_key_reuse_period_seconds\x18\x1b \x01(\rB\x04\xd8\xc1\x18\x01R\x1ckmsDataKeyReusePeriodSeconds\x12:\n" +
 	"\x17sqs_managed_sse_enabled\x18\x1c \x01(\bH\x00R\x14sqsManagedSseEnabled\x88\x01\x01\x12H\n" +
 	"\x12last_modified_time\x18\x1d \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTimeB\x1a\n" +
-	"\x18_sqs_managed_sse_enabled\"u\n" +
-	"\x12RedriveAllowPolicy\x12-\n" +
-	"\x12redrive_permission\x18\x01 \x01(\tR\x11redrivePermission\x120\n" +
-	"\x11source_queue_arns\x18\x02 \x03(\tB\x04\xd8\xc1\x18\x01R\x0fsourceQueueArns\"p\n" +
-	"\rRedrivePolicy\x123\n" +
-	"\x16dead_letter_target_arn\x18\x01 \x01(\tR\x13deadLetterTargetArn\x12*\n" +
-	"\x11max_receive_count\x18\x02 \x01(\rR\x0fmaxReceiveCount\"\x83\b\n" +
-	"\x12CreateQueueRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12X\n" +
+	"\x18_sqs_managed_sse_enabled\"\x7f\n" +
+	"\x12RedriveAllowPolicy\x123\n" +
+	"\x12redrive_permission\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x11redrivePermission\x124\n" +
+	"\x11source_queue_arns\x18\x02 \x03(\tB\b\xd8\xc1\x18\x01\xf0\xc1\x18\x01R\x0fsourceQueueArns\"v\n" +
+	"\rRedrivePolicy\x129\n" +
+	"\x16dead_letter_target_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x13deadLetterTargetArn\x12*\n" +
+	"\x11max_receive_count\x18\x02 \x01(\rR\x0fmaxReceiveCount\"\x99\b\n" +
+	"\x12CreateQueueRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12X\n" +
 	"\x1avisibility_timeout_seconds\x18\x02 \x01(\rB\x15\xca\xc1\x18\x11VisibilityTimeoutH\x00R\x18visibilityTimeoutSeconds\x88\x01\x01\x12[\n" +
-	"\x19message_retention_seconds\x18\x03 \x01(\rB\x1a\xca\xc1\x18\x16MessageRetentionPeriodH\x01R\x17messageRetentionSeconds\x88\x01\x01\x12,\n" +
-	"\x12kms_key_identifier\x18\x04 \x01(\tR\x10kmsKeyIdentifier\x12@\n" +
+	"\x19message_retention_seconds\x18\x03 \x01(\rB\x1a\xca\xc1\x18\x16MessageRetentionPeriodH\x01R\x17messageRetentionSeconds\x88\x01\x01\x122\n" +
+	"\x12kms_key_identifier\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\x10kmsKeyIdentifier\x12@\n" +
 	"\x0eredrive_policy\x18\x05 \x01(\v2\x19.bascule.v1.RedrivePolicyR\rredrivePolicy\x12!\n" +
 	"\fmax_messages\x18\x14 \x01(\x04R\vmaxMessages\x12\x1b\n" +
-	"\tmax_bytes\x18\x15 \x01(\x04R\bmaxBytes\x12\x1d\n" +
+	"\tmax_bytes\x18\x15 \x01(\x04R\bmaxBytes\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x12#\n" +
 	"\rdelay_seconds\x18\x16 \x01(\rR\fdelaySeconds\x120\n" +
 	"\x14receive_wait_seconds\x18\x17 \x01(\rR\x12receiveWaitSeconds\x12*\n" +
-	"\x11max_message_bytes\x18\x18 \x01(\rR\x0fmaxMessageBytes\x12B\n" +
-	"\x04tags\x18\x19 \x03(\v2(.bascule.v1.CreateQueueRequest.TagsEntryB\x04\xe8\xc1\x18\x01R\x04tags\x12P\n" +
+	"\x11max_message_bytes\x18\x18 \x01(\rR\x0fmaxMessageBytes\x12F\n" +
+	"\x04tags\x18\x19 \x03(\v2(.bascule.v1.CreateQueueRequest.TagsEntryB\b\xe8\xc1\x18\x01\xf0\xc1\x18\x01R\x04tags\x12P\n" +
 	"\x14redrive_allow_policy\x18\x1a \x01(\v2\x1e.bascule.v1.RedriveAllowPolicyR\x12redriveAllowPolicy\x12G\n" +
 	"!kms_data_key_reuse_period_seconds\x18\x1b \x01(\rR\x1ckmsDataKeyReusePeriodSeconds\x12:\n" +
 	"\x17sqs_managed_sse_enabled\x18\x1c \x01(\bH\x02R\x14sqsManagedSseEnabled\x88\x01\x01\x1a7\n" +
@@ -4974,22 +4974,22 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x18_sqs_managed_sse_enabled\"c\n" +
 	"\x13CreateQueueResponse\x12'\n" +
 	"\x05queue\x18\x01 \x01(\v2\x11.bascule.v1.QueueR\x05queue\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xd1\b\n" +
-	"\x12UpdateQueueRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xe3\b\n" +
+	"\x12UpdateQueueRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12X\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12X\n" +
 	"\x1avisibility_timeout_seconds\x18\x02 \x01(\rB\x15\xca\xc1\x18\x11VisibilityTimeoutH\x00R\x18visibilityTimeoutSeconds\x88\x01\x01\x12[\n" +
 	"\x19message_retention_seconds\x18\x03 \x01(\rB\x1a\xca\xc1\x18\x16MessageRetentionPeriodH\x01R\x17messageRetentionSeconds\x88\x01\x01\x12&\n" +
 	"\fmax_messages\x18\x04 \x01(\x04H\x02R\vmaxMessages\x88\x01\x01\x12 \n" +
-	"\tmax_bytes\x18\x05 \x01(\x04H\x03R\bmaxBytes\x88\x01\x01\x12\x1d\n" +
+	"\tmax_bytes\x18\x05 \x01(\x04H\x03R\bmaxBytes\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x12(\n" +
 	"\rdelay_seconds\x18\x16 \x01(\rH\x04R\fdelaySeconds\x88\x01\x01\x125\n" +
 	"\x14receive_wait_seconds\x18\x17 \x01(\rH\x05R\x12receiveWaitSeconds\x88\x01\x01\x12/\n" +
 	"\x11max_message_bytes\x18\x18 \x01(\rH\x06R\x0fmaxMessageBytes\x88\x01\x01\x12@\n" +
-	"\x0eredrive_policy\x18\x06 \x01(\v2\x19.bascule.v1.RedrivePolicyR\rredrivePolicy\x121\n" +
-	"\x12kms_key_identifier\x18\a \x01(\tH\aR\x10kmsKeyIdentifier\x88\x01\x01\x12P\n" +
+	"\x0eredrive_policy\x18\x06 \x01(\v2\x19.bascule.v1.RedrivePolicyR\rredrivePolicy\x127\n" +
+	"\x12kms_key_identifier\x18\a \x01(\tB\x04\xf0\xc1\x18\x01H\aR\x10kmsKeyIdentifier\x88\x01\x01\x12P\n" +
 	"\x14redrive_allow_policy\x18\x1a \x01(\v2\x1e.bascule.v1.RedriveAllowPolicyR\x12redriveAllowPolicy\x12L\n" +
 	"!kms_data_key_reuse_period_seconds\x18\x1b \x01(\rH\bR\x1ckmsDataKeyReusePeriodSeconds\x88\x01\x01\x12:\n" +
 	"\x17sqs_managed_sse_enabled\x18\x1c \x01(\bH\tR\x14sqsManagedSseEnabled\x88\x01\x01B\x1d\n" +
@@ -5006,28 +5006,28 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x18_sqs_managed_sse_enabled\"c\n" +
 	"\x13UpdateQueueResponse\x12'\n" +
 	"\x05queue\x18\x01 \x01(\v2\x11.bascule.v1.QueueR\x05queue\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"w\n" +
-	"\x12DeleteQueueRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x83\x01\n" +
+	"\x12DeleteQueueRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12\x1d\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"k\n" +
 	"\x13DeleteQueueResponse\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"v\n" +
-	"\x11PurgeQueueRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x82\x01\n" +
+	"\x11PurgeQueueRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12\x1d\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"m\n" +
 	"\x12PurgeQueueResponse\x122\n" +
 	"\x15deleted_message_count\x18\x01 \x01(\x04R\x13deletedMessageCount\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"V\n" +
-	"\x14DescribeQueueRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\\\n" +
+	"\x14DescribeQueueRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12\x1f\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"\xf6\x03\n" +
 	"\x15DescribeQueueResponse\x12-\n" +
@@ -5040,36 +5040,36 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\rmessage_bytes\x18\x15 \x01(\x04H\x01R\fmessageBytes\x88\x01\x01\x128\n" +
 	"\x15delayed_message_count\x18\x16 \x01(\x04B\x04\xd8\xc1\x18\x01R\x13delayedMessageCountB\x10\n" +
 	"\x0e_message_countB\x10\n" +
-	"\x0e_message_bytes\"\x92\x01\n" +
-	"\x15PutQueuePolicyRequest\x12\x1d\n" +
+	"\x0e_message_bytes\"\xa4\x01\n" +
+	"\x15PutQueuePolicyRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12\x16\n" +
-	"\x06policy\x18\x02 \x01(\tR\x06policy\x12\x1d\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1c\n" +
+	"\x06policy\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x06policy\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x9d\x01\n" +
 	"\x16PutQueuePolicyResponse\x12'\n" +
 	"\x05queue\x18\x01 \x01(\v2\x11.bascule.v1.QueueR\x05queue\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"}\n" +
-	"\x18DeleteQueuePolicyRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x89\x01\n" +
+	"\x18DeleteQueuePolicyRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12\x1d\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"i\n" +
 	"\x19DeleteQueuePolicyResponse\x12'\n" +
 	"\x05queue\x18\x01 \x01(\v2\x11.bascule.v1.QueueR\x05queue\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb8\x01\n" +
-	"\x11ListQueuesRequest\x12\x1f\n" +
-	"\vname_prefix\x18\x01 \x01(\tR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc4\x01\n" +
+	"\x11ListQueuesRequest\x12%\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
 	"namePrefix\x12%\n" +
 	"\x0einclude_counts\x18\x02 \x01(\bR\rincludeCounts\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12\x1d\n" +
+	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tR\tpageToken\"\x98\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"\x98\x01\n" +
 	"\x12ListQueuesResponse\x12)\n" +
 	"\x06queues\x18\x01 \x03(\v2\x11.bascule.v1.QueueR\x06queues\x12/\n" +
 	"\x06counts\x18\x02 \x03(\v2\x17.bascule.v1.QueueCountsR\x06counts\x12&\n" +
@@ -5084,10 +5084,10 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x16_visible_message_countB\x1a\n" +
 	"\x18_in_flight_message_countB\x18\n" +
 	"\x16_delayed_message_countB\x1d\n" +
-	"\x1b_oldest_message_age_seconds\"\xed\x01\n" +
-	"\x15ReceiveMessageRequest\x12\x1d\n" +
+	"\x1b_oldest_message_age_seconds\"\xf3\x01\n" +
+	"\x15ReceiveMessageRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12!\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12!\n" +
 	"\fmax_messages\x18\x02 \x01(\rR\vmaxMessages\x122\n" +
 	"\x12visibility_timeout\x18\x03 \x01(\rH\x00R\x11visibilityTimeout\x88\x01\x01\x12!\n" +
 	"\fwait_seconds\x18\x04 \x01(\rR\vwaitSeconds\x12$\n" +
@@ -5120,13 +5120,13 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1ab\n" +
 	"\x16MessageAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
-	"\x05value\x18\x02 \x01(\v2\x1c.bascule.v1.MessageAttributeR\x05value:\x028\x01\"\xa2\x01\n" +
-	"\x14DeleteMessageRequest\x12\x1d\n" +
+	"\x05value\x18\x02 \x01(\v2\x1c.bascule.v1.MessageAttributeR\x05value:\x028\x01\"\xb4\x01\n" +
+	"\x14DeleteMessageRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12'\n" +
-	"\x0freceipt_handles\x18\x02 \x03(\tR\x0ereceiptHandles\x12\x1d\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12-\n" +
+	"\x0freceipt_handles\x18\x02 \x03(\tB\x04\xf0\xc1\x18\x05R\x0ereceiptHandles\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xa5\x01\n" +
 	"\x15DeleteMessageResponse\x12,\n" +
 	"\x12failed_entry_count\x18\x01 \x01(\rR\x10failedEntryCount\x129\n" +
@@ -5136,15 +5136,15 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x0ereceipt_handle\x18\x01 \x01(\tR\rreceiptHandle\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\x02 \x01(\tR\terrorCode\x12#\n" +
-	"\rerror_message\x18\x03 \x01(\tR\ferrorMessage\"\xf7\x01\n" +
-	"\x1eChangeMessageVisibilityRequest\x12\x1d\n" +
+	"\rerror_message\x18\x03 \x01(\tR\ferrorMessage\"\x89\x02\n" +
+	"\x1eChangeMessageVisibilityRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12%\n" +
-	"\x0ereceipt_handle\x18\x02 \x01(\tR\rreceiptHandle\x12-\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12+\n" +
+	"\x0ereceipt_handle\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x05R\rreceiptHandle\x12-\n" +
 	"\x12visibility_timeout\x18\x03 \x01(\rR\x11visibilityTimeout\x12\x1c\n" +
-	"\x06unread\x18\x04 \x01(\bB\x04\xd8\xc1\x18\x01R\x06unread\x12\x1d\n" +
+	"\x06unread\x18\x04 \x01(\bB\x04\xd8\xc1\x18\x01R\x06unread\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"F\n" +
 	"\x1fChangeMessageVisibilityResponse\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x9d\x02\n" +
@@ -5154,24 +5154,24 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x03ack\x18\x03 \x01(\v2\x18.bascule.v1.SubscribeAckH\x00R\x03ack\x12/\n" +
 	"\x04nack\x18\x04 \x01(\v2\x19.bascule.v1.SubscribeNackH\x00R\x04nack\x125\n" +
 	"\x06extend\x18\x05 \x01(\v2\x1b.bascule.v1.SubscribeExtendH\x00R\x06extendB\b\n" +
-	"\x06action\"\xb3\x01\n" +
-	"\x0eSubscribeStart\x12\x1d\n" +
+	"\x06action\"\xbf\x01\n" +
+	"\x0eSubscribeStart\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12\x18\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x18\n" +
 	"\acredits\x18\x02 \x01(\rR\acredits\x122\n" +
-	"\x12visibility_timeout\x18\x03 \x01(\rH\x00R\x11visibilityTimeout\x88\x01\x01\x12\x1d\n" +
+	"\x12visibility_timeout\x18\x03 \x01(\rH\x00R\x11visibilityTimeout\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestIdB\x15\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestIdB\x15\n" +
 	"\x13_visibility_timeout\"+\n" +
 	"\x0fSubscribeCredit\x12\x18\n" +
-	"\acredits\x18\x01 \x01(\rR\acredits\"7\n" +
-	"\fSubscribeAck\x12'\n" +
-	"\x0freceipt_handles\x18\x01 \x03(\tR\x0ereceiptHandles\"]\n" +
-	"\rSubscribeNack\x12'\n" +
-	"\x0freceipt_handles\x18\x01 \x03(\tR\x0ereceiptHandles\x12#\n" +
-	"\rdelay_seconds\x18\x02 \x01(\rR\fdelaySeconds\"i\n" +
-	"\x0fSubscribeExtend\x12'\n" +
-	"\x0freceipt_handles\x18\x01 \x03(\tR\x0ereceiptHandles\x12-\n" +
+	"\acredits\x18\x01 \x01(\rR\acredits\"=\n" +
+	"\fSubscribeAck\x12-\n" +
+	"\x0freceipt_handles\x18\x01 \x03(\tB\x04\xf0\xc1\x18\x05R\x0ereceiptHandles\"c\n" +
+	"\rSubscribeNack\x12-\n" +
+	"\x0freceipt_handles\x18\x01 \x03(\tB\x04\xf0\xc1\x18\x05R\x0ereceiptHandles\x12#\n" +
+	"\rdelay_seconds\x18\x02 \x01(\rR\fdelaySeconds\"o\n" +
+	"\x0fSubscribeExtend\x12-\n" +
+	"\x0freceipt_handles\x18\x01 \x03(\tB\x04\xf0\xc1\x18\x05R\x0ereceiptHandles\x12-\n" +
 	"\x12visibility_timeout\x18\x02 \x01(\rR\x11visibilityTimeout\"\xc7\x01\n" +
 	"\x11SubscribeResponse\x12;\n" +
 	"\bmessages\x18\x01 \x01(\v2\x1d.bascule.v1.SubscribeMessagesH\x00R\bmessages\x128\n" +
@@ -5195,24 +5195,24 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x10MessageAttribute\x12\x1b\n" +
 	"\tdata_type\x18\x01 \x01(\tR\bdataType\x12&\n" +
 	"\fstring_value\x18\x02 \x01(\tB\x03\x80\x01\x01R\vstringValue\x12&\n" +
-	"\fbinary_value\x18\x03 \x01(\fB\x03\x80\x01\x01R\vbinaryValue\"\xaf\x01\n" +
-	"\x12SendMessageRequest\x12\x1d\n" +
+	"\fbinary_value\x18\x03 \x01(\fB\x03\x80\x01\x01R\vbinaryValue\"\xbb\x01\n" +
+	"\x12SendMessageRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x126\n" +
-	"\aentries\x18\x02 \x03(\v2\x1c.bascule.v1.SendMessageEntryR\aentries\x12\x1d\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x126\n" +
+	"\aentries\x18\x02 \x03(\v2\x1c.bascule.v1.SendMessageEntryR\aentries\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xbe\x03\n" +
-	"\x10SendMessageEntry\x12\x17\n" +
-	"\x04body\x18\x01 \x01(\tB\x03\x80\x01\x01R\x04body\x12(\n" +
-	"\rdelay_seconds\x18\x02 \x01(\rH\x00R\fdelaySeconds\x88\x01\x01\x12b\n" +
-	"\x12message_attributes\x18\x03 \x03(\v23.bascule.v1.SendMessageEntry.MessageAttributesEntryR\x11messageAttributes\x12!\n" +
-	"\ftrace_header\x18\x04 \x01(\tR\vtraceHeader\x12 \n" +
-	"\vtraceparent\x18\x05 \x01(\tR\vtraceparent\x12\x1e\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
+	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xe0\x03\n" +
+	"\x10SendMessageEntry\x12\x1b\n" +
+	"\x04body\x18\x01 \x01(\tB\a\xf0\xc1\x18\x05\x80\x01\x01R\x04body\x12(\n" +
+	"\rdelay_seconds\x18\x02 \x01(\rH\x00R\fdelaySeconds\x88\x01\x01\x12h\n" +
+	"\x12message_attributes\x18\x03 \x03(\v23.bascule.v1.SendMessageEntry.MessageAttributesEntryB\x04\xf0\xc1\x18\x05R\x11messageAttributes\x12'\n" +
+	"\ftrace_header\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x05R\vtraceHeader\x12&\n" +
+	"\vtraceparent\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x05R\vtraceparent\x12$\n" +
 	"\n" +
-	"tracestate\x18\x06 \x01(\tR\n" +
-	"tracestate\x12(\n" +
-	"\x10message_group_id\x18\a \x01(\tR\x0emessageGroupId\x1ab\n" +
+	"tracestate\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x05R\n" +
+	"tracestate\x12.\n" +
+	"\x10message_group_id\x18\a \x01(\tB\x04\xf0\xc1\x18\x05R\x0emessageGroupId\x1ab\n" +
 	"\x16MessageAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
 	"\x05value\x18\x02 \x01(\v2\x1c.bascule.v1.MessageAttributeR\x05value:\x028\x01B\x10\n" +
@@ -5226,75 +5226,75 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\x02 \x01(\tR\terrorCode\x12#\n" +
-	"\rerror_message\x18\x03 \x01(\tR\ferrorMessage\"T\n" +
-	"\x12GetQueueArnRequest\x12\x1d\n" +
+	"\rerror_message\x18\x03 \x01(\tR\ferrorMessage\"Z\n" +
+	"\x12GetQueueArnRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12\x1f\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"'\n" +
 	"\x13GetQueueArnResponse\x12\x10\n" +
-	"\x03arn\x18\x01 \x01(\tR\x03arn\"\xee\x01\n" +
-	"\x0fTagQueueRequest\x12\x1d\n" +
+	"\x03arn\x18\x01 \x01(\tR\x03arn\"\xfe\x01\n" +
+	"\x0fTagQueueRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12?\n" +
-	"\x04tags\x18\x02 \x03(\v2%.bascule.v1.TagQueueRequest.TagsEntryB\x04\xe8\xc1\x18\x01R\x04tags\x12\x1d\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12C\n" +
+	"\x04tags\x18\x02 \x03(\v2%.bascule.v1.TagQueueRequest.TagsEntryB\b\xe8\xc1\x18\x01\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"7\n" +
 	"\x10TagQueueResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x91\x01\n" +
-	"\x11UntagQueueRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa3\x01\n" +
+	"\x11UntagQueueRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12\x19\n" +
-	"\btag_keys\x18\x02 \x03(\tR\atagKeys\x12\x1d\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1f\n" +
+	"\btag_keys\x18\x02 \x03(\tB\x04\xf0\xc1\x18\x01R\atagKeys\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"9\n" +
 	"\x12UntagQueueResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"V\n" +
-	"\x14ListQueueTagsRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\\\n" +
+	"\x14ListQueueTagsRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12\x1f\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"\x97\x01\n" +
 	"\x15ListQueueTagsResponse\x12E\n" +
 	"\x04tags\x18\x01 \x03(\v2+.bascule.v1.ListQueueTagsResponse.TagsEntryB\x04\xe8\xc1\x18\x01R\x04tags\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd8\x01\n" +
-	"\x19AddQueuePermissionRequest\x12\x1d\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf6\x01\n" +
+	"\x19AddQueuePermissionRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12\x14\n" +
-	"\x05label\x18\x02 \x01(\tR\x05label\x12\x1f\n" +
-	"\vaccount_ids\x18\x03 \x03(\tR\n" +
-	"accountIds\x12!\n" +
-	"\faction_names\x18\x04 \x03(\tR\vactionNames\x12\x1d\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1a\n" +
+	"\x05label\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x05label\x12%\n" +
+	"\vaccount_ids\x18\x03 \x03(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"accountIds\x12'\n" +
+	"\faction_names\x18\x04 \x03(\tB\x04\xf0\xc1\x18\x01R\vactionNames\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"x\n" +
 	"\x1aAddQueuePermissionResponse\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x97\x01\n" +
-	"\x1cRemoveQueuePermissionRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa9\x01\n" +
+	"\x1cRemoveQueuePermissionRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12\x14\n" +
-	"\x05label\x18\x02 \x01(\tR\x05label\x12\x1d\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1a\n" +
+	"\x05label\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x05label\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"D\n" +
 	"\x1dRemoveQueuePermissionResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x9f\x01\n" +
-	"!ListDeadLetterSourceQueuesRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xab\x01\n" +
+	"!ListDeadLetterSourceQueuesRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12\x1f\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12\x1d\n" +
+	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tR\tpageToken\"k\n" +
+	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"k\n" +
 	"\"ListDeadLetterSourceQueuesResponse\x12\x1d\n" +
 	"\n" +
 	"queue_arns\x18\x01 \x03(\tR\tqueueArns\x12&\n" +
@@ -5312,36 +5312,36 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"totalCount\x12\x16\n" +
 	"\x06reason\x18\b \x01(\tR\x06reason\x129\n" +
 	"\n" +
-	"start_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\"\xed\x01\n" +
-	"\x1bStartMessageMoveTaskRequest\x12\x1d\n" +
+	"start_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\"\xff\x01\n" +
+	"\x1bStartMessageMoveTaskRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x124\n" +
-	"\x16destination_queue_name\x18\x02 \x01(\tR\x14destinationQueueName\x125\n" +
-	"\x17max_messages_per_second\x18\x03 \x01(\rR\x14maxMessagesPerSecond\x12\x1d\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12:\n" +
+	"\x16destination_queue_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x14destinationQueueName\x125\n" +
+	"\x17max_messages_per_second\x18\x03 \x01(\rR\x14maxMessagesPerSecond\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"t\n" +
 	"\x1cStartMessageMoveTaskResponse\x12/\n" +
 	"\x04task\x18\x01 \x01(\v2\x1b.bascule.v1.MessageMoveTaskR\x04task\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x9a\x01\n" +
-	"\x1cCancelMessageMoveTaskRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xac\x01\n" +
+	"\x1cCancelMessageMoveTaskRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12\x17\n" +
-	"\atask_id\x18\x02 \x01(\tR\x06taskId\x12\x1d\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1d\n" +
+	"\atask_id\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x06taskId\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"u\n" +
 	"\x1dCancelMessageMoveTaskResponse\x12/\n" +
 	"\x04task\x18\x01 \x01(\v2\x1b.bascule.v1.MessageMoveTaskR\x04task\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x99\x01\n" +
-	"\x1bListMessageMoveTasksRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa5\x01\n" +
+	"\x1bListMessageMoveTasksRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12\x1f\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12\x1d\n" +
+	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tR\tpageToken\"y\n" +
+	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"y\n" +
 	"\x1cListMessageMoveTasksResponse\x121\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x1b.bascule.v1.MessageMoveTaskR\x05tasks\x12&\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken*\xdf\x02\n" +
@@ -5589,6 +5589,7 @@ func file_bascule_v1_queues_proto_init() {
 	if File_bascule_v1_queues_proto != nil {
 		return
 	}
+	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_policy_warning_proto_init()
 	file_bascule_v1_warning_proto_init()

@@ -2906,7 +2906,7 @@ var File_bascule_v1_region_links_proto protoreflect.FileDescriptor
 const file_bascule_v1_region_links_proto_rawDesc = "" +
 	"\n" +
 	"\x1dbascule/v1/region_links.proto\x12\n" +
-	"bascule.v1\x1a\x15bascule/v1/json.proto\x1a\x17bascule/v1/secret.proto\x1a\x18bascule/v1/warning.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x82\x04\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x17bascule/v1/secret.proto\x1a\x18bascule/v1/warning.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x82\x04\n" +
 	"\x10RegionLinkStatus\x124\n" +
 	"\x06health\x18\x01 \x01(\x0e2\x1c.bascule.v1.RegionLinkHealthR\x06health\x12%\n" +
 	"\x0epending_events\x18\x02 \x01(\x04R\rpendingEvents\x123\n" +
@@ -2935,40 +2935,40 @@ const file_bascule_v1_region_links_proto_rawDesc = "" +
 	"\x0fpeer_cluster_id\x18\x17 \x01(\tR\rpeerClusterId\x12.\n" +
 	"\x13peer_ca_fingerprint\x18\x18 \x01(\tR\x11peerCaFingerprint\x12?\n" +
 	"\rcreation_time\x18\x19 \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\x12H\n" +
-	"\x12last_modified_time\x18\x1a \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\"\xc9\x02\n" +
-	"\x17CreateRegionLinkRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x1c\n" +
-	"\tendpoints\x18\x03 \x03(\tR\tendpoints\x12\x1a\n" +
-	"\baccounts\x18\x04 \x03(\tR\baccounts\x12\x14\n" +
-	"\x05buses\x18\x05 \x03(\tR\x05buses\x121\n" +
+	"\x12last_modified_time\x18\x1a \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\"\xed\x02\n" +
+	"\x17CreateRegionLinkRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12\"\n" +
+	"\tendpoints\x18\x03 \x03(\tB\x04\xf0\xc1\x18\x01R\tendpoints\x12 \n" +
+	"\baccounts\x18\x04 \x03(\tB\x04\xf0\xc1\x18\x01R\baccounts\x12\x1a\n" +
+	"\x05buses\x18\x05 \x03(\tB\x04\xf0\xc1\x18\x01R\x05buses\x121\n" +
 	"\x15max_events_per_second\x18\x06 \x01(\rR\x12maxEventsPerSecond\x121\n" +
-	"\x15max_event_age_seconds\x18\a \x01(\rR\x12maxEventAgeSeconds\x12\x1d\n" +
+	"\x15max_event_age_seconds\x18\a \x01(\rR\x12maxEventAgeSeconds\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xaf\x01\n" +
 	"\x18CreateRegionLinkResponse\x12=\n" +
 	"\vregion_link\x18\x01 \x01(\v2\x16.bascule.v1.RegionLinkB\x04\xd0\xc1\x18\x01R\n" +
 	"regionLink\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"P\n" +
-	"\x19DescribeRegionLinkRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"V\n" +
+	"\x19DescribeRegionLinkRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"[\n" +
 	"\x1aDescribeRegionLinkResponse\x12=\n" +
 	"\vregion_link\x18\x01 \x01(\v2\x16.bascule.v1.RegionLinkB\x04\xd0\xc1\x18\x01R\n" +
-	"regionLink\"\x9c\x03\n" +
-	"\x17UpdateRegionLinkRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x12\x1c\n" +
-	"\tendpoints\x18\x03 \x03(\tR\tendpoints\x12\x1a\n" +
-	"\baccounts\x18\x04 \x03(\tR\baccounts\x12\x14\n" +
-	"\x05buses\x18\x05 \x03(\tR\x05buses\x126\n" +
+	"regionLink\"\xc0\x03\n" +
+	"\x17UpdateRegionLinkRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12\"\n" +
+	"\tendpoints\x18\x03 \x03(\tB\x04\xf0\xc1\x18\x01R\tendpoints\x12 \n" +
+	"\baccounts\x18\x04 \x03(\tB\x04\xf0\xc1\x18\x01R\baccounts\x12\x1a\n" +
+	"\x05buses\x18\x05 \x03(\tB\x04\xf0\xc1\x18\x01R\x05buses\x126\n" +
 	"\x15max_events_per_second\x18\x06 \x01(\rH\x01R\x12maxEventsPerSecond\x88\x01\x01\x126\n" +
-	"\x15max_event_age_seconds\x18\a \x01(\rH\x02R\x12maxEventAgeSeconds\x88\x01\x01\x12\x1d\n" +
+	"\x15max_event_age_seconds\x18\a \x01(\rH\x02R\x12maxEventAgeSeconds\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\x18\n" +
 	"\x16_max_events_per_secondB\x18\n" +
@@ -2977,46 +2977,46 @@ const file_bascule_v1_region_links_proto_rawDesc = "" +
 	"\vregion_link\x18\x01 \x01(\v2\x16.bascule.v1.RegionLinkB\x04\xd0\xc1\x18\x01R\n" +
 	"regionLink\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"q\n" +
-	"\x17DeleteRegionLinkRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"}\n" +
+	"\x17DeleteRegionLinkRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"p\n" +
 	"\x18DeleteRegionLinkResponse\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb0\x01\n" +
-	"\x16ListRegionLinksRequest\x12\x1f\n" +
-	"\vname_prefix\x18\x01 \x01(\tR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xba\x01\n" +
+	"\x16ListRegionLinksRequest\x12%\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
 	"namePrefix\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\x8b\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x8b\x01\n" +
 	"\x17ListRegionLinksResponse\x129\n" +
 	"\fregion_links\x18\x01 \x03(\v2\x16.bascule.v1.RegionLinkR\vregionLinks\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"p\n" +
-	"\x16PauseRegionLinkRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"|\n" +
+	"\x16PauseRegionLinkRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"}\n" +
 	"\x17PauseRegionLinkResponse\x12=\n" +
 	"\vregion_link\x18\x01 \x01(\v2\x16.bascule.v1.RegionLinkB\x04\xd0\xc1\x18\x01R\n" +
 	"regionLink\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"q\n" +
-	"\x17ResumeRegionLinkRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"}\n" +
+	"\x17ResumeRegionLinkRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"~\n" +
 	"\x18ResumeRegionLinkResponse\x12=\n" +
 	"\vregion_link\x18\x01 \x01(\v2\x16.bascule.v1.RegionLinkB\x04\xd0\xc1\x18\x01R\n" +
 	"regionLink\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"0\n" +
-	"\x1aGetRegionLinkStatusRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"Y\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"6\n" +
+	"\x1aGetRegionLinkStatusRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\"Y\n" +
 	"\x1bGetRegionLinkStatusResponse\x12:\n" +
 	"\x06status\x18\x01 \x01(\v2\x1c.bascule.v1.RegionLinkStatusB\x04\xd0\xc1\x18\x01R\x06status\"\x92\x04\n" +
 	"\x10RegionAcceptance\x12\x12\n" +
@@ -3032,36 +3032,36 @@ const file_bascule_v1_region_links_proto_rawDesc = "" +
 	"\x0fpeer_cluster_id\x18\x17 \x01(\tR\rpeerClusterId\x12.\n" +
 	"\x13peer_ca_fingerprint\x18\x18 \x01(\tR\x11peerCaFingerprint\x12?\n" +
 	"\rcreation_time\x18\x19 \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\x12H\n" +
-	"\x12last_modified_time\x18\x1a \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\"\xa3\x02\n" +
-	"\x1dCreateRegionAcceptanceRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x1a\n" +
-	"\baccounts\x18\x04 \x03(\tR\baccounts\x12\x14\n" +
-	"\x05buses\x18\x05 \x03(\tR\x05buses\x121\n" +
-	"\x15max_events_per_second\x18\x06 \x01(\rR\x12maxEventsPerSecond\x12#\n" +
-	"\revent_pattern\x18\b \x01(\tR\feventPattern\x12\x1d\n" +
+	"\x12last_modified_time\x18\x1a \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\"\xc7\x02\n" +
+	"\x1dCreateRegionAcceptanceRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12 \n" +
+	"\baccounts\x18\x04 \x03(\tB\x04\xf0\xc1\x18\x01R\baccounts\x12\x1a\n" +
+	"\x05buses\x18\x05 \x03(\tB\x04\xf0\xc1\x18\x01R\x05buses\x121\n" +
+	"\x15max_events_per_second\x18\x06 \x01(\rR\x12maxEventsPerSecond\x12)\n" +
+	"\revent_pattern\x18\b \x01(\tB\x04\xf0\xc1\x18\x01R\feventPattern\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xc7\x01\n" +
 	"\x1eCreateRegionAcceptanceResponse\x12O\n" +
 	"\x11region_acceptance\x18\x01 \x01(\v2\x1c.bascule.v1.RegionAcceptanceB\x04\xd0\xc1\x18\x01R\x10regionAcceptance\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"V\n" +
-	"\x1fDescribeRegionAcceptanceRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\\\n" +
+	"\x1fDescribeRegionAcceptanceRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"s\n" +
 	" DescribeRegionAcceptanceResponse\x12O\n" +
-	"\x11region_acceptance\x18\x01 \x01(\v2\x1c.bascule.v1.RegionAcceptanceB\x04\xd0\xc1\x18\x01R\x10regionAcceptance\"\xee\x02\n" +
-	"\x1dUpdateRegionAcceptanceRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x12\x1a\n" +
-	"\baccounts\x18\x04 \x03(\tR\baccounts\x12\x14\n" +
-	"\x05buses\x18\x05 \x03(\tR\x05buses\x126\n" +
-	"\x15max_events_per_second\x18\x06 \x01(\rH\x01R\x12maxEventsPerSecond\x88\x01\x01\x12(\n" +
-	"\revent_pattern\x18\b \x01(\tH\x02R\feventPattern\x88\x01\x01\x12\x1d\n" +
+	"\x11region_acceptance\x18\x01 \x01(\v2\x1c.bascule.v1.RegionAcceptanceB\x04\xd0\xc1\x18\x01R\x10regionAcceptance\"\x92\x03\n" +
+	"\x1dUpdateRegionAcceptanceRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12 \n" +
+	"\baccounts\x18\x04 \x03(\tB\x04\xf0\xc1\x18\x01R\baccounts\x12\x1a\n" +
+	"\x05buses\x18\x05 \x03(\tB\x04\xf0\xc1\x18\x01R\x05buses\x126\n" +
+	"\x15max_events_per_second\x18\x06 \x01(\rH\x01R\x12maxEventsPerSecond\x88\x01\x01\x12.\n" +
+	"\revent_pattern\x18\b \x01(\tB\x04\xf0\xc1\x18\x01H\x02R\feventPattern\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\x18\n" +
 	"\x16_max_events_per_secondB\x10\n" +
@@ -3069,60 +3069,60 @@ const file_bascule_v1_region_links_proto_rawDesc = "" +
 	"\x1eUpdateRegionAcceptanceResponse\x12O\n" +
 	"\x11region_acceptance\x18\x01 \x01(\v2\x1c.bascule.v1.RegionAcceptanceB\x04\xd0\xc1\x18\x01R\x10regionAcceptance\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"w\n" +
-	"\x1dDeleteRegionAcceptanceRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x83\x01\n" +
+	"\x1dDeleteRegionAcceptanceRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"E\n" +
 	"\x1eDeleteRegionAcceptanceResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb6\x01\n" +
-	"\x1cListRegionAcceptancesRequest\x12\x1f\n" +
-	"\vname_prefix\x18\x01 \x01(\tR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc0\x01\n" +
+	"\x1cListRegionAcceptancesRequest\x12%\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
 	"namePrefix\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\xa3\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\xa3\x01\n" +
 	"\x1dListRegionAcceptancesResponse\x12K\n" +
 	"\x12region_acceptances\x18\x01 \x03(\v2\x1c.bascule.v1.RegionAcceptanceR\x11regionAcceptances\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"v\n" +
-	"\x1cPauseRegionAcceptanceRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\x82\x01\n" +
+	"\x1cPauseRegionAcceptanceRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x95\x01\n" +
 	"\x1dPauseRegionAcceptanceResponse\x12O\n" +
 	"\x11region_acceptance\x18\x01 \x01(\v2\x1c.bascule.v1.RegionAcceptanceB\x04\xd0\xc1\x18\x01R\x10regionAcceptance\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"w\n" +
-	"\x1dResumeRegionAcceptanceRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x83\x01\n" +
+	"\x1dResumeRegionAcceptanceRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x96\x01\n" +
 	"\x1eResumeRegionAcceptanceResponse\x12O\n" +
 	"\x11region_acceptance\x18\x01 \x01(\v2\x1c.bascule.v1.RegionAcceptanceB\x04\xd0\xc1\x18\x01R\x10regionAcceptance\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"6\n" +
-	" GetRegionAcceptanceStatusRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"_\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"<\n" +
+	" GetRegionAcceptanceStatusRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\"_\n" +
 	"!GetRegionAcceptanceStatusResponse\x12:\n" +
-	"\x06status\x18\x01 \x01(\v2\x1c.bascule.v1.RegionLinkStatusB\x04\xd0\xc1\x18\x01R\x06status\"u\n" +
-	"\x1bIssueRegionLinkTokenRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\x06status\x18\x01 \x01(\v2\x1c.bascule.v1.RegionLinkStatusB\x04\xd0\xc1\x18\x01R\x06status\"\x81\x01\n" +
+	"\x1bIssueRegionLinkTokenRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xaa\x01\n" +
 	"\x1cIssueRegionLinkTokenResponse\x12(\n" +
 	"\x05token\x18\x01 \x01(\v2\x12.bascule.v1.SecretR\x05token\x12;\n" +
 	"\vexpiry_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"expiryTime\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa0\x01\n" +
-	"\x1cRedeemRegionLinkTokenRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12(\n" +
-	"\x05token\x18\x02 \x01(\v2\x12.bascule.v1.SecretR\x05token\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xac\x01\n" +
+	"\x1cRedeemRegionLinkTokenRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12(\n" +
+	"\x05token\x18\x02 \x01(\v2\x12.bascule.v1.SecretR\x05token\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x95\x01\n" +
 	"\x1dRedeemRegionLinkTokenResponse\x12O\n" +
 	"\x11region_acceptance\x18\x01 \x01(\v2\x1c.bascule.v1.RegionAcceptanceB\x04\xd0\xc1\x18\x01R\x10regionAcceptance\x12#\n" +
@@ -3301,6 +3301,7 @@ func file_bascule_v1_region_links_proto_init() {
 	if File_bascule_v1_region_links_proto != nil {
 		return
 	}
+	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_secret_proto_init()
 	file_bascule_v1_warning_proto_init()

@@ -1430,12 +1430,12 @@ var File_bascule_v1_replays_proto protoreflect.FileDescriptor
 const file_bascule_v1_replays_proto_rawDesc = "" +
 	"\n" +
 	"\x18bascule/v1/replays.proto\x12\n" +
-	"bascule.v1\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"c\n" +
-	"\x11ReplayDestination\x12\x10\n" +
-	"\x03arn\x18\x01 \x01(\tR\x03arn\x12\x1f\n" +
-	"\vfilter_arns\x18\x02 \x03(\tR\n" +
-	"filterArns\x12\x1b\n" +
-	"\ttarget_id\x18\x03 \x01(\tR\btargetId\"\xfb\x06\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"u\n" +
+	"\x11ReplayDestination\x12\x16\n" +
+	"\x03arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x03arn\x12%\n" +
+	"\vfilter_arns\x18\x02 \x03(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"filterArns\x12!\n" +
+	"\ttarget_id\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\btargetId\"\xfb\x06\n" +
 	"\x06Replay\x12\"\n" +
 	"\x04name\x18\x01 \x01(\tB\x0e\xca\xc1\x18\n" +
 	"ReplayNameR\x04name\x12\x1f\n" +
@@ -1468,77 +1468,77 @@ const file_bascule_v1_replays_proto_rawDesc = "" +
 	"\x0fReplayRuleCount\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\vevent_count\x18\x02 \x01(\x04R\n" +
-	"eventCount\"\xfa\x03\n" +
-	"\x12StartReplayRequest\x12\"\n" +
-	"\x04name\x18\x01 \x01(\tB\x0e\xca\xc1\x18\n" +
-	"ReplayNameR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\x12(\n" +
-	"\x10event_source_arn\x18\x03 \x01(\tR\x0eeventSourceArn\x12?\n" +
+	"eventCount\"\x96\x04\n" +
+	"\x12StartReplayRequest\x12&\n" +
+	"\x04name\x18\x01 \x01(\tB\x12\xca\xc1\x18\n" +
+	"ReplayName\xf0\xc1\x18\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12.\n" +
+	"\x10event_source_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\x0eeventSourceArn\x12?\n" +
 	"\vdestination\x18\x04 \x01(\v2\x1d.bascule.v1.ReplayDestinationR\vdestination\x12D\n" +
 	"\x10event_start_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x0eeventStartTime\x12@\n" +
-	"\x0eevent_end_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\feventEndTime\x12\x1b\n" +
-	"\tevent_ids\x18\a \x03(\tR\beventIds\x121\n" +
+	"\x0eevent_end_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\feventEndTime\x12!\n" +
+	"\tevent_ids\x18\a \x03(\tB\x04\xf0\xc1\x18\x01R\beventIds\x121\n" +
 	"\x15rate_limit_per_second\x18\b \x01(\rR\x12rateLimitPerSecond\x12\x17\n" +
-	"\adry_run\x18\t \x01(\bR\x06dryRun\x12\x1d\n" +
+	"\adry_run\x18\t \x01(\bR\x06dryRun\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"l\n" +
 	"\x13StartReplayResponse\x120\n" +
 	"\x06replay\x18\x01 \x01(\v2\x12.bascule.v1.ReplayB\x04\xd0\xc1\x18\x01R\x06replay\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\\\n" +
-	"\x15DescribeReplayRequest\x12\"\n" +
-	"\x04name\x18\x01 \x01(\tB\x0e\xca\xc1\x18\n" +
-	"ReplayNameR\x04name\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"`\n" +
+	"\x15DescribeReplayRequest\x12&\n" +
+	"\x04name\x18\x01 \x01(\tB\x12\xca\xc1\x18\n" +
+	"ReplayName\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"J\n" +
 	"\x16DescribeReplayResponse\x120\n" +
-	"\x06replay\x18\x01 \x01(\v2\x12.bascule.v1.ReplayB\x04\xd0\xc1\x18\x01R\x06replay\"\x87\x02\n" +
-	"\x12ListReplaysRequest\x12\x1f\n" +
-	"\vname_prefix\x18\x01 \x01(\tR\n" +
+	"\x06replay\x18\x01 \x01(\v2\x12.bascule.v1.ReplayB\x04\xd0\xc1\x18\x01R\x06replay\"\x97\x02\n" +
+	"\x12ListReplaysRequest\x12%\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
 	"namePrefix\x12/\n" +
-	"\x06states\x18\x02 \x03(\x0e2\x17.bascule.v1.ReplayStateR\x06states\x12(\n" +
-	"\x10event_source_arn\x18\x03 \x01(\tR\x0eeventSourceArn\x12\x1f\n" +
+	"\x06states\x18\x02 \x03(\x0e2\x17.bascule.v1.ReplayStateR\x06states\x12.\n" +
+	"\x10event_source_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\x0eeventSourceArn\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"z\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"z\n" +
 	"\x13ListReplaysResponse\x12,\n" +
 	"\areplays\x18\x01 \x03(\v2\x12.bascule.v1.ReplayR\areplays\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"|\n" +
-	"\x12PauseReplayRequest\x12\"\n" +
-	"\x04name\x18\x01 \x01(\tB\x0e\xca\xc1\x18\n" +
-	"ReplayNameR\x04name\x12\x1d\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\x86\x01\n" +
+	"\x12PauseReplayRequest\x12&\n" +
+	"\x04name\x18\x01 \x01(\tB\x12\xca\xc1\x18\n" +
+	"ReplayName\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"l\n" +
 	"\x13PauseReplayResponse\x120\n" +
 	"\x06replay\x18\x01 \x01(\v2\x12.bascule.v1.ReplayB\x04\xd0\xc1\x18\x01R\x06replay\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb0\x01\n" +
-	"\x13ResumeReplayRequest\x12\"\n" +
-	"\x04name\x18\x01 \x01(\tB\x0e\xca\xc1\x18\n" +
-	"ReplayNameR\x04name\x121\n" +
-	"\x15rate_limit_per_second\x18\x02 \x01(\rR\x12rateLimitPerSecond\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xba\x01\n" +
+	"\x13ResumeReplayRequest\x12&\n" +
+	"\x04name\x18\x01 \x01(\tB\x12\xca\xc1\x18\n" +
+	"ReplayName\xf0\xc1\x18\x01R\x04name\x121\n" +
+	"\x15rate_limit_per_second\x18\x02 \x01(\rR\x12rateLimitPerSecond\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"m\n" +
 	"\x14ResumeReplayResponse\x120\n" +
 	"\x06replay\x18\x01 \x01(\v2\x12.bascule.v1.ReplayB\x04\xd0\xc1\x18\x01R\x06replay\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"}\n" +
-	"\x13CancelReplayRequest\x12\"\n" +
-	"\x04name\x18\x01 \x01(\tB\x0e\xca\xc1\x18\n" +
-	"ReplayNameR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x87\x01\n" +
+	"\x13CancelReplayRequest\x12&\n" +
+	"\x04name\x18\x01 \x01(\tB\x12\xca\xc1\x18\n" +
+	"ReplayName\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"m\n" +
 	"\x14CancelReplayResponse\x120\n" +
 	"\x06replay\x18\x01 \x01(\v2\x12.bascule.v1.ReplayB\x04\xd0\xc1\x18\x01R\x06replay\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"}\n" +
-	"\x13DeleteReplayRequest\x12\"\n" +
-	"\x04name\x18\x01 \x01(\tB\x0e\xca\xc1\x18\n" +
-	"ReplayNameR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x87\x01\n" +
+	"\x13DeleteReplayRequest\x12&\n" +
+	"\x04name\x18\x01 \x01(\tB\x12\xca\xc1\x18\n" +
+	"ReplayName\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\";\n" +
 	"\x14DeleteReplayResponse\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex*\x81\x02\n" +
@@ -1644,6 +1644,7 @@ func file_bascule_v1_replays_proto_init() {
 	if File_bascule_v1_replays_proto != nil {
 		return
 	}
+	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_json_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -1140,7 +1140,7 @@ var File_bascule_v1_rules_proto protoreflect.FileDescriptor
 const file_bascule_v1_rules_proto_rawDesc = "" +
 	"\n" +
 	"\x16bascule/v1/rules.proto\x12\n" +
-	"bascule.v1\x1a\x15bascule/v1/json.proto\x1a\x1ebascule/v1/pattern_trial.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd0\x02\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1ebascule/v1/pattern_trial.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd0\x02\n" +
 	"\x04Rule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\x02 \x01(\tR\x03arn\x12$\n" +
@@ -1154,18 +1154,18 @@ const file_bascule_v1_rules_proto_rawDesc = "" +
 	"managed_by\x18\t \x01(\tR\tmanagedBy\x12\x1d\n" +
 	"\n" +
 	"created_by\x18\n" +
-	" \x01(\tR\tcreatedBy\"\xc7\x03\n" +
-	"\x0ePutRuleRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12$\n" +
-	"\x0eevent_bus_name\x18\x02 \x01(\tR\feventBusName\x12#\n" +
-	"\revent_pattern\x18\x03 \x01(\tR\feventPattern\x12/\n" +
-	"\x13schedule_expression\x18\x04 \x01(\tR\x12scheduleExpression\x12+\n" +
-	"\x05state\x18\x05 \x01(\x0e2\x15.bascule.v1.RuleStateR\x05state\x12 \n" +
-	"\vdescription\x18\x06 \x01(\tR\vdescription\x12\x19\n" +
-	"\brole_arn\x18\a \x01(\tR\aroleArn\x12>\n" +
-	"\x04tags\x18\b \x03(\v2$.bascule.v1.PutRuleRequest.TagsEntryB\x04\xe8\xc1\x18\x01R\x04tags\x12\x1d\n" +
+	" \x01(\tR\tcreatedBy\"\xf5\x03\n" +
+	"\x0ePutRuleRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12*\n" +
+	"\x0eevent_bus_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12)\n" +
+	"\revent_pattern\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\feventPattern\x125\n" +
+	"\x13schedule_expression\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\x12scheduleExpression\x12+\n" +
+	"\x05state\x18\x05 \x01(\x0e2\x15.bascule.v1.RuleStateR\x05state\x12&\n" +
+	"\vdescription\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12\x1f\n" +
+	"\brole_arn\x18\a \x01(\tB\x04\xf0\xc1\x18\x01R\aroleArn\x12B\n" +
+	"\x04tags\x18\b \x03(\v2$.bascule.v1.PutRuleRequest.TagsEntryB\b\xe8\xc1\x18\x01\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -1173,56 +1173,56 @@ const file_bascule_v1_rules_proto_rawDesc = "" +
 	"\x0fPutRuleResponse\x12\x19\n" +
 	"\brule_arn\x18\x01 \x01(\tR\aruleArn\x12/\n" +
 	"\bwarnings\x18\x02 \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"p\n" +
-	"\x13DescribeRuleRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12$\n" +
-	"\x0eevent_bus_name\x18\x02 \x01(\tR\feventBusName\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"|\n" +
+	"\x13DescribeRuleRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12*\n" +
+	"\x0eevent_bus_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"\x8a\x01\n" +
 	"\x14DescribeRuleResponse\x12*\n" +
 	"\x04rule\x18\x01 \x01(\v2\x10.bascule.v1.RuleB\x04\xd0\xc1\x18\x01R\x04rule\x12F\n" +
-	"\x0enext_run_times\x18\x02 \x03(\v2\x1a.google.protobuf.TimestampB\x04\xd8\xc1\x18\x01R\fnextRunTimes\"\xd0\x01\n" +
-	"\x10ListRulesRequest\x12$\n" +
-	"\x0eevent_bus_name\x18\x01 \x01(\tR\feventBusName\x12\x1f\n" +
-	"\vname_prefix\x18\x02 \x01(\tR\n" +
+	"\x0enext_run_times\x18\x02 \x03(\v2\x1a.google.protobuf.TimestampB\x04\xd8\xc1\x18\x01R\fnextRunTimes\"\xe0\x01\n" +
+	"\x10ListRulesRequest\x12*\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12%\n" +
+	"\vname_prefix\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
 	"namePrefix\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"r\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"r\n" +
 	"\x11ListRulesResponse\x12&\n" +
 	"\x05rules\x18\x01 \x03(\v2\x10.bascule.v1.RuleR\x05rules\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\x91\x01\n" +
-	"\x11EnableRuleRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12$\n" +
-	"\x0eevent_bus_name\x18\x02 \x01(\tR\feventBusName\x12\x1d\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xa3\x01\n" +
+	"\x11EnableRuleRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12*\n" +
+	"\x0eevent_bus_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"j\n" +
 	"\x12EnableRuleResponse\x12/\n" +
 	"\bwarnings\x18\x01 \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x92\x01\n" +
-	"\x12DisableRuleRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12$\n" +
-	"\x0eevent_bus_name\x18\x02 \x01(\tR\feventBusName\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa4\x01\n" +
+	"\x12DisableRuleRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12*\n" +
+	"\x0eevent_bus_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\":\n" +
 	"\x13DisableRuleResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa7\x01\n" +
-	"\x11DeleteRuleRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12$\n" +
-	"\x0eevent_bus_name\x18\x02 \x01(\tR\feventBusName\x12\x14\n" +
-	"\x05force\x18\x03 \x01(\bR\x05force\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb9\x01\n" +
+	"\x11DeleteRuleRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12*\n" +
+	"\x0eevent_bus_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x14\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"9\n" +
 	"\x12DeleteRuleResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"T\n" +
-	"\x17TestEventPatternRequest\x12#\n" +
-	"\revent_pattern\x18\x01 \x01(\tR\feventPattern\x12\x14\n" +
-	"\x05event\x18\x02 \x01(\tR\x05event\"2\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"`\n" +
+	"\x17TestEventPatternRequest\x12)\n" +
+	"\revent_pattern\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x05R\feventPattern\x12\x1a\n" +
+	"\x05event\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x05R\x05event\"2\n" +
 	"\x18TestEventPatternResponse\x12\x16\n" +
 	"\x06result\x18\x01 \x01(\bR\x06result*\x96\x01\n" +
 	"\tRuleState\x12\x1a\n" +
@@ -1317,6 +1317,7 @@ func file_bascule_v1_rules_proto_init() {
 	if File_bascule_v1_rules_proto != nil {
 		return
 	}
+	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_pattern_trial_proto_init()
 	file_bascule_v1_warning_proto_init()

@@ -2959,7 +2959,7 @@ var File_bascule_v1_schemas_proto protoreflect.FileDescriptor
 const file_bascule_v1_schemas_proto_rawDesc = "" +
 	"\n" +
 	"\x18bascule/v1/schemas.proto\x12\n" +
-	"bascule.v1\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x03\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x03\n" +
 	"\bRegistry\x12$\n" +
 	"\x04name\x18\x01 \x01(\tB\x10\xca\xc1\x18\fRegistryNameR\x04name\x12!\n" +
 	"\x03arn\x18\x02 \x01(\tB\x0f\xca\xc1\x18\vRegistryArnR\x03arn\x12 \n" +
@@ -2971,14 +2971,14 @@ const file_bascule_v1_schemas_proto_rawDesc = "" +
 	"\x12last_modified_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb5\x02\n" +
-	"\x15CreateRegistryRequest\x12$\n" +
-	"\x04name\x18\x01 \x01(\tB\x10\xca\xc1\x18\fRegistryNameR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x16\n" +
-	"\x06policy\x18\x03 \x01(\tR\x06policy\x12?\n" +
-	"\x04tags\x18\x04 \x03(\v2+.bascule.v1.CreateRegistryRequest.TagsEntryR\x04tags\x12\x1d\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd1\x02\n" +
+	"\x15CreateRegistryRequest\x12(\n" +
+	"\x04name\x18\x01 \x01(\tB\x14\xca\xc1\x18\fRegistryName\xf0\xc1\x18\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12\x1c\n" +
+	"\x06policy\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\x06policy\x12E\n" +
+	"\x04tags\x18\x04 \x03(\v2+.bascule.v1.CreateRegistryRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -2986,71 +2986,71 @@ const file_bascule_v1_schemas_proto_rawDesc = "" +
 	"\x16CreateRegistryResponse\x126\n" +
 	"\bregistry\x18\x01 \x01(\v2\x14.bascule.v1.RegistryB\x04\xd0\xc1\x18\x01R\bregistry\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"`\n" +
-	"\x17DescribeRegistryRequest\x12$\n" +
-	"\x04name\x18\x01 \x01(\tB\x10\xca\xc1\x18\fRegistryNameR\x04name\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"d\n" +
+	"\x17DescribeRegistryRequest\x12(\n" +
+	"\x04name\x18\x01 \x01(\tB\x14\xca\xc1\x18\fRegistryName\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"R\n" +
 	"\x18DescribeRegistryResponse\x126\n" +
-	"\bregistry\x18\x01 \x01(\v2\x14.bascule.v1.RegistryB\x04\xd0\xc1\x18\x01R\bregistry\"\xe0\x01\n" +
-	"\x15UpdateRegistryRequest\x12$\n" +
-	"\x04name\x18\x01 \x01(\tB\x10\xca\xc1\x18\fRegistryNameR\x04name\x12%\n" +
-	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x12\x1b\n" +
-	"\x06policy\x18\x03 \x01(\tH\x01R\x06policy\x88\x01\x01\x12\x1d\n" +
+	"\bregistry\x18\x01 \x01(\v2\x14.bascule.v1.RegistryB\x04\xd0\xc1\x18\x01R\bregistry\"\xf6\x01\n" +
+	"\x15UpdateRegistryRequest\x12(\n" +
+	"\x04name\x18\x01 \x01(\tB\x14\xca\xc1\x18\fRegistryName\xf0\xc1\x18\x01R\x04name\x12+\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12!\n" +
+	"\x06policy\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\x06policy\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\t\n" +
 	"\a_policy\"\xac\x01\n" +
 	"\x16UpdateRegistryResponse\x126\n" +
 	"\bregistry\x18\x01 \x01(\v2\x14.bascule.v1.RegistryB\x04\xd0\xc1\x18\x01R\bregistry\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x81\x01\n" +
-	"\x15DeleteRegistryRequest\x12$\n" +
-	"\x04name\x18\x01 \x01(\tB\x10\xca\xc1\x18\fRegistryNameR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x8b\x01\n" +
+	"\x15DeleteRegistryRequest\x12(\n" +
+	"\x04name\x18\x01 \x01(\tB\x14\xca\xc1\x18\fRegistryName\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"=\n" +
 	"\x16DeleteRegistryResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xaf\x01\n" +
-	"\x15ListRegistriesRequest\x12\x1f\n" +
-	"\vname_prefix\x18\x01 \x01(\tR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb9\x01\n" +
+	"\x15ListRegistriesRequest\x12%\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
 	"namePrefix\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\x85\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x85\x01\n" +
 	"\x16ListRegistriesResponse\x124\n" +
 	"\n" +
 	"registries\x18\x01 \x03(\v2\x14.bascule.v1.RegistryR\n" +
 	"registries\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xbd\x01\n" +
-	"\x18PutRegistryPolicyRequest\x12$\n" +
-	"\x04name\x18\x01 \x01(\tB\x10\xca\xc1\x18\fRegistryNameR\x04name\x12\x16\n" +
-	"\x06policy\x18\x02 \x01(\tR\x06policy\x12\x1f\n" +
-	"\vrevision_id\x18\x03 \x01(\tR\n" +
-	"revisionId\x12\x1d\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xd3\x01\n" +
+	"\x18PutRegistryPolicyRequest\x12(\n" +
+	"\x04name\x18\x01 \x01(\tB\x14\xca\xc1\x18\fRegistryName\xf0\xc1\x18\x01R\x04name\x12\x1c\n" +
+	"\x06policy\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x06policy\x12%\n" +
+	"\vrevision_id\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"revisionId\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x98\x01\n" +
 	"\x19PutRegistryPolicyResponse\x12\x1f\n" +
 	"\vrevision_id\x18\x01 \x01(\tR\n" +
 	"revisionId\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"a\n" +
-	"\x18GetRegistryPolicyRequest\x12$\n" +
-	"\x04name\x18\x01 \x01(\tB\x10\xca\xc1\x18\fRegistryNameR\x04name\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"e\n" +
+	"\x18GetRegistryPolicyRequest\x12(\n" +
+	"\x04name\x18\x01 \x01(\tB\x14\xca\xc1\x18\fRegistryName\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"T\n" +
 	"\x19GetRegistryPolicyResponse\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x1f\n" +
 	"\vrevision_id\x18\x02 \x01(\tR\n" +
-	"revisionId\"\x87\x01\n" +
-	"\x1bDeleteRegistryPolicyRequest\x12$\n" +
-	"\x04name\x18\x01 \x01(\tB\x10\xca\xc1\x18\fRegistryNameR\x04name\x12\x1d\n" +
+	"revisionId\"\x91\x01\n" +
+	"\x1bDeleteRegistryPolicyRequest\x12(\n" +
+	"\x04name\x18\x01 \x01(\tB\x14\xca\xc1\x18\fRegistryName\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"C\n" +
 	"\x1cDeleteRegistryPolicyResponse\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa7\x06\n" +
@@ -3076,121 +3076,121 @@ const file_bascule_v1_schemas_proto_rawDesc = "" +
 	"\x12last_modified_time\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc9\x03\n" +
-	"\x13CreateSchemaRequest\x12#\n" +
-	"\rregistry_name\x18\x01 \x01(\tR\fregistryName\x12\"\n" +
-	"\x04name\x18\x02 \x01(\tB\x0e\xca\xc1\x18\n" +
-	"SchemaNameR\x04name\x12 \n" +
-	"\vdescription\x18\x03 \x01(\tR\vdescription\x12*\n" +
-	"\x04type\x18\x04 \x01(\x0e2\x16.bascule.v1.SchemaTypeR\x04type\x12\x18\n" +
-	"\acontent\x18\x05 \x01(\tR\acontent\x12E\n" +
-	"\rcompatibility\x18\x06 \x01(\x0e2\x1f.bascule.v1.SchemaCompatibilityR\rcompatibility\x12=\n" +
-	"\x04tags\x18\a \x03(\v2).bascule.v1.CreateSchemaRequest.TagsEntryR\x04tags\x12\x1d\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xeb\x03\n" +
+	"\x13CreateSchemaRequest\x12)\n" +
+	"\rregistry_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\fregistryName\x12&\n" +
+	"\x04name\x18\x02 \x01(\tB\x12\xca\xc1\x18\n" +
+	"SchemaName\xf0\xc1\x18\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12*\n" +
+	"\x04type\x18\x04 \x01(\x0e2\x16.bascule.v1.SchemaTypeR\x04type\x12\x1e\n" +
+	"\acontent\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x05R\acontent\x12E\n" +
+	"\rcompatibility\x18\x06 \x01(\x0e2\x1f.bascule.v1.SchemaCompatibilityR\rcompatibility\x12C\n" +
+	"\x04tags\x18\a \x03(\v2).bascule.v1.CreateSchemaRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"m\n" +
 	"\x14CreateSchemaResponse\x120\n" +
 	"\x06schema\x18\x01 \x01(\v2\x12.bascule.v1.SchemaB\x04\xd0\xc1\x18\x01R\x06schema\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa8\x01\n" +
-	"\x15DescribeSchemaRequest\x12#\n" +
-	"\rregistry_name\x18\x01 \x01(\tR\fregistryName\x12\"\n" +
-	"\x04name\x18\x02 \x01(\tB\x0e\xca\xc1\x18\n" +
-	"SchemaNameR\x04name\x12%\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb2\x01\n" +
+	"\x15DescribeSchemaRequest\x12)\n" +
+	"\rregistry_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\fregistryName\x12&\n" +
+	"\x04name\x18\x02 \x01(\tB\x12\xca\xc1\x18\n" +
+	"SchemaName\xf0\xc1\x18\x01R\x04name\x12%\n" +
 	"\x0eschema_version\x18\x03 \x01(\rR\rschemaVersion\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"J\n" +
 	"\x16DescribeSchemaResponse\x120\n" +
-	"\x06schema\x18\x01 \x01(\v2\x12.bascule.v1.SchemaB\x04\xd0\xc1\x18\x01R\x06schema\"\xf7\x02\n" +
-	"\x13UpdateSchemaRequest\x12#\n" +
-	"\rregistry_name\x18\x01 \x01(\tR\fregistryName\x12\"\n" +
-	"\x04name\x18\x02 \x01(\tB\x0e\xca\xc1\x18\n" +
-	"SchemaNameR\x04name\x12%\n" +
-	"\vdescription\x18\x03 \x01(\tH\x00R\vdescription\x88\x01\x01\x12*\n" +
-	"\x04type\x18\x04 \x01(\x0e2\x16.bascule.v1.SchemaTypeR\x04type\x12\x1d\n" +
-	"\acontent\x18\x05 \x01(\tH\x01R\acontent\x88\x01\x01\x12E\n" +
-	"\rcompatibility\x18\x06 \x01(\x0e2\x1f.bascule.v1.SchemaCompatibilityR\rcompatibility\x12\x1d\n" +
+	"\x06schema\x18\x01 \x01(\v2\x12.bascule.v1.SchemaB\x04\xd0\xc1\x18\x01R\x06schema\"\x93\x03\n" +
+	"\x13UpdateSchemaRequest\x12)\n" +
+	"\rregistry_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\fregistryName\x12&\n" +
+	"\x04name\x18\x02 \x01(\tB\x12\xca\xc1\x18\n" +
+	"SchemaName\xf0\xc1\x18\x01R\x04name\x12+\n" +
+	"\vdescription\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12*\n" +
+	"\x04type\x18\x04 \x01(\x0e2\x16.bascule.v1.SchemaTypeR\x04type\x12#\n" +
+	"\acontent\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x05H\x01R\acontent\x88\x01\x01\x12E\n" +
+	"\rcompatibility\x18\x06 \x01(\x0e2\x1f.bascule.v1.SchemaCompatibilityR\rcompatibility\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\n" +
 	"\n" +
 	"\b_content\"m\n" +
 	"\x14UpdateSchemaResponse\x120\n" +
 	"\x06schema\x18\x01 \x01(\v2\x12.bascule.v1.SchemaB\x04\xd0\xc1\x18\x01R\x06schema\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa2\x01\n" +
-	"\x13DeleteSchemaRequest\x12#\n" +
-	"\rregistry_name\x18\x01 \x01(\tR\fregistryName\x12\"\n" +
-	"\x04name\x18\x02 \x01(\tB\x0e\xca\xc1\x18\n" +
-	"SchemaNameR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb2\x01\n" +
+	"\x13DeleteSchemaRequest\x12)\n" +
+	"\rregistry_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\fregistryName\x12&\n" +
+	"\x04name\x18\x02 \x01(\tB\x12\xca\xc1\x18\n" +
+	"SchemaName\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\";\n" +
 	"\x14DeleteSchemaResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xd1\x01\n" +
-	"\x12ListSchemasRequest\x12#\n" +
-	"\rregistry_name\x18\x01 \x01(\tR\fregistryName\x12\x1f\n" +
-	"\vname_prefix\x18\x02 \x01(\tR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xe1\x01\n" +
+	"\x12ListSchemasRequest\x12)\n" +
+	"\rregistry_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\fregistryName\x12%\n" +
+	"\vname_prefix\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
 	"namePrefix\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"z\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"z\n" +
 	"\x13ListSchemasResponse\x12,\n" +
 	"\aschemas\x18\x01 \x03(\v2\x12.bascule.v1.SchemaR\aschemas\x125\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xa3\x01\n" +
 	"\rSchemaVersion\x12%\n" +
 	"\x0eschema_version\x18\x01 \x01(\rR\rschemaVersion\x12*\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x16.bascule.v1.SchemaTypeR\x04type\x12?\n" +
-	"\rcreation_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\"\xdb\x01\n" +
-	"\x19ListSchemaVersionsRequest\x12#\n" +
-	"\rregistry_name\x18\x01 \x01(\tR\fregistryName\x12\"\n" +
-	"\x04name\x18\x02 \x01(\tB\x0e\xca\xc1\x18\n" +
-	"SchemaNameR\x04name\x12\x1f\n" +
+	"\rcreation_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\"\xe9\x01\n" +
+	"\x19ListSchemaVersionsRequest\x12)\n" +
+	"\rregistry_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\fregistryName\x12&\n" +
+	"\x04name\x18\x02 \x01(\tB\x12\xca\xc1\x18\n" +
+	"SchemaName\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\xb6\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\xb6\x01\n" +
 	"\x1aListSchemaVersionsResponse\x12\x1d\n" +
 	"\n" +
 	"schema_arn\x18\x01 \x01(\tR\tschemaArn\x12B\n" +
 	"\x0fschema_versions\x18\x02 \x03(\v2\x19.bascule.v1.SchemaVersionR\x0eschemaVersions\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xd0\x01\n" +
-	"\x1aDeleteSchemaVersionRequest\x12#\n" +
-	"\rregistry_name\x18\x01 \x01(\tR\fregistryName\x12\"\n" +
-	"\x04name\x18\x02 \x01(\tB\x0e\xca\xc1\x18\n" +
-	"SchemaNameR\x04name\x12%\n" +
-	"\x0eschema_version\x18\x03 \x01(\rR\rschemaVersion\x12\x1d\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xe0\x01\n" +
+	"\x1aDeleteSchemaVersionRequest\x12)\n" +
+	"\rregistry_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\fregistryName\x12&\n" +
+	"\x04name\x18\x02 \x01(\tB\x12\xca\xc1\x18\n" +
+	"SchemaName\xf0\xc1\x18\x01R\x04name\x12%\n" +
+	"\x0eschema_version\x18\x03 \x01(\rR\rschemaVersion\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"B\n" +
 	"\x1bDeleteSchemaVersionResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xce\x01\n" +
-	"\x14SearchSchemasRequest\x12#\n" +
-	"\rregistry_name\x18\x01 \x01(\tR\fregistryName\x12\x1a\n" +
-	"\bkeywords\x18\x02 \x01(\tR\bkeywords\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xde\x01\n" +
+	"\x14SearchSchemasRequest\x12)\n" +
+	"\rregistry_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\fregistryName\x12 \n" +
+	"\bkeywords\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\bkeywords\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\x83\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x83\x01\n" +
 	"\vFoundSchema\x120\n" +
 	"\x06schema\x18\x01 \x01(\v2\x12.bascule.v1.SchemaB\x04\xd0\xc1\x18\x01R\x06schema\x12B\n" +
 	"\x0fschema_versions\x18\x02 \x03(\v2\x19.bascule.v1.SchemaVersionR\x0eschemaVersions\"\x81\x01\n" +
 	"\x15SearchSchemasResponse\x121\n" +
 	"\aschemas\x18\x01 \x03(\v2\x17.bascule.v1.FoundSchemaR\aschemas\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xd2\x01\n" +
-	"\x11CheckEventRequest\x12#\n" +
-	"\rregistry_name\x18\x01 \x01(\tR\fregistryName\x12\"\n" +
-	"\x04name\x18\x02 \x01(\tB\x0e\xca\xc1\x18\n" +
-	"SchemaNameR\x04name\x12%\n" +
-	"\x0eschema_version\x18\x03 \x01(\rR\rschemaVersion\x12\x14\n" +
-	"\x05event\x18\x04 \x01(\tR\x05event\x12\x16\n" +
-	"\x06detail\x18\x05 \x01(\tR\x06detail\x12\x1f\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xe8\x01\n" +
+	"\x11CheckEventRequest\x12)\n" +
+	"\rregistry_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\fregistryName\x12&\n" +
+	"\x04name\x18\x02 \x01(\tB\x12\xca\xc1\x18\n" +
+	"SchemaName\xf0\xc1\x18\x01R\x04name\x12%\n" +
+	"\x0eschema_version\x18\x03 \x01(\rR\rschemaVersion\x12\x1a\n" +
+	"\x05event\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x05R\x05event\x12\x1c\n" +
+	"\x06detail\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x05R\x06detail\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"S\n" +
 	"\x0fSchemaViolation\x12\x12\n" +
@@ -3382,6 +3382,7 @@ func file_bascule_v1_schemas_proto_init() {
 	if File_bascule_v1_schemas_proto != nil {
 		return
 	}
+	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_policy_warning_proto_init()
 	file_bascule_v1_schemas_proto_msgTypes[5].OneofWrappers = []any{}

@@ -1105,7 +1105,7 @@ var File_bascule_v1_service_destinations_proto protoreflect.FileDescriptor
 const file_bascule_v1_service_destinations_proto_rawDesc = "" +
 	"\n" +
 	"%bascule/v1/service_destinations.proto\x12\n" +
-	"bascule.v1\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe8\x04\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe8\x04\n" +
 	"\x12ServiceDestination\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\x06 \x01(\tR\x03arn\x12 \n" +
@@ -1125,54 +1125,54 @@ const file_bascule_v1_service_destinations_proto_rawDesc = "" +
 	"routingKey\x12?\n" +
 	"\rcreation_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\x12H\n" +
 	"\x12last_modified_time\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\"\x9c\x04\n" +
-	"\x1fCreateServiceDestinationRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\x12%\n" +
-	"\x0econnection_arn\x18\x03 \x01(\tR\rconnectionArn\x12\x1c\n" +
-	"\taddresses\x18\x04 \x03(\tR\taddresses\x12\x1c\n" +
-	"\tplaintext\x18\x05 \x01(\bR\tplaintext\x12\x14\n" +
-	"\x05topic\x18\x14 \x01(\tR\x05topic\x12\x10\n" +
-	"\x03key\x18\x15 \x01(\tR\x03key\x12E\n" +
-	"\x0esasl_mechanism\x18\x16 \x01(\x0e2\x1e.bascule.v1.KafkaSaslMechanismR\rsaslMechanism\x12\x18\n" +
-	"\asubject\x18\x1e \x01(\tR\asubject\x12\x16\n" +
-	"\x06stream\x18\x1f \x01(\tR\x06stream\x12\x1b\n" +
-	"\ttls_first\x18  \x01(\bR\btlsFirst\x12!\n" +
-	"\fvirtual_host\x18( \x01(\tR\vvirtualHost\x12\x1a\n" +
-	"\bexchange\x18) \x01(\tR\bexchange\x12\x1f\n" +
-	"\vrouting_key\x18* \x01(\tR\n" +
-	"routingKey\x12\x1d\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\"\xe4\x04\n" +
+	"\x1fCreateServiceDestinationRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12+\n" +
+	"\x0econnection_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\rconnectionArn\x12\"\n" +
+	"\taddresses\x18\x04 \x03(\tB\x04\xf0\xc1\x18\x02R\taddresses\x12\x1c\n" +
+	"\tplaintext\x18\x05 \x01(\bR\tplaintext\x12\x1a\n" +
+	"\x05topic\x18\x14 \x01(\tB\x04\xf0\xc1\x18\x01R\x05topic\x12\x16\n" +
+	"\x03key\x18\x15 \x01(\tB\x04\xf0\xc1\x18\x01R\x03key\x12E\n" +
+	"\x0esasl_mechanism\x18\x16 \x01(\x0e2\x1e.bascule.v1.KafkaSaslMechanismR\rsaslMechanism\x12\x1e\n" +
+	"\asubject\x18\x1e \x01(\tB\x04\xf0\xc1\x18\x01R\asubject\x12\x1c\n" +
+	"\x06stream\x18\x1f \x01(\tB\x04\xf0\xc1\x18\x01R\x06stream\x12\x1b\n" +
+	"\ttls_first\x18  \x01(\bR\btlsFirst\x12'\n" +
+	"\fvirtual_host\x18( \x01(\tB\x04\xf0\xc1\x18\x01R\vvirtualHost\x12 \n" +
+	"\bexchange\x18) \x01(\tB\x04\xf0\xc1\x18\x01R\bexchange\x12%\n" +
+	"\vrouting_key\x18* \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"routingKey\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x9e\x01\n" +
 	" CreateServiceDestinationResponse\x12U\n" +
 	"\x13service_destination\x18\x01 \x01(\v2\x1e.bascule.v1.ServiceDestinationB\x04\xd0\xc1\x18\x01R\x12serviceDestination\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"X\n" +
-	"!DescribeServiceDestinationRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"^\n" +
+	"!DescribeServiceDestinationRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"{\n" +
 	"\"DescribeServiceDestinationResponse\x12U\n" +
-	"\x13service_destination\x18\x01 \x01(\v2\x1e.bascule.v1.ServiceDestinationB\x04\xd0\xc1\x18\x01R\x12serviceDestination\"\x81\x06\n" +
-	"\x1fUpdateServiceDestinationRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x12*\n" +
-	"\x0econnection_arn\x18\x03 \x01(\tH\x01R\rconnectionArn\x88\x01\x01\x12\x1c\n" +
-	"\taddresses\x18\x04 \x03(\tR\taddresses\x12!\n" +
-	"\tplaintext\x18\x05 \x01(\bH\x02R\tplaintext\x88\x01\x01\x12\x19\n" +
-	"\x05topic\x18\x14 \x01(\tH\x03R\x05topic\x88\x01\x01\x12\x15\n" +
-	"\x03key\x18\x15 \x01(\tH\x04R\x03key\x88\x01\x01\x12J\n" +
-	"\x0esasl_mechanism\x18\x16 \x01(\x0e2\x1e.bascule.v1.KafkaSaslMechanismH\x05R\rsaslMechanism\x88\x01\x01\x12\x1d\n" +
-	"\asubject\x18\x1e \x01(\tH\x06R\asubject\x88\x01\x01\x12\x1b\n" +
-	"\x06stream\x18\x1f \x01(\tH\aR\x06stream\x88\x01\x01\x12 \n" +
-	"\ttls_first\x18  \x01(\bH\bR\btlsFirst\x88\x01\x01\x12&\n" +
-	"\fvirtual_host\x18( \x01(\tH\tR\vvirtualHost\x88\x01\x01\x12\x1f\n" +
-	"\bexchange\x18) \x01(\tH\n" +
-	"R\bexchange\x88\x01\x01\x12$\n" +
-	"\vrouting_key\x18* \x01(\tH\vR\n" +
-	"routingKey\x88\x01\x01\x12\x1d\n" +
+	"\x13service_destination\x18\x01 \x01(\v2\x1e.bascule.v1.ServiceDestinationB\x04\xd0\xc1\x18\x01R\x12serviceDestination\"\xc9\x06\n" +
+	"\x1fUpdateServiceDestinationRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x120\n" +
+	"\x0econnection_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\rconnectionArn\x88\x01\x01\x12\"\n" +
+	"\taddresses\x18\x04 \x03(\tB\x04\xf0\xc1\x18\x02R\taddresses\x12!\n" +
+	"\tplaintext\x18\x05 \x01(\bH\x02R\tplaintext\x88\x01\x01\x12\x1f\n" +
+	"\x05topic\x18\x14 \x01(\tB\x04\xf0\xc1\x18\x01H\x03R\x05topic\x88\x01\x01\x12\x1b\n" +
+	"\x03key\x18\x15 \x01(\tB\x04\xf0\xc1\x18\x01H\x04R\x03key\x88\x01\x01\x12J\n" +
+	"\x0esasl_mechanism\x18\x16 \x01(\x0e2\x1e.bascule.v1.KafkaSaslMechanismH\x05R\rsaslMechanism\x88\x01\x01\x12#\n" +
+	"\asubject\x18\x1e \x01(\tB\x04\xf0\xc1\x18\x01H\x06R\asubject\x88\x01\x01\x12!\n" +
+	"\x06stream\x18\x1f \x01(\tB\x04\xf0\xc1\x18\x01H\aR\x06stream\x88\x01\x01\x12 \n" +
+	"\ttls_first\x18  \x01(\bH\bR\btlsFirst\x88\x01\x01\x12,\n" +
+	"\fvirtual_host\x18( \x01(\tB\x04\xf0\xc1\x18\x01H\tR\vvirtualHost\x88\x01\x01\x12%\n" +
+	"\bexchange\x18) \x01(\tB\x04\xf0\xc1\x18\x01H\n" +
+	"R\bexchange\x88\x01\x01\x12*\n" +
+	"\vrouting_key\x18* \x01(\tB\x04\xf0\xc1\x18\x01H\vR\n" +
+	"routingKey\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\x11\n" +
 	"\x0f_connection_arnB\f\n" +
@@ -1191,24 +1191,24 @@ const file_bascule_v1_service_destinations_proto_rawDesc = "" +
 	"\f_routing_key\"\x9e\x01\n" +
 	" UpdateServiceDestinationResponse\x12U\n" +
 	"\x13service_destination\x18\x01 \x01(\v2\x1e.bascule.v1.ServiceDestinationB\x04\xd0\xc1\x18\x01R\x12serviceDestination\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"y\n" +
-	"\x1fDeleteServiceDestinationRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x85\x01\n" +
+	"\x1fDeleteServiceDestinationRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"x\n" +
 	" DeleteServiceDestinationResponse\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xdf\x01\n" +
-	"\x1eListServiceDestinationsRequest\x12\x1f\n" +
-	"\vname_prefix\x18\x01 \x01(\tR\n" +
-	"namePrefix\x12%\n" +
-	"\x0econnection_arn\x18\x02 \x01(\tR\rconnectionArn\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xef\x01\n" +
+	"\x1eListServiceDestinationsRequest\x12%\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"namePrefix\x12+\n" +
+	"\x0econnection_arn\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\rconnectionArn\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\xab\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\xab\x01\n" +
 	"\x1fListServiceDestinationsResponse\x12Q\n" +
 	"\x14service_destinations\x18\x01 \x03(\v2\x1e.bascule.v1.ServiceDestinationR\x13serviceDestinations\x125\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken*\xaa\x01\n" +
@@ -1287,6 +1287,7 @@ func file_bascule_v1_service_destinations_proto_init() {
 	if File_bascule_v1_service_destinations_proto != nil {
 		return
 	}
+	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_warning_proto_init()
 	file_bascule_v1_service_destinations_proto_msgTypes[5].OneofWrappers = []any{}

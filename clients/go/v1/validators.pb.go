@@ -977,7 +977,7 @@ var File_bascule_v1_validators_proto protoreflect.FileDescriptor
 const file_bascule_v1_validators_proto_rawDesc = "" +
 	"\n" +
 	"\x1bbascule/v1/validators.proto\x12\n" +
-	"bascule.v1\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xee\x04\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xee\x04\n" +
 	"\tValidator\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\x14 \x01(\tR\x03arn\x12 \n" +
@@ -997,46 +997,46 @@ const file_bascule_v1_validators_proto_rawDesc = "" +
 	"\x12last_modified_time\x18\x1b \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe6\x03\n" +
-	"\x16CreateValidatorRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\"\n" +
-	"\revent_bus_arn\x18\x03 \x01(\tR\veventBusArn\x12\x16\n" +
-	"\x06source\x18\x04 \x01(\tR\x06source\x12\x1f\n" +
-	"\vdetail_type\x18\x05 \x01(\tR\n" +
-	"detailType\x12\x1d\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x96\x04\n" +
+	"\x16CreateValidatorRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12(\n" +
+	"\revent_bus_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\veventBusArn\x12\x1c\n" +
+	"\x06source\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\x06source\x12%\n" +
+	"\vdetail_type\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"detailType\x12#\n" +
 	"\n" +
-	"schema_arn\x18\x06 \x01(\tR\tschemaArn\x12+\n" +
+	"schema_arn\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x01R\tschemaArn\x12+\n" +
 	"\x0eschema_version\x18\a \x01(\rB\x04\xd8\xc1\x18\x01R\rschemaVersion\x12.\n" +
-	"\x04mode\x18\b \x01(\x0e2\x1a.bascule.v1.ValidationModeR\x04mode\x12@\n" +
-	"\x04tags\x18\x11 \x03(\v2,.bascule.v1.CreateValidatorRequest.TagsEntryR\x04tags\x12\x1d\n" +
+	"\x04mode\x18\b \x01(\x0e2\x1a.bascule.v1.ValidationModeR\x04mode\x12F\n" +
+	"\x04tags\x18\x11 \x03(\v2,.bascule.v1.CreateValidatorRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"y\n" +
 	"\x17CreateValidatorResponse\x129\n" +
 	"\tvalidator\x18\x01 \x01(\v2\x15.bascule.v1.ValidatorB\x04\xd0\xc1\x18\x01R\tvalidator\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"O\n" +
-	"\x18DescribeValidatorRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"U\n" +
+	"\x18DescribeValidatorRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"V\n" +
 	"\x19DescribeValidatorResponse\x129\n" +
-	"\tvalidator\x18\x01 \x01(\v2\x15.bascule.v1.ValidatorB\x04\xd0\xc1\x18\x01R\tvalidator\"\xb5\x03\n" +
-	"\x16UpdateValidatorRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x12\x1b\n" +
-	"\x06source\x18\x04 \x01(\tH\x01R\x06source\x88\x01\x01\x12$\n" +
-	"\vdetail_type\x18\x05 \x01(\tH\x02R\n" +
-	"detailType\x88\x01\x01\x12\"\n" +
+	"\tvalidator\x18\x01 \x01(\v2\x15.bascule.v1.ValidatorB\x04\xd0\xc1\x18\x01R\tvalidator\"\xd9\x03\n" +
+	"\x16UpdateValidatorRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12!\n" +
+	"\x06source\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\x06source\x88\x01\x01\x12*\n" +
+	"\vdetail_type\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x01H\x02R\n" +
+	"detailType\x88\x01\x01\x12(\n" +
 	"\n" +
-	"schema_arn\x18\x06 \x01(\tH\x03R\tschemaArn\x88\x01\x01\x12*\n" +
+	"schema_arn\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x01H\x03R\tschemaArn\x88\x01\x01\x12*\n" +
 	"\x0eschema_version\x18\a \x01(\rH\x04R\rschemaVersion\x88\x01\x01\x123\n" +
-	"\x04mode\x18\b \x01(\x0e2\x1a.bascule.v1.ValidationModeH\x05R\x04mode\x88\x01\x01\x12\x1d\n" +
+	"\x04mode\x18\b \x01(\x0e2\x1a.bascule.v1.ValidationModeH\x05R\x04mode\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\t\n" +
 	"\a_sourceB\x0e\n" +
@@ -1046,25 +1046,25 @@ const file_bascule_v1_validators_proto_rawDesc = "" +
 	"\x05_mode\"y\n" +
 	"\x17UpdateValidatorResponse\x129\n" +
 	"\tvalidator\x18\x01 \x01(\v2\x15.bascule.v1.ValidatorB\x04\xd0\xc1\x18\x01R\tvalidator\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"p\n" +
-	"\x16DeleteValidatorRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"|\n" +
+	"\x16DeleteValidatorRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\">\n" +
 	"\x17DeleteValidatorResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xf2\x01\n" +
-	"\x15ListValidatorsRequest\x12\x1f\n" +
-	"\vname_prefix\x18\x01 \x01(\tR\n" +
-	"namePrefix\x12\"\n" +
-	"\revent_bus_arn\x18\x02 \x01(\tR\veventBusArn\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x88\x02\n" +
+	"\x15ListValidatorsRequest\x12%\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"namePrefix\x12(\n" +
+	"\revent_bus_arn\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\veventBusArn\x12#\n" +
 	"\n" +
-	"schema_arn\x18\x03 \x01(\tR\tschemaArn\x12\x1f\n" +
+	"schema_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\tschemaArn\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\x86\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x86\x01\n" +
 	"\x16ListValidatorsResponse\x125\n" +
 	"\n" +
 	"validators\x18\x01 \x03(\v2\x15.bascule.v1.ValidatorR\n" +
@@ -1149,6 +1149,7 @@ func file_bascule_v1_validators_proto_init() {
 	if File_bascule_v1_validators_proto != nil {
 		return
 	}
+	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_validators_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}

@@ -1560,7 +1560,7 @@ var File_bascule_v1_webhook_sources_proto protoreflect.FileDescriptor
 const file_bascule_v1_webhook_sources_proto_rawDesc = "" +
 	"\n" +
 	" bascule/v1/webhook_sources.proto\x12\n" +
-	"bascule.v1\x1a\x15bascule/v1/json.proto\x1a\x17bascule/v1/secret.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xab\v\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x17bascule/v1/secret.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xab\v\n" +
 	"\rWebhookSource\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18( \x01(\tR\x03arn\x12\x12\n" +
@@ -1597,40 +1597,39 @@ const file_bascule_v1_webhook_sources_proto_rawDesc = "" +
 	"\x12last_modified_time\x18, \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa9\n" +
-	"\n" +
-	"\x1aCreateWebhookSourceRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\"\n" +
-	"\revent_bus_arn\x18\x03 \x01(\tR\veventBusArn\x12\x16\n" +
-	"\x06source\x18\x04 \x01(\tR\x06source\x121\n" +
-	"\x06preset\x18\x05 \x01(\x0e2\x19.bascule.v1.WebhookPresetR\x06preset\x12(\n" +
-	"\x10detail_type_from\x18\x06 \x01(\tR\x0edetailTypeFrom\x12\x1f\n" +
-	"\vdetail_type\x18\a \x01(\tR\n" +
-	"detailType\x12%\n" +
-	"\x0ecopied_headers\x18\b \x01(\tR\rcopiedHeaders\x12\x16\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x89\v\n" +
+	"\x1aCreateWebhookSourceRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12(\n" +
+	"\revent_bus_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\veventBusArn\x12\x1c\n" +
+	"\x06source\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\x06source\x121\n" +
+	"\x06preset\x18\x05 \x01(\x0e2\x19.bascule.v1.WebhookPresetR\x06preset\x12.\n" +
+	"\x10detail_type_from\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x01R\x0edetailTypeFrom\x12%\n" +
+	"\vdetail_type\x18\a \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"detailType\x12+\n" +
+	"\x0ecopied_headers\x18\b \x01(\tB\x04\xf0\xc1\x18\x01R\rcopiedHeaders\x12\x16\n" +
 	"\x06paused\x18\t \x01(\bR\x06paused\x12;\n" +
 	"\x17max_requests_per_second\x18\n" +
 	" \x01(\rB\x04\xd8\xc1\x18\x01R\x14maxRequestsPerSecond\x12*\n" +
 	"\x0emax_body_bytes\x18\v \x01(\rB\x04\xd8\xc1\x18\x01R\fmaxBodyBytes\x121\n" +
 	"\x11tolerance_seconds\x18\f \x01(\rB\x04\xd8\xc1\x18\x01R\x10toleranceSeconds\x129\n" +
 	"\x15deduplication_seconds\x18\r \x01(\rB\x04\xd8\xc1\x18\x01R\x14deduplicationSeconds\x121\n" +
-	"\x14strict_deduplication\x18\x1e \x01(\bR\x13strictDeduplication\x12)\n" +
-	"\x10signature_header\x18\x14 \x01(\tR\x0fsignatureHeader\x12)\n" +
-	"\x10signature_prefix\x18\x15 \x01(\tR\x0fsignaturePrefix\x12/\n" +
-	"\x13signature_delimiter\x18\x16 \x01(\tR\x12signatureDelimiter\x12J\n" +
+	"\x14strict_deduplication\x18\x1e \x01(\bR\x13strictDeduplication\x12/\n" +
+	"\x10signature_header\x18\x14 \x01(\tB\x04\xf0\xc1\x18\x01R\x0fsignatureHeader\x12/\n" +
+	"\x10signature_prefix\x18\x15 \x01(\tB\x04\xf0\xc1\x18\x01R\x0fsignaturePrefix\x125\n" +
+	"\x13signature_delimiter\x18\x16 \x01(\tB\x04\xf0\xc1\x18\x01R\x12signatureDelimiter\x12J\n" +
 	"\x12signature_encoding\x18\x17 \x01(\x0e2\x1b.bascule.v1.WebhookEncodingR\x11signatureEncoding\x12:\n" +
-	"\talgorithm\x18\x18 \x01(\x0e2\x1c.bascule.v1.WebhookAlgorithmR\talgorithm\x12\x1f\n" +
-	"\vsigned_text\x18\x19 \x01(\tR\n" +
-	"signedText\x12)\n" +
-	"\x10timestamp_header\x18\x1a \x01(\tR\x0ftimestampHeader\x12)\n" +
-	"\x10timestamp_prefix\x18\x1b \x01(\tR\x0ftimestampPrefix\x12D\n" +
-	"\x0fsecret_encoding\x18\x1c \x01(\x0e2\x1b.bascule.v1.WebhookEncodingR\x0esecretEncoding\x12\x17\n" +
-	"\aid_from\x18\x1d \x01(\tR\x06idFrom\x12*\n" +
-	"\x06secret\x18\x10 \x01(\v2\x12.bascule.v1.SecretR\x06secret\x12D\n" +
-	"\x04tags\x18\x11 \x03(\v20.bascule.v1.CreateWebhookSourceRequest.TagsEntryR\x04tags\x12\x1d\n" +
+	"\talgorithm\x18\x18 \x01(\x0e2\x1c.bascule.v1.WebhookAlgorithmR\talgorithm\x12%\n" +
+	"\vsigned_text\x18\x19 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"signedText\x12/\n" +
+	"\x10timestamp_header\x18\x1a \x01(\tB\x04\xf0\xc1\x18\x01R\x0ftimestampHeader\x12/\n" +
+	"\x10timestamp_prefix\x18\x1b \x01(\tB\x04\xf0\xc1\x18\x01R\x0ftimestampPrefix\x12D\n" +
+	"\x0fsecret_encoding\x18\x1c \x01(\x0e2\x1b.bascule.v1.WebhookEncodingR\x0esecretEncoding\x12\x1d\n" +
+	"\aid_from\x18\x1d \x01(\tB\x04\xf0\xc1\x18\x01R\x06idFrom\x12*\n" +
+	"\x06secret\x18\x10 \x01(\v2\x12.bascule.v1.SecretR\x06secret\x12J\n" +
+	"\x04tags\x18\x11 \x03(\v20.bascule.v1.CreateWebhookSourceRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -1638,23 +1637,23 @@ const file_bascule_v1_webhook_sources_proto_rawDesc = "" +
 	"\x1bCreateWebhookSourceResponse\x12F\n" +
 	"\x0ewebhook_source\x18\x01 \x01(\v2\x19.bascule.v1.WebhookSourceB\x04\xd0\xc1\x18\x01R\rwebhookSource\x12*\n" +
 	"\x06secret\x18\x02 \x01(\v2\x12.bascule.v1.SecretR\x06secret\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"S\n" +
-	"\x1cDescribeWebhookSourceRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"Y\n" +
+	"\x1cDescribeWebhookSourceRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"g\n" +
 	"\x1dDescribeWebhookSourceResponse\x12F\n" +
-	"\x0ewebhook_source\x18\x01 \x01(\v2\x19.bascule.v1.WebhookSourceB\x04\xd0\xc1\x18\x01R\rwebhookSource\"\x92\x0e\n" +
-	"\x1aUpdateWebhookSourceRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x12'\n" +
-	"\revent_bus_arn\x18\x03 \x01(\tH\x01R\veventBusArn\x88\x01\x01\x12\x1b\n" +
-	"\x06source\x18\x04 \x01(\tH\x02R\x06source\x88\x01\x01\x126\n" +
-	"\x06preset\x18\x05 \x01(\x0e2\x19.bascule.v1.WebhookPresetH\x03R\x06preset\x88\x01\x01\x12-\n" +
-	"\x10detail_type_from\x18\x06 \x01(\tH\x04R\x0edetailTypeFrom\x88\x01\x01\x12$\n" +
-	"\vdetail_type\x18\a \x01(\tH\x05R\n" +
-	"detailType\x88\x01\x01\x12*\n" +
-	"\x0ecopied_headers\x18\b \x01(\tH\x06R\rcopiedHeaders\x88\x01\x01\x12\x1b\n" +
+	"\x0ewebhook_source\x18\x01 \x01(\v2\x19.bascule.v1.WebhookSourceB\x04\xd0\xc1\x18\x01R\rwebhookSource\"\xec\x0e\n" +
+	"\x1aUpdateWebhookSourceRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12-\n" +
+	"\revent_bus_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\veventBusArn\x88\x01\x01\x12!\n" +
+	"\x06source\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01H\x02R\x06source\x88\x01\x01\x126\n" +
+	"\x06preset\x18\x05 \x01(\x0e2\x19.bascule.v1.WebhookPresetH\x03R\x06preset\x88\x01\x01\x123\n" +
+	"\x10detail_type_from\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x01H\x04R\x0edetailTypeFrom\x88\x01\x01\x12*\n" +
+	"\vdetail_type\x18\a \x01(\tB\x04\xf0\xc1\x18\x01H\x05R\n" +
+	"detailType\x88\x01\x01\x120\n" +
+	"\x0ecopied_headers\x18\b \x01(\tB\x04\xf0\xc1\x18\x01H\x06R\rcopiedHeaders\x88\x01\x01\x12\x1b\n" +
 	"\x06paused\x18\t \x01(\bH\aR\x06paused\x88\x01\x01\x12:\n" +
 	"\x17max_requests_per_second\x18\n" +
 	" \x01(\rH\bR\x14maxRequestsPerSecond\x88\x01\x01\x12)\n" +
@@ -1662,22 +1661,22 @@ const file_bascule_v1_webhook_sources_proto_rawDesc = "" +
 	"\x11tolerance_seconds\x18\f \x01(\rH\n" +
 	"R\x10toleranceSeconds\x88\x01\x01\x128\n" +
 	"\x15deduplication_seconds\x18\r \x01(\rH\vR\x14deduplicationSeconds\x88\x01\x01\x126\n" +
-	"\x14strict_deduplication\x18\x1e \x01(\bH\fR\x13strictDeduplication\x88\x01\x01\x12.\n" +
-	"\x10signature_header\x18\x14 \x01(\tH\rR\x0fsignatureHeader\x88\x01\x01\x12.\n" +
-	"\x10signature_prefix\x18\x15 \x01(\tH\x0eR\x0fsignaturePrefix\x88\x01\x01\x124\n" +
-	"\x13signature_delimiter\x18\x16 \x01(\tH\x0fR\x12signatureDelimiter\x88\x01\x01\x12O\n" +
+	"\x14strict_deduplication\x18\x1e \x01(\bH\fR\x13strictDeduplication\x88\x01\x01\x124\n" +
+	"\x10signature_header\x18\x14 \x01(\tB\x04\xf0\xc1\x18\x01H\rR\x0fsignatureHeader\x88\x01\x01\x124\n" +
+	"\x10signature_prefix\x18\x15 \x01(\tB\x04\xf0\xc1\x18\x01H\x0eR\x0fsignaturePrefix\x88\x01\x01\x12:\n" +
+	"\x13signature_delimiter\x18\x16 \x01(\tB\x04\xf0\xc1\x18\x01H\x0fR\x12signatureDelimiter\x88\x01\x01\x12O\n" +
 	"\x12signature_encoding\x18\x17 \x01(\x0e2\x1b.bascule.v1.WebhookEncodingH\x10R\x11signatureEncoding\x88\x01\x01\x12?\n" +
-	"\talgorithm\x18\x18 \x01(\x0e2\x1c.bascule.v1.WebhookAlgorithmH\x11R\talgorithm\x88\x01\x01\x12$\n" +
-	"\vsigned_text\x18\x19 \x01(\tH\x12R\n" +
-	"signedText\x88\x01\x01\x12.\n" +
-	"\x10timestamp_header\x18\x1a \x01(\tH\x13R\x0ftimestampHeader\x88\x01\x01\x12.\n" +
-	"\x10timestamp_prefix\x18\x1b \x01(\tH\x14R\x0ftimestampPrefix\x88\x01\x01\x12I\n" +
-	"\x0fsecret_encoding\x18\x1c \x01(\x0e2\x1b.bascule.v1.WebhookEncodingH\x15R\x0esecretEncoding\x88\x01\x01\x12\x1c\n" +
-	"\aid_from\x18\x1d \x01(\tH\x16R\x06idFrom\x88\x01\x01\x12*\n" +
+	"\talgorithm\x18\x18 \x01(\x0e2\x1c.bascule.v1.WebhookAlgorithmH\x11R\talgorithm\x88\x01\x01\x12*\n" +
+	"\vsigned_text\x18\x19 \x01(\tB\x04\xf0\xc1\x18\x01H\x12R\n" +
+	"signedText\x88\x01\x01\x124\n" +
+	"\x10timestamp_header\x18\x1a \x01(\tB\x04\xf0\xc1\x18\x01H\x13R\x0ftimestampHeader\x88\x01\x01\x124\n" +
+	"\x10timestamp_prefix\x18\x1b \x01(\tB\x04\xf0\xc1\x18\x01H\x14R\x0ftimestampPrefix\x88\x01\x01\x12I\n" +
+	"\x0fsecret_encoding\x18\x1c \x01(\x0e2\x1b.bascule.v1.WebhookEncodingH\x15R\x0esecretEncoding\x88\x01\x01\x12\"\n" +
+	"\aid_from\x18\x1d \x01(\tB\x04\xf0\xc1\x18\x01H\x16R\x06idFrom\x88\x01\x01\x12*\n" +
 	"\x06secret\x18\x10 \x01(\v2\x12.bascule.v1.SecretR\x06secret\x12;\n" +
-	"\x17previous_secret_seconds\x18\x12 \x01(\rH\x17R\x15previousSecretSeconds\x88\x01\x01\x12\x1d\n" +
+	"\x17previous_secret_seconds\x18\x12 \x01(\rH\x17R\x15previousSecretSeconds\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\x10\n" +
 	"\x0e_event_bus_arnB\t\n" +
@@ -1707,23 +1706,23 @@ const file_bascule_v1_webhook_sources_proto_rawDesc = "" +
 	"\x18_previous_secret_seconds\"\x8a\x01\n" +
 	"\x1bUpdateWebhookSourceResponse\x12F\n" +
 	"\x0ewebhook_source\x18\x01 \x01(\v2\x19.bascule.v1.WebhookSourceB\x04\xd0\xc1\x18\x01R\rwebhookSource\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"t\n" +
-	"\x1aDeleteWebhookSourceRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x80\x01\n" +
+	"\x1aDeleteWebhookSourceRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"B\n" +
 	"\x1bDeleteWebhookSourceResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xd7\x01\n" +
-	"\x19ListWebhookSourcesRequest\x12\x1f\n" +
-	"\vname_prefix\x18\x01 \x01(\tR\n" +
-	"namePrefix\x12\"\n" +
-	"\revent_bus_arn\x18\x02 \x01(\tR\veventBusArn\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xe7\x01\n" +
+	"\x19ListWebhookSourcesRequest\x12%\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"namePrefix\x12(\n" +
+	"\revent_bus_arn\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\veventBusArn\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x12,\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\tpageToken\"\x97\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x97\x01\n" +
 	"\x1aListWebhookSourcesResponse\x12B\n" +
 	"\x0fwebhook_sources\x18\x01 \x03(\v2\x19.bascule.v1.WebhookSourceR\x0ewebhookSources\x125\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken*\xb8\x01\n" +
@@ -1831,6 +1830,7 @@ func file_bascule_v1_webhook_sources_proto_init() {
 	if File_bascule_v1_webhook_sources_proto != nil {
 		return
 	}
+	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_secret_proto_init()
 	file_bascule_v1_webhook_sources_proto_msgTypes[5].OneofWrappers = []any{}

@@ -122,9 +122,9 @@ impl AwsSink {
             Ok(_) => Err(garbled()),
             Err(outcome) if is_refused(&outcome, DeadLetterCode::NoPermissions) => Err(match probe.optional_action {
                 // Credentials that may only send can still deliver, so the target's health is unknown.
-                Some(action) => AttemptOutcome::Postponed {
-                    message: format!("the service answers, but denies `{action}`, which only this check needs"),
-                },
+                Some(action) => AttemptOutcome::postponed(format!(
+                    "the service answers, but denies `{action}`, which only this check needs"
+                )),
                 None => outcome,
             }),
             Err(outcome) => Err(outcome),

@@ -41,7 +41,7 @@ impl Part {
     fn refusal(&self, now: BootMillis) -> Option<AttemptOutcome> {
         let is_silent = now.since(self.since) >= SILENCE_MS.max(self.usual_ms.saturating_mul(2));
         let message = "earlier events for the same broker, subject or routing key have no answer yet";
-        (is_silent || self.has_timed_out).then(|| AttemptOutcome::Postponed { message: message.to_owned() })
+        (is_silent || self.has_timed_out).then(|| AttemptOutcome::postponed(message))
     }
 }
 

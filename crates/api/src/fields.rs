@@ -100,6 +100,12 @@ impl Fields {
         self.field(name).is_some()
     }
 
+    /// Whether the field holds one message, and not a list or a scalar.
+    #[must_use]
+    pub fn is_single_message(&self, name: &str) -> bool {
+        self.field(name).is_some_and(|field| field.kind().as_message().is_some() && !field.is_list() && !field.is_map())
+    }
+
     /// Sets a string, if the message has such a field.
     pub fn set_text(&mut self, name: &str, text: String) {
         self.set(name, Value::String(text));

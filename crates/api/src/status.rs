@@ -7,6 +7,9 @@ use std::time::Duration;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
+use bascule_model::cause::Cause;
+use bascule_model::older_sentences;
+
 use crate::error::Error;
 use crate::limits::{
     DETAIL_TEXT_MAX_BYTES, DETAILS_TEXT_MAX_BYTES, MESSAGE_TEXT_MAX_BYTES, METADATA_MAX_COUNT, VIOLATIONS_MAX_COUNT,
@@ -21,6 +24,10 @@ use crate::reasons::{DOMAIN, Reason};
 pub struct Refusal {
     /// The reason, with its code and AWS error.
     pub reason: Reason,
+    /// The exact cause, if some code acts on it. On the wire it is the metadata `cause`.
+    pub cause: Option<Cause>,
+    /// How the message is built. It is not sent.
+    pub form: MessageForm,
     /// The human-readable message, truncated to 512 bytes on the wire.
     pub message: String,
     /// The variable parts of the message: keys `[a-z][a-zA-Z0-9_-]*`, at most 16 pairs on the wire.
@@ -35,6 +42,23 @@ pub struct Refusal {
     pub retry_after: Option<Duration>,
     /// The id of the call in the audit log, as `google.rpc.RequestInfo`.
     pub request_id: Option<String>,
+}
+
+/// The key of the cause in the metadata.
+const CAUSE: &str = "cause";
+
+/// How a message is built, for endpoints that word it differently.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum MessageForm {
+    /// Any text.
+    Free,
+    /// It says that the field in the metadata is refused, and why.
+    Field,
+    /// It says that the principal in the metadata may not take the action on the resource.
+    Denial {
+        /// The end of the message.
+        why: Box<str>,
+    },
 }
 
 /// An invalid field or an exceeded quota.
@@ -60,6 +84,8 @@ impl Refusal {
     pub fn new(reason: Reason, message: impl Into<String>) -> Self {
         Self {
             reason,
+            cause: None,
+            form: MessageForm::Free,
             message: message.into(),
             metadata: BTreeMap::new(),
             fields: Vec::new(),
@@ -68,6 +94,13 @@ impl Refusal {
             retry_after: None,
             request_id: None,
         }
+    }
+
+    /// Sets the cause.
+    #[must_use]
+    pub fn because(mut self, cause: impl Into<Option<Cause>>) -> Self {
+        self.cause = cause.into();
+        self
     }
 
     /// Adds a metadata pair.
@@ -130,7 +163,8 @@ impl Refusal {
         let message = truncate(&self.message, MESSAGE_TEXT_MAX_BYTES);
         // The message is sent twice: in its own header and inside the details.
         room.0 -= 2 * message.len();
-        let pairs = self.metadata.iter().take(METADATA_MAX_COUNT);
+        let cause = self.cause.map(|cause| (CAUSE.to_owned(), cause.name().to_owned()));
+        let pairs = cause.iter().map(|(key, name)| (key, name)).chain(&self.metadata).take(METADATA_MAX_COUNT);
         let pairs = pairs.map_while(|(key, value)| room.take([key, value]).map(|[key, value]| (key, value)));
         details.set_error_info(self.reason.name(), DOMAIN, pairs.collect::<HashMap<_, _>>());
         if let Some([kind, name]) = self.resource.as_ref().and_then(|it| room.take([&it.kind, &it.name])) {
@@ -160,6 +194,7 @@ impl Refusal {
         let reason = Reason::from_name(&info.reason).filter(|r| r.code() == status.code()).ok_or_else(foreign)?;
         let mut refusal = Self::new(reason, status.message());
         refusal.metadata = info.metadata.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
+        refusal.cause = older_sentences::cause(&refusal.metadata.remove(CAUSE).unwrap_or_default(), &refusal.message);
         for field in details.bad_request().map(|bad| bad.field_violations.as_slice()).unwrap_or_default() {
             refusal = refusal.with_field(&field.field, &field.description);
         }
@@ -230,6 +265,7 @@ mod tests {
 
     fn full(reason: Reason) -> Refusal {
         Refusal::new(reason, "field `entries[2].detail` is no object")
+            .because(Cause::NotJson)
             .with_metadata("field", "entries[2].detail")
             .with_metadata("limit", "10")
             .with_field("entries[2].detail", "detail is no object")

@@ -3,7 +3,7 @@
 use http::{HeaderValue, StatusCode};
 
 use bascule_api::reasons::Reason;
-use bascule_api::status::Refusal;
+use bascule_api::status::{MessageForm, Refusal};
 use bascule_model::secret_scan;
 
 use crate::service::{Request, Response, respond};
@@ -48,25 +48,23 @@ impl From<Refusal> for AwsError {
     }
 }
 
-impl AwsError {
-    /// The message, with a denial in the words that all services of AWS use. Tools read the action from them.
-    fn aws_message(&self) -> String {
-        let reworded = || {
-            let (principal, rest) = self.message.strip_prefix('`')?.split_once("` may not ")?;
-            let (action, rest) = rest.split_once(" on `")?;
-            let (resource, why) = rest.split_once("`: ")?;
-            Some(format!(
-                "User: {principal} is not authorized to perform: {action} on resource: {resource} because {why}"
-            ))
-        };
-        reworded().unwrap_or_else(|| self.message.clone())
+/// Words a denial as all services of AWS do. Tools read the action from that.
+pub(crate) fn reword_denial(mut refusal: Refusal) -> Refusal {
+    if let MessageForm::Denial { why } = &refusal.form {
+        let [principal, action, resource] =
+            ["principal", "action", "resource"].map(|key| refusal.metadata.get(key).map_or("", String::as_str));
+        refusal.message =
+            format!("User: {principal} is not authorized to perform: {action} on resource: {resource} because {why}");
     }
+    refusal
+}
 
+impl AwsError {
     /// The response, in the protocol of the request. `namespace` is the XML namespace of the service.
     pub(crate) fn render(&self, request: &Request, namespace: &str, request_id: &str) -> Response {
         let (mut status, query_code) = (self.status, self.query_code.unwrap_or(self.code));
         let is_sqs_json = request.target("AmazonSQS").is_some();
-        let message = secret_scan::redact(&self.aws_message()).into_owned();
+        let message = secret_scan::redact(&self.message).into_owned();
         let fault = if status < 500 { "Sender" } else { "Receiver" };
         let as_json = crate::sqs::query_error_as_json(request, namespace, [fault, query_code, &message], request_id);
         let mut response = if let Some(response) = as_json {

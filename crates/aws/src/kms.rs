@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1;
+use bascule_model::cause::Cause;
 
 use crate::errors::AwsError;
 use crate::query::{Params, excerpt};
@@ -135,7 +136,7 @@ fn translate(refusal: Refusal) -> AwsError {
         Reason::ResourceNotFound => (400, "NotFoundException"),
         Reason::ResourceAlreadyExists => (400, "AlreadyExistsException"),
         Reason::ValidationFailed if refusal.metadata.contains_key(ALIAS_AS_KEY) => (400, "InvalidArnException"),
-        Reason::InvalidState if refusal.message.ends_with("enable it first") => (400, "DisabledException"),
+        Reason::InvalidState if refusal.cause == Some(Cause::KeyDisabled) => (400, "DisabledException"),
         Reason::InvalidState => (400, "KMSInvalidStateException"),
         Reason::PageTokenInvalid => (400, "InvalidMarkerException"),
         Reason::PolicyInvalid => (400, "MalformedPolicyDocumentException"),

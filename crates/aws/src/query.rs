@@ -35,6 +35,7 @@ pub fn excerpt(text: &str) -> String {
 /// The error for a parameter; `problem` completes the sentence "The parameter X …".
 pub fn invalid(name: &str, problem: &str) -> Refusal {
     Refusal::new(Reason::ValidationFailed, format!("The parameter {} {problem}.", excerpt(name)))
+        .with_field(name, problem)
 }
 
 /// The error for a required parameter that is absent.

@@ -12,6 +12,7 @@ use bascule_api::fields::Fields;
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1;
+use bascule_model::cause::Cause;
 use bascule_model::id;
 
 use crate::errors::AwsError;
@@ -183,7 +184,7 @@ fn translate(refusal: Refusal) -> AwsError {
     let message = match (refusal.reason, about) {
         (Reason::ResourceNotFound, Some((kind, name))) => format!("Schedule{kind} {name} does not exist."),
         (Reason::ResourceAlreadyExists, Some((kind, name))) => format!("Schedule{kind} {name} already exists."),
-        _ if refusal.message.contains("cannot be assumed by principal") => format!(
+        _ if refusal.cause == Some(Cause::RoleNotAssumable) => format!(
             "The execution role you provide must allow AWS EventBridge Scheduler to assume the role. {}",
             refusal.message
         ),

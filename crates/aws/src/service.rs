@@ -7,15 +7,18 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::{MapErr, TryFutureExt as _};
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Method};
 use opentelemetry::metrics::Counter;
 use percent_encoding::percent_decode;
 
+use bascule_api::status::Refusal;
 use bascule_ingress::signed::{ApiRequest, SignedCaller};
 use bascule_ingress::stack::{Answer, AwsOperation};
 use bascule_model::arn::Scope;
 
+use crate::errors::reword_denial;
 use crate::limits::CALL_LIMIT_MS;
 
 /// A complete HTTP response.
@@ -113,7 +116,7 @@ impl Context {
     }
 
     /// Runs any unary request of the gRPC API through the same authorization, validation and handler.
-    pub(crate) fn call<Q: ApiRequest>(&self, request: Q) -> Answer<'_, Q> {
-        self.caller.call(request, Duration::from_millis(CALL_LIMIT_MS))
+    pub(crate) fn call<Q: ApiRequest>(&self, request: Q) -> MapErr<Answer<'_, Q>, fn(Refusal) -> Refusal> {
+        self.caller.call(request, Duration::from_millis(CALL_LIMIT_MS)).map_err(reword_denial)
     }
 }

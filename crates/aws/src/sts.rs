@@ -15,8 +15,10 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_ingress::limits::{SESSION_LIMIT_SECONDS, SESSION_MIN_SECONDS};
 use bascule_ingress::signed::{RoleCredentials, TemporaryCredentials};
+use bascule_model::cause::Cause;
 
 use crate::errors::AwsError;
+use crate::errors::reword_denial;
 use crate::limits::CALL_LIMIT_MS;
 use crate::query::{Params, excerpt};
 use crate::service::{Context, Request, Response, respond};
@@ -104,13 +106,13 @@ fn to_error(refusal: Refusal) -> AwsError {
         Reason::PolicyTooLong => AwsError::new(400, "PackedPolicyTooLarge", refusal.message),
         // The bounds that all sessions have were checked before.
         _ if refusal.metadata.get("field").is_some_and(|field| field == "DurationSeconds") => {
-            let limit = match refusal.message.contains("another role") {
+            let limit = match refusal.cause == Some(Cause::RoleChaining) {
                 true => "1 hour session limit for roles assumed by role chaining",
                 false => "MaxSessionDuration set for this role",
             };
             let message = format!("The requested DurationSeconds exceeds the {limit}. Reason: {}", refusal.message);
             Refusal { message, ..refusal }.into()
         }
-        _ => refusal.into(),
+        _ => reword_denial(refusal).into(),
     }
 }

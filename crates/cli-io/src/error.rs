@@ -7,6 +7,7 @@ use bascule_api::client::retry::Repeat;
 use bascule_api::error::Error as Failure;
 use bascule_api::reasons::Reason;
 use bascule_model::ambient::NoEntropy;
+use bascule_model::cause::Cause;
 
 use crate::session::TokenLocation;
 
@@ -248,6 +249,8 @@ pub enum Error {
     EntryFailed {
         /// The error code.
         code: String,
+        /// The exact cause.
+        cause: Option<Cause>,
         /// The cluster's error message.
         message: String,
     },
@@ -411,6 +414,11 @@ impl Error {
             Self::EntryFailed { code, .. } => Reason::from_name(code),
             _ => None,
         }
+    }
+
+    /// The exact cause of the cluster's refusal, if it has one.
+    pub fn cause(&self) -> Option<Cause> {
+        if let Self::EntryFailed { cause, .. } = self { *cause } else { self.refusal()?.cause }
     }
 
     /// The cluster's refusal of a call, if this is one.

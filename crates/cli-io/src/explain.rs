@@ -17,7 +17,7 @@ use crate::error::{Error, FailedCall, Intent};
 use crate::output::record::{Record, RecordValue};
 use crate::output::{self, OutputFormat, escape_controls};
 
-mod hints;
+pub mod hints;
 mod input;
 mod settings;
 
@@ -363,7 +363,7 @@ fn refused(operation: &str, intent: Intent, refusal: &Refusal) -> ErrorReport {
         _ if reason == Reason::LimitExceeded => hints::limit(operation, &refusal.metadata).to_owned(),
         Some(it) if reason == Reason::ResourceNotFound => hints::not_found(&it.kind).to_owned(),
         Some(it) if reason == Reason::InvalidState => hints::invalid_state(&it.kind).to_owned(),
-        _ => hints::special(operation, reason, &refusal.message).unwrap_or_else(|| hints::reason(reason)).to_owned(),
+        _ => hints::special(operation, reason, refusal.cause).unwrap_or_else(|| hints::reason(reason)).to_owned(),
     };
     if let Some(wait) = refusal.retry_after {
         hint = format!("{hint}; wait {} s first", seconds(u64::try_from(wait.as_millis()).unwrap_or(u64::MAX)));

@@ -68,7 +68,7 @@ impl AttemptDetails {
             AttemptOutcome::Undecryptable => {
                 (AttemptResult::Undecryptable, None, own("the stored event cannot be decrypted"))
             }
-            AttemptOutcome::Postponed { message } => (AttemptResult::Postponed, None, own(message)),
+            AttemptOutcome::Postponed { message, .. } => (AttemptResult::Postponed, None, own(message)),
         };
         Some(Attempt {
             sequence: start.sequence.0,

@@ -13,7 +13,6 @@ mod call;
 mod connection;
 mod entrances;
 mod facts;
-mod fields;
 mod operations;
 mod outcome;
 mod parameters;

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use bascule_api::reasons::Reason;
-use bascule_api::status::Refusal;
-use bascule_model::event::{EntryCode, OVER_SIZE};
+use bascule_api::status::{MessageForm, Refusal};
+use bascule_model::cause::Cause;
+use bascule_model::event::EntryCode;
 use bascule_model::fault::{Fault, Kind};
+use bascule_model::older_sentences;
 use bascule_pattern::Invalid;
 use bascule_policy::error::InvalidPolicy;
 use bascule_policy::limits::REPEATED_VALUE_MAX_CHARS;
@@ -21,7 +23,7 @@ pub const ENCRYPTION_KEY: &str = "encryption key";
 
 /// Maps an error from model validation or the control state machine.
 pub fn fault(fault: Fault) -> Refusal {
-    let fault = crate::stored_reasons::reword(fault);
+    let fault = older_sentences::reword(fault);
     let text = fault.to_string();
     match fault {
         Fault::NotFound { kind, name } => of(Reason::ResourceNotFound, text, kind, name),
@@ -31,22 +33,22 @@ pub fn fault(fault: Fault) -> Refusal {
             .with_metadata("value", value.to_string())
             .with_metadata("max", max.to_string())
             .with_quota(limit, text),
-        Fault::Invalid { field, reason, value } => invalid(&field, &reason, &value, text),
+        Fault::Invalid { field, reason, value, cause } => invalid(&field, &reason, &value, cause, text),
         Fault::InvalidPattern { reason } => {
             let message = format!("Event pattern is not valid. Reason: {reason}");
             Refusal::new(Reason::EventPatternInvalid, message.clone()).with_field("event_pattern", message)
         }
-        Fault::InvalidState { kind, name, reason: why } => {
+        Fault::InvalidState { kind, name, cause, .. } => {
             let reason = match kind {
                 // For an archive, programs written against earlier releases expect the next reason.
-                Kind::Bus if why.contains("is used by") && !why.contains("is used by archive") => Reason::ResourceInUse,
+                Kind::Bus if cause == Some(Cause::BusInUse) => Reason::ResourceInUse,
                 Kind::Bus => Reason::BusHasRules,
                 Kind::Rule => Reason::RuleHasTargets,
                 // For these kinds, the only invalid state is being in use.
                 Kind::Connection | Kind::Resource => Reason::ResourceInUse,
                 _ => Reason::InvalidState,
             };
-            of(reason, text, kind, name)
+            of(reason, text, kind, name).because(cause)
         }
         Fault::ConcurrentModification { kind, name } => of(Reason::ConcurrentModification, text, kind, name),
         Fault::Conflict { .. } => Refusal::new(Reason::ConcurrentModification, text),
@@ -66,10 +68,10 @@ fn of(reason: Reason, text: String, kind: Kind, name: String) -> Refusal {
     Refusal::new(reason, text).with_metadata("name", name.clone()).with_resource(kind.word(), name)
 }
 
-fn invalid(field: &str, reason: &str, value: &str, text: String) -> Refusal {
+fn invalid(field: &str, reason: &str, value: &str, cause: Option<Cause>, text: String) -> Refusal {
     let code = match field {
         "ScheduleExpression" => Reason::ScheduleInvalid,
-        "Entries" if reason == OVER_SIZE => Reason::RequestTooLarge,
+        _ if cause == Some(Cause::EntriesTooLarge) => Reason::RequestTooLarge,
         _ => Reason::ValidationFailed,
     };
     // A reason that starts with a capital letter is a complete message, usually AWS's own, and gets no prefix.
@@ -80,7 +82,9 @@ fn invalid(field: &str, reason: &str, value: &str, text: String) -> Refusal {
         "" => format!("{field} is refused: {reason}"),
         _ => text,
     };
-    let refusal = Refusal::new(code, message.clone()).with_field(field, message).with_metadata("field", field);
+    let form = if own { MessageForm::Free } else { MessageForm::Field };
+    let refusal = Refusal { cause, form, ..Refusal::new(code, message.clone()) };
+    let refusal = refusal.with_field(field, message).with_metadata("field", field);
     if value.is_empty() { refusal } else { refusal.with_metadata("value", value) }
 }
 
@@ -251,13 +255,13 @@ mod tests {
 
     #[test]
     fn a_bus_in_use_keeps_the_reason_of_earlier_releases() {
-        for (why, expected) in [
-            ("can't be deleted since it has rules.", Reason::BusHasRules),
-            ("can't be deleted since it is used by archive `a`: delete that first", Reason::BusHasRules),
-            ("can't be deleted since it is used by discoverer `d`: delete that first", Reason::ResourceInUse),
+        for (cause, expected) in [
+            (Cause::BusHasRules, Reason::BusHasRules),
+            (Cause::BusHasArchive, Reason::BusHasRules),
+            (Cause::BusInUse, Reason::ResourceInUse),
         ] {
-            let refusal = fault(Fault::InvalidState { kind: Kind::Bus, name: "b".to_owned(), reason: why.to_owned() });
-            assert_eq!(refusal.reason, expected, "{why}");
+            let refusal = fault(Fault::invalid_state(Kind::Bus, "b", "is in use").because(cause));
+            assert_eq!((refusal.reason, refusal.cause), (expected, Some(cause)));
         }
     }
 }

@@ -23,6 +23,5 @@ pub mod services;
 pub mod sessions;
 pub mod signed;
 pub mod stack;
-mod stored_reasons;
 pub mod suspension;
 mod warnings;

@@ -12,6 +12,7 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
 use bascule_keyring::limits::SESSION_TOKEN_LIMIT_BYTES;
+use bascule_model::cause::Cause;
 use bascule_model::fault::Fault;
 use bascule_model::tag;
 use bascule_model::time::Millis;
@@ -103,7 +104,7 @@ fn seconds(asked: u32, chained: bool) -> Result<u32, Refusal> {
     }
     let of = if chained { " when assuming a role from another role's session" } else { "" };
     let reason = format!("it must be {SESSION_MIN_SECONDS} to {most}{of}");
-    Err(errors::field("DurationSeconds", reason, &asked.to_string()))
+    Err(errors::field("DurationSeconds", reason, &asked.to_string()).because(chained.then_some(Cause::RoleChaining)))
 }
 
 /// Checks that `text` is 2 to 64 characters from `A-Za-z0-9_+=,.@-`.

@@ -325,7 +325,7 @@ pub fn in_use(connection: &str, destination: &str) -> Fault {
             "is used by API destination `{destination}`: first delete the destination or give it another connection"
         ),
     };
-    Fault::InvalidState { kind: Kind::Connection, name: connection.to_owned(), reason }
+    Fault::invalid_state(Kind::Connection, connection, reason)
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! PutEvents entries: their size by EventBridge's formula, and the checks made before the detail is parsed.
 
+use crate::cause::Cause;
 use crate::fault::Fault;
 use crate::limits::{
     DETAIL_TYPE_LIMIT_CHARS, ENTRY_TIME_BYTES, PUT_EVENTS_LIMIT_BYTES, PUT_EVENTS_LIMIT_ENTRIES, RESOURCE_LIMIT_CHARS,
@@ -8,8 +9,12 @@ use crate::limits::{
 use crate::time::Millis;
 use crate::trace::TraceContext;
 
-/// EventBridge's message for a request of [`PUT_EVENTS_LIMIT_BYTES`] or more.
-pub const OVER_SIZE: &str = "Total size of the entries in the request is over the limit.";
+/// The fault for a call whose entries have too many bytes together, in EventBridge's words.
+#[must_use]
+pub fn entries_too_large(bytes: usize) -> Fault {
+    let reason = "Total size of the entries in the request is over the limit.";
+    Fault::invalid("Entries", reason, &bytes.to_string()).because(Cause::EntriesTooLarge)
+}
 
 /// One entry as the caller sent it. Empty text counts as absent.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -150,7 +155,7 @@ pub fn check_call(entries: &[Entry]) -> Result<(), Fault> {
     let total: usize = entries.iter().map(Entry::size_bytes).sum();
     // EventBridge's user guide requires strictly less than the limit.
     if total >= PUT_EVENTS_LIMIT_BYTES {
-        return Err(Fault::invalid("Entries", OVER_SIZE, &total.to_string()));
+        return Err(entries_too_large(total));
     }
     Ok(())
 }

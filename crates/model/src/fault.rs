@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::cause::Cause;
 use crate::limits::FAULT_VALUE_LIMIT_CHARS;
 use crate::uid::ControlIndex;
 
@@ -155,6 +156,8 @@ pub enum Fault {
         reason: String,
         /// The value, cut to [`FAULT_VALUE_LIMIT_CHARS`].
         value: String,
+        /// The cause, if some code acts on it.
+        cause: Option<Cause>,
     },
     /// An event pattern does not compile.
     #[error("event pattern is refused: {reason}")]
@@ -171,6 +174,8 @@ pub enum Fault {
         name: String,
         /// The obstacle, worded to follow the resource's name, such as `still has rules`.
         reason: String,
+        /// The cause, if some code acts on it.
+        cause: Option<Cause>,
     },
     /// The resource changed since the caller read it, or keeps changing.
     #[error("{kind} `{name}` was changed by another call")]
@@ -226,7 +231,29 @@ impl Fault {
             field: field.into(),
             reason: reason.into(),
             value: value.chars().take(FAULT_VALUE_LIMIT_CHARS).collect(),
+            cause: None,
         }
+    }
+
+    /// Creates a [`Fault::InvalidState`].
+    #[must_use]
+    pub fn invalid_state(kind: Kind, name: impl Into<String>, reason: impl Into<String>) -> Self {
+        Self::InvalidState { kind, name: name.into(), reason: reason.into(), cause: None }
+    }
+
+    /// Sets the cause of a [`Fault::Invalid`] or [`Fault::InvalidState`].
+    #[must_use]
+    pub fn because(mut self, new: impl Into<Option<Cause>>) -> Self {
+        if let Self::Invalid { cause, .. } | Self::InvalidState { cause, .. } = &mut self {
+            *cause = new.into();
+        }
+        self
+    }
+
+    /// Returns the cause, if it has one.
+    #[must_use]
+    pub const fn cause(&self) -> Option<Cause> {
+        if let Self::Invalid { cause, .. } | Self::InvalidState { cause, .. } = self { *cause } else { None }
     }
 
     /// Creates a [`Fault::NotFound`].

@@ -7,6 +7,7 @@
 pub mod ambient;
 pub mod arn;
 pub mod bus;
+pub mod cause;
 pub mod connection;
 pub mod delivery_log;
 pub mod destination;
@@ -18,6 +19,7 @@ pub mod id;
 pub mod identity;
 pub mod limits;
 pub mod name;
+pub mod older_sentences;
 pub mod organization;
 pub mod policy;
 pub mod principal;

@@ -156,6 +156,8 @@ pub const ACCOUNT_POLICIES_LIMIT_COUNT: u32 = 1_500;
 /// Maximum versions of a managed policy (`reference_iam-quotas`). Also applies to control policies, which have only one
 /// version in AWS.
 pub const POLICY_VERSIONS_LIMIT_COUNT: usize = 5;
+/// The name of that limit in errors.
+pub const POLICY_VERSIONS_LIMIT_NAME: &str = "versions of a managed policy";
 /// Maximum managed policies attached to a role or user (`reference_iam-quotas`).
 pub const PRINCIPAL_ATTACHED_LIMIT_COUNT: usize = 10;
 /// Maximum certificate identities per user. Specific to Bascule; allows old and new names during a migration.

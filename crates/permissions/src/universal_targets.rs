@@ -6,6 +6,7 @@ use serde_json::value::RawValue;
 
 use bascule_api::v1::{ScheduleEventParameters, ScheduleTarget, SqsParameters};
 use bascule_model::arn::Scope;
+use bascule_model::cause::Cause;
 use bascule_model::fault::Fault;
 use bascule_model::name::BusName;
 use bascule_model::schedule::UNIVERSAL_ACTIONS;
@@ -72,7 +73,8 @@ pub fn translate(given: &ScheduleTarget, scope: &Scope) -> Result<Option<Schedul
     if given.event_bridge_parameters.is_some() || given.sqs_parameters.is_some() || given.kinesis_parameters.is_some() {
         return Err(Fault::invalid("Target", "a universal target takes all parameters from its input", &given.arn));
     }
-    let members = serde_json::from_str(&given.input).map_err(|_| invalid("it must be a JSON object".to_owned()))?;
+    let members = serde_json::from_str(&given.input)
+        .map_err(|_| invalid("it must be a JSON object".to_owned()).because(Cause::NotJson))?;
     let (mut members, mut target) = (Members(members), given.clone());
     let arn = |service: &str, kind: &str, name: String| match name.starts_with("arn:") {
         true => name,

@@ -100,6 +100,7 @@ impl ApplyContext {
         };
         match found.as_ref().err().and_then(Error::reason) {
             Some(Reason::ResourceNotFound) => Err(Error::EntryFailed {
+                cause: None,
                 code: "POLICY_NOT_FOUND".to_owned(),
                 message: format!("policy `{arn}` is neither in the folder nor in the cluster"),
             }),

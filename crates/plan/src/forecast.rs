@@ -13,7 +13,9 @@ use bascule_api::admin::v1::QuotaValues;
 use bascule_api::iam::v1::AccountState;
 use bascule_api::reasons::Reason;
 use bascule_cli_io::error::Error;
+use bascule_cli_io::explain::hints::QUOTAS;
 use bascule_model::arn::Scope;
+use bascule_model::cause::Cause;
 use bascule_model::limits::{RECEIVES_LIMIT_COUNT, TAGS_LIMIT_COUNT};
 
 use crate::Setup;
@@ -189,19 +191,19 @@ impl<'a> Forecast<'a> {
             _ if step.action == StepAction::Delete => self.excuses_deletion(&step.thing, reason),
             // Old tags are removed first.
             (Reason::LimitExceeded, thing) if limit == "tags per resource" => tag_count(thing) <= TAGS_LIMIT_COUNT,
-            (Reason::LimitExceeded, _) => self.has_new_quotas && limit.contains(" per "),
+            (Reason::LimitExceeded, _) => self.has_new_quotas && QUOTAS.contains(&limit),
             (Reason::ResourceNotFound, thing) => {
                 let about = error.refusal().and_then(|it| it.resource.as_ref());
                 about.is_none_or(|it| it.kind != "encryption key") && self.needs_new_resource(thing)
             }
             (Reason::ValidationFailed, StepResource::Target(bus, _, it))
-                if self.excuses_region(bus, it.arn(), message(error)) =>
+                if self.excuses_region(bus, it.arn(), error.cause()) =>
             {
                 true
             }
             // An earlier step may add the version of a schema that this one names.
             (Reason::ValidationFailed, StepResource::Generic(it)) => {
-                message(error).contains("no such version") && self.used_by(it).any(|named| self.is_changed(&named))
+                error.cause() == Some(Cause::NoSchemaVersion) && self.used_by(it).any(|named| self.is_changed(&named))
                     || it.references().any(|arn| self.excuses_role(arn, error) || self.excuses_route(arn, error))
             }
             (Reason::ValidationFailed, StepResource::Rule(_, it)) => self.excuses_role(&it.role_arn, error),
@@ -258,30 +260,24 @@ impl<'a> Forecast<'a> {
 
     /// The cluster checks the role after everything else about a rule or target.
     fn excuses_role(&self, arn: &str, error: &Error) -> bool {
-        message(error).contains("cannot be assumed")
+        error.cause() == Some(Cause::RoleNotAssumable)
             && self.named(arn).is_some_and(|role| self.done.contains_key(&role))
     }
 
     /// Whether an earlier step writes the link that a forwarder lacks, or that does not cover it yet.
     fn excuses_link(&self, arn: &str, error: &Error) -> bool {
         let region = arn.split(':').nth(3).unwrap_or_default();
-        message(error).contains("link to") && self.done.contains_key(&(regions::LINK.title, region.to_owned()))
+        matches!(error.cause(), Some(Cause::NoLink | Cause::NotInLink))
+            && self.done.contains_key(&(regions::LINK.title, region.to_owned()))
     }
 
     /// Whether an earlier step writes the connection that a target in AWS lacks.
     fn excuses_route(&self, arn: &str, error: &Error) -> bool {
         let mut reaching = self.wanted.connections.values().filter(|it| it.reaches(arn));
         // Until then, a queue of this account and region is taken for a built-in one, which has fewer settings.
-        let is_taken_for_built_in = self.named(arn).is_some() && message(error).contains("does not have this setting");
-        (is_taken_for_built_in || message(error).contains("No connection reaches"))
+        let is_taken_for_built_in = self.named(arn).is_some() && error.cause() == Some(Cause::UnknownSetting);
+        (is_taken_for_built_in || matches!(error.cause(), Some(Cause::NoConnection | Cause::NoLink)))
             && reaching.any(|it| self.done.contains_key(&("connection", it.name.clone())))
-    }
-}
-
-fn message(error: &Error) -> &str {
-    match error {
-        Error::EntryFailed { message, .. } => message,
-        other => other.refusal().map_or("", |it| &it.message),
     }
 }
 

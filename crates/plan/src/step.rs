@@ -16,6 +16,7 @@ use bascule_api::v1::{
 use bascule_cli_io::client::{ApiClient, WriteArgs, required_field, send_change};
 use bascule_cli_io::error::Error;
 use bascule_cli_io::output::policy_warning;
+use bascule_model::older_sentences;
 
 use crate::bus_log::LogDocument;
 use crate::cluster::ApplyContext;
@@ -238,7 +239,11 @@ async fn replace_tags(
 fn check_entries(failed: Vec<TargetFailure>) -> Result<(), Error> {
     match failed.into_iter().next() {
         None => Ok(()),
-        Some(failure) => Err(Error::EntryFailed { code: failure.error_code, message: failure.error_message }),
+        Some(failure) => Err(Error::EntryFailed {
+            code: failure.error_code,
+            cause: older_sentences::cause(&failure.error_cause, &failure.error_message),
+            message: failure.error_message,
+        }),
     }
 }
 
@@ -417,5 +422,5 @@ fn check_stored(wanted: &QueueDocument, stored: &QueueDocument) -> Result<(), Er
         "the node ignored the delay, wait time, message size or redrive policies of queue `{}`; upgrade the cluster",
         wanted.name
     );
-    Err(Error::EntryFailed { code: "FEATURE_NOT_READY".to_owned(), message })
+    Err(Error::EntryFailed { code: "FEATURE_NOT_READY".to_owned(), cause: None, message })
 }

@@ -8,6 +8,8 @@ pub struct SchemaError {
     pub place: String,
     /// What is wrong there, with the limit if there is one.
     pub cause: String,
+    /// Whether the text could not be read as JSON.
+    pub is_syntax: bool,
 }
 
 /// Why an event does not fit a schema. Each field is short.
@@ -24,7 +26,11 @@ pub struct Violation {
 
 impl SchemaError {
     pub(crate) fn new(place: &str, cause: impl AsRef<str>) -> Self {
-        Self { place: shortened(place, PLACE_LIMIT_BYTES), cause: shortened(cause.as_ref(), 2 * PLACE_LIMIT_BYTES) }
+        Self {
+            place: shortened(place, PLACE_LIMIT_BYTES),
+            cause: shortened(cause.as_ref(), 2 * PLACE_LIMIT_BYTES),
+            is_syntax: false,
+        }
     }
 }
 

@@ -234,9 +234,10 @@ fn parse(content: &str) -> Result<Value, SchemaError> {
         ));
     }
     // `Value` alone would accept a repeated key.
-    Json::parse(content)
-        .and_then(|_| Ok(serde_json::from_str(content)?))
-        .map_err(|error| SchemaError::new(&error.place, format!("cannot read the schema as JSON: {}", error.cause)))
+    Json::parse(content).and_then(|_| Ok(serde_json::from_str(content)?)).map_err(|error| SchemaError {
+        is_syntax: true,
+        ..SchemaError::new(&error.place, format!("cannot read the schema as JSON: {}", error.cause))
+    })
 }
 
 /// Converts an OpenAPI 3.0 document to JSON Schema Draft 4.

@@ -182,7 +182,7 @@ pub trait Invoker: Send + Sync {
 
     /// Contacts the target without sending an event. `Ok` is a sentence that says exactly what was checked.
     fn check<'a>(&'a self, _: &'a View, _: &'a Arc<Lane>) -> PortFuture<'a, Result<String, AttemptOutcome>> {
-        Box::pin(std::future::ready(Err(AttemptOutcome::Postponed { message: "only an event can test it".to_owned() })))
+        Box::pin(std::future::ready(Err(AttemptOutcome::postponed("only an event can test it"))))
     }
 
     /// Drops state for deleted resources. Called every few seconds.

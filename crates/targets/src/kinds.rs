@@ -16,6 +16,7 @@ mod response;
 mod service;
 
 use bascule_model::arn::Arn;
+use bascule_model::cause::Cause;
 use bascule_model::fault::Fault;
 use bascule_model::target::{CallSettings, KindSettings, Route, Target};
 
@@ -85,7 +86,7 @@ pub fn checked(arn: &Arn, route: Route) -> Result<&'static dyn TargetKind, Fault
 pub fn check_settings(kind: &dyn TargetKind, target: &Target) -> Result<(), Fault> {
     let refused = |field: &str| {
         let reason = format!("a target of the type `{}` does not have this setting; remove it", kind.name());
-        Err(Fault::invalid(field, reason, target.id.as_str()))
+        Err(Fault::invalid(field, reason, target.id.as_str()).because(Cause::UnknownSetting))
     };
     match target.settings {
         KindSettings::Sqs { .. } if !aws::has_message_groups(target) => return refused("SqsParameters"),

@@ -47,6 +47,8 @@ pub enum AttemptOutcome {
     Postponed {
         /// The error message.
         message: String,
+        /// Whether this is [`AttemptOutcome::interrupted`].
+        is_interrupted: bool,
     },
     /// The attempt failed permanently.
     Refused {
@@ -126,7 +128,12 @@ impl AttemptOutcome {
     /// it can start again at once.
     #[must_use]
     pub fn interrupted() -> Self {
-        Self::Postponed { message: INTERRUPTED.to_owned() }
+        Self::Postponed { message: INTERRUPTED.to_owned(), is_interrupted: true }
+    }
+
+    /// The attempt does not count, and is repeated later.
+    pub fn postponed(message: impl Into<String>) -> Self {
+        Self::Postponed { message: message.into(), is_interrupted: false }
     }
 
     /// The message of a failure, which may quote the event.
@@ -141,14 +148,14 @@ impl AttemptOutcome {
 
     /// Whether this is [`AttemptOutcome::interrupted`].
     #[must_use]
-    pub fn is_interrupted(&self) -> bool {
-        matches!(self, Self::Postponed { message } if message == INTERRUPTED)
+    pub const fn is_interrupted(&self) -> bool {
+        matches!(self, Self::Postponed { is_interrupted: true, .. })
     }
 
     /// A temporary problem on this node. The cause is only logged, because users can read dead letters.
     pub fn internal(why: impl Display) -> Self {
         tracing::warn!(%why, "delivery attempt postponed because of a problem on this node");
-        Self::Postponed { message: "internal error; see the node's log".to_owned() }
+        Self::postponed("internal error; see the node's log")
     }
 }
 

@@ -4,6 +4,7 @@
 //! then wins, unless a connection names that service. So does a bus in a linked region.
 
 use bascule_model::arn::Arn;
+use bascule_model::cause::Cause;
 use bascule_model::fault::Fault;
 use bascule_model::name::AccountId;
 use bascule_model::target::{Route, Target};
@@ -66,7 +67,9 @@ pub fn unreachable(view: &View, arn: &Arn) -> Fault {
         arn.service()
     );
     let mut local = "A built-in target must be in the same region: the ARN";
+    let mut cause = Cause::NoConnection;
     if can_be_forwarder(view, arn) {
+        cause = Cause::NoLink;
         local = "If it is in this cluster, it must be in the same region: the ARN";
         reason = format!(
             "There is no link to the region {region}. If it is a Bascule cluster, create one with `bascule region link \
@@ -78,7 +81,7 @@ pub fn unreachable(view: &View, arn: &Arn) -> Fault {
     {
         reason = format!("{reason} {why}");
     }
-    Fault::invalid("Arn", reason, &arn.to_string())
+    Fault::invalid("Arn", reason, &arn.to_string()).because(cause)
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 
+use bascule_model::cause::Cause;
 use bascule_model::fault::Fault;
 use bascule_model::target::{HttpParameters, Input};
 use bascule_model::time::Millis;
@@ -88,8 +89,9 @@ impl Transform {
         match input {
             Input::Event => Ok(Self::Event),
             Input::Constant(text) => {
-                serde_json::from_str::<&RawValue>(text)
-                    .map_err(|why| Fault::invalid("Input", format!("it is not valid JSON: {why}"), id))?;
+                serde_json::from_str::<&RawValue>(text).map_err(|why| {
+                    Fault::invalid("Input", format!("it is not valid JSON: {why}"), id).because(Cause::NotJson)
+                })?;
                 Ok(Self::Constant(text.clone()))
             }
             Input::Path(path) => Ok(Self::Path(compile_path("InputPath", path)?)),

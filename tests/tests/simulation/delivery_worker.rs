@@ -242,7 +242,7 @@ impl SimDeliveryWorker {
             let row = begin.rows.view(group).ok().and_then(|rows| read::event(&*rows, start.sequence).ok().flatten());
             let Some(row) = row else { return (start, AttemptOutcome::Settled) };
             if !begin.groups.holds_lease(group, term) {
-                return (start, AttemptOutcome::Postponed { message: "no quorum confirms this lead".to_owned() });
+                return (start, AttemptOutcome::postponed("no quorum confirms this lead"));
             }
             let event = row.id.0;
             // On its way to the target.

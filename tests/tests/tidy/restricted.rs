@@ -51,6 +51,31 @@ fn only_their_owners_use_the_items_that_skip_a_decision() {
     project::assert_no_findings(&findings(&project::rust()));
 }
 
+/// A message can be reworded at any time, and can quote what a user wrote.
+#[test]
+fn no_code_decides_by_the_text_of_a_refusal() {
+    let (sources, mut found) = (project::rust(), Vec::new());
+    let tests = TestOnly::of(&sources);
+    for source in sources.iter().filter(|source| !tests.has(&source.path)) {
+        let product = source.text.lines().take_while(|line| *line != "#[cfg(test)]");
+        for (at, line) in product.enumerate() {
+            let reads = |how: &&str| line.contains(&format!("message.{how}(\""));
+            let is_ours = ![
+                "crates/storage/",
+                "crates/adapters/",
+                "crates/cli-io/src/inputs/json.rs",
+                "crates/model/src/older_sentences.rs",
+            ]
+            .iter()
+            .any(|of_others| source.path.starts_with(of_others));
+            if is_ours && ["contains", "starts_with", "ends_with", "split_once", "strip_prefix"].iter().any(reads) {
+                found.push(Finding::new(&source.path, at + 1, "give the refusal a `Cause`, and test that".to_owned()));
+            }
+        }
+    }
+    project::assert_no_findings(&found);
+}
+
 #[test]
 fn other_users_are_detected() {
     let feature = "crates/features/a/src/access.rs";

@@ -9,6 +9,7 @@
 package adminv1
 
 import (
+	_ "example.com/bascule/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -598,16 +599,16 @@ var File_bascule_admin_v1_audit_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_audit_proto_rawDesc = "" +
 	"\n" +
-	"\x1cbascule/admin/v1/audit.proto\x12\x10bascule.admin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"_\n" +
-	"\x0fLookupAttribute\x12#\n" +
-	"\rattribute_key\x18\x01 \x01(\tR\fattributeKey\x12'\n" +
-	"\x0fattribute_value\x18\x02 \x01(\tR\x0eattributeValue\"\xff\x01\n" +
+	"\x1cbascule/admin/v1/audit.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"k\n" +
+	"\x0fLookupAttribute\x12)\n" +
+	"\rattribute_key\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\fattributeKey\x12-\n" +
+	"\x0fattribute_value\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x0eattributeValue\"\x85\x02\n" +
 	"\vAuditFilter\x12N\n" +
 	"\x11lookup_attributes\x18\x01 \x03(\v2!.bascule.admin.v1.LookupAttributeR\x10lookupAttributes\x12;\n" +
 	"\bcategory\x18\x02 \x01(\x0e2\x1f.bascule.admin.v1.AuditCategoryR\bcategory\x12!\n" +
-	"\frefused_only\x18\x03 \x01(\bR\vrefusedOnly\x12\x1d\n" +
+	"\frefused_only\x18\x03 \x01(\bR\vrefusedOnly\x12#\n" +
 	"\n" +
-	"account_id\x18\x04 \x01(\tR\taccountId\x12!\n" +
+	"account_id\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\taccountId\x12!\n" +
 	"\fall_accounts\x18\x05 \x01(\bR\vallAccounts\"\xaa\x01\n" +
 	"\vAuditRecord\x12\x19\n" +
 	"\bevent_id\x18\x01 \x01(\tR\aeventId\x129\n" +
@@ -617,15 +618,15 @@ const file_bascule_admin_v1_audit_proto_rawDesc = "" +
 	"\x11cloud_trail_event\x18\x04 \x01(\tR\x0fcloudTrailEvent\";\n" +
 	"\bAuditGap\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xfa\x01\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x80\x02\n" +
 	"\x13LookupEventsRequest\x125\n" +
 	"\x06filter\x18\x01 \x01(\v2\x1d.bascule.admin.v1.AuditFilterR\x06filter\x129\n" +
 	"\n" +
 	"start_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
 	"\bend_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12\x1d\n" +
+	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tR\tpageToken\"\xa7\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"\xa7\x01\n" +
 	"\x14LookupEventsResponse\x127\n" +
 	"\arecords\x18\x01 \x03(\v2\x1d.bascule.admin.v1.AuditRecordR\arecords\x12.\n" +
 	"\x04gaps\x18\x02 \x03(\v2\x1a.bascule.admin.v1.AuditGapR\x04gaps\x12&\n" +

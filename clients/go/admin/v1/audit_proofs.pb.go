@@ -9,6 +9,7 @@
 package adminv1
 
 import (
+	_ "example.com/bascule/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -476,7 +477,7 @@ var File_bascule_admin_v1_audit_proofs_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_audit_proofs_proto_rawDesc = "" +
 	"\n" +
-	"#bascule/admin/v1/audit_proofs.proto\x12\x10bascule.admin.v1\"\x1a\n" +
+	"#bascule/admin/v1/audit_proofs.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\"\x1a\n" +
 	"\x18GetAuditPublicKeyRequest\"h\n" +
 	"\x19GetAuditPublicKeyResponse\x12\x1d\n" +
 	"\n" +
@@ -498,10 +499,10 @@ const file_bascule_admin_v1_audit_proofs_proto_rawDesc = "" +
 	"checkpoint\x18\x05 \x01(\tR\n" +
 	"checkpoint\x12\x18\n" +
 	"\aproblem\x18\x06 \x01(\tR\aproblem\x12\x19\n" +
-	"\bhas_gaps\x18\a \x01(\bR\ahasGaps\"\xa1\x01\n" +
+	"\bhas_gaps\x18\a \x01(\bR\ahasGaps\"\xa7\x01\n" +
 	"\x13ReadAuditLogRequest\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x10\n" +
-	"\x03log\x18\x02 \x01(\tR\x03log\x12\x1f\n" +
+	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x16\n" +
+	"\x03log\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x03log\x12\x1f\n" +
 	"\vstart_index\x18\x03 \x01(\x04R\n" +
 	"startIndex\x12\x1b\n" +
 	"\tend_index\x18\x04 \x01(\x04R\bendIndex\x12!\n" +

@@ -3382,7 +3382,7 @@ var File_bascule_admin_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x1ebascule/admin/v1/cluster.proto\x12\x10bascule.admin.v1\x1a\x1cbascule/v1/archive_gap.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa1\x01\n" +
+	"\x1ebascule/admin/v1/cluster.proto\x12\x10bascule.admin.v1\x1a\x1cbascule/v1/archive_gap.proto\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa1\x01\n" +
 	"\x0fClusterSettings\x12.\n" +
 	"\x13require_read_access\x18\x01 \x01(\bR\x11requireReadAccess\x120\n" +
 	"\x14require_target_roles\x18\x02 \x01(\bR\x12requireTargetRoles\x12,\n" +
@@ -3391,13 +3391,13 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"`\n" +
 	"\x1fDescribeClusterSettingsResponse\x12=\n" +
-	"\bsettings\x18\x01 \x01(\v2!.bascule.admin.v1.ClusterSettingsR\bsettings\"\xc9\x02\n" +
+	"\bsettings\x18\x01 \x01(\v2!.bascule.admin.v1.ClusterSettingsR\bsettings\"\xcf\x02\n" +
 	"\x1cUpdateClusterSettingsRequest\x123\n" +
 	"\x13require_read_access\x18\x01 \x01(\bH\x00R\x11requireReadAccess\x88\x01\x01\x125\n" +
 	"\x14require_target_roles\x18\x02 \x01(\bH\x01R\x12requireTargetRoles\x88\x01\x01\x121\n" +
-	"\x12require_log_groups\x18\x03 \x01(\bH\x02R\x10requireLogGroups\x88\x01\x01\x12\x1d\n" +
+	"\x12require_log_groups\x18\x03 \x01(\bH\x02R\x10requireLogGroups\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x16\n" +
 	"\x14_require_read_accessB\x17\n" +
 	"\x15_require_target_rolesB\x15\n" +
@@ -3516,18 +3516,18 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\x0fsilent_node_ids\x18\x05 \x03(\x04R\rsilentNodeIds\x12\x12\n" +
 	"\x04held\x18\x06 \x01(\bR\x04held\x129\n" +
 	"\n" +
-	"raise_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\traiseTime\"Z\n" +
-	"\x14FinishUpgradeRequest\x12\x1d\n" +
+	"raise_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\traiseTime\"`\n" +
+	"\x14FinishUpgradeRequest\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"R\n" +
 	"\x15FinishUpgradeResponse\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"x\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"~\n" +
 	"\x19ListUpgradeChangesRequest\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12\x1d\n" +
+	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tR\tpageToken\x12\x1f\n" +
+	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"\x7f\n" +
 	"\x1aListUpgradeChangesResponse\x129\n" +
@@ -3550,12 +3550,12 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\vtotal_bytes\x18\x03 \x01(\x04R\n" +
 	"totalBytes\x12,\n" +
 	"\x12refuse_below_bytes\x18\x04 \x01(\x04R\x10refuseBelowBytes\x121\n" +
-	"\x05stage\x18\x05 \x01(\x0e2\x1b.bascule.admin.v1.DiskStageR\x05stage\"\x92\x01\n" +
+	"\x05stage\x18\x05 \x01(\x0e2\x1b.bascule.admin.v1.DiskStageR\x05stage\"\x98\x01\n" +
 	"\x10ListNodesRequest\x12!\n" +
 	"\finclude_gone\x18\x01 \x01(\bR\vincludeGone\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12\x1d\n" +
+	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tR\tpageToken\x12\x1f\n" +
+	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"i\n" +
 	"\x11ListNodesResponse\x12,\n" +
@@ -3566,57 +3566,57 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\x04zone\x18\x02 \x01(\tR\x04zone\x12?\n" +
 	"\rcreation_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\x12C\n" +
 	"\x0fexpiration_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x0eexpirationTime\x12+\n" +
-	"\x0fused_by_node_id\x18\x05 \x01(\x04B\x04\xd8\xc1\x18\x01R\fusedByNodeId\"\x93\x01\n" +
-	"\x16CreateJoinTokenRequest\x12\x12\n" +
-	"\x04zone\x18\x01 \x01(\tR\x04zone\x12!\n" +
-	"\flife_seconds\x18\x02 \x01(\rR\vlifeSeconds\x12\x1d\n" +
+	"\x0fused_by_node_id\x18\x05 \x01(\x04B\x04\xd8\xc1\x18\x01R\fusedByNodeId\"\x9f\x01\n" +
+	"\x16CreateJoinTokenRequest\x12\x18\n" +
+	"\x04zone\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04zone\x12!\n" +
+	"\flife_seconds\x18\x02 \x01(\rR\vlifeSeconds\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x96\x01\n" +
 	"\x17CreateJoinTokenResponse\x12:\n" +
 	"\n" +
 	"join_token\x18\x01 \x01(\v2\x1b.bascule.admin.v1.JoinTokenR\tjoinToken\x12\x1a\n" +
 	"\x05token\x18\x02 \x01(\tB\x04\xe0\xc1\x18\x01R\x05token\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"t\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"z\n" +
 	"\x15ListJoinTokensRequest\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12\x1d\n" +
+	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tR\tpageToken\x12\x1f\n" +
+	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"~\n" +
 	"\x16ListJoinTokensResponse\x12<\n" +
 	"\vjoin_tokens\x18\x01 \x03(\v2\x1b.bascule.admin.v1.JoinTokenR\n" +
 	"joinTokens\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"w\n" +
-	"\x16DeleteJoinTokenRequest\x12\x19\n" +
-	"\btoken_id\x18\x01 \x01(\tR\atokenId\x12\x1d\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x83\x01\n" +
+	"\x16DeleteJoinTokenRequest\x12\x1f\n" +
+	"\btoken_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\atokenId\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\">\n" +
 	"\x17DeleteJoinTokenResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"o\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"u\n" +
 	"\x10DrainNodeRequest\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x1d\n" +
+	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x90\x01\n" +
 	"\x11DrainNodeResponse\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.bascule.admin.v1.NodeR\x04node\x12*\n" +
 	"\x04plan\x18\x02 \x01(\v2\x16.bascule.admin.v1.PlanR\x04plan\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"p\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"v\n" +
 	"\x11ResumeNodeRequest\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x1d\n" +
+	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x91\x01\n" +
 	"\x12ResumeNodeResponse\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.bascule.admin.v1.NodeR\x04node\x12*\n" +
 	"\x04plan\x18\x02 \x01(\v2\x16.bascule.admin.v1.PlanR\x04plan\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"p\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"v\n" +
 	"\x11RemoveNodeRequest\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x1d\n" +
+	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xc2\x01\n" +
 	"\x12RemoveNodeResponse\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.bascule.admin.v1.NodeR\x04node\x12*\n" +

@@ -1025,17 +1025,17 @@ var File_bascule_admin_v1_dead_letters_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_dead_letters_proto_rawDesc = "" +
 	"\n" +
-	"#bascule/admin/v1/dead_letters.proto\x12\x10bascule.admin.v1\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd3\x01\n" +
-	"\x16ListDeadLettersRequest\x12$\n" +
-	"\x0eevent_bus_name\x18\x01 \x01(\tR\feventBusName\x12\x19\n" +
-	"\brule_arn\x18\x02 \x01(\tR\aruleArn\x12\x1d\n" +
+	"#bascule/admin/v1/dead_letters.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xeb\x01\n" +
+	"\x16ListDeadLettersRequest\x12*\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x1f\n" +
+	"\brule_arn\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\aruleArn\x12\x1d\n" +
 	"\n" +
-	"omit_event\x18\x03 \x01(\bR\tomitEvent\x12\x1d\n" +
+	"omit_event\x18\x03 \x01(\bR\tomitEvent\x12#\n" +
 	"\n" +
-	"error_code\x18\x04 \x01(\tR\terrorCode\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12\x1d\n" +
+	"error_code\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\terrorCode\x12\x1b\n" +
+	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tR\tpageToken\"\x82\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"\x82\x01\n" +
 	"\x17ListDeadLettersResponse\x12?\n" +
 	"\fdead_letters\x18\x01 \x03(\v2\x1c.bascule.admin.v1.DeadLetterR\vdeadLetters\x12&\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xaa\x04\n" +
@@ -1055,20 +1055,20 @@ const file_bascule_admin_v1_dead_letters_proto_rawDesc = "" +
 	"\x19exhausted_retry_condition\x18\x06 \x01(\x0e2).bascule.admin.v1.ExhaustedRetryConditionB\x1d\xca\xc1\x18\x19EXHAUSTED_RETRY_CONDITIONR\x17exhaustedRetryCondition\x129\n" +
 	"\x0eretry_attempts\x18\a \x01(\rB\x12\xca\xc1\x18\x0eRETRY_ATTEMPTSR\rretryAttempts\x12H\n" +
 	"\x12dead_lettered_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x10deadLetteredTime\x12\x19\n" +
-	"\x05event\x18\b \x01(\tB\x03\x80\x01\x01R\x05event\"\xe4\x02\n" +
-	"\x19RedriveDeadLettersRequest\x12$\n" +
-	"\x0eevent_bus_name\x18\x01 \x01(\tR\feventBusName\x12\x1b\n" +
-	"\tevent_ids\x18\x02 \x03(\tR\beventIds\x12\x1d\n" +
+	"\x05event\x18\b \x01(\tB\x03\x80\x01\x01R\x05event\"\x8e\x03\n" +
+	"\x19RedriveDeadLettersRequest\x12*\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12!\n" +
+	"\tevent_ids\x18\x02 \x03(\tB\x04\xf0\xc1\x18\x01R\beventIds\x12#\n" +
 	"\n" +
-	"error_code\x18\x03 \x01(\tR\terrorCode\x12\x19\n" +
-	"\brule_arn\x18\x04 \x01(\tR\aruleArn\x12\x10\n" +
-	"\x03all\x18\x05 \x01(\bR\x03all\x12,\n" +
-	"\x12fallback_target_id\x18\x06 \x01(\tR\x10fallbackTargetId\x12\x1d\n" +
+	"error_code\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\terrorCode\x12\x1f\n" +
+	"\brule_arn\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\aruleArn\x12\x10\n" +
+	"\x03all\x18\x05 \x01(\bR\x03all\x122\n" +
+	"\x12fallback_target_id\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x01R\x10fallbackTargetId\x12#\n" +
 	"\n" +
-	"next_token\x18\a \x01(\tR\tnextToken\x12'\n" +
-	"\x0fskip_validation\x18\b \x01(\bR\x0eskipValidation\x12\x1d\n" +
+	"next_token\x18\a \x01(\tB\x04\xf0\xc1\x18\x05R\tnextToken\x12'\n" +
+	"\x0fskip_validation\x18\b \x01(\bR\x0eskipValidation\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xc9\x03\n" +
 	"\x1aRedriveDeadLettersResponse\x12%\n" +
 	"\x0eredriven_count\x18\x01 \x01(\rR\rredrivenCount\x120\n" +
@@ -1081,20 +1081,20 @@ const file_bascule_admin_v1_dead_letters_proto_rawDesc = "" +
 	"\x16dead_letter_queue_arns\x18\a \x03(\tB\x04\xd8\xc1\x18\x01R\x13deadLetterQueueArns\x12'\n" +
 	"\fdenied_count\x18\b \x01(\rB\x04\xd8\xc1\x18\x01R\vdeniedCount\x12%\n" +
 	"\x0edenied_message\x18\t \x01(\tR\rdeniedMessage\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb8\x02\n" +
-	"\x1dRedriveDeadLetterQueueRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xe2\x02\n" +
+	"\x1dRedriveDeadLetterQueueRequest\x12#\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tR\tqueueName\x12\x1b\n" +
-	"\tevent_ids\x18\x02 \x03(\tR\beventIds\x12\x1d\n" +
+	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12!\n" +
+	"\tevent_ids\x18\x02 \x03(\tB\x04\xf0\xc1\x18\x01R\beventIds\x12#\n" +
 	"\n" +
-	"error_code\x18\x03 \x01(\tR\terrorCode\x12\x19\n" +
-	"\brule_arn\x18\x04 \x01(\tR\aruleArn\x12\x10\n" +
-	"\x03all\x18\x05 \x01(\bR\x03all\x12\x1d\n" +
+	"error_code\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\terrorCode\x12\x1f\n" +
+	"\brule_arn\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\aruleArn\x12\x10\n" +
+	"\x03all\x18\x05 \x01(\bR\x03all\x12#\n" +
 	"\n" +
-	"next_token\x18\x06 \x01(\tR\tnextToken\x12,\n" +
-	"\x12fallback_target_id\x18\a \x01(\tR\x10fallbackTargetId\x12\x1d\n" +
+	"next_token\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x05R\tnextToken\x122\n" +
+	"\x12fallback_target_id\x18\a \x01(\tB\x04\xf0\xc1\x18\x01R\x10fallbackTargetId\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x90\x03\n" +
 	"\x1eRedriveDeadLetterQueueResponse\x12%\n" +
 	"\x0eredriven_count\x18\x01 \x01(\rR\rredrivenCount\x120\n" +
@@ -1106,18 +1106,18 @@ const file_bascule_admin_v1_dead_letters_proto_rawDesc = "" +
 	"\x13other_message_count\x18\x06 \x01(\rR\x11otherMessageCount\x12!\n" +
 	"\fdenied_count\x18\a \x01(\rR\vdeniedCount\x12%\n" +
 	"\x0edenied_message\x18\b \x01(\tR\rdeniedMessage\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x8b\x02\n" +
-	"\x17PurgeDeadLettersRequest\x12$\n" +
-	"\x0eevent_bus_name\x18\x01 \x01(\tR\feventBusName\x12\x1b\n" +
-	"\tevent_ids\x18\x02 \x03(\tR\beventIds\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xaf\x02\n" +
+	"\x17PurgeDeadLettersRequest\x12*\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12!\n" +
+	"\tevent_ids\x18\x02 \x03(\tB\x04\xf0\xc1\x18\x01R\beventIds\x12#\n" +
 	"\n" +
-	"error_code\x18\x03 \x01(\tR\terrorCode\x12\x19\n" +
-	"\brule_arn\x18\x04 \x01(\tR\aruleArn\x12\x10\n" +
-	"\x03all\x18\x05 \x01(\bR\x03all\x12\x1d\n" +
+	"error_code\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\terrorCode\x12\x1f\n" +
+	"\brule_arn\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\aruleArn\x12\x10\n" +
+	"\x03all\x18\x05 \x01(\bR\x03all\x12#\n" +
 	"\n" +
-	"next_token\x18\x06 \x01(\tR\tnextToken\x12\x1d\n" +
+	"next_token\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x05R\tnextToken\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x83\x01\n" +
 	"\x18PurgeDeadLettersResponse\x12#\n" +
 	"\rdeleted_count\x18\x01 \x01(\rR\fdeletedCount\x12\x1d\n" +

@@ -9,6 +9,7 @@
 package adminv1
 
 import (
+	_ "example.com/bascule/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -401,7 +402,7 @@ var File_bascule_admin_v1_quotas_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_quotas_proto_rawDesc = "" +
 	"\n" +
-	"\x1dbascule/admin/v1/quotas.proto\x12\x10bascule.admin.v1\"\xfe\x02\n" +
+	"\x1dbascule/admin/v1/quotas.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\"\xfe\x02\n" +
 	"\vQuotaValues\x125\n" +
 	"\x17event_buses_per_account\x18\x01 \x01(\rR\x14eventBusesPerAccount\x12-\n" +
 	"\x13rules_per_event_bus\x18\x02 \x01(\rR\x10rulesPerEventBus\x12(\n" +
@@ -415,7 +416,7 @@ const file_bascule_admin_v1_quotas_proto_rawDesc = "" +
 	"allowStale\"\x8a\x01\n" +
 	"\x16DescribeQuotasResponse\x125\n" +
 	"\x06quotas\x18\x01 \x01(\v2\x1d.bascule.admin.v1.QuotaValuesR\x06quotas\x129\n" +
-	"\bdefaults\x18\x02 \x01(\v2\x1d.bascule.admin.v1.QuotaValuesR\bdefaults\"\xa7\x05\n" +
+	"\bdefaults\x18\x02 \x01(\v2\x1d.bascule.admin.v1.QuotaValuesR\bdefaults\"\xad\x05\n" +
 	"\x13UpdateQuotasRequest\x12:\n" +
 	"\x17event_buses_per_account\x18\x01 \x01(\rH\x00R\x14eventBusesPerAccount\x88\x01\x01\x122\n" +
 	"\x13rules_per_event_bus\x18\x02 \x01(\rH\x01R\x10rulesPerEventBus\x88\x01\x01\x12-\n" +
@@ -423,9 +424,9 @@ const file_bascule_admin_v1_quotas_proto_rawDesc = "" +
 	"\x17connections_per_account\x18\x04 \x01(\rH\x03R\x15connectionsPerAccount\x88\x01\x01\x12D\n" +
 	"\x1capi_destinations_per_account\x18\x05 \x01(\rH\x04R\x19apiDestinationsPerAccount\x88\x01\x01\x121\n" +
 	"\x12queues_per_account\x18\x06 \x01(\rH\x05R\x10queuesPerAccount\x88\x01\x01\x12=\n" +
-	"\x18event_pattern_characters\x18\a \x01(\rH\x06R\x16eventPatternCharacters\x88\x01\x01\x12\x1d\n" +
+	"\x18event_pattern_characters\x18\a \x01(\rH\x06R\x16eventPatternCharacters\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x1a\n" +
 	"\x18_event_buses_per_accountB\x16\n" +
 	"\x14_rules_per_event_busB\x13\n" +

@@ -9,6 +9,7 @@
 package adminv1
 
 import (
+	_ "example.com/bascule/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -657,13 +658,13 @@ var File_bascule_admin_v1_rotation_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_rotation_proto_rawDesc = "" +
 	"\n" +
-	"\x1fbascule/admin/v1/rotation.proto\x12\x10bascule.admin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc0\x01\n" +
+	"\x1fbascule/admin/v1/rotation.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc6\x01\n" +
 	"\x14StartRotationRequest\x12\x19\n" +
 	"\broot_key\x18\x01 \x01(\bR\arootKey\x12\x1c\n" +
 	"\tauthority\x18\x02 \x01(\bR\tauthority\x12+\n" +
-	"\x11node_certificates\x18\x03 \x01(\bR\x10nodeCertificates\x12\x1d\n" +
+	"\x11node_certificates\x18\x03 \x01(\bR\x10nodeCertificates\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"<\n" +
 	"\x15StartRotationResponse\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\":\n" +
@@ -694,11 +695,11 @@ const file_bascule_admin_v1_rotation_proto_rawDesc = "" +
 	"\asubject\x18\x01 \x01(\tR\asubject\x12\x16\n" +
 	"\x06active\x18\x02 \x01(\bR\x06active\x12C\n" +
 	"\x0fexpiration_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x0eexpirationTime\x12 \n" +
-	"\vcertificate\x18\x04 \x01(\tR\vcertificate\"p\n" +
+	"\vcertificate\x18\x04 \x01(\tR\vcertificate\"v\n" +
 	"\x14RetireOldKeysRequest\x12\x14\n" +
-	"\x05force\x18\x01 \x01(\bR\x05force\x12\x1d\n" +
+	"\x05force\x18\x01 \x01(\bR\x05force\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"<\n" +
 	"\x15RetireOldKeysResponse\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex*\xed\x02\n" +

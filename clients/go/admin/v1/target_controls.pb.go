@@ -1061,32 +1061,32 @@ var File_bascule_admin_v1_target_controls_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_target_controls_proto_rawDesc = "" +
 	"\n" +
-	"&bascule/admin/v1/target_controls.proto\x12\x10bascule.admin.v1\x1a!bascule/admin/v1/deliveries.proto\x1a\x17bascule/v1/events.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/targets.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xaf\x01\n" +
-	"\x12PauseTargetRequest\x12$\n" +
-	"\x0eevent_bus_name\x18\x01 \x01(\tR\feventBusName\x12\x12\n" +
-	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x1b\n" +
-	"\ttarget_id\x18\x03 \x01(\tR\btargetId\x12\x1d\n" +
+	"&bascule/admin/v1/target_controls.proto\x12\x10bascule.admin.v1\x1a!bascule/admin/v1/deliveries.proto\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/events.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/targets.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc7\x01\n" +
+	"\x12PauseTargetRequest\x12*\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x18\n" +
+	"\x04rule\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\x12!\n" +
+	"\ttarget_id\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\btargetId\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\":\n" +
 	"\x13PauseTargetResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb0\x01\n" +
-	"\x13ResumeTargetRequest\x12$\n" +
-	"\x0eevent_bus_name\x18\x01 \x01(\tR\feventBusName\x12\x12\n" +
-	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x1b\n" +
-	"\ttarget_id\x18\x03 \x01(\tR\btargetId\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc8\x01\n" +
+	"\x13ResumeTargetRequest\x12*\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x18\n" +
+	"\x04rule\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\x12!\n" +
+	"\ttarget_id\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\btargetId\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\";\n" +
 	"\x14ResumeTargetResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xe9\x01\n" +
-	"\x11TestTargetRequest\x12$\n" +
-	"\x0eevent_bus_name\x18\x01 \x01(\tR\feventBusName\x12\x12\n" +
-	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x1b\n" +
-	"\ttarget_id\x18\x03 \x01(\tR\btargetId\x129\n" +
-	"\x06sample\x18\x04 \x01(\v2!.bascule.v1.PutEventsRequestEntryR\x06sample\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x81\x02\n" +
+	"\x11TestTargetRequest\x12*\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x18\n" +
+	"\x04rule\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\x12!\n" +
+	"\ttarget_id\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\btargetId\x129\n" +
+	"\x06sample\x18\x04 \x01(\v2!.bascule.v1.PutEventsRequestEntryR\x06sample\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xc9\x02\n" +
 	"\x12TestTargetResponse\x127\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x1d.bascule.admin.v1.TestOutcomeR\aoutcome\x12\x1d\n" +
@@ -1098,16 +1098,16 @@ const file_bascule_admin_v1_target_controls_proto_rawDesc = "" +
 	"\bevent_id\x18\x05 \x01(\tR\aeventId\x12\x12\n" +
 	"\x04body\x18\x06 \x01(\tR\x04body\x12C\n" +
 	"\x0fhttp_parameters\x18\a \x01(\v2\x1a.bascule.v1.HttpParametersR\x0ehttpParameters\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xe9\x01\n" +
-	"\x12ResendEventRequest\x12$\n" +
-	"\x0eevent_bus_name\x18\x01 \x01(\tR\feventBusName\x12\x12\n" +
-	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x1b\n" +
-	"\ttarget_id\x18\x03 \x01(\tR\btargetId\x12\x19\n" +
-	"\bevent_id\x18\x04 \x01(\tR\aeventId\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x8d\x02\n" +
+	"\x12ResendEventRequest\x12*\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x18\n" +
+	"\x04rule\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\x12!\n" +
+	"\ttarget_id\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\btargetId\x12\x1f\n" +
+	"\bevent_id\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\aeventId\x12#\n" +
 	"\n" +
-	"next_token\x18\x05 \x01(\tR\tnextToken\x12\x1d\n" +
+	"next_token\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x05R\tnextToken\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x85\x02\n" +
 	"\x13ResendEventResponse\x127\n" +
 	"\bfound_in\x18\x01 \x01(\x0e2\x1c.bascule.admin.v1.EventStoreR\afoundIn\x12!\n" +
@@ -1117,11 +1117,11 @@ const file_bascule_admin_v1_target_controls_proto_rawDesc = "" +
 	"\x0falready_pending\x18\x04 \x01(\bB\x04\xd8\xc1\x18\x01R\x0ealreadyPending\x12\x1d\n" +
 	"\n" +
 	"next_token\x18\x05 \x01(\tR\tnextToken\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"q\n" +
-	"\x18CheckTargetHealthRequest\x12$\n" +
-	"\x0eevent_bus_name\x18\x01 \x01(\tR\feventBusName\x12\x12\n" +
-	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x1b\n" +
-	"\ttarget_id\x18\x03 \x01(\tR\btargetId\"s\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x83\x01\n" +
+	"\x18CheckTargetHealthRequest\x12*\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x18\n" +
+	"\x04rule\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\x12!\n" +
+	"\ttarget_id\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\btargetId\"s\n" +
 	"\vHealthCheck\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x126\n" +
 	"\x06status\x18\x02 \x01(\x0e2\x1e.bascule.admin.v1.HealthStatusR\x06status\x12\x18\n" +

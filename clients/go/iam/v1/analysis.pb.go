@@ -9,6 +9,7 @@
 package iamv1
 
 import (
+	_ "example.com/bascule/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -1021,7 +1022,7 @@ var File_bascule_iam_v1_analysis_proto protoreflect.FileDescriptor
 
 const file_bascule_iam_v1_analysis_proto_rawDesc = "" +
 	"\n" +
-	"\x1dbascule/iam/v1/analysis.proto\x12\x0ebascule.iam.v1\x1a\"bascule/iam/v1/authorization.proto\x1a!bascule/iam/v1/policy_trial.proto\"\xe4\x01\n" +
+	"\x1dbascule/iam/v1/analysis.proto\x12\x0ebascule.iam.v1\x1a\"bascule/iam/v1/authorization.proto\x1a!bascule/iam/v1/policy_trial.proto\x1a\x1bbascule/v1/audit_view.proto\"\xe4\x01\n" +
 	"\rAccessExample\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12*\n" +
 	"\x11role_session_name\x18\x02 \x01(\tR\x0froleSessionName\x12\x1f\n" +
@@ -1035,49 +1036,49 @@ const file_bascule_iam_v1_analysis_proto_rawDesc = "" +
 	"\asubject\x18\x03 \x01(\tR\asubject\x12\x14\n" +
 	"\x05place\x18\x04 \x01(\tR\x05place\x12\x18\n" +
 	"\amessage\x18\x05 \x01(\tR\amessage\x129\n" +
-	"\bexamples\x18\x06 \x03(\v2\x1d.bascule.iam.v1.AccessExampleR\bexamples\"\xb4\x01\n" +
-	"\x11ListAccessRequest\x12\x1f\n" +
-	"\vaction_name\x18\x01 \x01(\tR\n" +
-	"actionName\x12!\n" +
-	"\fresource_arn\x18\x02 \x01(\tR\vresourceArn\x12\x1f\n" +
+	"\bexamples\x18\x06 \x03(\v2\x1d.bascule.iam.v1.AccessExampleR\bexamples\"\xc6\x01\n" +
+	"\x11ListAccessRequest\x12%\n" +
+	"\vaction_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"actionName\x12'\n" +
+	"\fresource_arn\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vresourceArn\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12\x1d\n" +
+	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tR\tpageToken\"w\n" +
+	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"w\n" +
 	"\x12ListAccessResponse\x129\n" +
 	"\bfindings\x18\x01 \x03(\v2\x1d.bascule.iam.v1.AccessFindingR\bfindings\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x8d\x02\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x99\x02\n" +
 	"\x13ListFindingsRequest\x12>\n" +
-	"\ffinding_type\x18\x01 \x01(\x0e2\x1b.bascule.iam.v1.FindingTypeR\vfindingType\x12\x1f\n" +
-	"\vsubject_arn\x18\x02 \x01(\tR\n" +
+	"\ffinding_type\x18\x01 \x01(\x0e2\x1b.bascule.iam.v1.FindingTypeR\vfindingType\x12%\n" +
+	"\vsubject_arn\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
 	"subjectArn\x128\n" +
 	"\x18include_missing_policies\x18\x03 \x01(\bR\x16includeMissingPolicies\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12\x1d\n" +
+	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tR\tpageToken\"y\n" +
+	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"y\n" +
 	"\x14ListFindingsResponse\x129\n" +
 	"\bfindings\x18\x01 \x03(\v2\x1d.bascule.iam.v1.AccessFindingR\bfindings\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xaf\x01\n" +
-	"\x17ListUnusedAccessRequest\x12#\n" +
-	"\rprincipal_arn\x18\x01 \x01(\tR\fprincipalArn\x12\x12\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xbb\x01\n" +
+	"\x17ListUnusedAccessRequest\x12)\n" +
+	"\rprincipal_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\fprincipalArn\x12\x12\n" +
 	"\x04days\x18\x02 \x01(\rR\x04days\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12\x1d\n" +
+	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tR\tpageToken\"}\n" +
+	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"}\n" +
 	"\x18ListUnusedAccessResponse\x129\n" +
 	"\bfindings\x18\x01 \x03(\v2\x1d.bascule.iam.v1.AccessFindingR\bfindings\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xe3\x01\n" +
-	"\x12CheckPolicyRequest\x12\x1a\n" +
-	"\bdocument\x18\x01 \x01(\tR\bdocument\x12\x12\n" +
-	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x1f\n" +
-	"\vsubject_arn\x18\x03 \x01(\tR\n" +
-	"subjectArn\x12+\n" +
-	"\x11previous_document\x18\x04 \x01(\tR\x10previousDocument\x12.\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xfb\x01\n" +
+	"\x12CheckPolicyRequest\x12 \n" +
+	"\bdocument\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\bdocument\x12\x18\n" +
+	"\x04kind\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04kind\x12%\n" +
+	"\vsubject_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"subjectArn\x121\n" +
+	"\x11previous_document\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\x10previousDocument\x12.\n" +
 	"\x13compare_with_stored\x18\x05 \x01(\bR\x11compareWithStored\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"P\n" +
@@ -1087,11 +1088,11 @@ const file_bascule_iam_v1_analysis_proto_rawDesc = "" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"Q\n" +
 	"\x1fDescribeAccountSettingsResponse\x12.\n" +
-	"\x13block_public_access\x18\x01 \x01(\bR\x11blockPublicAccess\"\xaf\x01\n" +
+	"\x13block_public_access\x18\x01 \x01(\bR\x11blockPublicAccess\"\xb5\x01\n" +
 	"\x1cUpdateAccountSettingsRequest\x123\n" +
-	"\x13block_public_access\x18\x01 \x01(\bH\x00R\x11blockPublicAccess\x88\x01\x01\x12\x1d\n" +
+	"\x13block_public_access\x18\x01 \x01(\bH\x00R\x11blockPublicAccess\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x16\n" +
 	"\x14_block_public_access\"D\n" +
 	"\x1dUpdateAccountSettingsResponse\x12#\n" +

@@ -823,7 +823,7 @@ var File_bascule_iam_v1_oidc_providers_proto protoreflect.FileDescriptor
 
 const file_bascule_iam_v1_oidc_providers_proto_rawDesc = "" +
 	"\n" +
-	"#bascule/iam/v1/oidc_providers.proto\x12\x0ebascule.iam.v1\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xab\x03\n" +
+	"#bascule/iam/v1/oidc_providers.proto\x12\x0ebascule.iam.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xab\x03\n" +
 	"\fOidcProvider\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x1d\n" +
@@ -837,62 +837,62 @@ const file_bascule_iam_v1_oidc_providers_proto_rawDesc = "" +
 	"\x04tags\x18\t \x03(\v2&.bascule.iam.v1.OidcProvider.TagsEntryR\x04tags\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xec\x02\n" +
-	"\x19CreateOidcProviderRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x1d\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x96\x03\n" +
+	"\x19CreateOidcProviderRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12#\n" +
 	"\n" +
-	"client_ids\x18\x03 \x03(\tR\tclientIds\x12\x12\n" +
-	"\x04jwks\x18\x04 \x01(\tR\x04jwks\x12 \n" +
-	"\vthumbprints\x18\x05 \x03(\tR\vthumbprints\x12G\n" +
-	"\x04tags\x18\x06 \x03(\v23.bascule.iam.v1.CreateOidcProviderRequest.TagsEntryR\x04tags\x12\x1d\n" +
+	"client_ids\x18\x03 \x03(\tB\x04\xf0\xc1\x18\x01R\tclientIds\x12\x18\n" +
+	"\x04jwks\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x05R\x04jwks\x12&\n" +
+	"\vthumbprints\x18\x05 \x03(\tB\x04\xf0\xc1\x18\x01R\vthumbprints\x12M\n" +
+	"\x04tags\x18\x06 \x03(\v23.bascule.iam.v1.CreateOidcProviderRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x84\x01\n" +
 	"\x1aCreateOidcProviderResponse\x12A\n" +
 	"\roidc_provider\x18\x01 \x01(\v2\x1c.bascule.iam.v1.OidcProviderR\foidcProvider\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"R\n" +
-	"\x1bDescribeOidcProviderRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"X\n" +
+	"\x1bDescribeOidcProviderRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"g\n" +
 	"\x1cDescribeOidcProviderResponse\x12G\n" +
-	"\roidc_provider\x18\x01 \x01(\v2\x1c.bascule.iam.v1.OidcProviderB\x04\xd0\xc1\x18\x01R\foidcProvider\"\xdf\x02\n" +
-	"\x19UpdateOidcProviderRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x12\x1d\n" +
+	"\roidc_provider\x18\x01 \x01(\v2\x1c.bascule.iam.v1.OidcProviderB\x04\xd0\xc1\x18\x01R\foidcProvider\"\x8f\x03\n" +
+	"\x19UpdateOidcProviderRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12#\n" +
 	"\n" +
-	"client_ids\x18\x03 \x03(\tR\tclientIds\x12\x17\n" +
-	"\x04jwks\x18\x04 \x01(\tH\x01R\x04jwks\x88\x01\x01\x12 \n" +
-	"\vthumbprints\x18\x05 \x03(\tR\vthumbprints\x12$\n" +
-	"\x0eadd_client_ids\x18\x06 \x03(\tR\faddClientIds\x12*\n" +
-	"\x11remove_client_ids\x18\a \x03(\tR\x0fremoveClientIds\x12\x1d\n" +
+	"client_ids\x18\x03 \x03(\tB\x04\xf0\xc1\x18\x01R\tclientIds\x12\x1d\n" +
+	"\x04jwks\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x05H\x01R\x04jwks\x88\x01\x01\x12&\n" +
+	"\vthumbprints\x18\x05 \x03(\tB\x04\xf0\xc1\x18\x01R\vthumbprints\x12*\n" +
+	"\x0eadd_client_ids\x18\x06 \x03(\tB\x04\xf0\xc1\x18\x01R\faddClientIds\x120\n" +
+	"\x11remove_client_ids\x18\a \x03(\tB\x04\xf0\xc1\x18\x01R\x0fremoveClientIds\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\a\n" +
 	"\x05_jwks\"\x84\x01\n" +
 	"\x1aUpdateOidcProviderResponse\x12A\n" +
 	"\roidc_provider\x18\x01 \x01(\v2\x1c.bascule.iam.v1.OidcProviderR\foidcProvider\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"s\n" +
-	"\x19DeleteOidcProviderRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x7f\n" +
+	"\x19DeleteOidcProviderRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"A\n" +
 	"\x1aDeleteOidcProviderResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x98\x01\n" +
-	"\x18ListOidcProvidersRequest\x12\x1f\n" +
-	"\vname_prefix\x18\x01 \x01(\tR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa4\x01\n" +
+	"\x18ListOidcProvidersRequest\x12%\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
 	"namePrefix\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12\x1d\n" +
+	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tR\tpageToken\"\x88\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"\x88\x01\n" +
 	"\x19ListOidcProvidersResponse\x12C\n" +
 	"\x0eoidc_providers\x18\x01 \x03(\v2\x1c.bascule.iam.v1.OidcProviderR\roidcProviders\x12&\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken2\xb3\x04\n" +

@@ -2854,7 +2854,7 @@ var File_bascule_iam_v1_organizations_proto protoreflect.FileDescriptor
 
 const file_bascule_iam_v1_organizations_proto_rawDesc = "" +
 	"\n" +
-	"\"bascule/iam/v1/organizations.proto\x12\x0ebascule.iam.v1\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe5\x02\n" +
+	"\"bascule/iam/v1/organizations.proto\x12\x0ebascule.iam.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe5\x02\n" +
 	"\fOrganization\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03arn\x18\x02 \x01(\tR\x03arn\x12\x17\n" +
@@ -2907,162 +2907,162 @@ const file_bascule_iam_v1_organizations_proto_rawDesc = "" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"`\n" +
 	"\x1cDescribeOrganizationResponse\x12@\n" +
-	"\forganization\x18\x01 \x01(\v2\x1c.bascule.iam.v1.OrganizationR\forganization\"\x96\x01\n" +
-	"\x1fCreateOrganizationalUnitRequest\x12\x1b\n" +
-	"\tparent_id\x18\x01 \x01(\tR\bparentId\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
+	"\forganization\x18\x01 \x01(\v2\x1c.bascule.iam.v1.OrganizationR\forganization\"\xa8\x01\n" +
+	"\x1fCreateOrganizationalUnitRequest\x12!\n" +
+	"\tparent_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\bparentId\x12\x18\n" +
+	"\x04name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x9c\x01\n" +
 	" CreateOrganizationalUnitResponse\x12S\n" +
 	"\x13organizational_unit\x18\x01 \x01(\v2\".bascule.iam.v1.OrganizationalUnitR\x12organizationalUnit\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xaf\x01\n" +
-	"\x1fUpdateOrganizationalUnitRequest\x124\n" +
-	"\x16organizational_unit_id\x18\x01 \x01(\tR\x14organizationalUnitId\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc1\x01\n" +
+	"\x1fUpdateOrganizationalUnitRequest\x12:\n" +
+	"\x16organizational_unit_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x14organizationalUnitId\x12\x18\n" +
+	"\x04name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x9c\x01\n" +
 	" UpdateOrganizationalUnitResponse\x12S\n" +
 	"\x13organizational_unit\x18\x01 \x01(\v2\".bascule.iam.v1.OrganizationalUnitR\x12organizationalUnit\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x9b\x01\n" +
-	"\x1fDeleteOrganizationalUnitRequest\x124\n" +
-	"\x16organizational_unit_id\x18\x01 \x01(\tR\x14organizationalUnitId\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa7\x01\n" +
+	"\x1fDeleteOrganizationalUnitRequest\x12:\n" +
+	"\x16organizational_unit_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x14organizationalUnitId\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"G\n" +
 	" DeleteOrganizationalUnitResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x9a\x01\n" +
-	"\x1eListOrganizationalUnitsRequest\x12\x1b\n" +
-	"\tparent_id\x18\x01 \x01(\tR\bparentId\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa6\x01\n" +
+	"\x1eListOrganizationalUnitsRequest\x12!\n" +
+	"\tparent_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\bparentId\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12\x1d\n" +
+	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tR\tpageToken\"\xa0\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"\xa0\x01\n" +
 	"\x1fListOrganizationalUnitsResponse\x12U\n" +
 	"\x14organizational_units\x18\x01 \x03(\v2\".bascule.iam.v1.OrganizationalUnitR\x13organizationalUnits\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xd6\x01\n" +
-	"\x14CreateAccountRequest\x12\x1d\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xf4\x01\n" +
+	"\x14CreateAccountRequest\x12#\n" +
 	"\n" +
-	"account_id\x18\x01 \x01(\tR\taccountId\x12!\n" +
-	"\faccount_name\x18\x02 \x01(\tR\vaccountName\x12\x1b\n" +
-	"\tparent_id\x18\x03 \x01(\tR\bparentId\x12\x1b\n" +
-	"\trole_name\x18\x04 \x01(\tR\broleName\x12\x1d\n" +
+	"account_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\taccountId\x12'\n" +
+	"\faccount_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vaccountName\x12!\n" +
+	"\tparent_id\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\bparentId\x12!\n" +
+	"\trole_name\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\broleName\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"o\n" +
 	"\x15CreateAccountResponse\x121\n" +
 	"\aaccount\x18\x01 \x01(\v2\x17.bascule.iam.v1.AccountR\aaccount\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"X\n" +
-	"\x16DescribeAccountRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"^\n" +
+	"\x16DescribeAccountRequest\x12#\n" +
 	"\n" +
-	"account_id\x18\x01 \x01(\tR\taccountId\x12\x1f\n" +
+	"account_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\taccountId\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"L\n" +
 	"\x17DescribeAccountResponse\x121\n" +
-	"\aaccount\x18\x01 \x01(\v2\x17.bascule.iam.v1.AccountR\aaccount\"\x8f\x01\n" +
-	"\x13ListAccountsRequest\x12\x1b\n" +
-	"\tparent_id\x18\x01 \x01(\tR\bparentId\x12\x1f\n" +
+	"\aaccount\x18\x01 \x01(\v2\x17.bascule.iam.v1.AccountR\aaccount\"\x9b\x01\n" +
+	"\x13ListAccountsRequest\x12!\n" +
+	"\tparent_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\bparentId\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12\x1d\n" +
+	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tR\tpageToken\"s\n" +
+	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"s\n" +
 	"\x14ListAccountsResponse\x123\n" +
 	"\baccounts\x18\x01 \x03(\v2\x17.bascule.iam.v1.AccountR\baccounts\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x94\x01\n" +
-	"\x12MoveAccountRequest\x12\x1d\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xa6\x01\n" +
+	"\x12MoveAccountRequest\x12#\n" +
 	"\n" +
-	"account_id\x18\x01 \x01(\tR\taccountId\x12\x1b\n" +
-	"\tparent_id\x18\x02 \x01(\tR\bparentId\x12\x1d\n" +
+	"account_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\taccountId\x12!\n" +
+	"\tparent_id\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\bparentId\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"m\n" +
 	"\x13MoveAccountResponse\x121\n" +
 	"\aaccount\x18\x01 \x01(\v2\x17.bascule.iam.v1.AccountR\aaccount\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"x\n" +
-	"\x13CloseAccountRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x84\x01\n" +
+	"\x13CloseAccountRequest\x12#\n" +
 	"\n" +
-	"account_id\x18\x01 \x01(\tR\taccountId\x12\x1d\n" +
+	"account_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\taccountId\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"n\n" +
 	"\x14CloseAccountResponse\x121\n" +
 	"\aaccount\x18\x01 \x01(\v2\x17.bascule.iam.v1.AccountR\aaccount\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"y\n" +
-	"\x14ReopenAccountRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x85\x01\n" +
+	"\x14ReopenAccountRequest\x12#\n" +
 	"\n" +
-	"account_id\x18\x01 \x01(\tR\taccountId\x12\x1d\n" +
+	"account_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\taccountId\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"o\n" +
 	"\x15ReopenAccountResponse\x121\n" +
 	"\aaccount\x18\x01 \x01(\v2\x17.bascule.iam.v1.AccountR\aaccount\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xe7\x01\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xff\x01\n" +
 	"\x1aCreateControlPolicyRequest\x125\n" +
-	"\x04type\x18\x01 \x01(\x0e2!.bascule.iam.v1.ControlPolicyTypeR\x04type\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\x12 \n" +
-	"\vdescription\x18\x03 \x01(\tR\vdescription\x12\x18\n" +
-	"\acontent\x18\x04 \x01(\tR\acontent\x12\x1d\n" +
+	"\x04type\x18\x01 \x01(\x0e2!.bascule.iam.v1.ControlPolicyTypeR\x04type\x12\x18\n" +
+	"\x04name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12\x1e\n" +
+	"\acontent\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\acontent\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xb0\x01\n" +
 	"\x1bCreateControlPolicyResponse\x125\n" +
 	"\x06policy\x18\x01 \x01(\v2\x1d.bascule.iam.v1.ControlPolicyR\x06policy\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x99\x01\n" +
-	"\x1aUpdateControlPolicyRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xab\x01\n" +
+	"\x1aUpdateControlPolicyRequest\x12#\n" +
 	"\n" +
-	"policy_arn\x18\x01 \x01(\tR\tpolicyArn\x12\x18\n" +
-	"\acontent\x18\x02 \x01(\tR\acontent\x12\x1d\n" +
+	"policy_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12\x1e\n" +
+	"\acontent\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\acontent\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xb0\x01\n" +
 	"\x1bUpdateControlPolicyResponse\x125\n" +
 	"\x06policy\x18\x01 \x01(\v2\x1d.bascule.iam.v1.ControlPolicyR\x06policy\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"^\n" +
-	"\x1cDescribeControlPolicyRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"d\n" +
+	"\x1cDescribeControlPolicyRequest\x12#\n" +
 	"\n" +
-	"policy_arn\x18\x01 \x01(\tR\tpolicyArn\x12\x1f\n" +
+	"policy_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"V\n" +
 	"\x1dDescribeControlPolicyResponse\x125\n" +
-	"\x06policy\x18\x01 \x01(\v2\x1d.bascule.iam.v1.ControlPolicyR\x06policy\"\xb0\x01\n" +
+	"\x06policy\x18\x01 \x01(\v2\x1d.bascule.iam.v1.ControlPolicyR\x06policy\"\xb6\x01\n" +
 	"\x1aListControlPoliciesRequest\x125\n" +
 	"\x04type\x18\x01 \x01(\x0e2!.bascule.iam.v1.ControlPolicyTypeR\x04type\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12\x1d\n" +
+	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tR\tpageToken\"\x80\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"\x80\x01\n" +
 	"\x1bListControlPoliciesResponse\x129\n" +
 	"\bpolicies\x18\x01 \x03(\v2\x1d.bascule.iam.v1.ControlPolicyR\bpolicies\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x7f\n" +
-	"\x1aDeleteControlPolicyRequest\x12\x1d\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x8b\x01\n" +
+	"\x1aDeleteControlPolicyRequest\x12#\n" +
 	"\n" +
-	"policy_arn\x18\x01 \x01(\tR\tpolicyArn\x12\x1d\n" +
+	"policy_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"B\n" +
 	"\x1bDeleteControlPolicyResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x9c\x01\n" +
-	"\x1aAttachControlPolicyRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xae\x01\n" +
+	"\x1aAttachControlPolicyRequest\x12#\n" +
 	"\n" +
-	"policy_arn\x18\x01 \x01(\tR\tpolicyArn\x12\x1b\n" +
-	"\ttarget_id\x18\x02 \x01(\tR\btargetId\x12\x1d\n" +
+	"policy_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12!\n" +
+	"\ttarget_id\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\btargetId\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"B\n" +
 	"\x1bAttachControlPolicyResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x9c\x01\n" +
-	"\x1aDetachControlPolicyRequest\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xae\x01\n" +
+	"\x1aDetachControlPolicyRequest\x12#\n" +
 	"\n" +
-	"policy_arn\x18\x01 \x01(\tR\tpolicyArn\x12\x1b\n" +
-	"\ttarget_id\x18\x02 \x01(\tR\btargetId\x12\x1d\n" +
+	"policy_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12!\n" +
+	"\ttarget_id\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\btargetId\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"B\n" +
 	"\x1bDetachControlPolicyResponse\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex*a\n" +

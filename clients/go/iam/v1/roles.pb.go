@@ -1881,7 +1881,7 @@ var File_bascule_iam_v1_roles_proto protoreflect.FileDescriptor
 
 const file_bascule_iam_v1_roles_proto_rawDesc = "" +
 	"\n" +
-	"\x1abascule/iam/v1/roles.proto\x12\x0ebascule.iam.v1\x1a\x1abascule/iam/v1/users.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa3\x06\n" +
+	"\x1abascule/iam/v1/roles.proto\x12\x0ebascule.iam.v1\x1a\x1abascule/iam/v1/users.proto\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa3\x06\n" +
 	"\x04Role\x12\x1b\n" +
 	"\trole_name\x18\x01 \x01(\tR\broleName\x12\x10\n" +
 	"\x03arn\x18\x02 \x01(\tR\x03arn\x12\x12\n" +
@@ -1900,17 +1900,17 @@ const file_bascule_iam_v1_roles_proto_rawDesc = "" +
 	"\arole_id\x18\x14 \x01(\tB\x04\xd8\xc1\x18\x01R\x06roleId\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xef\x03\n" +
-	"\x11CreateRoleRequest\x12\x1b\n" +
-	"\trole_name\x18\x01 \x01(\tR\broleName\x12\x12\n" +
-	"\x04path\x18\x02 \x01(\tR\x04path\x12 \n" +
-	"\vdescription\x18\x03 \x01(\tR\vdescription\x12=\n" +
-	"\x1bassume_role_policy_document\x18\x04 \x01(\tR\x18assumeRolePolicyDocument\x12W\n" +
-	"\x1cmax_session_duration_seconds\x18\x05 \x01(\rB\x16\xca\xc1\x18\x12MaxSessionDurationR\x19maxSessionDurationSeconds\x121\n" +
-	"\x14permissions_boundary\x18\x06 \x01(\tR\x13permissionsBoundary\x12?\n" +
-	"\x04tags\x18\a \x03(\v2+.bascule.iam.v1.CreateRoleRequest.TagsEntryR\x04tags\x12\x1d\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x99\x04\n" +
+	"\x11CreateRoleRequest\x12!\n" +
+	"\trole_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\broleName\x12\x18\n" +
+	"\x04path\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04path\x12&\n" +
+	"\vdescription\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12C\n" +
+	"\x1bassume_role_policy_document\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\x18assumeRolePolicyDocument\x12W\n" +
+	"\x1cmax_session_duration_seconds\x18\x05 \x01(\rB\x16\xca\xc1\x18\x12MaxSessionDurationR\x19maxSessionDurationSeconds\x127\n" +
+	"\x14permissions_boundary\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x01R\x13permissionsBoundary\x12E\n" +
+	"\x04tags\x18\a \x03(\v2+.bascule.iam.v1.CreateRoleRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -1918,119 +1918,119 @@ const file_bascule_iam_v1_roles_proto_rawDesc = "" +
 	"\x12CreateRoleResponse\x12(\n" +
 	"\x04role\x18\x01 \x01(\v2\x14.bascule.iam.v1.RoleR\x04role\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"N\n" +
-	"\x0eGetRoleRequest\x12\x1b\n" +
-	"\trole_name\x18\x01 \x01(\tR\broleName\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"T\n" +
+	"\x0eGetRoleRequest\x12!\n" +
+	"\trole_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\broleName\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\";\n" +
 	"\x0fGetRoleResponse\x12(\n" +
-	"\x04role\x18\x01 \x01(\v2\x14.bascule.iam.v1.RoleR\x04role\"\xc6\x01\n" +
-	"\x10ListRolesRequest\x12\x1f\n" +
-	"\vpath_prefix\x18\x01 \x01(\tR\n" +
+	"\x04role\x18\x01 \x01(\v2\x14.bascule.iam.v1.RoleR\x04role\"\xd2\x01\n" +
+	"\x10ListRolesRequest\x12%\n" +
+	"\vpath_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
 	"pathPrefix\x124\n" +
 	"\x16include_trust_policies\x18\x02 \x01(\bR\x14includeTrustPolicies\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12\x1d\n" +
+	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tR\tpageToken\"g\n" +
+	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"g\n" +
 	"\x11ListRolesResponse\x12*\n" +
 	"\x05roles\x18\x01 \x03(\v2\x14.bascule.iam.v1.RoleR\x05roles\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xfb\x02\n" +
-	"\x11UpdateRoleRequest\x12\x1b\n" +
-	"\trole_name\x18\x01 \x01(\tR\broleName\x12%\n" +
-	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x12\\\n" +
-	"\x1cmax_session_duration_seconds\x18\x03 \x01(\rB\x16\xca\xc1\x18\x12MaxSessionDurationH\x01R\x19maxSessionDurationSeconds\x88\x01\x01\x126\n" +
-	"\x14permissions_boundary\x18\x04 \x01(\tH\x02R\x13permissionsBoundary\x88\x01\x01\x12\x1d\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x93\x03\n" +
+	"\x11UpdateRoleRequest\x12!\n" +
+	"\trole_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\broleName\x12+\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12\\\n" +
+	"\x1cmax_session_duration_seconds\x18\x03 \x01(\rB\x16\xca\xc1\x18\x12MaxSessionDurationH\x01R\x19maxSessionDurationSeconds\x88\x01\x01\x12<\n" +
+	"\x14permissions_boundary\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01H\x02R\x13permissionsBoundary\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\x1f\n" +
 	"\x1d_max_session_duration_secondsB\x17\n" +
 	"\x15_permissions_boundary\"c\n" +
 	"\x12UpdateRoleResponse\x12(\n" +
 	"\x04role\x18\x01 \x01(\v2\x14.bascule.iam.v1.RoleR\x04role\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xbf\x01\n" +
-	"\x1dUpdateAssumeRolePolicyRequest\x12\x1b\n" +
-	"\trole_name\x18\x01 \x01(\tR\broleName\x12=\n" +
-	"\x1bassume_role_policy_document\x18\x02 \x01(\tR\x18assumeRolePolicyDocument\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xd1\x01\n" +
+	"\x1dUpdateAssumeRolePolicyRequest\x12!\n" +
+	"\trole_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\broleName\x12C\n" +
+	"\x1bassume_role_policy_document\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x18assumeRolePolicyDocument\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xa6\x01\n" +
 	"\x1eUpdateAssumeRolePolicyResponse\x12(\n" +
 	"\x04role\x18\x01 \x01(\v2\x14.bascule.iam.v1.RoleR\x04role\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"|\n" +
-	"\x19RevokeRoleSessionsRequest\x12\x1b\n" +
-	"\trole_name\x18\x01 \x01(\tR\broleName\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x88\x01\n" +
+	"\x19RevokeRoleSessionsRequest\x12!\n" +
+	"\trole_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\broleName\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"k\n" +
 	"\x1aRevokeRoleSessionsResponse\x12(\n" +
 	"\x04role\x18\x01 \x01(\v2\x14.bascule.iam.v1.RoleR\x04role\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"t\n" +
-	"\x11DeleteRoleRequest\x12\x1b\n" +
-	"\trole_name\x18\x01 \x01(\tR\broleName\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x80\x01\n" +
+	"\x11DeleteRoleRequest\x12!\n" +
+	"\trole_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\broleName\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"j\n" +
 	"\x12DeleteRoleResponse\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc1\x01\n" +
-	"\x14PutRolePolicyRequest\x12\x1b\n" +
-	"\trole_name\x18\x01 \x01(\tR\broleName\x12\x1f\n" +
-	"\vpolicy_name\x18\x02 \x01(\tR\n" +
-	"policyName\x12'\n" +
-	"\x0fpolicy_document\x18\x03 \x01(\tR\x0epolicyDocument\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xd9\x01\n" +
+	"\x14PutRolePolicyRequest\x12!\n" +
+	"\trole_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\broleName\x12%\n" +
+	"\vpolicy_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"policyName\x12-\n" +
+	"\x0fpolicy_document\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\x0epolicyDocument\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"s\n" +
 	"\x15PutRolePolicyResponse\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x9b\x01\n" +
-	"\x17DeleteRolePolicyRequest\x12\x1b\n" +
-	"\trole_name\x18\x01 \x01(\tR\broleName\x12\x1f\n" +
-	"\vpolicy_name\x18\x02 \x01(\tR\n" +
-	"policyName\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xad\x01\n" +
+	"\x17DeleteRolePolicyRequest\x12!\n" +
+	"\trole_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\broleName\x12%\n" +
+	"\vpolicy_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"policyName\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"?\n" +
 	"\x18DeleteRolePolicyResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x99\x01\n" +
-	"\x17AttachRolePolicyRequest\x12\x1b\n" +
-	"\trole_name\x18\x01 \x01(\tR\broleName\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xab\x01\n" +
+	"\x17AttachRolePolicyRequest\x12!\n" +
+	"\trole_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\broleName\x12#\n" +
 	"\n" +
-	"policy_arn\x18\x02 \x01(\tR\tpolicyArn\x12\x1d\n" +
+	"policy_arn\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"?\n" +
 	"\x18AttachRolePolicyResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x99\x01\n" +
-	"\x17DetachRolePolicyRequest\x12\x1b\n" +
-	"\trole_name\x18\x01 \x01(\tR\broleName\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xab\x01\n" +
+	"\x17DetachRolePolicyRequest\x12!\n" +
+	"\trole_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\broleName\x12#\n" +
 	"\n" +
-	"policy_arn\x18\x02 \x01(\tR\tpolicyArn\x12\x1d\n" +
+	"policy_arn\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"?\n" +
 	"\x18DetachRolePolicyResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xe8\x01\n" +
-	"\x0eTagRoleRequest\x12\x1b\n" +
-	"\trole_name\x18\x01 \x01(\tR\broleName\x12<\n" +
-	"\x04tags\x18\x02 \x03(\v2(.bascule.iam.v1.TagRoleRequest.TagsEntryR\x04tags\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xfa\x01\n" +
+	"\x0eTagRoleRequest\x12!\n" +
+	"\trole_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\broleName\x12B\n" +
+	"\x04tags\x18\x02 \x03(\v2(.bascule.iam.v1.TagRoleRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"6\n" +
 	"\x0fTagRoleResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x8e\x01\n" +
-	"\x10UntagRoleRequest\x12\x1b\n" +
-	"\trole_name\x18\x01 \x01(\tR\broleName\x12\x19\n" +
-	"\btag_keys\x18\x02 \x03(\tR\atagKeys\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa0\x01\n" +
+	"\x10UntagRoleRequest\x12!\n" +
+	"\trole_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\broleName\x12\x1f\n" +
+	"\btag_keys\x18\x02 \x03(\tB\x04\xf0\xc1\x18\x01R\atagKeys\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"8\n" +
 	"\x11UntagRoleResponse\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex2\xbb\t\n" +

@@ -2032,7 +2032,7 @@ var File_bascule_iam_v1_users_proto protoreflect.FileDescriptor
 
 const file_bascule_iam_v1_users_proto_rawDesc = "" +
 	"\n" +
-	"\x1abascule/iam/v1/users.proto\x12\x0ebascule.iam.v1\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"X\n" +
+	"\x1abascule/iam/v1/users.proto\x12\x0ebascule.iam.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"X\n" +
 	"\fInlinePolicy\x12\x1f\n" +
 	"\vpolicy_name\x18\x01 \x01(\tR\n" +
 	"policyName\x12'\n" +
@@ -2055,145 +2055,145 @@ const file_bascule_iam_v1_users_proto_rawDesc = "" +
 	"\auser_id\x18\x14 \x01(\tB\x04\xd8\xc1\x18\x01R\x06userId\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf7\x02\n" +
-	"\x11CreateUserRequest\x12\x1b\n" +
-	"\tuser_name\x18\x01 \x01(\tR\buserName\x12\x12\n" +
-	"\x04path\x18\x02 \x01(\tR\x04path\x12 \n" +
-	"\vdescription\x18\x03 \x01(\tR\vdescription\x121\n" +
-	"\x14permissions_boundary\x18\x04 \x01(\tR\x13permissionsBoundary\x12?\n" +
-	"\x04tags\x18\x05 \x03(\v2+.bascule.iam.v1.CreateUserRequest.TagsEntryR\x04tags\x12\x1e\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa1\x03\n" +
+	"\x11CreateUserRequest\x12!\n" +
+	"\tuser_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\buserName\x12\x18\n" +
+	"\x04path\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04path\x12&\n" +
+	"\vdescription\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x127\n" +
+	"\x14permissions_boundary\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\x13permissionsBoundary\x12E\n" +
+	"\x04tags\x18\x05 \x03(\v2+.bascule.iam.v1.CreateUserRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12$\n" +
 	"\n" +
-	"identities\x18\x06 \x03(\tR\n" +
-	"identities\x12\x1d\n" +
+	"identities\x18\x06 \x03(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"identities\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"c\n" +
 	"\x12CreateUserResponse\x12(\n" +
 	"\x04user\x18\x01 \x01(\v2\x14.bascule.iam.v1.UserR\x04user\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"N\n" +
-	"\x0eGetUserRequest\x12\x1b\n" +
-	"\tuser_name\x18\x01 \x01(\tR\buserName\x12\x1f\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"T\n" +
+	"\x0eGetUserRequest\x12!\n" +
+	"\tuser_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\buserName\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\";\n" +
 	"\x0fGetUserResponse\x12(\n" +
-	"\x04user\x18\x01 \x01(\v2\x14.bascule.iam.v1.UserR\x04user\"\x90\x01\n" +
-	"\x10ListUsersRequest\x12\x1f\n" +
-	"\vpath_prefix\x18\x01 \x01(\tR\n" +
+	"\x04user\x18\x01 \x01(\v2\x14.bascule.iam.v1.UserR\x04user\"\x9c\x01\n" +
+	"\x10ListUsersRequest\x12%\n" +
+	"\vpath_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
 	"pathPrefix\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12\x1d\n" +
+	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tR\tpageToken\"g\n" +
+	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"g\n" +
 	"\x11ListUsersResponse\x12*\n" +
 	"\x05users\x18\x01 \x03(\v2\x14.bascule.iam.v1.UserR\x05users\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xfc\x01\n" +
-	"\x11UpdateUserRequest\x12\x1b\n" +
-	"\tuser_name\x18\x01 \x01(\tR\buserName\x12%\n" +
-	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x126\n" +
-	"\x14permissions_boundary\x18\x03 \x01(\tH\x01R\x13permissionsBoundary\x88\x01\x01\x12\x1d\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x94\x02\n" +
+	"\x11UpdateUserRequest\x12!\n" +
+	"\tuser_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\buserName\x12+\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12<\n" +
+	"\x14permissions_boundary\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\x13permissionsBoundary\x88\x01\x01\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\x17\n" +
 	"\x15_permissions_boundary\"c\n" +
 	"\x12UpdateUserResponse\x12(\n" +
 	"\x04user\x18\x01 \x01(\v2\x14.bascule.iam.v1.UserR\x04user\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"t\n" +
-	"\x11DeleteUserRequest\x12\x1b\n" +
-	"\tuser_name\x18\x01 \x01(\tR\buserName\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x80\x01\n" +
+	"\x11DeleteUserRequest\x12!\n" +
+	"\tuser_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\buserName\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"9\n" +
 	"\x12DeleteUserResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x9b\x01\n" +
-	"\x18SetUserIdentitiesRequest\x12\x1b\n" +
-	"\tuser_name\x18\x01 \x01(\tR\buserName\x12\x1e\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xad\x01\n" +
+	"\x18SetUserIdentitiesRequest\x12!\n" +
+	"\tuser_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\buserName\x12$\n" +
 	"\n" +
-	"identities\x18\x02 \x03(\tR\n" +
-	"identities\x12\x1d\n" +
+	"identities\x18\x02 \x03(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"identities\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"j\n" +
 	"\x19SetUserIdentitiesResponse\x12(\n" +
 	"\x04user\x18\x01 \x01(\v2\x14.bascule.iam.v1.UserR\x04user\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc1\x01\n" +
-	"\x14PutUserPolicyRequest\x12\x1b\n" +
-	"\tuser_name\x18\x01 \x01(\tR\buserName\x12\x1f\n" +
-	"\vpolicy_name\x18\x02 \x01(\tR\n" +
-	"policyName\x12'\n" +
-	"\x0fpolicy_document\x18\x03 \x01(\tR\x0epolicyDocument\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xd9\x01\n" +
+	"\x14PutUserPolicyRequest\x12!\n" +
+	"\tuser_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\buserName\x12%\n" +
+	"\vpolicy_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"policyName\x12-\n" +
+	"\x0fpolicy_document\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\x0epolicyDocument\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"s\n" +
 	"\x15PutUserPolicyResponse\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x9b\x01\n" +
-	"\x17DeleteUserPolicyRequest\x12\x1b\n" +
-	"\tuser_name\x18\x01 \x01(\tR\buserName\x12\x1f\n" +
-	"\vpolicy_name\x18\x02 \x01(\tR\n" +
-	"policyName\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xad\x01\n" +
+	"\x17DeleteUserPolicyRequest\x12!\n" +
+	"\tuser_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\buserName\x12%\n" +
+	"\vpolicy_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
+	"policyName\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"?\n" +
 	"\x18DeleteUserPolicyResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x99\x01\n" +
-	"\x17AttachUserPolicyRequest\x12\x1b\n" +
-	"\tuser_name\x18\x01 \x01(\tR\buserName\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xab\x01\n" +
+	"\x17AttachUserPolicyRequest\x12!\n" +
+	"\tuser_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\buserName\x12#\n" +
 	"\n" +
-	"policy_arn\x18\x02 \x01(\tR\tpolicyArn\x12\x1d\n" +
+	"policy_arn\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"?\n" +
 	"\x18AttachUserPolicyResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x99\x01\n" +
-	"\x17DetachUserPolicyRequest\x12\x1b\n" +
-	"\tuser_name\x18\x01 \x01(\tR\buserName\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xab\x01\n" +
+	"\x17DetachUserPolicyRequest\x12!\n" +
+	"\tuser_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\buserName\x12#\n" +
 	"\n" +
-	"policy_arn\x18\x02 \x01(\tR\tpolicyArn\x12\x1d\n" +
+	"policy_arn\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"?\n" +
 	"\x18DetachUserPolicyResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xe8\x01\n" +
-	"\x0eTagUserRequest\x12\x1b\n" +
-	"\tuser_name\x18\x01 \x01(\tR\buserName\x12<\n" +
-	"\x04tags\x18\x02 \x03(\v2(.bascule.iam.v1.TagUserRequest.TagsEntryR\x04tags\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xfa\x01\n" +
+	"\x0eTagUserRequest\x12!\n" +
+	"\tuser_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\buserName\x12B\n" +
+	"\x04tags\x18\x02 \x03(\v2(.bascule.iam.v1.TagUserRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"6\n" +
 	"\x0fTagUserResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x8e\x01\n" +
-	"\x10UntagUserRequest\x12\x1b\n" +
-	"\tuser_name\x18\x01 \x01(\tR\buserName\x12\x19\n" +
-	"\btag_keys\x18\x02 \x03(\tR\atagKeys\x12\x1d\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa0\x01\n" +
+	"\x10UntagUserRequest\x12!\n" +
+	"\tuser_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\buserName\x12\x1f\n" +
+	"\btag_keys\x18\x02 \x03(\tB\x04\xf0\xc1\x18\x01R\atagKeys\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"8\n" +
 	"\x11UntagUserResponse\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"o\n" +
 	"\x10ReservedIdentity\x12\x1a\n" +
 	"\bidentity\x18\x01 \x01(\tR\bidentity\x12?\n" +
-	"\rcreation_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\"|\n" +
+	"\rcreation_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\"\x82\x01\n" +
 	"\x1dListReservedIdentitiesRequest\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12\x1d\n" +
+	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tR\tpageToken\"\x9b\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"\x9b\x01\n" +
 	"\x1eListReservedIdentitiesResponse\x12Q\n" +
 	"\x13reserved_identities\x18\x01 \x03(\v2 .bascule.iam.v1.ReservedIdentityR\x12reservedIdentities\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"x\n" +
-	"\x16ReleaseIdentityRequest\x12\x1a\n" +
-	"\bidentity\x18\x01 \x01(\tR\bidentity\x12\x1d\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x84\x01\n" +
+	"\x16ReleaseIdentityRequest\x12 \n" +
+	"\bidentity\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\bidentity\x12#\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tR\trequestId\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\">\n" +
 	"\x17ReleaseIdentityResponse\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex2\x9c\n" +

@@ -115,7 +115,7 @@ impl BatchSink for Timed {
                 // Any of them may be the cause, so none loses an attempt.
                 if !others.is_empty() {
                     let message = "its batch timed out, so it will be sent alone".to_owned();
-                    return vec![Answer::Own(AttemptOutcome::Postponed { message }); batch.len()];
+                    return vec![Answer::Own(AttemptOutcome::postponed(message)); batch.len()];
                 }
             }
             if answers.contains(&Answer::Own(AttemptOutcome::Accepted)) {

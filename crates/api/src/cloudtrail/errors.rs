@@ -1,5 +1,7 @@
 //! CloudTrail's `errorCode` and `errorMessage` for the reason in a record.
 
+use bascule_model::older_sentences;
+
 use super::{Call, text};
 use crate::reasons::Reason::{
     self, AccessDenied, InvalidState, LimitExceeded, PolicyInvalid, PolicyTooLong, ReceiptHandleStale,
@@ -57,6 +59,6 @@ fn denial(call: &Call<'_>, message: &str) -> String {
         return if message.is_empty() { "Access denied" } else { message }.to_owned();
     };
     let (action, resource) = (text(&denied["action"]), text(&denied["resource"]));
-    let why = message.split_once("`: ").map(|(_, why)| format!(" because {why}")).unwrap_or_default();
+    let why = older_sentences::why_denied(message).map(|why| format!(" because {why}")).unwrap_or_default();
     format!("User: {caller} is not authorized to perform: {action} on resource: {resource}{why}")
 }

@@ -9,6 +9,7 @@ use prost_reflect::{
 };
 
 use crate::limits::JSON_FLATTEN_MAX_DEPTH;
+use crate::v1::AuditView;
 
 /// The descriptors of the public API without their comments, which would only slow down decoding.
 const DESCRIPTORS: &[u8] = tonic::include_file_descriptor_set!("without_comments");
@@ -145,6 +146,15 @@ impl JsonNames {
             pool,
         }
     }
+}
+
+/// Returns what audit records show of a field of a request.
+#[must_use]
+pub fn audit_view(field: &FieldDescriptor) -> AuditView {
+    static OPTION: LazyLock<Option<ExtensionDescriptor>> =
+        LazyLock::new(|| JSON_NAMES.pool.get_extension_by_name("bascule.v1.audit"));
+    let number = OPTION.as_ref().and_then(|option| field.options().get_extension(option).as_enum_number());
+    number.and_then(|number| AuditView::try_from(number).ok()).unwrap_or_default()
 }
 
 /// The options of `json.proto`.

@@ -3,7 +3,8 @@
 use serde_json::Value;
 
 use bascule_api::reasons::Reason;
-use bascule_api::status::Refusal;
+use bascule_api::status::{MessageForm, Refusal};
+use bascule_model::cause::Cause;
 use bascule_model::fault::Kind;
 
 use crate::errors::AwsError;
@@ -43,7 +44,7 @@ fn message(refusal: &Refusal, input: &Value) -> Option<String> {
         return Some(format!("The requested resource exceeds the maximum number allowed. Reason: {own}"));
     }
     // Other messages about a field are EventBridge's already.
-    if let Some(field) = refusal.metadata.get("field").filter(|_| own.contains(" is refused: ")) {
+    if let Some(field) = refusal.metadata.get("field").filter(|_| refusal.form == MessageForm::Field) {
         return Some(invalid(field, own).message);
     }
     // The API's message about an ARN is more useful: it says which part of the ARN is wrong.
@@ -51,7 +52,7 @@ fn message(refusal: &Refusal, input: &Value) -> Option<String> {
     let (is, name) = (|kind: Kind| resource.kind == kind.word(), &resource.name);
     Some(match refusal.reason {
         Reason::RuleHasTargets => "Rule can't be deleted since it has targets.".to_owned(),
-        Reason::BusHasRules if own.ends_with("has rules.") => {
+        Reason::BusHasRules if refusal.cause == Some(Cause::BusHasRules) => {
             "EventBus can't be deleted since it has rules.".to_owned()
         }
         Reason::IllegalStatus => format!("Replay {name} is not in a valid state for this operation. Reason: {own}"),

@@ -158,7 +158,7 @@ fn parse_object<T: Default>(name: &str, text: &str, read: fn(&mut Params) -> Res
     }
     let mut members = Params::from_json(text.as_bytes()).map_err(|_| invalid(name, "must be a JSON object"))?;
     let value = read(&mut members).and_then(|value| members.finish().map(|()| value));
-    value.map_err(|refusal| Refusal::new(refusal.reason, format!("{name}: {}", refusal.message)))
+    value.map_err(|refusal| Refusal::new(refusal.reason, format!("{name}: {}", refusal.message)).with_field(name, ""))
 }
 
 pub(super) async fn get(mut call: Call<'_>) -> Output {

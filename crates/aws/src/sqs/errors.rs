@@ -69,8 +69,10 @@ impl Error {
     pub(super) fn in_attributes(refusal: Refusal) -> Self {
         match refusal.reason {
             Reason::ValidationFailed => {
-                let message = refusal.message.replace("KmsKeyIdentifier", "KmsMasterKeyId");
-                match ATTRIBUTES.iter().find(|name| message.contains(**name)) {
+                let field = refusal.fields.first().map_or("", |it| &it.subject);
+                let [field, message] =
+                    [field, &refusal.message].map(|it| it.replace("KmsKeyIdentifier", "KmsMasterKeyId"));
+                match ATTRIBUTES.iter().find(|name| field.starts_with(**name)) {
                     Some(name) if name.starts_with("Redrive") => Self::new(
                         INVALID_PARAMETER,
                         format!("Value for parameter {name} is invalid. Reason: {message}"),

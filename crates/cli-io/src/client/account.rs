@@ -23,7 +23,8 @@ pub async fn arn_in_own_account(client: &ApiClient, resource: &str) -> Result<St
         Error::AccountUnknown { name: resource.to_owned(), likely, source: Box::new(error) }
     })?;
     if !response.problem.is_empty() {
-        let source = Error::EntryFailed { code: Reason::AccessDenied.name().to_owned(), message: response.problem };
+        let source =
+            Error::EntryFailed { code: Reason::AccessDenied.name().to_owned(), cause: None, message: response.problem };
         return Err(Error::AccountUnknown { name: resource.to_owned(), likely: None, source: Box::new(source) });
     }
     arn_in_account_of(&response.arn, resource)

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bascule_api::reasons::Reason;
+use bascule_model::cause::Cause;
 use bascule_model::quote;
 
 use crate::session::{FLAG, TokenLocation, VARIABLE};
@@ -19,7 +20,7 @@ pub(super) const BACKUP: &str = "fix the cause and run the command again; see do
 const CLAIM: &str = "use the existing connection, or limit this one to some services with `--aws-service`";
 
 /// The limits that are quotas, as errors name them.
-const QUOTAS: [&str; 8] = [
+pub const QUOTAS: [&str; 8] = [
     "event buses per account",
     "rules per event bus",
     "targets per rule",
@@ -155,22 +156,18 @@ pub(super) fn limit(operation: &str, metadata: &BTreeMap<String, String>) -> &'s
 }
 
 /// Returns the hint for a refusal whose reason is too general for its default hint to fit.
-pub(super) fn special(operation: &str, reason: Reason, message: &str) -> Option<&'static str> {
-    Some(match reason {
-        Reason::ResourceInUse if message.contains("claims the same") => CLAIM,
-        Reason::ResourceInUse if message.contains("already has this") => "update or delete the existing one",
-        Reason::ResourceAlreadyExists if operation == "CreateDiscoverer" => {
+pub(super) fn special(operation: &str, reason: Reason, cause: Option<Cause>) -> Option<&'static str> {
+    Some(match (reason, cause) {
+        (_, Some(Cause::ClaimTaken)) => CLAIM,
+        (Reason::ResourceInUse, Some(Cause::UniqueKeyTaken)) => "update or delete the existing one",
+        (Reason::ResourceAlreadyExists, _) if operation == "CreateDiscoverer" => {
             "a bus can have only one discoverer; change it with `bascule discoverer update`"
         }
-        Reason::BusHasRules | Reason::ResourceInUse
-            if operation == "DeleteEventBus" && message.contains("is used by") =>
-        {
+        (_, Some(Cause::BusHasArchive | Cause::BusInUse)) => {
             "first delete the resource that is named above, then the bus"
         }
-        Reason::ValidationFailed if message.contains("cannot read the schema as JSON") => {
-            "give valid JSON, not YAML; to read it from a file, use `--content @FILE`"
-        }
-        Reason::ValidationFailed if message.contains("must be an Ed25519 public key") => {
+        (_, Some(Cause::SchemaNotJson)) => "give valid JSON, not YAML; to read it from a file, use `--content @FILE`",
+        (_, Some(Cause::PartnerKeyForm)) => {
             "to read a key from a file, use `--signing-key @FILE`; docs/partners.md shows how to make one"
         }
         _ => return None,

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
+use bascule_model::cause::Cause;
 use bascule_policy::limits::DOCUMENT_LIMIT_BYTES;
 use bascule_policy::{DocumentKind, InvalidPolicy, Policy};
 use serde_json::value::RawValue;
@@ -61,7 +62,10 @@ impl ReadDocument {
             }
             (Content::Pattern, Reason::EventPatternInvalid) => pattern::error_position(text),
             // A schedule's input can be any text, so the refusal must be about JSON.
-            (Content::Json, reason) if reason == Reason::EntryDetailMalformed || refusal.message.contains("JSON") => {
+            (Content::Json, reason)
+                if reason == Reason::EntryDetailMalformed
+                    || matches!(refusal.cause, Some(Cause::NotJson | Cause::SchemaNotJson)) =>
+            {
                 json::syntax_error(text).map(|error| format!("the {error}"))
             }
             _ => None,

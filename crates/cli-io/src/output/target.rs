@@ -45,7 +45,7 @@ pub fn rule_names(names: &[String]) -> CommandOutput {
 
 /// Shows the results of changing the targets `ids`. `done` is the past-tense verb for those that succeeded.
 pub fn outcome(ids: &[String], failed: &[TargetFailure], done: &str, control_index: u64) -> CommandOutput {
-    let records = Record::all(failed);
+    let records = failed.iter().map(|it| Record::of(it).without(&["ErrorCause"])).collect::<Vec<_>>();
     let columns = [("TARGET", "TargetId"), ("CODE", "ErrorCode"), ("MESSAGE", "ErrorMessage")];
     let summary = match (failed.len(), ids) {
         (0, [id]) => format!("target `{id}` {done}"),

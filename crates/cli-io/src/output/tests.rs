@@ -211,6 +211,7 @@ q   arn:q  0        -        -",
             "HttpParameters": {"HeaderParameters": {"x-a": "b"}, "PathParameterValues": ["p", "q"]}}]}"#,
     );
     let failure = TargetFailure {
+        error_cause: "NO_LINK".into(),
         target_id: "q".into(),
         error_code: "RESOURCE_NOT_FOUND".into(),
         error_message: "there is no such queue".into(),

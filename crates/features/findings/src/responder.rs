@@ -43,7 +43,7 @@ impl Responder {
         let event: Value = serde_json::from_slice(&invocation.event).unwrap_or_default();
         check_origin(&event, invocation.hops, &scope)?;
         let name = object(action, &serde_json::from_slice(&invocation.payload.body).unwrap_or_default(), &scope)?;
-        let stopped = || AttemptOutcome::Postponed { message: "this node's API is not running".to_owned() };
+        let stopped = || AttemptOutcome::postponed("this node's API is not running");
         let api = self.api.get().and_then(Weak::upgrade).ok_or_else(stopped)?;
         let cause = [&event["source"], &event["detail"]["type"]].map(Value::as_str);
         let user_agent = format!("bascule-response ({})", cause.into_iter().flatten().collect::<Vec<_>>().join(" "));
@@ -130,7 +130,7 @@ fn outcome(refusal: Refusal) -> AttemptOutcome {
         Reason::AccessDenied => DeadLetterCode::NoPermissions,
         Reason::ResourceNotFound => DeadLetterCode::NoResource,
         Reason::ValidationFailed => DeadLetterCode::InvalidParameter,
-        Reason::Draining | Reason::NoLeader | Reason::StaleView => return AttemptOutcome::Postponed { message },
+        Reason::Draining | Reason::NoLeader | Reason::StaleView => return AttemptOutcome::postponed(message),
         _ => DeadLetterCode::ErrorFromTarget,
     };
     // It names the object of the call, which comes from the event.

@@ -3,15 +3,14 @@
 use std::any::Any;
 use std::borrow::Cow;
 
-use bascule_api::json::{DynamicMessage, descriptor};
-use bascule_api::v1;
+use bascule_api::json::{DynamicMessage, audit_view, descriptor};
+use bascule_api::v1::{self, AuditView};
 use bascule_audit::json::{Object, array, string};
 use bascule_model::secret_scan;
 use bascule_permissions::operation::AnyMessage;
 
 use crate::audit::call::note;
 use crate::audit::facts::{clean, is_access_key_id};
-use crate::audit::fields::{self, Shown};
 use crate::audit::puts;
 use crate::partner_keys::PartnerKey;
 
@@ -97,7 +96,7 @@ fn of_encoded(name: &str, bytes: &[u8]) -> Option<String> {
 
 fn members(json: &mut Object<'_>, message: &DynamicMessage, limits: Limits) {
     for (field, value) in message.fields() {
-        let shown = fields::shown(field.parent_message().name(), field.name()).unwrap_or(Shown::Nothing);
+        let shown = audit_view(&field);
         let (kind, out) = (field.kind(), json.key(field.json_name()));
         let items = value.as_list().unwrap_or(std::slice::from_ref(value));
         let write = |out: &mut Vec<u8>, at: usize| {
@@ -110,7 +109,7 @@ fn members(json: &mut Object<'_>, message: &DynamicMessage, limits: Limits) {
                 out.extend_from_slice(literal.as_bytes());
             } else if let Some(named) = item.as_enum_number().and_then(|number| kind.as_enum()?.get_value(number)) {
                 string(out, named.name());
-            } else if let Some(map) = item.as_map().filter(|_| shown == Shown::Text) {
+            } else if let Some(map) = item.as_map().filter(|_| shown == AuditView::Text) {
                 let mut pairs: Vec<_> =
                     map.iter().filter_map(|(key, value)| key.as_str().zip(value.as_str())).collect();
                 pairs.sort_unstable();
@@ -128,13 +127,13 @@ fn members(json: &mut Object<'_>, message: &DynamicMessage, limits: Limits) {
     }
 }
 
-fn text(value: &str, shown: Shown, limits: Limits) -> Cow<'_, str> {
+fn text(value: &str, shown: AuditView, limits: Limits) -> Cow<'_, str> {
     let mut text = match shown {
-        Shown::Text => secret_scan::redact(value),
-        Shown::Host => host(value).map_or(HIDDEN.into(), Cow::Owned),
-        Shown::AccessKeyId if is_access_key_id(value) => value.into(),
-        Shown::PartnerKey if PartnerKey::parse(value).is_some() => value.into(),
-        Shown::AccessKeyId | Shown::PartnerKey | Shown::Nothing => HIDDEN.into(),
+        AuditView::Text => secret_scan::redact(value),
+        AuditView::Host => host(value).map_or(HIDDEN.into(), Cow::Owned),
+        AuditView::AccessKeyId if is_access_key_id(value) => value.into(),
+        AuditView::PartnerKey if PartnerKey::parse(value).is_some() => value.into(),
+        AuditView::AccessKeyId | AuditView::PartnerKey | AuditView::Hidden | AuditView::Unspecified => HIDDEN.into(),
     };
     if text.len() > limits.text_bytes / 8 && text.trim_start().starts_with('{') {
         // Padding must not push the statements of a policy out of the record.
@@ -170,6 +169,30 @@ mod tests {
         let text = of_request(request);
         assert!(text.len() <= PARAMETERS_LIMIT_BYTES);
         serde_json::from_str(&text).unwrap()
+    }
+
+    #[test]
+    fn every_text_field_of_a_request_says_what_records_show() {
+        let pool = descriptor("bascule.v1.Secret").unwrap().parent_pool().clone();
+        let mut messages: Vec<_> =
+            pool.services().flat_map(|it| it.methods().map(|it| it.input()).collect::<Vec<_>>()).collect();
+        let (mut seen, mut missing, mut listed) = (std::collections::BTreeSet::new(), Vec::new(), 0);
+        while let Some(message) = messages.pop() {
+            for field in message.fields().filter(|field| seen.insert(field.full_name().to_owned())) {
+                if !field.is_map() && !matches!(format!("{:?}", field.kind()).as_str(), "string" | "bytes") {
+                    messages.extend(field.kind().as_message().cloned());
+                } else if audit_view(&field) != AuditView::Unspecified {
+                    listed += 1;
+                } else {
+                    missing.push(field.full_name().to_owned());
+                }
+            }
+        }
+        assert!(
+            missing.is_empty(),
+            "add the option `audit`, as AUDIT_VIEW_HIDDEN if they can hold secrets or payloads: {missing:?}"
+        );
+        assert!(listed > 300, "{listed}");
     }
 
     #[test]

@@ -9,7 +9,7 @@ mod entrances;
 use std::sync::Arc;
 
 use bascule_api::reasons::Reason;
-use bascule_api::status::Refusal;
+use bascule_api::status::{MessageForm, Refusal};
 use bascule_authz::permit::Permits;
 use bascule_authz::{Caller, UnknownPrincipal};
 use bascule_model::name::AccountId;
@@ -404,7 +404,8 @@ fn check_access(authenticated: &Authenticated, access: &Access, snapshot: &Authz
 pub fn refusal(principal: &str, operation: &str, access: &Access, why: &str) -> Refusal {
     let (action, resource) = (access.action, access.resource.arn.as_str());
     let message = format!("`{principal}` may not {action} on `{resource}`: {why}");
-    let refusal = Refusal::new(Reason::AccessDenied, message);
+    let refusal =
+        Refusal { form: MessageForm::Denial { why: why.into() }, ..Refusal::new(Reason::AccessDenied, message) };
     let refusal = refusal.with_metadata("principal", principal).with_metadata("operation", operation);
     refusal.with_metadata("action", action).with_metadata("resource", resource)
 }

@@ -1,6 +1,7 @@
 //! Judges a target by the `RegionOnly` that the folder gives its buses. All buses are written before any target.
 
 use bascule_model::arn::Arn;
+use bascule_model::cause::Cause;
 
 use crate::forecast::Forecast;
 use crate::references::BUS;
@@ -17,8 +18,8 @@ impl Forecast<'_> {
     }
 
     /// Whether the cluster refuses the target only for a setting that the folder changes.
-    pub(super) fn excuses_region(&self, bus: &str, arn: &str, message: &str) -> bool {
-        message.contains("is region-only")
+    pub(super) fn excuses_region(&self, bus: &str, arn: &str, cause: Option<Cause>) -> bool {
+        cause == Some(Cause::RegionOnly)
             && (self.is_region_only(bus) == Some(false) || self.is_region_only_target(arn) == Some(true))
     }
 

@@ -12,6 +12,7 @@ use bascule_api::v1::Warning;
 use bascule_cli_io::client::principal::UserOrRole;
 use bascule_cli_io::client::{WriteArgs, required_field, send_change};
 use bascule_cli_io::error::Error;
+use bascule_model::limits::POLICY_VERSIONS_LIMIT_NAME;
 use bascule_model::limits::{POLICY_VERSIONS_LIMIT_COUNT, PRINCIPAL_ATTACHED_LIMIT_COUNT};
 
 use crate::cluster::ApplyContext;
@@ -51,7 +52,9 @@ pub(super) async fn put_policy(
         request_id: client.request_id(None)?,
         validate_only: writing.validate_only,
     };
-    let has_too_many = |error: &Error| error.refusal().is_some_and(|it| it.message.starts_with("versions of"));
+    let has_too_many = |error: &Error| {
+        error.refusal().and_then(|it| it.metadata.get("limit")).is_some_and(|it| it == POLICY_VERSIONS_LIMIT_NAME)
+    };
     match client.write(request).await {
         // Validation did not delete the oldest version. The cluster checks the document first.
         Err(error) if writing.validate_only && has_too_many(&error) => Ok(Vec::new()),

@@ -90,8 +90,7 @@ pub(super) fn relocate(
 pub(super) fn close(ctx: &mut CommandContext<'_, '_>, number: u64) -> Result<CommandSuccess, CommandAbort> {
     let organization = organization::require_management(ctx)?;
     if organization.management == number {
-        let reason = ctx.reason(RefusalCode::AccountManages, &[]);
-        return Err(Fault::InvalidState { kind: Kind::Account, name: digits(number), reason }.into());
+        return Err(ctx.invalid_state(Kind::Account, digits(number), RefusalCode::AccountManages, &[]).into());
     }
     set_closed(ctx, number, true)
 }
@@ -145,8 +144,7 @@ pub(super) fn get_or_not_found(ctx: &CommandContext<'_, '_>, number: u64) -> Res
 pub(super) fn require_open(ctx: &CommandContext<'_, '_>) -> Result<AccountRow, CommandAbort> {
     let row = get_or_not_found(ctx, ctx.account)?;
     if row.closed {
-        let reason = ctx.reason(RefusalCode::AccountClosed, &[]);
-        return Err(Fault::InvalidState { kind: Kind::Account, name: digits(row.number), reason }.into());
+        return Err(ctx.invalid_state(Kind::Account, digits(row.number), RefusalCode::AccountClosed, &[]).into());
     }
     Ok(row)
 }

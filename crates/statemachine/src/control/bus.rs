@@ -98,7 +98,7 @@ pub(super) fn check_audit_and_key(bus: &BusRow, key: &str) -> Result<(), Fault> 
     }
     let reason = "cannot have both AuditFullEvents and a customer-managed key, because destroying the key would not \
                   erase its events from the audit log; remove one before you set the other";
-    Err(Fault::InvalidState { kind: Kind::Bus, name: bus.name.clone(), reason: reason.to_owned() })
+    Err(Fault::invalid_state(Kind::Bus, &bus.name, reason))
 }
 
 /// Deleting a bus that does not exist succeeds, as in EventBridge.
@@ -112,12 +112,10 @@ pub(super) fn delete(ctx: &mut CommandContext<'_, '_>, name: &str) -> Result<Com
     };
     ctx.check_unchanged(Kind::Bus, name, row.changed_at)?;
     if row.rules > 0 {
-        let reason = ctx.reason(RefusalCode::BusHasRules, &[]);
-        return Err(Fault::InvalidState { kind: Kind::Bus, name: name.to_owned(), reason }.into());
+        return Err(ctx.invalid_state(Kind::Bus, name, RefusalCode::BusHasRules, &[]).into());
     }
     if let Some(user) = resource::user_of(ctx, row.uid)? {
-        let reason = ctx.reason(RefusalCode::BusInUse, &[&user.kind, &user.name]);
-        return Err(Fault::InvalidState { kind: Kind::Bus, name: name.to_owned(), reason }.into());
+        return Err(ctx.invalid_state(Kind::Bus, name, RefusalCode::BusInUse, &[&user.kind, &user.name]).into());
     }
     event_source::release(ctx, &row)?;
     ctx.delete(&row, Kind::Bus, row.uid);

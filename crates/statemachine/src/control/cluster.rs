@@ -102,8 +102,7 @@ pub(super) fn raise_level(
         return Ok(CommandSuccess::default());
     }
     if raise.placement_at != ctx.meta.placement_at {
-        let reason = ctx.reason(RefusalCode::MembershipChanged, &[]);
-        return Err(Fault::InvalidState { kind: Kind::Cluster, name: id(ctx), reason }.into());
+        return Err(ctx.invalid_state(Kind::Cluster, id(ctx), RefusalCode::MembershipChanged, &[]).into());
     }
     if !ctx.has(Feature::GenericResources) {
         destination::move_all(ctx)?;

@@ -198,6 +198,17 @@ impl<'desk, 'rows> CommandContext<'desk, 'rows> {
         text
     }
 
+    /// Returns the fault for a resource whose state is in the way.
+    pub(super) fn invalid_state(
+        &self,
+        kind: Kind,
+        name: impl Into<String>,
+        code: RefusalCode,
+        values: &[&str],
+    ) -> Fault {
+        Fault::invalid_state(kind, name, self.reason(code, values)).because(code.cause(values))
+    }
+
     pub(super) fn take_reasons(&self) -> Vec<CodedReason> {
         self.reasons.take()
     }

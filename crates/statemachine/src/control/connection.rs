@@ -113,8 +113,7 @@ fn check_claim(ctx: &CommandContext<'_, '_>, name: &str, auth: &wire::Auth) -> R
     });
     // The order of a scan can differ between replicas.
     let Some(rival) = rivals.min_by_key(|row| row.uid) else { return Ok(()) };
-    let reason = ctx.reason(RefusalCode::ClaimTaken, &[&rival.name]);
-    Err(Fault::InvalidState { kind: Kind::Connection, name: name.to_owned(), reason }.into())
+    Err(ctx.invalid_state(Kind::Connection, name, RefusalCode::ClaimTaken, &[&rival.name]).into())
 }
 
 fn checked_policy(policy: &str) -> Result<String, CommandAbort> {

@@ -54,7 +54,7 @@ pub(super) fn detach(
         let Ok(position) = list.binary_search(&text) else {
             return Err(Fault::not_found(Kind::Policy, &text).into());
         };
-        let stays = |reason: String| Fault::InvalidState { kind: Kind::Policy, name: text.clone(), reason };
+        let stays = |reason: String| Fault::invalid_state(Kind::Policy, &text, reason);
         if always.as_ref() == Some(&arn) {
             return Err(stays("can't be detached from anything.".to_owned()).into());
         }

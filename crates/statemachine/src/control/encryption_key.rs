@@ -1,5 +1,6 @@
 //! Applies the state changes of customer-managed keys, which are stored as generic resources and never deleted.
 
+use bascule_model::cause::Cause;
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::limits::RESOURCE_POLICY_LIMIT_CHARS;
 
@@ -24,7 +25,9 @@ pub(super) fn change(ctx: &mut CommandContext<'_, '_>, command: &ChangeKey) -> R
     let mut spec: KeySpec = codec::decode(&row.spec).map_err(|_| Fault::invalid("key", "it is malformed", &name))?;
     if let Some(advice) = obstacle(&spec, change, ctx.now_ms) {
         let reason = format!("is {}: {advice}", spec.state().word());
-        return Err(Fault::InvalidState { kind: Kind::Resource, name, reason }.into());
+        let needs_key = matches!(change, KeyChange::Rotate(_) | KeyChange::RotateIfDue(_) | KeyChange::SetRotation(_));
+        let cause = (needs_key && spec.state() == KeyState::Disabled).then_some(Cause::KeyDisabled);
+        return Err(Fault::invalid_state(Kind::Resource, name, reason).because(cause).into());
     }
     let is_automatic = matches!(change, KeyChange::RotateIfDue(_));
     if is_automatic && !spec.is_rotation_due(ctx.now_ms) {

@@ -138,7 +138,7 @@ pub(super) fn release(ctx: &mut CommandContext<'_, '_>, name: &str) -> Result<Co
 }
 
 fn refused(ctx: &CommandContext<'_, '_>, text: &str, code: RefusalCode, values: &[&str]) -> CommandAbort {
-    Fault::InvalidState { kind: Kind::Identity, name: text.to_owned(), reason: ctx.reason(code, values) }.into()
+    ctx.invalid_state(Kind::Identity, text, code, values).into()
 }
 
 /// Returns an identity's canonical text, as defined by `model::identity`.

@@ -187,7 +187,7 @@ pub(super) fn require_cluster_account(ctx: &CommandContext<'_, '_>) -> Result<()
 }
 
 pub(super) fn invalid_state(row: &NodeRow, reason: String) -> CommandAbort {
-    Fault::InvalidState { kind: Kind::Node, name: row.id.to_string(), reason }.into()
+    Fault::invalid_state(Kind::Node, row.id.to_string(), reason).into()
 }
 
 fn put(ctx: &mut CommandContext<'_, '_>, row: NodeRow) {

@@ -1,6 +1,7 @@
 //! Applies commands for managed policies and their versions.
 
 use bascule_model::fault::{Fault, Kind};
+use bascule_model::limits::POLICY_VERSIONS_LIMIT_NAME;
 use bascule_model::limits::{
     ACCOUNT_POLICIES_LIMIT_COUNT, CONTROL_LIMIT_CHARS, MANAGED_LIMIT_CHARS, ORGANIZATION_POLICIES_LIMIT_COUNT,
     POLICY_VERSIONS_LIMIT_COUNT,
@@ -74,7 +75,7 @@ pub(super) fn delete(
     for (count, how) in [(row.attachments, "is attached"), (row.bounded, "is a permissions boundary")] {
         if count > 0 {
             let reason = format!("can't be deleted since it {how} `{count}` times.");
-            return Err(Fault::InvalidState { kind: Kind::Policy, name: row.name, reason }.into());
+            return Err(Fault::invalid_state(Kind::Policy, row.name, reason).into());
         }
     }
     count(ctx, parse_kind(row.kind)?, -1)?;
@@ -91,7 +92,7 @@ pub(super) fn create_version(
     check(parse_kind(row.kind)?, &create.document)?;
     if row.versions.len() >= POLICY_VERSIONS_LIMIT_COUNT {
         let (count, max) = (row.versions.len() as u64 + 1, POLICY_VERSIONS_LIMIT_COUNT as u64);
-        return Err(Fault::limit("versions of a managed policy", count, max).into());
+        return Err(Fault::limit(POLICY_VERSIONS_LIMIT_NAME, count, max).into());
     }
     // INVARIANT CO-7: a version's number is never used again.
     let number = row.next_version;
@@ -111,8 +112,7 @@ pub(super) fn delete_version(
     let position = version_position(&row, delete.version)?;
     if delete.version == row.in_force {
         let name = version_name(&row, delete.version);
-        let reason = ctx.reason(RefusalCode::VersionIsDefault, &[]);
-        return Err(Fault::InvalidState { kind: Kind::PolicyVersion, name, reason }.into());
+        return Err(ctx.invalid_state(Kind::PolicyVersion, name, RefusalCode::VersionIsDefault, &[]).into());
     }
     row.versions.remove(position);
     Ok(save(ctx, row))

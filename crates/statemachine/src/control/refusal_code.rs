@@ -3,6 +3,8 @@
 //! The reply to a request is stored for a day, and all replicas must store the same bytes. A stored sentence can
 //! therefore never be reworded, but the text of a code can.
 
+use bascule_model::cause::Cause;
+
 use crate::codec::control as wire;
 
 macro_rules! codes {
@@ -54,6 +56,22 @@ codes! {
     ScheduleTargets = 72, "different schedule targets per account";
 }
 
+impl RefusalCode {
+    /// Returns the cause that callers act on, if the code has one.
+    pub(super) fn cause(self, values: &[impl AsRef<str>]) -> Option<Cause> {
+        match self {
+            Self::BusHasRules => Some(Cause::BusHasRules),
+            Self::BusInUse if values.first().is_some_and(|kind| kind.as_ref() == "archive") => {
+                Some(Cause::BusHasArchive)
+            }
+            Self::BusInUse => Some(Cause::BusInUse),
+            Self::UniqueKeyTaken => Some(Cause::UniqueKeyTaken),
+            Self::ClaimTaken => Some(Cause::ClaimTaken),
+            _ => None,
+        }
+    }
+}
+
 /// A reason that apply has given, and what is stored for it.
 #[derive(Debug)]
 pub(super) struct CodedReason {
@@ -79,9 +97,10 @@ pub(super) fn fill(template: &str, values: &[impl AsRef<str>]) -> String {
     text
 }
 
-/// Replaces each of the given reasons in a reply with its code.
+/// Replaces each of the given reasons in a reply with its code. Causes are left out, since older builds store none.
 pub(super) fn to_stored(mut reply: wire::Reply, reasons: &[CodedReason]) -> wire::Reply {
     for fault in faults(&mut reply) {
+        fault.cause.clear();
         let Some(text) = reason_of(fault) else { continue };
         if let Some(reason) = reasons.iter().find(|reason| reason.text == *text) {
             text.clear();
@@ -96,6 +115,7 @@ pub(super) fn from_stored(mut reply: wire::Reply) -> wire::Reply {
     for fault in faults(&mut reply).filter(|fault| fault.code != 0) {
         let (number, values) = (std::mem::take(&mut fault.code), std::mem::take(&mut fault.values));
         let code = RefusalCode::ALL.iter().find(|code| **code as u32 == number);
+        fault.cause = code.and_then(|code| code.cause(&values)).map_or("", Cause::name).to_owned();
         if let Some(text) = reason_of(fault) {
             *text = code.map_or_else(|| format!("(reason {number})"), |code| fill(code.text(), &values));
         }
@@ -133,17 +153,19 @@ mod tests {
             Fault::limit(&reason(), 2_u32, 1_u32),
             Fault::invalid("Name", reason(), "n"),
             Fault::InvalidPattern { reason: reason() },
-            Fault::InvalidState { kind: Kind::Bus, name: "n".to_owned(), reason: reason() },
+            Fault::invalid_state(Kind::Bus, "n", reason()),
             Fault::AccessDenied { reason: reason() },
             Fault::Unavailable { reason: reason() },
             Fault::Internal { reason: reason() },
         ] {
+            let fault = fault.because(Cause::BusInUse);
             let one_target = CommandSuccess { uid: Uid(1), failed: vec![("id".to_owned(), fault.clone())] };
             for outcome in [Outcome::Refused(fault), Outcome::Done(one_target)] {
-                let reply = Reply { index: ControlIndex(1), outcome }.to_wire();
-                let stored = to_stored(reply.clone(), &reasons);
+                let reply = Reply { index: ControlIndex(1), outcome };
+                let stored = to_stored(reply.to_wire(), &reasons);
                 assert!(!format!("{stored:?}").contains("deleted"), "{stored:?}");
-                assert_eq!(from_stored(stored), reply);
+                assert!(!format!("{stored:?}").contains(Cause::BusInUse.name()), "{stored:?}");
+                assert_eq!(Reply::from_wire(&from_stored(stored)), reply);
             }
         }
     }

@@ -1,6 +1,8 @@
 //! The reply to a control command, and its encoding for peers and the `Requests` table.
 
+use bascule_model::cause::Cause;
 use bascule_model::fault::{Fault, Kind};
+use bascule_model::older_sentences;
 use bascule_model::uid::{ControlIndex, Uid};
 
 use crate::codec::control as wire;
@@ -109,15 +111,16 @@ fn fault_to_wire(fault: &Fault) -> wire::Fault {
         kind: kind.map_or(0, kind_number),
         texts: texts.iter().map(|text| (*text).clone()).collect(),
         numbers: numbers.to_vec(),
+        cause: fault.cause().map_or("", Cause::name).to_owned(),
         ..wire::Fault::default()
     };
     match fault {
         Fault::NotFound { kind, name } => of(1, Some(*kind), &[name], &[]),
         Fault::AlreadyExists { kind, name } => of(2, Some(*kind), &[name], &[]),
         Fault::LimitExceeded { limit, value, max } => of(3, None, &[limit], &[*value, *max]),
-        Fault::Invalid { field, reason, value } => of(4, None, &[field, reason, value], &[]),
+        Fault::Invalid { field, reason, value, .. } => of(4, None, &[field, reason, value], &[]),
         Fault::InvalidPattern { reason } => of(5, None, &[reason], &[]),
-        Fault::InvalidState { kind, name, reason } => of(6, Some(*kind), &[name, reason], &[]),
+        Fault::InvalidState { kind, name, reason, .. } => of(6, Some(*kind), &[name, reason], &[]),
         Fault::ConcurrentModification { kind, name } => of(7, Some(*kind), &[name], &[]),
         Fault::Conflict { index } => of(8, None, &[], &[index.0]),
         Fault::RequestReused { request_id } => of(9, None, &[request_id], &[]),
@@ -136,9 +139,13 @@ fn fault_from_wire(message: &wire::Fault) -> Fault {
         (1, Some(kind)) => Fault::NotFound { kind, name: text(0) },
         (2, Some(kind)) => Fault::AlreadyExists { kind, name: text(0) },
         (3, _) => Fault::LimitExceeded { limit: text(0), value: number(0), max: number(1) },
-        (4, _) => Fault::Invalid { field: text(0), reason: text(1), value: text(2) },
+        (4, _) => {
+            Fault::Invalid { field: text(0), reason: text(1), value: text(2), cause: Cause::from_name(&message.cause) }
+        }
         (5, _) => Fault::InvalidPattern { reason: text(0) },
-        (6, Some(kind)) => Fault::InvalidState { kind, name: text(0), reason: text(1) },
+        (6, Some(kind)) => {
+            Fault::invalid_state(kind, text(0), text(1)).because(older_sentences::cause(&message.cause, &text(1)))
+        }
         (7, Some(kind)) => Fault::ConcurrentModification { kind, name: text(0) },
         (8, _) => Fault::Conflict { index: ControlIndex(number(0)) },
         (9, _) => Fault::RequestReused { request_id: text(0) },
@@ -163,9 +170,9 @@ mod tests {
             Fault::NotFound { kind, name: text() },
             Fault::AlreadyExists { kind, name: text() },
             Fault::LimitExceeded { limit: text(), value: 2, max: 1 },
-            Fault::Invalid { field: text(), reason: String::new(), value: text() },
+            Fault::invalid("t", "", "t"),
             Fault::InvalidPattern { reason: text() },
-            Fault::InvalidState { kind, name: text(), reason: "r".to_owned() },
+            Fault::invalid_state(kind, text(), "r").because(Cause::ClaimTaken),
             Fault::ConcurrentModification { kind, name: text() },
             Fault::Conflict { index: ControlIndex(9) },
             Fault::RequestReused { request_id: text() },

@@ -136,8 +136,9 @@ pub(super) fn delete(ctx: &mut CommandContext<'_, '_>, key: &ResourceKey) -> Res
         log_group::delete_parts(ctx, row.uid)?;
     }
     if let Some(user) = user_of(ctx, row.uid)? {
-        let reason = ctx.reason(RefusalCode::ResourceInUse, &[&user.kind, &user.name]);
-        return Err(Fault::InvalidState { kind: Kind::Resource, name: text(kind, name), reason }.into());
+        return Err(ctx
+            .invalid_state(Kind::Resource, text(kind, name), RefusalCode::ResourceInUse, &[&user.kind, &user.name])
+            .into());
     }
     link_token::track(ctx, Some(&row), None)?;
     resource_users::update(ctx, Some(&row), None);

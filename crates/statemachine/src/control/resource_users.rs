@@ -2,7 +2,7 @@
 //!
 //! The index exists from feature level 2 on. Raising the level builds it.
 
-use bascule_model::fault::{Fault, Kind};
+use bascule_model::fault::Kind;
 
 use crate::codec::control::rows::{ResourceRow, ResourceUserRow};
 use crate::control::command_context::{CommandAbort, CommandContext, check_quota};
@@ -40,8 +40,14 @@ pub(super) fn check_unique(ctx: &CommandContext<'_, '_>, row: &ResourceRow) -> R
     let Some(other) = siblings(ctx, row)?.into_iter().find(|other| other.unique_key == row.unique_key) else {
         return Ok(());
     };
-    let reason = ctx.reason(RefusalCode::UniqueKeyTaken, &[&other.kind, &other.name, &row.unique_key]);
-    Err(Fault::InvalidState { kind: Kind::Resource, name: format!("{}/{}", row.kind, row.name), reason }.into())
+    Err(ctx
+        .invalid_state(
+            Kind::Resource,
+            format!("{}/{}", row.kind, row.name),
+            RefusalCode::UniqueKeyTaken,
+            &[&other.kind, &other.name, &row.unique_key],
+        )
+        .into())
 }
 
 /// Returns the other resources of this kind that refer to its first reference.

@@ -45,8 +45,7 @@ pub(super) fn delete(
         return Err(Fault::not_found(Kind::Resource, format!("{name}:{number}")).into());
     }
     if resource.versions.len() == 1 {
-        let reason = ctx.reason(RefusalCode::OnlyVersion, &[&resource.kind]);
-        return Err(Fault::InvalidState { kind: Kind::Resource, name, reason }.into());
+        return Err(ctx.invalid_state(Kind::Resource, name, RefusalCode::OnlyVersion, &[&resource.kind]).into());
     }
     resource.versions.retain(|kept| *kept != number);
     delete_row(ctx, resource.uid, number)

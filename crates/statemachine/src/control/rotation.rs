@@ -126,5 +126,5 @@ fn members(ctx: &CommandContext<'_, '_>) -> Result<Vec<u64>, CommandAbort> {
 }
 
 fn refuse(ctx: &CommandContext<'_, '_>, reason: &str) -> CommandAbort {
-    Fault::InvalidState { kind: Kind::Cluster, name: cluster::id(ctx), reason: reason.to_owned() }.into()
+    Fault::invalid_state(Kind::Cluster, cluster::id(ctx), reason).into()
 }

@@ -68,8 +68,7 @@ pub(super) fn delete(ctx: &mut CommandContext<'_, '_>, name: &wire::RuleName) ->
     };
     ctx.check_unchanged(Kind::Rule, &name.name, row.changed_at)?;
     if row.targets > 0 {
-        let reason = ctx.reason(RefusalCode::RuleHasTargets, &[]);
-        return Err(Fault::InvalidState { kind: Kind::Rule, name: name.name.clone(), reason }.into());
+        return Err(ctx.invalid_state(Kind::Rule, &name.name, RefusalCode::RuleHasTargets, &[]).into());
     }
     ctx.delete(&row, Kind::Rule, row.uid);
     bus.rules -= 1;

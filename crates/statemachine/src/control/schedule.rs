@@ -112,8 +112,7 @@ pub(super) fn active_group(ctx: &mut CommandContext<'_, '_>, name: &str) -> Resu
     let text = || format!("{GROUP_KIND}/{name}");
     match ctx.get::<ResourceRow>(&resource_key(ctx.account, GROUP_KIND, name))? {
         Some(group) if group.unique_key == GROUP_DELETING => {
-            let reason = ctx.reason(RefusalCode::BeingDeleted, &[]);
-            Err(Fault::InvalidState { kind: Kind::Resource, name: text(), reason }.into())
+            Err(ctx.invalid_state(Kind::Resource, text(), RefusalCode::BeingDeleted, &[]).into())
         }
         Some(group) => Ok(group),
         None if name == DEFAULT_GROUP => {

@@ -155,7 +155,9 @@ fn over(limit: &str, max: u32) -> Outcome {
 }
 
 fn stands(kind: About, name: &str, reason: &str) -> Outcome {
-    Outcome::Refused(Fault::InvalidState { kind, name: name.to_owned(), reason: reason.to_owned() })
+    Outcome::Refused(
+        Fault::invalid_state(kind, name, reason).because(bascule_model::older_sentences::cause("", reason)),
+    )
 }
 
 fn invalid(outcome: &Outcome) -> bool {

@@ -81,7 +81,7 @@ pub(super) fn delete(ctx: &mut CommandContext<'_, '_>, id: &str) -> Result<Comma
     for (count, what) in [(row.child_units, "organizational units"), (row.child_accounts, "accounts")] {
         if count > 0 {
             let reason = format!("can't be deleted since it has {what}.");
-            return Err(Fault::InvalidState { kind: Kind::Unit, name: id.to_owned(), reason }.into());
+            return Err(Fault::invalid_state(Kind::Unit, id, reason).into());
         }
     }
     for policy in &row.attached {

@@ -75,8 +75,9 @@ pub(super) fn set_identities(
 pub(super) fn delete(ctx: &mut CommandContext<'_, '_>, name: &str) -> Result<CommandSuccess, CommandAbort> {
     let row = get_or_not_found(ctx, name)?;
     if !row.access_keys.is_empty() {
-        let reason = ctx.reason(RefusalCode::UserHasAccessKeys, &[&row.access_keys.len().to_string()]);
-        return Err(Fault::InvalidState { kind: Kind::User, name: name.to_owned(), reason }.into());
+        return Err(ctx
+            .invalid_state(Kind::User, name, RefusalCode::UserHasAccessKeys, &[&row.access_keys.len().to_string()])
+            .into());
     }
     let mut account = account::get_or_not_found(ctx, ctx.account)?;
     claim(ctx, row.uid, &row.identities, &[])?;

@@ -84,7 +84,7 @@ impl LogInvoker {
             StoreError::TooManyGroups | StoreError::TooManySources => {
                 AttemptOutcome::failed(DeadLetterCode::ErrorFromTarget, message)
             }
-            StoreError::Changed => AttemptOutcome::Postponed { message },
+            StoreError::Changed => AttemptOutcome::postponed(message),
             StoreError::Entry(EntryError::Key(error)) => AttemptOutcome::NoKey { message: error.to_string() },
             StoreError::Entry(error) => AttemptOutcome::internal(error),
         }

@@ -6,6 +6,7 @@ use bascule_api::v1::Warning;
 use bascule_authz::target_authz::DeliveryPermission;
 use bascule_ingress::errors;
 use bascule_model::arn::Arn;
+use bascule_model::cause::Cause;
 use bascule_model::target::{Route, Target};
 use bascule_model::time::Millis;
 use bascule_targets::{authorization, region_only};
@@ -18,7 +19,7 @@ const WARNINGS_LIMIT_COUNT: usize = 20;
 pub fn check_target(view: &View, rule: &Arn, bus: &str, target: &Target, now: Millis) -> Result<(), Refusal> {
     let bus = rule.account().and_then(|account| view.bus(account, bus));
     match bus.and_then(|bus| refusal(view, rule, bus, target, now)) {
-        Some(reason) => Err(errors::field("Arn", reason, &target.arn.to_string())),
+        Some(reason) => Err(errors::field("Arn", reason, &target.arn.to_string()).because(Cause::RegionOnly)),
         None => Ok(()),
     }
 }

@@ -79,7 +79,7 @@ fn error_of(outcome: AttemptOutcome, texts: Option<TextPermit>) -> Option<(DeadL
         | AttemptOutcome::Unreachable { code, message, .. }
         | AttemptOutcome::Refused { code, message } => (code, message.shown(texts)),
         AttemptOutcome::Forbidden { message, .. } => (DeadLetterCode::NoPermissions, message),
-        AttemptOutcome::Postponed { message } | AttemptOutcome::NoKey { message } => {
+        AttemptOutcome::Postponed { message, .. } | AttemptOutcome::NoKey { message } => {
             (DeadLetterCode::InternalError, message)
         }
         AttemptOutcome::Cancelled => (DeadLetterCode::NoResource, "the target was removed".to_owned()),

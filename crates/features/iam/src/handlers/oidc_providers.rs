@@ -10,6 +10,7 @@ use bascule_api::status::Refusal;
 use bascule_handlers::resource_handlers;
 use bascule_handlers::resources::{Draft, ResourceDefinition};
 use bascule_ingress::errors;
+use bascule_model::cause::Cause;
 use bascule_model::limits::Quotas;
 use bascule_statemachine::level::resources::{OIDC_PROVIDER, ResourceLevels};
 
@@ -101,7 +102,7 @@ fn check_keys(jwks: &str) -> Result<(), Refusal> {
             invalid("it contains a private or symmetric key; give public keys only")
         }
         Some(keys) if !keys.is_empty() => Ok(()),
-        _ => invalid("it must be a JSON object with a non-empty array `keys`"),
+        _ => invalid("it must be a JSON object with a non-empty array `keys`").map_err(|it| it.because(Cause::NotJson)),
     }
 }
 

@@ -113,7 +113,7 @@ fn about_key(refusal: Refusal, name: &str) -> Refusal {
     }
     let reason = if refusal.reason == Reason::ResourceInUse { Reason::InvalidState } else { refusal.reason };
     let message = refusal.message.replace(&format!("resource `{KIND}/"), &format!("{ENCRYPTION_KEY} `"));
-    Refusal::new(reason, message).with_metadata("name", name).with_resource(ENCRYPTION_KEY, name)
+    Refusal::new(reason, message).because(refusal.cause).with_metadata("name", name).with_resource(ENCRYPTION_KEY, name)
 }
 
 fn written(permit: &Authorized, name: &str, changed: &ChangeResult) -> Result<Written, Refusal> {

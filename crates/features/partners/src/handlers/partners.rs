@@ -10,6 +10,7 @@ use bascule_handlers::resource_handlers;
 use bascule_handlers::resources::{Draft, ResourceDefinition};
 use bascule_ingress::errors;
 use bascule_ingress::partner_keys::PartnerKey;
+use bascule_model::cause::Cause;
 use bascule_model::limits::Quotas;
 use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
@@ -40,7 +41,7 @@ impl ResourceDefinition for Partners {
         if let Some(at) = keys.iter().position(|key| PartnerKey::parse(key).is_none()) {
             let reason =
                 format!("key {} must be an Ed25519 public key, as PEM or `whpk_...`, or an access key id", at + 1);
-            return Err(errors::field("SigningKeys", reason, ""));
+            return Err(errors::field("SigningKeys", reason, "").because(Cause::PartnerKeyForm));
         }
         match partner.offer_lifetime_seconds {
             0 => partner.offer_lifetime_seconds = OFFER_LIFETIME_LIMIT_SECONDS,

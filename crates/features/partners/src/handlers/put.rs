@@ -17,7 +17,7 @@ use bascule_ingress::services::Services;
 use bascule_ingress::stack::{Authorized, Validated};
 use bascule_ingress::{audit, errors};
 use bascule_model::arn::Scope;
-use bascule_model::event::{Entry, OVER_SIZE};
+use bascule_model::event::{Entry, entries_too_large};
 use bascule_model::id;
 use bascule_model::limits::{PUT_EVENTS_LIMIT_BYTES, PUT_EVENTS_LIMIT_ENTRIES};
 use bascule_model::time::Millis;
@@ -82,7 +82,7 @@ pub(super) fn check(_: &Authorized, request: PutPartnerEventsRequest) -> Result<
     let entries = entries.collect::<Result<Vec<_>, _>>()?;
     let bytes: usize = entries.iter().map(|(_, entry)| entry.size_bytes()).sum();
     if bytes >= PUT_EVENTS_LIMIT_BYTES {
-        return Err(errors::field("Entries", OVER_SIZE, &bytes.to_string()));
+        return Err(errors::fault(entries_too_large(bytes)));
     }
     Ok(PutInput { entries, mode: if request.validate_only { PutMode::ValidateOnly } else { PutMode::Write } })
 }

@@ -23,6 +23,7 @@ use bascule_ingress::services::{Services, WriteOptions};
 use bascule_ingress::stack::{Authorized, Validated};
 use bascule_ingress::{errors, handlers};
 use bascule_model::arn::Arn;
+use bascule_model::cause::Cause;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::limits::TARGETS_CALL_LIMIT_ENTRIES;
 use bascule_model::name::{AccountId, BusName, RuleName, TargetId};
@@ -151,7 +152,7 @@ impl TargetRule<'_> {
         region_only::check_target(view, self.arn, self.location.bus, &target, self.now)?;
         if target.route == Route::Region {
             target_authz::check_link(view, self.arn, &target.arn)
-                .map_err(|why| Refusal::new(Reason::AccessDenied, why))?;
+                .map_err(|why| Refusal::new(Reason::AccessDenied, why).because(Cause::NotInLink))?;
         }
         reachability::check_dead_letters(view, &request_fields::text(target.dead_letter.as_ref()))?;
         // This comes late, so that `bascule plan` sees the other faults of a target whose connection it has yet to create.
@@ -206,12 +207,14 @@ pub(super) fn check_assumable(view: &View, rule: &Arn, role: &str, now: Millis) 
             target_authz::service_of(rule),
             refused.public_reason
         );
-        errors::field("RoleArn", reason, role)
+        errors::field("RoleArn", reason, role).because(Cause::RoleNotAssumable)
     })
 }
 
 fn failure(target_id: String, refusal: &Refusal) -> TargetFailure {
-    TargetFailure { target_id, error_code: refusal.reason.name().to_owned(), error_message: refusal.message.clone() }
+    let (error_code, error_cause) =
+        (refusal.reason.name().to_owned(), refusal.cause.map_or("", Cause::name).to_owned());
+    TargetFailure { target_id, error_code, error_message: refusal.message.clone(), error_cause }
 }
 
 fn failures(failed: Vec<(String, Fault)>) -> Vec<TargetFailure> {

@@ -11,6 +11,7 @@ use bascule_handlers::resources::{Draft, Needs, Permission, Reference, ResourceD
 use bascule_ingress::routes::RequestHandler;
 use bascule_ingress::stack::{Answer, Authorized, Incoming, Validated};
 use bascule_ingress::{analysis_threads, errors, handlers};
+use bascule_model::cause::Cause;
 use bascule_model::limits::{Quotas, SCHEMA_NAME_LIMIT_CHARS};
 use bascule_model::name::BusName;
 use bascule_permissions::ConditionKeyValue;
@@ -127,7 +128,8 @@ fn check_infer(_: &Authorized, request: GetDiscoveredSchemaRequest) -> Result<(F
 fn infer(format: Format, events: &[String]) -> Result<String, Refusal> {
     let mut merged: Option<Shape> = None;
     for (index, event) in events.iter().enumerate() {
-        let shape = Shape::of(event).map_err(|why| errors::field(&format!("Events[{index}]"), why.to_string(), ""))?;
+        let shape = Shape::of(event)
+            .map_err(|why| errors::field(&format!("Events[{index}]"), why.to_string(), "").because(Cause::NotJson))?;
         merged.get_or_insert_with(|| shape.clone()).merge(shape);
     }
     Ok(merged.map(|shape| shape.to_schema(format)).unwrap_or_default())

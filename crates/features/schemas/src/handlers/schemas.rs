@@ -21,6 +21,7 @@ use bascule_handlers::resources::{Draft, ResourceChange, ResourceDefinition, che
 use bascule_ingress::analysis_threads::SCHEMAS;
 use bascule_ingress::stack::Validated;
 use bascule_ingress::{errors, handlers};
+use bascule_model::cause::Cause;
 use bascule_model::limits::{Quotas, REGISTRY_SCHEMAS_LIMIT_COUNT, SCHEMA_NAME_LIMIT_CHARS};
 use bascule_schema::{Compatibility, Describes, Format, Schema, check_compatibility};
 use bascule_statemachine::codec::control::{PutResource, ResourceKey};
@@ -141,7 +142,9 @@ fn new_version(
     mode: SchemaCompatibility,
     newest: Option<&SchemaVersion>,
 ) -> Result<Bytes, Refusal> {
-    let new = Schema::compile(format, content).map_err(|why| errors::field("Content", format!("at {why}"), ""))?;
+    let new = Schema::compile(format, content).map_err(|why| {
+        errors::field("Content", format!("at {why}"), "").because(why.is_syntax.then_some(Cause::SchemaNotJson))
+    })?;
     let check = match mode {
         SchemaCompatibility::Unspecified | SchemaCompatibility::None => None,
         SchemaCompatibility::Backward => Some(Compatibility::Backward),

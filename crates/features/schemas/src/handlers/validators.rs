@@ -12,6 +12,7 @@ use bascule_handlers::resources::ResourceDefinition;
 use bascule_handlers::resources::definition::Draft;
 use bascule_ingress::errors;
 use bascule_model::arn::Arn;
+use bascule_model::cause::Cause;
 use bascule_model::fault::Fault;
 use bascule_model::limits::{ACCOUNT_VALIDATORS_LIMIT_COUNT, DETAIL_TYPE_LIMIT_CHARS, Quotas};
 use bascule_model::name::AccountId;
@@ -121,7 +122,9 @@ fn find_version(
     let Some(schema) = named.and_then(|((kind, name), owner)| view.resource(kind.kind, owner, name)) else {
         return Ok(None);
     };
-    view.schema_version(schema.uid, pinned).map(Some).ok_or_else(|| refuse("the schema has no such version"))
+    view.schema_version(schema.uid, pinned)
+        .map(Some)
+        .ok_or_else(|| refuse("the schema has no such version").because(Cause::NoSchemaVersion))
 }
 
 resource_handlers! {

@@ -12,7 +12,6 @@ use bascule_model::uid::{ControlIndex, Uid};
 use bascule_routing::steps::{Arrival, ArrivalResult, EventKey, LetterPlace, Step};
 use bascule_statemachine::codec::shard::{Attempt, AttemptResult, OriginKind, Stamp};
 use bascule_statemachine::shard::quarantine;
-use bascule_targets::outcome::AttemptOutcome;
 use bascule_view::{Lane, Rule, View};
 
 /// What a step and each of its matched rules count in the queue, besides their texts. It is about the size of a record.
@@ -101,7 +100,7 @@ impl LoggedStep {
             {
                 (StepKind::Arrived(Arrived::of(view, arrival)), arrival.ended, arrival.span)
             }
-            Step::Attempted(it) if is_logged(it.attempt, logs_success) => {
+            Step::Attempted(it) if logs_success || it.attempt.result() != AttemptResult::Delivered => {
                 let (target, input) = (RuleTarget::of(view, it.lane), it.input.filter(|_| log.is_full).cloned());
                 let ended = Millis(it.attempt.started_ms).plus(it.attempt.took_ms.into());
                 let attempted = Attempted {
@@ -177,15 +176,6 @@ impl LoggedStep {
             StepKind::GaveUp(it) => RECORD_BYTES + it.failure.message.len(),
             StepKind::Throttled(_) | StepKind::Gap(..) => RECORD_BYTES,
         }
-    }
-}
-
-fn is_logged(attempt: &Attempt, logs_success: bool) -> bool {
-    match attempt.result() {
-        AttemptResult::Delivered => logs_success,
-        // An interrupted attempt has not failed, and starts again at once.
-        AttemptResult::Postponed => !AttemptOutcome::Postponed { message: attempt.message.clone() }.is_interrupted(),
-        _ => true,
     }
 }
 

@@ -16,7 +16,6 @@ use bascule_statemachine::codec::control::{self as wire, LogLevel};
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::codec::shard::{Attempt, AttemptResult, DirectTarget, Origin, OriginKind, Stamp};
 use bascule_statemachine::control::state::State;
-use bascule_targets::outcome::AttemptOutcome;
 
 use super::records::RECORD_LIMIT_BYTES;
 use super::*;
@@ -176,17 +175,15 @@ fn stamp() -> Stamp {
 
 #[test]
 fn each_step_gives_the_message_types_of_its_level() {
-    use AttemptResult::{Delivered, Denied, Failed, Postponed, Refused, Undecryptable};
+    use AttemptResult::{Delivered, Denied, Failed, Refused, Undecryptable};
     type Act = Box<dyn Fn(&Node)>;
     let tried = |number, result, code: &'static str| -> Act {
         Box::new(move |node| node.attempt(WEBHOOK, &attempt(number, result, code), ""))
     };
     let arrived = |result: ArrivalResult<'static>| -> Act { Box::new(move |node| node.arrive(BUS, result, "{}")) };
-    let AttemptOutcome::Postponed { message } = AttemptOutcome::interrupted() else { panic!("not postponed") };
-    let interrupted = Attempt { message, ..attempt(1, Postponed, "") };
     // Each type follows the first letter of its level. `_` stands for `INVOCATION_`.
     let unmatched = "T:EVENT_RECEIPT I:EVENT_INGEST_SUCCESS T:RULE_MATCH_START I:NO_STANDARD_RULES_MATCHED";
-    let rows: [(Act, &str); 15] = [
+    let rows: [(Act, &str); 14] = [
         (
             Box::new(|node| node.arrive(BUS, ArrivalResult::Stored(&stamp()), "{}")),
             "T:EVENT_RECEIPT I:EVENT_INGEST_SUCCESS T:RULE_MATCH_START I:RULE_MATCH",
@@ -201,7 +198,6 @@ fn each_step_gives_the_message_types_of_its_level() {
         (tried(1, Refused, "NO_RESOURCE"), "I:_START T:_ATTEMPT_START E:_ATTEMPT_PERMANENT_FAILURE"),
         (tried(1, Denied, "NO_PERMISSIONS"), "T:_ATTEMPT_START E:_ATTEMPT_RETRYABLE_FAILURE"),
         (tried(1, Undecryptable, ""), "T:_ATTEMPT_START E:_ATTEMPT_PERMANENT_FAILURE"),
-        (Box::new(move |node| node.attempt(WEBHOOK, &interrupted, "")), ""),
         (Box::new(|node| node.give_up(WEBHOOK, LetterPlace::Queue)), "E:_DLQ E:_FAILURE"),
         (Box::new(|node| node.give_up(WEBHOOK, LetterPlace::Bus)), "E:_FAILURE"),
         (

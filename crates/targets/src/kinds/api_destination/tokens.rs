@@ -188,7 +188,7 @@ mod tests {
     #[tokio::test]
     async fn concurrent_attempts_share_one_token_request() {
         let (tokens, asked) = (TokenCache::default(), AtomicU32::new(0));
-        let failed = || AttemptOutcome::Postponed { message: "no".to_owned() };
+        let failed = || AttemptOutcome::postponed("no");
         for (round, answer) in [(1, Err(failed())), (2, Ok("t".to_owned()))] {
             let ask = || async {
                 asked.fetch_add(1, Ordering::Relaxed);

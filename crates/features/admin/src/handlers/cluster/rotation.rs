@@ -117,7 +117,7 @@ impl Handlers {
         }
         if let Some(reason) = obstacle.filter(|_| cluster.rotation.step().is_none()) {
             let name = cluster.id.to_string();
-            return Err(errors::fault(Fault::InvalidState { kind: Noun::Cluster, name, reason }));
+            return Err(errors::fault(Fault::invalid_state(Noun::Cluster, name, reason)));
         }
         let kind = Kind::Rotate(Rotate { action: Some(RotationAction::Retire(cluster.rotation.step_at)) });
         let content = id::hash("content", &[b"retire".as_slice()]);

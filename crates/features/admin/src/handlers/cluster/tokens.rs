@@ -118,7 +118,7 @@ impl Handlers {
             let reason =
                 "cannot accept new nodes: no member has a peer address, or this node has no CA certificate for peers"
                     .to_owned();
-            return Err(errors::fault(Fault::InvalidState { kind: Noun::Cluster, name, reason }));
+            return Err(errors::fault(Fault::invalid_state(Noun::Cluster, name, reason)));
         };
         let (mut generated, mut secret) = ([0; 16], [0; 32]);
         self.services.crypto.fill_random(&mut generated).map_err(|error| errors::crypto_error(&error))?;

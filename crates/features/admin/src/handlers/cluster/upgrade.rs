@@ -49,7 +49,7 @@ impl Handlers {
         let cluster = Services::cluster(&view)?;
         if let Some(reason) = obstacle(&upgrade) {
             let name = cluster.id.to_string();
-            return Err(errors::fault(Fault::InvalidState { kind: Noun::Cluster, name, reason }));
+            return Err(errors::fault(Fault::invalid_state(Noun::Cluster, name, reason)));
         }
         let build = env!("CARGO_PKG_VERSION").to_owned();
         let raise = RaiseLevel { level: upgrade.next, build, placement_at: cluster.placement.0 };

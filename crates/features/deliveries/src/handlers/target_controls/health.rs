@@ -116,7 +116,7 @@ fn report(
 fn of_target(checked: Result<String, AttemptOutcome>, texts: Option<TextPermit>) -> Finding {
     match checked {
         Ok(what) => (Healthy, what),
-        Err(AttemptOutcome::Postponed { message }) => (Unknown, format!("not checked: {message}")),
+        Err(AttemptOutcome::Postponed { message, .. }) => (Unknown, format!("not checked: {message}")),
         Err(outcome) => match error_of(outcome, texts) {
             Some((code, message)) => (Unhealthy, format!("{}: {message}", code.as_str())),
             None => (Unknown, "not checked".to_owned()),
@@ -207,7 +207,7 @@ mod tests {
             (Ok(NEEDS_SUCCESS.to_owned()), idle(), Unknown),
             (Ok(NEEDS_SUCCESS.to_owned()), LaneStatus { verdict: Verdict::Succeeded, ..idle() }, Healthy),
             (passed(), lane(DeliveryState::Flowing, 3), Healthy),
-            (Err(AttemptOutcome::Postponed { message: String::new() }), idle(), Unknown),
+            (Err(AttemptOutcome::postponed("")), idle(), Unknown),
             (Err(AttemptOutcome::failed(DeadLetterCode::Timeout, String::new())), idle(), Unhealthy),
             (passed(), lane(DeliveryState::Paused, 0), Delayed),
             (passed(), lane(DeliveryState::Slow, 9), Delayed),

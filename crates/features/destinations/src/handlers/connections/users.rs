@@ -24,7 +24,7 @@ pub(super) fn check_login(view: &View, stored: &Connection, new: &Auth) -> Resul
         let reason = format!(
             "is used by destination `{name}`, which cannot use a login of type {login}: create another connection"
         );
-        return Err(Fault::InvalidState { kind: Kind::Connection, name: stored.name.to_string(), reason });
+        return Err(Fault::invalid_state(Kind::Connection, stored.name.to_string(), reason));
     }
     let claim = if let Auth::Aws(access) = new { Some(access.claim()) } else { None };
     let is_unreachable = |user: &User<'_>| {
@@ -43,5 +43,5 @@ fn used_by(stored: &Connection, User { bus, rule, target, schedule_group, .. }: 
         Some(group) => format!("is used by target `{}` of schedules in the group `{group}`: {advice}", target.arn),
         None => format!("is used by target `{}` of rule `{}` on bus `{}`: {advice}", target.id, rule.name, bus.name),
     };
-    Fault::InvalidState { kind: Kind::Connection, name: stored.name.to_string(), reason }
+    Fault::invalid_state(Kind::Connection, stored.name.to_string(), reason)
 }

@@ -23,6 +23,7 @@ use bascule_ingress::analysis_threads::SCHEMAS;
 use bascule_ingress::services::Services;
 use bascule_ingress::stack::{Authorized, Validated};
 use bascule_ingress::{errors, handlers};
+use bascule_model::cause::Cause;
 use bascule_model::fault::Fault;
 use bascule_model::name::AccountId;
 use bascule_schema::{Describes, Violation};
@@ -107,7 +108,12 @@ fn violation(version: &SchemaVersion, request: &CheckEventRequest) -> Result<Opt
         (Describes::Detail, event) => {
             let members: Option<BTreeMap<String, &RawValue>> = serde_json::from_str(event).ok();
             let detail = members.and_then(|members| members.get("detail").copied());
-            detail.ok_or_else(|| errors::field("Event", "it must be a JSON object with the member `detail`", ""))?.get()
+            detail
+                .ok_or_else(|| {
+                    errors::field("Event", "it must be a JSON object with the member `detail`", "")
+                        .because(Cause::NotJson)
+                })?
+                .get()
         }
     };
     Ok(compile_stored(version)?.validate(json).err())
