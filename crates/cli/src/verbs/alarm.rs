@@ -1,20 +1,20 @@
 //! `bascule alarm`: create, list, describe, update, delete.
 
-use clap::{ArgGroup, Args, Subcommand, ValueEnum};
+use clap::{ArgGroup, Args, ValueEnum};
 
 use bascule_api::fields::Fields;
 use bascule_api::v1::{
     ComparisonOperator, CreateAlarmRequest, CreateAlarmResponse, ListAlarmsRequest, Statistic, TreatMissingData,
     UpdateAlarmRequest, Warning,
 };
-use bascule_cli_io::error::Error;
 use bascule_cli_io::inputs::time;
 use bascule_cli_io::output::Column;
 use bascule_plan::catalog::ALARM;
 use bascule_plan::resource_type::warning;
 
 use crate::verbs::pairs::parse_pairs;
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, resource};
+use crate::verbs::resource::commands;
+use crate::verbs::{CliOutcome, resource};
 
 const COLUMNS: [Column; 5] =
     [("NAME", "Name"), ("STATE", "State"), ("SINCE", "StateTime"), ("REASON", "StateReason"), ("NOTES", "Notes")];
@@ -22,9 +22,8 @@ const WIDE: [Column; 5] =
     [("METRIC", "MetricName"), ("BUS", "EventBusName"), ("RULE", "Rule"), ("QUEUE", "QueueName"), ("ARN", "Arn")];
 const CONDITIONS: [&str; 5] = ["above", "at_least", "below", "at_most", "deviates"];
 
-/// The subcommands for alarms.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// Create an alarm; each change of its state is an event on the default bus
     #[command(group = ArgGroup::new("condition").args(CONDITIONS).required(true))]
     #[command(group = ArgGroup::new("subject").args(["metric"]).required(true))]
@@ -36,24 +35,25 @@ pub enum Verb {
         /// Tag; may be repeated
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
-        #[command(flatten)]
-        writing: WriteArgs,
-    },
+    } writing => {
+        let tags = parse_pairs("--tag", &tags)?;
+        let request = CreateAlarmRequest { tags, ..Fields::of(&settings.into_update(&name)).converted() };
+        Ok(resource::create(&ALARM, "alarm", Fields::of(&request), &writing, ctx).await?.map(with_notes).outcome)
+    };
     /// List the account's alarms and their states
     List {
         /// List only names that start with this prefix
         #[arg(long, default_value = "", hide_default_value = true)]
         prefix: String,
-        #[command(flatten)]
-        reading: ReadArgs,
-    },
+    } reading => {
+        let request = ListAlarmsRequest { name_prefix: prefix, ..ListAlarmsRequest::default() };
+        resource::list(&ALARM, Fields::of(&request), &COLUMNS, &WIDE, reading, ctx).await
+    };
     /// Show an alarm's settings and its state, since when and why
     Describe {
         /// Name
         name: String,
-        #[command(flatten)]
-        reading: ReadArgs,
-    },
+    } reading => Ok(resource::describe(&ALARM, ALARM.key("", &name), reading, ctx).await?.outcome);
     /// Update an alarm; omitted settings stay unchanged
     #[command(group = ArgGroup::new("condition").args(CONDITIONS))]
     #[command(group = ArgGroup::new("change").required(true).multiple(true).args(CONDITIONS).args([
@@ -65,16 +65,12 @@ pub enum Verb {
         name: String,
         #[command(flatten)]
         settings: Settings,
-        #[command(flatten)]
-        writing: WriteArgs,
-    },
+    } writing => Ok(resource::update(&ALARM, Fields::of(&settings.into_update(&name)), &writing, ctx).await?.outcome);
     /// Delete an alarm
     Delete {
         /// Name
         name: String,
-        #[command(flatten)]
-        writing: WriteArgs,
-    },
+    } writing => resource::delete(&ALARM, ALARM.key("", &name), &writing, ctx).await;
 }
 
 /// The settings of an alarm.
@@ -188,31 +184,6 @@ impl Settings {
             treat_missing_data: self.missing_data.map(|it| it as i32),
             ..UpdateAlarmRequest::default()
         }
-    }
-}
-
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::Create { name, settings, tags, writing } => {
-            let tags = parse_pairs("--tag", &tags)?;
-            let request = CreateAlarmRequest { tags, ..Fields::of(&settings.into_update(&name)).converted() };
-            Ok(resource::create(&ALARM, "alarm", Fields::of(&request), &writing, ctx).await?.map(with_notes).outcome)
-        }
-        Verb::Update { name, settings, writing } => {
-            Ok(resource::update(&ALARM, Fields::of(&settings.into_update(&name)), &writing, ctx).await?.outcome)
-        }
-        Verb::List { prefix, reading } => {
-            let request = ListAlarmsRequest { name_prefix: prefix, ..ListAlarmsRequest::default() };
-            resource::list(&ALARM, Fields::of(&request), &COLUMNS, &WIDE, reading, ctx).await
-        }
-        Verb::Describe { name, reading } => {
-            Ok(resource::describe(&ALARM, ALARM.key("", &name), reading, ctx).await?.outcome)
-        }
-        Verb::Delete { name, writing } => resource::delete(&ALARM, ALARM.key("", &name), &writing, ctx).await,
     }
 }
 

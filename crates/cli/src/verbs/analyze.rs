@@ -7,7 +7,7 @@
 mod files;
 mod report;
 
-use clap::{Args, Subcommand};
+use clap::Args;
 
 use bascule_api::iam::v1::{FindingType, ListAccessRequest, ListFindingsRequest, ListUnusedAccessRequest};
 use bascule_cli_io::client::account::arn_in_own_account;
@@ -15,6 +15,7 @@ use bascule_cli_io::client::{ApiClient, list_all};
 use bascule_cli_io::error::Error;
 use bascule_cli_io::explain::Exit;
 
+use crate::verbs::resource::commands;
 use crate::verbs::{CliContext, CliOutcome, ReadArgs};
 
 use report::ReportArgs;
@@ -22,31 +23,30 @@ use report::ReportArgs;
 const AFTER_HELP: &str = "Exit codes: 0 there are no findings; 1 there are findings, or a result is undecided; see `bascule --help` for \
      the others.";
 
-/// The `bascule analyze` subcommands.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// List who can perform an action on a resource
     #[command(after_help = "Exit codes: 0 the list is complete; 1 a result is undecided.")]
-    WhoCan(WhoCan),
+    WhoCan(it: WhoCan) => who_can(it, ctx).await;
     /// Find buses, queues, archives, connections, keys and roles that are public or open to other accounts. Also lists
     /// custom buses without a policy, which do not change the exit code
     #[command(after_help = AFTER_HELP)]
-    External(Selection),
+    External(it: Selection) => findings(it, FindingType::ExternalAccess, ctx).await;
     /// Find statements that have no effect
     #[command(after_help = AFTER_HELP)]
-    Statements(Selection),
+    Statements(it: Selection) => findings(it, FindingType::Statements, ctx).await;
     /// Find principals that can do more by passing a role to a target
     #[command(after_help = AFTER_HELP)]
-    Escalation(Selection),
+    Escalation(it: Selection) => findings(it, FindingType::Escalation, ctx).await;
     /// Find permissions that were not used, according to the audit log
     #[command(after_help = AFTER_HELP)]
-    Unused(Unused),
+    Unused(it: Unused) => unused(it, ctx).await;
     /// Check a policy file for outside access and statements without effect; offline unless --for is given
     #[command(after_help = AFTER_HELP)]
-    Policy(files::PolicyFile),
+    Policy(it: files::PolicyFile) => files::policy(it, ctx).await;
     /// Show what a policy file allows that an earlier file or the stored policy does not
     #[command(after_help = AFTER_HELP)]
-    Change(files::Change),
+    Change(it: files::Change) => files::change(it, ctx).await;
 }
 
 /// The action and resource to analyze.
@@ -81,22 +81,6 @@ pub struct Unused {
     days: u32,
     #[command(flatten)]
     reading: ReadArgs,
-}
-
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::WhoCan(it) => who_can(it, ctx).await,
-        Verb::External(it) => findings(it, FindingType::ExternalAccess, ctx).await,
-        Verb::Statements(it) => findings(it, FindingType::Statements, ctx).await,
-        Verb::Escalation(it) => findings(it, FindingType::Escalation, ctx).await,
-        Verb::Unused(it) => unused(it, ctx).await,
-        Verb::Policy(it) => files::policy(it, ctx).await,
-        Verb::Change(it) => files::change(it, ctx).await,
-    }
 }
 
 async fn who_can(it: WhoCan, ctx: &mut CliContext) -> Result<CliOutcome, Error> {

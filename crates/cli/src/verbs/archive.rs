@@ -6,7 +6,7 @@
 
 mod read;
 
-use clap::{ArgGroup, Args, Subcommand};
+use clap::{ArgGroup, Args};
 
 use bascule_api::fields::Fields;
 use bascule_api::v1::{CreateArchiveRequest, ListArchivesRequest, UpdateArchiveRequest};
@@ -15,24 +15,41 @@ use bascule_cli_io::inputs::pattern;
 use bascule_plan::catalog::ARCHIVE;
 
 use crate::verbs::pairs::parse_pairs;
+use crate::verbs::resource::commands;
 use crate::verbs::resource::{self, flags};
 use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs};
 
-/// The subcommands for archives.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// Create an archive, which keeps the events that reach a bus from now on
-    Create(Create),
+    Create(args: Create) => create(args, ctx).await;
     /// List the account's archives
-    List(List),
+    List(args: List) => list(args, ctx).await;
     /// Show everything about an archive, with its exact count and size
-    Describe(Describe),
+    Describe {
+        /// Name or ARN
+        name: String,
+    } reading => Ok(resource::describe(&ARCHIVE, ARCHIVE.key("", &name), reading, ctx).await?.outcome);
     /// Update an archive; omitted settings stay unchanged
-    Update(Update),
+    #[command(group = ArgGroup::new("change").required(true).multiple(true)
+        .args(["pattern", "retention_days", "kms_key_identifier", "policy", "description"]))]
+    Update {
+        /// Name
+        name: String,
+        #[command(flatten)]
+        settings: Settings,
+    } writing => {
+        let request = settings.request(name, ctx)?;
+        let reply = resource::update(&ARCHIVE, request.clone(), &writing, ctx).await;
+        Ok(reply.map_err(|error| settings.locate(error, &request))?.outcome)
+    };
     /// Delete an archive and all its events
-    Delete(Delete),
+    Delete {
+        /// Name
+        name: String,
+    } writing => resource::delete(&ARCHIVE, ARCHIVE.key("", &name), &writing, ctx).await;
     /// Print archived events as JSON Lines, or count them
-    Read(read::ReadEvents),
+    Read(args: read::ReadEvents) => read::run(args, ctx).await;
 }
 
 /// The settings that can be changed.
@@ -83,60 +100,6 @@ pub struct List {
     bus: String,
     #[command(flatten)]
     reading: ReadArgs,
-}
-
-/// The archive to show.
-#[derive(Debug, Args)]
-pub struct Describe {
-    /// Name or ARN
-    name: String,
-    #[command(flatten)]
-    reading: ReadArgs,
-}
-
-/// The settings to update.
-#[derive(Debug, Args)]
-#[command(group = ArgGroup::new("change").required(true).multiple(true)
-    .args(["pattern", "retention_days", "kms_key_identifier", "policy", "description"]))]
-pub struct Update {
-    /// Name
-    name: String,
-    #[command(flatten)]
-    settings: Settings,
-    #[command(flatten)]
-    writing: WriteArgs,
-}
-
-/// The archive to delete.
-#[derive(Debug, Args)]
-pub struct Delete {
-    /// Name
-    name: String,
-    #[command(flatten)]
-    writing: WriteArgs,
-}
-
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::Create(args) => create(args, ctx).await,
-        Verb::List(args) => list(args, ctx).await,
-        Verb::Describe(Describe { name, reading }) => {
-            Ok(resource::describe(&ARCHIVE, ARCHIVE.key("", &name), reading, ctx).await?.outcome)
-        }
-        Verb::Update(Update { name, settings, writing }) => {
-            let request = settings.request(name, ctx)?;
-            let reply = resource::update(&ARCHIVE, request.clone(), &writing, ctx).await;
-            Ok(reply.map_err(|error| settings.locate(error, &request))?.outcome)
-        }
-        Verb::Delete(Delete { name, writing }) => {
-            resource::delete(&ARCHIVE, ARCHIVE.key("", &name), &writing, ctx).await
-        }
-        Verb::Read(args) => read::run(args, ctx).await,
-    }
 }
 
 /// Reads the document that a flag names, if the flag was given.

@@ -4,11 +4,7 @@
 //! Out: records on stdout or in files; on stderr, the nodes that could not be read.
 //! Never: reports success for a search that lacks a node, or lets a record's text control the terminal.
 
-use clap::Subcommand;
-
-use bascule_cli_io::error::Error;
-
-use crate::verbs::{CliContext, CliOutcome};
+use crate::verbs::resource::commands;
 
 mod cloudtrail;
 mod export;
@@ -20,29 +16,15 @@ mod proof;
 mod search;
 mod tail;
 
-/// The subcommands for audit records.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// Search the records of all nodes, newest first. Exits with 1 if a node cannot be read
-    Lookup(Box<lookup::LookupArgs>),
+    Lookup(args: Box<lookup::LookupArgs>) => Box::pin(lookup::run(*args, ctx)).await;
     /// Show the records of all nodes as they are written
-    Tail(Box<tail::TailArgs>),
+    Tail(args: Box<tail::TailArgs>) => Box::pin(tail::run(*args, ctx)).await;
     /// Write records as JSON Lines, CloudTrail files or OCSF. Exits with 1 if a node cannot be read
-    Export(Box<export::ExportArgs>),
+    Export(args: Box<export::ExportArgs>) => Box::pin(export::run(*args, ctx)).await;
     /// The subcommands for verification
     #[command(flatten)]
-    Proof(proof::Verb),
-}
-
-/// Runs an audit command.
-///
-/// # Errors
-/// Fails if a call fails or the output cannot be written.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::Lookup(args) => Box::pin(lookup::run(*args, ctx)).await,
-        Verb::Tail(args) => Box::pin(tail::run(*args, ctx)).await,
-        Verb::Export(args) => Box::pin(export::run(*args, ctx)).await,
-        Verb::Proof(verb) => Box::pin(proof::run(verb, ctx)).await,
-    }
+    Proof(verb: proof::Verb) => Box::pin(proof::run(verb, ctx)).await;
 }

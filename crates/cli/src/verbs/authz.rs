@@ -6,7 +6,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
+use clap::Args;
 
 use bascule_api::iam::v1::{
     ContextEntry, EvaluationResult, PolicyDecision, SimulatePrincipalPolicyRequest, SimulatePrincipalPolicyResponse,
@@ -17,6 +17,7 @@ use bascule_cli_io::error::Error;
 use bascule_cli_io::explain::Exit;
 use bascule_cli_io::output::{CommandOutput, OutputBlock, authorization};
 
+use crate::verbs::resource::commands;
 use crate::verbs::{CliContext, CliOutcome, ReadArgs};
 
 /// The text shown after the help.
@@ -25,15 +26,14 @@ const AFTER_HELP: &str = "Exit codes: 0 all actions are allowed; 1 an action is 
      also check another account's principal against your own resources: the result shows your resources' \
      statements and whether the other account allows the action.";
 
-/// The `bascule authz` subcommands.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// Explain why an action is allowed or denied, statement by statement
     #[command(after_help = AFTER_HELP)]
-    Explain(Explain),
+    Explain(it: Explain) => explain(it, ctx).await;
     /// Check several actions against several resources, optionally with draft policies
     #[command(after_help = AFTER_HELP)]
-    Simulate(Simulate),
+    Simulate(it: Simulate) => simulate(it, ctx).await;
 }
 
 /// The decision to explain.
@@ -74,17 +74,6 @@ pub struct Simulate {
     policies: Vec<PathBuf>,
     #[command(flatten)]
     reading: ReadArgs,
-}
-
-/// Runs a `bascule authz` subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::Explain(it) => explain(it, ctx).await,
-        Verb::Simulate(it) => simulate(it, ctx).await,
-    }
 }
 
 async fn explain(it: Explain, ctx: &mut CliContext) -> Result<CliOutcome, Error> {

@@ -4,44 +4,53 @@
 //! Out: buses and their resource policies.
 //! Never: modifies a policy before sending it.
 
-use clap::{ArgGroup, Args, Subcommand, ValueEnum};
+use clap::{ArgGroup, Args, ValueEnum};
 
 use bascule_api::partner::event_source_of;
 use bascule_api::v1::{
     CreateEventBusRequest, DeadLetterConfig, DeleteEventBusRequest, DescribeEventBusRequest, EventBus,
     ListEventBusesRequest, LogConfig, LogDestination, LogDetail, LogLevel, UpdateEventBusRequest,
 };
-use bascule_cli_io::client::all_pages;
 use bascule_cli_io::error::Error;
-use bascule_cli_io::limits::PAGE_MAX_COUNT;
+use bascule_cli_io::output::bus;
 use bascule_cli_io::output::record::Record;
-use bascule_cli_io::output::{CommandOutput, bus};
 
 use crate::verbs::pairs::parse_pairs;
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field, written_resource};
+use crate::verbs::resource::{commands, one, report};
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, written_resource};
 
 pub mod permission;
 pub mod policy;
 
-/// The subcommands for buses.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// Create a bus
-    Create(Create),
+    Create(it: Create) => create(it, ctx).await;
     /// List the account's buses
-    List(List),
+    List {
+        /// List only names that start with this prefix
+        #[arg(long, default_value = "", hide_default_value = true)]
+        prefix: String,
+    } reading ListEventBusesRequest { name_prefix: prefix } all event_buses => bus::list;
     /// Show everything about a bus
-    Describe(Describe),
+    Describe {
+        /// Name or ARN
+        #[arg(default_value = "default")]
+        name: String,
+    } reading DescribeEventBusRequest { name }.event_bus => one;
     /// Update a bus; omitted settings stay unchanged
-    Update(Update),
+    Update(it: Update) => update(it, ctx).await;
     /// Delete a bus that has no rules
-    Delete(Delete),
+    Delete {
+        /// Name or ARN
+        name: String,
+    } writing DeleteEventBusRequest { name } => report("bus", &name, "deleted");
     /// Manage a bus's resource policy, which applies in addition to callers' own policies
     #[command(subcommand)]
-    Policy(policy::Verb),
+    Policy(verb: policy::Verb) => policy::run(verb, ctx).await;
     /// Add or remove single statements in a bus's resource policy
     #[command(subcommand)]
-    Permission(permission::Verb),
+    Permission(verb: permission::Verb) => permission::run(verb, ctx).await;
 }
 
 /// Which delivery steps are logged.
@@ -157,26 +166,6 @@ pub struct Create {
     writing: WriteArgs,
 }
 
-/// Which buses to list.
-#[derive(Debug, Args)]
-pub struct List {
-    /// List only names that start with this prefix
-    #[arg(long, default_value = "", hide_default_value = true)]
-    prefix: String,
-    #[command(flatten)]
-    reading: ReadArgs,
-}
-
-/// The bus to show.
-#[derive(Debug, Args)]
-pub struct Describe {
-    /// Name or ARN
-    #[arg(default_value = "default")]
-    name: String,
-    #[command(flatten)]
-    reading: ReadArgs,
-}
-
 /// The bus settings to update.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true)
@@ -189,47 +178,6 @@ pub struct Update {
     settings: BusSettingsArgs,
     #[command(flatten)]
     writing: WriteArgs,
-}
-
-/// The bus to delete.
-#[derive(Debug, Args)]
-pub struct Delete {
-    /// Name or ARN
-    name: String,
-    #[command(flatten)]
-    writing: WriteArgs,
-}
-
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::Create(create) => self::create(create, ctx).await,
-        Verb::List(list) => self::list(list, ctx).await,
-        Verb::Describe(describe) => {
-            let client = ctx.connector.connect().await?;
-            let request = DescribeEventBusRequest { name: describe.name, allow_stale: describe.reading.allow_stale };
-            let response = client.read(request).await?;
-            let found = required_field(response.event_bus, "DescribeEventBus", "event_bus")?;
-            Ok(CliOutcome::done(CommandOutput::one(Record::of(&found))))
-        }
-        Verb::Update(update) => self::update(update, ctx).await,
-        Verb::Delete(delete) => {
-            let client = ctx.connector.connect().await?;
-            let request = DeleteEventBusRequest {
-                name: delete.name.clone(),
-                request_id: client.request_id(delete.writing.request_id.as_ref())?,
-                validate_only: delete.writing.validate_only,
-            };
-            let response = client.write(request).await?;
-            let text = change_message(&delete.writing, "bus", &delete.name, "deleted");
-            Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_warnings(&response.warnings))
-        }
-        Verb::Policy(verb) => policy::run(verb, ctx).await,
-        Verb::Permission(verb) => permission::run(verb, ctx).await,
-    }
 }
 
 async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
@@ -287,20 +235,4 @@ fn confirm_region_only(wanted: Option<bool>, writing: &WriteArgs, bus: Option<&E
     let problem = "the bus was written, but is not region-only, because the node runs a build without this setting; \
                    upgrade the cluster, then run `bascule bus update NAME --region-only`";
     Err(Error::Argument { flag: "--region-only", problem: problem.to_owned() })
-}
-
-async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let client = ctx.connector.connect().await?;
-    let all = all_pages(|page_token| {
-        let request = ListEventBusesRequest {
-            name_prefix: list.prefix.clone(),
-            allow_stale: list.reading.allow_stale,
-            page_size: PAGE_MAX_COUNT,
-            page_token,
-        };
-        let page = client.read(request);
-        async move { page.await.map(|page| (page.event_buses, page.next_page_token)) }
-    })
-    .await?;
-    Ok(CliOutcome::done(bus::list(&all)))
 }

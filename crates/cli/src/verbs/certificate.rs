@@ -2,28 +2,29 @@
 
 use std::path::Path;
 
-use clap::{Args, Subcommand};
+use clap::Args;
 
 use bascule_api::admin::v1::{ListRevokedCertificatesRequest, RevokeCertificateRequest};
-use bascule_cli_io::client::{list_all, send_change};
+use bascule_cli_io::client::send_change;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::output::record::Record;
 use bascule_cli_io::output::{OutputBlock, certificate};
 
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, written_resource};
+use crate::verbs::resource::commands;
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, written_resource};
 
 /// The text shown after the help.
 pub const AFTER_HELP: &str = "These commands cover certificates issued by the cluster's own CA: node certificates and those from `basculed \
      issue`. To revoke a certificate issued by your own CA (tls.authorities), use that CA's revocation list \
      (tls.crls).";
 
-/// The subcommands for certificates.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// Revoke a certificate on all nodes, within seconds. This cannot be undone
-    Revoke(Revoke),
+    Revoke(it: Revoke) => revoke(it, ctx).await;
     /// List revoked certificates
-    List(ReadArgs),
+    List {} reading ListRevokedCertificatesRequest {} all revoked_certificates
+    => certificate::revoked;
 }
 
 /// The certificate to revoke.
@@ -38,25 +39,6 @@ pub struct Revoke {
     reason: String,
     #[command(flatten)]
     writing: WriteArgs,
-}
-
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::Revoke(it) => revoke(it, ctx).await,
-        Verb::List(reading) => {
-            let client = ctx.connector.connect().await?;
-            let all = list_all!(
-                client,
-                ListRevokedCertificatesRequest { allow_stale: reading.allow_stale },
-                revoked_certificates
-            );
-            Ok(CliOutcome::done(certificate::revoked(&all)))
-        }
-    }
 }
 
 /// Whether `text` is a file name rather than a serial number. Does not check the file system.

@@ -4,74 +4,77 @@
 //! Out: connections without their secrets.
 //! Never: takes a secret as an argument, or prints one.
 
-use clap::{ArgGroup, Args, Subcommand, ValueEnum};
+use clap::{ArgGroup, Args, ValueEnum};
 
+use bascule_api::fields::Fields;
 use bascule_api::v1::{
     ConnectionState, CreateConnectionRequest, DeauthorizeConnectionRequest, DeleteConnectionRequest,
     DescribeConnectionRequest, ListConnectionsRequest, UpdateConnectionRequest,
 };
-use bascule_cli_io::client::all_pages;
+use bascule_cli_io::client::operation::Operation;
 use bascule_cli_io::error::Error;
-use bascule_cli_io::limits::PAGE_MAX_COUNT;
-use bascule_cli_io::output::record::Record;
-use bascule_cli_io::output::{CommandOutput, connection};
+use bascule_cli_io::output::connection;
 
 use crate::verbs::connection::authorization::Authorization;
 use crate::verbs::connection::policy::PolicyArgs;
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field, written_resource};
+use crate::verbs::resource::{commands, one, report};
+use crate::verbs::{CliContext, CliOutcome, WriteArgs};
 
 pub mod authorization;
 mod logins;
 mod policy;
 
-/// The subcommands for connections.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// Create a connection; its secrets are stored encrypted
-    Create(Box<Create>),
+    Create(it: Box<Create>) => create(*it, ctx).await;
     /// List the account's connections
-    List(List),
+    List {
+        /// List only names that start with this prefix
+        #[arg(long, default_value = "", hide_default_value = true)]
+        prefix: String,
+        /// Only those in this state
+        #[arg(long)]
+        state: Option<ConnectionStateArg>,
+    } reading ListConnectionsRequest {
+        name_prefix: prefix, connection_state: state.map_or(0, |it| it as i32)
+    } all connections => connection::list;
     /// Show a connection's details, without its secrets
-    Describe(Describe),
+    Describe {
+        /// Name
+        name: String,
+    } reading DescribeConnectionRequest { name }.connection => one;
     /// Update a connection. Omitted settings stay unchanged; a new login replaces the old one and the TLS settings
-    Update(Box<Update>),
+    Update(it: Box<Update>) => update(*it, ctx).await;
     /// Destroy a connection's secrets but keep the connection; use `update` to set new ones
-    Deauthorize(ConnectionArgs),
+    Deauthorize {
+        /// Name
+        name: String,
+    } writing DeauthorizeConnectionRequest { name } => report("connection", &name, "deauthorized");
     /// Delete a connection that no destination or target uses
-    Delete(ConnectionArgs),
+    Delete {
+        /// Name
+        name: String,
+    } writing DeleteConnectionRequest { name } => report("connection", &name, "deleted");
 }
 
 /// The state of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum ConnectionStateArg {
     /// Ready for use.
-    Authorized,
+    Authorized = ConnectionState::Authorized as isize,
     /// The connection has no credentials, or the authorization server rejected them.
-    Deauthorized,
+    Deauthorized = ConnectionState::Deauthorized as isize,
     /// Asking the authorization server.
-    Authorizing,
+    Authorizing = ConnectionState::Authorizing as isize,
     /// Its secrets are being destroyed.
-    Deauthorizing,
+    Deauthorizing = ConnectionState::Deauthorizing as isize,
     /// Being created.
-    Creating,
+    Creating = ConnectionState::Creating as isize,
     /// Being changed.
-    Updating,
+    Updating = ConnectionState::Updating as isize,
     /// Being deleted.
-    Deleting,
-}
-
-impl From<ConnectionStateArg> for ConnectionState {
-    fn from(state: ConnectionStateArg) -> Self {
-        match state {
-            ConnectionStateArg::Authorized => Self::Authorized,
-            ConnectionStateArg::Deauthorized => Self::Deauthorized,
-            ConnectionStateArg::Authorizing => Self::Authorizing,
-            ConnectionStateArg::Deauthorizing => Self::Deauthorizing,
-            ConnectionStateArg::Creating => Self::Creating,
-            ConnectionStateArg::Updating => Self::Updating,
-            ConnectionStateArg::Deleting => Self::Deleting,
-        }
-    }
+    Deleting = ConnectionState::Deleting as isize,
 }
 
 /// The connection to create.
@@ -92,28 +95,6 @@ pub struct Create {
     kms_key_identifier: String,
     #[command(flatten)]
     writing: WriteArgs,
-}
-
-/// Which connections to list.
-#[derive(Debug, Args)]
-pub struct List {
-    /// List only names that start with this prefix
-    #[arg(long, default_value = "", hide_default_value = true)]
-    prefix: String,
-    /// Only those in this state
-    #[arg(long)]
-    state: Option<ConnectionStateArg>,
-    #[command(flatten)]
-    reading: ReadArgs,
-}
-
-/// The connection to show.
-#[derive(Debug, Args)]
-pub struct Describe {
-    /// Name
-    name: String,
-    #[command(flatten)]
-    reading: ReadArgs,
 }
 
 /// The connection settings to update.
@@ -137,116 +118,21 @@ pub struct Update {
     writing: WriteArgs,
 }
 
-/// The connection to deauthorize or delete.
-#[derive(Debug, Args)]
-pub struct ConnectionArgs {
-    /// Name
-    name: String,
-    #[command(flatten)]
-    writing: WriteArgs,
+async fn create(it: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let Create { name, description, kms_key_identifier, .. } = it;
+    let report = report("connection", &name, "created").undo(format!("bascule connection delete {name}"));
+    let authorization = it.authorization.read(&mut ctx.inputs)?;
+    let policy = it.policy.document(ctx).await?.unwrap_or_default();
+    let request =
+        CreateConnectionRequest { name, description, authorization, kms_key_identifier, policy, ..Default::default() };
+    report.send(Operation::writing::<CreateConnectionRequest>(), Fields::of(&request), &it.writing, ctx).await
 }
 
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::Create(create) => self::create(*create, ctx).await,
-        Verb::List(list) => self::list(list, ctx).await,
-        Verb::Describe(describe) => {
-            let client = ctx.connector.connect().await?;
-            let request = DescribeConnectionRequest { name: describe.name, allow_stale: describe.reading.allow_stale };
-            let response = client.read(request).await?;
-            let found = required_field(response.connection, "DescribeConnection", "connection")?;
-            Ok(CliOutcome::done(CommandOutput::one(Record::of(&found))))
-        }
-        Verb::Update(update) => self::update(*update, ctx).await,
-        Verb::Deauthorize(it) => {
-            let client = ctx.connector.connect().await?;
-            let request = DeauthorizeConnectionRequest {
-                name: it.name.clone(),
-                request_id: client.request_id(it.writing.request_id.as_ref())?,
-                validate_only: it.writing.validate_only,
-            };
-            let response = client.write(request).await?;
-            let left = response.connection.as_ref().map(Record::of);
-            let left = written_resource(&it.writing, left, "DeauthorizeConnection", "connection")?;
-            let text = change_message(&it.writing, "connection", &it.name, "deauthorized");
-            Ok(CliOutcome::changed(text, left, response.control_index))
-        }
-        Verb::Delete(it) => {
-            let client = ctx.connector.connect().await?;
-            let request = DeleteConnectionRequest {
-                name: it.name.clone(),
-                request_id: client.request_id(it.writing.request_id.as_ref())?,
-                validate_only: it.writing.validate_only,
-            };
-            let response = client.write(request).await?;
-            let text = change_message(&it.writing, "connection", &it.name, "deleted");
-            Ok(CliOutcome::changed(text, Record::new(), response.control_index))
-        }
-    }
-}
-
-async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let authorization = create.authorization.read(&mut ctx.inputs)?;
-    let client = ctx.connector.connect().await?;
-    let request = CreateConnectionRequest {
-        name: create.name.clone(),
-        description: create.description,
-        authorization,
-        kms_key_identifier: create.kms_key_identifier,
-        policy: create.policy.document(&mut ctx.inputs, &client).await?.unwrap_or_default(),
-        request_id: client.request_id(create.writing.request_id.as_ref())?,
-        validate_only: create.writing.validate_only,
-    };
-    let response = client.write(request).await?;
-    let made = response.connection.as_ref().map(Record::of);
-    let made = written_resource(&create.writing, made, "CreateConnection", "connection")?;
-    let text = change_message(&create.writing, "connection", &create.name, "created");
-    let undo = format!("bascule connection delete {}", create.name);
-    Ok(CliOutcome::changed(text, made, response.control_index)
-        .with_policy_warnings(response.warnings)
-        .with_undo(&create.writing, undo))
-}
-
-async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let authorization = update.authorization.read(&mut ctx.inputs)?;
-    let client = ctx.connector.connect().await?;
-    let request = UpdateConnectionRequest {
-        name: update.name.clone(),
-        description: update.description,
-        authorization,
-        kms_key_identifier: update.kms_key_identifier,
-        policy: update.policy.document(&mut ctx.inputs, &client).await?,
-        request_id: client.request_id(update.writing.request_id.as_ref())?,
-        validate_only: update.writing.validate_only,
-    };
-    let response = client.write(request).await?;
-    let made = response.connection.as_ref().map(Record::of);
-    let made = written_resource(&update.writing, made, "UpdateConnection", "connection")?;
-    Ok(CliOutcome::changed(
-        change_message(&update.writing, "connection", &update.name, "changed"),
-        made,
-        response.control_index,
-    )
-    .with_policy_warnings(response.warnings))
-}
-
-async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let client = ctx.connector.connect().await?;
-    let all = all_pages(|page_token| {
-        let request = ListConnectionsRequest {
-            name_prefix: list.prefix.clone(),
-            allow_stale: list.reading.allow_stale,
-            page_size: PAGE_MAX_COUNT,
-            page_token,
-            connection_state: list.state.map_or(ConnectionState::Unspecified, ConnectionState::from).into(),
-        };
-        let page = client.read(request);
-        async move { page.await.map(|page| (page.connections, page.next_page_token)) }
-    })
-    .await?;
-    Ok(CliOutcome::done(connection::list(&all)))
+async fn update(it: Update, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let Update { name, description, kms_key_identifier, .. } = it;
+    let (report, authorization) = (report("connection", &name, "changed"), it.authorization.read(&mut ctx.inputs)?);
+    let policy = it.policy.document(ctx).await?;
+    let request =
+        UpdateConnectionRequest { name, description, authorization, kms_key_identifier, policy, ..Default::default() };
+    report.send(Operation::writing::<UpdateConnectionRequest>(), Fields::of(&request), &it.writing, ctx).await
 }

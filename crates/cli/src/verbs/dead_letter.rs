@@ -7,7 +7,7 @@
 mod purge;
 mod redrive;
 
-use clap::{ArgGroup, Args, Subcommand};
+use clap::{ArgGroup, Args};
 
 use bascule_api::admin::v1::{DeadLetter, ListDeadLettersRequest};
 use bascule_cli_io::client::first_items;
@@ -16,20 +16,20 @@ use bascule_cli_io::explain::explain;
 use bascule_cli_io::limits::PAGE_MAX_COUNT;
 use bascule_cli_io::output::dead_letter;
 
+use crate::verbs::resource::commands;
 use crate::verbs::{CliContext, CliOutcome};
 
-/// The subcommands for dead letters.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// List the dead letters of a bus, oldest first; use `-o json` to see the event bodies
-    List(List),
+    List(args: List) => list(args, ctx).await;
     /// Deliver dead letters again, each to the target that failed; validate quarantined events again.
     ///
     /// With `--queue`, they come from a target's dead-letter queue. Without it, event IDs are also looked
     /// for in the dead-letter queues of the bus's targets.
-    Redrive(redrive::RedriveArgs),
+    Redrive(args: redrive::RedriveArgs) => redrive::run(args, ctx).await;
     /// Permanently delete dead letters or quarantined events of a bus
-    Purge(purge::PurgeArgs),
+    Purge(args: purge::PurgeArgs) => purge::run(args, ctx).await;
 }
 
 /// Which dead letters to redrive or purge.
@@ -82,18 +82,6 @@ pub struct List {
     /// Maximum number of dead letters to list [default: all]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     limit: Option<u32>,
-}
-
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::List(args) => list(args, ctx).await,
-        Verb::Redrive(args) => redrive::run(args, ctx).await,
-        Verb::Purge(args) => purge::run(args, ctx).await,
-    }
 }
 
 /// Names the bus or the group of schedules as the API does.

@@ -1,6 +1,6 @@
 //! `bascule encryption-key`: customer-managed keys for buses, archives, queues and connections.
 
-use clap::{ArgGroup, Args, Subcommand};
+use clap::{ArgGroup, Args};
 
 use bascule_api::v1::{
     CancelKeyDeletionRequest, CreateEncryptionKeyRequest, DescribeEncryptionKeyRequest, DestroyEncryptionKeyRequest,
@@ -8,29 +8,50 @@ use bascule_api::v1::{
     EncryptionKey, ListEncryptionKeysRequest, RotateDataKeysRequest, RotateEncryptionKeyRequest,
     ScheduleKeyDeletionRequest, UpdateEncryptionKeyRequest,
 };
-use bascule_cli_io::client::{list_all, send_change};
+use bascule_cli_io::client::send_change;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::output::CommandOutput;
 use bascule_cli_io::output::record::Record;
 
 use crate::verbs::pairs::parse_pairs;
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message};
+use crate::verbs::resource::commands;
+use crate::verbs::resource::one;
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message};
 
-/// The subcommands for encryption keys.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+/// Sends a request that names a key, and reports that the key was `$done`.
+macro_rules! change_state {
+    ($ctx:ident, $key:ident, $request:ident, $done:expr $(, $field:ident: $value:expr)?) => {{
+        let client = $ctx.connector.connect().await?;
+        let response =
+            send_change!(client, $key.writing, $request { name: $key.name.clone() $(, $field: $value)? });
+        Ok($key.outcome($done, response.encryption_key.as_ref(), response.control_index))
+    }};
+}
+
+commands! {
+    ctx;
     /// Create a key; use it with `--kms-key-identifier` on a bus, archive, queue or connection
-    Create(Create),
+    Create(args: Create) => create(args, ctx).await;
     /// List the account's keys
-    List(List),
+    List {
+        /// List only names that start with this prefix
+        #[arg(long, default_value = "", hide_default_value = true)]
+        prefix: String,
+    } reading ListEncryptionKeysRequest { name_prefix: prefix } all encryption_keys => table;
     /// Show a key's state, its policy and the resources that use it
-    Describe(Describe),
+    Describe {
+        /// Name, ARN or `alias/NAME`
+        name: String,
+    } reading => {
+        let request = DescribeEncryptionKeyRequest { name, allow_stale: reading.allow_stale };
+        Ok(CliOutcome::done(one(&ctx.connector.connect().await?.read(request).await?)))
+    };
     /// Update a key's description, policy or cache time
     #[command(group = ArgGroup::new("change").required(true).multiple(true)
         .args(["description", "policy", "cache_seconds"]))]
-    Update(Settings),
+    Update(args: Settings) => update(args, ctx).await;
     /// Add a key version for new data; existing data stays readable
-    Rotate(Key),
+    Rotate(it: Key) => change_state!(ctx, it, RotateEncryptionKeyRequest, "rotated");
     /// Rotate a key automatically, or change the period
     EnableRotation {
         #[command(flatten)]
@@ -38,13 +59,14 @@ pub enum Verb {
         /// The days between rotations, 90 to 2,560 [default: 365]
         #[arg(long)]
         days: Option<u32>,
-    },
+    }
+    => change_state!(ctx, key, EnableKeyRotationRequest, "set to rotate automatically", rotation_period_in_days: days);
     /// Stop rotating a key automatically
-    DisableRotation(Key),
+    DisableRotation(it: Key) => change_state!(ctx, it, DisableKeyRotationRequest, "set to rotate only on demand");
     /// Stop all use of a key: puts and reads fail, and deliveries wait
-    Disable(Key),
+    Disable(it: Key) => change_state!(ctx, it, DisableEncryptionKeyRequest, "disabled");
     /// Enable a disabled key
-    Enable(Key),
+    Enable(it: Key) => change_state!(ctx, it, EnableEncryptionKeyRequest, "enabled");
     /// Disable a key, and destroy it after a waiting period
     ScheduleDeletion {
         #[command(flatten)]
@@ -52,9 +74,11 @@ pub enum Verb {
         /// The waiting period, 7 to 30 days [default: 30]
         #[arg(long)]
         days: Option<u32>,
-    },
+    } => change_state!(
+        ctx, key, ScheduleKeyDeletionRequest, "disabled and scheduled for deletion", pending_window_in_days: days
+    );
     /// Cancel a scheduled deletion; the key stays disabled
-    CancelDeletion(Key),
+    CancelDeletion(it: Key) => change_state!(ctx, it, CancelKeyDeletionRequest, "kept; it stays disabled");
     /// Destroy a disabled key now, and with it all data that it protects
     Destroy {
         #[command(flatten)]
@@ -65,9 +89,9 @@ pub enum Verb {
         /// Count versions that the provider does not know as destroyed; first check that they were deleted there
         #[arg(long)]
         accept_missing: bool,
-    },
+    } => destroy(key, yes, accept_missing, ctx).await;
     /// Replace the data key of a bus, archive or queue, or all data keys
-    RotateDataKeys(RotateDataKeys),
+    RotateDataKeys(args: RotateDataKeys) => rotate_data_keys(args, ctx).await;
 }
 
 /// The key to change.
@@ -108,25 +132,6 @@ pub struct Create {
     settings: Settings,
 }
 
-/// Which keys to list.
-#[derive(Debug, Args)]
-pub struct List {
-    /// List only names that start with this prefix
-    #[arg(long, default_value = "", hide_default_value = true)]
-    prefix: String,
-    #[command(flatten)]
-    reading: ReadArgs,
-}
-
-/// The key to show.
-#[derive(Debug, Args)]
-pub struct Describe {
-    /// Name, ARN or `alias/NAME`
-    name: String,
-    #[command(flatten)]
-    reading: ReadArgs,
-}
-
 /// Which data keys to replace.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("which").required(true).args(["arn", "all"]))]
@@ -148,63 +153,23 @@ impl Key {
     }
 }
 
-/// Sends a request that names a key, and reports that the key was `$done`.
-macro_rules! change_state {
-    ($ctx:ident, $key:ident, $request:ident, $done:literal $(, $field:ident: $value:expr)?) => {{
-        let client = $ctx.connector.connect().await?;
-        let response =
-            send_change!(client, $key.writing, $request { name: $key.name.clone() $(, $field: $value)? });
-        Ok($key.outcome($done, response.encryption_key.as_ref(), response.control_index))
-    }};
+fn table(keys: &[EncryptionKey]) -> CommandOutput {
+    let columns = [("NAME", "Name"), ("STATE", "State"), ("PROVIDER", "Provider"), ("VERSION", "Version")];
+    let wide = [("DELETION", "DeletionTime"), ("ARN", "Arn")];
+    CommandOutput::list("EncryptionKeys", Record::all(keys), &columns, &wide, "no encryption keys")
 }
 
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::Create(args) => create(args, ctx).await,
-        Verb::List(args) => list(args, ctx).await,
-        Verb::Describe(Describe { name, reading }) => {
-            let client = ctx.connector.connect().await?;
-            let request = DescribeEncryptionKeyRequest { name, allow_stale: reading.allow_stale };
-            let response = client.read(request).await?;
-            Ok(CliOutcome::done(CommandOutput::one(Record::of(&response))))
-        }
-        Verb::Update(args) => update(args, ctx).await,
-        Verb::Rotate(key) => change_state!(ctx, key, RotateEncryptionKeyRequest, "rotated"),
-        Verb::EnableRotation { key, days } => {
-            change_state!(ctx, key, EnableKeyRotationRequest, "set to rotate automatically", rotation_period_in_days: days)
-        }
-        Verb::DisableRotation(key) => {
-            change_state!(ctx, key, DisableKeyRotationRequest, "set to rotate only on demand")
-        }
-        Verb::Disable(key) => change_state!(ctx, key, DisableEncryptionKeyRequest, "disabled"),
-        Verb::Enable(key) => change_state!(ctx, key, EnableEncryptionKeyRequest, "enabled"),
-        Verb::ScheduleDeletion { key, days } => change_state!(
-            ctx, key, ScheduleKeyDeletionRequest, "disabled and scheduled for deletion",
-            pending_window_in_days: days
-        ),
-        Verb::CancelDeletion(key) => {
-            change_state!(ctx, key, CancelKeyDeletionRequest, "kept; it stays disabled")
-        }
-        Verb::Destroy { key, yes, accept_missing } if yes || key.writing.validate_only => change_state!(
-            ctx,
-            key,
-            DestroyEncryptionKeyRequest,
-            "marked for destruction; `bascule encryption-key describe` shows when it is DESTROYED",
-            accept_missing: accept_missing
-        ),
-        Verb::Destroy { key: Key { name, .. }, .. } => {
-            let problem = format!(
-                "it is required, because all data under this key will be permanently lost; \
-                 `bascule encryption-key describe {name}` shows what uses it"
-            );
-            Err(Error::Argument { flag: "--yes", problem })
-        }
-        Verb::RotateDataKeys(args) => rotate_data_keys(args, ctx).await,
+async fn destroy(key: Key, yes: bool, accept_missing: bool, ctx: &CliContext) -> Result<CliOutcome, Error> {
+    if !yes && !key.writing.validate_only {
+        let problem = format!(
+            "it is required, because all data under this key will be permanently lost; \
+             `bascule encryption-key describe {}` shows what uses it",
+            key.name
+        );
+        return Err(Error::Argument { flag: "--yes", problem });
     }
+    let done = "marked for destruction; `bascule encryption-key describe` shows when it is DESTROYED";
+    change_state!(ctx, key, DestroyEncryptionKeyRequest, done, accept_missing: accept_missing)
 }
 
 fn read_policy(policy: Option<String>, ctx: &mut CliContext) -> Result<Option<String>, Error> {
@@ -245,24 +210,6 @@ async fn update(args: Settings, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         send_change!(client, key.writing, UpdateEncryptionKeyRequest { name, description, policy, cache_seconds });
     let outcome = key.outcome("changed", response.encryption_key.as_ref(), response.control_index);
     Ok(outcome.with_policy_warnings(response.warnings))
-}
-
-async fn list(args: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let client = ctx.connector.connect().await?;
-    let all = list_all!(
-        client,
-        ListEncryptionKeysRequest { name_prefix: args.prefix.clone(), allow_stale: args.reading.allow_stale },
-        encryption_keys
-    );
-    let columns = [("NAME", "Name"), ("STATE", "State"), ("PROVIDER", "Provider"), ("VERSION", "Version")];
-    let wide = [("DELETION", "DeletionTime"), ("ARN", "Arn")];
-    Ok(CliOutcome::done(CommandOutput::list(
-        "EncryptionKeys",
-        Record::all(&all),
-        &columns,
-        &wide,
-        "no encryption keys",
-    )))
 }
 
 async fn rotate_data_keys(args: RotateDataKeys, ctx: &mut CliContext) -> Result<CliOutcome, Error> {

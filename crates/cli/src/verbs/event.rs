@@ -7,7 +7,7 @@
 use std::future::pending;
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
+use clap::Args;
 
 use bascule_api::v1::PutEventsRequestEntry;
 use bascule_cli_io::error::Error;
@@ -18,6 +18,7 @@ use bascule_cli_io::limits::{IN_FLIGHT_COUNT, IN_FLIGHT_MAX_COUNT};
 use crate::entries::{self, EntrySource};
 use crate::verbs::event::progress::PublishProgress;
 use crate::verbs::event::publish::{BatchReader, PublishOptions};
+use crate::verbs::resource::commands;
 use crate::verbs::trace_args::TraceArgs;
 use crate::verbs::{CliContext, CliOutcome};
 
@@ -28,26 +29,25 @@ pub mod publish;
 pub mod search;
 pub mod tail;
 
-/// The subcommands for events.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// Publish one event, or many with `--file`
-    Put(Box<Put>),
+    Put(it: Box<Put>) => publish(*it, ctx).await;
     /// Say what became of an event, why, and what to do
     ///
     /// Shows who put the event, the rules that matched or nearly matched, and every attempt to deliver it. Exits with 1
     /// if the history does not have the event.
-    Explain(explain::ExplainArgs),
+    Explain(args: explain::ExplainArgs) => explain::run(args, ctx).await;
     /// Find recent events by source, type, outcome and time, newest first
-    Search(search::SearchArgs),
+    Search(args: search::SearchArgs) => search::run(args, ctx).await;
     /// Show an event that has pending deliveries, and the status of each delivery
-    Get(get::GetEventArgs),
+    Get(it: get::GetEventArgs) => get::run(it, ctx).await;
     /// Stream events as they are accepted, without consuming them
     ///
     /// Shows only the events accepted by the node that you are connected to. If that node stops or becomes unreachable,
     /// the command exits with an error. Unlike `queue subscribe`, it does not reconnect, because it would miss the
     /// events accepted in between.
-    Tail(tail::TailArgs),
+    Tail(it: tail::TailArgs) => tail::run(it, ctx).await;
 }
 
 /// The events to publish.
@@ -110,20 +110,6 @@ impl Put {
             entries::set_time(&mut wire, seconds);
         }
         Ok(EntrySource::One(Box::new(wire)))
-    }
-}
-
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::Put(put) => publish(*put, ctx).await,
-        Verb::Explain(args) => explain::run(args, ctx).await,
-        Verb::Search(args) => search::run(args, ctx).await,
-        Verb::Get(get) => get::run(get, ctx).await,
-        Verb::Tail(tail) => tail::run(tail, ctx).await,
     }
 }
 

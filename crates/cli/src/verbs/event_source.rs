@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
+use clap::Args;
 
 use bascule_api::partner::SIGNATURE_PREFIX;
 use bascule_api::reasons::Reason;
@@ -24,29 +24,73 @@ use bascule_model::time::Millis;
 use bascule_pki::secret::PrivateKey;
 
 use crate::entries;
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field};
+use crate::verbs::resource::one;
+use crate::verbs::resource::{commands, report};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, change_message, required_field};
 
 const NOUN: &str = "event source";
 
-/// The subcommands for partner event sources.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// List the sources that partners offer to your account; accept one with `bascule bus create NAME`
-    List(List),
+    List(it: List) => list(it, &ctx.connector.connect().await?).await;
     /// Show a source and its state
-    Describe(Describe),
+    Describe {
+        /// Name of the source
+        name: String,
+        /// Show a source that your account offers to another
+        #[arg(long)]
+        as_partner: bool,
+    } reading => {
+        let (client, allow_stale) = (ctx.connector.connect().await?, reading.allow_stale);
+        let source = match as_partner {
+            true => client.read(DescribePartnerEventSourceRequest { name, allow_stale }).await?.event_source,
+            false => client.read(DescribeEventSourceRequest { name, allow_stale }).await?.event_source,
+        };
+        Ok(CliOutcome::done(one(&required_field(source, "DescribeEventSource", "event_source")?)))
+    };
     /// Stop a source's events and keep its bus; the source expires unless you activate it again
-    Deactivate(Switch),
+    Deactivate {
+        /// Name of the source
+        name: String,
+    } writing DeactivateEventSourceRequest { name }
+    => report(NOUN, &name, "deactivated").undo(format!("bascule event-source activate {name}"));
     /// Receive the events of a deactivated source again
-    Activate(Switch),
+    Activate {
+        /// Name of the source
+        name: String,
+    } writing ActivateEventSourceRequest { name } => report(NOUN, &name, "activated");
     /// As a partner, offer a source to an account
-    Create(Offer),
+    Create {
+        /// Name of the source: `aws.partner/PARTNER/NAME`, where NAME can have several parts
+        name: String,
+        /// The customer's account: 12 digits
+        #[arg(long, value_name = "ID")]
+        account: String,
+    } writing CreatePartnerEventSourceRequest { name, account } => report(NOUN, &name, "offered")
+        .undo(format!("bascule event-source delete {name} --account {account}"));
     /// As a partner, delete a source; the customer keeps its bus
-    Delete(Offer),
+    Delete {
+        /// Name of the source: `aws.partner/PARTNER/NAME`, where NAME can have several parts
+        name: String,
+        /// The customer's account: 12 digits
+        #[arg(long, value_name = "ID")]
+        account: String,
+    } writing => {
+        let client = ctx.connector.connect().await?;
+        let response = send_change!(client, writing, DeletePartnerEventSourceRequest { name: name.clone(), account });
+        let done = if response.warnings.is_empty() { "deleted" } else { "not found" };
+        let text = change_message(&writing, NOUN, &name, done);
+        Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_warnings(&response.warnings))
+    };
     /// As a partner, show the account that a source is offered to
-    Accounts(Accounts),
+    Accounts {
+        /// Name of the source
+        name: String,
+    } reading ListPartnerEventSourceAccountsRequest { event_source_name: name } all partner_event_source_accounts
+    => |all: &[_]| table("PartnerEventSourceAccounts", all, ("CUSTOMER", "Account"));
     /// As a partner, sign and publish one event
-    Put(Box<Put>),
+    Put(it: Box<Put>) => put(*it, &ctx.connector.connect().await?, ctx).await;
 }
 
 /// Which sources to list.
@@ -58,48 +102,6 @@ pub struct List {
     /// List the sources that your account offers to others
     #[arg(long)]
     as_partner: bool,
-    #[command(flatten)]
-    reading: ReadArgs,
-}
-
-/// The source to show.
-#[derive(Debug, Args)]
-pub struct Describe {
-    /// Name of the source
-    name: String,
-    /// Show a source that your account offers to another
-    #[arg(long)]
-    as_partner: bool,
-    #[command(flatten)]
-    reading: ReadArgs,
-}
-
-/// The source to activate or deactivate.
-#[derive(Debug, Args)]
-pub struct Switch {
-    /// Name of the source
-    name: String,
-    #[command(flatten)]
-    writing: WriteArgs,
-}
-
-/// A source and its customer.
-#[derive(Debug, Args)]
-pub struct Offer {
-    /// Name of the source: `aws.partner/PARTNER/NAME`, where NAME can have several parts
-    name: String,
-    /// The customer's account: 12 digits
-    #[arg(long, value_name = "ID")]
-    account: String,
-    #[command(flatten)]
-    writing: WriteArgs,
-}
-
-/// The source whose account to show.
-#[derive(Debug, Args)]
-pub struct Accounts {
-    /// Name of the source
-    name: String,
     #[command(flatten)]
     reading: ReadArgs,
 }
@@ -132,64 +134,6 @@ pub struct Put {
     validate_only: bool,
 }
 
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let client = ctx.connector.connect().await?;
-    match verb {
-        Verb::List(args) => list(args, &client).await,
-        Verb::Describe(Describe { name, as_partner, reading: ReadArgs { allow_stale } }) => {
-            let source = match as_partner {
-                true => client.read(DescribePartnerEventSourceRequest { name, allow_stale }).await?.event_source,
-                false => client.read(DescribeEventSourceRequest { name, allow_stale }).await?.event_source,
-            };
-            let source = required_field(source, "DescribeEventSource", "event_source")?;
-            Ok(CliOutcome::done(CommandOutput::one(Record::of(&source))))
-        }
-        Verb::Deactivate(Switch { name, writing }) => {
-            let response = send_change!(client, writing, DeactivateEventSourceRequest { name: name.clone() });
-            let outcome = changed(&writing, &name, "deactivated", response.control_index);
-            Ok(outcome.with_undo(&writing, format!("bascule event-source activate {name}")))
-        }
-        Verb::Activate(Switch { name, writing }) => {
-            let response = send_change!(client, writing, ActivateEventSourceRequest { name: name.clone() });
-            Ok(changed(&writing, &name, "activated", response.control_index))
-        }
-        Verb::Create(Offer { name, account, writing }) => {
-            let undo = format!("bascule event-source delete {name} --account {account}");
-            let response =
-                send_change!(client, writing, CreatePartnerEventSourceRequest { name: name.clone(), account });
-            let record = Record::new().text("EventSourceArn", &response.event_source_arn);
-            let text = change_message(&writing, NOUN, &name, "offered");
-            Ok(CliOutcome::changed(text, record, response.control_index).with_undo(&writing, undo))
-        }
-        Verb::Delete(Offer { name, account, writing }) => {
-            let response =
-                send_change!(client, writing, DeletePartnerEventSourceRequest { name: name.clone(), account });
-            let done = if response.warnings.is_empty() { "deleted" } else { "not found" };
-            Ok(changed(&writing, &name, done, response.control_index).with_warnings(&response.warnings))
-        }
-        Verb::Accounts(Accounts { name, reading }) => {
-            let all = list_all!(
-                client,
-                ListPartnerEventSourceAccountsRequest {
-                    event_source_name: name.clone(),
-                    allow_stale: reading.allow_stale
-                },
-                partner_event_source_accounts
-            );
-            Ok(table("PartnerEventSourceAccounts", &all, ("CUSTOMER", "Account")))
-        }
-        Verb::Put(args) => put(*args, &client, ctx).await,
-    }
-}
-
-fn changed(writing: &WriteArgs, name: &str, done: &str, control_index: u64) -> CliOutcome {
-    CliOutcome::changed(change_message(writing, NOUN, name, done), Record::new(), control_index)
-}
-
 async fn list(List { prefix, as_partner, reading }: List, client: &ApiClient) -> Result<CliOutcome, Error> {
     if as_partner {
         let all = list_all!(
@@ -197,20 +141,20 @@ async fn list(List { prefix, as_partner, reading }: List, client: &ApiClient) ->
             ListPartnerEventSourcesRequest { name_prefix: prefix.clone(), allow_stale: reading.allow_stale },
             partner_event_sources
         );
-        return Ok(table("PartnerEventSources", &all, ("CUSTOMER", "Account")));
+        return Ok(CliOutcome::done(table("PartnerEventSources", &all, ("CUSTOMER", "Account"))));
     }
     let all = list_all!(
         client,
         ListEventSourcesRequest { name_prefix: prefix.clone(), allow_stale: reading.allow_stale },
         event_sources
     );
-    Ok(table("EventSources", &all, ("PARTNER ACCOUNT", "PartnerAccount")))
+    Ok(CliOutcome::done(table("EventSources", &all, ("PARTNER ACCOUNT", "PartnerAccount"))))
 }
 
-fn table(key: &'static str, sources: &[EventSource], other_side: (&'static str, &'static str)) -> CliOutcome {
+fn table(key: &'static str, sources: &[EventSource], other_side: (&'static str, &'static str)) -> CommandOutput {
     let columns = [("NAME", "Name"), ("STATE", "State"), other_side, ("EXPIRES", "ExpirationTime")];
     let more = [("REASON", "StateReason")];
-    CliOutcome::done(CommandOutput::list(key, Record::all(sources), &columns, &more, "no event sources"))
+    CommandOutput::list(key, Record::all(sources), &columns, &more, "no event sources")
 }
 
 async fn put(args: Put, client: &ApiClient, ctx: &mut CliContext) -> Result<CliOutcome, Error> {

@@ -1,37 +1,47 @@
 //! `bascule key`: create, list, enable, disable, delete.
 
-use clap::{Args, Subcommand};
+use clap::Args;
 
 use bascule_api::iam::v1::{
     AccessKeyStatus, CreateAccessKeyRequest, CreateAccessKeyResponse, DeleteAccessKeyRequest, ListAccessKeysRequest,
     UpdateAccessKeyRequest,
 };
-use bascule_cli_io::client::{ApiClient, list_all, send_change};
+use bascule_cli_io::client::{ApiClient, send_change};
 use bascule_cli_io::error::Error;
 use bascule_cli_io::output::access_key;
 use bascule_cli_io::output::record::Record;
 use bascule_model::quote;
 
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field, written_resource};
+use crate::verbs::resource::{commands, report};
+use crate::verbs::{CliOutcome, WriteArgs, change_message, required_field, written_resource};
 
 /// The text shown after the help.
 pub const AFTER_HELP: &str = "Access keys are for programs that sign requests instead of using a client certificate. They work on the \
      AWS endpoint. A user can have two keys, so that you can roll out a new key before disabling \
      and deleting the old one.";
 
-/// The subcommands for access keys.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// Create an access key; its secret is shown only once
-    Create(Create),
+    Create(it: Create) => create(it, &ctx.connector.connect().await?).await;
     /// List the access keys of a user
-    List(List),
+    List {
+        /// User name [default: your own user]
+        #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
+        user: String,
+    } reading ListAccessKeysRequest { user_name: user } all access_keys => access_key::keys;
     /// Enable an access key
-    Enable(AccessKeyArgs),
+    Enable(it: AccessKeyArgs) => set_status(it, AccessKeyStatus::Active, &ctx.connector.connect().await?).await;
     /// Disable an access key
-    Disable(AccessKeyArgs),
+    Disable(it: AccessKeyArgs) => set_status(it, AccessKeyStatus::Inactive, &ctx.connector.connect().await?).await;
     /// Delete an access key
-    Delete(AccessKeyArgs),
+    Delete {
+        /// Id of the key
+        id: String,
+        /// User that owns the key [default: your own user]
+        #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
+        user: String,
+    } writing DeleteAccessKeyRequest { user_name: user, access_key_id: id } => report("access key", &id, "deleted");
 }
 
 /// The user to create an access key for.
@@ -44,16 +54,6 @@ pub struct Create {
     writing: WriteArgs,
 }
 
-/// The user whose access keys are listed.
-#[derive(Debug, Args)]
-pub struct List {
-    /// User name [default: your own user]
-    #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
-    user: String,
-    #[command(flatten)]
-    reading: ReadArgs,
-}
-
 /// The access key to update or delete.
 #[derive(Debug, Args)]
 pub struct AccessKeyArgs {
@@ -64,34 +64,6 @@ pub struct AccessKeyArgs {
     user: String,
     #[command(flatten)]
     writing: WriteArgs,
-}
-
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let client = ctx.connector.connect().await?;
-    match verb {
-        Verb::Create(it) => create(it, &client).await,
-        Verb::List(it) => {
-            let (user, stale) = (it.user, it.reading.allow_stale);
-            let all =
-                list_all!(client, ListAccessKeysRequest { user_name: user.clone(), allow_stale: stale }, access_keys);
-            Ok(CliOutcome::done(access_key::keys(&all)))
-        }
-        Verb::Enable(it) => set_status(it, AccessKeyStatus::Active, &client).await,
-        Verb::Disable(it) => set_status(it, AccessKeyStatus::Inactive, &client).await,
-        Verb::Delete(it) => {
-            let response = send_change!(
-                client,
-                it.writing,
-                DeleteAccessKeyRequest { user_name: it.user, access_key_id: it.id.clone() }
-            );
-            let text = change_message(&it.writing, "access key", &it.id, "deleted");
-            Ok(CliOutcome::changed(text, Record::new(), response.control_index))
-        }
-    }
 }
 
 async fn create(it: Create, client: &ApiClient) -> Result<CliOutcome, Error> {

@@ -4,92 +4,50 @@
 //! Out: the organization and its control policy attachments.
 //! Never: cascades the deletion of a unit or policy.
 
-use clap::{Args, Subcommand};
-
 use bascule_api::iam::v1::{
     AttachControlPolicyRequest, DescribeOrganizationRequest, DetachControlPolicyRequest, ListAccountsRequest,
     ListOrganizationalUnitsRequest,
 };
-use bascule_cli_io::client::{list_all, send_change};
+use bascule_cli_io::client::list_all;
 use bascule_cli_io::error::Error;
-use bascule_cli_io::output::record::Record;
-use bascule_cli_io::output::{CommandOutput, tree};
+use bascule_cli_io::output::tree;
 
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field};
+use crate::verbs::resource::{commands, one, report};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, required_field};
 
 pub mod control;
 pub mod unit;
 
-/// The subcommands for the organization.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// Show the organization's details
-    Show(ReadArgs),
+    Show {} reading DescribeOrganizationRequest {}.organization => one;
     /// Show units and accounts as a tree, with their control policies
-    Tree(ReadArgs),
+    Tree(reading: ReadArgs) => show_tree(reading, ctx).await;
     /// Manage organizational units
     #[command(subcommand)]
-    Unit(unit::Verb),
+    Unit(verb: unit::Verb) => unit::run(verb, ctx).await;
     /// Manage control policies, which set the maximum permissions of units and accounts
     #[command(subcommand)]
-    Policy(control::Verb),
+    Policy(verb: control::Verb) => control::run(verb, ctx).await;
     /// Attach a control policy to the root, a unit or an account
-    Attach(ControlAttachmentArgs),
+    Attach {
+        /// Id of the root, a unit or an account
+        target: String,
+        /// ARN of the control policy
+        arn: String,
+    } writing AttachControlPolicyRequest { policy_arn: arn, target_id: target }
+    => report("control policy", &arn, &format!("attached to `{target}`"))
+        .undo(format!("bascule org detach {target} {arn}"));
     /// Detach a control policy
-    Detach(ControlAttachmentArgs),
-}
-
-/// A control policy and its target.
-#[derive(Debug, Args)]
-pub struct ControlAttachmentArgs {
-    /// Id of the root, a unit or an account
-    target: String,
-    /// ARN of the control policy
-    arn: String,
-    #[command(flatten)]
-    writing: WriteArgs,
-}
-
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::Show(reading) => {
-            let client = ctx.connector.connect().await?;
-            let request = DescribeOrganizationRequest { allow_stale: reading.allow_stale };
-            let response = client.read(request).await?;
-            let found = required_field(response.organization, "DescribeOrganization", "organization")?;
-            Ok(CliOutcome::done(CommandOutput::one(Record::of(&found))))
-        }
-        Verb::Tree(reading) => show_tree(reading, ctx).await,
-        Verb::Unit(verb) => unit::run(verb, ctx).await,
-        Verb::Policy(verb) => control::run(verb, ctx).await,
-        Verb::Attach(it) => {
-            let client = ctx.connector.connect().await?;
-            let response = send_change!(
-                client,
-                it.writing,
-                AttachControlPolicyRequest { policy_arn: it.arn.clone(), target_id: it.target.clone() }
-            );
-            let text = change_message(&it.writing, "control policy", &it.arn, &format!("attached to `{}`", it.target));
-            let undo = format!("bascule org detach {} {}", it.target, it.arn);
-            Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_undo(&it.writing, undo))
-        }
-        Verb::Detach(it) => {
-            let client = ctx.connector.connect().await?;
-            let response = send_change!(
-                client,
-                it.writing,
-                DetachControlPolicyRequest { policy_arn: it.arn.clone(), target_id: it.target.clone() }
-            );
-            let text =
-                change_message(&it.writing, "control policy", &it.arn, &format!("detached from `{}`", it.target));
-            let undo = format!("bascule org attach {} {}", it.target, it.arn);
-            Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_undo(&it.writing, undo))
-        }
-    }
+    Detach {
+        /// Id of the root, a unit or an account
+        target: String,
+        /// ARN of the control policy
+        arn: String,
+    } writing DetachControlPolicyRequest { policy_arn: arn, target_id: target }
+    => report("control policy", &arn, &format!("detached from `{target}`"))
+        .undo(format!("bascule org attach {target} {arn}"));
 }
 
 async fn show_tree(reading: ReadArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {

@@ -6,43 +6,53 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Args, ValueEnum};
 
 use bascule_api::iam::v1::{
     CreatePolicyRequest, DeletePolicyRequest, GetPolicyRequest, ListPoliciesRequest, PolicyScope,
 };
-use bascule_cli_io::client::{list_all, send_change};
+use bascule_cli_io::client::send_change;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::output::policy;
-use bascule_cli_io::output::record::Record;
 
 use crate::verbs::principal::policy_arn;
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field, written_resource};
+use crate::verbs::resource::{commands, report};
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, written_resource};
 
 pub mod lint;
 pub mod trial;
 pub mod version;
 
-/// The subcommands for managed policies.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// Create a policy; the document becomes its default version
-    Create(Create),
+    Create(it: Create) => create(it, ctx).await;
     /// List built-in policies and the account's own
-    List(List),
+    List {
+        /// Which policies to list
+        #[arg(long, default_value = "all")]
+        scope: PolicyScopeArg,
+    } reading ListPoliciesRequest { scope: scope as i32 } all policies => policy::list;
     /// Show a policy and all its versions
-    Show(Show),
+    Show {
+        /// Policy ARN, or the name of a built-in policy such as `BasculePublisher`
+        arn: String,
+    } reading GetPolicyRequest { policy_arn: policy_arn("ARN", &arn)? }.policy => policy::one;
     /// Delete a policy and all its versions; the policy must be detached first
-    Delete(Delete),
+    Delete {
+        /// ARN
+        arn: String,
+    } writing DeletePolicyRequest { policy_arn: policy_arn("ARN", &arn)? }
+    => report("policy", &policy_arn("ARN", &arn)?, "deleted");
     /// Manage a policy's versions
     #[command(subcommand)]
-    Version(version::Verb),
+    Version(verb: version::Verb) => version::run(verb, ctx).await;
     /// Check any kind of policy document offline
     #[command(after_help = lint::AFTER_HELP)]
-    Lint(lint::Lint),
+    Lint(it: lint::Lint) => lint::lint(&it, &mut ctx.inputs);
     /// Try a policy on recorded calls, and show which would become denied or allowed
     #[command(after_help = trial::AFTER_HELP)]
-    Try(trial::Trial),
+    Try(it: trial::Trial) => trial::run(it, ctx).await;
 }
 
 /// The policy to create.
@@ -67,77 +77,11 @@ pub struct Create {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum PolicyScopeArg {
     /// Built-in policies and the account's own.
-    All,
+    All = PolicyScope::All as isize,
     /// Only the account's own policies.
-    Own,
+    Own = PolicyScope::Own as isize,
     /// Only built-in policies.
-    Shipped,
-}
-
-/// Which policies to list.
-#[derive(Debug, Args)]
-pub struct List {
-    /// Which policies to list
-    #[arg(long, default_value = "all")]
-    scope: PolicyScopeArg,
-    #[command(flatten)]
-    reading: ReadArgs,
-}
-
-/// The policy to show.
-#[derive(Debug, Args)]
-pub struct Show {
-    /// Policy ARN, or the name of a built-in policy such as `BasculePublisher`
-    arn: String,
-    #[command(flatten)]
-    reading: ReadArgs,
-}
-
-/// The policy to delete.
-#[derive(Debug, Args)]
-pub struct Delete {
-    /// ARN
-    arn: String,
-    #[command(flatten)]
-    writing: WriteArgs,
-}
-
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::Create(it) => create(it, ctx).await,
-        Verb::List(it) => {
-            let scope = match it.scope {
-                PolicyScopeArg::All => PolicyScope::All,
-                PolicyScopeArg::Own => PolicyScope::Own,
-                PolicyScopeArg::Shipped => PolicyScope::Shipped,
-            };
-            let stale = it.reading.allow_stale;
-            let client = ctx.connector.connect().await?;
-            let all = list_all!(client, ListPoliciesRequest { scope: scope.into(), allow_stale: stale }, policies);
-            Ok(CliOutcome::done(policy::list(&all)))
-        }
-        Verb::Show(it) => {
-            let arn = policy_arn("ARN", &it.arn)?;
-            let client = ctx.connector.connect().await?;
-            let request = GetPolicyRequest { policy_arn: arn, allow_stale: it.reading.allow_stale };
-            let response = client.read(request).await?;
-            Ok(CliOutcome::done(policy::one(&required_field(response.policy, "GetPolicy", "policy")?)))
-        }
-        Verb::Delete(it) => {
-            let arn = policy_arn("ARN", &it.arn)?;
-            let client = ctx.connector.connect().await?;
-            let response = send_change!(client, it.writing, DeletePolicyRequest { policy_arn: arn.clone() });
-            let text = change_message(&it.writing, "policy", &arn, "deleted");
-            Ok(CliOutcome::changed(text, Record::new(), response.control_index))
-        }
-        Verb::Version(verb) => version::run(verb, ctx).await,
-        Verb::Lint(it) => lint::lint(&it, &mut ctx.inputs),
-        Verb::Try(it) => trial::run(it, ctx).await,
-    }
+    Shipped = PolicyScope::Shipped as isize,
 }
 
 async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {

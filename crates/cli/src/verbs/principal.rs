@@ -14,38 +14,10 @@ use bascule_cli_io::output::record::{Record, RecordValue};
 use bascule_model::name::PolicyName;
 
 use crate::verbs::pairs::parse_pairs;
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message};
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message};
 
 /// The name prefix of built-in identity policies.
 const BUILTIN_PREFIX: &str = "Bascule";
-
-/// Which users or roles to list.
-#[derive(Debug, Args)]
-pub struct List {
-    /// List only entries whose path starts with this prefix
-    #[arg(long, value_name = "PATH", default_value = "", hide_default_value = true)]
-    pub path_prefix: String,
-    #[command(flatten)]
-    pub reading: ReadArgs,
-}
-
-/// The user or role to show.
-#[derive(Debug, Args)]
-pub struct Show {
-    /// Name
-    pub name: String,
-    #[command(flatten)]
-    pub reading: ReadArgs,
-}
-
-/// Arguments that name a user or role, for `delete` and `revoke-sessions`.
-#[derive(Debug, Args)]
-pub struct PrincipalNameArgs {
-    /// Name
-    pub name: String,
-    #[command(flatten)]
-    pub writing: WriteArgs,
-}
 
 /// The policy to attach or detach.
 #[derive(Debug, Args)]
@@ -131,7 +103,7 @@ pub fn policy_arn(flag: &'static str, text: &str) -> Result<String, Error> {
 ///
 /// # Errors
 /// Fails with [`Error::Argument`].
-pub fn boundary(text: &str) -> Result<String, Error> {
+pub fn boundary_arn(text: &str) -> Result<String, Error> {
     if text.is_empty() { Ok(String::new()) } else { policy_arn("--boundary", text) }
 }
 
@@ -229,7 +201,7 @@ mod tests {
         for (text, expected) in rows {
             assert_eq!(policy_arn("--attach", text).ok().as_deref(), expected, "{text}");
         }
-        assert_eq!(boundary("").unwrap(), "");
-        assert!(boundary("Shop").unwrap_err().to_string().starts_with("`--boundary`: `Shop` is neither"));
+        assert_eq!(boundary_arn("").unwrap(), "");
+        assert!(boundary_arn("Shop").unwrap_err().to_string().starts_with("`--boundary`: `Shop` is neither"));
     }
 }

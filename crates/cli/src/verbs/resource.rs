@@ -18,8 +18,10 @@ use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message};
 
 pub mod flags;
 mod macros;
+pub mod rows;
 
 pub(super) use macros::{commands, set_field};
+pub use rows::{one, report};
 
 /// The result of a command, and the response for callers that add to it.
 pub struct Reply {

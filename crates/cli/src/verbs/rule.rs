@@ -1,36 +1,76 @@
 //! `bascule rule`: put, list, describe, enable, disable, delete.
 
-use clap::{ArgGroup, Args, Subcommand, ValueEnum};
+use clap::{ArgGroup, Args, ValueEnum};
 
 use bascule_api::v1::{
     DeleteRuleRequest, DescribeRuleRequest, DisableRuleRequest, EnableRuleRequest, ListRulesRequest, PutRuleRequest,
     RuleState,
 };
-use bascule_cli_io::client::all_pages;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::inputs::pattern::{locate, warnings};
-use bascule_cli_io::limits::PAGE_MAX_COUNT;
 use bascule_cli_io::output::record::Record;
-use bascule_cli_io::output::{CommandOutput, rule};
+use bascule_cli_io::output::rule;
 
 use crate::verbs::pairs::parse_pairs;
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field};
+use crate::verbs::resource::one;
+use crate::verbs::resource::{commands, report};
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, required_field};
 
-/// The subcommands for rules.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// Create or fully replace a rule; its targets are kept
-    Put(Put),
+    Put(it: Put) => put(it, ctx).await;
     /// List the rules of a bus
-    List(List),
+    List {
+        /// Name or ARN of the bus
+        #[arg(long, default_value = "default")]
+        bus: String,
+        /// List only names that start with this prefix
+        #[arg(long, default_value = "", hide_default_value = true)]
+        prefix: String,
+    } reading ListRulesRequest { event_bus_name: bus, name_prefix: prefix } all rules => rule::list;
     /// Show everything about a rule
-    Describe(Describe),
+    Describe {
+        /// Name
+        name: String,
+        /// Name or ARN of the bus
+        #[arg(long, default_value = "default")]
+        bus: String,
+    } reading => {
+        let request = DescribeRuleRequest { name, event_bus_name: bus, allow_stale: reading.allow_stale };
+        let response = ctx.connector.connect().await?.read(request).await?;
+        required_field(response.rule.as_ref(), "DescribeRule", "rule")?;
+        Ok(CliOutcome::done(one(&response)))
+    };
     /// Enable a rule
-    Enable(RuleArgs),
+    Enable {
+        /// Name
+        name: String,
+        /// Name or ARN of the bus
+        #[arg(long, default_value = "default")]
+        bus: String,
+    } writing EnableRuleRequest { name, event_bus_name: bus }
+    => report("rule", &name, "enabled").undo(format!("bascule rule disable {name} --bus {bus}"));
     /// Disable a rule, so that it matches no events
-    Disable(RuleArgs),
+    Disable {
+        /// Name
+        name: String,
+        /// Name or ARN of the bus
+        #[arg(long, default_value = "default")]
+        bus: String,
+    } writing DisableRuleRequest { name, event_bus_name: bus }
+    => report("rule", &name, "disabled").undo(format!("bascule rule enable {name} --bus {bus}"));
     /// Delete a rule that has no targets
-    Delete(Delete),
+    Delete {
+        /// Name
+        name: String,
+        /// Name or ARN of the bus
+        #[arg(long, default_value = "default")]
+        bus: String,
+        /// Delete the rule even if a service manages it
+        #[arg(long)]
+        force: bool,
+    } writing DeleteRuleRequest { name, event_bus_name: bus, force } => report("rule", &name, "deleted");
 }
 
 /// The state of a rule.
@@ -75,116 +115,6 @@ pub struct Put {
     writing: WriteArgs,
 }
 
-/// Which rules to list.
-#[derive(Debug, Args)]
-pub struct List {
-    /// Name or ARN of the bus
-    #[arg(long, default_value = "default")]
-    bus: String,
-    /// List only names that start with this prefix
-    #[arg(long, default_value = "", hide_default_value = true)]
-    prefix: String,
-    #[command(flatten)]
-    reading: ReadArgs,
-}
-
-/// The rule to show.
-#[derive(Debug, Args)]
-pub struct Describe {
-    /// Name
-    name: String,
-    /// Name or ARN of the bus
-    #[arg(long, default_value = "default")]
-    bus: String,
-    #[command(flatten)]
-    reading: ReadArgs,
-}
-
-/// The rule to change.
-#[derive(Debug, Args)]
-pub struct RuleArgs {
-    /// Name
-    name: String,
-    /// Name or ARN of the bus
-    #[arg(long, default_value = "default")]
-    bus: String,
-    #[command(flatten)]
-    writing: WriteArgs,
-}
-
-/// The rule to delete.
-#[derive(Debug, Args)]
-pub struct Delete {
-    #[command(flatten)]
-    rule: RuleArgs,
-    /// Delete the rule even if a service manages it
-    #[arg(long)]
-    force: bool,
-}
-
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::Put(put) => self::put(put, ctx).await,
-        Verb::List(list) => self::list(list, ctx).await,
-        Verb::Describe(describe) => {
-            let client = ctx.connector.connect().await?;
-            let request = DescribeRuleRequest {
-                name: describe.name,
-                event_bus_name: describe.bus,
-                allow_stale: describe.reading.allow_stale,
-            };
-            let response = client.read(request).await?;
-            required_field(response.rule.as_ref(), "DescribeRule", "rule")?;
-            Ok(CliOutcome::done(CommandOutput::one(Record::of(&response))))
-        }
-        Verb::Enable(it) => {
-            let client = ctx.connector.connect().await?;
-            let request = EnableRuleRequest {
-                name: it.name.clone(),
-                event_bus_name: it.bus.clone(),
-                request_id: client.request_id(it.writing.request_id.as_ref())?,
-                validate_only: it.writing.validate_only,
-            };
-            let response = client.write(request).await?;
-            let text = change_message(&it.writing, "rule", &it.name, "enabled");
-            let undo = format!("bascule rule disable {} --bus {}", it.name, it.bus);
-            Ok(CliOutcome::changed(text, Record::new(), response.control_index)
-                .with_warnings(&response.warnings)
-                .with_undo(&it.writing, undo))
-        }
-        Verb::Disable(it) => {
-            let client = ctx.connector.connect().await?;
-            let request = DisableRuleRequest {
-                name: it.name.clone(),
-                event_bus_name: it.bus.clone(),
-                request_id: client.request_id(it.writing.request_id.as_ref())?,
-                validate_only: it.writing.validate_only,
-            };
-            let response = client.write(request).await?;
-            let text = change_message(&it.writing, "rule", &it.name, "disabled");
-            let undo = format!("bascule rule enable {} --bus {}", it.name, it.bus);
-            Ok(CliOutcome::changed(text, Record::new(), response.control_index).with_undo(&it.writing, undo))
-        }
-        Verb::Delete(Delete { rule: it, force }) => {
-            let client = ctx.connector.connect().await?;
-            let request = DeleteRuleRequest {
-                name: it.name.clone(),
-                event_bus_name: it.bus,
-                force,
-                request_id: client.request_id(it.writing.request_id.as_ref())?,
-                validate_only: it.writing.validate_only,
-            };
-            let response = client.write(request).await?;
-            let text = change_message(&it.writing, "rule", &it.name, "deleted");
-            Ok(CliOutcome::changed(text, Record::new(), response.control_index))
-        }
-    }
-}
-
 async fn put(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let pattern = match &put.pattern {
         Some(value) => ctx.inputs.document("--pattern", value)?,
@@ -214,21 +144,4 @@ async fn put(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let json = Record::new().text("RuleArn", &response.rule_arn);
     Ok(CliOutcome::changed(change_message(&put.writing, "rule", &put.name, "written"), json, response.control_index)
         .with_warnings(&[warnings(&pattern), response.warnings].concat()))
-}
-
-async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let client = ctx.connector.connect().await?;
-    let all = all_pages(|page_token| {
-        let request = ListRulesRequest {
-            event_bus_name: list.bus.clone(),
-            name_prefix: list.prefix.clone(),
-            allow_stale: list.reading.allow_stale,
-            page_size: PAGE_MAX_COUNT,
-            page_token,
-        };
-        let page = client.read(request);
-        async move { page.await.map(|page| (page.rules, page.next_page_token)) }
-    })
-    .await?;
-    Ok(CliOutcome::done(rule::list(&all)))
 }

@@ -1,6 +1,6 @@
 //! `bascule tag`: list, set, remove the tags of a resource.
 
-use clap::{Args, Subcommand};
+use clap::Args;
 
 use bascule_api::iam::v1::{GetPolicyRequest, TagPolicyRequest, UntagPolicyRequest};
 use bascule_api::v1::{
@@ -13,17 +13,17 @@ use bascule_cli_io::output::CommandOutput;
 use bascule_cli_io::output::record::{Record, RecordValue};
 
 use crate::verbs::pairs::parse_pairs;
+use crate::verbs::resource::commands;
 use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message};
 
-/// The subcommands for tags.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// List the tags of a resource
-    List(List),
+    List(args: List) => list(args, ctx).await;
     /// Add or update tags; other tags are kept
-    Set(Set),
+    Set(args: Set) => set(args, ctx).await;
     /// Remove tags
-    Remove(Remove),
+    Remove(args: Remove) => remove(args, ctx).await;
 }
 
 /// The resource whose tags are listed.
@@ -57,18 +57,6 @@ pub struct Remove {
     keys: Vec<String>,
     #[command(flatten)]
     writing: WriteArgs,
-}
-
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::List(args) => list(args, ctx).await,
-        Verb::Set(args) => set(args, ctx).await,
-        Verb::Remove(args) => remove(args, ctx).await,
-    }
 }
 
 /// Queues and policies have tag operations of their own.

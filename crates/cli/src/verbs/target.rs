@@ -6,7 +6,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
+use clap::Args;
 
 use bascule_api::v1::{
     CallSettings, DeadLetterConfig, HttpParameters, InputTransformer, KinesisParameters, ListRuleNamesByTargetRequest,
@@ -19,23 +19,23 @@ use bascule_cli_io::limits::PAGE_MAX_COUNT;
 use bascule_cli_io::output::target;
 
 use crate::verbs::pairs::parse_pairs;
+use crate::verbs::resource::commands;
 use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs};
 
 mod controls;
 
-/// The subcommands for targets.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// Add a target to a rule, or several with `--file`; replaces existing targets with the same id
-    Put(Box<Put>),
+    Put(it: Box<Put>) => put(*it, ctx).await;
     /// List the targets of a rule
-    List(List),
+    List(it: List) => list(it, ctx).await;
     /// Remove targets from a rule; their pending deliveries are cancelled
-    Remove(Remove),
+    Remove(it: Remove) => remove(it, ctx).await;
     /// List the rules of a bus that use a given target
-    Rules(Rules),
+    Rules(it: Rules) => rules(it, ctx).await;
     #[command(flatten)]
-    Control(controls::Verb),
+    Control(verb: controls::Verb) => controls::run(verb, ctx).await;
 }
 
 /// The target to write.
@@ -156,20 +156,6 @@ pub struct Rules {
     bus: String,
     #[command(flatten)]
     reading: ReadArgs,
-}
-
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::Put(put) => self::put(*put, ctx).await,
-        Verb::List(list) => self::list(list, ctx).await,
-        Verb::Remove(remove) => self::remove(remove, ctx).await,
-        Verb::Rules(rules) => self::rules(rules, ctx).await,
-        Verb::Control(verb) => controls::run(verb, ctx).await,
-    }
 }
 
 impl Put {

@@ -1,72 +1,72 @@
 //! `bascule user`: create, list, show, update, delete, identity, attach, detach, put-policy, delete-policy, tag, untag.
 
-use clap::{ArgGroup, Args, Subcommand};
+use clap::{ArgGroup, Args};
 
-use bascule_api::iam::v1::{
-    CreateUserRequest, DeleteUserRequest, GetUserRequest, ListReservedIdentitiesRequest, ListUsersRequest,
-    ReleaseIdentityRequest, SetUserIdentitiesRequest, UpdateUserRequest,
-};
+use bascule_api::iam::v1::{CreateUserRequest, DeleteUserRequest, GetUserRequest, ListUsersRequest, UpdateUserRequest};
 use bascule_cli_io::client::principal::UserOrRole;
-use bascule_cli_io::client::{list_all, send_change};
 use bascule_cli_io::error::Error;
 use bascule_cli_io::output::principal;
 use bascule_cli_io::output::record::Record;
 
 use crate::verbs::pairs::parse_pairs;
 use crate::verbs::principal::{
-    Attachment, DeletePolicy, List, PrincipalNameArgs, PutPolicy, Show, Tag, Untag, boundary, policy_arn, run_attach,
-    run_delete_policy, run_detach, run_put_policy, run_tag, run_untag,
+    Attachment, DeletePolicy, PutPolicy, Tag, Untag, boundary_arn, policy_arn, run_attach, run_delete_policy,
+    run_detach, run_put_policy, run_tag, run_untag,
 };
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field, written_resource};
+use crate::verbs::resource::{commands, report};
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, written_resource};
 
-/// The subcommands for users.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+mod identity;
+
+commands! {
+    ctx;
     /// Create a user for a service that connects with a client certificate
-    Create(Create),
+    Create(it: Create) => create(it, ctx).await;
     /// List the account's users
-    List(List),
+    List {
+        /// List only entries whose path starts with this prefix
+        #[arg(long, value_name = "PATH", default_value = "", hide_default_value = true)]
+        path_prefix: String,
+    } reading ListUsersRequest { path_prefix } all users => principal::users;
     /// Show a user and its policies
-    Show(Show),
+    Show {
+        /// Name
+        name: String,
+    } reading GetUserRequest { user_name: name }.user => principal::one_user;
     /// Update a user; omitted settings stay unchanged
-    Update(Update),
+    #[command(group = ArgGroup::new("change").required(true).multiple(true).args(["description", "boundary"]))]
+    Update {
+        /// Name
+        name: String,
+        /// Description, at most 1,000 characters; empty for none
+        #[arg(long)]
+        description: Option<String>,
+        /// Permissions boundary: a managed policy that sets the user's maximum permissions; an empty value removes it
+        #[arg(long, value_name = "ARN")]
+        boundary: Option<String>,
+    } writing UpdateUserRequest {
+        user_name: name, description, permissions_boundary: boundary.as_deref().map(boundary_arn).transpose()?
+    } => report("user", &name, "changed");
     /// Delete a user and end its sessions; its certificate identities stay reserved for the account
-    Delete(PrincipalNameArgs),
+    Delete {
+        /// Name
+        name: String,
+    } writing DeleteUserRequest { user_name: name } => report("user", &name, "deleted");
     /// Manage which client certificates authenticate as a user
     #[command(subcommand)]
-    Identity(IdentityVerb),
+    Identity(it: identity::Verb) => identity::run(it, ctx).await;
     /// Attach a managed policy to a user
-    Attach(Attachment),
+    Attach(it: Attachment) => run_attach(UserOrRole::User, it, ctx).await;
     /// Detach a managed policy from a user
-    Detach(Attachment),
+    Detach(it: Attachment) => run_detach(UserOrRole::User, it, ctx).await;
     /// Create or replace an inline policy of a user
-    PutPolicy(PutPolicy),
+    PutPolicy(it: PutPolicy) => run_put_policy(UserOrRole::User, it, ctx).await;
     /// Delete an inline policy of a user
-    DeletePolicy(DeletePolicy),
+    DeletePolicy(it: DeletePolicy) => run_delete_policy(UserOrRole::User, it, ctx).await;
     /// Add or update tags on a user; other tags are kept
-    Tag(Tag),
+    Tag(it: Tag) => run_tag(UserOrRole::User, it, ctx).await;
     /// Remove tags of a user
-    Untag(Untag),
-}
-
-/// The subcommands for identities.
-#[derive(Debug, Subcommand)]
-pub enum IdentityVerb {
-    /// Replace all identities of a user
-    Set(SetIdentities),
-    /// List the identities that this account's users have had, which no other account can claim
-    Reserved(ReadArgs),
-    /// Let any account claim a reserved identity; revoke its certificates first
-    Release(ReleaseIdentity),
-}
-
-/// The identity to release.
-#[derive(Debug, Args)]
-pub struct ReleaseIdentity {
-    /// A SPIFFE id, `dns:NAME` or `uri:URI`
-    identity: String,
-    #[command(flatten)]
-    writing: WriteArgs,
+    Untag(it: Untag) => run_untag(UserOrRole::User, it, ctx).await;
 }
 
 /// The user to create.
@@ -97,89 +97,9 @@ pub struct Create {
     writing: WriteArgs,
 }
 
-/// The user settings to update.
-#[derive(Debug, Args)]
-#[command(group = ArgGroup::new("change").required(true).multiple(true).args(["description", "boundary"]))]
-pub struct Update {
-    /// Name
-    name: String,
-    /// Description, at most 1,000 characters; empty for none
-    #[arg(long)]
-    description: Option<String>,
-    /// Permissions boundary: a managed policy that sets the user's maximum permissions; an empty value removes it
-    #[arg(long, value_name = "ARN")]
-    boundary: Option<String>,
-    #[command(flatten)]
-    writing: WriteArgs,
-}
-
-/// The user and its new identities.
-#[derive(Debug, Args)]
-#[command(group = ArgGroup::new("identity").required(true).args(["identities", "none"]))]
-pub struct SetIdentities {
-    /// Name
-    name: String,
-    /// A SPIFFE id, `dns:NAME` or `uri:URI`; may be repeated, up to 5 times
-    #[arg(long = "identity", value_name = "ID")]
-    identities: Vec<String>,
-    /// Remove all identities, so that no certificate can authenticate as this user
-    #[arg(long)]
-    none: bool,
-    #[command(flatten)]
-    writing: WriteArgs,
-}
-
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::Create(it) => create(it, ctx).await,
-        Verb::List(it) => {
-            let client = ctx.connector.connect().await?;
-            let (path, stale) = (it.path_prefix, it.reading.allow_stale);
-            let all = list_all!(client, ListUsersRequest { path_prefix: path.clone(), allow_stale: stale }, users);
-            Ok(CliOutcome::done(principal::users(&all)))
-        }
-        Verb::Show(it) => {
-            let client = ctx.connector.connect().await?;
-            let request = GetUserRequest { user_name: it.name, allow_stale: it.reading.allow_stale };
-            let response = client.read(request).await?;
-            Ok(CliOutcome::done(principal::one_user(&required_field(response.user, "GetUser", "user")?)))
-        }
-        Verb::Update(it) => update(it, ctx).await,
-        Verb::Delete(it) => {
-            let client = ctx.connector.connect().await?;
-            let response = send_change!(client, it.writing, DeleteUserRequest { user_name: it.name.clone() });
-            let text = change_message(&it.writing, "user", &it.name, "deleted");
-            Ok(CliOutcome::changed(text, Record::new(), response.control_index))
-        }
-        Verb::Identity(IdentityVerb::Set(it)) => identities(it, ctx).await,
-        Verb::Identity(IdentityVerb::Reserved(it)) => {
-            let client = ctx.connector.connect().await?;
-            let all =
-                list_all!(client, ListReservedIdentitiesRequest { allow_stale: it.allow_stale }, reserved_identities);
-            Ok(CliOutcome::done(principal::reserved_identities(&all)))
-        }
-        Verb::Identity(IdentityVerb::Release(it)) => {
-            let client = ctx.connector.connect().await?;
-            let response = send_change!(client, it.writing, ReleaseIdentityRequest { identity: it.identity.clone() });
-            let text = change_message(&it.writing, "identity", &it.identity, "released");
-            Ok(CliOutcome::changed(text, Record::new(), response.control_index))
-        }
-        Verb::Attach(it) => run_attach(UserOrRole::User, it, ctx).await,
-        Verb::Detach(it) => run_detach(UserOrRole::User, it, ctx).await,
-        Verb::PutPolicy(it) => run_put_policy(UserOrRole::User, it, ctx).await,
-        Verb::DeletePolicy(it) => run_delete_policy(UserOrRole::User, it, ctx).await,
-        Verb::Tag(it) => run_tag(UserOrRole::User, it, ctx).await,
-        Verb::Untag(it) => run_untag(UserOrRole::User, it, ctx).await,
-    }
-}
-
 async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let tags = parse_pairs("--tag", &create.tags)?;
-    let boundary = boundary(&create.boundary)?;
+    let boundary = boundary_arn(&create.boundary)?;
     let policies = create.attach.iter().map(|policy| policy_arn("--attach", policy)).collect::<Result<Vec<_>, _>>()?;
     let client = ctx.connector.connect().await?;
     let request = CreateUserRequest {
@@ -223,36 +143,4 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         Some(error) => outcome.with_error(error),
         None => outcome,
     })
-}
-
-async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let boundary = update.boundary.as_deref().map(boundary).transpose()?;
-    let client = ctx.connector.connect().await?;
-    let response = send_change!(
-        client,
-        update.writing,
-        UpdateUserRequest {
-            user_name: update.name.clone(),
-            description: update.description,
-            permissions_boundary: boundary,
-        }
-    );
-    let user = written_resource(&update.writing, response.user.as_ref().map(Record::of), "UpdateUser", "user")?;
-    Ok(CliOutcome::changed(
-        change_message(&update.writing, "user", &update.name, "changed"),
-        user,
-        response.control_index,
-    ))
-}
-
-async fn identities(set: SetIdentities, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let client = ctx.connector.connect().await?;
-    let response = send_change!(
-        client,
-        set.writing,
-        SetUserIdentitiesRequest { user_name: set.name.clone(), identities: set.identities }
-    );
-    let user = written_resource(&set.writing, response.user.as_ref().map(Record::of), "SetUserIdentities", "user")?;
-    let text = change_message(&set.writing, "identities of user", &set.name, "replaced");
-    Ok(CliOutcome::changed(text, user, response.control_index))
 }

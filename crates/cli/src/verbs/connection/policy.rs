@@ -4,11 +4,11 @@ use clap::Args;
 use serde_json::json;
 
 use bascule_api::iam::v1::GetCallerIdentityRequest;
-use bascule_cli_io::client::ApiClient;
 use bascule_cli_io::error::Error;
-use bascule_cli_io::inputs::Inputs;
 use bascule_model::arn::Arn;
 use bascule_policy::analysis::USE_CONNECTION;
+
+use crate::verbs::CliContext;
 
 /// Where the policy comes from. Each argument replaces the whole policy.
 #[derive(Debug, Args)]
@@ -28,11 +28,11 @@ pub struct PolicyArgs {
 
 impl PolicyArgs {
     /// Returns the policy as JSON text, or `None` if no argument was given.
-    pub(super) async fn document(&self, inputs: &mut Inputs, client: &ApiClient) -> Result<Option<String>, Error> {
+    pub(super) async fn document(&self, ctx: &mut CliContext) -> Result<Option<String>, Error> {
         if self.allow_rule.is_empty() && !self.allow_all_rules {
-            return self.policy.as_deref().map(|value| inputs.document("--policy", value)).transpose();
+            return self.policy.as_deref().map(|value| ctx.inputs.document("--policy", value)).transpose();
         }
-        let caller = client.read(GetCallerIdentityRequest {}).await?;
+        let caller = ctx.connector.connect().await?.read(GetCallerIdentityRequest {}).await?;
         for_rules(caller.arn.split(':').nth(1).unwrap_or("aws"), &caller.account, &self.allow_rule).map(Some)
     }
 }

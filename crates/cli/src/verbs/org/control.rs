@@ -2,32 +2,37 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Args, ValueEnum};
 
 use bascule_api::iam::v1::{
-    ControlPolicy, ControlPolicyType, CreateControlPolicyRequest, DeleteControlPolicyRequest,
-    DescribeControlPolicyRequest, ListControlPoliciesRequest, UpdateControlPolicyRequest,
+    ControlPolicyType, CreateControlPolicyRequest, DeleteControlPolicyRequest, DescribeControlPolicyRequest,
+    ListControlPoliciesRequest, UpdateControlPolicyRequest,
 };
-use bascule_cli_io::client::{ApiClient, list_all, send_change};
+use bascule_cli_io::client::{list_all, send_change};
 use bascule_cli_io::error::Error;
 use bascule_cli_io::output::policy;
-use bascule_cli_io::output::record::Record;
 
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, required_field, written_resource};
+use crate::verbs::resource::{commands, report};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, written_resource};
 
-/// The subcommands for control policies.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// Create a control policy
-    Create(Create),
+    Create(it: Create) => create(it, ctx).await;
     /// Replace a control policy's document; takes effect immediately wherever the policy is attached
-    Update(Update),
+    Update(it: Update) => update(it, ctx).await;
     /// Show a control policy and its document
-    Show(Show),
+    Show {
+        /// ARN
+        arn: String,
+    } reading DescribeControlPolicyRequest { policy_arn: arn }.policy => policy::one_control;
     /// List control policies, built-in ones first
-    List(List),
+    List(it: List) => list(it, ctx).await;
     /// Delete a control policy that is not attached
-    Delete(Delete),
+    Delete {
+        /// ARN
+        arn: String,
+    } writing DeleteControlPolicyRequest { policy_arn: arn } => report("control policy", &arn, "deleted");
 }
 
 /// The type of a control policy.
@@ -78,15 +83,6 @@ pub struct Update {
     writing: WriteArgs,
 }
 
-/// The control policy to show.
-#[derive(Debug, Args)]
-pub struct Show {
-    /// ARN
-    arn: String,
-    #[command(flatten)]
-    reading: ReadArgs,
-}
-
 /// Which control policies to list.
 #[derive(Debug, Args)]
 pub struct List {
@@ -97,63 +93,17 @@ pub struct List {
     reading: ReadArgs,
 }
 
-/// The control policy to delete.
-#[derive(Debug, Args)]
-pub struct Delete {
-    /// ARN
-    arn: String,
-    #[command(flatten)]
-    writing: WriteArgs,
-}
-
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::Create(it) => create(it, ctx).await,
-        Verb::Update(it) => update(it, ctx).await,
-        Verb::Show(it) => {
-            let client = ctx.connector.connect().await?;
-            let request = DescribeControlPolicyRequest { policy_arn: it.arn, allow_stale: it.reading.allow_stale };
-            let response = client.read(request).await?;
-            Ok(CliOutcome::done(policy::one_control(&required_field(
-                response.policy,
-                "DescribeControlPolicy",
-                "policy",
-            )?)))
-        }
-        Verb::List(it) => {
-            let client = ctx.connector.connect().await?;
-            let limits = it
-                .limits
-                .map_or_else(|| vec![ControlPolicyTypeArg::Scp, ControlPolicyTypeArg::Rcp], |limits| vec![limits]);
-            let mut all = Vec::new();
-            for limits in limits {
-                all.extend(of_type(&client, limits, it.reading).await?);
-            }
-            Ok(CliOutcome::done(policy::controls(&all)))
-        }
-        Verb::Delete(it) => {
-            let client = ctx.connector.connect().await?;
-            let response = send_change!(client, it.writing, DeleteControlPolicyRequest { policy_arn: it.arn.clone() });
-            let text = change_message(&it.writing, "control policy", &it.arn, "deleted");
-            Ok(CliOutcome::changed(text, Record::new(), response.control_index))
-        }
+async fn list(it: List, ctx: &CliContext) -> Result<CliOutcome, Error> {
+    let (client, allow_stale, mut all) = (ctx.connector.connect().await?, it.reading.allow_stale, Vec::new());
+    for kind in it.limits.map_or_else(|| vec![ControlPolicyTypeArg::Scp, ControlPolicyTypeArg::Rcp], |kind| vec![kind])
+    {
+        all.extend(list_all!(
+            client,
+            ListControlPoliciesRequest { r#type: kind.wire().into(), allow_stale: allow_stale },
+            policies
+        ));
     }
-}
-
-async fn of_type(
-    client: &ApiClient,
-    limits: ControlPolicyTypeArg,
-    reading: ReadArgs,
-) -> Result<Vec<ControlPolicy>, Error> {
-    Ok(list_all!(
-        *client,
-        ListControlPoliciesRequest { r#type: limits.wire().into(), allow_stale: reading.allow_stale },
-        policies
-    ))
+    Ok(CliOutcome::done(policy::controls(&all)))
 }
 
 async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {

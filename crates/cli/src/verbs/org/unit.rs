@@ -1,29 +1,42 @@
 //! `bascule org unit`: create, list, rename, delete.
 
-use clap::{Args, Subcommand};
+use clap::Args;
 
 use bascule_api::iam::v1::{
     CreateOrganizationalUnitRequest, DeleteOrganizationalUnitRequest, ListOrganizationalUnitsRequest,
     UpdateOrganizationalUnitRequest,
 };
-use bascule_cli_io::client::{list_all, send_change};
+use bascule_cli_io::client::send_change;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::output::organization;
 use bascule_cli_io::output::record::Record;
 
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, written_resource};
+use crate::verbs::resource::{commands, report};
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, written_resource};
 
-/// The subcommands for units.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// Create a unit under the root or another unit; it cannot be moved later
-    Create(Create),
+    Create(it: Create) => create(it, ctx).await;
     /// List units
-    List(List),
+    List {
+        /// List only the direct children of this root or unit
+        #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
+        parent: String,
+    } reading ListOrganizationalUnitsRequest { parent_id: parent } all organizational_units => organization::units;
     /// Rename a unit
-    Rename(Rename),
+    Rename {
+        /// Id of the unit
+        id: String,
+        /// New name, 1 to 128 characters
+        name: String,
+    } writing UpdateOrganizationalUnitRequest { organizational_unit_id: id, name }
+    => report("unit", &id, &format!("renamed to `{name}`"));
     /// Delete an empty unit
-    Delete(Delete),
+    Delete {
+        /// Id of the unit
+        id: String,
+    } writing DeleteOrganizationalUnitRequest { organizational_unit_id: id } => report("unit", &id, "deleted");
 }
 
 /// The unit to create.
@@ -38,86 +51,12 @@ pub struct Create {
     writing: WriteArgs,
 }
 
-/// Which units to list.
-#[derive(Debug, Args)]
-pub struct List {
-    /// List only the direct children of this root or unit
-    #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
-    parent: String,
-    #[command(flatten)]
-    reading: ReadArgs,
-}
-
-/// The unit to rename.
-#[derive(Debug, Args)]
-pub struct Rename {
-    /// Id of the unit
-    id: String,
-    /// New name, 1 to 128 characters
-    name: String,
-    #[command(flatten)]
-    writing: WriteArgs,
-}
-
-/// The unit to delete.
-#[derive(Debug, Args)]
-pub struct Delete {
-    /// Id of the unit
-    id: String,
-    #[command(flatten)]
-    writing: WriteArgs,
-}
-
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let client = ctx.connector.connect().await?;
-    match verb {
-        Verb::Create(it) => {
-            let response = send_change!(
-                client,
-                it.writing,
-                CreateOrganizationalUnitRequest { parent_id: it.parent.clone(), name: it.name.clone() }
-            );
-            let made = response.organizational_unit;
-            let json = made.as_ref().map(Record::of);
-            let json = written_resource(&it.writing, json, "CreateOrganizationalUnit", "organizational_unit")?;
-            let undo = format!("bascule org unit delete {}", made.map(|unit| unit.id).unwrap_or_default());
-            let text = change_message(&it.writing, "unit", &it.name, "created");
-            Ok(CliOutcome::changed(text, json, response.control_index).with_undo(&it.writing, undo))
-        }
-        Verb::List(it) => {
-            let all = list_all!(
-                client,
-                ListOrganizationalUnitsRequest { parent_id: it.parent.clone(), allow_stale: it.reading.allow_stale },
-                organizational_units
-            );
-            Ok(CliOutcome::done(organization::units(&all)))
-        }
-        Verb::Rename(it) => {
-            let response = send_change!(
-                client,
-                it.writing,
-                UpdateOrganizationalUnitRequest { organizational_unit_id: it.id.clone(), name: it.name.clone() }
-            );
-            let json = response.organizational_unit.as_ref().map(Record::of);
-            let json = written_resource(&it.writing, json, "UpdateOrganizationalUnit", "organizational_unit")?;
-            let text = change_message(&it.writing, "unit", &it.id, &format!("renamed to `{}`", it.name));
-            Ok(CliOutcome::changed(text, json, response.control_index))
-        }
-        Verb::Delete(it) => {
-            let response = send_change!(
-                client,
-                it.writing,
-                DeleteOrganizationalUnitRequest { organizational_unit_id: it.id.clone() }
-            );
-            Ok(CliOutcome::changed(
-                change_message(&it.writing, "unit", &it.id, "deleted"),
-                Record::new(),
-                response.control_index,
-            ))
-        }
-    }
+async fn create(Create { name, parent: parent_id, writing }: Create, ctx: &CliContext) -> Result<CliOutcome, Error> {
+    let (client, text) = (ctx.connector.connect().await?, change_message(&writing, "unit", &name, "created"));
+    let response = send_change!(client, writing, CreateOrganizationalUnitRequest { parent_id, name });
+    let made = response.organizational_unit;
+    let json =
+        written_resource(&writing, made.as_ref().map(Record::of), "CreateOrganizationalUnit", "organizational_unit")?;
+    let undo = format!("bascule org unit delete {}", made.map(|unit| unit.id).unwrap_or_default());
+    Ok(CliOutcome::changed(text, json, response.control_index).with_undo(&writing, undo))
 }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
+use clap::Args;
 
 use bascule_api::iam::v1::{CreatePolicyVersionRequest, DeletePolicyVersionRequest, SetDefaultPolicyVersionRequest};
 use bascule_cli_io::client::send_change;
@@ -10,17 +10,29 @@ use bascule_cli_io::error::Error;
 use bascule_cli_io::output::record::Record;
 
 use crate::verbs::principal::policy_arn;
+use crate::verbs::resource::{commands, report};
 use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, written_resource};
 
-/// The subcommands for versions of a policy.
-#[derive(Debug, Subcommand)]
-pub enum Verb {
+commands! {
+    ctx;
     /// Add a version; a policy has at most 5
-    Create(Create),
+    Create(it: Create) => create(it, ctx).await;
     /// Delete a version other than the default
-    Delete(Version),
+    Delete {
+        /// ARN of the policy
+        arn: String,
+        /// Version id, such as `v2`
+        version: String,
+    } writing DeletePolicyVersionRequest { policy_arn: policy_arn("ARN", &arn)?, version_id: version }
+    => report(&format!("version `{version}` of policy"), &policy_arn("ARN", &arn)?, "deleted");
     /// Set a policy's default version. This version applies wherever the policy is attached
-    SetDefault(Version),
+    SetDefault {
+        /// ARN of the policy
+        arn: String,
+        /// Version id, such as `v2`
+        version: String,
+    } writing SetDefaultPolicyVersionRequest { policy_arn: policy_arn("ARN", &arn)?, version_id: version }
+    => report(&format!("version `{version}` of policy"), &policy_arn("ARN", &arn)?, "set as default");
 }
 
 /// The version to add.
@@ -36,54 +48,6 @@ pub struct Create {
     set_default: bool,
     #[command(flatten)]
     writing: WriteArgs,
-}
-
-/// A version of a policy.
-#[derive(Debug, Args)]
-pub struct Version {
-    /// ARN of the policy
-    arn: String,
-    /// Version id, such as `v2`
-    version: String,
-    #[command(flatten)]
-    writing: WriteArgs,
-}
-
-/// Runs the subcommand.
-///
-/// # Errors
-/// Fails if the input is invalid or an API call fails.
-pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    match verb {
-        Verb::Create(it) => create(it, ctx).await,
-        Verb::Delete(it) => {
-            let arn = policy_arn("ARN", &it.arn)?;
-            let client = ctx.connector.connect().await?;
-            let response = send_change!(
-                client,
-                it.writing,
-                DeletePolicyVersionRequest { policy_arn: arn.clone(), version_id: it.version.clone() }
-            );
-            let thing = format!("version `{}` of policy", it.version);
-            Ok(CliOutcome::changed(
-                change_message(&it.writing, &thing, &arn, "deleted"),
-                Record::new(),
-                response.control_index,
-            ))
-        }
-        Verb::SetDefault(it) => {
-            let arn = policy_arn("ARN", &it.arn)?;
-            let client = ctx.connector.connect().await?;
-            let response = send_change!(
-                client,
-                it.writing,
-                SetDefaultPolicyVersionRequest { policy_arn: arn.clone(), version_id: it.version.clone() }
-            );
-            let thing = format!("version `{}` of policy", it.version);
-            let text = change_message(&it.writing, &thing, &arn, "set as default");
-            Ok(CliOutcome::changed(text, Record::new(), response.control_index))
-        }
-    }
 }
 
 async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {

@@ -50,9 +50,9 @@
 /// After `create`, `describe` and `update`, `=> FUNCTION` names a `fn(CliOutcome, &Response) -> CliOutcome` that adds to
 /// the output. Warnings and secrets in a response are shown without it. To let the cluster choose the name, put
 /// `#[command(mut_arg("name", |it| it.required(false).default_value("").hide_default_value(true)))]` before `create`.
-/// A type whose flags do not map to fields one by one declares its own `Verb`, and calls the functions of
-/// `verbs::resource`, as `verbs::alarm` does.
+/// A type with other commands, or whose flags do not map to fields one by one, gives [rows](super::rows) instead.
 macro_rules! commands {
+    ($ctx:ident; $($rows:tt)+) => { $crate::verbs::resource::rows::rows! { $ctx; $($rows)+ } };
     (
         kind: $kind:expr,
         command: $command:literal,
