@@ -8,6 +8,16 @@
 //! Rows are ordered so that each can succeed. A denied call must have no effect: the control index must not advance,
 //! and later rows would notice received or deleted messages.
 
+/// Like [`row`], for the request of an operation with these fields.
+macro_rules! row {
+    ($operation:ident { $($field:ident $(: $value:expr)?),* $(,)? } => $asks:expr) => {{
+        #[allow(clippy::needless_update, reason = "some rows set every field")]
+        let request =
+            bascule_permissions::operation::requests::$operation { $($field $(: $value)?,)* ..Default::default() };
+        row(&request, &$asks)
+    }};
+}
+
 mod access_keys;
 mod accounts;
 mod alarms;
@@ -47,6 +57,7 @@ use bascule_api::status::Refusal;
 use bascule_api::v1::PutEventsResponse;
 use bascule_model::arn::Scope;
 use bascule_model::name::AccountId;
+use bascule_permissions::operation::{METHODS, OperationRequest};
 use bascule_policy::catalog::Operation;
 use bascule_policy::lint;
 use bascule_tests::Outcome;
@@ -107,10 +118,11 @@ struct ObservedDenial {
 
 /// Builds a test row that expects a denial as the call's status and accepts any response as success. Resources are
 /// `service:resource` or `*`.
-fn row(method: &'static str, request: &impl Message, asks: &[(&'static str, &str)]) -> Row {
+fn row<Q: OperationRequest>(request: &Q, asks: &[(&'static str, &str)]) -> Row {
+    let service = METHODS.iter().find(|(_, operation)| *operation == Q::OPERATION).map_or("", |(service, _)| service);
     let asks = asks.iter().map(|(action, resource)| (*action, full(resource))).collect();
     Row {
-        method,
+        method: format!("{service}/{}", Q::OPERATION.name()).leak(),
         message: request.encode_to_vec().into(),
         asks,
         shape: DenialForm::Call,

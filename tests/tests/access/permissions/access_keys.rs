@@ -1,10 +1,7 @@
 //! Permission test rows for access keys, which use an existing key because the cluster generates the ids.
 
 use anyhow::{Context as _, ensure};
-use bascule_api::iam::v1::{
-    AccessKeyStatus, CreateAccessKeyRequest, CreateAccessKeyResponse, CreateUserRequest, DeleteAccessKeyRequest,
-    ListAccessKeysRequest, UpdateAccessKeyRequest,
-};
+use bascule_api::iam::v1::{AccessKeyStatus, CreateAccessKeyRequest, CreateAccessKeyResponse, CreateUserRequest};
 use bascule_tests::Outcome;
 use bascule_tests::client::Client;
 use prost::Message as _;
@@ -29,39 +26,15 @@ pub async fn set_up(operator: &Client) -> Outcome<String> {
 /// Rows that create a second key, then deactivate and delete `key`.
 pub fn rows(key: &str) -> Vec<Row> {
     vec![
-        row(
-            "bascule.iam.v1.AccessKeys/CreateAccessKey",
-            &CreateAccessKeyRequest { user_name: name(), ..CreateAccessKeyRequest::default() },
-            &[("iam:CreateAccessKey", USER)],
-        )
-        .good(|answer| {
+        row!(CreateAccessKey { user_name: name() } => [("iam:CreateAccessKey", USER)]).good(|answer| {
             let made = CreateAccessKeyResponse::decode(answer.clone())?;
             ensure!(made.secret_access_key.is_some_and(|secret| secret.value.len() == 40), "no secret is answered");
             Ok(())
         }),
-        row(
-            "bascule.iam.v1.AccessKeys/ListAccessKeys",
-            &ListAccessKeysRequest { user_name: name(), ..ListAccessKeysRequest::default() },
-            &[("iam:ListAccessKeys", USER)],
-        ),
-        row(
-            "bascule.iam.v1.AccessKeys/UpdateAccessKey",
-            &UpdateAccessKeyRequest {
-                user_name: name(),
-                access_key_id: text(key),
-                status: AccessKeyStatus::Inactive.into(),
-                ..UpdateAccessKeyRequest::default()
-            },
-            &[("iam:UpdateAccessKey", USER)],
-        ),
-        row(
-            "bascule.iam.v1.AccessKeys/DeleteAccessKey",
-            &DeleteAccessKeyRequest {
-                user_name: name(),
-                access_key_id: text(key),
-                ..DeleteAccessKeyRequest::default()
-            },
-            &[("iam:DeleteAccessKey", USER)],
-        ),
+        row!(ListAccessKeys { user_name: name() } => [("iam:ListAccessKeys", USER)]),
+        row!(UpdateAccessKey {
+            user_name: name(), access_key_id: text(key), status: AccessKeyStatus::Inactive.into(),
+        } => [("iam:UpdateAccessKey", USER)]),
+        row!(DeleteAccessKey { user_name: name(), access_key_id: text(key) } => [("iam:DeleteAccessKey", USER)]),
     ]
 }

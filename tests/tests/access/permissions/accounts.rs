@@ -1,11 +1,6 @@
 //! Permission test rows for accounts and control policies. An operation on two resources needs permission on both.
 
-use bascule_api::iam::v1::{
-    AttachControlPolicyRequest, CloseAccountRequest, ControlPolicyType, CreateAccountRequest,
-    CreateControlPolicyRequest, DeleteControlPolicyRequest, DescribeAccountRequest, DescribeControlPolicyRequest,
-    DetachControlPolicyRequest, ListAccountsRequest, ListControlPoliciesRequest, MoveAccountRequest,
-    ReopenAccountRequest, UpdateControlPolicyRequest,
-};
+use bascule_api::iam::v1::ControlPolicyType;
 use bascule_tests::principals::allow;
 
 use super::units::Tree;
@@ -27,35 +22,18 @@ pub fn rows(tree: &Tree) -> Vec<Row> {
 
 fn made(tree: &Tree) -> Vec<Row> {
     vec![
-        row(
-            "bascule.iam.v1.Organizations/CreateAccount",
-            &CreateAccountRequest {
-                account_id: text(NUMBER),
-                account_name: text("shop"),
-                parent_id: tree.root.clone(),
-                ..CreateAccountRequest::default()
-            },
-            &[("organizations:CreateAccount", ACCOUNT), ("organizations:MoveAccount", &tree.at_root())],
-        ),
-        row(
-            "bascule.iam.v1.Organizations/DescribeAccount",
-            &DescribeAccountRequest { account_id: text(NUMBER), ..DescribeAccountRequest::default() },
-            &[("organizations:DescribeAccount", ACCOUNT)],
-        ),
-        row(
-            "bascule.iam.v1.Organizations/ListAccounts",
-            &ListAccountsRequest::default(),
-            &[("organizations:ListAccounts", "*")],
-        ),
+        row!(CreateAccount { account_id: text(NUMBER), account_name: text("shop"), parent_id: tree.root.clone() } => [
+            ("organizations:CreateAccount", ACCOUNT), ("organizations:MoveAccount", &tree.at_root()),
+        ]),
+        row!(DescribeAccount { account_id: text(NUMBER) } => [("organizations:DescribeAccount", ACCOUNT)]),
+        row!(ListAccounts {} => [("organizations:ListAccounts", "*")]),
     ]
 }
 
 fn moved(parent: &str, at_parent: &str) -> Row {
-    row(
-        "bascule.iam.v1.Organizations/MoveAccount",
-        &MoveAccountRequest { account_id: text(NUMBER), parent_id: text(parent), ..MoveAccountRequest::default() },
-        &[("organizations:MoveAccount", ACCOUNT), ("organizations:MoveAccount", at_parent)],
-    )
+    row!(MoveAccount { account_id: text(NUMBER), parent_id: text(parent) } => [
+        ("organizations:MoveAccount", ACCOUNT), ("organizations:MoveAccount", at_parent),
+    ])
 }
 
 fn control_policy(tree: &Tree) -> String {
@@ -66,35 +44,14 @@ fn control_policies(tree: &Tree) -> Vec<Row> {
     let on = control_policy(tree);
     let r#type = ControlPolicyType::ServiceControlPolicy.into();
     vec![
-        row(
-            "bascule.iam.v1.Organizations/CreateControlPolicy",
-            &CreateControlPolicyRequest {
-                r#type,
-                name: text("Only"),
-                content: allow("events:PutEvents", "*"),
-                ..CreateControlPolicyRequest::default()
-            },
-            &[("organizations:CreatePolicy", "*")],
-        ),
-        row(
-            "bascule.iam.v1.Organizations/DescribeControlPolicy",
-            &DescribeControlPolicyRequest { policy_arn: full(&on), ..DescribeControlPolicyRequest::default() },
-            &[("organizations:DescribePolicy", &on)],
-        ),
-        row(
-            "bascule.iam.v1.Organizations/ListControlPolicies",
-            &ListControlPoliciesRequest { r#type, ..ListControlPoliciesRequest::default() },
-            &[("organizations:ListPolicies", "*")],
-        ),
-        row(
-            "bascule.iam.v1.Organizations/UpdateControlPolicy",
-            &UpdateControlPolicyRequest {
-                policy_arn: full(&on),
-                content: allow("events:PutRule", "*"),
-                ..UpdateControlPolicyRequest::default()
-            },
-            &[("organizations:UpdatePolicy", &on)],
-        ),
+        row!(CreateControlPolicy { r#type, name: text("Only"), content: allow("events:PutEvents", "*") } => [
+            ("organizations:CreatePolicy", "*"),
+        ]),
+        row!(DescribeControlPolicy { policy_arn: full(&on) } => [("organizations:DescribePolicy", &on)]),
+        row!(ListControlPolicies { r#type } => [("organizations:ListPolicies", "*")]),
+        row!(UpdateControlPolicy { policy_arn: full(&on), content: allow("events:PutRule", "*") } => [
+            ("organizations:UpdatePolicy", &on),
+        ]),
     ]
 }
 
@@ -102,43 +59,19 @@ fn control_policies(tree: &Tree) -> Vec<Row> {
 fn attached(tree: &Tree) -> Vec<Row> {
     let on = control_policy(tree);
     vec![
-        row(
-            "bascule.iam.v1.Organizations/AttachControlPolicy",
-            &AttachControlPolicyRequest {
-                policy_arn: full(&on),
-                target_id: text(NUMBER),
-                ..AttachControlPolicyRequest::default()
-            },
-            &[("organizations:AttachPolicy", ACCOUNT), ("organizations:AttachPolicy", &on)],
-        ),
-        row(
-            "bascule.iam.v1.Organizations/DetachControlPolicy",
-            &DetachControlPolicyRequest {
-                policy_arn: full(&on),
-                target_id: text(NUMBER),
-                ..DetachControlPolicyRequest::default()
-            },
-            &[("organizations:DetachPolicy", ACCOUNT), ("organizations:DetachPolicy", &on)],
-        ),
-        row(
-            "bascule.iam.v1.Organizations/DeleteControlPolicy",
-            &DeleteControlPolicyRequest { policy_arn: full(&on), ..DeleteControlPolicyRequest::default() },
-            &[("organizations:DeletePolicy", &on)],
-        ),
+        row!(AttachControlPolicy { policy_arn: full(&on), target_id: text(NUMBER) } => [
+            ("organizations:AttachPolicy", ACCOUNT), ("organizations:AttachPolicy", &on),
+        ]),
+        row!(DetachControlPolicy { policy_arn: full(&on), target_id: text(NUMBER) } => [
+            ("organizations:DetachPolicy", ACCOUNT), ("organizations:DetachPolicy", &on),
+        ]),
+        row!(DeleteControlPolicy { policy_arn: full(&on) } => [("organizations:DeletePolicy", &on)]),
     ]
 }
 
 fn closed() -> Vec<Row> {
     vec![
-        row(
-            "bascule.iam.v1.Organizations/CloseAccount",
-            &CloseAccountRequest { account_id: text(NUMBER), ..CloseAccountRequest::default() },
-            &[("organizations:CloseAccount", ACCOUNT)],
-        ),
-        row(
-            "bascule.iam.v1.Organizations/ReopenAccount",
-            &ReopenAccountRequest { account_id: text(NUMBER), ..ReopenAccountRequest::default() },
-            &[("bascule:ReopenAccount", ACCOUNT)],
-        ),
+        row!(CloseAccount { account_id: text(NUMBER) } => [("organizations:CloseAccount", ACCOUNT)]),
+        row!(ReopenAccount { account_id: text(NUMBER) } => [("bascule:ReopenAccount", ACCOUNT)]),
     ]
 }

@@ -2,10 +2,8 @@
 
 use anyhow::ensure;
 use bascule_api::v1::{
-    CreateEventBusRequest, DeleteEventBusRequest, DescribeEventBusRequest, ExplainEventRequest, GetEventRequest,
-    GetEventResponse, ListEventBusesRequest, PutEventsRequest, PutEventsRequestEntry, PutEventsResponse,
-    PutPermissionRequest, RemovePermissionRequest, SearchEventsRequest, StreamEventsRequest, TailEventsRequest,
-    UpdateEventBusRequest,
+    ExplainEventRequest, GetEventRequest, GetEventResponse, PutEventsRequest, PutEventsRequestEntry, PutEventsResponse,
+    SearchEventsRequest,
 };
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, signing};
@@ -35,34 +33,14 @@ pub async fn set_up(operator: &Client) -> Outcome<String> {
 /// Rows that create and use the bus `orders`, and read the given pending event.
 pub fn create_rows(owed: &str) -> Vec<Row> {
     let mut rows = vec![
-        row(
-            "bascule.v1.EventBuses/CreateEventBus",
-            &CreateEventBusRequest {
-                name: text("orders"),
-                tags: [(text("stage"), text("prod"))].into(),
-                ..CreateEventBusRequest::default()
-            },
-            &[("events:CreateEventBus", BUS), ("events:TagResource", BUS)],
-        ),
-        row(
-            "bascule.v1.EventBuses/DescribeEventBus",
-            &DescribeEventBusRequest { name: text("orders"), ..DescribeEventBusRequest::default() },
-            &[("events:DescribeEventBus", BUS)],
-        ),
-        row(
-            "bascule.v1.EventBuses/UpdateEventBus",
-            &UpdateEventBusRequest {
-                name: text("orders"),
-                description: Some(text("what was ordered")),
-                ..UpdateEventBusRequest::default()
-            },
-            &[("events:UpdateEventBus", BUS)],
-        ),
-        row(
-            "bascule.v1.EventBuses/ListEventBuses",
-            &ListEventBusesRequest::default(),
-            &[("events:ListEventBuses", "*")],
-        ),
+        row!(CreateEventBus { name: text("orders"), tags: [(text("stage"), text("prod"))].into() } => [
+            ("events:CreateEventBus", BUS), ("events:TagResource", BUS),
+        ]),
+        row!(DescribeEventBus { name: text("orders") } => [("events:DescribeEventBus", BUS)]),
+        row!(UpdateEventBus { name: text("orders"), description: Some(text("what was ordered")) } => [
+            ("events:UpdateEventBus", BUS),
+        ]),
+        row!(ListEventBuses {} => [("events:ListEventBuses", "*")]),
     ];
     rows.extend(permissions());
     rows.extend(events(owed));
@@ -73,71 +51,40 @@ pub fn create_rows(owed: &str) -> Vec<Row> {
 fn history(event_id: &str) -> [Row; 2] {
     let explain = ExplainEventRequest { event_id: text(event_id), event_bus_name: text("orders"), rule: String::new() };
     let search = SearchEventsRequest { event_bus_name: text("orders"), ..SearchEventsRequest::default() };
-    [
-        row("bascule.v1.EventHistory/ExplainEvent", &explain, &[("bascule:ReadEventHistory", BUS)]),
-        row("bascule.v1.EventHistory/SearchEvents", &search, &[("bascule:ReadEventHistory", BUS)]),
-    ]
+    [row(&explain, &[("bascule:ReadEventHistory", BUS)]), row(&search, &[("bascule:ReadEventHistory", BUS)])]
 }
 
 fn permissions() -> Vec<Row> {
     let event_bus_name = || text("orders");
     vec![
-        row(
-            "bascule.v1.EventBuses/PutPermission",
-            &PutPermissionRequest {
-                event_bus_name: event_bus_name(),
-                action: text("events:PutEvents"),
-                principal: text("444455556666"),
-                statement_id: text("theirs"),
-                ..PutPermissionRequest::default()
-            },
-            &[("events:PutPermission", BUS)],
-        ),
-        row(
-            "bascule.v1.EventBuses/RemovePermission",
-            &RemovePermissionRequest {
-                event_bus_name: event_bus_name(),
-                statement_id: text("theirs"),
-                ..RemovePermissionRequest::default()
-            },
-            &[("events:RemovePermission", BUS)],
-        ),
+        row!(PutPermission {
+            event_bus_name: event_bus_name(), action: text("events:PutEvents"), principal: text("444455556666"),
+            statement_id: text("theirs"),
+        } => [("events:PutPermission", BUS)]),
+        row!(RemovePermission { event_bus_name: event_bus_name(), statement_id: text("theirs") } => [
+            ("events:RemovePermission", BUS),
+        ]),
     ]
 }
 
 fn events(owed: &str) -> Vec<Row> {
     let entry = PutEventsRequestEntry { event_bus_name: text("orders"), ..entry("shop", "sold", "{}") };
     vec![
-        row(
-            "bascule.v1.EventStreams/StreamEvents",
-            &StreamEventsRequest {
-                sequence: 1,
-                timeout_ms: 10_000,
-                put: Some(PutEventsRequest { entries: vec![entry.clone()], ..PutEventsRequest::default() }),
+        row!(StreamEvents {
+            sequence: 1, timeout_ms: 10_000,
+            put: Some(PutEventsRequest { entries: vec![entry.clone()], ..PutEventsRequest::default() }),
+        } => [("events:PutEvents", BUS)]),
+        row!(PutEvents { entries: vec![entry] } => [("events:PutEvents", BUS)]).shaped(DenialForm::Entry).good(
+            |answer| {
+                let answer = PutEventsResponse::decode(answer.clone())?;
+                ensure!(answer.failed_entry_count == 0 && !answer.entries[0].event_id.is_empty(), "{answer:?}");
+                Ok(())
             },
-            &[("events:PutEvents", BUS)],
         ),
-        row(
-            "bascule.v1.Events/PutEvents",
-            &PutEventsRequest { entries: vec![entry], ..PutEventsRequest::default() },
-            &[("events:PutEvents", BUS)],
-        )
-        .shaped(DenialForm::Entry)
-        .good(|answer| {
-            let answer = PutEventsResponse::decode(answer.clone())?;
-            ensure!(answer.failed_entry_count == 0 && !answer.entries[0].event_id.is_empty(), "{answer:?}");
-            Ok(())
-        }),
-        row(
-            "bascule.v1.Events/TailEvents",
-            &TailEventsRequest { event_bus_name: text("orders"), ..TailEventsRequest::default() },
-            &[("bascule:TailEvents", BUS)],
-        ),
-        row(
-            "bascule.v1.Events/GetEvent",
-            &GetEventRequest { event_id: text(owed), event_bus_name: String::new() },
-            &[("bascule:GetEvent", "events:event-bus/default")],
-        )
+        row!(TailEvents { event_bus_name: text("orders") } => [("bascule:TailEvents", BUS)]),
+        row!(GetEvent { event_id: text(owed), event_bus_name: String::new() } => [
+            ("bascule:GetEvent", "events:event-bus/default"),
+        ])
         .good(|answer| {
             let answer = GetEventResponse::decode(answer.clone())?;
             ensure!(answer.event.contains("owed"), "{answer:?}");
@@ -148,9 +95,5 @@ fn events(owed: &str) -> Vec<Row> {
 
 /// The row that deletes the bus. Runs after its rules are deleted.
 pub fn delete_rows() -> Vec<Row> {
-    vec![row(
-        "bascule.v1.EventBuses/DeleteEventBus",
-        &DeleteEventBusRequest { name: text("orders"), ..DeleteEventBusRequest::default() },
-        &[("events:DeleteEventBus", BUS)],
-    )]
+    vec![row!(DeleteEventBus { name: text("orders") } => [("events:DeleteEventBus", BUS)])]
 }

@@ -1,10 +1,5 @@
 //! Permission test rows for findings. A detector quotes audit records, so it needs the right to read them.
 
-use bascule_api::v1::{
-    CreateDetectorRequest, DeleteDetectorRequest, DescribeDetectorRequest, ImportFindingsRequest, ListDetectorsRequest,
-    UpdateDetectorRequest,
-};
-
 use super::{Row, row, text};
 
 const DETECTOR: &str = "events:detector/own";
@@ -15,31 +10,15 @@ const FINDING: &str = r#"{"class_uid":2004,"activity_id":1,"time":0,"severity_id
 /// The rows of all operations on findings.
 pub fn rows() -> Vec<Row> {
     vec![
-        row(
-            "bascule.v1.Findings/CreateDetector",
-            &CreateDetectorRequest { name: text("own"), ..Default::default() },
-            &[("bascule:CreateDetector", DETECTOR), READ],
-        ),
-        row(
-            "bascule.v1.Findings/UpdateDetector",
-            &UpdateDetectorRequest { name: text("own"), denial_threshold: Some(500), ..Default::default() },
-            &[("bascule:UpdateDetector", DETECTOR), READ],
-        ),
-        row(
-            "bascule.v1.Findings/DescribeDetector",
-            &DescribeDetectorRequest { name: text("own"), ..Default::default() },
-            &[("bascule:DescribeDetector", DETECTOR)],
-        ),
-        row("bascule.v1.Findings/ListDetectors", &ListDetectorsRequest::default(), &[("bascule:ListDetectors", "*")]),
-        row(
-            "bascule.v1.Findings/DeleteDetector",
-            &DeleteDetectorRequest { name: text("own"), ..Default::default() },
-            &[("bascule:DeleteDetector", DETECTOR)],
-        ),
-        row(
-            "bascule.v1.Findings/ImportFindings",
-            &ImportFindingsRequest { findings: vec![text(FINDING)], ..Default::default() },
-            &[("bascule:ImportFindings", "events:event-bus/default")],
-        ),
+        row!(CreateDetector { name: text("own") } => [("bascule:CreateDetector", DETECTOR), READ]),
+        row!(UpdateDetector { name: text("own"), denial_threshold: Some(500) } => [
+            ("bascule:UpdateDetector", DETECTOR), READ,
+        ]),
+        row!(DescribeDetector { name: text("own") } => [("bascule:DescribeDetector", DETECTOR)]),
+        row!(ListDetectors {} => [("bascule:ListDetectors", "*")]),
+        row!(DeleteDetector { name: text("own") } => [("bascule:DeleteDetector", DETECTOR)]),
+        row!(ImportFindings { findings: vec![text(FINDING)] } => [
+            ("bascule:ImportFindings", "events:event-bus/default"),
+        ]),
     ]
 }

@@ -19,12 +19,11 @@ pub fn rows() -> Vec<Row> {
         ..Default::default()
     };
     let create = row(
-        "bascule.v1.LogGroups/CreateLogGroup",
         &create,
         &[("logs:CreateLogGroup", GROUP), ("logs:TagResource", GROUP), ("logs:PutRetentionPolicy", GROUP)],
     );
     let delete = v1::DeleteLogGroupRequest { name: text(NAME), ..Default::default() };
-    let delete = row("bascule.v1.LogGroups/DeleteLogGroup", &delete, &[("logs:DeleteLogGroup", GROUP)]);
+    let delete = row(&delete, &[("logs:DeleteLogGroup", GROUP)]);
     [create].into_iter().chain(settings()).chain(streams()).chain([delete]).collect()
 }
 
@@ -32,7 +31,7 @@ fn settings() -> Vec<Row> {
     let none = || v1::UpdateLogGroupRequest { name: text(NAME), ..Default::default() };
     let update = |request: v1::UpdateLogGroupRequest, actions: &[&'static str]| {
         let asks: Vec<_> = actions.iter().map(|action| (*action, GROUP)).collect();
-        row("bascule.v1.LogGroups/UpdateLogGroup", &request, &asks)
+        row(&request, &asks)
     };
     vec![
         update(
@@ -48,69 +47,28 @@ fn settings() -> Vec<Row> {
             },
             &["logs:DeleteRetentionPolicy", "logs:DisassociateKmsKey", "logs:PutLogGroupDeletionProtection"],
         ),
-        row(
-            "bascule.v1.LogGroups/DescribeLogGroup",
-            &v1::DescribeLogGroupRequest { name: text(NAME), ..Default::default() },
-            &[("logs:DescribeLogGroups", GROUP)],
-        ),
-        row(
-            "bascule.v1.LogGroups/ListLogGroups",
-            &v1::ListLogGroupsRequest::default(),
-            &[("logs:DescribeLogGroups", "logs:log-group::log-stream:")],
-        ),
-        row(
-            "bascule.v1.Tags/UntagResource",
-            &v1::UntagResourceRequest { resource_arn: full(GROUP), tag_keys: vec![text("a")], ..Default::default() },
-            &[("logs:UntagResource", GROUP)],
-        ),
+        row!(DescribeLogGroup { name: text(NAME) } => [("logs:DescribeLogGroups", GROUP)]),
+        row!(ListLogGroups {} => [("logs:DescribeLogGroups", "logs:log-group::log-stream:")]),
+        row!(UntagResource { resource_arn: full(GROUP), tag_keys: vec![text("a")] } => [("logs:UntagResource", GROUP)]),
     ]
 }
 
 fn streams() -> Vec<Row> {
     let event = v1::LogEvent { message: text("m"), time: Some(timestamp(Millis(1))), ..Default::default() };
     vec![
-        row(
-            "bascule.v1.LogGroups/CreateLogStream",
-            &v1::CreateLogStreamRequest {
-                log_group_name: text(NAME),
-                log_stream_name: text("s"),
-                ..Default::default()
-            },
-            &[("logs:CreateLogStream", STREAM)],
-        ),
-        row(
-            "bascule.v1.LogGroups/PutLogEvents",
-            &v1::PutLogEventsRequest {
-                log_group_name: text(NAME),
-                log_stream_name: text("s"),
-                events: vec![event],
-                ..Default::default()
-            },
-            &[("logs:PutLogEvents", STREAM)],
-        ),
-        row(
-            "bascule.v1.LogGroups/GetLogEvents",
-            &v1::GetLogEventsRequest { log_group_name: text(NAME), log_stream_name: text("s"), ..Default::default() },
-            &[("logs:GetLogEvents", STREAM)],
-        ),
-        row(
-            "bascule.v1.LogGroups/FilterLogEvents",
-            &v1::FilterLogEventsRequest { log_group_name: text(NAME), ..Default::default() },
-            &[("logs:FilterLogEvents", GROUP)],
-        ),
-        row(
-            "bascule.v1.LogGroups/ListLogStreams",
-            &v1::ListLogStreamsRequest { log_group_name: text(NAME), ..Default::default() },
-            &[("logs:DescribeLogStreams", GROUP)],
-        ),
-        row(
-            "bascule.v1.LogGroups/DeleteLogStream",
-            &v1::DeleteLogStreamRequest {
-                log_group_name: text(NAME),
-                log_stream_name: text("s"),
-                ..Default::default()
-            },
-            &[("logs:DeleteLogStream", STREAM)],
-        ),
+        row!(CreateLogStream { log_group_name: text(NAME), log_stream_name: text("s") } => [
+            ("logs:CreateLogStream", STREAM),
+        ]),
+        row!(PutLogEvents { log_group_name: text(NAME), log_stream_name: text("s"), events: vec![event] } => [
+            ("logs:PutLogEvents", STREAM),
+        ]),
+        row!(GetLogEvents { log_group_name: text(NAME), log_stream_name: text("s") } => [
+            ("logs:GetLogEvents", STREAM),
+        ]),
+        row!(FilterLogEvents { log_group_name: text(NAME) } => [("logs:FilterLogEvents", GROUP)]),
+        row!(ListLogStreams { log_group_name: text(NAME) } => [("logs:DescribeLogStreams", GROUP)]),
+        row!(DeleteLogStream { log_group_name: text(NAME), log_stream_name: text("s") } => [
+            ("logs:DeleteLogStream", STREAM),
+        ]),
     ]
 }

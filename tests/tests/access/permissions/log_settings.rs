@@ -14,12 +14,8 @@ const WRITE: (&str, &str) = ("logs:PutLogEvents", GROUP);
 
 /// The row of an operation on the resource `n`, with its further fields and its permissions.
 macro_rules! on_n {
-    ($service:ident $operation:ident, $request:ident { $($field:ident: $value:expr),* }, $($asks:expr),+) => {
-        row(
-            concat!("bascule.v1.", stringify!($service), "/", stringify!($operation)),
-            &v1::$request { name: text("n"), $($field: $value,)* ..Default::default() },
-            &[$($asks),+],
-        )
+    ($operation:ident { $($field:ident: $value:expr),* }, $($asks:expr),+) => {
+        row!($operation { name: text("n"), $($field: $value),* } => [$($asks),+])
     };
 }
 
@@ -28,8 +24,8 @@ pub fn rows() -> Vec<Row> {
     let name = || text("delivered");
     let create = v1::CreateLogGroupRequest { name: name(), ..Default::default() };
     let delete = v1::DeleteLogGroupRequest { name: name(), ..Default::default() };
-    let create = vec![row("bascule.v1.LogGroups/CreateLogGroup", &create, &[("logs:CreateLogGroup", GROUP)])];
-    let delete = vec![row("bascule.v1.LogGroups/DeleteLogGroup", &delete, &[("logs:DeleteLogGroup", GROUP)])];
+    let create = vec![row(&create, &[("logs:CreateLogGroup", GROUP)])];
+    let delete = vec![row(&delete, &[("logs:DeleteLogGroup", GROUP)])];
     [create, policies(), changes(), reads(), deletions(), delete].into_iter().flatten().collect()
 }
 
@@ -38,66 +34,51 @@ fn policies() -> Vec<Row> {
     let (put, list) = (("logs:PutResourcePolicy", POLICY), "logs:DescribeResourcePolicies");
     let of_group = (put.0, GROUP);
     vec![
-        on_n!(LogPolicies CreateLogPolicy,
-            CreateLogPolicyRequest { policy_document: document(), log_group_arn: full(GROUP) }, put, of_group),
-        on_n!(LogPolicies UpdateLogPolicy,
-            UpdateLogPolicyRequest { policy_document: Some(document()) }, put, of_group),
-        on_n!(LogPolicies DescribeLogPolicy, DescribeLogPolicyRequest {}, (list, POLICY)),
-        row("bascule.v1.LogPolicies/ListLogPolicies", &v1::ListLogPoliciesRequest::default(), &[(list, "*")]),
-        on_n!(LogPolicies DeleteLogPolicy, DeleteLogPolicyRequest {}, ("logs:DeleteResourcePolicy", POLICY)),
+        on_n!(CreateLogPolicy { policy_document: document(), log_group_arn: full(GROUP) }, put, of_group),
+        on_n!(UpdateLogPolicy { policy_document: Some(document()) }, put, of_group),
+        on_n!(DescribeLogPolicy {}, (list, POLICY)),
+        row!(ListLogPolicies {} => [(list, "*")]),
+        on_n!(DeleteLogPolicy {}, ("logs:DeleteResourcePolicy", POLICY)),
     ]
 }
 
 fn changes() -> Vec<Row> {
     let (source, destination) = (("logs:PutDeliverySource", SOURCE), ("logs:PutDeliveryDestination", DESTINATION));
     vec![
-        on_n!(LogDeliveries CreateLogDeliverySource,
-            CreateLogDeliverySourceRequest { log_type: text("INFO_LOGS") }, source, SEND),
-        on_n!(LogDeliveries UpdateLogDeliverySource,
-            UpdateLogDeliverySourceRequest { description: Some(text("d")) }, source),
-        on_n!(LogDeliveries CreateLogDeliveryDestination,
-            CreateLogDeliveryDestinationRequest { log_group_arn: full(GROUP) }, destination, WRITE),
-        on_n!(LogDeliveries CreateLogDelivery,
-            CreateLogDeliveryRequest { delivery_source_arn: full(SOURCE), delivery_destination_arn: full(DESTINATION) },
-            ("logs:CreateDelivery", DELIVERY), SEND, WRITE),
-        on_n!(LogDeliveries UpdateLogDelivery, UpdateLogDeliveryRequest { record_fields: Some(text("error")) },
-            ("logs:UpdateDeliveryConfiguration", DELIVERY), SEND, WRITE),
-        on_n!(LogDeliveries UpdateLogDeliveryDestination,
-            UpdateLogDeliveryDestinationRequest { log_group_arn: Some(full(GROUP)) }, destination, WRITE, SEND),
+        on_n!(CreateLogDeliverySource { log_type: text("INFO_LOGS") }, source, SEND),
+        on_n!(UpdateLogDeliverySource { description: Some(text("d")) }, source),
+        on_n!(CreateLogDeliveryDestination { log_group_arn: full(GROUP) }, destination, WRITE),
+        on_n!(
+            CreateLogDelivery { delivery_source_arn: full(SOURCE), delivery_destination_arn: full(DESTINATION) },
+            ("logs:CreateDelivery", DELIVERY),
+            SEND,
+            WRITE
+        ),
+        on_n!(
+            UpdateLogDelivery { record_fields: Some(text("error")) },
+            ("logs:UpdateDeliveryConfiguration", DELIVERY),
+            SEND,
+            WRITE
+        ),
+        on_n!(UpdateLogDeliveryDestination { log_group_arn: Some(full(GROUP)) }, destination, WRITE, SEND),
     ]
 }
 
 fn reads() -> Vec<Row> {
     vec![
-        on_n!(LogDeliveries DescribeLogDeliverySource, DescribeLogDeliverySourceRequest {},
-            ("logs:GetDeliverySource", SOURCE)),
-        on_n!(LogDeliveries DescribeLogDeliveryDestination, DescribeLogDeliveryDestinationRequest {},
-            ("logs:GetDeliveryDestination", DESTINATION)),
-        on_n!(LogDeliveries DescribeLogDelivery, DescribeLogDeliveryRequest {}, ("logs:GetDelivery", DELIVERY)),
-        row(
-            "bascule.v1.LogDeliveries/ListLogDeliverySources",
-            &v1::ListLogDeliverySourcesRequest::default(),
-            &[("logs:DescribeDeliverySources", "*")],
-        ),
-        row(
-            "bascule.v1.LogDeliveries/ListLogDeliveryDestinations",
-            &v1::ListLogDeliveryDestinationsRequest::default(),
-            &[("logs:DescribeDeliveryDestinations", "*")],
-        ),
-        row(
-            "bascule.v1.LogDeliveries/ListLogDeliveries",
-            &v1::ListLogDeliveriesRequest::default(),
-            &[("logs:DescribeDeliveries", "*")],
-        ),
+        on_n!(DescribeLogDeliverySource {}, ("logs:GetDeliverySource", SOURCE)),
+        on_n!(DescribeLogDeliveryDestination {}, ("logs:GetDeliveryDestination", DESTINATION)),
+        on_n!(DescribeLogDelivery {}, ("logs:GetDelivery", DELIVERY)),
+        row!(ListLogDeliverySources {} => [("logs:DescribeDeliverySources", "*")]),
+        row!(ListLogDeliveryDestinations {} => [("logs:DescribeDeliveryDestinations", "*")]),
+        row!(ListLogDeliveries {} => [("logs:DescribeDeliveries", "*")]),
     ]
 }
 
 fn deletions() -> Vec<Row> {
     vec![
-        on_n!(LogDeliveries DeleteLogDelivery, DeleteLogDeliveryRequest {}, ("logs:DeleteDelivery", DELIVERY)),
-        on_n!(LogDeliveries DeleteLogDeliverySource, DeleteLogDeliverySourceRequest {},
-            ("logs:DeleteDeliverySource", SOURCE)),
-        on_n!(LogDeliveries DeleteLogDeliveryDestination, DeleteLogDeliveryDestinationRequest {},
-            ("logs:DeleteDeliveryDestination", DESTINATION)),
+        on_n!(DeleteLogDelivery {}, ("logs:DeleteDelivery", DELIVERY)),
+        on_n!(DeleteLogDeliverySource {}, ("logs:DeleteDeliverySource", SOURCE)),
+        on_n!(DeleteLogDeliveryDestination {}, ("logs:DeleteDeliveryDestination", DESTINATION)),
     ]
 }

@@ -2,14 +2,9 @@
 //! error.
 
 use bascule_api::admin::v1::{
-    AuditCategory, AuditFilter, CanStopNodeRequest, CreateBackupRequest, CreateConsoleLinkRequest,
-    CreateEmergencyBackupRequest, CreateJoinTokenRequest, DeleteJoinTokenRequest, DescribeClusterRequest,
-    DescribeClusterSettingsRequest, DescribeRoleTokenIssuerRequest, DescribeRotationRequest, DrainNodeRequest,
-    FinishUpgradeRequest, GetAuditManifestRequest, GetAuditPublicKeyRequest, HoldUpgradeRequest, ListJoinTokensRequest,
-    ListNodesRequest, ListRevokedCertificatesRequest, ListUpgradeChangesRequest, LookupEventsRequest,
-    ReadAuditLogRequest, RemoveNodeRequest, ResumeNodeRequest, ResumeUpgradeRequest, RetireOldKeysRequest,
-    RevokeCertificateRequest, RotateRoleTokenKeyRequest, StartRotationRequest, TailAuditRecordsRequest,
-    UpdateClusterSettingsRequest,
+    AuditCategory, AuditFilter, DescribeClusterRequest, DescribeRoleTokenIssuerRequest, DescribeRotationRequest,
+    GetAuditManifestRequest, GetAuditPublicKeyRequest, LookupEventsRequest, ReadAuditLogRequest, RetireOldKeysRequest,
+    RotateRoleTokenKeyRequest, StartRotationRequest, TailAuditRecordsRequest,
 };
 use bascule_tests::Outcome;
 use bascule_tests::client::Client;
@@ -33,54 +28,17 @@ pub fn rows(id: &str) -> Vec<Row> {
     let cluster = format!("bascule:cluster/{id}");
     let cluster = cluster.as_str();
     let nodes = vec![
-        row(
-            "bascule.admin.v1.Cluster/DescribeCluster",
-            &DescribeClusterRequest {},
-            &[("bascule:DescribeCluster", cluster)],
-        ),
-        row("bascule.admin.v1.Cluster/ListNodes", &ListNodesRequest::default(), &[("bascule:ListNodes", cluster)]),
+        row!(DescribeCluster {} => [("bascule:DescribeCluster", cluster)]),
+        row!(ListNodes {} => [("bascule:ListNodes", cluster)]),
         // This daemon has no peer listener, so no node could join.
-        row(
-            "bascule.admin.v1.Cluster/CreateJoinToken",
-            &CreateJoinTokenRequest::default(),
-            &[("bascule:CreateJoinToken", cluster)],
-        )
-        .then_refused("INVALID_STATE"),
-        row(
-            "bascule.admin.v1.Cluster/ListJoinTokens",
-            &ListJoinTokensRequest::default(),
-            &[("bascule:ListJoinTokens", cluster)],
-        ),
-        row(
-            "bascule.admin.v1.Cluster/DeleteJoinToken",
-            &DeleteJoinTokenRequest { token_id: text("none"), ..DeleteJoinTokenRequest::default() },
-            &[("bascule:DeleteJoinToken", cluster)],
-        )
-        .then_refused(MISSING),
-        row(
-            "bascule.admin.v1.Cluster/DrainNode",
-            &DrainNodeRequest { node_id: NOBODY, ..DrainNodeRequest::default() },
-            &[("bascule:DrainNode", NODE)],
-        )
-        .then_refused(MISSING),
-        row(
-            "bascule.admin.v1.Cluster/ResumeNode",
-            &ResumeNodeRequest { node_id: NOBODY, ..ResumeNodeRequest::default() },
-            &[("bascule:ResumeNode", NODE)],
-        )
-        .then_refused(MISSING),
-        row(
-            "bascule.admin.v1.Cluster/RemoveNode",
-            &RemoveNodeRequest { node_id: NOBODY, ..RemoveNodeRequest::default() },
-            &[("bascule:RemoveNode", NODE)],
-        )
-        .then_refused(MISSING),
-        row(
-            "bascule.admin.v1.Cluster/CanStopNode",
-            &CanStopNodeRequest { node_id: NOBODY },
-            &[("bascule:CanStopNode", NODE)],
-        )
-        .then_refused(MISSING),
+        row!(CreateJoinToken {} => [("bascule:CreateJoinToken", cluster)]).then_refused("INVALID_STATE"),
+        row!(ListJoinTokens {} => [("bascule:ListJoinTokens", cluster)]),
+        row!(DeleteJoinToken { token_id: text("none") } => [("bascule:DeleteJoinToken", cluster)])
+            .then_refused(MISSING),
+        row!(DrainNode { node_id: NOBODY } => [("bascule:DrainNode", NODE)]).then_refused(MISSING),
+        row!(ResumeNode { node_id: NOBODY } => [("bascule:ResumeNode", NODE)]).then_refused(MISSING),
+        row!(RemoveNode { node_id: NOBODY } => [("bascule:RemoveNode", NODE)]).then_refused(MISSING),
+        row!(CanStopNode { node_id: NOBODY } => [("bascule:CanStopNode", NODE)]).then_refused(MISSING),
     ];
     nodes
         .into_iter()
@@ -98,12 +56,10 @@ pub fn rows(id: &str) -> Vec<Row> {
 /// Rows for both kinds of backup.
 fn backups(cluster: &str) -> [Row; 2] {
     [
-        row("bascule.admin.v1.Backups/CreateBackup", &CreateBackupRequest {}, &[("bascule:CreateBackup", cluster)]),
-        row(
-            "bascule.admin.v1.Backups/CreateEmergencyBackup",
-            &CreateEmergencyBackupRequest {},
-            &[("bascule:CreateEmergencyBackup", cluster), ("bascule:CreateBackup", cluster)],
-        ),
+        row!(CreateBackup {} => [("bascule:CreateBackup", cluster)]),
+        row!(CreateEmergencyBackup {} => [
+            ("bascule:CreateEmergencyBackup", cluster), ("bascule:CreateBackup", cluster),
+        ]),
     ]
 }
 
@@ -114,25 +70,14 @@ fn audit(cluster: &str) -> [Row; 2] {
     let lookup = LookupEventsRequest { filter: filter.clone(), page_size: 1, ..LookupEventsRequest::default() };
     let needed =
         [("cloudtrail:LookupEvents", "*"), ("bascule:ReadAuditData", "*"), ("bascule:ReadOrganizationAudit", cluster)];
-    [
-        row("bascule.admin.v1.Audit/LookupEvents", &lookup, &needed),
-        row("bascule.admin.v1.Audit/TailAuditRecords", &TailAuditRecordsRequest { filter }, &needed),
-    ]
+    [row(&lookup, &needed), row(&TailAuditRecordsRequest { filter }, &needed)]
 }
 
 /// Rows for certificates issued by the cluster's CA.
 fn certificates(cluster: &str) -> [Row; 2] {
     [
-        row(
-            "bascule.admin.v1.Certificates/RevokeCertificate",
-            &RevokeCertificateRequest { serial_number: text("4a01"), ..RevokeCertificateRequest::default() },
-            &[("bascule:RevokeCertificate", cluster)],
-        ),
-        row(
-            "bascule.admin.v1.Certificates/ListRevokedCertificates",
-            &ListRevokedCertificatesRequest::default(),
-            &[("bascule:ListRevokedCertificates", cluster)],
-        ),
+        row!(RevokeCertificate { serial_number: text("4a01") } => [("bascule:RevokeCertificate", cluster)]),
+        row!(ListRevokedCertificates {} => [("bascule:ListRevokedCertificates", cluster)]),
     ]
 }
 
@@ -142,26 +87,18 @@ fn rotation(cluster: &str) -> [Row; 3] {
     let retire = RetireOldKeysRequest { validate_only: true, ..RetireOldKeysRequest::default() };
     let describe = DescribeRotationRequest::default();
     [
-        row("bascule.admin.v1.Rotation/StartRotation", &start, &[("bascule:StartRotation", cluster)]),
-        row("bascule.admin.v1.Rotation/DescribeRotation", &describe, &[("bascule:DescribeRotation", cluster)]),
-        row("bascule.admin.v1.Rotation/RetireOldKeys", &retire, &[("bascule:RetireOldKeys", cluster)]),
+        row(&start, &[("bascule:StartRotation", cluster)]),
+        row(&describe, &[("bascule:DescribeRotation", cluster)]),
+        row(&retire, &[("bascule:RetireOldKeys", cluster)]),
     ]
 }
 
 fn tokens_and_links(cluster: &str) -> [Row; 3] {
     let (describe, rotate) = (DescribeRoleTokenIssuerRequest::default(), RotateRoleTokenKeyRequest::default());
     [
-        row(
-            "bascule.admin.v1.RoleTokens/DescribeRoleTokenIssuer",
-            &describe,
-            &[("bascule:DescribeRoleTokenIssuer", "*")],
-        ),
-        row("bascule.admin.v1.RoleTokens/RotateRoleTokenKey", &rotate, &[("bascule:RotateRoleTokenKey", cluster)]),
-        row(
-            "bascule.admin.v1.Console/CreateConsoleLink",
-            &CreateConsoleLinkRequest {},
-            &[("bascule:CreateConsoleLink", "*")],
-        ),
+        row(&describe, &[("bascule:DescribeRoleTokenIssuer", "*")]),
+        row(&rotate, &[("bascule:RotateRoleTokenKey", cluster)]),
+        row!(CreateConsoleLink {} => [("bascule:CreateConsoleLink", "*")]),
     ]
 }
 
@@ -169,44 +106,26 @@ fn audit_proofs(cluster: &str) -> [Row; 3] {
     let (key, manifest) = (GetAuditPublicKeyRequest {}, GetAuditManifestRequest::default());
     let read = ReadAuditLogRequest { node_id: 1, log: "data".to_owned(), ..ReadAuditLogRequest::default() };
     [
-        row("bascule.admin.v1.AuditProofs/GetAuditPublicKey", &key, &[("bascule:GetAuditPublicKey", cluster)]),
-        row("bascule.admin.v1.AuditProofs/GetAuditManifest", &manifest, &[("bascule:GetAuditManifest", cluster)]),
-        row(
-            "bascule.admin.v1.AuditProofs/ReadAuditLog",
-            &read,
-            &[("bascule:ReadAuditLog", cluster), ("bascule:ReadAuditData", "*")],
-        ),
+        row(&key, &[("bascule:GetAuditPublicKey", cluster)]),
+        row(&manifest, &[("bascule:GetAuditManifest", cluster)]),
+        row(&read, &[("bascule:ReadAuditLog", cluster), ("bascule:ReadAuditData", "*")]),
     ]
 }
 
 fn settings(cluster: &str) -> [Row; 2] {
     [
-        row(
-            "bascule.admin.v1.Cluster/DescribeClusterSettings",
-            &DescribeClusterSettingsRequest::default(),
-            &[("bascule:DescribeClusterSettings", cluster)],
-        ),
-        row(
-            "bascule.admin.v1.Cluster/UpdateClusterSettings",
-            &UpdateClusterSettingsRequest { require_target_roles: Some(false), ..Default::default() },
-            &[("bascule:UpdateClusterSettings", cluster)],
-        ),
+        row!(DescribeClusterSettings {} => [("bascule:DescribeClusterSettings", cluster)]),
+        row!(UpdateClusterSettings { require_target_roles: Some(false) } => [
+            ("bascule:UpdateClusterSettings", cluster),
+        ]),
     ]
 }
 
 fn upgrade(cluster: &str) -> [Row; 4] {
     [
-        row(
-            "bascule.admin.v1.Cluster/FinishUpgrade",
-            &FinishUpgradeRequest::default(),
-            &[("bascule:FinishUpgrade", cluster)],
-        ),
-        row(
-            "bascule.admin.v1.Cluster/ListUpgradeChanges",
-            &ListUpgradeChangesRequest::default(),
-            &[("bascule:ListUpgradeChanges", cluster)],
-        ),
-        row("bascule.admin.v1.Cluster/HoldUpgrade", &HoldUpgradeRequest {}, &[("bascule:HoldUpgrade", cluster)]),
-        row("bascule.admin.v1.Cluster/ResumeUpgrade", &ResumeUpgradeRequest {}, &[("bascule:ResumeUpgrade", cluster)]),
+        row!(FinishUpgrade {} => [("bascule:FinishUpgrade", cluster)]),
+        row!(ListUpgradeChanges {} => [("bascule:ListUpgradeChanges", cluster)]),
+        row!(HoldUpgrade {} => [("bascule:HoldUpgrade", cluster)]),
+        row!(ResumeUpgrade {} => [("bascule:ResumeUpgrade", cluster)]),
     ]
 }

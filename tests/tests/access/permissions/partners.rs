@@ -12,14 +12,9 @@ const BUS: &str = "events:event-bus/aws.partner/crm/7";
 
 /// Builds the row of an operation that needs the action of its own name.
 macro_rules! own {
-    (partners $($rest:tt)+) => { own!("Partners" "bascule" $($rest)+) };
-    (sources $($rest:tt)+) => { own!("EventSources" "events" $($rest)+) };
-    ($service:literal $prefix:literal $operation:ident $on:expr, $request:ident { $($field:ident: $value:expr),* }) => {
-        row(
-            concat!("bascule.v1.", $service, "/", stringify!($operation)),
-            &v1::$request { $($field: $value.into(),)* ..Default::default() },
-            &[(concat!($prefix, ":", stringify!($operation)), $on)],
-        )
+    ($prefix:ident $operation:ident { $($field:ident: $value:expr),* }, $on:expr) => {
+        row!($operation { $($field: $value.into()),* }
+            => [(concat!(stringify!($prefix), ":", stringify!($operation)), $on)])
     };
 }
 
@@ -28,25 +23,22 @@ pub fn rows() -> Vec<Row> {
     let keys = [text("AKIAPARTNER000000001")];
     let entry = v1::PutPartnerEventsRequestEntry { source: text(NAME), ..Default::default() };
     vec![
-        own!(partners CreatePartner PARTNER,
-            CreatePartnerRequest { name: "crm", account: ACCOUNT, signing_keys: keys }),
-        own!(partners DescribePartner PARTNER, DescribePartnerRequest { name: "crm" }),
-        own!(partners UpdatePartner PARTNER, UpdatePartnerRequest { name: "crm", suspended: false }),
-        own!(partners ListPartners "*", ListPartnersRequest {}),
-        own!(sources CreatePartnerEventSource SOURCE, CreatePartnerEventSourceRequest { name: NAME, account: ACCOUNT }),
-        own!(sources DescribePartnerEventSource SOURCE, DescribePartnerEventSourceRequest { name: NAME }),
-        own!(sources ListPartnerEventSources "*", ListPartnerEventSourcesRequest {}),
-        own!(sources ListPartnerEventSourceAccounts SOURCE,
-            ListPartnerEventSourceAccountsRequest { event_source_name: NAME }),
-        own!(sources DescribeEventSource SOURCE, DescribeEventSourceRequest { name: NAME }),
-        own!(sources ListEventSources "*", ListEventSourcesRequest {}),
-        own!("EventBuses" "events" CreateEventBus BUS, CreateEventBusRequest { name: NAME, event_source_name: NAME }),
-        own!(sources DeactivateEventSource SOURCE, DeactivateEventSourceRequest { name: NAME }),
-        own!(sources ActivateEventSource SOURCE, ActivateEventSourceRequest { name: NAME }),
+        own!(bascule CreatePartner { name: "crm", account: ACCOUNT, signing_keys: keys }, PARTNER),
+        own!(bascule DescribePartner { name: "crm" }, PARTNER),
+        own!(bascule UpdatePartner { name: "crm", suspended: false }, PARTNER),
+        own!(bascule ListPartners {}, "*"),
+        own!(events CreatePartnerEventSource { name: NAME, account: ACCOUNT }, SOURCE),
+        own!(events DescribePartnerEventSource { name: NAME }, SOURCE),
+        own!(events ListPartnerEventSources {}, "*"),
+        own!(events ListPartnerEventSourceAccounts { event_source_name: NAME }, SOURCE),
+        own!(events DescribeEventSource { name: NAME }, SOURCE),
+        own!(events ListEventSources {}, "*"),
+        own!(events CreateEventBus { name: NAME, event_source_name: NAME }, BUS),
+        own!(events DeactivateEventSource { name: NAME }, SOURCE),
+        own!(events ActivateEventSource { name: NAME }, SOURCE),
         // The handler refuses a malformed id, so a caller that gets this far has the permission.
-        own!(sources PutPartnerEvents SOURCE, PutPartnerEventsRequest { entries: [entry], request_id: "a b" })
-            .then_refused("VALIDATION_FAILED"),
-        own!(sources DeletePartnerEventSource SOURCE, DeletePartnerEventSourceRequest { name: NAME, account: ACCOUNT }),
-        own!(partners DeletePartner PARTNER, DeletePartnerRequest { name: "crm" }),
+        own!(events PutPartnerEvents { entries: [entry], request_id: "a b" }, SOURCE).then_refused("VALIDATION_FAILED"),
+        own!(events DeletePartnerEventSource { name: NAME, account: ACCOUNT }, SOURCE),
+        own!(bascule DeletePartner { name: "crm" }, PARTNER),
     ]
 }

@@ -1,9 +1,6 @@
 //! Permission test rows for managed policies.
 
-use bascule_api::iam::v1::{
-    CreatePolicyRequest, CreatePolicyVersionRequest, DeletePolicyRequest, DeletePolicyVersionRequest, GetPolicyRequest,
-    ListPoliciesRequest, SetDefaultPolicyVersionRequest,
-};
+use bascule_api::iam::v1::GetPolicyRequest;
 use bascule_tests::principals::allow;
 
 use super::{Row, full, row, text};
@@ -21,56 +18,27 @@ pub fn rows() -> Vec<Row> {
 fn create_rows() -> Vec<Row> {
     let get = |arn: &str| GetPolicyRequest { policy_arn: full(arn), ..GetPolicyRequest::default() };
     vec![
-        row(
-            "bascule.iam.v1.Policies/CreatePolicy",
-            &CreatePolicyRequest {
-                policy_name: text("Own"),
-                path: text("/team/"),
-                policy_document: allow("events:PutEvents", "*"),
-                ..CreatePolicyRequest::default()
-            },
-            &[("iam:CreatePolicy", POLICY)],
-        ),
-        row("bascule.iam.v1.Policies/GetPolicy", &get(POLICY), &[("iam:GetPolicy", POLICY)]),
+        row!(CreatePolicy {
+            policy_name: text("Own"), path: text("/team/"), policy_document: allow("events:PutEvents", "*"),
+        } => [("iam:CreatePolicy", POLICY)]),
+        row(&get(POLICY), &[("iam:GetPolicy", POLICY)]),
         // Built-in policies are shared by all accounts, but reading them still needs permission.
-        row("bascule.iam.v1.Policies/GetPolicy", &get(BUILT_IN), &[("iam:GetPolicy", BUILT_IN)]),
-        row("bascule.iam.v1.Policies/ListPolicies", &ListPoliciesRequest::default(), &[("iam:ListPolicies", "*")]),
+        row(&get(BUILT_IN), &[("iam:GetPolicy", BUILT_IN)]),
+        row!(ListPolicies {} => [("iam:ListPolicies", "*")]),
     ]
 }
 
 fn versions() -> Vec<Row> {
     vec![
-        row(
-            "bascule.iam.v1.Policies/CreatePolicyVersion",
-            &CreatePolicyVersionRequest {
-                policy_arn: full(POLICY),
-                policy_document: allow("events:PutRule", "*"),
-                ..CreatePolicyVersionRequest::default()
-            },
-            &[("iam:CreatePolicyVersion", POLICY)],
-        ),
-        row(
-            "bascule.iam.v1.Policies/SetDefaultPolicyVersion",
-            &SetDefaultPolicyVersionRequest {
-                policy_arn: full(POLICY),
-                version_id: text("v2"),
-                ..SetDefaultPolicyVersionRequest::default()
-            },
-            &[("iam:SetDefaultPolicyVersion", POLICY)],
-        ),
-        row(
-            "bascule.iam.v1.Policies/DeletePolicyVersion",
-            &DeletePolicyVersionRequest {
-                policy_arn: full(POLICY),
-                version_id: text("v1"),
-                ..DeletePolicyVersionRequest::default()
-            },
-            &[("iam:DeletePolicyVersion", POLICY)],
-        ),
-        row(
-            "bascule.iam.v1.Policies/DeletePolicy",
-            &DeletePolicyRequest { policy_arn: full(POLICY), ..DeletePolicyRequest::default() },
-            &[("iam:DeletePolicy", POLICY)],
-        ),
+        row!(CreatePolicyVersion { policy_arn: full(POLICY), policy_document: allow("events:PutRule", "*") } => [
+            ("iam:CreatePolicyVersion", POLICY),
+        ]),
+        row!(SetDefaultPolicyVersion { policy_arn: full(POLICY), version_id: text("v2") } => [
+            ("iam:SetDefaultPolicyVersion", POLICY),
+        ]),
+        row!(DeletePolicyVersion { policy_arn: full(POLICY), version_id: text("v1") } => [
+            ("iam:DeletePolicyVersion", POLICY),
+        ]),
+        row!(DeletePolicy { policy_arn: full(POLICY) } => [("iam:DeletePolicy", POLICY)]),
     ]
 }

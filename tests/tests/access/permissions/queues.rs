@@ -1,15 +1,9 @@
 //! Permission test rows for queues, messages and quotas.
 
 use anyhow::ensure;
-use bascule_api::admin::v1::{DescribeQuotasRequest, UpdateQuotasRequest};
 use bascule_api::v1;
 use bascule_api::v1::subscribe_request::Action;
-use bascule_api::v1::{
-    ChangeMessageVisibilityRequest, CreateQueueRequest, DeleteMessageRequest, DeleteMessageResponse,
-    DeleteQueuePolicyRequest, DeleteQueueRequest, DescribeQueueRequest, ListQueuesRequest, PurgeQueueRequest,
-    PutQueuePolicyRequest, ReceiveMessageRequest, ReceiveMessageResponse, RedrivePolicy, SubscribeRequest,
-    SubscribeStart, UpdateQueueRequest,
-};
+use bascule_api::v1::{DeleteMessageResponse, ReceiveMessageResponse, RedrivePolicy, SubscribeStart};
 use bascule_tests::client::{Client, entry};
 use bascule_tests::{Outcome, wait};
 use prost::Message as _;
@@ -48,40 +42,17 @@ pub fn rows(receipt: &str) -> Vec<Row> {
 fn queues() -> Vec<Row> {
     let queue_name = || text("made");
     vec![
-        row(
-            "bascule.v1.Queues/CreateQueue",
-            &CreateQueueRequest {
-                name: queue_name(),
-                redrive_policy: Some(RedrivePolicy { dead_letter_target_arn: full(INBOX), max_receive_count: 3 }),
-                ..CreateQueueRequest::default()
-            },
-            &[("sqs:CreateQueue", MADE), ("sqs:SendMessage", INBOX)],
-        ),
-        row(
-            "bascule.v1.Queues/DescribeQueue",
-            &DescribeQueueRequest { queue_name: queue_name(), ..DescribeQueueRequest::default() },
-            &[("sqs:GetQueueAttributes", MADE)],
-        ),
-        row(
-            "bascule.v1.Queues/UpdateQueue",
-            &UpdateQueueRequest { queue_name: queue_name(), max_messages: Some(7), ..UpdateQueueRequest::default() },
-            &[("sqs:SetQueueAttributes", MADE), ("sqs:SendMessage", INBOX)],
-        ),
-        row("bascule.v1.Queues/ListQueues", &ListQueuesRequest::default(), &[("sqs:ListQueues", "*")]),
-        row(
-            "bascule.v1.Queues/PutQueuePolicy",
-            &PutQueuePolicyRequest {
-                queue_name: queue_name(),
-                policy: text(POLICY),
-                ..PutQueuePolicyRequest::default()
-            },
-            &[("sqs:SetQueueAttributes", MADE)],
-        ),
-        row(
-            "bascule.v1.Queues/DeleteQueuePolicy",
-            &DeleteQueuePolicyRequest { queue_name: queue_name(), ..DeleteQueuePolicyRequest::default() },
-            &[("sqs:SetQueueAttributes", MADE)],
-        ),
+        row!(CreateQueue {
+            name: queue_name(),
+            redrive_policy: Some(RedrivePolicy { dead_letter_target_arn: full(INBOX), max_receive_count: 3 }),
+        } => [("sqs:CreateQueue", MADE), ("sqs:SendMessage", INBOX)]),
+        row!(DescribeQueue { queue_name: queue_name() } => [("sqs:GetQueueAttributes", MADE)]),
+        row!(UpdateQueue { queue_name: queue_name(), max_messages: Some(7) } => [
+            ("sqs:SetQueueAttributes", MADE), ("sqs:SendMessage", INBOX),
+        ]),
+        row!(ListQueues {} => [("sqs:ListQueues", "*")]),
+        row!(PutQueuePolicy { queue_name: queue_name(), policy: text(POLICY) } => [("sqs:SetQueueAttributes", MADE)]),
+        row!(DeleteQueuePolicy { queue_name: queue_name() } => [("sqs:SetQueueAttributes", MADE)]),
     ]
 }
 
@@ -89,49 +60,24 @@ fn messages(receipt: &str) -> Vec<Row> {
     let queue_name = || text("inbox");
     let start = SubscribeStart { queue_name: queue_name(), credits: 1, ..SubscribeStart::default() };
     vec![
-        row(
-            "bascule.v1.Queues/ReceiveMessage",
-            &ReceiveMessageRequest {
-                queue_name: queue_name(),
-                max_messages: 1,
-                visibility_timeout: Some(HIDDEN_S),
-                wait_seconds: 10,
-                ..Default::default()
-            },
-            &[("sqs:ReceiveMessage", INBOX)],
-        )
+        row!(ReceiveMessage {
+            queue_name: queue_name(), max_messages: 1, visibility_timeout: Some(HIDDEN_S), wait_seconds: 10,
+        } => [("sqs:ReceiveMessage", INBOX)])
         .good(|answer| {
             let answer = ReceiveMessageResponse::decode(answer.clone())?;
             // The receive count would be higher if a denied call had received the message.
             ensure!(answer.messages.len() == 1 && answer.messages[0].receive_count == 1, "{answer:?}");
             Ok(())
         }),
-        row(
-            "bascule.v1.Queues/Subscribe",
-            &SubscribeRequest { action: Some(Action::Start(start)) },
-            &[("sqs:ReceiveMessage", INBOX)],
-        )
-        .shaped(DenialForm::Open),
+        row!(Subscribe { action: Some(Action::Start(start)) } => [("sqs:ReceiveMessage", INBOX)])
+            .shaped(DenialForm::Open),
         // This would fail if a denied call had deleted the message.
-        row(
-            "bascule.v1.Queues/ChangeMessageVisibility",
-            &ChangeMessageVisibilityRequest {
-                queue_name: queue_name(),
-                receipt_handle: text(receipt),
-                visibility_timeout: HIDDEN_S,
-                ..ChangeMessageVisibilityRequest::default()
-            },
-            &[("sqs:ChangeMessageVisibility", INBOX)],
-        ),
-        row(
-            "bascule.v1.Queues/DeleteMessage",
-            &DeleteMessageRequest {
-                queue_name: queue_name(),
-                receipt_handles: vec![text(receipt)],
-                ..DeleteMessageRequest::default()
-            },
-            &[("sqs:DeleteMessage", INBOX)],
-        )
+        row!(ChangeMessageVisibility {
+            queue_name: queue_name(), receipt_handle: text(receipt), visibility_timeout: HIDDEN_S,
+        } => [("sqs:ChangeMessageVisibility", INBOX)]),
+        row!(DeleteMessage { queue_name: queue_name(), receipt_handles: vec![text(receipt)] } => [
+            ("sqs:DeleteMessage", INBOX),
+        ])
         .good(|answer| {
             let answer = DeleteMessageResponse::decode(answer.clone())?;
             ensure!(answer.failed_entry_count == 0, "{answer:?}");
@@ -144,22 +90,10 @@ fn permissions() -> Vec<Row> {
     let (queue_name, label) = (|| full(MADE), || text("theirs"));
     let (account_ids, action_names) = (vec![text("444455556666")], vec![text("SendMessage")]);
     vec![
-        row(
-            "bascule.v1.Queues/AddQueuePermission",
-            &v1::AddQueuePermissionRequest {
-                queue_name: queue_name(),
-                label: label(),
-                account_ids,
-                action_names,
-                ..Default::default()
-            },
-            &[("sqs:AddPermission", MADE)],
-        ),
-        row(
-            "bascule.v1.Queues/RemoveQueuePermission",
-            &v1::RemoveQueuePermissionRequest { queue_name: queue_name(), label: label(), ..Default::default() },
-            &[("sqs:RemovePermission", MADE)],
-        ),
+        row!(AddQueuePermission { queue_name: queue_name(), label: label(), account_ids, action_names } => [
+            ("sqs:AddPermission", MADE),
+        ]),
+        row!(RemoveQueuePermission { queue_name: queue_name(), label: label() } => [("sqs:RemovePermission", MADE)]),
     ]
 }
 
@@ -180,18 +114,13 @@ fn move_tasks() -> Vec<Row> {
             ("sqs:DeleteMessage", INBOX),
             ("sqs:SendMessage", MADE),
         ];
-        row("bascule.v1.Queues/StartMessageMoveTask", &request, &asks)
+        row(&request, &asks)
     };
     vec![
-        row(
-            "bascule.v1.Queues/ListDeadLetterSourceQueues",
-            &v1::ListDeadLetterSourceQueuesRequest { queue_name: queue_name(), ..Default::default() },
-            &[("sqs:ListDeadLetterSourceQueues", INBOX)],
-        ),
+        row!(ListDeadLetterSourceQueues { queue_name: queue_name() } => [("sqs:ListDeadLetterSourceQueues", INBOX)]),
         start(String::new()),
         start(full(MADE)),
         row(
-            "bascule.admin.v1.DeadLetters/RedriveDeadLetterQueue",
             &bascule_api::admin::v1::RedriveDeadLetterQueueRequest {
                 queue_name: queue_name(),
                 all: true,
@@ -199,47 +128,23 @@ fn move_tasks() -> Vec<Row> {
             },
             &[("sqs:StartMessageMoveTask", INBOX), ("sqs:ReceiveMessage", INBOX), ("sqs:DeleteMessage", INBOX)],
         ),
-        row(
-            "bascule.v1.Queues/ListMessageMoveTasks",
-            &v1::ListMessageMoveTasksRequest { queue_name: queue_name(), ..Default::default() },
-            &[("sqs:ListMessageMoveTasks", INBOX)],
-        ),
-        row(
-            "bascule.v1.Queues/CancelMessageMoveTask",
-            &v1::CancelMessageMoveTaskRequest { queue_name: queue_name(), ..Default::default() },
-            &[("sqs:CancelMessageMoveTask", INBOX)],
-        )
-        .then_refused("RESOURCE_NOT_FOUND"),
+        row!(ListMessageMoveTasks { queue_name: queue_name() } => [("sqs:ListMessageMoveTasks", INBOX)]),
+        row!(CancelMessageMoveTask { queue_name: queue_name() } => [("sqs:CancelMessageMoveTask", INBOX)])
+            .then_refused("RESOURCE_NOT_FOUND"),
     ]
 }
 
 fn gone() -> Vec<Row> {
     vec![
-        row(
-            "bascule.v1.Queues/PurgeQueue",
-            &PurgeQueueRequest { queue_name: text("inbox"), ..PurgeQueueRequest::default() },
-            &[("sqs:PurgeQueue", INBOX)],
-        ),
-        row(
-            "bascule.v1.Queues/DeleteQueue",
-            &DeleteQueueRequest { queue_name: text("made"), ..DeleteQueueRequest::default() },
-            &[("sqs:DeleteQueue", MADE)],
-        ),
+        row!(PurgeQueue { queue_name: text("inbox") } => [("sqs:PurgeQueue", INBOX)]),
+        row!(DeleteQueue { queue_name: text("made") } => [("sqs:DeleteQueue", MADE)]),
     ]
 }
 
 /// Rows for quotas, which are cluster-wide and have no resource ARN.
 pub fn quotas() -> Vec<Row> {
     vec![
-        row(
-            "bascule.admin.v1.Quotas/DescribeQuotas",
-            &DescribeQuotasRequest::default(),
-            &[("bascule:DescribeQuotas", "*")],
-        ),
-        row(
-            "bascule.admin.v1.Quotas/UpdateQuotas",
-            &UpdateQuotasRequest { rules_per_event_bus: Some(299), ..UpdateQuotasRequest::default() },
-            &[("bascule:UpdateQuotas", "*")],
-        ),
+        row!(DescribeQuotas {} => [("bascule:DescribeQuotas", "*")]),
+        row!(UpdateQuotas { rules_per_event_bus: Some(299) } => [("bascule:UpdateQuotas", "*")]),
     ]
 }

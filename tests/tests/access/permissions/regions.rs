@@ -11,11 +11,7 @@ const ACCEPTANCE: &str = "bascule:region-acceptance/eu-west-1";
 /// Builds the row of an operation, which needs the action of its own name.
 macro_rules! own {
     ($operation:ident, $on:expr, $request:expr) => {
-        row(
-            concat!("bascule.v1.RegionLinks/", stringify!($operation)),
-            &$request,
-            &[(concat!("bascule:", stringify!($operation)), $on)],
-        )
+        row(&$request, &[(concat!("bascule:", stringify!($operation)), $on)])
     };
 }
 

@@ -22,7 +22,6 @@ fn start(source: &str) -> v1::StartReplayRequest {
 pub fn rows() -> Vec<Row> {
     vec![
         row(
-            "bascule.v1.Replays/StartReplay",
             &start(ARCHIVE),
             &[
                 (START, REPLAY),
@@ -33,41 +32,17 @@ pub fn rows() -> Vec<Row> {
             ],
         )
         .then_refused("RESOURCE_NOT_FOUND"),
-        row(
-            "bascule.v1.Replays/StartReplay",
-            &start(BUS),
-            &[(START, REPLAY), (START, BUS), ("bascule:RedriveDeadLetters", BUS)],
-        ),
-        row("bascule.v1.Replays/ListReplays", &v1::ListReplaysRequest::default(), &[("events:ListReplays", "*")]),
-        row(
-            "bascule.v1.Replays/DescribeReplay",
-            &v1::DescribeReplayRequest { name: text("again"), ..Default::default() },
-            &[("events:DescribeReplay", REPLAY)],
-        )
-        .then_refused("RESOURCE_NOT_FOUND"),
-        row(
-            "bascule.v1.Replays/PauseReplay",
-            &v1::PauseReplayRequest { name: text("again"), ..Default::default() },
-            &[("bascule:PauseReplay", REPLAY)],
-        )
-        .then_refused("RESOURCE_NOT_FOUND"),
-        row(
-            "bascule.v1.Replays/ResumeReplay",
-            &v1::ResumeReplayRequest { name: text("again"), ..Default::default() },
-            &[("bascule:ResumeReplay", REPLAY)],
-        )
-        .then_refused("RESOURCE_NOT_FOUND"),
-        row(
-            "bascule.v1.Replays/CancelReplay",
-            &v1::CancelReplayRequest { name: text("again"), ..Default::default() },
-            &[("events:CancelReplay", REPLAY)],
-        )
-        .then_refused("RESOURCE_NOT_FOUND"),
-        row(
-            "bascule.v1.Replays/DeleteReplay",
-            &v1::DeleteReplayRequest { name: text("again"), ..Default::default() },
-            &[("bascule:DeleteReplay", REPLAY)],
-        )
-        .then_refused("RESOURCE_NOT_FOUND"),
+        row(&start(BUS), &[(START, REPLAY), (START, BUS), ("bascule:RedriveDeadLetters", BUS)]),
+        row!(ListReplays {} => [("events:ListReplays", "*")]),
+        row!(DescribeReplay { name: text("again") } => [("events:DescribeReplay", REPLAY)])
+            .then_refused("RESOURCE_NOT_FOUND"),
+        row!(PauseReplay { name: text("again") } => [("bascule:PauseReplay", REPLAY)])
+            .then_refused("RESOURCE_NOT_FOUND"),
+        row!(ResumeReplay { name: text("again") } => [("bascule:ResumeReplay", REPLAY)])
+            .then_refused("RESOURCE_NOT_FOUND"),
+        row!(CancelReplay { name: text("again") } => [("events:CancelReplay", REPLAY)])
+            .then_refused("RESOURCE_NOT_FOUND"),
+        row!(DeleteReplay { name: text("again") } => [("bascule:DeleteReplay", REPLAY)])
+            .then_refused("RESOURCE_NOT_FOUND"),
     ]
 }

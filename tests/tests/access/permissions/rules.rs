@@ -2,15 +2,11 @@
 
 use anyhow::ensure;
 use bascule_api::admin::v1::{
-    CheckTargetHealthRequest, DescribeDeliveryRequest, ListDeadLettersRequest, ListRecordedDeliveriesRequest,
-    PauseTargetRequest, ResendEventRequest, ResumeTargetRequest, TestTargetRequest,
+    CheckTargetHealthRequest, PauseTargetRequest, ResendEventRequest, ResumeTargetRequest, TestTargetRequest,
 };
 use bascule_api::v1::{
-    DeadLetterConfig, DeleteRuleRequest, DescribeRuleRequest, DisableRuleRequest, EnableRuleRequest,
-    GetMetricDataRequest, ListMetricsRequest, ListRuleNamesByTargetRequest, ListRulesRequest,
-    ListTagsForResourceRequest, ListTargetsByRuleRequest, PutRuleRequest, PutTargetsRequest, PutTargetsResponse,
-    RemoveTargetsRequest, RemoveTargetsResponse, TagResourceRequest, Target, TestEventPatternRequest,
-    TryPatternRequest, UntagResourceRequest,
+    DeadLetterConfig, GetMetricDataRequest, PutRuleRequest, PutTargetsRequest, PutTargetsResponse,
+    RemoveTargetsResponse, Target,
 };
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, target};
@@ -60,48 +56,24 @@ fn create_rows() -> Vec<Row> {
     };
     let on_default = PutRuleRequest { name: text("plain"), event_bus_name: String::new(), ..rule("") };
     vec![
-        row("bascule.v1.Rules/PutRule", &on_default, &[("events:PutRule", "events:rule/plain")]),
-        row("bascule.v1.Rules/PutRule", &rule(ROLE), &[("events:PutRule", RULE), ("iam:PassRole", ROLE)]),
-        row(
-            "bascule.v1.Rules/DescribeRule",
-            &DescribeRuleRequest { name: name(), event_bus_name: event_bus_name(), ..DescribeRuleRequest::default() },
-            &[("events:DescribeRule", RULE)],
-        ),
-        row(
-            "bascule.v1.Rules/ListRules",
-            &ListRulesRequest { event_bus_name: event_bus_name(), ..ListRulesRequest::default() },
-            &[("events:ListRules", RULES)],
-        ),
-        row(
-            "bascule.v1.Rules/DisableRule",
-            &DisableRuleRequest { name: name(), event_bus_name: event_bus_name(), ..DisableRuleRequest::default() },
-            &[("events:DisableRule", RULE)],
-        ),
-        row(
-            "bascule.v1.Rules/EnableRule",
-            &EnableRuleRequest { name: name(), event_bus_name: event_bus_name(), ..EnableRuleRequest::default() },
-            &[("events:EnableRule", RULE)],
-        ),
-        row(
-            "bascule.v1.Rules/TestEventPattern",
-            &TestEventPatternRequest { event_pattern: text(PATTERN), event: text(EVENT) },
-            &[("events:TestEventPattern", "*")],
-        ),
+        row(&on_default, &[("events:PutRule", "events:rule/plain")]),
+        row(&rule(ROLE), &[("events:PutRule", RULE), ("iam:PassRole", ROLE)]),
+        row!(DescribeRule { name: name(), event_bus_name: event_bus_name() } => [("events:DescribeRule", RULE)]),
+        row!(ListRules { event_bus_name: event_bus_name() } => [("events:ListRules", RULES)]),
+        row!(DisableRule { name: name(), event_bus_name: event_bus_name() } => [("events:DisableRule", RULE)]),
+        row!(EnableRule { name: name(), event_bus_name: event_bus_name() } => [("events:EnableRule", RULE)]),
+        row!(TestEventPattern { event_pattern: text(PATTERN), event: text(EVENT) } => [
+            ("events:TestEventPattern", "*"),
+        ]),
     ]
 }
 
 fn trial() -> Row {
     let (event_pattern, event_bus_name) = (text(PATTERN), text("orders"));
-    row(
-        "bascule.v1.Rules/TryPattern",
-        &TryPatternRequest { event_pattern, event_bus_name, rule: text("ship"), ..Default::default() },
-        &[
-            ("events:TestEventPattern", "*"),
-            ("bascule:ReadEventHistory", BUS),
-            ("bascule:GetEvent", BUS),
-            ("events:DescribeRule", RULE),
-        ],
-    )
+    row!(TryPattern { event_pattern, event_bus_name, rule: text("ship") } => [
+        ("events:TestEventPattern", "*"), ("bascule:ReadEventHistory", BUS), ("bascule:GetEvent", BUS),
+        ("events:DescribeRule", RULE),
+    ])
 }
 
 const EVENT: &str = r#"{"id":"1","detail-type":"t","source":"shop","account":"000000000000","time":"2026-01-01T00:00:00Z","region":"us-east-1","resources":[],"detail":{}}"#;
@@ -124,7 +96,6 @@ fn targets() -> Vec<Row> {
     };
     vec![
         row(
-            "bascule.v1.Targets/PutTargets",
             &put(Target { dead_letter_config: letters.clone(), ..inbox() }),
             // A target without a role uses the rule's role.
             &[
@@ -136,19 +107,16 @@ fn targets() -> Vec<Row> {
         )
         .good(all_put),
         row(
-            "bascule.v1.Targets/PutTargets",
             &put(Target { role_arn: full(ROLE), dead_letter_config: letters, ..inbox() }),
             &[("events:PutTargets", RULE), ("iam:PassRole", ROLE), ("sqs:SendMessage", LETTERS)],
         )
         .good(all_put),
         row(
-            "bascule.v1.Targets/PutTargets",
             &put(Target { role_arn: full(ROLE), ..target("bus", &full("events:event-bus/default")) }),
             &[("events:PutTargets", RULE), ("iam:PassRole", ROLE)],
         )
         .good(all_put),
         row(
-            "bascule.v1.Targets/PutTargets",
             &put(target("hook", &full("events:api-destination/nowhere"))),
             &[
                 ("events:PutTargets", RULE),
@@ -163,55 +131,29 @@ fn targets() -> Vec<Row> {
 fn seen() -> Vec<Row> {
     let (rule, event_bus_name) = (|| text("ship"), || text("orders"));
     vec![
-        row(
-            "bascule.v1.Targets/ListTargetsByRule",
-            &ListTargetsByRuleRequest {
-                rule: rule(),
-                event_bus_name: event_bus_name(),
-                ..ListTargetsByRuleRequest::default()
-            },
-            &[("events:ListTargetsByRule", RULE)],
-        ),
-        row(
-            "bascule.v1.Targets/ListRuleNamesByTarget",
-            &ListRuleNamesByTargetRequest {
-                target_arn: full(INBOX),
-                event_bus_name: event_bus_name(),
-                ..ListRuleNamesByTargetRequest::default()
-            },
-            &[("events:ListRuleNamesByTarget", RULES)],
-        ),
-        row(
-            "bascule.admin.v1.Deliveries/DescribeDelivery",
-            &DescribeDeliveryRequest {
-                rule: rule(),
-                event_bus_name: event_bus_name(),
-                ..DescribeDeliveryRequest::default()
-            },
-            &[("bascule:DescribeDelivery", RULE)],
-        ),
-        row(
-            "bascule.admin.v1.Deliveries/ListRecordedDeliveries",
-            &ListRecordedDeliveriesRequest { event_bus_name: event_bus_name(), ..Default::default() },
-            &[("bascule:TailEvents", BUS)],
-        )
-        .then_refused("VALIDATION_FAILED"),
-        row(
-            "bascule.admin.v1.DeadLetters/ListDeadLetters",
-            &ListDeadLettersRequest { event_bus_name: event_bus_name(), ..ListDeadLettersRequest::default() },
-            &[("bascule:ListDeadLetters", BUS)],
-        ),
+        row!(ListTargetsByRule { rule: rule(), event_bus_name: event_bus_name() } => [
+            ("events:ListTargetsByRule", RULE),
+        ]),
+        row!(ListRuleNamesByTarget { target_arn: full(INBOX), event_bus_name: event_bus_name() } => [
+            ("events:ListRuleNamesByTarget", RULES),
+        ]),
+        row!(DescribeDelivery { rule: rule(), event_bus_name: event_bus_name() } => [
+            ("bascule:DescribeDelivery", RULE),
+        ]),
+        row!(ListRecordedDeliveries { event_bus_name: event_bus_name() } => [("bascule:TailEvents", BUS)])
+            .then_refused("VALIDATION_FAILED"),
+        row!(ListDeadLetters { event_bus_name: event_bus_name() } => [("bascule:ListDeadLetters", BUS)]),
     ]
 }
 
 fn metrics() -> Vec<Row> {
     let get = |bus: &str, rule: &str, resource: &str| {
         let request = GetMetricDataRequest { event_bus_name: text(bus), rule: text(rule), ..Default::default() };
-        row("bascule.v1.Metrics/GetMetricData", &request, &[("bascule:GetMetricData", resource)])
+        row(&request, &[("bascule:GetMetricData", resource)])
     };
-    let list = row("bascule.v1.Metrics/ListMetrics", &ListMetricsRequest::default(), &[("bascule:ListMetrics", "*")]);
+    let list = row!(ListMetrics {} => [("bascule:ListMetrics", "*")]);
     let of_queue = GetMetricDataRequest { queue_name: text("inbox"), ..Default::default() };
-    let of_queue = row("bascule.v1.Metrics/GetMetricData", &of_queue, &[("bascule:GetMetricData", INBOX)]);
+    let of_queue = row(&of_queue, &[("bascule:GetMetricData", INBOX)]);
     vec![list, get("", "", "*"), of_queue, get("orders", "", BUS), get("orders", "ship", RULE)]
 }
 
@@ -225,25 +167,12 @@ fn controls() -> Vec<Row> {
         ResendEventRequest { event_id: text("11111111-1111-4111-8111-111111111111"), ..of!(ResendEventRequest, "t") };
     let health = CheckTargetHealthRequest { event_bus_name: text("orders"), rule: text("ship"), target_id: text("t") };
     vec![
-        row(
-            "bascule.admin.v1.TargetControls/PauseTarget",
-            &of!(PauseTargetRequest, "t"),
-            &[("bascule:PauseTarget", RULE)],
-        ),
-        row(
-            "bascule.admin.v1.TargetControls/ResumeTarget",
-            &of!(ResumeTargetRequest, "t"),
-            &[("bascule:ResumeTarget", RULE)],
-        ),
-        row("bascule.admin.v1.TargetControls/CheckTargetHealth", &health, &[("bascule:CheckTargetHealth", RULE)]),
+        row(&of!(PauseTargetRequest, "t"), &[("bascule:PauseTarget", RULE)]),
+        row(&of!(ResumeTargetRequest, "t"), &[("bascule:ResumeTarget", RULE)]),
+        row(&health, &[("bascule:CheckTargetHealth", RULE)]),
         // A test needs the rights that putting the target needs, except for its dead-letter queue.
+        row(&of!(TestTargetRequest, "t"), &[("bascule:TestTarget", RULE), ("iam:PassRole", ROLE)]),
         row(
-            "bascule.admin.v1.TargetControls/TestTarget",
-            &of!(TestTargetRequest, "t"),
-            &[("bascule:TestTarget", RULE), ("iam:PassRole", ROLE)],
-        ),
-        row(
-            "bascule.admin.v1.TargetControls/TestTarget",
             &of!(TestTargetRequest, "hook"),
             &[
                 ("bascule:TestTarget", RULE),
@@ -251,41 +180,21 @@ fn controls() -> Vec<Row> {
                 ("iam:PassRole", ROLE),
             ],
         ),
-        row(
-            "bascule.admin.v1.TargetControls/ResendEvent",
-            &resend,
-            &[("bascule:ResendEvent", RULE), ("bascule:ListDeadLetters", BUS)],
-        )
-        .then_refused("RESOURCE_NOT_FOUND"),
+        row(&resend, &[("bascule:ResendEvent", RULE), ("bascule:ListDeadLetters", BUS)])
+            .then_refused("RESOURCE_NOT_FOUND"),
     ]
 }
 
 fn tags() -> Vec<Row> {
     let each = [BUS, RULE].into_iter().map(|on| {
         [
-            row(
-                "bascule.v1.Tags/TagResource",
-                &TagResourceRequest {
-                    resource_arn: full(on),
-                    tags: [(text("team"), text("night"))].into(),
-                    ..TagResourceRequest::default()
-                },
-                &[("events:TagResource", on)],
-            ),
-            row(
-                "bascule.v1.Tags/ListTagsForResource",
-                &ListTagsForResourceRequest { resource_arn: full(on), ..ListTagsForResourceRequest::default() },
-                &[("events:ListTagsForResource", on)],
-            ),
-            row(
-                "bascule.v1.Tags/UntagResource",
-                &UntagResourceRequest {
-                    resource_arn: full(on),
-                    tag_keys: vec![text("team")],
-                    ..UntagResourceRequest::default()
-                },
-                &[("events:UntagResource", on)],
-            ),
+            row!(TagResource { resource_arn: full(on), tags: [(text("team"), text("night"))].into() } => [
+                ("events:TagResource", on),
+            ]),
+            row!(ListTagsForResource { resource_arn: full(on) } => [("events:ListTagsForResource", on)]),
+            row!(UntagResource { resource_arn: full(on), tag_keys: vec![text("team")] } => [
+                ("events:UntagResource", on),
+            ]),
         ]
     });
     each.flatten().collect()
@@ -293,25 +202,14 @@ fn tags() -> Vec<Row> {
 
 fn gone() -> Vec<Row> {
     vec![
-        row(
-            "bascule.v1.Targets/RemoveTargets",
-            &RemoveTargetsRequest {
-                rule: text("ship"),
-                event_bus_name: text("orders"),
-                ids: vec![text("t"), text("bus"), text("hook")],
-                ..RemoveTargetsRequest::default()
-            },
-            &[("events:RemoveTargets", RULE)],
-        )
+        row!(RemoveTargets {
+            rule: text("ship"), event_bus_name: text("orders"), ids: vec![text("t"), text("bus"), text("hook")],
+        } => [("events:RemoveTargets", RULE)])
         .good(|answer| {
             let answer = RemoveTargetsResponse::decode(answer.clone())?;
             ensure!(answer.failed_entry_count == 0, "{answer:?}");
             Ok(())
         }),
-        row(
-            "bascule.v1.Rules/DeleteRule",
-            &DeleteRuleRequest { name: text("ship"), event_bus_name: text("orders"), ..DeleteRuleRequest::default() },
-            &[("events:DeleteRule", RULE)],
-        ),
+        row!(DeleteRule { name: text("ship"), event_bus_name: text("orders") } => [("events:DeleteRule", RULE)]),
     ]
 }

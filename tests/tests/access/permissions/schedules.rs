@@ -52,36 +52,14 @@ fn schedule_rows() -> Vec<Row> {
     };
     let universal = target(text("arn:aws:scheduler:::aws-sdk:lambda:invoke"), r#"{"FunctionName":"other"}"#);
     vec![
-        row(
-            "bascule.v1.Schedules/CreateSchedule",
-            &create,
-            &[("scheduler:CreateSchedule", SCHEDULE), PASS, CONNECTION],
-        ),
-        row(
-            "bascule.v1.Schedules/UpdateSchedule",
-            &update(target(full("sqs:inbox"), "")),
-            &[("scheduler:UpdateSchedule", SCHEDULE), PASS],
-        ),
-        row(
-            "bascule.v1.Schedules/UpdateSchedule",
-            &update(universal),
-            &[("scheduler:UpdateSchedule", SCHEDULE), PASS, CONNECTION],
-        ),
-        row(
-            "bascule.v1.Schedules/DescribeSchedule",
-            &v1::DescribeScheduleRequest { name: name(), group_name: group_name(), allow_stale: false },
-            &[("scheduler:GetSchedule", SCHEDULE)],
-        ),
-        row(
-            "bascule.v1.Schedules/ListSchedules",
-            &v1::ListSchedulesRequest::default(),
-            &[("scheduler:ListSchedules", "*")],
-        ),
-        row(
-            "bascule.v1.Schedules/DeleteSchedule",
-            &v1::DeleteScheduleRequest { name: name(), group_name: group_name(), ..Default::default() },
-            &[("scheduler:DeleteSchedule", SCHEDULE)],
-        ),
+        row(&create, &[("scheduler:CreateSchedule", SCHEDULE), PASS, CONNECTION]),
+        row(&update(target(full("sqs:inbox"), "")), &[("scheduler:UpdateSchedule", SCHEDULE), PASS]),
+        row(&update(universal), &[("scheduler:UpdateSchedule", SCHEDULE), PASS, CONNECTION]),
+        row!(DescribeSchedule { name: name(), group_name: group_name(), allow_stale: false } => [
+            ("scheduler:GetSchedule", SCHEDULE),
+        ]),
+        row!(ListSchedules {} => [("scheduler:ListSchedules", "*")]),
+        row!(DeleteSchedule { name: name(), group_name: group_name() } => [("scheduler:DeleteSchedule", SCHEDULE)]),
     ]
 }
 
@@ -89,32 +67,18 @@ fn schedule_rows() -> Vec<Row> {
 pub fn rows() -> Vec<Row> {
     let (name, tags) = (|| text("g"), || [(text("team"), text("shop"))].into());
     let mut rows = vec![
-        row(
-            "bascule.v1.Schedules/CreateScheduleGroup",
-            &v1::CreateScheduleGroupRequest { name: name(), tags: tags(), ..Default::default() },
-            &[("scheduler:CreateScheduleGroup", GROUP), ("scheduler:TagResource", GROUP)],
-        ),
-        row(
-            "bascule.v1.Schedules/DescribeScheduleGroup",
-            &v1::DescribeScheduleGroupRequest { name: name(), allow_stale: false },
-            &[("scheduler:GetScheduleGroup", GROUP)],
-        ),
-        row(
-            "bascule.v1.Schedules/UpdateScheduleGroup",
-            &v1::UpdateScheduleGroupRequest { name: name(), description: Some(text("d")), ..Default::default() },
-            &[("bascule:UpdateScheduleGroup", GROUP)],
-        ),
-        row(
-            "bascule.v1.Schedules/ListScheduleGroups",
-            &v1::ListScheduleGroupsRequest::default(),
-            &[("scheduler:ListScheduleGroups", "*")],
-        ),
+        row!(CreateScheduleGroup { name: name(), tags: tags() } => [
+            ("scheduler:CreateScheduleGroup", GROUP), ("scheduler:TagResource", GROUP),
+        ]),
+        row!(DescribeScheduleGroup { name: name(), allow_stale: false } => [("scheduler:GetScheduleGroup", GROUP)]),
+        row!(UpdateScheduleGroup { name: name(), description: Some(text("d")) } => [
+            ("bascule:UpdateScheduleGroup", GROUP),
+        ]),
+        row!(ListScheduleGroups {} => [("scheduler:ListScheduleGroups", "*")]),
     ];
     rows.extend(schedule_rows());
-    rows.push(row(
-        "bascule.v1.Schedules/DeleteScheduleGroup",
-        &v1::DeleteScheduleGroupRequest { name: name(), ..Default::default() },
-        &[("scheduler:DeleteScheduleGroup", GROUP), ("scheduler:DeleteSchedule", "scheduler:schedule/g/*")],
-    ));
+    rows.push(row!(DeleteScheduleGroup { name: name() } => [
+        ("scheduler:DeleteScheduleGroup", GROUP), ("scheduler:DeleteSchedule", "scheduler:schedule/g/*"),
+    ]));
     rows
 }

@@ -10,12 +10,8 @@ const ALL_SCHEMAS: &str = "schemas:schema/shop/*";
 
 /// Builds a row from the name of its operation, the fields of its request, and its permissions.
 macro_rules! rows {
-    ($($name:ident $request:ident { $($field:ident: $value:expr),* } $asks:expr;)+) => {
-        vec![$(row(
-            concat!("bascule.v1.Schemas/", stringify!($name)),
-            &v1::$request { $($field: $value.into(),)* ..Default::default() },
-            &$asks,
-        )),+]
+    ($($operation:ident { $($field:ident: $value:expr),* } $asks:expr;)+) => {
+        vec![$(row!($operation { $($field: $value.into()),* } => $asks)),+]
     };
 }
 
@@ -30,33 +26,29 @@ pub fn rows() -> Vec<Row> {
     let (arn, tags) = (|| full(REGISTRY), || [(text("a"), text("b"))]);
     let (put, delete) = ("schemas:PutResourcePolicy", "schemas:DeleteResourcePolicy");
     let mut rows = rows! {
-        CreateRegistry CreateRegistryRequest { name: "shop", policy: policy(), tags: tags() }
+        CreateRegistry { name: "shop", policy: policy(), tags: tags() }
             [("schemas:CreateRegistry", REGISTRY), ("schemas:TagResource", REGISTRY), (put, REGISTRY)];
-        DescribeRegistry DescribeRegistryRequest { name: arn() } [("schemas:DescribeRegistry", REGISTRY)];
-        UpdateRegistry UpdateRegistryRequest { name: "shop", policy: text("") }
-            [("schemas:UpdateRegistry", REGISTRY), (delete, REGISTRY)];
-        ListRegistries ListRegistriesRequest { name_prefix: "s" } [("schemas:ListRegistries", "schemas:registry/*")];
-        PutRegistryPolicy PutRegistryPolicyRequest { name: "shop", policy: policy() } [(put, REGISTRY)];
-        GetRegistryPolicy GetRegistryPolicyRequest { name: "shop" } [("schemas:GetResourcePolicy", REGISTRY)];
-        DeleteRegistryPolicy DeleteRegistryPolicyRequest { name: "shop" } [(delete, REGISTRY)];
-        CreateSchema CreateSchemaRequest {
+        DescribeRegistry { name: arn() } [("schemas:DescribeRegistry", REGISTRY)];
+        UpdateRegistry { name: "shop", policy: text("") } [("schemas:UpdateRegistry", REGISTRY), (delete, REGISTRY)];
+        ListRegistries { name_prefix: "s" } [("schemas:ListRegistries", "schemas:registry/*")];
+        PutRegistryPolicy { name: "shop", policy: policy() } [(put, REGISTRY)];
+        GetRegistryPolicy { name: "shop" } [("schemas:GetResourcePolicy", REGISTRY)];
+        DeleteRegistryPolicy { name: "shop" } [(delete, REGISTRY)];
+        CreateSchema {
             registry_name: arn(), name: "Order", r#type: v1::SchemaType::JsonSchemaDraft4, content: "{}"
         } [("schemas:CreateSchema", SCHEMA)];
-        UpdateSchema UpdateSchemaRequest { registry_name: "shop", name: "Order", content: text("{ }") }
-            [("schemas:UpdateSchema", SCHEMA)];
-        DescribeSchema DescribeSchemaRequest { registry_name: arn(), name: "Order" } [("schemas:DescribeSchema", SCHEMA)];
-        CheckEvent CheckEventRequest { registry_name: "shop", name: "Order", detail: "{}" }
-            [("schemas:DescribeSchema", SCHEMA)];
-        ListSchemas ListSchemasRequest { registry_name: arn() } [("schemas:ListSchemas", ALL_SCHEMAS)];
-        SearchSchemas SearchSchemasRequest { registry_name: "shop", keywords: "a" } [("schemas:SearchSchemas", ALL_SCHEMAS)];
-        ListSchemaVersions ListSchemaVersionsRequest { registry_name: "shop", name: "Order" }
-            [("schemas:ListSchemaVersions", SCHEMA)];
-        DeleteSchemaVersion DeleteSchemaVersionRequest { registry_name: "shop", name: "Order", schema_version: 1_u32 }
+        UpdateSchema { registry_name: "shop", name: "Order", content: text("{ }") } [("schemas:UpdateSchema", SCHEMA)];
+        DescribeSchema { registry_name: arn(), name: "Order" } [("schemas:DescribeSchema", SCHEMA)];
+        CheckEvent { registry_name: "shop", name: "Order", detail: "{}" } [("schemas:DescribeSchema", SCHEMA)];
+        ListSchemas { registry_name: arn() } [("schemas:ListSchemas", ALL_SCHEMAS)];
+        SearchSchemas { registry_name: "shop", keywords: "a" } [("schemas:SearchSchemas", ALL_SCHEMAS)];
+        ListSchemaVersions { registry_name: "shop", name: "Order" } [("schemas:ListSchemaVersions", SCHEMA)];
+        DeleteSchemaVersion { registry_name: "shop", name: "Order", schema_version: 1_u32 }
             [("schemas:DeleteSchemaVersion", SCHEMA)];
-        DeleteSchema DeleteSchemaRequest { registry_name: "shop", name: "Order" } [("schemas:DeleteSchema", SCHEMA)];
-        DeleteRegistry DeleteRegistryRequest { name: "shop" } [("schemas:DeleteRegistry", REGISTRY)];
+        DeleteSchema { registry_name: "shop", name: "Order" } [("schemas:DeleteSchema", SCHEMA)];
+        DeleteRegistry { name: "shop" } [("schemas:DeleteRegistry", REGISTRY)];
     };
     let tag = v1::TagResourceRequest { resource_arn: arn(), tags: tags().into(), ..Default::default() };
-    rows.insert(1, row("bascule.v1.Tags/TagResource", &tag, &[("schemas:TagResource", REGISTRY)]));
+    rows.insert(1, row(&tag, &[("schemas:TagResource", REGISTRY)]));
     rows
 }

@@ -3,9 +3,8 @@
 
 use anyhow::ensure;
 use bascule_api::iam::v1::{
-    AssumeRoleRequest, AssumeRoleResponse, CheckPolicyRequest, DescribeAccountSettingsRequest, FindingType,
-    ListAccessRequest, ListFindingsRequest, ListUnusedAccessRequest, SimulatePrincipalPolicyRequest, TryPolicyRequest,
-    UpdateAccountSettingsRequest,
+    AssumeRoleRequest, AssumeRoleResponse, CheckPolicyRequest, FindingType, ListAccessRequest, ListFindingsRequest,
+    ListUnusedAccessRequest, SimulatePrincipalPolicyRequest, TryPolicyRequest, UpdateAccountSettingsRequest,
 };
 use bascule_tests::Outcome;
 use bascule_tests::client::Client;
@@ -52,9 +51,7 @@ fn assumed() -> Vec<Row> {
         ensure!(answer.assumed_role_arn == arn && !answer.session_token.is_empty(), "{}", answer.assumed_role_arn);
         Ok(())
     };
-    let rows = each
-        .into_iter()
-        .map(|(request, asks)| row("bascule.iam.v1.Sessions/AssumeRole", &request, &asks).good(is_session));
+    let rows = each.into_iter().map(|(request, asks)| row(&request, &asks).good(is_session));
     rows.collect()
 }
 
@@ -65,8 +62,7 @@ fn asked() -> Vec<Row> {
             action_names: vec![text("events:PutEvents")],
             ..SimulatePrincipalPolicyRequest::default()
         };
-        let method = "bascule.iam.v1.Authorization/SimulatePrincipalPolicy";
-        row(method, &request, &[("iam:SimulatePrincipalPolicy", who)])
+        row(&request, &[("iam:SimulatePrincipalPolicy", who)])
     });
     simulated.chain(analysis()).collect()
 }
@@ -87,20 +83,15 @@ fn analysis() -> Vec<Row> {
     let check = CheckPolicyRequest { document, kind: text("identity"), ..Default::default() };
     let update = UpdateAccountSettingsRequest { block_public_access: Some(false), ..Default::default() };
     vec![
-        row("bascule.iam.v1.Analysis/ListAccess", &access, &[("bascule:AnalyzeAccess", "*")]),
-        row("bascule.iam.v1.Analysis/ListFindings", &findings, &[("bascule:AnalyzeAccess", "*")]),
-        row("bascule.iam.v1.Analysis/ListUnusedAccess", &unused, &[("bascule:ListUnusedAccess", "*")]),
-        row("bascule.iam.v1.Analysis/CheckPolicy", &check, &[("bascule:AnalyzeAccess", "*")]),
+        row(&access, &[("bascule:AnalyzeAccess", "*")]),
+        row(&findings, &[("bascule:AnalyzeAccess", "*")]),
+        row(&unused, &[("bascule:ListUnusedAccess", "*")]),
+        row(&check, &[("bascule:AnalyzeAccess", "*")]),
         row(
-            "bascule.iam.v1.Analysis/TryPolicy",
             &trial,
             &[("bascule:AnalyzeAccess", "*"), ("cloudtrail:LookupEvents", "*"), ("bascule:ReadAuditData", "*")],
         ),
-        row(
-            "bascule.iam.v1.Analysis/DescribeAccountSettings",
-            &DescribeAccountSettingsRequest::default(),
-            &[("bascule:DescribeAccountSettings", "*")],
-        ),
-        row("bascule.iam.v1.Analysis/UpdateAccountSettings", &update, &[("bascule:UpdateAccountSettings", "*")]),
+        row!(DescribeAccountSettings {} => [("bascule:DescribeAccountSettings", "*")]),
+        row(&update, &[("bascule:UpdateAccountSettings", "*")]),
     ]
 }

@@ -1,10 +1,7 @@
 //! Permission test rows for organizational units.
 
 use anyhow::Context as _;
-use bascule_api::iam::v1::{
-    CreateOrganizationalUnitRequest, DeleteOrganizationalUnitRequest, DescribeOrganizationRequest,
-    ListOrganizationalUnitsRequest, UpdateOrganizationalUnitRequest,
-};
+use bascule_api::iam::v1::{CreateOrganizationalUnitRequest, DescribeOrganizationRequest};
 use bascule_tests::Outcome;
 use bascule_tests::client::Client;
 
@@ -51,45 +48,20 @@ pub async fn set_up(operator: &Client) -> Outcome<Tree> {
 /// Rows that create the unit `second` and rename the first.
 pub fn create_rows(tree: &Tree) -> Vec<Row> {
     vec![
-        row(
-            "bascule.iam.v1.Organizations/DescribeOrganization",
-            &DescribeOrganizationRequest::default(),
-            &[("organizations:DescribeOrganization", "*")],
-        ),
-        row(
-            "bascule.iam.v1.Organizations/CreateOrganizationalUnit",
-            &CreateOrganizationalUnitRequest {
-                parent_id: tree.root.clone(),
-                name: text("second"),
-                ..CreateOrganizationalUnitRequest::default()
-            },
-            &[("organizations:CreateOrganizationalUnit", &tree.at_root())],
-        ),
-        row(
-            "bascule.iam.v1.Organizations/UpdateOrganizationalUnit",
-            &UpdateOrganizationalUnitRequest {
-                organizational_unit_id: tree.unit.clone(),
-                name: text("third"),
-                ..UpdateOrganizationalUnitRequest::default()
-            },
-            &[("organizations:UpdateOrganizationalUnit", &tree.at_unit())],
-        ),
-        row(
-            "bascule.iam.v1.Organizations/ListOrganizationalUnits",
-            &ListOrganizationalUnitsRequest::default(),
-            &[("organizations:ListOrganizationalUnits", "*")],
-        ),
+        row!(DescribeOrganization {} => [("organizations:DescribeOrganization", "*")]),
+        row!(CreateOrganizationalUnit { parent_id: tree.root.clone(), name: text("second") } => [
+            ("organizations:CreateOrganizationalUnit", &tree.at_root()),
+        ]),
+        row!(UpdateOrganizationalUnit { organizational_unit_id: tree.unit.clone(), name: text("third") } => [
+            ("organizations:UpdateOrganizationalUnit", &tree.at_unit()),
+        ]),
+        row!(ListOrganizationalUnits {} => [("organizations:ListOrganizationalUnits", "*")]),
     ]
 }
 
 /// The row that deletes the first unit. Runs once the unit has no accounts.
 pub fn delete_rows(tree: &Tree) -> Vec<Row> {
-    vec![row(
-        "bascule.iam.v1.Organizations/DeleteOrganizationalUnit",
-        &DeleteOrganizationalUnitRequest {
-            organizational_unit_id: tree.unit.clone(),
-            ..DeleteOrganizationalUnitRequest::default()
-        },
-        &[("organizations:DeleteOrganizationalUnit", &tree.at_unit())],
-    )]
+    vec![row!(DeleteOrganizationalUnit { organizational_unit_id: tree.unit.clone() } => [
+        ("organizations:DeleteOrganizationalUnit", &tree.at_unit()),
+    ])]
 }

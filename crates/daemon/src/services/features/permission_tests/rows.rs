@@ -2,6 +2,16 @@
 //!
 //! The table with a row for every operation is in `tests/tests/access/permissions/`.
 
+/// Like [`row`], for the request of an operation with these fields.
+macro_rules! row {
+    ($operation:ident { $($field:ident $(: $value:expr)?),* $(,)? } => $asks:expr) => {{
+        #[allow(clippy::needless_update, reason = "some rows set every field")]
+        let request =
+            bascule_permissions::operation::requests::$operation { $($field $(: $value)?,)* ..Default::default() };
+        row(&request, &$asks)
+    }};
+}
+
 mod archives;
 mod encryption_keys;
 mod organizations;
@@ -13,12 +23,7 @@ use std::collections::BTreeMap;
 
 use bascule_api::v1::subscribe_request::Action;
 use bascule_api::v1::{
-    ChangeMessageVisibilityRequest, CreateApiDestinationRequest, CreateEventBusRequest, CreateQueueRequest,
-    DeadLetterConfig, DeleteQueuePolicyRequest, DescribeRuleRequest, DisableRuleRequest, EnableRuleRequest,
-    GetEventRequest, ListRuleNamesByTargetRequest, ListTagsForResourceRequest, PurgeQueueRequest, PutEventsRequest,
-    PutEventsRequestEntry, PutRuleRequest, PutTargetsRequest, RedrivePolicy, RemovePermissionRequest,
-    RemoveTargetsRequest, SubscribeRequest, SubscribeStart, TagResourceRequest, Target, UntagResourceRequest,
-    UpdateApiDestinationRequest, UpdateEventBusRequest,
+    DeadLetterConfig, ListTagsForResourceRequest, PutEventsRequestEntry, RedrivePolicy, SubscribeStart, Target,
 };
 use bascule_permissions::operation::Operation;
 use bascule_permissions::{Accesses, RequiresPermissions};
@@ -83,13 +88,9 @@ fn events_and_buses() -> Vec<Row> {
     let name = || text("orders");
     let bus = "events:event-bus/orders";
     vec![
-        row(
-            &PutEventsRequest {
-                entries: vec![entry("orders"), entry(""), entry(&full(bus))],
-                ..PutEventsRequest::default()
-            },
-            &[("events:PutEvents", bus), ("events:PutEvents", "events:event-bus/default"), ("events:PutEvents", bus)],
-        ),
+        row!(PutEvents { entries: vec![entry("orders"), entry(""), entry(&full(bus))] } => [
+            ("events:PutEvents", bus), ("events:PutEvents", "events:event-bus/default"), ("events:PutEvents", bus),
+        ]),
         row(&bascule_api::v1::StreamEventsRequest::default(), &[("events:PutEvents", "events:event-bus/default")]),
         row(
             &bascule_api::v1::ExplainEventRequest { event_bus_name: full(bus), ..Default::default() },
@@ -99,27 +100,15 @@ fn events_and_buses() -> Vec<Row> {
             &bascule_api::v1::SearchEventsRequest { event_bus_name: full(bus), ..Default::default() },
             &[("bascule:ReadEventHistory", bus)],
         ),
-        row(&GetEventRequest { event_bus_name: full(bus), ..GetEventRequest::default() }, &[("bascule:GetEvent", bus)]),
-        row(
-            &CreateEventBusRequest {
-                name: name(),
-                tags: [(text("stage"), text("prod"))].into(),
-                dead_letter_config: Some(DeadLetterConfig { arn: full("sqs:letters") }),
-                ..CreateEventBusRequest::default()
-            },
-            &[("events:CreateEventBus", bus), ("events:TagResource", bus), ("sqs:SendMessage", "sqs:letters")],
-        ),
-        row(
-            &UpdateEventBusRequest {
-                dead_letter_config: Some(DeadLetterConfig { arn: full("sqs:letters") }),
-                ..UpdateEventBusRequest::default()
-            },
-            &[("events:UpdateEventBus", "events:event-bus/default"), ("sqs:SendMessage", "sqs:letters")],
-        ),
-        row(
-            &RemovePermissionRequest { event_bus_name: full(bus), ..RemovePermissionRequest::default() },
-            &[("events:RemovePermission", bus)],
-        ),
+        row!(GetEvent { event_bus_name: full(bus) } => [("bascule:GetEvent", bus)]),
+        row!(CreateEventBus {
+            name: name(), tags: [(text("stage"), text("prod"))].into(),
+            dead_letter_config: Some(DeadLetterConfig { arn: full("sqs:letters") }),
+        } => [("events:CreateEventBus", bus), ("events:TagResource", bus), ("sqs:SendMessage", "sqs:letters")]),
+        row!(UpdateEventBus { dead_letter_config: Some(DeadLetterConfig { arn: full("sqs:letters") }) } => [
+            ("events:UpdateEventBus", "events:event-bus/default"), ("sqs:SendMessage", "sqs:letters"),
+        ]),
+        row!(RemovePermission { event_bus_name: full(bus) } => [("events:RemovePermission", bus)]),
     ]
 }
 
@@ -128,29 +117,15 @@ fn rules() -> Vec<Row> {
     let (on_bus, on_default) = ("events:rule/orders/ship", "events:rule/ship");
     let role = "iam:role/carry";
     vec![
-        row(
-            &PutRuleRequest {
-                name: name(),
-                event_bus_name: event_bus_name(),
-                role_arn: full(role),
-                tags: [(text("stage"), text("prod"))].into(),
-                ..PutRuleRequest::default()
-            },
-            &[("events:PutRule", on_bus), ("iam:PassRole", role), ("events:TagResource", on_bus)],
-        ),
-        row(
-            &DescribeRuleRequest { name: name(), event_bus_name: text("default"), ..DescribeRuleRequest::default() },
-            &[("events:DescribeRule", on_default)],
-        ),
-        row(&EnableRuleRequest { name: name(), ..EnableRuleRequest::default() }, &[("events:EnableRule", on_default)]),
-        row(
-            &DisableRuleRequest {
-                name: name(),
-                event_bus_name: full("events:event-bus/orders"),
-                ..DisableRuleRequest::default()
-            },
-            &[("events:DisableRule", on_bus)],
-        ),
+        row!(PutRule {
+            name: name(), event_bus_name: event_bus_name(), role_arn: full(role),
+            tags: [(text("stage"), text("prod"))].into(),
+        } => [("events:PutRule", on_bus), ("iam:PassRole", role), ("events:TagResource", on_bus)]),
+        row!(DescribeRule { name: name(), event_bus_name: text("default") } => [("events:DescribeRule", on_default)]),
+        row!(EnableRule { name: name() } => [("events:EnableRule", on_default)]),
+        row!(DisableRule { name: name(), event_bus_name: full("events:event-bus/orders") } => [
+            ("events:DisableRule", on_bus),
+        ]),
     ]
 }
 
@@ -175,32 +150,16 @@ fn targets() -> Vec<Row> {
         lent("arn:aws:sqs:us-east-1:999999999999:outbox"),
     ];
     vec![
-        row(
-            &PutTargetsRequest {
-                rule: rule(),
-                event_bus_name: event_bus_name(),
-                targets,
-                ..PutTargetsRequest::default()
-            },
-            &[
-                ("events:PutTargets", on_bus),
-                ("iam:PassRole", role),
-                ("iam:PassRole", other),
-                ("sqs:SendMessage", "sqs:letters"),
-                ("sqs:SendMessage", "sqs:outbox"),
-                ("events:PutEvents", "events:event-bus/b"),
-                ("events:InvokeApiDestination", "events:api-destination/crm"),
-                ("logs:PutLogEvents", "logs:log-group:/shop"),
-            ],
-        ),
-        row(
-            &RemoveTargetsRequest { rule: rule(), ..RemoveTargetsRequest::default() },
-            &[("events:RemoveTargets", on_default)],
-        ),
-        row(
-            &ListRuleNamesByTargetRequest { target_arn: full("sqs:inbox"), ..ListRuleNamesByTargetRequest::default() },
-            &[("events:ListRuleNamesByTarget", "events:rule/*")],
-        ),
+        row!(PutTargets { rule: rule(), event_bus_name: event_bus_name(), targets } => [
+            ("events:PutTargets", on_bus), ("iam:PassRole", role), ("iam:PassRole", other),
+            ("sqs:SendMessage", "sqs:letters"), ("sqs:SendMessage", "sqs:outbox"),
+            ("events:PutEvents", "events:event-bus/b"), ("events:InvokeApiDestination", "events:api-destination/crm"),
+            ("logs:PutLogEvents", "logs:log-group:/shop"),
+        ]),
+        row!(RemoveTargets { rule: rule() } => [("events:RemoveTargets", on_default)]),
+        row!(ListRuleNamesByTarget { target_arn: full("sqs:inbox") } => [
+            ("events:ListRuleNamesByTarget", "events:rule/*"),
+        ]),
     ]
 }
 
@@ -209,26 +168,13 @@ fn destinations_and_connections() -> Vec<Row> {
     let (destination, connection) = ("events:api-destination/crm", "events:connection/crm");
     let with_uuid = || full("events:connection/crm/8b1c6ee1-0000-4000-8000-9f1e7f2d3c4b");
     vec![
-        row(
-            &CreateApiDestinationRequest {
-                name: name(),
-                connection_arn: with_uuid(),
-                ..CreateApiDestinationRequest::default()
-            },
-            &[("events:CreateApiDestination", destination), ("events:CreateApiDestination", connection)],
-        ),
-        row(
-            &UpdateApiDestinationRequest {
-                name: name(),
-                connection_arn: Some(full(connection)),
-                ..UpdateApiDestinationRequest::default()
-            },
-            &[
-                ("events:UpdateApiDestination", destination),
-                ("events:UpdateApiDestination", connection),
-                ("events:CreateApiDestination", connection),
-            ],
-        ),
+        row!(CreateApiDestination { name: name(), connection_arn: with_uuid() } => [
+            ("events:CreateApiDestination", destination), ("events:CreateApiDestination", connection),
+        ]),
+        row!(UpdateApiDestination { name: name(), connection_arn: Some(full(connection)) } => [
+            ("events:UpdateApiDestination", destination), ("events:UpdateApiDestination", connection),
+            ("events:CreateApiDestination", connection),
+        ]),
     ]
 }
 
@@ -237,30 +183,14 @@ fn queues() -> Vec<Row> {
     let queue = "sqs:inbox";
     let start = SubscribeStart { queue_name: queue_name(), ..SubscribeStart::default() };
     vec![
-        row(
-            &CreateQueueRequest {
-                name: queue_name(),
-                redrive_policy: Some(RedrivePolicy {
-                    dead_letter_target_arn: full("sqs:letters"),
-                    max_receive_count: 3,
-                }),
-                ..CreateQueueRequest::default()
-            },
-            &[("sqs:CreateQueue", queue), ("sqs:SendMessage", "sqs:letters")],
-        ),
-        row(
-            &PurgeQueueRequest { queue_name: full(queue), ..PurgeQueueRequest::default() },
-            &[("sqs:PurgeQueue", queue)],
-        ),
-        row(
-            &DeleteQueuePolicyRequest { queue_name: full(queue), ..DeleteQueuePolicyRequest::default() },
-            &[("sqs:SetQueueAttributes", queue)],
-        ),
-        row(
-            &ChangeMessageVisibilityRequest { queue_name: full(queue), ..ChangeMessageVisibilityRequest::default() },
-            &[("sqs:ChangeMessageVisibility", queue)],
-        ),
-        row(&SubscribeRequest { action: Some(Action::Start(start)) }, &[("sqs:ReceiveMessage", queue)]),
+        row!(CreateQueue {
+            name: queue_name(),
+            redrive_policy: Some(RedrivePolicy { dead_letter_target_arn: full("sqs:letters"), max_receive_count: 3 }),
+        } => [("sqs:CreateQueue", queue), ("sqs:SendMessage", "sqs:letters")]),
+        row!(PurgeQueue { queue_name: full(queue) } => [("sqs:PurgeQueue", queue)]),
+        row!(DeleteQueuePolicy { queue_name: full(queue) } => [("sqs:SetQueueAttributes", queue)]),
+        row!(ChangeMessageVisibility { queue_name: full(queue) } => [("sqs:ChangeMessageVisibility", queue)]),
+        row!(Subscribe { action: Some(Action::Start(start)) } => [("sqs:ReceiveMessage", queue)]),
     ]
 }
 
@@ -279,22 +209,12 @@ fn tags_and_operators() -> Vec<Row> {
             &bascule_api::admin::v1::RedriveDeadLetterQueueRequest { queue_name: "q".to_owned(), ..Default::default() },
             &[("sqs:StartMessageMoveTask", "sqs:q"), ("sqs:ReceiveMessage", "sqs:q"), ("sqs:DeleteMessage", "sqs:q")],
         ),
-        row(
-            &TagResourceRequest {
-                resource_arn: full(bus),
-                tags: BTreeMap::from([(text("stage"), text("prod"))]),
-                ..TagResourceRequest::default()
-            },
-            &[("events:TagResource", bus)],
-        ),
-        row(
-            &UntagResourceRequest {
-                resource_arn: full(rule),
-                tag_keys: vec![text("stage")],
-                ..UntagResourceRequest::default()
-            },
-            &[("events:UntagResource", rule)],
-        ),
+        row!(TagResource { resource_arn: full(bus), tags: BTreeMap::from([(text("stage"), text("prod"))]) } => [
+            ("events:TagResource", bus),
+        ]),
+        row!(UntagResource { resource_arn: full(rule), tag_keys: vec![text("stage")] } => [
+            ("events:UntagResource", rule),
+        ]),
         row(
             // The default bus may be written out.
             &ListTagsForResourceRequest {
