@@ -229,7 +229,7 @@ async fn round(number: u32, world: &mut CrashEnv, setup: &CrashSetup, rng: &mut 
     setup.prepare()?;
     let source = plan.source.clone();
     let context = world.daemon.context()?;
-    let producers = Producers::start(context.clone(), plan);
+    let producers = Producers::start([context.clone()], plan);
     let consumer = Consumer::start(context, PULLED);
     pause(rng, 50, 2_500).await;
     if timing == DeletionTiming::Before {

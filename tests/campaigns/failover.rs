@@ -20,6 +20,7 @@ use crate::arguments::Arguments;
 use crate::campaign::{CampaignVerdict, PLANT, PLANTED_ENV};
 use crate::failover::cluster::LaunchOptions;
 use crate::failover::inject::InjectedLoss;
+use crate::failover::oracle::LANES;
 use crate::failover::page::{FaultRecord, Page};
 use crate::failover::plan::{Fault, Role};
 use crate::failover::status::{ObservedCluster, Victim};
@@ -254,7 +255,7 @@ impl Campaign {
             self.world.resume(drained).await.context("what was drained does not lead again")?;
         }
         let leads_ended = after.shard_terms_since(&self.status);
-        let repeats = self.world.oracle.repeats() - self.repeats_before;
+        let repeats = self.world.ledger.totals(&LANES).repeats - self.repeats_before;
         let mut strike = FaultRecord {
             fault,
             role,
@@ -302,28 +303,28 @@ impl Campaign {
             Ok(wrong) => wrong,
             Err(error) => vec![format!("{error:#}")],
         };
-        let (oracle, writes) = (&self.world.oracle, self.world.recorder.writes().count);
+        let (ledger, writes) = (&self.world.ledger, self.world.recorder.writes().count);
         say(&format!(
             "account after {} ms: {} acknowledged, {} missing, {} unknown, {} repeats, {writes} control writes: {}",
             began.elapsed().as_millis(),
-            oracle.acknowledgements(),
-            oracle.missing(u64::MAX),
-            oracle.unknown(),
-            oracle.repeats(),
+            ledger.acknowledged(),
+            ledger.absent(u64::MAX).count() as u64,
+            ledger.totals(&LANES).unknown,
+            ledger.totals(&LANES).repeats,
             if wrong.is_empty() { "in order" } else { "NOT IN ORDER" },
         ));
         wrong
     }
 
     fn figures(&self) -> Vec<(String, u64)> {
-        let (oracle, recorder) = (&self.world.oracle, &self.world.recorder);
+        let (ledger, recorder) = (&self.world.ledger, &self.world.recorder);
         let mut figures = vec![
-            ("events acknowledged".to_owned(), oracle.acknowledgements()),
-            ("acknowledged events missing".to_owned(), oracle.missing(u64::MAX)),
-            ("events arrived".to_owned(), oracle.arrivals()),
-            ("deliveries repeated".to_owned(), oracle.repeats()),
-            ("puts of unknown outcome".to_owned(), oracle.unknown()),
-            ("of those arrived".to_owned(), oracle.unknown_arrived()),
+            ("events acknowledged".to_owned(), ledger.acknowledged()),
+            ("acknowledged events missing".to_owned(), ledger.absent(u64::MAX).count() as u64),
+            ("events arrived".to_owned(), ledger.totals(&LANES).delivered),
+            ("deliveries repeated".to_owned(), ledger.totals(&LANES).repeats),
+            ("puts of unknown outcome".to_owned(), ledger.totals(&LANES).unknown),
+            ("of those arrived".to_owned(), ledger.totals(&LANES).unknown_delivered),
             ("control writes acknowledged".to_owned(), recorder.writes().count),
         ];
         figures.extend(recorder.refusals().into_iter().map(|(why, count)| (format!("told `{why}`"), count)));

@@ -222,7 +222,7 @@ impl Campaign {
     async fn play(&mut self) -> Outcome<Vec<Put>> {
         let plan =
             ProducerPlan { producers: PRODUCERS, batch: 10, source: SOURCE.to_owned(), ..ProducerPlan::default() };
-        let mut producers = Some(Producers::start(self.daemon.context()?, plan));
+        let mut producers = Some(Producers::start([self.daemon.context()?], plan));
         let mut puts = Vec::new();
         let client = Client::operator(&self.daemon).await?;
         let mut next_kill = self.shape.next_kill(0, 0, &mut self.rng);

@@ -1,8 +1,8 @@
 //! Puts events at full speed until the daemon is killed, then resends the unacknowledged ones.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail, ensure};
@@ -12,9 +12,10 @@ use bascule_tests::Outcome;
 use bascule_tests::chance::now_ms;
 use bascule_tests::client::Client;
 use bascule_tests::daemon::Daemon;
+use bascule_tests::ledger::{Put, PutStatus};
+use bascule_tests::producers::{ProducerPlan, Producers, Sender, SentEvent, outcome};
 use bascule_tests::receiver::Receiver;
 use serde_json::Value;
-use tokio::task::JoinSet;
 
 use crate::commands::{Commands, EchoCommand};
 use crate::say;
@@ -61,17 +62,26 @@ impl Puts {
     }
 }
 
-/// The state shared by the producer tasks.
-struct DemoLoadState {
-    entries: Vec<PutEventsRequestEntry>,
-    control_index: u64,
-    next: AtomicUsize,
-    sent: AtomicUsize,
-    ended: AtomicUsize,
-    acknowledged: AtomicU64,
-    stop: AtomicBool,
-    ids: Mutex<BTreeMap<String, String>>,
-    refused: Mutex<Option<String>>,
+/// Sends the next event of the script. Its mark is the number of its line.
+struct ScriptSender {
+    client: Client,
+    entries: Arc<[PutEventsRequestEntry]>,
+    next: Arc<AtomicUsize>,
+}
+
+impl Sender for ScriptSender {
+    async fn send(&mut self, request: PutEventsRequest, events: &mut [SentEvent]) {
+        let at = self.next.fetch_add(1, Ordering::Relaxed);
+        let Some(entry) = self.entries.get(at) else {
+            return outcome::set_all(events, &PutStatus::Refused(outcome::NO_CONNECTION.to_owned()));
+        };
+        events[0].put.mark = (at + 1).to_string();
+        // A failed call counts as unanswered. Calls fail only after the kill.
+        let request = PutEventsRequest { entries: vec![entry.clone()], ..request };
+        if let Ok(response) = self.client.session().events().put_events(request).await {
+            outcome::set_each(events, response.get_ref());
+        }
+    }
 }
 
 /// Puts events until enough work is in flight, kills the daemon, and returns the outcomes so far.
@@ -84,81 +94,47 @@ pub async fn until_killed(
     receiver: &Receiver,
     control_index: u64,
 ) -> Outcome<Puts> {
-    let state = Arc::new(DemoLoadState {
-        entries: script.events.iter().map(script::Event::entry).collect(),
-        control_index,
-        next: AtomicUsize::new(0),
-        sent: AtomicUsize::new(0),
-        ended: AtomicUsize::new(0),
-        acknowledged: AtomicU64::new(0),
-        stop: AtomicBool::new(false),
-        ids: Mutex::default(),
-        refused: Mutex::default(),
-    });
+    let entries: Arc<[_]> = script.events.iter().map(script::Event::entry).collect();
+    let next = Arc::new(AtomicUsize::new(0));
     let mut clients = Vec::new();
     for _ in 0..CONNECTIONS {
         clients.push(Client::connect(publisher).await?);
     }
-    let mut tasks = JoinSet::new();
-    for nth in 0..OPEN_PUTS {
-        tasks.spawn(put(Arc::clone(&state), clients[nth % CONNECTIONS].clone()));
-    }
+    let plan = ProducerPlan { producers: OPEN_PUTS, min_control_index: control_index, ..ProducerPlan::default() };
+    let producers = Producers::through(plan, |nth| ScriptSender {
+        client: clients[nth % CONNECTIONS].clone(),
+        entries: Arc::clone(&entries),
+        next: Arc::clone(&next),
+    });
     let began = Instant::now();
     let open = loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let open = open_deliveries(receiver)?;
-        let in_flight = state.sent.load(Ordering::Relaxed) - state.ended.load(Ordering::Relaxed);
-        let acknowledged = state.acknowledged.load(Ordering::Relaxed);
+        let (in_flight, acknowledged) = (producers.unanswered(), producers.acknowledged());
         if acknowledged >= ACKNOWLEDGED_LEAST && open >= OPEN_LEAST && in_flight > OPEN_PUTS * 3 / 4 {
             break open;
         }
         ensure!(
-            began.elapsed() < MOMENT_LIMIT && state.next.load(Ordering::Relaxed) < state.entries.len(),
+            began.elapsed() < MOMENT_LIMIT && next.load(Ordering::Relaxed) < entries.len(),
             "timed out waiting for enough load: {acknowledged} acknowledged, {in_flight} puts and {open} \
              deliveries in flight"
         );
     };
-    state.stop.store(true, Ordering::Relaxed);
+    producers.hold(true);
     daemon.kill9()?;
-    while let Some(ended) = tasks.join_next().await {
-        ended?;
+    let (mut ids, mut unanswered) = (BTreeMap::new(), 0);
+    for Put { mark, fate } in producers.stop().await? {
+        match fate {
+            PutStatus::Acknowledged(id) => drop(ids.insert(mark, id)),
+            PutStatus::Unknown(_) => unanswered += 1,
+            PutStatus::Refused(why) => bail!("the entry in line {mark} was refused: {why}"),
+        }
     }
-    if let Some(refusal) = state.refused.lock().unwrap_or_else(PoisonError::into_inner).take() {
-        bail!("an entry was refused: {refusal}");
-    }
-    let ids = std::mem::take(&mut *state.ids.lock().unwrap_or_else(PoisonError::into_inner));
-    let unanswered = state.sent.load(Ordering::Relaxed) - ids.len();
     ensure!(
         unanswered >= OPEN_LEAST,
         "only {unanswered} puts were unanswered when the daemon was killed: run it again"
     );
     Ok(Puts { ids, unanswered, open })
-}
-
-async fn put(state: Arc<DemoLoadState>, client: Client) {
-    while !state.stop.load(Ordering::Relaxed) {
-        let at = state.next.fetch_add(1, Ordering::Relaxed);
-        let Some(entry) = state.entries.get(at) else { return };
-        let request = PutEventsRequest {
-            entries: vec![entry.clone()],
-            min_control_index: state.control_index,
-            ..PutEventsRequest::default()
-        };
-        state.sent.fetch_add(1, Ordering::Relaxed);
-        let answer = client.session().events().put_events(request).await;
-        state.ended.fetch_add(1, Ordering::Relaxed);
-        // A failed call counts as unanswered. Calls fail only after the kill.
-        let Ok(answer) = answer else { continue };
-        for told in answer.into_inner().entries {
-            if told.event_id.is_empty() {
-                let text = format!("line {}: {} {}", at + 1, told.error_code, told.error_message);
-                state.refused.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(text);
-            } else {
-                state.acknowledged.fetch_add(1, Ordering::Relaxed);
-                state.ids.lock().unwrap_or_else(PoisonError::into_inner).insert((at + 1).to_string(), told.event_id);
-            }
-        }
-    }
 }
 
 /// Counts the receiver's unanswered requests, from their arrival times and the delays in their paths.

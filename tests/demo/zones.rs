@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use bascule_tests::Outcome;
 use bascule_tests::nodes::{Nodes, Plan, Ways};
-use bascule_tests::traffic::{self, Traffic};
+use bascule_tests::producers::{ProducerPlan, Producers};
 use bascule_tests::wait;
 
 use crate::commands::{Commands, print_result};
@@ -32,7 +32,7 @@ const PRODUCERS: usize = 12;
 /// Pause between two puts of one producer.
 const PUT_PAUSE: Duration = Duration::from_millis(50);
 /// Events to acknowledge in each phase: before a fault, during it, and after recovery.
-const PHASE_EVENTS: usize = 200;
+const PHASE_EVENTS: u64 = 200;
 /// How long the zone stays cut off, at least.
 const CUT_SPAN: Duration = Duration::from_secs(5);
 /// Timeout for one phase.
@@ -64,15 +64,12 @@ pub async fn demo() -> Outcome<bool> {
     let terms = terms(&nodes).await?;
 
     say(&format!("2. Start {PRODUCERS} producers across the nodes, and a queue consumer on each node:"));
-    let plan = traffic::TrafficPlan {
-        producers: PRODUCERS,
-        pause: PUT_PAUSE,
-        bus: String::new(),
-        source: SOURCE.to_owned(),
+    let plan = ProducerPlan {
         detail_types: setup::detail_types(),
         min_control_index: control_index,
+        ..ProducerPlan::retrying(PRODUCERS, PUT_PAUSE, SOURCE)
     };
-    let traffic = Traffic::start(nodes.contexts()?, plan);
+    let traffic = Producers::start(nodes.contexts()?, plan);
     let consumers = Consumers::start(nodes.contexts()?, setup::QUEUE);
     await_progress(&traffic, "before any fault").await?;
     let killed = kill(&mut nodes, &traffic).await?;
@@ -80,7 +77,7 @@ pub async fn demo() -> Outcome<bool> {
 
     say("5. Stop the load and wait for all accepted events to arrive:");
     let again = traffic.retries();
-    let puts = Puts::of(traffic.stop().await?);
+    let puts = Puts::of(traffic.stop_with_details().await?);
     say(&format!(
         "   {} acknowledged, {} with unknown outcome, {} rejected; {again} safe retries on another node",
         puts.acknowledged(),
@@ -103,7 +100,7 @@ pub async fn demo() -> Outcome<bool> {
 }
 
 /// Waits until `PHASE_EVENTS` more events are acknowledged.
-async fn await_progress(traffic: &Traffic, when: &str) -> Outcome {
+async fn await_progress(traffic: &Producers, when: &str) -> Outcome {
     let least = traffic.acknowledged() + PHASE_EVENTS;
     wait::until(&format!("{least} acknowledged puts {when}"), PHASE_TIMEOUT, async || {
         Ok((traffic.acknowledged() >= least).then_some(()))
@@ -114,7 +111,7 @@ async fn await_progress(traffic: &Traffic, when: &str) -> Outcome {
 }
 
 /// Kills and restarts the leader of a shard group, and returns its id.
-async fn kill(nodes: &mut Nodes, traffic: &Traffic) -> Outcome<u64> {
+async fn kill(nodes: &mut Nodes, traffic: &Producers) -> Outcome<u64> {
     let victim = nodes.leader(1, &nodes.numbers()).await?;
     say(&format!("3. SIGKILL to node {victim} in {}, {}:", nodes.zone(victim)?, leads(nodes, victim).await?));
     let at = Instant::now();
@@ -128,7 +125,7 @@ async fn kill(nodes: &mut Nodes, traffic: &Traffic) -> Outcome<u64> {
 }
 
 /// Cuts another zone off, preferably that of the control group's leader, and heals it.
-async fn cut_off(nodes: &Nodes, traffic: &Traffic, killed: u64) -> Outcome {
+async fn cut_off(nodes: &Nodes, traffic: &Producers, killed: u64) -> Outcome {
     let leader = nodes.leader(0, &nodes.numbers()).await?;
     let victim = if leader == killed { nodes.others(killed)[0] } else { leader };
     say(&format!(
@@ -147,7 +144,7 @@ async fn cut_off(nodes: &Nodes, traffic: &Traffic, killed: u64) -> Outcome {
 }
 
 /// Waits until the cluster is healthy and prints the longest gap between acknowledgements.
-async fn await_recovery(nodes: &Nodes, traffic: &Traffic, at: Instant, what: &str) -> Outcome {
+async fn await_recovery(nodes: &Nodes, traffic: &Producers, at: Instant, what: &str) -> Outcome {
     nodes.whole(BACK_LIMIT).await.with_context(|| format!("after a node was {what}"))?;
     let whole = Instant::now();
     say(&format!(

@@ -6,14 +6,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use bascule_api::v1::Target;
-use tokio::task::JoinSet;
 
 use crate::Outcome;
-use crate::client::{Client, entry, target};
+use crate::client::{Client, target};
 use crate::daemon::{Daemon, Options};
+use crate::ledger::PutStatus;
+use crate::producers::{ProducerPlan, Producers};
 
-const CALLERS: u64 = 20;
-const BATCH_EVENTS: u64 = 10;
+const CALLERS: usize = 20;
+const BATCH_EVENTS: usize = 10;
 /// Makes an event with its envelope about 1 KiB long.
 const FILLER_BYTES: usize = 800;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
@@ -60,25 +61,16 @@ impl BacklogFigures {
         Ok(())
     }
 
-    async fn fill(&mut self, daemon: &Daemon, client: &Client) -> Outcome {
-        let (began, mut callers) = (Instant::now(), JoinSet::new());
-        let event = entry("backlog", "Waiting", &format!(r#"{{"filler":"{}"}}"#, "x".repeat(FILLER_BYTES)));
-        let (batch, calls) = (vec![event; BATCH_EVENTS as usize], self.events / CALLERS / BATCH_EVENTS);
-        for _ in 0..CALLERS {
-            let (client, batch) = (client.clone(), batch.clone());
-            callers.spawn(async move {
-                for _ in 0..calls {
-                    client.put(batch.clone()).await?;
-                }
-                Outcome::Ok(())
-            });
-        }
-        while !callers.is_empty() {
+    async fn fill(&mut self, daemon: &Daemon) -> Outcome {
+        let (began, calls) = (Instant::now(), Some(self.events as usize / CALLERS / BATCH_EVENTS));
+        let plan = ProducerPlan::retrying(CALLERS, Duration::ZERO, "backlog");
+        let plan = ProducerPlan { batch: BATCH_EVENTS, calls, padding_bytes: FILLER_BYTES, ..plan };
+        let putting = tokio::spawn(Producers::start([daemon.context()?], plan).finish());
+        while !putting.is_finished() {
             self.sample(daemon).await?;
-            while let Some(ended) = callers.try_join_next() {
-                ended??;
-            }
         }
+        let failed = putting.await??.into_iter().find(|put| !matches!(put.fate, PutStatus::Acknowledged(_)));
+        ensure!(failed.is_none(), "a put failed: {failed:?}");
         self.put = began.elapsed();
         Ok(())
     }
@@ -135,9 +127,9 @@ pub async fn run(folder: &Path, events: u64, row_memory_mib: u32) -> Outcome<Bac
     let client = Client::operator(&daemon).await?;
     client.rule("", "backlog", r#"{"source":["backlog"]}"#).await?;
     put_target(&client, client.role("without-permissions", TRUST, "").await?).await?;
-    let events = events.next_multiple_of(CALLERS * BATCH_EVENTS);
+    let events = events.next_multiple_of((CALLERS * BATCH_EVENTS) as u64);
     let mut figures = BacklogFigures { events, ..BacklogFigures::default() };
-    figures.fill(&daemon, &client).await?;
+    figures.fill(&daemon).await?;
     daemon.kill9()?;
     let began = Instant::now();
     daemon.start_again()?;

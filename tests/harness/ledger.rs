@@ -93,8 +93,10 @@ impl Counts {
 
 #[derive(Debug, Default)]
 struct Lane {
-    /// Mark → id.
-    expected: BTreeMap<String, String>,
+    /// Mark → the acknowledgement's number in the ledger, and the id.
+    expected: BTreeMap<String, (u64, String)>,
+    /// Number → mark, of the expected events that were neither delivered nor dead-lettered.
+    absent: BTreeMap<u64, String>,
     /// Marks whose put may have happened.
     possible: BTreeSet<String>,
     /// Mark → id → number of deliveries.
@@ -103,20 +105,51 @@ struct Lane {
     counts: Option<Counts>,
 }
 
+impl Lane {
+    fn arrive(&mut self, arrived: &ReceivedEvent, is_dead: bool) {
+        if let Some((number, _)) = self.expected.get(&arrived.mark) {
+            self.absent.remove(number);
+        }
+        let all = if is_dead { &mut self.dead } else { &mut self.delivered };
+        *all.entry(arrived.mark.clone()).or_default().entry(arrived.id.clone()).or_insert(0) += 1;
+    }
+}
+
+/// The sums of some lanes.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Totals {
+    /// Puts with an unknown outcome.
+    pub unknown: u64,
+    /// Those of them that were delivered.
+    pub unknown_delivered: u64,
+    /// Different events that were delivered.
+    pub delivered: u64,
+    /// Deliveries of an event beyond its first.
+    pub repeats: u64,
+}
+
 /// All puts, deliveries and counters recorded during a run.
 #[derive(Debug, Default)]
 pub struct Ledger {
     lanes: BTreeMap<String, Lane>,
+    acknowledged: u64,
 }
 
 impl Ledger {
     /// Records the outcome of a put for the lanes whose rules match it.
     pub fn put(&mut self, put: &Put, lanes: &[&str]) {
+        self.acknowledged += u64::from(matches!(put.fate, PutStatus::Acknowledged(_)));
         for lane in lanes {
             let lane = self.lanes.entry((*lane).to_owned()).or_default();
             match &put.fate {
                 PutStatus::Acknowledged(id) => {
-                    lane.expected.insert(put.mark.clone(), id.clone());
+                    if let Some((earlier, _)) = lane.expected.insert(put.mark.clone(), (self.acknowledged, id.clone()))
+                    {
+                        lane.absent.remove(&earlier);
+                    }
+                    if !lane.delivered.contains_key(&put.mark) && !lane.dead.contains_key(&put.mark) {
+                        lane.absent.insert(self.acknowledged, put.mark.clone());
+                    }
                 }
                 PutStatus::Unknown(_) => {
                     lane.possible.insert(put.mark.clone());
@@ -128,19 +161,47 @@ impl Ledger {
 
     /// One arrival at a lane's target.
     pub fn delivered(&mut self, lane: &str, arrived: &ReceivedEvent) {
-        let lane = self.lanes.entry(lane.to_owned()).or_default();
-        *lane.delivered.entry(arrived.mark.clone()).or_default().entry(arrived.id.clone()).or_insert(0) += 1;
+        self.lanes.entry(lane.to_owned()).or_default().arrive(arrived, false);
     }
 
     /// One dead letter of a lane.
     pub fn dead(&mut self, lane: &str, arrived: &ReceivedEvent) {
-        let lane = self.lanes.entry(lane.to_owned()).or_default();
-        *lane.dead.entry(arrived.mark.clone()).or_default().entry(arrived.id.clone()).or_insert(0) += 1;
+        self.lanes.entry(lane.to_owned()).or_default().arrive(arrived, true);
     }
 
     /// Records the daemon's counters for a lane.
     pub fn counted(&mut self, lane: &str, counts: Counts) {
         self.lanes.entry(lane.to_owned()).or_default().counts = Some(counts);
+    }
+
+    /// Puts acknowledged so far.
+    #[must_use]
+    pub const fn acknowledged(&self) -> u64 {
+        self.acknowledged
+    }
+
+    /// Returns the marks and ids of those among the `first` acknowledged puts that have not arrived. Unlike a report,
+    /// this is cheap enough for polling.
+    pub fn absent(&self, first: u64) -> impl Iterator<Item = (&str, &str)> {
+        self.lanes.values().flat_map(move |lane| {
+            lane.absent.range(..=first).map(|(_, mark)| (mark.as_str(), lane.expected[mark].1.as_str()))
+        })
+    }
+
+    /// Adds up these lanes.
+    #[must_use]
+    pub fn totals(&self, lanes: &[&str]) -> Totals {
+        let mut totals = Totals::default();
+        for lane in lanes.iter().filter_map(|lane| self.lanes.get(*lane)) {
+            totals.unknown += lane.possible.len() as u64;
+            totals.unknown_delivered +=
+                lane.possible.iter().filter(|mark| lane.delivered.contains_key(*mark)).count() as u64;
+            for times in lane.delivered.values().flat_map(BTreeMap::values) {
+                totals.delivered += 1;
+                totals.repeats += times - 1;
+            }
+        }
+        totals
     }
 
     /// Reconciles the puts with the deliveries.
@@ -181,19 +242,14 @@ impl LedgerReport {
     fn take(&mut self, name: &str, lane: &Lane) {
         self.expected += lane.expected.len();
         let known = |mark: &String| lane.expected.contains_key(mark) || lane.possible.contains(mark);
-        let mut absent = 0;
-        for mark in lane.expected.keys() {
-            if !lane.delivered.contains_key(mark) && !lane.dead.contains_key(mark) {
-                absent += 1;
-                self.absent.push((name.to_owned(), mark.clone()));
-            }
-        }
+        self.absent.extend(lane.absent.values().map(|mark| (name.to_owned(), mark.clone())));
+        let absent = lane.absent.len() as u64;
         let excused = lane.counts.map_or(0, Counts::elsewhere);
         if absent > excused {
             self.lost.insert(name.to_owned(), absent - excused);
         }
         for (mark, ids) in lane.delivered.iter().chain(&lane.dead) {
-            let right = lane.expected.get(mark);
+            let right = lane.expected.get(mark).map(|(_, id)| id);
             // If the put's outcome is unknown, accept any single id.
             let wrong = ids.keys().skip(usize::from(right.is_none())).filter(|id| right != Some(*id));
             let wrong: Vec<&String> = if known(mark) { wrong.collect() } else { ids.keys().collect() };

@@ -43,7 +43,6 @@ pub mod schedules;
 pub mod signature;
 pub mod small_disk;
 pub mod tasks;
-pub mod traffic;
 pub mod wait;
 
 /// The result type of tests. Any error fails the test.

@@ -10,8 +10,8 @@ use bascule_api::client::Context;
 use crate::client::{Client, target};
 use crate::ledger::{Ledger, PutStatus, ReceivedEvent, read_event};
 use crate::nodes::Nodes;
+use crate::producers::{ProducerPlan, Producers, SentEvent};
 use crate::receiver::Receiver;
-use crate::traffic::{self, SentEvent, Traffic};
 use crate::wait::{self, WAIT_TIMEOUT};
 use crate::{Outcome, is_long};
 
@@ -24,7 +24,7 @@ const SOURCE: &str = "test.load";
 #[derive(Debug)]
 pub struct Load {
     receiver: Receiver,
-    traffic: Traffic,
+    traffic: Producers,
 }
 
 impl Load {
@@ -47,21 +47,14 @@ impl Load {
         client.webhook("hook", &pattern, &receiver.url("/ok")).await?;
         let arn = client.queue("kept").await?;
         let min_control_index = client.targets("", "hook", vec![target("kept", &arn)]).await?;
-        let plan = traffic::TrafficPlan {
-            producers: 6,
-            pause,
-            bus: String::new(),
-            source: SOURCE.to_owned(),
-            detail_types: vec!["put".to_owned()],
-            min_control_index,
-        };
-        Ok(Self { receiver, traffic: Traffic::start(contexts, plan) })
+        let plan = ProducerPlan { min_control_index, ..ProducerPlan::retrying(6, pause, SOURCE) };
+        Ok(Self { receiver, traffic: Producers::start(contexts, plan) })
     }
 
     /// Events acknowledged so far.
     #[must_use]
     pub fn acknowledged(&self) -> usize {
-        self.traffic.acknowledged()
+        self.traffic.acknowledged() as usize
     }
 
     /// How many puts each producer has begun.
@@ -94,7 +87,7 @@ impl Load {
     /// Fails if an event is missing or a call is rejected.
     pub async fn end(self, asked: &Client) -> Outcome<LoadResult> {
         let Self { receiver, traffic } = self;
-        let sent = traffic.stop().await?;
+        let sent = traffic.stop_with_details().await?;
         asked.settled("", "hook", WAIT_TIMEOUT).await?;
         let mut ledger = Ledger::default();
         for sent in &sent {

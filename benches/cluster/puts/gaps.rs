@@ -13,7 +13,7 @@ use bascule_bench_cluster::run::say;
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::nodes::FORM_LIMIT;
-use bascule_tests::traffic::longest;
+use bascule_tests::producers::longest;
 use bascule_tests::wait;
 use bytes::Bytes;
 use rustix::process::{Pid, Signal, kill_process};

@@ -9,17 +9,15 @@ use bascule_api::client::endpoints::Endpoints;
 use bascule_api::client::retry::Repeat;
 use bascule_api::client::{Context, Deadlines, Session};
 use bascule_api::error::Error;
-use bascule_api::reasons::{Again, Reason};
 use bascule_api::v1::{
-    DeleteMessageRequest, ListTagsForResourceRequest, PutEventsRequest, PutEventsRequestEntry, ReceiveMessageRequest,
-    TagResourceRequest,
+    DeleteMessageRequest, ListTagsForResourceRequest, PutEventsRequest, ReceiveMessageRequest, TagResourceRequest,
 };
 use bascule_tests::Outcome;
 use bascule_tests::chance::SystemAmbient;
-use bascule_tests::client::entry;
 use bascule_tests::ledger::{Put, PutStatus};
+use bascule_tests::producers::{ProducerPlan, Producers, Sender, SentEvent, outcome};
 use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval, sleep};
+use tokio::time::{MissedTickBehavior, interval, sleep, sleep_until};
 
 use crate::arrivals::mark;
 use crate::failover::recorder::LoadRecorder;
@@ -37,7 +35,7 @@ pub const PRODUCERS: usize = 8;
 /// The number of concurrent queue consumers.
 const CONSUMERS: usize = 6;
 /// Entries of a call.
-const BATCH: u64 = 10;
+const BATCH: usize = 10;
 /// Interval between a producer's calls. Gives 800 entries per second in total, which does not saturate a small machine.
 const PUT_EVERY: Duration = Duration::from_millis(100);
 /// Interval between control plane writes.
@@ -57,8 +55,8 @@ const HIDDEN_SECONDS: u32 = 5;
 pub struct Load {
     /// A clone of the endpoints that all producers share.
     pub puts: Endpoints,
-    // Dropping the set aborts the tasks.
-    _tasks: JoinSet<()>,
+    // Dropping these aborts the tasks.
+    _tasks: (Producers, JoinSet<()>),
 }
 
 /// Starts all callers. The control plane writer sets tags on `rules`.
@@ -70,94 +68,52 @@ pub fn start(contexts: &[Context], recorder: &Arc<LoadRecorder>, rules: &[String
         Ok(Endpoints::new(contexts, Arc::new(SystemAmbient), Arc::new(SystemAmbient))?.with_deadlines(deadlines))
     };
     let puts = over(PUT_DEADLINES)?;
-    let mut tasks = JoinSet::new();
-    for number in 0..PRODUCERS {
-        tasks.spawn(produce(number, puts.clone(), Arc::clone(recorder)));
-    }
+    let plan = ProducerPlan { batch: BATCH, ..ProducerPlan::retrying(PRODUCERS, Duration::ZERO, SOURCE) };
+    let sender = |number| RecordingSender {
+        number,
+        nodes: puts.clone(),
+        recorder: Arc::clone(recorder),
+        next_call: Instant::now(),
+    };
+    let (producers, mut tasks) = (Producers::through(plan, sender), JoinSet::new());
     let receives = over(RECEIVE_DEADLINES)?;
     for _ in 0..CONSUMERS {
         tasks.spawn(consume(receives.clone(), Arc::clone(recorder)));
     }
     tasks.spawn(write(over(PUT_DEADLINES)?, Arc::clone(recorder), rules.to_vec()));
-    Ok(Load { puts, _tasks: tasks })
+    Ok(Load { puts, _tasks: (producers, tasks) })
 }
 
-async fn produce(number: usize, nodes: Endpoints, recorder: Arc<LoadRecorder>) {
-    let mut ticks = interval(PUT_EVERY);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut next = 0;
-    loop {
-        ticks.tick().await;
-        // Mark this caller as busy before checking for a pause. Then no call can start once the load is both paused and
-        // idle.
-        let _work = recorder.work();
-        if recorder.is_held() {
-            continue;
+/// Puts through the client library, and tells the recorder.
+struct RecordingSender {
+    number: usize,
+    nodes: Endpoints,
+    recorder: Arc<LoadRecorder>,
+    next_call: Instant,
+}
+
+impl Sender for RecordingSender {
+    const RECORDS: bool = true;
+
+    async fn send(&mut self, request: PutEventsRequest, events: &mut [SentEvent]) {
+        sleep_until(self.next_call.into()).await;
+        let _work = self.recorder.work_unless_held().await;
+        let began = Instant::now();
+        match self.nodes.put_events(&request).await {
+            Ok(response) => outcome::set_each(events, &response),
+            Err(error) => outcome::set_all(events, &outcome::of_error(&error)),
         }
-        let mut open: Vec<String> = (next..next + BATCH).map(|at| format!("{number}-{at}")).collect();
-        next += BATCH;
-        while !open.is_empty() {
-            let told = put(&nodes, &open).await;
-            let mut again = Vec::new();
-            let mut puts = Vec::new();
-            for (own, told) in open.into_iter().zip(told) {
-                match told {
-                    EntryAttempt::Over(fate) => puts.push(Put { mark: mark(SOURCE, &own), fate }),
-                    EntryAttempt::NotWritten(why) => {
-                        recorder.refused(why);
-                        again.push(own);
-                    }
-                }
-            }
-            open = again;
-            recorder.record_puts(number, puts, Instant::now());
-            if !open.is_empty() {
-                sleep(PAUSE).await;
+        let mut puts = Vec::new();
+        for SentEvent { put, .. } in &*events {
+            match &put.fate {
+                PutStatus::Refused(why) if outcome::is_retryable(why) => self.recorder.refused(why.clone()),
+                fate => puts.push(Put { mark: mark(SOURCE, &put.mark), fate: fate.clone() }),
             }
         }
-    }
-}
-
-/// The result of one attempt to put an entry.
-enum EntryAttempt {
-    Over(PutStatus),
-    /// The entry certainly was not stored, for this reason.
-    NotWritten(String),
-}
-
-async fn put(nodes: &Endpoints, open: &[String]) -> Vec<EntryAttempt> {
-    let entries: Vec<PutEventsRequestEntry> =
-        open.iter().map(|own| entry(SOURCE, "put", &format!(r#"{{"mark":"{own}"}}"#))).collect();
-    match nodes.put_events(&PutEventsRequest { entries, ..PutEventsRequest::default() }).await {
-        Ok(answer) => answer.entries.iter().map(|told| of_entry(&told.event_id, &told.error_code)).collect(),
-        Err(error) => open.iter().map(|_| of_error(&error)).collect(),
-    }
-}
-
-fn of_entry(id: &str, code: &str) -> EntryAttempt {
-    if !id.is_empty() {
-        return EntryAttempt::Over(PutStatus::Acknowledged(id.to_owned()));
-    }
-    of_reason(Reason::from_name(code), code)
-}
-
-fn of_error(error: &Error) -> EntryAttempt {
-    match error {
-        Error::Refused(refusal) => of_reason(Some(refusal.reason), refusal.reason.name()),
-        Error::Unreachable { .. } | Error::Silent { .. } => EntryAttempt::NotWritten("no connection".to_owned()),
-        Error::Deadline { .. } => of_reason(None, "no answer in time"),
-        other => of_reason(None, &other.to_string()),
-    }
-}
-
-fn of_reason(reason: Option<Reason>, name: &str) -> EntryAttempt {
-    match reason.map(|reason| (reason, reason.again())) {
-        Some((_, Again::Later)) => EntryAttempt::NotWritten(name.to_owned()),
-        // Cancelled calls and internal errors have an unknown outcome, even though they are not marked as retryable.
-        Some((reason, Again::Never)) if reason != Reason::Cancelled && reason != Reason::Internal => {
-            EntryAttempt::Over(PutStatus::Refused(name.to_owned()))
+        if puts.len() == events.len() {
+            self.next_call = began + PUT_EVERY;
         }
-        _ => EntryAttempt::Over(PutStatus::Unknown(name.to_owned())),
+        self.recorder.record_puts(self.number, puts, Instant::now());
     }
 }
 
@@ -172,12 +128,7 @@ async fn write(nodes: Endpoints, recorder: Arc<LoadRecorder>, rules: Vec<String>
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let slots = KEYS * rules.len() as u64;
     for value in 0.. {
-        let mut work = recorder.work();
-        while recorder.is_held() {
-            drop(work);
-            ticks.tick().await;
-            work = recorder.work();
-        }
+        let work = recorder.work_unless_held().await;
         let slot = value % slots;
         let (rule, key) = slot_location(slot);
         let request = TagResourceRequest {
@@ -264,32 +215,6 @@ async fn receive(nodes: &Endpoints, recorder: &LoadRecorder) -> Result<(), Error
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_definitely_unwritten_puts_are_retried() {
-        let word = |told: EntryAttempt| match told {
-            EntryAttempt::Over(PutStatus::Acknowledged(_)) => "acknowledged",
-            EntryAttempt::Over(PutStatus::Refused(_)) => "refused",
-            EntryAttempt::Over(PutStatus::Unknown(_)) => "unknown",
-            EntryAttempt::NotWritten(_) => "again",
-        };
-        for (id, code, told) in [
-            ("a", "", "acknowledged"),
-            ("", "NO_LEADER", "again"),
-            ("", "STALE_VIEW", "again"),
-            ("", "OUTCOME_UNKNOWN", "unknown"),
-            ("", "CANCELLED", "unknown"),
-            ("", "INTERNAL", "unknown"),
-            ("", "ACCESS_DENIED", "refused"),
-            ("", "SOMETHING_NEWER", "unknown"),
-        ] {
-            assert_eq!(word(of_entry(id, code)), told, "{id} {code}");
-        }
-        let broken = Error::Foreign { code: tonic::Code::Unavailable, message: "connection reset".to_owned() };
-        assert_eq!(word(of_error(&broken)), "unknown");
-        assert_eq!(word(of_error(&Error::Deadline { deadline_ms: 1 })), "unknown");
-        assert_eq!(word(of_error(&Error::Silent { endpoint: String::new(), deadline_ms: 1 })), "again");
-    }
 
     #[test]
     fn slots_have_distinct_locations() {

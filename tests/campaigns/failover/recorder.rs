@@ -111,6 +111,17 @@ impl LoadRecorder {
         BusyCaller(&self.busy)
     }
 
+    /// Like [`LoadRecorder::work`], once the load is not paused. The caller counts as busy before it checks for a pause,
+    /// so no call can start while the load is both paused and idle.
+    pub async fn work_unless_held(&self) -> BusyCaller<'_> {
+        loop {
+            if let Some(work) = Some(self.work()).filter(|_| !self.is_held()) {
+                return work;
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
     /// Whether no caller is busy.
     #[must_use]
     pub fn is_quiet(&self) -> bool {

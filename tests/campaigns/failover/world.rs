@@ -9,6 +9,7 @@ use bascule_api::admin::v1::{DrainNodeRequest, ResumeNodeRequest};
 use bascule_api::v1::DescribeQueueRequest;
 use bascule_tests::Outcome;
 use bascule_tests::client::{signing, target, target_with_longest_timeout};
+use bascule_tests::ledger::Ledger;
 use bascule_tests::receiver::Receiver;
 use bascule_tests::wait;
 
@@ -16,7 +17,7 @@ use crate::archived::{self, ArchiveLedger};
 use crate::arrivals::{Messages, Requests};
 use crate::failover::cluster::{Cluster, GROUPS, LaunchOptions, NODES};
 use crate::failover::load::{self, Load, PRODUCERS, QUEUE, SOURCE, STATUS_TIMEOUT_MS};
-use crate::failover::oracle::{Lane, Oracle};
+use crate::failover::oracle::{self, Lane, NAMED};
 use crate::failover::plan::Role;
 use crate::failover::recorder::LoadRecorder;
 use crate::failover::session::LazyClient;
@@ -44,7 +45,7 @@ pub struct FailoverEnv {
     /// The callers' records.
     pub recorder: Arc<LoadRecorder>,
     /// The reconciliation of acknowledged and delivered events.
-    pub oracle: Oracle,
+    pub ledger: Ledger,
     /// A connection to each node.
     pub connections: Vec<LazyClient>,
     archive: ArchiveLedger,
@@ -94,14 +95,14 @@ impl FailoverEnv {
         }
         let recorder = Arc::new(LoadRecorder::new(PRODUCERS, Instant::now()));
         let requests = Requests::of(&receiver);
-        let (oracle, messages) = (Oracle::default(), Messages::default());
+        let (ledger, messages) = (Ledger::default(), Messages::default());
         let patience = if is_planted { PLANTED_LIMIT } else { HEAL_LIMIT };
         Ok(Self {
             load: None,
             patience,
             lost_writes: 0,
             recorder,
-            oracle,
+            ledger,
             connections,
             archive: ArchiveLedger::default(),
             rules,
@@ -223,20 +224,20 @@ impl FailoverEnv {
         self.connections.first_mut().context("there is no node")
     }
 
-    /// Feeds new put outcomes and arrivals to the oracle.
+    /// Feeds new put outcomes and arrivals to the ledger.
     ///
     /// # Errors
     /// Fails if an arrival is not a campaign event.
-    pub fn update_oracle(&mut self) -> Outcome {
+    pub fn update_ledger(&mut self) -> Outcome {
         for put in self.recorder.puts() {
             self.archive.put(&put);
-            self.oracle.put(put);
+            oracle::record(&mut self.ledger, &put);
         }
         for (_, event) in self.requests.taken()? {
-            self.oracle.arrived(Lane::Hook, event);
+            self.ledger.delivered(Lane::Hook.name(), &event);
         }
         for event in self.messages.fresh(self.recorder.messages())? {
-            self.oracle.arrived(Lane::Queue, event);
+            self.ledger.delivered(Lane::Queue.name(), &event);
         }
         Ok(())
     }
@@ -246,8 +247,8 @@ impl FailoverEnv {
     /// # Errors
     /// Fails on timeout.
     pub async fn drained(&mut self) -> Outcome {
-        self.update_oracle()?;
-        let of_first = self.oracle.acknowledgements();
+        self.update_ledger()?;
+        let of_first = self.ledger.acknowledged();
         if self.arrived(of_first, LOADED_LIMIT.min(self.patience)).await.is_ok() {
             return Ok(());
         }
@@ -256,17 +257,20 @@ impl FailoverEnv {
         let arrived = self.arrived(of_first, self.patience).await;
         self.recorder.hold(was_held);
         let Err(error) = arrived else { return Ok(()) };
-        let (missing, some) = (self.oracle.missing(of_first), self.oracle.named_missing());
+        let (missing, some) = (
+            self.ledger.absent(of_first).count() as u64,
+            format!("{:?}", self.ledger.absent(of_first).take(NAMED).collect::<Vec<_>>()),
+        );
         let told = self.diagnostics().await;
         Err(error.context(format!(
-            "{missing} of {of_first} acknowledged events are missing, among them {some:?}; the cluster says: {told}"
+            "{missing} of {of_first} acknowledged events are missing, among them {some}; the cluster says: {told}"
         )))
     }
 
     async fn arrived(&mut self, of_first: u64, limit: Duration) -> Outcome {
         wait::until("all that was acknowledged has arrived", limit, async || {
-            self.update_oracle()?;
-            Ok((self.oracle.missing(of_first) == 0).then_some(()))
+            self.update_ledger()?;
+            Ok((self.ledger.absent(of_first).count() == 0).then_some(()))
         })
         .await
     }
@@ -322,7 +326,7 @@ impl FailoverEnv {
         if let Err(error) = self.drained().await {
             wrong.push(format!("{error:#}"));
         }
-        wrong.extend(self.oracle.wrong());
+        wrong.extend(oracle::wrong(&self.ledger));
         let client = self.connection()?.client().await?;
         wrong.extend(self.archive.check_all(&client).await);
         for connection in &mut self.connections {
@@ -349,7 +353,7 @@ impl FailoverEnv {
     /// Counts the acknowledged events and audited control writes that are missing.
     #[must_use]
     pub fn lost(&self) -> u64 {
-        self.oracle.missing(u64::MAX) + self.lost_writes
+        self.ledger.absent(u64::MAX).count() as u64 + self.lost_writes
     }
 
     /// Waits until `count` events are acknowledged.

@@ -1,7 +1,7 @@
 //! What a run observed, as plain data for the verdict. Times are milliseconds since 1970.
 
 use bascule_tests::ledger::{Counts, ReceivedEvent};
-use bascule_tests::traffic::SentEvent;
+use bascule_tests::producers::SentEvent;
 
 /// A whole run.
 #[derive(Debug, Default)]

@@ -7,15 +7,12 @@ use bascule_api::client::Session;
 use bascule_api::client::retry::Repeat;
 use bascule_api::v1::{CreateScheduleRequest, PutEventsRequest, ScheduleTarget};
 use bascule_tests::chance::now_ms;
-use bascule_tests::client::entry;
-use bascule_tests::ledger::{Put, PutStatus};
-use bascule_tests::producers::entry_status;
-use bascule_tests::traffic::{SentEvent, Traffic, TrafficPlan};
+use bascule_tests::ledger::PutStatus;
+use bascule_tests::producers::{self, outcome::of_entry};
+use bascule_tests::producers::{ProducerPlan, Producers, SentEvent};
 use bascule_tests::{Outcome, command, schedules};
 use serde_json::{Value, json};
-use tokio::sync::watch;
-use tokio::task::{JoinHandle, block_in_place};
-use tokio::time::timeout;
+use tokio::task::block_in_place;
 
 use super::programs::JsonProgram;
 use super::workloads::{BAD, BAD_ONE_IN, GOOD, Package, Sender};
@@ -25,87 +22,89 @@ use super::world::{Lane, World};
 const SCHEDULE_LEAD_MS: u64 = 2_000;
 
 /// The running senders, in the order of the lanes.
-pub struct Senders {
-    /// They stop when this is dropped.
-    running: watch::Sender<()>,
-    tasks: Vec<JoinHandle<Vec<SentEvent>>>,
-}
+pub struct Senders(Vec<Producers>);
 
 impl Senders {
     /// Starts a sender for each workload.
     pub fn start(world: &Arc<World>) -> Self {
-        let (running, stop) = watch::channel(());
-        let spawn = |lane: &Arc<Lane>| {
-            let (world, lane, stop) = (Arc::clone(world), Arc::clone(lane), stop.clone());
-            tokio::spawn(async move {
-                let mut sent = Vec::new();
-                let ended = match lane.workload.sender {
-                    Sender::Traffic => traffic(&lane, stop).await.map(|all| sent = all),
-                    _ => one_by_one(&lane, stop, &mut sent).await,
-                };
-                world.note(&format!("the sender of `{}` gave up", lane.workload.name), ended);
-                sent
+        let start = |lane: &Arc<Lane>| {
+            let (name, pause) = (lane.workload.name, Duration::from_millis(lane.workload.pause_ms));
+            if matches!(lane.workload.sender, Sender::Traffic) {
+                let producers = lane.login.contexts.len();
+                let detail_types =
+                    (0..BAD_ONE_IN).map(|at| if at == BAD_ONE_IN / 2 { BAD } else { GOOD }.to_owned()).collect();
+                let plan =
+                    ProducerPlan { detail_types, ..ProducerPlan::retrying(producers, pause * producers as u32, name) };
+                return Producers::start(lane.login.contexts.clone(), plan);
+            }
+            // Retries are the job of the client under test.
+            let plan = ProducerPlan {
+                retries: false,
+                detail_types: vec![GOOD.to_owned()],
+                ..ProducerPlan::retrying(1, pause, name)
+            };
+            Producers::through(plan, |_| ClientSender {
+                world: Arc::clone(world),
+                lane: Arc::clone(lane),
+                driver: None,
             })
         };
-        Self { running, tasks: world.lanes.iter().map(spawn).collect() }
+        Self(world.lanes.iter().map(start).collect())
     }
 
     /// Waits for the puts in flight, and returns the puts of each lane.
     pub async fn stop(self) -> Outcome<Vec<Vec<SentEvent>>> {
-        drop(self.running);
+        self.0.iter().for_each(|producers| producers.hold(true));
         let mut sent = Vec::new();
-        for task in self.tasks {
-            sent.push(task.await?);
+        for producers in self.0 {
+            sent.push(producers.stop_with_details().await?);
         }
         Ok(sent)
     }
 }
 
-async fn traffic(lane: &Lane, mut stop: watch::Receiver<()>) -> Outcome<Vec<SentEvent>> {
-    let producers = lane.login.contexts.len();
-    let plan = TrafficPlan {
-        producers,
-        pause: Duration::from_millis(lane.workload.pause_ms * producers as u64),
-        bus: String::new(),
-        source: lane.workload.name.to_owned(),
-        detail_types: (0..BAD_ONE_IN).map(|at| if at == BAD_ONE_IN / 2 { BAD } else { GOOD }.to_owned()).collect(),
-        min_control_index: 0,
-    };
-    let traffic = Traffic::start(lane.login.contexts.clone(), plan);
-    let _ = stop.changed().await;
-    traffic.stop().await
+/// Sends one event at a time with the workload's client.
+struct ClientSender {
+    world: Arc<World>,
+    lane: Arc<Lane>,
+    driver: Option<JsonProgram>,
 }
 
-async fn one_by_one(lane: &Lane, mut stop: watch::Receiver<()>, sent: &mut Vec<SentEvent>) -> Outcome {
-    let mut driver = match lane.workload.sender {
-        Sender::Client(Package::Driver(language)) => Some(JsonProgram::driver(&lane.login.file, language).await?),
-        _ => None,
-    };
-    loop {
-        let (mark, mut began_ms) = (sent.len().to_string(), now_ms());
-        let detail = json!({ "mark": mark }).to_string();
-        let fate = match (&mut driver, lane.workload.sender) {
-            (Some(driver), _) => put_with_driver(driver, lane, &detail).await?,
-            (None, Sender::Client(Package::Cli)) => block_in_place(|| put_with_cli(lane, &detail))?,
-            (None, Sender::Schedules) => {
-                began_ms = (began_ms + SCHEDULE_LEAD_MS).next_multiple_of(1_000);
-                Box::pin(schedule(lane, &mark, began_ms)).await
+impl ClientSender {
+    async fn send_one(&mut self, request: PutEventsRequest, event: &mut SentEvent) -> Outcome {
+        let (lane, detail) = (&*self.lane, request.entries[0].detail.clone());
+        event.put.fate = match lane.workload.sender {
+            Sender::Client(Package::Driver(language)) => {
+                let driver = match &mut self.driver {
+                    Some(driver) => driver,
+                    none => none.insert(JsonProgram::driver(&lane.login.file, language).await?),
+                };
+                event.began_ms = now_ms();
+                put_with_driver(driver, lane, &detail).await?
             }
-            (None, _) => Box::pin(put(lane, &detail)).await,
+            Sender::Client(Package::Cli) => block_in_place(|| put_with_cli(lane, &detail))?,
+            Sender::Schedules => {
+                event.began_ms = (event.began_ms + SCHEDULE_LEAD_MS).next_multiple_of(1_000);
+                Box::pin(schedule(lane, &event.put.mark, event.began_ms)).await
+            }
+            _ => Box::pin(put(lane, &request)).await,
         };
-        sent.push(SentEvent { detail_type: GOOD.to_owned(), put: Put { mark, fate }, began_ms });
-        if timeout(Duration::from_millis(lane.workload.pause_ms), stop.changed()).await.is_ok() {
-            return Ok(());
-        }
+        Ok(())
     }
 }
 
-async fn put(lane: &Lane, detail: &str) -> PutStatus {
-    let request = PutEventsRequest { entries: vec![entry(lane.workload.name, GOOD, detail)], ..Default::default() };
-    match Box::pin(lane.login.endpoints.put_events(&request)).await {
+impl producers::Sender for ClientSender {
+    async fn send(&mut self, request: PutEventsRequest, events: &mut [SentEvent]) {
+        let ended = self.send_one(request, &mut events[0]).await;
+        self.world.note(&format!("the sender of `{}` failed", self.lane.workload.name), ended);
+    }
+}
+
+async fn put(lane: &Lane, request: &PutEventsRequest) -> PutStatus {
+    match Box::pin(lane.login.endpoints.put_events(request)).await {
         Ok(mut answer) => {
             let result = answer.entries.pop().unwrap_or_default();
-            entry_status(&result.event_id, &result.error_code)
+            of_entry(&result.event_id, &result.error_code)
         }
         Err(error) => PutStatus::Unknown(error.to_string()),
     }
@@ -126,7 +125,7 @@ async fn put_with_driver(driver: &mut JsonProgram, lane: &Lane, detail: &str) ->
     let answer = driver.ask(json!({"op": "put", "entries": [entry]})).await?;
     let text = |field: &str| answer["entries"][0][field].as_str().unwrap_or_default();
     Ok(match answer["error"]["outcome_unknown"].as_bool() {
-        None => entry_status(text("event_id"), text("error_code")),
+        None => of_entry(text("event_id"), text("error_code")),
         Some(true) => PutStatus::Unknown(answer.to_string()),
         Some(false) => PutStatus::Refused(answer.to_string()),
     })

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use bascule_tests::ledger::{Ledger, LedgerReport, PutStatus};
-use bascule_tests::traffic::SentEvent;
+use bascule_tests::producers::SentEvent;
 
 use super::record::{Arrival, Episode, LaneRecord, Run, Victim};
 use super::workloads::BAD;

@@ -15,8 +15,8 @@ use bascule_tests::ledger::read_event;
 use bascule_tests::peers::proxy::Proxy;
 use bascule_tests::peers::{self, Peer, nats};
 use bascule_tests::principals::{allow, trust};
+use bascule_tests::producers::SentEvent;
 use bascule_tests::receiver::Receiver;
-use bascule_tests::traffic::SentEvent;
 use serde_json::json;
 use tokio::task::block_in_place;
 

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
-use bascule_tests::ledger::{PutStatus, ReceivedEvent};
-use bascule_tests::traffic::SentEvent;
+use bascule_tests::ledger::{Ledger, Put, PutStatus, ReceivedEvent};
+use bascule_tests::producers::SentEvent;
 
 use crate::zones::setup::RULES;
 
@@ -53,12 +53,6 @@ impl Puts {
         });
         ids.collect()
     }
-
-    /// Returns the marks of puts with these detail types and an unknown outcome.
-    fn open(&self, detail_types: &[&str]) -> BTreeSet<&str> {
-        let of = self.sent.iter().filter(|sent| detail_types.contains(&sent.detail_type.as_str()));
-        of.filter(|sent| matches!(sent.put.fate, PutStatus::Unknown(_))).map(|sent| sent.put.mark.as_str()).collect()
-    }
 }
 
 /// One row: one rule with its target.
@@ -94,7 +88,8 @@ impl ZoneResults {
     pub fn of(puts: &Puts, seen: &BTreeMap<&'static str, Vec<ReceivedEvent>>, repeats_limit: u64) -> Self {
         let rows = RULES.iter().map(|rule| {
             let arrived = seen.get(rule.name).map_or(&[][..], Vec::as_slice);
-            row(rule.name, &puts.owed(rule.detail_types), &puts.open(rule.detail_types), arrived)
+            let matched = puts.sent.iter().filter(|sent| rule.detail_types.contains(&sent.detail_type.as_str()));
+            row(rule.name, matched.map(|sent| &sent.put), arrived)
         });
         Self { rows: rows.collect(), repeats_limit }
     }
@@ -143,24 +138,24 @@ impl ZoneResults {
     }
 }
 
-fn row(name: &str, owed: &BTreeSet<&str>, open: &BTreeSet<&str>, arrived: &[ReceivedEvent]) -> Row {
-    let mut row = Row { name: name.to_owned(), acknowledged: owed.len() as u64, ..Row::default() };
-    row.unknown = open.len() as u64;
-    let (mut ids, mut stored) = (BTreeSet::new(), BTreeSet::new());
-    for event in arrived {
-        let is_first = ids.insert(event.id.as_str());
-        row.repeated += u64::from(!is_first);
-        if open.contains(event.mark.as_str()) {
-            // Each mark was put once, so a second id for it is unexpected.
-            row.unexpected += u64::from(is_first && !stored.insert(event.mark.as_str()));
-        } else if !owed.contains(event.id.as_str()) {
-            row.unexpected += 1;
-        }
+fn row<'a>(name: &str, puts: impl IntoIterator<Item = &'a Put>, arrived: &[ReceivedEvent]) -> Row {
+    let mut ledger = Ledger::default();
+    puts.into_iter().for_each(|put| ledger.put(put, &[name]));
+    arrived.iter().for_each(|event| ledger.delivered(name, event));
+    let (report, totals) = (ledger.report(), ledger.totals(&[name]));
+    let (acknowledged, missing, unexpected) =
+        (ledger.acknowledged(), report.absent.len() as u64, report.unexpected.len() as u64);
+    let (repeated, unknown, stored) = (totals.repeats, totals.unknown, totals.unknown_delivered);
+    Row {
+        name: name.to_owned(),
+        acknowledged,
+        delivered: acknowledged - missing,
+        repeated,
+        missing,
+        unknown,
+        stored,
+        unexpected,
     }
-    row.stored = stored.len() as u64;
-    row.delivered = owed.iter().filter(|id| ids.contains(*id)).count() as u64;
-    row.missing = row.acknowledged - row.delivered;
-    row
 }
 
 fn cells(row: &Row) -> [String; 7] {
@@ -186,7 +181,9 @@ mod tests {
     fn check(arrived: &[(&str, &str)]) -> Row {
         let arrived: Vec<ReceivedEvent> =
             arrived.iter().map(|(mark, id)| ReceivedEvent { mark: (*mark).to_owned(), id: (*id).to_owned() }).collect();
-        row("r", &BTreeSet::from(["a", "b"]), &BTreeSet::from(["3"]), &arrived)
+        let puts = [("1", "a"), ("2", "b"), ("3", "")]
+            .map(|(mark, id)| Put { mark: mark.to_owned(), fate: bascule_tests::producers::outcome::of_entry(id, "") });
+        row("r", &puts, &arrived)
     }
 
     fn is_right(row: Row, repeats_limit: u64) -> bool {

@@ -13,7 +13,7 @@ use crate::ledger::{Counts, Ledger, read_event};
 use crate::nodes::FORM_LIMIT;
 use crate::peers::proxy::Mode;
 use crate::principals::{ACCOUNT, TestPrincipals, allow, trust};
-use crate::traffic::{Traffic, TrafficPlan};
+use crate::producers::{ProducerPlan, Producers};
 use crate::wait::{self, LONG_PAUSE, WAIT_TIMEOUT};
 
 /// The acceptance's pattern. A quarter of the load does not match it.
@@ -44,7 +44,7 @@ const KILL_DELAY: Duration = Duration::from_millis(300);
 pub struct Drill {
     /// The regions.
     pub pair: Pair,
-    traffic: Traffic,
+    traffic: Producers,
     /// The owner of each forwarder that the acceptance does not cover, and what it does not cover.
     unaccepted: Vec<(&'static str, Client)>,
     revocations: Findings,
@@ -101,15 +101,13 @@ impl Drill {
     /// # Errors
     /// Fails if a call is rejected, or no event arrives.
     pub async fn start(pair: Pair, pause: Duration) -> Outcome<Self> {
-        let plan = TrafficPlan {
-            producers: 3,
-            pause,
+        let plan = ProducerPlan {
             bus: BUS.to_owned(),
-            source: SOURCE.to_owned(),
             detail_types: [ACCEPTED, ACCEPTED, ACCEPTED, REFUSED].map(str::to_owned).to_vec(),
             min_control_index: pair.forward().await?,
+            ..ProducerPlan::retrying(3, pause, SOURCE)
         };
-        let traffic = Traffic::start(pair.from.nodes.planned_contexts()?, plan);
+        let traffic = Producers::start(pair.from.nodes.planned_contexts()?, plan);
         let drill = Self { pair, traffic, unaccepted: Vec::new(), revocations: Findings::default() };
         drill.await_arrivals("before any fault").await?;
         Ok(drill)
@@ -129,7 +127,7 @@ impl Drill {
     /// # Errors
     /// Fails on timeout.
     pub async fn await_puts(&self, when: &str) -> Outcome<u64> {
-        let acknowledged = || self.traffic.acknowledged() as u64;
+        let acknowledged = || self.traffic.acknowledged();
         let least = acknowledged() + STEP_EVENTS;
         wait::until(&format!("puts are acknowledged {when}"), WAIT_TIMEOUT, async || {
             Ok(Some(acknowledged()).filter(|count| *count >= least))
@@ -265,7 +263,7 @@ impl Drill {
     pub async fn finish(self) -> Outcome<(Pair, Findings)> {
         let Self { pair, traffic, unaccepted, revocations } = self;
         let mut ledger = Ledger::default();
-        for sent in traffic.stop().await? {
+        for sent in traffic.stop_with_details().await? {
             ledger.put(&sent.put, &[sent.detail_type.as_str()]);
         }
         let (arrived, dead) = (Box::pin(pair.arrived()).await?, pair.from.client.dead_letters(BUS).await?);

@@ -40,7 +40,7 @@ async fn full_audit_disk_refuses_changes_and_loses_nothing() -> Outcome {
     let client = Client::operator(&daemon).await?;
     client.queued("inbox", PATTERN).await?;
     small_disk::fill(&daemon, 0)?;
-    let producers = Producers::start(daemon.context()?, ProducerPlan { batch: 10, ..ProducerPlan::default() });
+    let producers = Producers::start([daemon.context()?], ProducerPlan { batch: 10, ..ProducerPlan::default() });
     let is_full = async || Ok((metric(&daemon, r#"bascule_audit_writable{log="data"}"#)? == 0).then_some(()));
     until("the data log is full", limit, is_full).await?;
     producers.hold(true);

@@ -21,7 +21,7 @@ async fn kills_neither_lose_nor_repeat_a_record() -> Outcome {
         .archive("all", "arn:aws:events:us-east-1:000000000000:event-bus/default", PATTERN)
         .await?;
     let producers =
-        Producers::start(daemon.context()?, ProducerPlan { padding_bytes: 4_000, ..ProducerPlan::default() });
+        Producers::start([daemon.context()?], ProducerPlan { padding_bytes: 4_000, ..ProducerPlan::default() });
     for round in 0..4 {
         Client::operator(&daemon).await?.bus(&format!("bus-{round}")).await?;
         wait_for_puts(&producers, 150).await?;

@@ -5,15 +5,15 @@ use std::time::Duration;
 use bascule_tests::client::target;
 use bascule_tests::ledger::{Ledger, ReceivedEvent, read_event};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
+use bascule_tests::producers::{ProducerPlan, Producers, SentEvent};
 use bascule_tests::receiver::Receiver;
-use bascule_tests::traffic::{self, SentEvent, Traffic};
 use bascule_tests::wait::{self, WAIT_TIMEOUT};
 use bascule_tests::{Outcome, is_long};
 
 /// The names of the webhook lane and the queue lane.
 const LANES: [&str; 2] = ["hook", "kept"];
 
-async fn await_progress(traffic: &Traffic, when: &str) -> Outcome {
+async fn await_progress(traffic: &Producers, when: &str) -> Outcome {
     let least = traffic.acknowledged() + if is_long() { 60 } else { 30 };
     wait::until(&format!("puts are acknowledged {when}"), WAIT_TIMEOUT, async || {
         Ok((traffic.acknowledged() >= least).then_some(()))
@@ -29,15 +29,11 @@ async fn check(group: u32) -> Outcome {
     client.webhook("hook", r#"{"source":["test.failover"]}"#, &receiver.url("/ok")).await?;
     let arn = client.queue("kept").await?;
     let min_control_index = client.targets("", "hook", vec![target("kept", &arn)]).await?;
-    let plan = traffic::TrafficPlan {
-        producers: 6,
-        pause: Duration::from_millis(if is_long() { 30 } else { 150 }),
-        bus: String::new(),
-        source: "test.failover".to_owned(),
-        detail_types: vec!["put".to_owned()],
+    let plan = ProducerPlan {
         min_control_index,
+        ..ProducerPlan::retrying(6, Duration::from_millis(if is_long() { 30 } else { 150 }), "test.failover")
     };
-    let traffic = Traffic::start(nodes.contexts()?, plan);
+    let traffic = Producers::start(nodes.contexts()?, plan);
     await_progress(&traffic, "before the kill").await?;
     let victim = nodes.leader(group, &nodes.numbers()).await?;
     nodes.node_mut(victim)?.kill9()?;
@@ -52,7 +48,7 @@ async fn check(group: u32) -> Outcome {
     nodes.node_mut(victim)?.start_again()?;
     nodes.whole(FORM_LIMIT).await?;
     await_progress(&traffic, "after it is back").await?;
-    demand_complete(&nodes, &receiver, &traffic.stop().await?, victim).await
+    demand_complete(&nodes, &receiver, &traffic.stop_with_details().await?, victim).await
 }
 
 async fn demand_complete(nodes: &Nodes, receiver: &Receiver, sent: &[SentEvent], asked: u64) -> Outcome {

@@ -8,7 +8,7 @@ use bascule_tests::Outcome;
 use bascule_tests::ledger::PutStatus;
 use bascule_tests::load::Load;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
-use bascule_tests::traffic::SentEvent;
+use bascule_tests::producers::SentEvent;
 use bascule_tests::wait::let_pass;
 
 /// How long the old leader stays paused after the election. Longer than its lease.

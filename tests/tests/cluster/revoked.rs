@@ -15,7 +15,7 @@ use bascule_tests::client::{Client, entry, target};
 use bascule_tests::ledger::PutStatus;
 use bascule_tests::nodes::{Nodes, Plan};
 use bascule_tests::principals::{TestPrincipals, allow};
-use bascule_tests::traffic::{self, Traffic};
+use bascule_tests::producers::{ProducerPlan, Producers};
 use bascule_tests::wait::{self, WAIT_TIMEOUT};
 use bascule_tests::{Outcome, command};
 
@@ -103,15 +103,15 @@ async fn a_certificate_revoked_on_one_node_under_load_is_refused_by_all_within_f
                 .await?;
         }
     }
-    let plan = traffic::TrafficPlan {
-        producers: PRODUCERS,
-        pause: Duration::from_millis(if bascule_tests::is_long() { 0 } else { 100 }),
-        bus: String::new(),
-        source: "test.revoked".to_owned(),
-        detail_types: vec!["put".to_owned()],
+    let plan = ProducerPlan {
         min_control_index,
+        ..ProducerPlan::retrying(
+            PRODUCERS,
+            Duration::from_millis(if bascule_tests::is_long() { 0 } else { 100 }),
+            "test.revoked",
+        )
     };
-    let traffic = Traffic::start(nodes.contexts()?, plan);
+    let traffic = Producers::start(nodes.contexts()?, plan);
 
     check(&nodes, &callers[0], async || {
         let certificate = String::from_utf8(callers[0].cert.clone())?;
@@ -139,7 +139,7 @@ async fn a_certificate_revoked_on_one_node_under_load_is_refused_by_all_within_f
     .await?;
 
     // Other clients were not affected.
-    let sent = traffic.stop().await?;
+    let sent = traffic.stop_with_details().await?;
     let lost = sent.iter().filter(|sent| !matches!(sent.put.fate, PutStatus::Acknowledged(_))).count();
     ensure!(sent.len() > PRODUCERS && lost == 0, "{lost} of {} puts of others failed", sent.len());
     Ok(())

@@ -10,7 +10,7 @@ use bascule_tests::binaries::Program;
 use bascule_tests::client::target;
 use bascule_tests::ledger::PutStatus;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
-use bascule_tests::traffic::{self, Traffic};
+use bascule_tests::producers::{ProducerPlan, Producers};
 use bascule_tests::wait;
 use bascule_tests::{Outcome, is_long};
 use serde_json::Value;
@@ -73,15 +73,11 @@ async fn three_nodes_are_restarted_under_load_and_no_put_fails() -> Outcome {
     let refused = bascule(&context, &["--nodes", "9"])?.output()?;
     ensure!(refused.status.code() == Some(2), "a node that is none: {refused:?}");
 
-    let traffic = Traffic::start(
+    let traffic = Producers::start(
         nodes.contexts()?,
-        traffic::TrafficPlan {
-            producers: PRODUCERS,
-            pause: Duration::from_millis(if is_long() { 20 } else { 250 }),
-            bus: String::new(),
-            source: "test.rolling".to_owned(),
-            detail_types: vec!["put".to_owned()],
+        ProducerPlan {
             min_control_index,
+            ..ProducerPlan::retrying(PRODUCERS, Duration::from_millis(if is_long() { 20 } else { 250 }), "test.rolling")
         },
     );
     let asked = nodes.home().join("asked");
@@ -102,7 +98,7 @@ async fn three_nodes_are_restarted_under_load_and_no_put_fails() -> Outcome {
     nodes.whole(FORM_LIMIT).await?;
     wait::until("enough puts", wait::WAIT_TIMEOUT, async || Ok((traffic.acknowledged() > 100).then_some(()))).await?;
     let again = traffic.retries();
-    let sent = traffic.stop().await?;
+    let sent = traffic.stop_with_details().await?;
     // A few interrupted puts have an unknown outcome. Clients that tolerate duplicates would retry them, but these
     // producers do not.
     let failed: Vec<_> = sent.iter().filter(|sent| matches!(sent.put.fate, PutStatus::Refused(_))).collect();

@@ -97,7 +97,7 @@ async fn fill_to_the_end(limits: &[&str]) -> Outcome {
     let client = Client::operator(&daemon).await?;
     client.webhook("hook", r#"{"source":["test.producers"]}"#, &receiver.url("/ok/hook")).await?;
     let producers =
-        Producers::start(daemon.context()?, ProducerPlan { padding_bytes: 2_000, ..ProducerPlan::default() });
+        Producers::start([daemon.context()?], ProducerPlan { padding_bytes: 2_000, ..ProducerPlan::default() });
     let acknowledged = |more: u64| {
         let (producers, before) = (&producers, producers.acknowledged());
         until("acknowledged events", WAIT_TIMEOUT, async move || {

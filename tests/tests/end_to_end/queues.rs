@@ -190,7 +190,7 @@ async fn large_backlogs_are_counted_exactly() -> Outcome {
         source: "test.queue".to_owned(),
         ..ProducerPlan::default()
     };
-    let puts = Producers::start(daemon.context()?, plan).finish().await?;
+    let puts = Producers::start([daemon.context()?], plan).finish().await?;
     ensure!(puts.iter().all(|put| matches!(put.fate, PutStatus::Acknowledged(_))), "a put failed");
     client.settled("", "inbox", WAIT_TIMEOUT).await?;
     let (least_s, many) = (began.elapsed().as_secs() - 1, describe().await?);

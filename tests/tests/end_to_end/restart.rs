@@ -31,7 +31,7 @@ async fn a_restart_repeats_nothing_and_loses_nothing() -> Outcome {
     }
     client.queued("inbox", pattern).await?;
     let plan = ProducerPlan { producers: 4, batch: 5, ..ProducerPlan::default() };
-    let producers = Producers::start(daemon.context()?, plan);
+    let producers = Producers::start([daemon.context()?], plan);
     // Restart twice under load.
     for round in 1..=2 {
         until(

@@ -8,7 +8,7 @@ use bascule_tests::ledger::PutStatus;
 use bascule_tests::nodes::{Nodes, Plan, Ways};
 use bascule_tests::peers::KINDS;
 use bascule_tests::peers::proxy::Mode;
-use bascule_tests::traffic::{Traffic, TrafficPlan};
+use bascule_tests::producers::{ProducerPlan, Producers};
 use bascule_tests::{Outcome, is_long, wait};
 
 const GROUPS: u32 = 3;
@@ -16,7 +16,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 /// With late replies, each kill interrupts calls.
 const REPLY_DELAY: Duration = Duration::from_millis(50);
 
-async fn await_progress(traffic: &Traffic) -> Outcome {
+async fn await_progress(traffic: &Producers) -> Outcome {
     let enough = traffic.acknowledged() + 15;
     wait::until("puts are acknowledged", LIMIT, async || Ok((traffic.acknowledged() >= enough).then_some(()))).await
 }
@@ -34,15 +34,12 @@ async fn killed_leaders_lose_no_event_of_any_kind() -> Outcome {
         all.push(to);
     }
     let (source, detail_types) = ("test.kinds".to_owned(), vec!["put".to_owned()]);
-    let plan = TrafficPlan {
-        producers: 4,
-        pause: Duration::from_millis(200),
-        bus: String::new(),
-        source,
+    let plan = ProducerPlan {
         detail_types,
         min_control_index,
+        ..ProducerPlan::retrying(4, Duration::from_millis(200), &source)
     };
-    let traffic = Traffic::start(nodes.contexts()?, plan);
+    let traffic = Producers::start(nodes.contexts()?, plan);
     for kill in 1..=if is_long() { 12 } else { 2 } {
         await_progress(&traffic).await?;
         let victim = nodes.leader(kill % GROUPS, &nodes.numbers()).await?;
@@ -51,7 +48,7 @@ async fn killed_leaders_lose_no_event_of_any_kind() -> Outcome {
         nodes.node_mut(victim)?.start_again()?;
         nodes.whole(LIMIT).await?;
     }
-    let sent = traffic.stop().await?.into_iter().map(|sent| sent.put);
+    let sent = traffic.stop_with_details().await?.into_iter().map(|sent| sent.put);
     let acknowledged: Vec<String> =
         sent.filter(|put| matches!(put.fate, PutStatus::Acknowledged(_))).map(|put| put.mark).collect();
     let client = nodes.client(1).await?;

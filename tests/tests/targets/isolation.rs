@@ -37,7 +37,7 @@ async fn failing_targets_do_not_block_others_and_recover() -> Outcome {
     }
     client.targets("", "all", targets).await?;
     let plan = ProducerPlan { producers: 2, batch: 5, calls: Some(3), ..ProducerPlan::default() };
-    let puts = Producers::start(daemon.context()?, plan).finish().await?;
+    let puts = Producers::start([daemon.context()?], plan).finish().await?;
     let put_ms = now_ms();
     // The healthy target gets all events while the others get none.
     until("everything at the well one", WAIT_TIMEOUT, async || {
@@ -46,7 +46,8 @@ async fn failing_targets_do_not_block_others_and_recover() -> Outcome {
     .await?;
     // A hanging attempt takes five seconds, so waiting for one would be visible.
     let well_ms = receiver.at("/ok/well")?.iter().map(|record| record.time_ms).max().unwrap_or(u64::MAX);
-    ensure!(well_ms < put_ms + 5_000, "the well one had to wait for {} ms", well_ms.saturating_sub(put_ms));
+    let waited = Duration::from_millis(well_ms.saturating_sub(put_ms));
+    ensure!(waited < bascule_skip::time_limit(Duration::from_secs(5)), "the well one had to wait for {waited:?}");
     for told in client.deliveries("", "all").await?.iter().filter(|told| told.target_id != "well") {
         assert_eq!((told.delivered, told.dead_lettered, told.pending), (0, 0, 30), "{}", told.target_id);
     }
