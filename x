@@ -11,6 +11,8 @@ cache="${XDG_CACHE_HOME:-$HOME/.cache}/bascule"
 ADVISORY_DB="${BASCULE_ADVISORY_DB:-$cache/advisory-db}"
 # Cargo chooses the features of dependencies by the packages in a command. With the same packages, builds share them.
 PROGRAM_PACKAGES="-p bascule-daemon -p bascule-cli -p bascule-tests"
+# The commits of 0.1.0, 0.2.0 and 0.3.0.
+RELEASES="0de5cab 29cd0f7 680f79c"
 
 say() { printf 'x: %s\n' "$*" >&2; }
 
@@ -50,6 +52,8 @@ help() {
                      20 minutes of many workloads and partial faults on three nodes; --daemon runs another basculed
 ./x campaign simulation [--seed N] [--minutes M | --seeds N] [--jobs N]
                      run simulated clusters for M minutes; with --seeds, run that many and write no report
+./x campaign releases
+                     build the earlier releases from the git history; test their data, their CLIs and rolling upgrades
 ./x campaign fuzz [--minutes M]
                      fuzz the matcher under AddressSanitizer; failing inputs are kept
 ./x bench [NAME]     measure a release build against a peer or the machine's limit
@@ -425,6 +429,10 @@ run_and_exit() {
 }
 
 campaign() {
+    if [ "${1:-}" = releases ]; then
+        shift
+        releases_campaign "$@"
+    fi
     say "reports are written to $CARGO_TARGET_DIR/reports"
     if [ "${1:-}" = simulation ]; then
         shift
@@ -582,12 +590,15 @@ bench_cluster() {
     cargo bench --manifest-path benches/cluster/Cargo.toml --locked --bench "$name" -- --evidence "$CARGO_TARGET_DIR/reports" "$@"
 }
 
-# Runs the tests of each file that calls `time_limit`. The fuzz tests call it through one shared file.
+# Prints the Rust modules whose files have this text. The fuzz tests share one file.
+modules_with() {
+    grep -rl --include='*.rs' "$1" crates tests/tests | sed 's,^tests/tests/,,; s,^.*/src/,,; s,^fuzz/.*,fuzz,; s,\.rs$,,; s,/,::,g; s,$,::,'
+}
+
 time_limits() {
-    modules=$(grep -rl --include='*.rs' 'bascule_skip::.*time_limit' crates tests/tests |
-        sed 's,^tests/tests/,,; s,^.*/src/,,; s,^fuzz/.*,fuzz,; s,\.rs$,,; s,/,::,g; s,$,::,')
     export BASCULE_TIME_LIMITS=1
-    tests --jobs 1 $modules
+    # shellcheck disable=SC2046 # one word for each module
+    tests --jobs 1 $(modules_with 'bascule_skip::.*time_limit') test_sqs_messages
 }
 
 # Installs the real peers of the tests, and sets BASCULE_PEERS.
@@ -662,28 +673,52 @@ build_tests() {
     [ "$crates" != --workspace ] || link_programs debug
 }
 
-# Builds the examples of each release with its own client, .proto files and lock file. Needs the git history.
+# `build_release COMMIT ARGS...` runs `cargo build ARGS` on a release's sources, which it takes from the git history.
+# The programs are then in the folder `built`.
+build_release() {
+    sources="$CARGO_TARGET_DIR/sources-$1"
+    if [ ! -d "$sources" ]; then
+        git archive --prefix=sources/ -o "$run/sources.tar" "$1" || {
+            say "cannot read commit $1. In a shallow clone, run: git fetch --unshallow"
+            exit 1
+        }
+        tar -xf "$run/sources.tar" -C "$run"
+        mv "$run/sources" "$sources"
+    fi
+    say "building commit $1"
+    shift
+    # A separate folder, because cargo could mistake the release's crates for this tree's.
+    built="$CARGO_TARGET_DIR/releases/debug"
+    CARGO_INCREMENTAL=0 cargo build --manifest-path "$sources/Cargo.toml" --target-dir "${built%/debug}" --locked "$@"
+}
+
+# Builds the examples of each release with its own client, .proto files and lock file.
 released_client() {
     make_run_folder
     exclusive programs
-    for commit in 0de5cab 29cd0f7 680f79c; do
-        sources="$CARGO_TARGET_DIR/sources-$commit"
-        if [ ! -d "$sources" ]; then
-            git archive --prefix=sources/ -o "$run/sources.tar" "$commit" || {
-                say "cannot read commit $commit. In a shallow clone, run: git fetch --unshallow"
-                exit 1
-            }
-            tar -xf "$run/sources.tar" -C "$run"
-            mv "$run/sources" "$sources"
-        fi
-        say "building the client examples of commit $commit"
-        # A separate folder, because cargo could mistake the release's crates for this tree's.
-        examples="$CARGO_TARGET_DIR/released-clients"
-        cargo build --manifest-path "$sources/Cargo.toml" --target-dir "$examples" --locked -p bascule-api --features client --examples
+    for commit in $RELEASES; do
+        build_release "$commit" -p bascule-api --features client --examples
         mkdir "$run/$commit"
-        ln "$examples/debug/examples/put_events" "$examples/debug/examples/follow_queue" "$run/$commit/"
+        ln "$built/examples/put_events" "$built/examples/follow_queue" "$run/$commit/"
         BASCULE_RELEASED_CLIENT="$run/$commit" cargo test --locked --workspace --test daemons releases::rust_client
     done
+}
+
+# Builds the programs of each release, once for this machine, and runs the tests that need them.
+releases_campaign() {
+    make_run_folder
+    export BASCULE_RELEASED="$cache/released"
+    for commit in $RELEASES; do
+        [ ! -d "$BASCULE_RELEASED/$commit" ] || continue
+        build_release "$commit" --bin basculed --bin bascule $PROGRAM_PACKAGES
+        mkdir -p "$run/$commit" "$BASCULE_RELEASED"
+        install -s "$built/basculed" "$built/bascule" "$run/$commit"
+        (cd "$run/$commit" && sha256sum basculed bascule >SHA256SUMS && xz -0 basculed bascule)
+        mv "$run/$commit" "$BASCULE_RELEASED"
+    done
+    rm -rf "$run"
+    # shellcheck disable=SC2046 # one word for each module
+    tests $(modules_with ReleasedBinaries) test_kms_event_text "$@"
 }
 
 # Builds the programs and the Rust client's driver for the conformance suite.

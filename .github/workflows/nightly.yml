@@ -23,6 +23,7 @@ jobs:
           - ./x campaign rotation
           - ./x campaign simulation
           - ./x campaign fuzz
+          - ./x campaign releases
     uses: ./.github/workflows/run.yml
     with:
       command: ${{ matrix.command }}
