@@ -545,9 +545,6 @@ pub struct Fault {
     /// The values for the text of that code.
     #[prost(string, repeated, tag = "6")]
     pub values: Vec<String>,
-    /// The name of its cause, in a reply to a peer. It is never stored.
-    #[prost(string, tag = "7")]
-    pub cause: String,
 }
 
 /// A rejected target in a call whose other targets may have succeeded.

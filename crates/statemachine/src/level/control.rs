@@ -71,7 +71,7 @@ levels! {
     struct schedule_runs::RecordRuns: ScheduleRuns { runs, unused_lanes };
     struct schedule_runs::RecordedRun: ScheduleRuns { account, name, changed_at, from, to };
     struct schedule_runs::LaneName: ScheduleRuns { account, name };
-    struct Fault: Base { number, kind, texts, numbers, code: RefusalCodes, values: RefusalCodes, cause: RefusalCodes };
+    struct Fault: Base { number, kind, texts, numbers, code: RefusalCodes, values: RefusalCodes };
     struct RejectedTarget: Base { id, fault };
     struct Reply: Base { index, uid, failed, fault, dropped };
     struct regions::LinkSettings: Regions { endpoints, accounts, buses, max_events_per_second, max_event_age_seconds };
