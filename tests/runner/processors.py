@@ -8,9 +8,9 @@ STAT = Path("/proc/stat")
 
 
 def idle_and_total(stat: str) -> tuple[int, int]:
-    """Reads the first line of /proc/stat. Waiting for a disk counts as idle."""
+    """Reads the first line of /proc/stat. Waiting for a disk counts as idle, and so does work of low priority."""
     ticks = [int(word) for word in stat.split(maxsplit=9)[1:9]]
-    return ticks[3] + ticks[4], sum(ticks)
+    return ticks[1] + ticks[3] + ticks[4], sum(ticks)
 
 
 class Processors:
