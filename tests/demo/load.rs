@@ -126,8 +126,8 @@ pub async fn until_killed(
     for Put { mark, fate } in producers.stop().await? {
         match fate {
             PutStatus::Acknowledged(id) => drop(ids.insert(mark, id)),
-            PutStatus::Unknown(_) => unanswered += 1,
-            PutStatus::Refused(why) => bail!("the entry in line {mark} was refused: {why}"),
+            PutStatus::Unknown(why) if why == outcome::NO_RESULT => unanswered += 1,
+            PutStatus::Unknown(why) | PutStatus::Refused(why) => bail!("the entry in line {mark} was refused: {why}"),
         }
     }
     ensure!(

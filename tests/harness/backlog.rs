@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use bascule_api::v1::Target;
 
 use crate::Outcome;
@@ -18,7 +18,7 @@ const BATCH_EVENTS: usize = 10;
 /// Makes an event with its envelope about 1 KiB long.
 const FILLER_BYTES: usize = 800;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
-/// How long delivery may make no progress.
+/// How long puts or deliveries may make no progress.
 const STALL_LIMIT: Duration = Duration::from_secs(120);
 const TRUST: &str = r#"{"Version":"2012-10-17","Statement":[
     {"Effect":"Allow","Principal":{"Service":"events.amazonaws.com"},"Action":"sts:AssumeRole"}]}"#;
@@ -65,12 +65,18 @@ impl BacklogFigures {
         let (began, calls) = (Instant::now(), Some(self.events as usize / CALLERS / BATCH_EVENTS));
         let plan = ProducerPlan::retrying(CALLERS, Duration::ZERO, "backlog");
         let plan = ProducerPlan { batch: BATCH_EVENTS, calls, padding_bytes: FILLER_BYTES, ..plan };
-        let putting = tokio::spawn(Producers::start([daemon.context()?], plan).finish());
-        while !putting.is_finished() {
+        let (producers, mut progress) = (Producers::start([daemon.context()?], plan), (0, began));
+        while progress.0 < self.events {
             self.sample(daemon).await?;
+            if producers.acknowledged() > progress.0 {
+                progress = (producers.acknowledged(), Instant::now());
+            }
+            if progress.1.elapsed() > STALL_LIMIT {
+                let failed =
+                    producers.stop().await?.into_iter().find(|put| !matches!(put.fate, PutStatus::Acknowledged(_)));
+                bail!("only {} events were put: {failed:?}", progress.0);
+            }
         }
-        let failed = putting.await??.into_iter().find(|put| !matches!(put.fate, PutStatus::Acknowledged(_)));
-        ensure!(failed.is_none(), "a put failed: {failed:?}");
         self.put = began.elapsed();
         Ok(())
     }

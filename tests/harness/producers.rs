@@ -245,7 +245,7 @@ async fn produce<S: Sender>(producer: usize, plan: ProducerPlan, mut sender: S, 
         state.lock().begun.insert(producer, numbers.end);
         let event = |number: usize| SentEvent {
             detail_type: plan.detail_types[number % plan.detail_types.len()].clone(),
-            put: Put { mark: format!("{producer}-{number}"), fate: PutStatus::Unknown("no result".to_owned()) },
+            put: Put { mark: format!("{producer}-{number}"), fate: PutStatus::Unknown(outcome::NO_RESULT.to_owned()) },
             began_ms: now_ms(),
         };
         let is_stored = put(&plan, &mut sender, &state, numbers.map(event).collect()).await;

@@ -30,7 +30,7 @@ impl Lane {
     #[must_use]
     pub const fn ends(self) -> &'static [&'static str] {
         match self {
-            Self::Hook => &["0", "1", "2", "3", "4", "8", "6", "7"],
+            Self::Hook => &["0", "1", "2", "3", "4", "5", "6", "7"],
             // Receives and deletes are writes too, so with a larger share the consumers would fall behind.
             Self::Queue => &["8", "9"],
         }

@@ -8,6 +8,7 @@ use bascule_api::client::retry::Repeat;
 use bascule_api::v1::{CreateScheduleRequest, PutEventsRequest, ScheduleTarget};
 use bascule_tests::chance::now_ms;
 use bascule_tests::ledger::PutStatus;
+use bascule_tests::producers::outcome;
 use bascule_tests::producers::{self, outcome::of_entry};
 use bascule_tests::producers::{ProducerPlan, Producers, SentEvent};
 use bascule_tests::{Outcome, command, schedules};
@@ -47,6 +48,7 @@ impl Senders {
                 world: Arc::clone(world),
                 lane: Arc::clone(lane),
                 driver: None,
+                has_given_up: false,
             })
         };
         Self(world.lanes.iter().map(start).collect())
@@ -68,6 +70,7 @@ struct ClientSender {
     world: Arc<World>,
     lane: Arc<Lane>,
     driver: Option<JsonProgram>,
+    has_given_up: bool,
 }
 
 impl ClientSender {
@@ -95,8 +98,12 @@ impl ClientSender {
 
 impl producers::Sender for ClientSender {
     async fn send(&mut self, request: PutEventsRequest, events: &mut [SentEvent]) {
+        if self.has_given_up {
+            return outcome::set_all(events, &PutStatus::Refused(outcome::NO_CONNECTION.to_owned()));
+        }
         let ended = self.send_one(request, &mut events[0]).await;
-        self.world.note(&format!("the sender of `{}` failed", self.lane.workload.name), ended);
+        self.has_given_up = ended.is_err();
+        self.world.note(&format!("the sender of `{}` gave up", self.lane.workload.name), ended);
     }
 }
 

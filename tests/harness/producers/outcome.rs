@@ -13,6 +13,9 @@ use crate::ledger::PutStatus;
 /// The reason of a put that reached no node.
 pub const NO_CONNECTION: &str = "no connection";
 
+/// The reason of a put whose sender has set no outcome.
+pub const NO_RESULT: &str = "no result";
+
 /// Whether a put rejected for this reason may be retried later or on another node.
 #[must_use]
 pub fn is_retryable(reason: &str) -> bool {

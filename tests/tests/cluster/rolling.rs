@@ -101,7 +101,9 @@ async fn three_nodes_are_restarted_under_load_and_no_put_fails() -> Outcome {
     let sent = traffic.stop_with_details().await?;
     // A few interrupted puts have an unknown outcome. Clients that tolerate duplicates would retry them, but these
     // producers do not.
-    let failed: Vec<_> = sent.iter().filter(|sent| matches!(sent.put.fate, PutStatus::Refused(_))).collect();
+    let internal = PutStatus::Unknown("INTERNAL".to_owned());
+    let failed: Vec<_> =
+        sent.iter().filter(|it| matches!(it.put.fate, PutStatus::Refused(_)) || it.put.fate == internal).collect();
     let cut: Vec<_> = sent.iter().filter(|sent| matches!(sent.put.fate, PutStatus::Unknown(_))).collect();
     ensure!(
         sent.len() > 100 && failed.is_empty() && cut.len() <= PRODUCERS,
