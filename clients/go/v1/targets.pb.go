@@ -484,7 +484,7 @@ type TargetFailure struct {
 	ErrorCode string `protobuf:"bytes,2,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"`
 	// A human-readable error that names the field, limit and value.
 	ErrorMessage string `protobuf:"bytes,3,opt,name=error_message,json=errorMessage,proto3" json:"error_message,omitempty"`
-	// The exact cause in UPPER_SNAKE_CASE, like the metadata `cause` of an error. Most failures have none.
+	// The exact cause in UPPER_SNAKE_CASE, as in the metadata of an error. Most failures have none.
 	ErrorCause    string `protobuf:"bytes,4,opt,name=error_cause,json=errorCause,proto3" json:"error_cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -24,7 +24,7 @@ use crate::reasons::{DOMAIN, Reason};
 pub struct Refusal {
     /// The reason, with its code and AWS error.
     pub reason: Reason,
-    /// The exact cause, if some code acts on it. On the wire it is the metadata `cause`.
+    /// The exact cause, if some code acts on it. On the wire it is the metadata `error_cause`.
     pub cause: Option<Cause>,
     /// How the message is built. It is not sent.
     pub form: MessageForm,
@@ -45,7 +45,7 @@ pub struct Refusal {
 }
 
 /// The key of the cause in the metadata.
-const CAUSE: &str = "cause";
+const CAUSE: &str = "error_cause";
 
 /// How a message is built, for endpoints that word it differently.
 #[derive(Debug, Clone, PartialEq, Eq)]

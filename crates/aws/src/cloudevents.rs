@@ -8,6 +8,8 @@ mod binding;
 mod encoding;
 mod event;
 
+use std::time::Duration;
+
 use http::header::{ACCEPT_ENCODING, ALLOW, CONNECTION, RETRY_AFTER};
 use http::{HeaderValue, StatusCode};
 use percent_encoding::percent_decode_str;
@@ -19,6 +21,7 @@ use bascule_api::v1::{PutEventsRequest, PutEventsRequestEntry};
 use bascule_model::limits::PUT_EVENTS_LIMIT_ENTRIES;
 
 use crate::errors::AwsError;
+use crate::limits::CALL_LIMIT_MS;
 use crate::memory::Reservation;
 use crate::service::{Context, Request, Response, respond};
 
@@ -124,7 +127,9 @@ fn entries(request: &Request, memory: &mut Reservation) -> Result<Vec<PutEventsR
 async fn publish(context: &Context, entries: &[PutEventsRequestEntry]) -> Vec<Result<String, Problem>> {
     let mut outcomes = Vec::with_capacity(entries.len());
     for chunk in entries.chunks(PUT_EVENTS_LIMIT_ENTRIES) {
-        match context.call(PutEventsRequest { entries: chunk.to_vec(), ..PutEventsRequest::default() }).await {
+        // This endpoint is none of AWS's, so denials keep their words.
+        let request = PutEventsRequest { entries: chunk.to_vec(), ..PutEventsRequest::default() };
+        match context.caller.call(request, Duration::from_millis(CALL_LIMIT_MS)).await {
             Ok(response) => outcomes.extend(response.entries.into_iter().map(|entry| {
                 if entry.error_code.is_empty() {
                     return Ok(entry.event_id);

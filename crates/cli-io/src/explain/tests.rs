@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bascule_model::cause::Cause;
+
 use super::*;
 
 fn failed(operation: &str, intent: Intent, repeat: Repeat, request_id: Option<&str>, source: Failure) -> Error {
@@ -251,23 +253,23 @@ fn every_reason_has_a_hint_for_people() {
 
 #[test]
 fn a_second_claim_is_not_told_to_delete_resources() {
-    let message = "connection `b` claims the same AWS account, region and services as connection `a`. Update that one.";
-    assert!(explain(&refusal(Refusal::new(Reason::ResourceInUse, message))).hint.contains("--aws-service"));
+    let taken = Refusal::new(Reason::ResourceInUse, "no").because(Cause::ClaimTaken);
+    assert!(explain(&refusal(taken)).hint.contains("--aws-service"));
 }
 
 #[test]
 fn hints_fit_the_cause_of_a_refusal() {
-    for (operation, reason, message, expected) in [
-        ("CreateDiscoverer", Reason::ResourceAlreadyExists, "already exists", "only one discoverer"),
-        ("CreateQueue", Reason::ResourceAlreadyExists, "already exists", "another name"),
-        ("DeleteEventBus", Reason::BusHasRules, "since it is used by archive `a`", "named above"),
-        ("DeleteEventBus", Reason::ResourceInUse, "since it is used by discoverer `d`", "named above"),
-        ("DeleteEventBus", Reason::BusHasRules, "since it has rules.", "rule list"),
-        ("CreateValidator", Reason::ResourceInUse, "validator `v` already has this bus", "the existing one"),
-        ("CreateSchema", Reason::ValidationFailed, "cannot read the schema as JSON", "--content @FILE"),
-        ("CreatePartner", Reason::ValidationFailed, "key 1 must be an Ed25519 public key", "--signing-key @FILE"),
+    for (operation, reason, cause, expected) in [
+        ("CreateDiscoverer", Reason::ResourceAlreadyExists, None, "only one discoverer"),
+        ("CreateQueue", Reason::ResourceAlreadyExists, None, "another name"),
+        ("DeleteEventBus", Reason::BusHasRules, Some(Cause::BusHasArchive), "named above"),
+        ("DeleteEventBus", Reason::ResourceInUse, Some(Cause::BusInUse), "named above"),
+        ("DeleteEventBus", Reason::BusHasRules, Some(Cause::BusHasRules), "rule list"),
+        ("CreateValidator", Reason::ResourceInUse, Some(Cause::UniqueKeyTaken), "the existing one"),
+        ("CreateSchema", Reason::ValidationFailed, Some(Cause::SchemaNotJson), "--content @FILE"),
+        ("CreatePartner", Reason::ValidationFailed, Some(Cause::PartnerKeyForm), "--signing-key @FILE"),
     ] {
-        let source = Failure::Refused(Box::new(Refusal::new(reason, message)));
+        let source = Failure::Refused(Box::new(Refusal::new(reason, "no").because(cause)));
         let hint = explain(&failed(operation, Intent::Write, Repeat::Freely, None, source)).hint;
         assert!(hint.contains(expected), "{operation}: {hint}");
     }

@@ -1,4 +1,8 @@
 //! `bascule user`: create, list, show, update, delete, identity, attach, detach, put-policy, delete-policy, tag, untag.
+//!
+//! In: names, settings and policies.
+//! Out: users and the results of changing them.
+//! Never: hides that a new user lacks a policy that was asked for.
 
 use clap::{ArgGroup, Args};
 

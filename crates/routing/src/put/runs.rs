@@ -7,7 +7,8 @@ use bytes::Bytes;
 
 use bascule_authz::permit::Permit;
 use bascule_model::arn::Scope;
-use bascule_model::event::{Entry, EntryRefusal};
+use bascule_model::cause::Cause;
+use bascule_model::event::{Entry, EntryCode, EntryRefusal};
 use bascule_model::fault::Fault;
 use bascule_model::id::EventId;
 use bascule_model::limits::PUT_EVENTS_LIMIT_BYTES;
@@ -171,6 +172,7 @@ pub fn check_content(spec: &ScheduleSpec, scope: &Scope) -> Result<(), Fault> {
             refusal.message
         );
         Fault::invalid("Target", reason, &spec.source)
+            .because((refusal.code == EntryCode::MalformedDetail).then_some(Cause::NotJson))
     })?;
     match payload.body.len() {
         ..=PUT_EVENTS_LIMIT_BYTES => Ok(()),

@@ -100,7 +100,7 @@ pub(super) fn fill(template: &str, values: &[impl AsRef<str>]) -> String {
 /// Replaces each of the given reasons in a reply with its code. Causes are left out, since older builds store none.
 pub(super) fn to_stored(mut reply: wire::Reply, reasons: &[CodedReason]) -> wire::Reply {
     for fault in faults(&mut reply) {
-        fault.cause.clear();
+        set_cause(fault, None);
         let Some(text) = reason_of(fault) else { continue };
         if let Some(reason) = reasons.iter().find(|reason| reason.text == *text) {
             text.clear();
@@ -115,7 +115,7 @@ pub(super) fn from_stored(mut reply: wire::Reply) -> wire::Reply {
     for fault in faults(&mut reply).filter(|fault| fault.code != 0) {
         let (number, values) = (std::mem::take(&mut fault.code), std::mem::take(&mut fault.values));
         let code = RefusalCode::ALL.iter().find(|code| **code as u32 == number);
-        fault.cause = code.and_then(|code| code.cause(&values)).map_or("", Cause::name).to_owned();
+        set_cause(fault, code.and_then(|code| code.cause(&values)));
         if let Some(text) = reason_of(fault) {
             *text = code.map_or_else(|| format!("(reason {number})"), |code| fill(code.text(), &values));
         }
@@ -125,6 +125,17 @@ pub(super) fn from_stored(mut reply: wire::Reply) -> wire::Reply {
 
 fn faults(reply: &mut wire::Reply) -> impl Iterator<Item = &mut wire::Fault> {
     reply.fault.iter_mut().chain(reply.failed.iter_mut().filter_map(|target| target.fault.as_mut()))
+}
+
+/// The name of a cause follows the other texts, in the two kinds of fault that can have one.
+fn set_cause(fault: &mut wire::Fault, cause: Option<Cause>) {
+    let other_texts = match fault.number {
+        4 => 3,
+        6 => 2,
+        _ => return,
+    };
+    fault.texts.truncate(other_texts);
+    fault.texts.extend(cause.map(|cause| cause.name().to_owned()));
 }
 
 /// Returns the text of a fault that is prose: its reason, or the name of its limit. `reply` numbers the faults.

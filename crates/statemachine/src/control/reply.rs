@@ -109,9 +109,9 @@ fn fault_to_wire(fault: &Fault) -> wire::Fault {
     let of = |number, kind: Option<Kind>, texts: &[&String], numbers: &[u64]| wire::Fault {
         number,
         kind: kind.map_or(0, kind_number),
-        texts: texts.iter().map(|text| (*text).clone()).collect(),
+        // Older nodes refuse a reply with an unknown field, but ignore a further text.
+        texts: texts.iter().map(|text| (*text).clone()).chain(fault.cause().map(|it| it.name().to_owned())).collect(),
         numbers: numbers.to_vec(),
-        cause: fault.cause().map_or("", Cause::name).to_owned(),
         ..wire::Fault::default()
     };
     match fault {
@@ -139,12 +139,10 @@ fn fault_from_wire(message: &wire::Fault) -> Fault {
         (1, Some(kind)) => Fault::NotFound { kind, name: text(0) },
         (2, Some(kind)) => Fault::AlreadyExists { kind, name: text(0) },
         (3, _) => Fault::LimitExceeded { limit: text(0), value: number(0), max: number(1) },
-        (4, _) => {
-            Fault::Invalid { field: text(0), reason: text(1), value: text(2), cause: Cause::from_name(&message.cause) }
-        }
+        (4, _) => Fault::Invalid { field: text(0), reason: text(1), value: text(2), cause: Cause::from_name(&text(3)) },
         (5, _) => Fault::InvalidPattern { reason: text(0) },
         (6, Some(kind)) => {
-            Fault::invalid_state(kind, text(0), text(1)).because(older_sentences::cause(&message.cause, &text(1)))
+            Fault::invalid_state(kind, text(0), text(1)).because(older_sentences::cause(&text(2), &text(1)))
         }
         (7, Some(kind)) => Fault::ConcurrentModification { kind, name: text(0) },
         (8, _) => Fault::Conflict { index: ControlIndex(number(0)) },
