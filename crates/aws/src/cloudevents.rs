@@ -127,7 +127,7 @@ fn entries(request: &Request, memory: &mut Reservation) -> Result<Vec<PutEventsR
 async fn publish(context: &Context, entries: &[PutEventsRequestEntry]) -> Vec<Result<String, Problem>> {
     let mut outcomes = Vec::with_capacity(entries.len());
     for chunk in entries.chunks(PUT_EVENTS_LIMIT_ENTRIES) {
-        // This endpoint is none of AWS's, so denials keep their words.
+        // AWS has no such endpoint, so a denial keeps Bascule's message.
         let request = PutEventsRequest { entries: chunk.to_vec(), ..PutEventsRequest::default() };
         match context.caller.call(request, Duration::from_millis(CALL_LIMIT_MS)).await {
             Ok(response) => outcomes.extend(response.entries.into_iter().map(|entry| {

@@ -57,7 +57,7 @@ pub fn wrong(ledger: &Ledger) -> Vec<String> {
     }
     if let strange @ [_, ..] = &report.unexpected[..] {
         wrong.push(format!(
-            "{} arrived that nobody put so, among them {:?}",
+            "{} arrived with an unknown mark or id, among them {:?}",
             strange.len(),
             &strange[..strange.len().min(NAMED)]
         ));
