@@ -160,6 +160,19 @@ groups:
     annotations:
       summary: A key rotation waits.
       runbook_url: docs/rotation.md#if-a-rotation-waits
+  - alert: BasculeOldKeysAccepted
+    expr: bascule_rotation_old_keys_accepted > 0
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: The keys from before a rotation or a node's removal are still accepted.
+      runbook_url: docs/rotation.md#retire-the-old-keys
+  - alert: BasculeListenerCertificateExpires
+    expr: bascule_listener_cert_expiry_timestamp_seconds - time() < 7 * 86400
+    labels: {severity: warning}
+    annotations:
+      summary: The certificate of the listener {{ $labels.listener }} on {{ $labels.instance }} expires within a week.
+      runbook_url: docs/security.md#server-certificates
   - alert: BasculeRegionLinkDown
     expr: bascule_region_link_up == 0 or bascule_region_link_lag_seconds > 600
     for: 1m

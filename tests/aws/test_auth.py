@@ -2,6 +2,7 @@
 
 import contextlib
 import datetime
+import hashlib
 import http.client
 import json
 import re
@@ -262,6 +263,34 @@ def test_connections_per_address_are_limited(tmp_path):
         with pytest.raises((ssl.SSLError, ConnectionError)):
             for _ in range(5):
                 held.enter_context(connect(daemon))
+
+
+def test_strangers_cannot_take_all_connections(tmp_path):
+    with Daemon(tmp_path, "--set", "limits.connections=64") as daemon, contextlib.ExitStack() as held:
+        url, tls = urllib.parse.urlsplit(daemon.endpoint), ssl.create_default_context(cafile=daemon.ca_bundle)
+        known = held.enter_context(contextlib.closing(http.client.HTTPSConnection(url.netloc, context=tls)))
+        for _ in range(2):
+            known.request("POST", "/", b"{}", daemon.sign("events", b"{}", LIST))
+            assert json.load(known.getresponse())["EventBuses"]
+            strangers = [held.enter_context(connect(daemon)) for _ in range(40)]
+            with pytest.raises((ssl.SSLError, ConnectionError)):
+                exchange(strangers[0], LIST)
+            assert daemon.post("events", b"{}", LIST).status == 200
+
+
+def test_the_bodies_of_unknown_keys_take_no_memory_and_get_the_usual_answer(daemon, nobody):
+    large, unknown = b"{}".ljust(4 << 20), nobody | {"AccessKeyId": "AKIA" + "A" * 16}
+    signed = "".join(f"{name}: {value}\r\n" for name, value in daemon.sign("events", large, {}, keys=unknown).items())
+    with contextlib.ExitStack() as held:
+        # Together these exceed the memory of one address.
+        for _ in range(24):
+            head = HEAD + f"{signed}Content-Length: {len(large)}\r\n\r\n".encode()
+            held.enter_context(connect(daemon)).sendall(head + large[:-1])
+        assert daemon.post("events", large, LIST).status == 200
+    for headers in (LIST, LIST | {"X-Amz-Content-SHA256": hashlib.sha256(large).hexdigest()}):
+        cases = (unknown, nobody | {"SecretAccessKey": "wrong"})
+        (body,) = {daemon.post("events", large, headers, keys=keys).body for keys in cases}
+        assert json.loads(body)["__type"] == "UnrecognizedClientException"
 
 
 def test_sessions_count_towards_the_rate_limit_of_their_user(tmp_path):

@@ -32,7 +32,7 @@ impl TestCertificates {
     /// Fails if the CA's files cannot be read.
     pub fn of(daemon: &Daemon) -> Outcome<Self> {
         let certificate = fs::read_to_string(daemon.pki().join("authority.pem"))?;
-        let key = PrivateKey::read(&daemon.pki().join("authority.key"))?;
+        let key = PrivateKey::read(&daemon.pki().join("authority.key"), &Default::default())?;
         let own = Authority::from_pem(&certificate, key, now_s())?;
         let other = Authority::create("another house", around_now(), serial()?)?;
         let identity = fs::read_to_string(daemon.data().join("identity"))?;

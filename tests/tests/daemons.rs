@@ -46,6 +46,7 @@ mod releases;
 mod replay;
 mod role_tokens;
 mod rotation;
+mod seal;
 mod segment_log;
 mod sequences;
 mod storage;

@@ -10,6 +10,6 @@ mod fake;
 mod faults;
 mod missing;
 mod outage;
-mod peers;
+pub mod peers;
 mod roles;
-mod setup;
+pub mod setup;

@@ -258,3 +258,26 @@ async fn real_rabbitmq_gives_a_role_the_scopes_of_its_alias() -> Outcome {
     service(&client, "rabbitmq", "other", server.setup()).await?;
     put_until(&client, "other", |it| it.last_error_code == "NO_PERMISSIONS").await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_removal_replaces_the_key_and_retiring_withdraws_the_old_one() -> Outcome {
+    let plan = Plan { ways: Ways::Straight, groups: 2, ..Plan::zones(4) };
+    let nodes = Nodes::begin(&plan.set(&format!("delivery.token_issuer={ISSUER}")), 3).await?;
+    let cli = |line: &str| run_json(nodes.node(1)?, &line.split(' ').collect::<Vec<_>>());
+    let keys = || cli("role-token describe").map(|described| described["Keys"].clone());
+    let old = keys()?[0].clone();
+    // A node has all keys from the moment at which it joins.
+    ensure!(nodes.join(4, &nodes.token("").await?)?.code == Some(0));
+    cli("cluster remove 4 --yes --wait 0")?;
+    cli("cluster rotation status --wait 240")?;
+    let both = keys()?;
+    ensure!(both[0] == old && both[1]["State"] == "NEXT" && both[2].is_null(), "{both}");
+    ensure!(cli("cluster status")?["AcceptsOldKeys"] == true);
+
+    cli("cluster rotation retire --yes --force --wait 240")?;
+    let left = keys()?;
+    ensure!(left[0]["KeyId"] == both[1]["KeyId"] && left[0]["State"] == "SIGNING" && left[1].is_null(), "{left}");
+    ensure!(!get(nodes.node(1)?, KEYS)?.1.contains(old["KeyId"].as_str().context("no id")?));
+    ensure!(cli("cluster status")?["AcceptsOldKeys"].is_null());
+    Ok(())
+}

@@ -65,7 +65,7 @@ impl Adapter for AwsAdapter {
         };
         let endpoint = Endpoint::new(&setup.target.arn, access.endpoint.as_deref());
         let service = (self.open)(&setup.target, &endpoint)?;
-        let client = Client::new(&self.ports, &setup, access, endpoint)?;
+        let client = Client::new(&self.ports.for_sink(&setup), &setup, access, endpoint)?;
         let sink = Arc::new(AwsSink { service, client, target: setup.target });
         Ok(Arc::new(Batcher::<Message>::new(sink, setup.limits)))
     }

@@ -37,8 +37,9 @@ struct Grpc(AdapterPorts);
 
 impl Adapter for Grpc {
     fn open(&self, setup: SinkSetup) -> Result<Arc<dyn Sink>, AttemptOutcome> {
+        let ports = self.0.for_sink(&setup);
         let addresses = settings::of(&setup)?.addresses;
-        let client = || self.0.outbound.http2(&setup.security);
+        let client = || ports.outbound.http2(&setup.security);
         let shared = Receiver {
             http: setup.shared.get(client)?,
             scheme: if matches!(setup.security, Security::Plaintext) { "http" } else { "https" },
@@ -54,7 +55,7 @@ impl Adapter for Grpc {
         }
         // Servers limit the calls per connection, and one target's slow events must not use up those of the others.
         let own = Receiver { http: Arc::new(client()), ..shared.clone() };
-        Ok(Arc::new(Isolating::new(Arc::new(shared), Arc::new(own), setup.limits, &self.0.clock)))
+        Ok(Arc::new(Isolating::new(Arc::new(shared), Arc::new(own), setup.limits, &ports.clock)))
     }
 }
 

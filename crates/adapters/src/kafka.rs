@@ -55,14 +55,15 @@ struct Kafka(AdapterPorts);
 
 impl Adapter for Kafka {
     fn open(&self, setup: SinkSetup) -> Result<Arc<dyn Sink>, AttemptOutcome> {
+        let ports = self.0.for_sink(&setup);
         let ServiceSettings { addresses, protocol } = settings::of(&setup)?;
         let Protocol::Kafka { topic, key, sasl_mechanism } = protocol else { return Err(settings::wrong_kind()) };
         let login = Login::new(&setup.connection, sasl_mechanism, &setup.tokens)?;
-        let (AdapterPorts { clock, outbound, .. }, limits) = (&self.0, setup.limits);
+        let (AdapterPorts { clock, outbound, .. }, limits) = (&ports, setup.limits);
         let producer = setup.shared.get(|| Producer {
             topic: Arc::new(Topic {
                 name: TopicName(topic.into()),
-                brokers: Brokers::new(&self.0, setup.security.clone(), login, limits.concurrent * KEPT_LIMIT_LEADERS),
+                brokers: Brokers::new(&ports, setup.security.clone(), login, limits.concurrent * KEPT_LIMIT_LEADERS),
                 bootstrap: Addresses::new(addresses),
                 budget: settings::budget(&limits),
                 clock: Arc::clone(clock),

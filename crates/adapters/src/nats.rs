@@ -35,18 +35,19 @@ struct NatsAdapter(AdapterPorts);
 
 impl Adapter for NatsAdapter {
     fn open(&self, setup: SinkSetup) -> Result<Arc<dyn Sink>, AttemptOutcome> {
+        let ports = self.0.for_sink(&setup);
         let ServiceSettings { addresses, protocol } = settings::of(&setup)?;
         let Protocol::Nats { subject, stream, tls_first } = protocol else { return Err(settings::wrong_kind()) };
         let broker = Nats {
-            outbound: self.0.outbound.clone(),
-            entropy: Arc::clone(&self.0.entropy),
+            outbound: ports.outbound.clone(),
+            entropy: Arc::clone(&ports.entropy),
             security: setup.security.clone(),
             is_tls_first: tls_first,
             auth: setup.connection.auth.clone(),
             subject,
             stream: stream.unwrap_or_default(),
         };
-        publisher::open(broker, addresses, &setup, &self.0)
+        publisher::open(broker, addresses, &setup, &ports)
     }
 }
 

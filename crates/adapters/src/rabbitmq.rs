@@ -34,12 +34,13 @@ struct RabbitMqAdapter(AdapterPorts);
 
 impl Adapter for RabbitMqAdapter {
     fn open(&self, setup: SinkSetup) -> Result<Arc<dyn Sink>, AttemptOutcome> {
+        let ports = self.0.for_sink(&setup);
         let ServiceSettings { addresses, protocol } = settings::of(&setup)?;
         let Protocol::RabbitMq { virtual_host, exchange, routing_key } = protocol else {
             return Err(settings::wrong_kind());
         };
         let broker = RabbitMq {
-            outbound: self.0.outbound.clone(),
+            outbound: ports.outbound.clone(),
             security: setup.security.clone(),
             auth: setup.connection.auth.clone(),
             has_certificate: setup.connection.tls.client.is_some() && matches!(setup.security, Security::Tls(_)),
@@ -47,7 +48,7 @@ impl Adapter for RabbitMqAdapter {
             exchange,
             routing_key,
         };
-        publisher::open(broker, addresses, &setup, &self.0)
+        publisher::open(broker, addresses, &setup, &ports)
     }
 }
 

@@ -3,6 +3,8 @@
 //! Layout of format 1, in bytes: the magic text (15), format (1), the [`Backup`] message and the wrapped file key,
 //! each after its length (2, big-endian), and a checksum of all that (16). The checksum only tells damage from a wrong
 //! key: the encrypted records that follow authenticate the header.
+//!
+//! The part for the recovery key is one more field of the message, so that builds without it can read the file.
 
 use std::io::{self, ErrorKind, Read};
 
@@ -38,6 +40,15 @@ pub struct BackupHeader {
     pub backup: Backup,
     /// The file's key, wrapped by the root key.
     pub wrapped_key: Vec<u8>,
+    /// All root keys, encrypted to the recovery key. Empty if there is none.
+    pub root_keys: Vec<u8>,
+}
+
+/// The field that a file has beyond those of [`Backup`].
+#[derive(Message)]
+struct RecoveryPart {
+    #[prost(bytes = "vec", tag = "1000")]
+    root_keys: Vec<u8>,
 }
 
 impl BackupHeader {
@@ -45,7 +56,8 @@ impl BackupHeader {
     #[must_use]
     pub fn encode(&self) -> Option<Vec<u8>> {
         let mut bytes = [&MAGIC[..], &[FORMAT]].concat();
-        for part in [&self.backup.encode_to_vec(), &self.wrapped_key] {
+        let recovery = RecoveryPart { root_keys: self.root_keys.clone() }.encode_to_vec();
+        for part in [&[self.backup.encode_to_vec(), recovery].concat(), &self.wrapped_key] {
             bytes.extend(u16::try_from(part.len()).ok()?.to_be_bytes());
             bytes.extend(part);
         }
@@ -77,8 +89,9 @@ impl BackupHeader {
         if take(from, expected.len(), &mut bytes)? != expected {
             return Err(HeaderError::Damaged);
         }
+        let RecoveryPart { root_keys } = RecoveryPart::decode(&backup[..]).map_err(|_| HeaderError::Damaged)?;
         let backup = Backup::decode(&backup[..]).map_err(|_| HeaderError::Damaged)?;
-        Ok((Self { backup, wrapped_key }, bytes))
+        Ok((Self { backup, wrapped_key, root_keys }, bytes))
     }
 }
 

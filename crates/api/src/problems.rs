@@ -56,6 +56,14 @@ pub fn find(response: &DescribeClusterResponse) -> Vec<String> {
     lines
 }
 
+/// Reminds of keys that are not retired. It is not among the problems, because scripts wait for those to end by themselves.
+#[must_use]
+pub fn old_keys(response: &DescribeClusterResponse) -> Option<String> {
+    let text = "to do: the keys from before the last rotation are still accepted, also from a removed node. Give clients \
+                new certificates, then run `bascule cluster rotation retire` (docs/rotation.md)";
+    response.accepts_old_keys().then(|| text.to_owned())
+}
+
 /// Describes a certificate that expires soon, and the remedy.
 fn expiry_warning(it: &EndingCertificate) -> String {
     let seconds = it.expiration_time.as_ref().map_or(0, |time| time.seconds);

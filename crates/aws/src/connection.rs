@@ -10,34 +10,54 @@ use tokio::time::timeout;
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
+use bascule_ingress::listener::anonymous::Authentication;
 use bascule_ingress::listener::http1;
 use bascule_ingress::stack::ClientInfo;
+use bascule_keyring::signature::Sha256;
 use bascule_pki::stream::TlsStream;
 
 use crate::dispatch::Endpoint;
 use crate::errors::AwsError;
-use crate::limits::{BODY_LIMIT_BYTES, BODY_LIMIT_MS};
+use crate::limits::{BODY_LIMIT_BYTES, BODY_LIMIT_MS, SMALL_BODY_BYTES};
 use crate::memory::Reservation;
 use crate::service::{Request, Response};
 
-pub(crate) async fn serve(endpoint: Arc<Endpoint>, stream: TlsStream, client: ClientInfo) {
-    http1::serve(stream, &client, &endpoint.auditor, |request| Box::pin(exchange(&endpoint, &client, request))).await;
+pub(crate) async fn serve(
+    endpoint: Arc<Endpoint>,
+    stream: TlsStream,
+    client: ClientInfo,
+    authentication: Arc<Authentication>,
+) {
+    http1::serve(stream, &client, &endpoint.auditor, |request| {
+        Box::pin(exchange(&endpoint, &client, &authentication, request))
+    })
+    .await;
 }
 
-async fn exchange(endpoint: &Endpoint, client: &ClientInfo, request: http::Request<Incoming>) -> Response {
+async fn exchange(
+    endpoint: &Endpoint,
+    client: &ClientInfo,
+    authentication: &Authentication,
+    request: http::Request<Incoming>,
+) -> Response {
     let (head, body) = request.into_parts();
-    let memory = endpoint.request_memory.reserve(client.address());
+    let memory = endpoint.request_memory.reserve(client.address()).anonymous(!authentication.is_done());
     if head.uri.path().starts_with(bascule_webhooks::PATH_PREFIX) {
-        let read = |limit| async move { receive_body(body, memory, limit).await.map_err(body_refusal) };
-        return Box::pin(endpoint.webhooks.receive(client, &head, read)).await;
+        let read = |limit| async move { keep_body(body, memory, limit).await.map_err(body_refusal) };
+        return Box::pin(endpoint.webhooks.receive(client, authentication, &head, read)).await;
     }
     let (path, query) = (head.uri.path().to_owned(), head.uri.query().unwrap_or_default().to_owned());
-    let mut request = Request { method: head.method, path, query, headers: head.headers, body: Bytes::new() };
+    let mut request =
+        Request { method: head.method, path, query, headers: head.headers, body: Bytes::new(), discarded_body: None };
     if request.method == http::Method::OPTIONS && request.is_cloudevents() {
         return crate::cloudevents::handshake(&request);
     }
-    let received = receive_body(body, memory, BODY_LIMIT_BYTES).await.map(|body| request.body = body);
-    Box::pin(endpoint.handle(client, &request, received)).await
+    let is_small = body.size_hint().upper().is_some_and(|bytes| bytes <= SMALL_BODY_BYTES as u64);
+    let received = match is_small || endpoint.may_authenticate(client, &request) {
+        true => keep_body(body, memory, BODY_LIMIT_BYTES).await.map(|body| request.body = body),
+        false => Box::pin(keep_body_if_small(body, &mut request)).await,
+    };
+    Box::pin(endpoint.handle(client, authentication, &request, received)).await
 }
 
 fn body_refusal(error: AwsError) -> Refusal {
@@ -50,15 +70,41 @@ fn body_refusal(error: AwsError) -> Refusal {
     Refusal::new(reason, error.message)
 }
 
-async fn receive_body(body: Incoming, memory: Reservation, limit: usize) -> Result<Bytes, AwsError> {
-    timeout(Duration::from_millis(BODY_LIMIT_MS), read_body(body, memory, limit)).await.unwrap_or_else(|_| {
+/// Counts memory as bytes arrive, so that a declared length alone reserves nothing.
+async fn keep_body(body: Incoming, mut memory: Reservation, limit: usize) -> Result<Bytes, AwsError> {
+    let mut bytes = Vec::new();
+    let mut keep = |data: &[u8]| memory.cover(bytes.len() + data.len()).map(|()| bytes.extend_from_slice(data));
+    receive_body(body, limit, &mut keep).await?;
+    memory.attach(bytes.into())
+}
+
+/// The request then fails as it would with its body, so that the response does not reveal which keys exist.
+async fn keep_body_if_small(body: Incoming, request: &mut Request) -> Result<(), AwsError> {
+    let (mut small, mut digest) = (Some(Vec::new()), Sha256::default());
+    let mut take = |data: &[u8]| {
+        digest.update(data);
+        small.take_if(|bytes| bytes.len() + data.len() > SMALL_BODY_BYTES);
+        small.iter_mut().for_each(|bytes| bytes.extend_from_slice(data));
+        Ok(())
+    };
+    receive_body(body, BODY_LIMIT_BYTES, &mut take).await?;
+    match small {
+        Some(bytes) => request.body = bytes.into(),
+        None => request.discarded_body = Some(digest.finish()),
+    }
+    Ok(())
+}
+
+type TakePiece<'a> = &'a mut (dyn FnMut(&[u8]) -> Result<(), AwsError> + Send);
+
+async fn receive_body(body: Incoming, limit: usize, take: TakePiece<'_>) -> Result<(), AwsError> {
+    timeout(Duration::from_millis(BODY_LIMIT_MS), read_body(body, limit, take)).await.unwrap_or_else(|_| {
         let message = format!("The request body did not arrive within {} seconds.", BODY_LIMIT_MS / 1_000);
         Err(AwsError::new(408, "RequestTimeoutException", message))
     })
 }
 
-/// Counts memory as bytes arrive, so that a declared length alone reserves nothing.
-async fn read_body(mut body: Incoming, mut memory: Reservation, limit: usize) -> Result<Bytes, AwsError> {
+async fn read_body(mut body: Incoming, limit: usize, take: TakePiece<'_>) -> Result<(), AwsError> {
     let too_large = || {
         let message = format!("The request body exceeds the limit of {limit} bytes.");
         AwsError::new(413, "RequestEntityTooLargeException", message)
@@ -66,7 +112,7 @@ async fn read_body(mut body: Incoming, mut memory: Reservation, limit: usize) ->
     if body.size_hint().lower() > limit as u64 {
         return Err(too_large());
     }
-    let mut bytes = Vec::new();
+    let mut length = 0;
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|_| {
             AwsError::new(
@@ -76,12 +122,11 @@ async fn read_body(mut body: Incoming, mut memory: Reservation, limit: usize) ->
             )
         })?;
         let Ok(data) = frame.into_data() else { continue };
-        let length = bytes.len() + data.len();
+        length += data.len();
         if length > limit {
             return Err(too_large());
         }
-        memory.cover(length)?;
-        bytes.extend_from_slice(&data);
+        take(&data)?;
     }
-    memory.attach(bytes.into())
+    Ok(())
 }

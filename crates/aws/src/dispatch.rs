@@ -11,6 +11,7 @@ use opentelemetry::metrics::Counter;
 use parking_lot::Mutex;
 
 use bascule_ingress::audit::Auditor;
+use bascule_ingress::listener::anonymous::Authentication;
 use bascule_ingress::listener::grpc::ListenerOptions;
 use bascule_ingress::signed::{SignedApi, SignedCaller};
 use bascule_ingress::stack::ClientInfo;
@@ -181,10 +182,17 @@ impl Endpoint {
         }
     }
 
+    /// Whether the request names credentials that exist, so that its body is worth keeping.
+    pub(crate) fn may_authenticate(&self, client: &ClientInfo, request: &Request) -> bool {
+        let Some((key_id, token)) = sigv4::credentials(request) else { return client.has_certificate() };
+        self.dev.as_ref().is_some_and(|dev| dev.handles(key_id)) || self.api.knows(key_id, token)
+    }
+
     /// Responds to a request and records it. `received` has the error if its body did not arrive.
     pub(crate) async fn handle(
         &self,
         client: &ClientInfo,
+        authentication: &Authentication,
         request: &Request,
         received: Result<(), AwsError>,
     ) -> Response {
@@ -192,7 +200,7 @@ impl Endpoint {
         crate::audit::describe(&audit, request, AwsService::addressed(request).map(AwsService::name));
         let request_id = audit.request_id();
         let dispatched = match received {
-            Ok(()) => audit.scope(self.dispatch(client, request, &request_id)).await,
+            Ok(()) => audit.scope(self.dispatch(client, authentication, request, &request_id)).await,
             Err(error) => Err(error),
         };
         let is_authenticated = dispatched.is_ok();
@@ -218,6 +226,7 @@ impl Endpoint {
     async fn dispatch(
         &self,
         client: &ClientInfo,
+        authentication: &Authentication,
         request: &Request,
         request_id: &str,
     ) -> Result<(Option<AwsService>, Result<Response, AwsError>), AwsError> {
@@ -235,12 +244,14 @@ impl Endpoint {
         }
         if let Some(params) = WebIdentities::parameters(request) {
             let result = Box::pin(self.web_identities.assume_role(&self.api, client, params, request_id)).await?;
+            authentication.set_done();
             return Ok((Some(AwsService::Sts), Ok(result)));
         }
         let (service, caller) = match request.headers.contains_key(AUTHORIZATION) {
             true => self.authenticate_signature(client, request).await?,
             false => self.authenticate_certificate(client, request)?,
         };
+        authentication.set_done();
         let context = Context {
             request_id: request_id.to_owned(),
             scope: caller.scope().clone(),
@@ -268,9 +279,11 @@ impl Endpoint {
         let service = AwsService::signed(request, signature.service)?;
         signature.check_scope(&self.region, now)?;
         let Signature { key_id, session_token, .. } = signature;
+        // The key may have been created while the body was being discarded.
+        let verify = |secret: &str| signature.verify(secret) && request.discarded_body.is_none();
         let caller = match self.dev.as_ref().filter(|dev| dev.handles(key_id)) {
             Some(dev) => Box::pin(dev.authenticate(&self.api, client, &signature)).await?,
-            None => self.api.authenticate(client, key_id, session_token, |secret| signature.verify(secret)).await?,
+            None => self.api.authenticate(client, key_id, session_token, verify).await?,
         };
         if let Some(attempt) = Attempt::of(request, &signature) {
             let recorded = self.replays.lock().record(attempt, (caller.scope().account(), caller.origin()), now);

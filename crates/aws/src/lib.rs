@@ -54,7 +54,8 @@ pub struct EndpointOptions {
 /// Serves until `stop` is set, then returns when the requests in progress have finished.
 pub async fn serve(listener: ListenerOptions, options: EndpointOptions, stop: watch::Receiver<bool>) {
     let endpoint = Arc::new(dispatch::Endpoint::new(&listener, options));
-    let handler: HttpHandler =
-        Box::new(move |stream, client| Box::pin(connection::serve(Arc::clone(&endpoint), stream, client)));
+    let handler: HttpHandler = Box::new(move |stream, client, authentication| {
+        Box::pin(connection::serve(Arc::clone(&endpoint), stream, client, authentication))
+    });
     https::serve(listener, handler, stop).await;
 }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use bascule_ingress::listener::network;
 
 use crate::errors::AwsError;
-use crate::limits::{ADDRESS_BODIES_LIMIT_BYTES, BODIES_LIMIT_BYTES, SMALL_BODY_BYTES};
+use crate::limits::{ADDRESS_BODIES_LIMIT_BYTES, BODIES_LIMIT_BYTES, KNOWN_CALLERS_RESERVE_BYTES, SMALL_BODY_BYTES};
 
 #[derive(Default)]
 struct Usage {
@@ -24,7 +24,12 @@ pub(crate) struct MemoryBudget(Arc<Mutex<Usage>>);
 impl MemoryBudget {
     /// An empty reservation for one body.
     pub(crate) fn reserve(&self, from: Option<IpAddr>) -> Reservation {
-        Reservation { usage: Arc::clone(&self.0), network: from.map(network), bytes: 0 }
+        Reservation {
+            usage: Arc::clone(&self.0),
+            network: from.map(network),
+            bytes: 0,
+            total_limit: BODIES_LIMIT_BYTES,
+        }
     }
 }
 
@@ -33,9 +38,18 @@ pub(crate) struct Reservation {
     usage: Arc<Mutex<Usage>>,
     network: Option<IpAddr>,
     bytes: usize,
+    total_limit: usize,
 }
 
 impl Reservation {
+    /// Key ids and the paths of webhooks are not secret, so a sender that has only named one must leave room.
+    pub(crate) const fn anonymous(mut self, is_anonymous: bool) -> Self {
+        if is_anonymous {
+            self.total_limit = BODIES_LIMIT_BYTES - KNOWN_CALLERS_RESERVE_BYTES;
+        }
+        self
+    }
+
     /// Grows to cover a body of this length.
     pub(crate) fn cover(&mut self, length: usize) -> Result<(), AwsError> {
         let more = length.saturating_sub(SMALL_BODY_BYTES + self.bytes);
@@ -44,7 +58,7 @@ impl Reservation {
         }
         let mut usage = self.usage.lock();
         let own = usage.by_network.get(&self.network).copied().unwrap_or_default() + more;
-        if own > ADDRESS_BODIES_LIMIT_BYTES || usage.total + more > BODIES_LIMIT_BYTES {
+        if own > ADDRESS_BODIES_LIMIT_BYTES || usage.total + more > self.total_limit {
             let message = "This node is handling too many large requests or responses. Try again.";
             return Err(AwsError::new(503, "ServiceUnavailable", message));
         }
@@ -89,6 +103,17 @@ impl AsRef<[u8]> for ReservedBody {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn anonymous_senders_leave_room_for_known_callers() {
+        let budget = MemoryBudget::default();
+        let hold = |host: u8, is_anonymous| {
+            let mut memory = budget.reserve(Some([127, 0, 0, host].into())).anonymous(is_anonymous);
+            memory.cover(SMALL_BODY_BYTES + (4 << 20)).ok().map(|()| memory)
+        };
+        let held = [true, false].map(|it| (0..=255).filter_map(|host| hold(host, it)).collect::<Vec<_>>());
+        assert_eq!(held.each_ref().map(Vec::len), [48, 16]);
+    }
 
     #[test]
     fn each_address_has_a_share_and_small_bodies_always_fit() {

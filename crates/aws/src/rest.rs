@@ -77,7 +77,14 @@ mod tests {
 
     fn request(method: Method, path: &str, query: &str, body: &'static str) -> Request {
         let (path, query) = (path.to_owned(), query.to_owned());
-        Request { method, path, query, headers: HeaderMap::new(), body: Bytes::from_static(body.as_bytes()) }
+        Request {
+            method,
+            path,
+            query,
+            headers: HeaderMap::new(),
+            body: Bytes::from_static(body.as_bytes()),
+            discarded_body: None,
+        }
     }
 
     #[test]

@@ -33,6 +33,8 @@ pub(crate) struct Request {
     pub(crate) query: String,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
+    /// The SHA-256 of a large body that was not kept, because the request names no known credentials.
+    pub(crate) discarded_body: Option<String>,
 }
 
 impl Request {

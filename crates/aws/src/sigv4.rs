@@ -57,7 +57,7 @@ impl<'a> Signature<'a> {
         }
         let digest = sha256_hex(&canonical_request(request, signed_headers)?);
         let string_to_sign = format!("{ALGORITHM}\n{time}\n{scope}\n{digest}");
-        let session_token = request.header("x-amz-security-token").filter(|token| !token.is_empty());
+        let session_token = session_token(request);
         Ok(Self { key_id, session_token, service, signed_at, value, region, scope, signed_headers, string_to_sign })
     }
 
@@ -91,6 +91,15 @@ impl<'a> Signature<'a> {
     pub(crate) fn verify(&self, secret: &str) -> bool {
         constant_time_eq(&sigv4(secret, self.scope, &self.string_to_sign), &self.value)
     }
+}
+
+/// The key id and the session token, which can be read before the body arrives.
+pub(crate) fn credentials(request: &Request) -> Option<(&str, Option<&str>)> {
+    Some((authorization(request).ok()?[0].split_once('/')?.0, session_token(request)))
+}
+
+fn session_token(request: &Request) -> Option<&str> {
+    request.header("x-amz-security-token").filter(|token| !token.is_empty())
 }
 
 /// The values of `Credential`, `SignedHeaders` and `Signature`.
@@ -141,7 +150,7 @@ fn check_signed_headers(request: &Request, signed: &[&str]) -> Result<(), AwsErr
 fn canonical_request(request: &Request, signed_headers: &str) -> Result<Vec<u8>, AwsError> {
     let names: Vec<&str> = signed_headers.split(';').collect();
     check_signed_headers(request, &names)?;
-    let body_hash = sha256_hex(&request.body);
+    let body_hash = request.discarded_body.clone().unwrap_or_else(|| sha256_hex(&request.body));
     if request.headers.get("x-amz-content-sha256").is_some_and(|claimed| *claimed != body_hash) {
         return Err(invalid(
             "X-Amz-Content-Sha256 must be the SHA-256 of the body. Unsigned payloads are not supported.",

@@ -9,6 +9,7 @@ use crate::config::forms;
 use crate::doctor::FailOn;
 use crate::limits::CLIENT_VALID_DEFAULT;
 use crate::maintenance::backup::BackupVerb;
+use crate::trust::recovery_key::RecoveryKeyVerb;
 
 /// The Bascule daemon. Runs a node unless a command is given.
 #[derive(Debug, Parser)]
@@ -59,6 +60,9 @@ pub enum Verb {
     Issue(Issue),
     /// Revoke a certificate issued by the cluster CA. This node rejects the certificate and notifies the other nodes.
     Revoke(Revoke),
+    /// Create or show a recovery key, which opens all backups and sealed files.
+    #[command(subcommand)]
+    RecoveryKey(RecoveryKeyVerb),
     /// Print the version.
     Version,
 }
@@ -113,7 +117,7 @@ pub struct CaArgs {
 
 /// Arguments of `basculed issue`.
 #[derive(Debug, Args)]
-#[group(id = "whose", required = true, multiple = false, args = ["name", "dns"])]
+#[group(id = "whose", required = true, multiple = false, args = ["name", "dns", "operator"])]
 pub struct Issue {
     /// Options for finding the cluster CA.
     #[command(flatten)]
@@ -124,6 +128,9 @@ pub struct Issue {
     /// Issue the certificate for this DNS name instead of a SPIFFE id.
     #[arg(long, value_name = "DNS")]
     pub dns: Option<String>,
+    /// Issue the certificate for the first administrator, whose user exists from the start.
+    #[arg(long)]
+    pub operator: bool,
     /// How long the certificate is valid, at most 365d.
     #[arg(long, value_name = "SPAN", value_parser = forms::parse_duration, default_value = CLIENT_VALID_DEFAULT)]
     pub valid: i64,

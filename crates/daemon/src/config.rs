@@ -9,6 +9,7 @@ use std::fmt;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+pub mod changes;
 pub mod console;
 pub(crate) mod forms;
 mod history;
@@ -21,9 +22,11 @@ pub mod reference;
 pub mod registry;
 pub mod sandbox;
 pub mod schema;
+pub mod seal;
 pub mod settings;
 pub mod show;
 pub(crate) mod space;
+pub mod tls;
 
 use crate::limits::CONFIG_LIMIT_BYTES;
 use layers::LayeredValues;

@@ -194,3 +194,12 @@ pub const EARLY_API_AFTER_MS: u64 = 3_000;
 pub const PEER_ADDRESSES_INTERVAL_MS: u64 = 1_000;
 /// Maximum number of bytes read from the peer address file.
 pub const PEER_ADDRESSES_LIMIT_BYTES: u64 = 256 * 1_024;
+
+/// The shortest supplied secret of a seal, and the shortest token of the admin listener.
+pub const SUPPLIED_SECRET_MIN_CHARS: usize = 32;
+/// The pause between two attempts to open a seal.
+pub const SEAL_RETRY_MS: u64 = 2_000;
+/// The largest key file that is sealed.
+pub const KEY_FILE_LIMIT_BYTES: u64 = 1 << 20;
+/// Maximum TLS handshakes in progress on the admin listener.
+pub const ADMIN_LIMIT_HANDSHAKES: usize = 256;

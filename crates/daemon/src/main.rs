@@ -35,8 +35,8 @@ use crate::process::system::System;
 use crate::process::{crash_dumps, health};
 use crate::startup::dev::{self, DevOptions};
 use crate::startup::run::{self, RunOptions};
-use crate::trust::certificates::{issue, propagation, revoke};
-use crate::trust::{node_settings, secret_files};
+use crate::trust::certificates::{self, issue, propagation, revoke};
+use crate::trust::{node_settings, recovery_key, seal, secret_files};
 
 mod args;
 mod audit;
@@ -91,7 +91,7 @@ fn dispatch(arguments: Arguments) -> Result<(), Error> {
         Some(Verb::Check(configured)) => check(&config::read(&sources(configured)?)?),
         Some(Verb::Backup(verb)) => write_stdout(&backup::run(verb, variables()?)?),
         Some(Verb::Recover(Recover { configured, yes })) => {
-            write_stdout(&recovery::run(&node_settings::read(&mut sources(configured)?)?, yes)?)
+            write_stdout(&recovery::run(&seal::open(node_settings::read(&mut sources(configured)?)?, None)?, yes)?)
         }
         Some(Verb::Doctor(args)) => run_doctor(args),
         Some(Verb::Health(OptionalConfigArgs { config, set })) => health::health(&sources_or_default(config, set)?),
@@ -99,6 +99,7 @@ fn dispatch(arguments: Arguments) -> Result<(), Error> {
         Some(Verb::Renew(configured)) => renew(configured),
         Some(Verb::Issue(args)) => issue_one(args),
         Some(Verb::Revoke(args)) => revoke_one(args),
+        Some(Verb::RecoveryKey(verb)) => write_stdout(&recovery_key::run(verb)?),
         Some(Verb::Version) => {
             let planted = if cfg!(feature = "planted") { " with fault injection" } else { "" };
             write_stdout(&format!("basculed {}{planted}\n", env!("CARGO_PKG_VERSION")))
@@ -112,8 +113,12 @@ fn dispatch(arguments: Arguments) -> Result<(), Error> {
 
 fn check(settings: &Settings) -> Result<(), Error> {
     secret_files::check(settings)?;
+    seal::check(settings)?;
     let mut warnings = settings.otlp.warnings.clone();
     warnings.extend(settings.otlp.export.destinations.iter().filter_map(|destination| destination.check_files().err()));
+    let missing = settings.sealing.files().filter(|path| !path.exists());
+    warnings
+        .extend(missing.map(|path| format!("`{}` in `[seal]` was not checked: it does not exist now", path.display())));
     warnings.dedup();
     let text = warnings.iter().fold(String::new(), |text, warning| text + "warning: " + warning + "\n");
     write_stdout(&(text + "the configuration is valid\n"))
@@ -161,13 +166,15 @@ fn init(configured: ConfigArgs) -> Result<(), Error> {
     let entropy: Arc<dyn Entropy> = Arc::new(System);
     let founded = init::initialize(&settings, &System, &entropy)?;
     let mut text = format!(
-        "cluster {} is initialized: data in {}, root key in {}\nBack up the root key separately from the \
-         data: without it, the data cannot be decrypted.\n",
+        "cluster {} is initialized: data in {}, root key in {}\n",
         founded.identity.cluster,
         settings.node.data.display(),
         settings.root_key.display(),
     );
-    if !settings.tls.external {
+    if settings.recovery_key.is_none() {
+        text += "Back up the root key separately from the data: without it, the data cannot be decrypted.\n";
+    }
+    if settings.tls.keeps_operator_key() {
         let context = init::context(&settings)?;
         text += &format!(
             "Certificates are in {0}. The authority.key there is needed to issue and renew certificates.\nFor \
@@ -175,6 +182,10 @@ fn init(configured: ConfigArgs) -> Result<(), Error> {
             settings.tls.folder.display(),
             context.display()
         );
+        text += certificates::server_authorities(&settings.tls)?.1;
+    } else if !settings.tls.external {
+        text += "The node is sealed, so it keeps no key for the administrator. Issue one, and move it to your own \
+                 machine:\n  basculed issue --operator --config FILE --out /dev/shm/operator\n";
     }
     write_stdout(&text)
 }
@@ -190,19 +201,20 @@ fn join(args: Join) -> Result<(), Error> {
 }
 
 fn renew(configured: ConfigArgs) -> Result<(), Error> {
-    let settings = config::read(&sources(configured)?)?;
+    let settings = seal::open(config::read(&sources(configured)?)?, None)?;
     let NodeIdentity { cluster, node, .. } = data_dir::identity(&settings.node.data)?;
     let renewed = init::renew(&settings, (cluster, node), &System, &System)?.join(", ");
     write_stdout(&format!("Renewed: {renewed}. A running node loads the new files automatically.\n"))
 }
 
 fn issue_one(args: Issue) -> Result<(), Error> {
-    let Issue { founded, name, dns, valid, out } = args;
+    let Issue { founded, name, dns, operator, valid, out } = args;
     let node_arguments = node_arguments(&founded);
     let endpoint = founded.dev.as_deref().and_then(dev::last_endpoint);
     let (settings, cluster) = own_authority(ca_sources(founded)?)?;
     let whose = match dns {
         Some(dns) => issue::ClientSubject::Dns(dns),
+        None if operator => issue::ClientSubject::Operator,
         None => issue::ClientSubject::Name(name.unwrap_or_default()),
     };
     let args = issue::IssueRequest { subject: whose, valid_seconds: valid, out, endpoint, node_arguments };
@@ -219,13 +231,14 @@ fn node_arguments(founded: &CaArgs) -> Vec<String> {
 fn revoke_one(args: Revoke) -> Result<(), Error> {
     let Revoke { founded, serial, certificate } = args;
     // Node certificates always come from the cluster CA, so allow this even with external API certificates.
-    let settings = config::read(&ca_sources(founded)?)?;
+    let settings = seal::open(config::read(&ca_sources(founded)?)?, None)?;
     let which = match certificate {
         Some(path) => revoke::CertSelector::Certificate(path),
         None => revoke::CertSelector::Serial(serial.unwrap_or_default()),
     };
     let revoked = revoke::revoke(&settings, &which, &System, &System)?;
-    let where_else = propagation::wait_for_propagation(settings.listen.admin, &revoked.serial);
+    let where_else =
+        propagation::wait_for_propagation(settings.listen.admin, settings.admin_token_file.as_deref(), &revoked.serial);
     write_stdout(&format!("{}\n{where_else}\n", revoke::summary(&revoked)))
 }
 
@@ -238,7 +251,7 @@ fn own_authority(sources: ConfigSources) -> Result<(Settings, ClusterId), Error>
         return Err(InvalidConfig(vec![ConfigError { source: place, text }]).into());
     }
     let cluster = data_dir::identity(&settings.node.data)?.cluster;
-    Ok((settings, cluster))
+    Ok((seal::open(settings, None)?, cluster))
 }
 
 fn ca_sources(founded: CaArgs) -> Result<ConfigSources, Error> {

@@ -12,5 +12,6 @@ pub mod notify;
 pub mod runtimes;
 pub mod service_handle;
 pub mod signals;
+pub mod supplied_secret;
 pub mod system;
 pub mod write_queue;

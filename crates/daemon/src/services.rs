@@ -5,6 +5,7 @@
 //! Never: opening a listener of the API.
 
 pub mod admin;
+pub mod admin_access;
 pub mod audit_anchors;
 pub mod audit_bus;
 pub mod base;

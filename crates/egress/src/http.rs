@@ -4,6 +4,7 @@
 //! Out: the response.
 //! Never: following redirects, using a proxy from the environment, or reading an unbounded response.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -20,6 +21,7 @@ use parking_lot::Mutex;
 use tower::Service;
 
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
+use bascule_model::name::AccountId;
 use bascule_model::time::BootMillis;
 
 use crate::address::Address;
@@ -70,14 +72,41 @@ pub struct Http {
     protocol: Protocol,
     /// The pool for new calls, and when it was created.
     pool: Arc<Mutex<Option<(BootMillis, Pool)>>>,
+    /// The clients of the accounts that the rules name.
+    of_accounts: Arc<Mutex<BTreeMap<Option<AccountId>, Self>>>,
 }
 
 impl Http {
     pub(crate) fn new(outbound: &Outbound, security: Security, protocol: Protocol) -> Self {
-        Self { connector: Connector(Arc::new((outbound.clone(), security))), protocol, pool: Arc::default() }
+        Self {
+            connector: Connector(Arc::new((outbound.clone(), security))),
+            protocol,
+            pool: Arc::default(),
+            of_accounts: Arc::default(),
+        }
     }
 
-    fn outbound(&self) -> &Outbound {
+    /// Like [`Outbound::for_account`]. Only new connections are checked, so an account with its own rules has its own pool.
+    #[must_use]
+    pub fn for_account(&self, account: AccountId) -> Self {
+        let (outbound, security) = &*self.connector.0;
+        let named = outbound.named(account);
+        if named == outbound.account {
+            return self.clone();
+        }
+        let new = || Self::new(&outbound.for_account(account), security.clone(), self.protocol);
+        self.of_accounts.lock().entry(named).or_insert_with(new).clone()
+    }
+
+    /// The account whose own rules it follows.
+    #[must_use]
+    pub fn account(&self) -> Option<AccountId> {
+        self.outbound().account
+    }
+
+    /// What opens its connections.
+    #[must_use]
+    pub fn outbound(&self) -> &Outbound {
         &self.connector.0.0
     }
 

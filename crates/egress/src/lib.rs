@@ -5,6 +5,7 @@
 //! Never: connecting to an address that the rules forbid, following a redirect, or reading without a limit.
 
 pub mod address;
+mod allowed_range;
 pub mod aws;
 pub mod failure;
 pub mod http;

@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use tower::{Service, service_fn};
 
 use bascule_model::ambient::{Clock, Spawn};
+use bascule_model::name::AccountId;
 use bascule_pki::client::OutboundConfig;
 use bascule_pki::external::{Tls, TlsSettings};
 
@@ -41,6 +42,8 @@ pub enum Security {
 pub struct Outbound {
     roots: OutboundConfig,
     rules: Arc<Egress>,
+    /// The account that the connections are for, if the rules name it.
+    pub(crate) account: Option<AccountId>,
     resolver: Arc<dyn Resolve>,
     pub(crate) clock: Arc<dyn Clock>,
     spawn: Arc<dyn Spawn>,
@@ -54,7 +57,7 @@ impl Outbound {
     pub fn new(roots: OutboundConfig, rules: Egress, clock: Arc<dyn Clock>, spawn: Arc<dyn Spawn>) -> Self {
         let resolver = Arc::new(SystemResolver::new(Arc::clone(&spawn)));
         let kept = Arc::new(Semaphore::new(HTTP_KEPT_LIMIT_CONNECTIONS));
-        Self { roots, rules: Arc::new(rules), resolver, clock, spawn, kept }
+        Self { roots, rules: Arc::new(rules), account: None, resolver, clock, spawn, kept }
     }
 
     /// Replaces the limit on the HTTP connections that stay open between calls.
@@ -73,6 +76,16 @@ impl Outbound {
     #[must_use]
     pub fn with_rules(self, rules: Egress) -> Self {
         Self { rules: Arc::new(rules), ..self }
+    }
+
+    /// Also allows the ranges that the rules reserve for `account`.
+    #[must_use]
+    pub fn for_account(&self, account: AccountId) -> Self {
+        Self { account: self.named(account), ..self.clone() }
+    }
+
+    pub(crate) fn named(&self, account: AccountId) -> Option<AccountId> {
+        self.rules.names(account).then_some(account)
     }
 
     /// Spawns the tasks that serve connections.
@@ -121,7 +134,7 @@ impl Outbound {
             return self.start_tls(stream, to, tls).await;
         }
         let addresses = self.checked_addresses(to).await?;
-        if !addresses.iter().all(|address| self.rules.allows_plaintext(address.ip())) {
+        if !addresses.iter().all(|address| self.rules.allows_plaintext(*address, self.account)) {
             return Err(Failure::PlaintextForbidden);
         }
         Ok(Stream::new(Transport::Tcp(dial(addresses).await?)))
@@ -157,15 +170,16 @@ impl Outbound {
         if to.port == 0 {
             return Err(io::Error::other("0 is not a valid port").into());
         }
+        let check = |address| self.rules.check(SocketAddr::new(address, to.port), self.account);
         if let Ok(literal) = to.host.parse::<IpAddr>() {
-            self.rules.check(literal).map_err(|_| Failure::PrivateAddress(literal))?;
+            check(literal).map_err(|_| Failure::PrivateAddress(literal))?;
             return Ok(vec![SocketAddr::new(literal, to.port)]);
         }
         // The system also reads `0x7f.1` as an address. Such spellings take this path, and their result is checked.
         let found = timeout(CONNECT_LIMIT, self.resolver.resolve(&to.host)).await;
         let found = found.unwrap_or_else(|_| Err(io::Error::other("the DNS lookup timed out")))?;
         for address in &found {
-            self.rules.check(*address).map_err(|forbidden| Failure::Forbidden(forbidden.to_string()))?;
+            check(*address).map_err(|forbidden| Failure::Forbidden(forbidden.to_string()))?;
         }
         Ok(found.into_iter().map(|address| SocketAddr::new(address, to.port)).collect())
     }

@@ -3,12 +3,22 @@
 //! The resolved addresses are checked at connection time, which defeats DNS rebinding. A name is rejected if any of its
 //! addresses is forbidden.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use bascule_model::name::AccountId;
+
+use crate::allowed_range::AllowedRange;
 
 /// A malformed address range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not an address range such as `10.0.0.0/8` or `fd00::/8`")]
-pub struct Error(pub String);
+pub enum Error {
+    /// The range itself.
+    #[error("`{0}` is not an address range such as `10.0.0.0/8` or `fd00::/8`")]
+    Range(String),
+    /// A word after it.
+    #[error("`{0}` is not a condition such as `account=111122223333`, `port=443` or `port=9092-9094`")]
+    Condition(String),
+}
 
 /// An address that targets may not use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -16,7 +26,7 @@ pub struct Error(pub String);
 pub struct ForbiddenAddress(pub IpAddr);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct CidrRange {
+pub(crate) struct CidrRange {
     base: u128,
     bits: u32,
     is_v4: bool,
@@ -25,7 +35,7 @@ struct CidrRange {
 /// The policy for outgoing connections.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Egress {
-    allowed: Vec<CidrRange>,
+    allowed: Vec<AllowedRange>,
     /// Exceptions from `allowed`.
     denied: Vec<CidrRange>,
     is_unrestricted: bool,
@@ -88,7 +98,7 @@ impl Egress {
     /// # Errors
     /// Fails on the first malformed range.
     pub fn new(allow: Vec<String>) -> Result<Self, Error> {
-        let ranges = allow.into_iter().map(|text| range(&text).ok_or(Error(text)));
+        let ranges = allow.into_iter().map(|text| AllowedRange::parse(&text));
         Ok(Self { allowed: ranges.collect::<Result<_, _>>()?, ..Self::default() })
     }
 
@@ -101,27 +111,32 @@ impl Egress {
     /// Allows public, private and loopback addresses, for links to other regions.
     #[must_use]
     pub fn for_links() -> Self {
-        let ranges = |texts: &[&str]| texts.iter().filter_map(|text| range(text)).collect::<Vec<_>>();
-        Self { allowed: ranges(&LINK_RANGES), denied: ranges(&METADATA_RANGES), is_unrestricted: false }
+        let allowed = LINK_RANGES.into_iter().flat_map(AllowedRange::parse).collect();
+        Self { allowed, denied: METADATA_RANGES.into_iter().filter_map(range).collect(), is_unrestricted: false }
+    }
+
+    /// Whether some range is meant for this account, and not for all.
+    pub(crate) fn names(&self, account: AccountId) -> bool {
+        self.allowed.iter().any(|range| range.accounts.contains(&account))
     }
 
     /// Whether a connection may be made to this address.
     ///
     /// # Errors
     /// Fails if the address is neither public nor in an allowed range.
-    pub fn check(&self, address: IpAddr) -> Result<(), ForbiddenAddress> {
+    pub fn check(&self, to: SocketAddr, account: Option<AccountId>) -> Result<(), ForbiddenAddress> {
         // An IPv4-mapped address connects to the IPv4 address, so check that.
-        let real = address.to_canonical();
-        let allowed = self.is_unrestricted || self.allowed.iter().any(|range| range.has(real));
+        let real = to.ip().to_canonical();
+        let allowed = self.is_unrestricted || self.allowed.iter().any(|range| range.allows(to, account));
         let denied = self.denied.iter().any(|range| range.has(real));
-        if !denied && (allowed || is_public(real)) { Ok(()) } else { Err(ForbiddenAddress(address)) }
+        if !denied && (allowed || is_public(real)) { Ok(()) } else { Err(ForbiddenAddress(to.ip())) }
     }
 
     /// Whether a connection without TLS may be made to this address. A range such as `0.0.0.0/0` does not allow that for
     /// public addresses.
     #[must_use]
-    pub fn allows_plaintext(&self, address: IpAddr) -> bool {
-        self.is_unrestricted || (self.check(address).is_ok() && !is_public(address.to_canonical()))
+    pub fn allows_plaintext(&self, to: SocketAddr, account: Option<AccountId>) -> bool {
+        self.is_unrestricted || (self.check(to, account).is_ok() && !is_public(to.ip().to_canonical()))
     }
 }
 
@@ -133,7 +148,7 @@ fn is_public(address: IpAddr) -> bool {
     !special
 }
 
-fn range(text: &str) -> Option<CidrRange> {
+pub(crate) fn range(text: &str) -> Option<CidrRange> {
     let (base, bits) = text.split_once('/')?;
     let base: IpAddr = base.parse().ok()?;
     let most = if base.is_ipv4() { 32 } else { 128 };
@@ -146,7 +161,7 @@ impl CidrRange {
         Self { base: number(base), bits, is_v4: base.is_ipv4() }
     }
 
-    fn has(self, address: IpAddr) -> bool {
+    pub(crate) fn has(self, address: IpAddr) -> bool {
         let width = if self.is_v4 { 32 } else { 128 };
         let differs = self.base ^ number(address);
         address.is_ipv4() == self.is_v4 && differs.checked_shr(width - self.bits).unwrap_or(0) == 0
@@ -204,12 +219,12 @@ mod tests {
             ("ff02::1", false, false),
         ] {
             let parsed: IpAddr = address.parse().unwrap();
-            assert_eq!(none.check(parsed).is_ok(), by_default, "{address}");
-            assert_eq!(some.check(parsed).is_ok(), with_ranges, "{address} with ranges");
+            assert_eq!(none.check(SocketAddr::new(parsed, 443), None).is_ok(), by_default, "{address}");
+            assert_eq!(some.check(SocketAddr::new(parsed, 443), None).is_ok(), with_ranges, "{address} with ranges");
         }
-        assert!(allow(&["0.0.0.0/0"]).check(IpAddr::V4(Ipv4Addr::LOCALHOST)).is_ok());
+        assert!(allow(&["0.0.0.0/0"]).check(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 443), None).is_ok());
         for bad in ["", "10.0.0.0", "10.0.0.0/33", "::/129", "x/8", "10.0.0/8"] {
-            assert_eq!(Egress::new(vec![bad.to_owned()]), Err(Error(bad.to_owned())));
+            assert_eq!(Egress::new(vec![bad.to_owned()]), Err(Error::Range(bad.to_owned())));
         }
     }
 
@@ -222,7 +237,11 @@ mod tests {
             "169.254.169.254 ::ffff:169.254.169.254 100.100.100.200 fd00:ec2::254 fe80::1 0.0.0.0 :: 224.0.0.1";
         for (addresses, expected) in [(allowed, true), (refused, false)] {
             for address in addresses.split(' ') {
-                assert_eq!(rules.check(address.parse().unwrap()).is_ok(), expected, "{address}");
+                assert_eq!(
+                    rules.check(SocketAddr::new(address.parse().unwrap(), 443), None).is_ok(),
+                    expected,
+                    "{address}"
+                );
             }
         }
     }
@@ -239,7 +258,11 @@ mod tests {
             ("::/0", "2606:4700::1111", false),
         ] {
             let rules = Egress::new(vec![range.to_owned()]).unwrap();
-            assert_eq!(rules.allows_plaintext(address.parse().unwrap()), expected, "{address} with {range}");
+            assert_eq!(
+                rules.allows_plaintext(SocketAddr::new(address.parse().unwrap(), 443), None),
+                expected,
+                "{address} with {range}"
+            );
         }
     }
 }

@@ -33,8 +33,6 @@ pub const PAGE_LIMIT_RECORDS: usize = 1_000;
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 /// Further look-ups wait. This bounds their memory and their share of the connections to peers.
 const LOOKUPS_LIMIT_COUNT: usize = 8;
-/// Further tails are refused.
-pub const TAILS_LIMIT_COUNT: usize = 16;
 
 /// The log of a removed node, or one that a restore has brought back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,15 +80,13 @@ pub struct AuditLogs {
     nodes: Arc<dyn AuditNodes>,
     spawn: Arc<dyn Spawn>,
     lookups: Semaphore,
-    tails: Arc<Semaphore>,
 }
 
 impl AuditLogs {
     /// Contacts no node yet.
     #[must_use]
     pub fn new(nodes: Arc<dyn AuditNodes>, spawn: Arc<dyn Spawn>) -> Arc<Self> {
-        let tails = Arc::new(Semaphore::new(TAILS_LIMIT_COUNT));
-        Arc::new(Self { nodes, spawn, lookups: Semaphore::new(LOOKUPS_LIMIT_COUNT), tails })
+        Arc::new(Self { nodes, spawn, lookups: Semaphore::new(LOOKUPS_LIMIT_COUNT) })
     }
 
     /// The cluster's members in ascending order, including this node.

@@ -99,6 +99,12 @@ pub const PUT_STREAM_IDLE_MS: u64 = 30_000;
 pub const PUT_STREAM_CHECK_INTERVAL_MS: u64 = 1_000;
 /// Retry delay suggested before reopening a stream, which gives a restarting node time to come back.
 pub const STREAM_RETRY_MS: u64 = 1_000;
+/// Maximum event tails per node, and as many audit tails.
+pub const NODE_LIMIT_TAILS: usize = 16;
+/// Connections to the HTTPS listener on which nobody has authenticated get this part of its limit: a quarter.
+pub const ANONYMOUS_CONNECTIONS_PART: usize = 4;
+/// They get at least this many.
+pub const ANONYMOUS_MIN_CONNECTIONS: usize = 16;
 /// Interval between checks for streams whose client has stopped reading.
 pub const STALL_CHECK_INTERVAL_MS: u64 = 1_000;
 /// A stream that is not polled for this long is stalled: its client's flow-control window is full.

@@ -76,6 +76,15 @@ impl SignedApi {
         Ok(store.current())
     }
 
+    /// Whether some signature could be valid for these credentials. The caller must not learn the answer.
+    #[must_use]
+    pub fn knows(&self, key_id: &str, session_token: Option<&str>) -> bool {
+        match session_token {
+            Some(token) => self.decrypt_token(key_id, token).is_some(),
+            None => self.services.view_store.current().iam.access_key(key_id).is_some_and(|(_, key)| key.active),
+        }
+    }
+
     /// Authenticates a signed request. `verify` says whether a secret access key produces the request's signature.
     ///
     /// # Errors

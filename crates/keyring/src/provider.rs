@@ -29,6 +29,8 @@ pub enum KeyPurpose {
     Backup = 16,
     /// Signing role tokens.
     RoleToken = 17,
+    /// Encrypting a node's key files.
+    Seal = 18,
 }
 
 /// The owner and purpose of a key. Unwrapping with any other context fails.

@@ -12,10 +12,13 @@ use crate::error::Error;
 use crate::limits::ROOT_KEYS_LIMIT_KEYS;
 use crate::provider::local::{self, FILE_BYTES, LocalProvider, RootKeyId, io_at};
 use crate::provider::{KeyContext, KeyProvider, WrappedKey};
+use crate::seal::Seal;
 use crate::secret::Secret;
 
 /// Leaves room for the white space that an editor may add.
 const FILE_LIMIT_BYTES: usize = 2 * FILE_BYTES * ROOT_KEYS_LIMIT_KEYS;
+/// A sealed file has a header, and is in hexadecimal.
+const SEALED_LIMIT_BYTES: usize = 3 * FILE_LIMIT_BYTES;
 
 /// A cluster's root keys. The active key wraps; any key unwraps. After loading, the last key is the active one.
 #[derive(Debug)]
@@ -45,11 +48,12 @@ impl RootKeys {
     ///
     /// # Errors
     /// Fails like [`LocalProvider::load`].
-    pub fn load(path: &Path, data_folder: &Path, entropy: Arc<dyn Entropy>) -> Result<Self, Error> {
+    pub fn load(path: &Path, data_folder: &Path, seal: &Seal, entropy: Arc<dyn Entropy>) -> Result<Self, Error> {
         let mut file = local::open_key_file(path, data_folder)?;
-        let mut text = Zeroizing::new(vec![0; FILE_LIMIT_BYTES + 1]);
+        let mut text = Zeroizing::new(vec![0; SEALED_LIMIT_BYTES + 1]);
         let length = local::read_up_to(&mut file, &mut text).map_err(io_at(path))?;
-        Self::parse(&text[..length], entropy).ok_or_else(|| Error::NotAKeyFile { path: path.to_owned() })
+        let text = seal.decode(&text[..length]).map_err(io_at(path))?;
+        Self::parse(&text, entropy).ok_or_else(|| Error::NotAKeyFile { path: path.to_owned() })
     }
 
     /// Parses a file's content. Returns `None` if it is too large, has no key, or has a damaged line.
@@ -76,6 +80,27 @@ impl RootKeys {
         text
     }
 
+    /// Returns the raw keys, oldest first. Unlike the text, they always fit into a backup's header. Never log them.
+    #[must_use]
+    pub fn to_bytes(&self) -> Zeroizing<Vec<u8>> {
+        Zeroizing::new(self.0.read().all.iter().map(|key| &key.secret().expose()[..]).collect::<Vec<_>>().concat())
+    }
+
+    /// Parses the output of [`Self::to_bytes`].
+    #[must_use]
+    pub fn from_bytes(bytes: &[u8], entropy: &Arc<dyn Entropy>) -> Option<Self> {
+        let key = |bytes| Some(Arc::new(LocalProvider::new(Secret::from_slice(bytes)?, Arc::clone(entropy))));
+        let all: Vec<_> = bytes.chunks(Secret::LEN_BYTES).map(key).collect::<Option<_>>()?;
+        let active = Arc::clone(all.last()?);
+        Some(Self(RwLock::new(RootKeyList { all, active })))
+    }
+
+    /// Returns the id of the root key that wrapped a key, as hex.
+    #[must_use]
+    pub fn wrapping_id(wrapped: &[u8]) -> Option<String> {
+        local::wrapping_id(&WrappedKey::new(wrapped.to_vec())?).map(hex::encode)
+    }
+
     /// Returns the active key.
     #[must_use]
     pub fn active(&self) -> Arc<LocalProvider> {
@@ -99,8 +124,8 @@ impl RootKeys {
     ///
     /// # Errors
     /// Fails if the file exists or cannot be written.
-    pub fn store(&self, path: &Path) -> Result<(), Error> {
-        local::write_new(path, &self.text()).map_err(io_at(path))?;
+    pub fn store(&self, path: &Path, seal: &Seal) -> Result<(), Error> {
+        seal.encode(&self.text()).and_then(|text| local::write_new(path, &text)).map_err(io_at(path))?;
         local::sync_folder(local::parent(path))
     }
 
@@ -108,7 +133,7 @@ impl RootKeys {
     ///
     /// # Errors
     /// Fails if the file is full or cannot be replaced. It is never left partly written.
-    pub fn append(self, key: Arc<LocalProvider>, path: &Path) -> Result<Self, Error> {
+    pub fn append(self, key: Arc<LocalProvider>, path: &Path, seal: &Seal) -> Result<Self, Error> {
         if self.0.read().find(key.id).is_some() {
             // An operator's edit may not be on disk yet. Some read-only file systems refuse to sync.
             let _ = std::fs::File::open(path).and_then(|file| file.sync_all());
@@ -119,7 +144,7 @@ impl RootKeys {
             return Err(Error::TooManyRootKeys { limit_keys: ROOT_KEYS_LIMIT_KEYS });
         }
         self.0.write().all.push(key);
-        local::replace_file(&local::canonical(path)?, &self.text())?;
+        local::replace_file(&local::canonical(path)?, &seal.encode(&self.text()).map_err(io_at(path))?)?;
         Ok(self)
     }
 

@@ -29,6 +29,7 @@ pub mod rate;
 pub mod rule;
 pub mod schedule;
 pub mod secret_scan;
+pub mod shares;
 pub mod size;
 pub mod tag;
 pub mod target;

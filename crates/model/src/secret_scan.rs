@@ -57,7 +57,7 @@ impl Alphabet {
 const PREFIXED: &[(&str, &[&str], Alphabet, usize)] = &[
     ("a Bascule join token", &["bascule1."], Base64Url, 48),
     ("a Bascule link token", &["bascule-link1."], Base64Url, 48),
-    ("a Bascule key", &["bascule-key-1 ", "bascule-secret-1 "], Hex, 32),
+    ("a Bascule key", &["bascule-key-1 ", "bascule-secret-1 ", "bascule-recovery-private-1 "], Hex, 32),
     ("a webhook signing secret", &["whsec_"], Base64, 32),
     ("a session token", &["IQoJb3JpZ2lu", "FwoGZXIvYXdz"], Base64, 48),
     ("a GitHub token", &["ghp_", "gho_", "ghu_", "ghs_", "ghr_"], Alphanumeric, 36),

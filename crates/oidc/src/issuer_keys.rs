@@ -8,6 +8,7 @@ use tokio::sync::Mutex;
 
 use bascule_egress::Http;
 use bascule_model::ambient::{Clock, Spawn, TaskKind};
+use bascule_model::name::AccountId;
 use bascule_model::time::BootMillis;
 
 use crate::jwt::{KeySet, WebToken};
@@ -53,11 +54,14 @@ struct IssuerEntry {
     download: Arc<Mutex<()>>,
 }
 
+/// With the account, if that has its own rules for addresses: another account's failed download must not count for it.
+type IssuerName = (Option<AccountId>, String);
+
 pub(crate) struct IssuerKeys {
     http: Arc<Http>,
     clock: Arc<dyn Clock>,
     spawn: Arc<dyn Spawn>,
-    issuers: parking_lot::Mutex<HashMap<String, Arc<IssuerEntry>>>,
+    issuers: parking_lot::Mutex<HashMap<IssuerName, Arc<IssuerEntry>>>,
 }
 
 impl IssuerKeys {
@@ -67,23 +71,24 @@ impl IssuerKeys {
 
     /// The keys of a registered provider. They are downloaded again if they are old or the token names a new key, and
     /// kept if that fails.
-    pub(crate) async fn get(&self, provider: &str, token: &WebToken<'_>) -> Option<Arc<KeySet>> {
-        let entry = self.entry(provider);
+    pub(crate) async fn get(&self, account: AccountId, provider: &str, token: &WebToken<'_>) -> Option<Arc<KeySet>> {
+        let http = self.http.for_account(account);
+        let entry = self.entry((http.account(), provider.to_owned()));
         let wait = entry.cached.lock().wait(token, self.clock.boot());
         if let Some(wait) = wait {
             // The download goes on after the wait.
-            let _ = tokio::time::timeout(wait, self.refresh(provider, &entry)).await;
+            let _ = tokio::time::timeout(wait, self.refresh(http, provider, &entry)).await;
         }
         entry.cached.lock().usable(token, self.clock.boot())
     }
 
-    async fn refresh(&self, provider: &str, entry: &Arc<IssuerEntry>) {
+    async fn refresh(&self, http: Http, provider: &str, entry: &Arc<IssuerEntry>) {
         let guard = Arc::clone(&entry.download).lock_owned().await;
         let last_attempt = entry.cached.lock().last_attempt;
         if last_attempt.is_some_and(|at| self.clock.boot().since(at) < ISSUER_FETCH_INTERVAL_MS) {
             return;
         }
-        let (http, clock) = (Arc::clone(&self.http), Arc::clone(&self.clock));
+        let clock = Arc::clone(&self.clock);
         let (provider, shared) = (provider.to_owned(), Arc::clone(entry));
         let download = async move {
             let result = provider::keys(&http, &provider).await;
@@ -100,15 +105,15 @@ impl IssuerKeys {
         drop(entry.download.lock().await);
     }
 
-    fn entry(&self, provider: &str) -> Arc<IssuerEntry> {
+    fn entry(&self, issuer: IssuerName) -> Arc<IssuerEntry> {
         let mut issuers = self.issuers.lock();
-        if issuers.len() >= ISSUERS_LIMIT_COUNT && !issuers.contains_key(provider) {
+        if issuers.len() >= ISSUERS_LIMIT_COUNT && !issuers.contains_key(&issuer) {
             let oldest = issuers.iter().min_by_key(|(_, entry)| entry.cached.lock().last_attempt);
             if let Some(name) = oldest.map(|(name, _)| name.clone()) {
                 issuers.remove(&name);
             }
         }
-        Arc::clone(issuers.entry(provider.to_owned()).or_default())
+        Arc::clone(issuers.entry(issuer).or_default())
     }
 }
 

@@ -74,7 +74,7 @@ impl Verifier {
             fields::decode(&provider.spec).map_err(|_| untrusted())
         };
         let has_own_keys = !registered()?.jwks.is_empty();
-        let downloaded = if has_own_keys { None } else { self.keys.get(name, &token).await };
+        let downloaded = if has_own_keys { None } else { self.keys.get(account, name, &token).await };
         // The provider may have been changed or deleted during the download.
         let provider = registered()?;
         let keys = match provider.jwks.as_str() {

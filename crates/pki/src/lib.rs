@@ -30,6 +30,7 @@ pub mod request;
 pub mod revoked;
 pub mod secret;
 pub mod server;
+pub mod server_certificate;
 pub mod spiffe;
 pub mod stream;
 pub mod token;

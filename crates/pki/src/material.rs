@@ -11,6 +11,7 @@ use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKey
 use rustls::time_provider::TimeProvider;
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
 
+use bascule_keyring::seal::Seal;
 use bascule_model::ambient::Clock;
 
 use crate::error::Error;
@@ -27,6 +28,8 @@ pub enum TlsSource {
         chain: PathBuf,
         /// The leaf's private key.
         key: PathBuf,
+        /// Opens the key file.
+        seal: Seal,
         /// The CAs trusted to verify the other side.
         authorities: PathBuf,
         /// Revocation lists. If any are given, every non-root certificate must be covered by one.
@@ -68,7 +71,7 @@ impl TlsSource {
     pub(crate) fn load(&self, now_unix_s: i64) -> Result<TlsMaterial, Error> {
         match self {
             Self::Pem { chain, key, authorities, crls } => validate(chain, key, authorities, crls, now_unix_s),
-            Self::Files { chain, key, authorities, crls, own_crl } => {
+            Self::Files { chain, key, seal, authorities, crls, own_crl } => {
                 let mut crls = crls.iter().map(|path| read_public(path)).collect::<Result<Vec<_>, _>>()?;
                 // The cluster CA's list is optional, but if it exists it must be readable.
                 let mut revoked = Vec::new();
@@ -81,7 +84,7 @@ impl TlsSource {
                     }
                 }
                 let (chain, authorities) = (read_public(chain)?, read_public(authorities)?);
-                let material = validate(&chain, &PrivateKey::read(key)?, &authorities, &crls, now_unix_s)?;
+                let material = validate(&chain, &PrivateKey::read(key, seal)?, &authorities, &crls, now_unix_s)?;
                 Ok(TlsMaterial { revoked, ..material })
             }
         }

@@ -6,6 +6,7 @@ use std::io::{Read, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
+use bascule_keyring::seal::Seal;
 use bascule_model::file_mode::is_open_to_all;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -40,7 +41,7 @@ impl PrivateKey {
     /// # Errors
     /// Fails with [`Error::KeyTooOpen`] if all users have access, or with [`Error::File`],
     /// [`Error::TooLarge`] or [`Error::BadPem`].
-    pub fn read(path: &Path) -> Result<Self, Error> {
+    pub fn read(path: &Path, seal: &Seal) -> Result<Self, Error> {
         let failed = |source| Error::File { path: path.to_owned(), source };
         let file = File::open(path).map_err(failed)?;
         // Check the open file, not the path, so that the file cannot be swapped between the check and the read.
@@ -49,7 +50,7 @@ impl PrivateKey {
         if is_open_to_all(mode) {
             return Err(Error::KeyTooOpen { path: path.to_owned(), mode });
         }
-        Self::from_pem(read_capped(file, path)?)
+        Self::from_pem(read_capped(file, path, seal)?)
     }
 
     /// Returns the key as PEM. Never log it; store it with [`write_private`].
@@ -91,11 +92,12 @@ pub fn matches_certificate(key: &PrivateKey, certificate_pem: &str) -> Result<bo
 ///
 /// # Errors
 /// Fails if the file already exists or cannot be written.
-pub fn write_private(path: &Path, key: &PrivateKey) -> Result<(), Error> {
+pub fn write_private(path: &Path, key: &PrivateKey, seal: &Seal) -> Result<(), Error> {
     let failed = |source| Error::File { path: path.to_owned(), source };
+    let stored = seal.encode(key.pem.as_bytes()).map_err(failed)?;
     let mut file =
         OpenOptions::new().write(true).create_new(true).mode(KEY_FILE_MODE_BITS).open(path).map_err(failed)?;
-    file.write_all(key.pem.as_bytes()).map_err(failed)?;
+    file.write_all(&stored).map_err(failed)?;
     file.sync_all().map_err(failed)?;
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     // Without syncing the directory, a power failure could lose a key file that is already in use.
@@ -107,10 +109,10 @@ pub fn write_private(path: &Path, key: &PrivateKey) -> Result<(), Error> {
 /// Reads a text file of at most [`PEM_FILE_MAX_BYTES`].
 pub(crate) fn read_public(path: &Path) -> Result<String, Error> {
     let file = File::open(path).map_err(|source| Error::File { path: path.to_owned(), source })?;
-    read_capped(file, path)
+    read_capped(file, path, &Seal::default())
 }
 
-fn read_capped(file: File, path: &Path) -> Result<String, Error> {
+fn read_capped(file: File, path: &Path, seal: &Seal) -> Result<String, Error> {
     let mut bytes = Zeroizing::new(Vec::new());
     file.take(PEM_FILE_MAX_BYTES + 1)
         .read_to_end(&mut bytes)
@@ -118,5 +120,6 @@ fn read_capped(file: File, path: &Path) -> Result<String, Error> {
     if bytes.len() as u64 > PEM_FILE_MAX_BYTES {
         return Err(Error::TooLarge { path: path.to_owned(), limit_bytes: PEM_FILE_MAX_BYTES });
     }
-    crate::pem::normalize(&bytes).map_err(|source| Error::File { path: path.to_owned(), source })
+    let text = seal.decode(&bytes).and_then(|bytes| crate::pem::normalize(&bytes));
+    text.map_err(|source| Error::File { path: path.to_owned(), source })
 }

@@ -22,6 +22,7 @@ use crate::optional_client::OptionalClient;
 use crate::peer::TlsPeer;
 use crate::peering::PeerConfigs;
 use crate::revoked::{DenyList, RevocationVerifier, RevokedSerials};
+use crate::server_certificate::ListenerCertificates;
 use crate::stream::{TlsStream, unbuffered};
 use crate::watch::{FileWatch, stamps};
 
@@ -37,10 +38,10 @@ pub struct ServerTls {
 }
 
 /// The kind of client that a listener serves.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) enum Audience {
     /// Callers of the API.
-    Callers,
+    Callers(ListenerCertificates),
     /// Nodes of this cluster. Outgoing peer connections use the same certificates.
     Peers,
 }
@@ -71,7 +72,15 @@ impl ServerTls {
     /// # Errors
     /// Fails if the material is unreadable, invalid or expired.
     pub fn load(source: TlsSource, clock: Arc<dyn Clock>) -> Result<Self, Error> {
-        Self::load_for(Audience::Callers, source, clock)
+        Self::load_with(source, ListenerCertificates::default(), clock)
+    }
+
+    /// Like [`ServerTls::load`], where some listeners present their own certificates.
+    ///
+    /// # Errors
+    /// Fails like [`ServerTls::load`].
+    pub fn load_with(source: TlsSource, own: ListenerCertificates, clock: Arc<dyn Clock>) -> Result<Self, Error> {
+        Self::load_for(Audience::Callers(own), source, clock)
     }
 
     /// Like [`ServerTls::load`], for the given audience.
@@ -79,7 +88,7 @@ impl ServerTls {
         let mut watch = FileWatch::default();
         watch.mark_loaded(stamps(&source));
         let revoked = Arc::<ArcSwap<RevokedSerials>>::default();
-        let first = LoadedServerTls::from_source(&source, &clock, audience, &revoked, 1)?;
+        let first = LoadedServerTls::from_source(&source, &clock, &audience, &revoked, 1)?;
         let (current, source) = (ArcSwap::from_pointee(first), Mutex::new((source, watch)));
         Ok(Self { current, source, clock, audience, revoked })
     }
@@ -232,7 +241,7 @@ impl ServerTls {
     fn swap(&self, source: &TlsSource, watch: &mut FileWatch) -> Result<(), Error> {
         // Record the files' metadata before reading them, so that a concurrent write is detected next time.
         watch.mark_loaded(stamps(source));
-        match LoadedServerTls::from_source(source, &self.clock, self.audience, &self.revoked, self.generation() + 1) {
+        match LoadedServerTls::from_source(source, &self.clock, &self.audience, &self.revoked, self.generation() + 1) {
             Ok(next) => {
                 self.current.store(Arc::new(next));
                 Ok(())
@@ -276,14 +285,14 @@ impl LoadedServerTls {
     fn from_source(
         source: &TlsSource,
         clock: &Arc<dyn Clock>,
-        audience: Audience,
+        audience: &Audience,
         replicated: &Arc<ArcSwap<RevokedSerials>>,
         generation: u64,
     ) -> Result<Self, Error> {
         let material = source.load(now_unix_s(clock.as_ref()))?;
-        let peering = match audience {
-            Audience::Callers => None,
-            Audience::Peers => Some(PeerConfigs::of(&material, clock)?),
+        let (peering, own) = match audience {
+            Audience::Callers(own) => (None, own.clone()),
+            Audience::Peers => (Some(PeerConfigs::of(&material, clock)?), ListenerCertificates::default()),
         };
         let TlsMaterial { chain, key, roots, crls, revoked, crls_until_unix_s, roots_until_unix_s, .. } = material;
         let leaf = inventory::parse_der(chain.first().ok_or(Error::Empty { what: "certificate chain" })?)?;
@@ -298,18 +307,17 @@ impl LoadedServerTls {
         let verifier: Arc<dyn ClientCertVerifier> =
             Arc::new(RevocationVerifier { chain: Arc::clone(&chain_alone), denied: denied.clone() });
         let (versions, protocols) = match audience {
-            Audience::Callers => (&[&rustls::version::TLS13, &rustls::version::TLS12][..], alpn()),
+            Audience::Callers(_) => (&[&rustls::version::TLS13, &rustls::version::TLS12][..], alpn()),
             Audience::Peers => (&[&rustls::version::TLS13][..], vec![crate::peering::PEER.to_vec()]),
         };
         let builder = versioned(versions, clock)?.with_client_cert_verifier(Arc::clone(&verifier));
         let config = without_resumption(builder.with_single_cert(chain, key).map_err(key_pair_error)?, protocols);
         let optional =
             versioned(versions, clock)?.with_client_cert_verifier(Arc::new(OptionalClient(Arc::clone(&verifier))));
-        let [https, browsers] = [optional, versioned(versions, clock)?.with_no_client_auth()].map(|builder| {
-            without_resumption(
-                builder.with_cert_resolver(Arc::clone(&config.cert_resolver)),
-                vec![b"http/1.1".to_vec()],
-            )
+        let builders = [(optional, own.https), (versioned(versions, clock)?.with_no_client_auth(), own.browsers)];
+        let [https, browsers] = builders.map(|(builder, own)| {
+            let certificate = own.map_or_else(|| Arc::clone(&config.cert_resolver), |own| own as _);
+            without_resumption(builder.with_cert_resolver(certificate), vec![b"http/1.1".to_vec()])
         });
         Ok(Self {
             config,

@@ -214,11 +214,17 @@ async fn reload_swaps_the_configuration_unless_it_is_invalid() {
         std::fs::write(at("chain"), &own.certificate_pem).unwrap();
         std::fs::write(at("ca"), trusted.certificate_pem()).unwrap();
         let _ = std::fs::remove_file(at("key"));
-        write_private(&at("key"), &own.key).unwrap();
+        write_private(&at("key"), &own.key, &Default::default()).unwrap();
     };
     put(&server_leaf(&old, 1), &old);
-    let files =
-        TlsSource::Files { chain: at("chain"), key: at("key"), authorities: at("ca"), crls: vec![], own_crl: None };
+    let files = TlsSource::Files {
+        chain: at("chain"),
+        key: at("key"),
+        seal: Default::default(),
+        authorities: at("ca"),
+        crls: vec![],
+        own_crl: None,
+    };
     let server = ServerTls::load(files, clock.clone()).unwrap();
     let caller = foreign_client(&old, Some(&client_leaf(&old, LONG, 2)), V13);
     let (_live, peer) = run_handshake(&server, &caller).await.unwrap();
@@ -333,13 +339,16 @@ fn key_file_is_never_open_to_all_users() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("key.pem");
     let key = authority("ours").key().clone();
-    write_private(&path, &key).unwrap();
+    write_private(&path, &key, &Default::default()).unwrap();
     assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o7777, 0o600);
-    assert!(matches!(write_private(&path, &key), Err(Error::File { .. })), "nothing is overwritten");
+    assert!(
+        matches!(write_private(&path, &key, &Default::default()), Err(Error::File { .. })),
+        "nothing is overwritten"
+    );
     for (mode, allowed) in [(0o600, true), (0o400, true), (0o644, false), (0o640, true), (0o660, true), (0o601, false)]
     {
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode)).unwrap();
-        match PrivateKey::read(&path) {
+        match PrivateKey::read(&path, &Default::default()) {
             Ok(read) => assert!(allowed && read.expose_pem() == key.expose_pem(), "{mode:o}"),
             Err(error) => {
                 assert!(!allowed && error.to_string().contains(&format!("`{mode:04o}`")), "{error}");
@@ -484,10 +493,11 @@ async fn changed_files_are_reloaded_once_stable() {
     let own = server_leaf(&ca, 1);
     std::fs::write(at("chain"), &own.certificate_pem).unwrap();
     std::fs::write(at("ca"), ca.certificate_pem()).unwrap();
-    write_private(&at("key"), &own.key).unwrap();
+    write_private(&at("key"), &own.key, &Default::default()).unwrap();
     let files = TlsSource::Files {
         chain: at("chain"),
         key: at("key"),
+        seal: Default::default(),
         authorities: at("ca"),
         crls: vec![],
         own_crl: Some(at("crl")),

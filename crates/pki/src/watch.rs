@@ -64,7 +64,7 @@ impl FileWatch {
 pub(crate) fn stamps(source: &TlsSource) -> Vec<FileVersion> {
     match source {
         TlsSource::Pem { .. } => Vec::new(),
-        TlsSource::Files { chain, key, authorities, crls, own_crl } => {
+        TlsSource::Files { chain, key, authorities, crls, own_crl, .. } => {
             let given = [chain, key, authorities].into_iter().chain(crls).chain(own_crl);
             given.map(|path| stamp(path)).collect()
         }
@@ -73,7 +73,7 @@ pub(crate) fn stamps(source: &TlsSource) -> Vec<FileVersion> {
 
 /// Returns a file's metadata, following symbolic links. The inode reveals a replacement, and the timestamps reveal
 /// writes.
-fn stamp(path: &Path) -> FileVersion {
+pub(crate) fn stamp(path: &Path) -> FileVersion {
     let info = fs::metadata(path).ok()?;
     let (changed, written) = ((info.ctime(), info.ctime_nsec()), (info.mtime(), info.mtime_nsec()));
     Some((info.dev(), info.ino(), info.size(), changed.0, changed.1, written.0, written.1))

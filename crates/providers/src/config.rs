@@ -72,6 +72,12 @@ pub(crate) struct Pkcs11Config {
 }
 
 impl ProviderConfig {
+    /// The name of its table.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
     /// Whether the provider loads a vendor's library into this process.
     #[must_use]
     pub const fn loads_module(&self) -> bool {

@@ -38,7 +38,10 @@ fn read_with_metadata(path: &Path) -> io::Result<(Zeroizing<String>, Metadata)> 
 }
 
 /// Reads a file that only its owner and its group may access, without surrounding white space.
-pub(crate) fn read_private(path: &Path) -> io::Result<Zeroizing<String>> {
+///
+/// # Errors
+/// Fails if it is unreadable, empty, too large, not text, or open to all users.
+pub fn read_private(path: &Path) -> io::Result<Zeroizing<String>> {
     let (text, metadata) = read_with_metadata(path)?;
     let mode = metadata.mode() & 0o7777;
     if is_open_to_all(mode) {

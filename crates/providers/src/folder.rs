@@ -13,7 +13,9 @@ use parking_lot::Mutex;
 use zeroize::Zeroizing;
 
 use bascule_keyring::key_store::SecretBytes;
+use bascule_keyring::seal::Seal;
 use bascule_keyring::signature::{constant_time_eq, hmac_sha256};
+use bascule_model::text::BOM;
 
 use crate::credentials::read_private;
 use crate::limits::{KEY_FILE_LIMIT_BYTES, NAME_LIMIT_BYTES};
@@ -30,6 +32,7 @@ pub(crate) type Listing = BTreeMap<String, bool>;
 #[derive(Debug)]
 pub struct KeyFolder {
     path: PathBuf,
+    seal: Seal,
     /// Keeps a write from finishing after the same name was erased.
     changing: Mutex<()>,
 }
@@ -39,11 +42,17 @@ pub(crate) fn is_valid_name(name: &str) -> bool {
         && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
 }
 
+/// Whether a file looks like one of this folder's, without a seal.
+#[must_use]
+pub fn is_plain_key(file: &[u8]) -> bool {
+    file.windows(HEAD.len()).any(|start| start == HEAD.as_bytes())
+}
+
 impl KeyFolder {
     /// Does not access the folder.
     #[must_use]
-    pub fn new(path: PathBuf) -> Self {
-        Self { path, changing: Mutex::new(()) }
+    pub fn new(path: PathBuf, seal: Seal) -> Self {
+        Self { path, seal, changing: Mutex::new(()) }
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -59,7 +68,8 @@ impl KeyFolder {
             return Ok(None);
         }
         let damaged = || io::Error::new(ErrorKind::InvalidData, "it is damaged");
-        let content = read_private(&self.file(name, KEY)?).and_then(|text| parse(name, &text).ok_or_else(damaged));
+        let text = read_private(&self.file(name, KEY)?).and_then(|stored| self.seal.decode(stored.as_bytes()));
+        let content = text.and_then(|text| parse(name, &text).ok_or_else(damaged));
         unless_missing(content).map_err(|error| io::Error::new(error.kind(), format!("`{name}.{KEY}`: {error}")))
     }
 
@@ -100,7 +110,7 @@ impl KeyFolder {
                 let digits = Zeroizing::new(hex::encode(content));
                 let line = Zeroizing::new([HEAD, digits.as_str(), " ", &checksum(name, content), "\n"].concat());
                 let partial = self.file(name, PARTIAL)?;
-                self.create(&partial, line.as_bytes())?;
+                self.create(&partial, &self.seal.encode(line.as_bytes())?)?;
                 fs::rename(partial, self.file(name, KEY)?)?;
             }
         }
@@ -182,7 +192,8 @@ fn checksum(name: &str, content: &[u8]) -> String {
     hex::encode(&hmac_sha256(name.as_bytes(), content)[..16])
 }
 
-fn parse(name: &str, line: &str) -> Option<SecretBytes> {
+fn parse(name: &str, line: &[u8]) -> Option<SecretBytes> {
+    let line = str::from_utf8(line).ok()?.trim_start_matches(BOM).trim();
     let (digits, sum) = line.strip_prefix(HEAD)?.split_once(' ')?;
     let mut content = Zeroizing::new(vec![0; digits.len() / 2]);
     hex::decode_to_slice(digits, &mut content).ok()?;

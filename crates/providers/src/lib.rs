@@ -1,7 +1,7 @@
 //! Providers of customer-managed keys: local files, AWS KMS, Vault Transit and PKCS#11.
 //!
 //! In: the operator's provider file; data keys to wrap or unwrap; key files from other members.
-//! Out: the `KeyStores` and `KeyFiles` ports of `bascule_keyring::key_store`.
+//! Out: the `KeyStores` and `KeyFiles` ports of `bascule_keyring::key_store`; the keys of a node's seal.
 //! Never: uses a key of another account, sends credentials to a server that the operator has not named, caches a key, or
 //! accepts a key file again after it was destroyed.
 
@@ -9,7 +9,7 @@ mod aws_identity;
 mod aws_kms;
 mod backend;
 pub mod config;
-mod credentials;
+pub mod credentials;
 pub mod env;
 pub mod folder;
 mod https;
@@ -20,5 +20,6 @@ mod pkcs11;
 mod pkcs11_module;
 pub mod registry;
 mod retry;
+pub mod sealing;
 pub mod transfer;
 mod vault;

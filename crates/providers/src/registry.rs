@@ -76,12 +76,7 @@ impl Registry {
         };
         add(LOCAL_PROVIDER.to_owned(), None, Arc::new(Local { files, entropy: Arc::clone(&env.entropy) }));
         for ProviderConfig { name, accounts, kind } in external {
-            let backend = match kind {
-                KindConfig::Kms(config) => AwsKms::open(config, env),
-                KindConfig::Vault(config) => Vault::open(config, env),
-                KindConfig::Pkcs11(config) => Hsm::open(config, env),
-            };
-            let backend = backend.map_err(|why| format!("provider `{name}`: {why}"))?;
+            let backend = open_backend(&name, kind, env)?;
             add(name, accounts, backend);
         }
         Ok(Self(providers))
@@ -99,6 +94,15 @@ impl Registry {
             provider.metrics.get_or_init(|| (calls.clone(), durations.clone()));
         }
     }
+}
+
+pub(crate) fn open_backend(name: &str, kind: KindConfig, env: &ProviderEnv) -> Result<Arc<dyn Backend>, String> {
+    let backend = match kind {
+        KindConfig::Kms(config) => AwsKms::open(config, env),
+        KindConfig::Vault(config) => Vault::open(config, env),
+        KindConfig::Pkcs11(config) => Hsm::open(config, env),
+    };
+    backend.map_err(|why| format!("provider `{name}`: {why}"))
 }
 
 impl KeyStores for Registry {

@@ -15,12 +15,7 @@ use tokio::sync::Notify;
 use bascule_model::id::EventId;
 use bascule_model::uid::Uid;
 
-use crate::limits::{TAIL_LIMIT_BYTES, TAIL_LIMIT_EVENTS, TAILS_LIMIT_COUNT};
-
-/// The node has reached its limit of tails.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("this node already has the maximum of {TAILS_LIMIT_COUNT} event tails; close one and try again")]
-pub struct TooManyTails;
+use crate::limits::{TAIL_LIMIT_BYTES, TAIL_LIMIT_EVENTS};
 
 /// An item received by a tail.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -103,20 +98,14 @@ pub struct TailRegistry {
 
 impl TailRegistry {
     /// Opens a tail that receives the bus's events from now on.
-    ///
-    /// # Errors
-    /// Fails with [`TooManyTails`] if too many tails are open.
-    pub fn open(self: &Arc<Self>, bus: Uid) -> Result<TailReceiver, TooManyTails> {
+    pub fn open(self: &Arc<Self>, bus: Uid) -> TailReceiver {
         let mut open = self.open.write();
-        if open.of_bus.len() >= TAILS_LIMIT_COUNT {
-            return Err(TooManyTails);
-        }
         let key = (bus, open.next);
         open.next += 1;
         let buffer = Arc::<TailBuffer>::default();
         open.of_bus.insert(key, Arc::clone(&buffer));
         self.count.store(open.of_bus.len(), Ordering::Release);
-        Ok(TailReceiver { tails: Arc::clone(self), key, buffer })
+        TailReceiver { tails: Arc::clone(self), key, buffer }
     }
 
     /// Whether the bus has an open tail.
@@ -198,10 +187,10 @@ mod tests {
     fn tail_receives_new_events_of_its_bus() {
         let tails = Arc::new(TailRegistry::default());
         pass(&tails, 7, passing(0, 9));
-        let first = tails.open(Uid(7)).unwrap();
+        let first = tails.open(Uid(7));
         pass(&tails, 7, passing(1, 9));
-        let second = tails.open(Uid(7)).unwrap();
-        let other = tails.open(Uid(8)).unwrap();
+        let second = tails.open(Uid(7));
+        let other = tails.open(Uid(8));
         pass(&tails, 7, passing(2, 9));
         tails.broadcast(&[(Uid(9), passing(3, 9)), (Uid(7), passing(4, 9)), (Uid(8), passing(5, 9))]);
         assert_eq!([7, 8, 9].map(|bus| tails.is_watched(Uid(bus))), [true, true, false]);
@@ -219,7 +208,7 @@ mod tests {
     #[test]
     fn slow_tail_gets_a_count_of_missed_events() {
         let tails = Arc::new(TailRegistry::default());
-        let tap = tails.open(Uid(7)).unwrap();
+        let tap = tails.open(Uid(7));
         (0..TAIL_LIMIT_EVENTS + 3).for_each(|_| pass(&tails, 7, passing(1, 1)));
         // This event would fit, but buffering it would hide the position of the gap.
         assert_eq!(tap.buffer.take(), Some(TailItem::Event(passing(1, 1))));
@@ -235,19 +224,10 @@ mod tests {
         assert_eq!(tap.buffer.waiting.lock().bytes, 0);
     }
 
-    #[test]
-    fn tails_are_limited_and_released() {
-        let tails = Arc::new(TailRegistry::default());
-        let mut open: Vec<_> = (0..TAILS_LIMIT_COUNT).map(|_| tails.open(Uid(1)).unwrap()).collect();
-        assert_eq!(tails.open(Uid(2)).err(), Some(TooManyTails));
-        open.pop();
-        assert!(tails.open(Uid(2)).is_ok());
-    }
-
     #[tokio::test]
     async fn waiting_tail_wakes_on_a_new_event() {
         let tails = Arc::new(TailRegistry::default());
-        let tap = tails.open(Uid(7)).unwrap();
+        let tap = tails.open(Uid(7));
         let (heard, ()) = tokio::join!(tap.next(), async { pass(&tails, 7, passing(5, 1)) });
         assert_eq!(heard, TailItem::Event(passing(5, 1)));
     }

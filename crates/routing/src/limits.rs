@@ -19,8 +19,6 @@ pub const FRESHNESS_INTERVAL_MS: u64 = 1_000;
 pub const PUT_LEADER_LIMIT_MS: u64 = 700;
 /// Pause between searches for a group with a leader.
 pub const PUT_RETRY_MS: u64 = 20;
-/// Maximum event tails per node.
-pub const TAILS_LIMIT_COUNT: usize = 16;
 /// Maximum events buffered per tail.
 pub const TAIL_LIMIT_EVENTS: usize = 1_024;
 /// Maximum bytes buffered per tail.

@@ -33,6 +33,14 @@ pub struct AdapterPorts {
     pub lent: Option<LentCredentials>,
 }
 
+impl AdapterPorts {
+    /// The ports of a sink, which reach the private addresses that its account may use.
+    #[must_use]
+    pub fn for_sink(&self, setup: &SinkSetup) -> Self {
+        Self { outbound: self.outbound.for_account(setup.account), ..self.clone() }
+    }
+}
+
 /// The node's own AWS credentials, and who may use them.
 #[derive(Clone)]
 pub struct LentCredentials {

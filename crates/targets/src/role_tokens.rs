@@ -5,6 +5,7 @@
 //! Never: a token for a role that may not invoke the target, or a private key that is stored or sent unwrapped.
 
 pub mod documents;
+pub mod rotation;
 pub mod schedule;
 
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use bascule_model::fault::Fault;
 use bascule_model::id::ClusterId;
 use bascule_statemachine::codec;
 use bascule_statemachine::codec::control::token_keys::{KIND, NAME, StoredTokenKey, TokenKeys};
-use bascule_statemachine::codec::control::{Command, Kind, PutResource};
+use bascule_statemachine::codec::control::{Command, Kind};
 use bascule_statemachine::control::topology::Cluster;
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::propose::{ControlChange, Propose};
@@ -140,24 +141,7 @@ impl TokenIssuer {
     /// Fails if too many keys would be published, or if no key can be generated.
     pub fn rotation(&self, view: &View, delay_ms: Option<u64>) -> Result<Kind, KeysError> {
         let IssuerPorts { root, clock, entropy, .. } = &self.ports;
-        let (old, now) = (stored_keys(view)?.0, clock.wall());
-        let delay_ms = delay_ms.filter(|_| !old.is_empty());
-        let key = WrappedTokenKey::generate(cluster(view)?.id, &**root, &**entropy).map_err(unavailable)?;
-        let next = StoredTokenKey {
-            key_id: Bytes::copy_from_slice(key.id.as_bytes()),
-            wrapped: Bytes::copy_from_slice(key.wrapped.as_bytes()),
-            public: key.public.into(),
-            signs_from_ms: now.plus(delay_ms.unwrap_or(0)).0,
-        };
-        let keys = if delay_ms.is_some() { schedule::with_next(&old, next, now)? } else { vec![next] };
-        Ok(Kind::PutResource(PutResource {
-            kind: KIND.to_owned(),
-            name: NAME.to_owned(),
-            spec: codec::encode(&TokenKeys { keys }),
-            create: old.is_empty(),
-            limit: 1,
-            ..PutResource::default()
-        }))
+        rotation::add_key(view, delay_ms, &**root, clock.wall(), &**entropy)
     }
 
     fn open(&self, cluster: ClusterId, stored: &StoredTokenKey) -> Result<Arc<TokenKey>, KeysError> {

@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 
 use bascule_model::ambient::PortFuture;
 use bascule_model::connection::{Auth, Secret};
+use bascule_model::name::AccountId;
 use bascule_model::time::BootMillis;
 use bascule_model::uid::Uid;
 use bascule_view::Lane;
@@ -29,6 +30,7 @@ pub(crate) struct TargetTokens {
     lane: Arc<Lane>,
     /// The connection's uid and last change index, which key the cache of OAuth tokens.
     key: (Uid, u64),
+    account: AccountId,
     auth: Auth,
     /// The last bearer token of the role, and when it was issued.
     of_role: Mutex<Option<(Secret, BootMillis)>>,
@@ -48,6 +50,7 @@ impl TargetTokens {
             ports: Arc::clone(ports),
             lane: Arc::clone(lane),
             key,
+            account: connection.account,
             auth,
             of_role: Mutex::default(),
             issuing: tokio::sync::Mutex::default(),
@@ -84,7 +87,9 @@ impl Tokens for TargetTokens {
         Box::pin(async move {
             let TargetPorts { oauth, http, clock, .. } = &*self.ports;
             Ok(match &self.auth {
-                Auth::Oauth { .. } => Some(Secret::new(oauth.token(http, &**clock, self.key, &self.auth).await?)),
+                Auth::Oauth { .. } => Some(Secret::new(
+                    oauth.token(&http.for_account(self.account), &**clock, self.key, &self.auth).await?,
+                )),
                 Auth::RoleToken { audience } => Some(self.role_bearer(audience).await?),
                 Auth::Token { token } => Some(token.clone()),
                 _ => None,

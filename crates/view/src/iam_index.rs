@@ -76,6 +76,12 @@ impl IamIndex {
         self.accounts.get(&account)
     }
 
+    /// The number of accounts.
+    #[must_use]
+    pub fn account_count(&self) -> usize {
+        self.accounts.len()
+    }
+
     /// All accounts, by number.
     pub fn accounts(&self) -> impl Iterator<Item = &Arc<Account>> {
         self.accounts.values()

@@ -34,6 +34,7 @@ fn files_of(nodes: &Nodes, cluster: ClusterId) -> Outcome<PeerTls> {
     let source = TlsSource::Files {
         chain: pki.join("node.pem"),
         key: pki.join("node.key"),
+        seal: Default::default(),
         authorities: pki.join("authority.pem"),
         crls: Vec::new(),
         own_crl: None,

@@ -252,3 +252,19 @@ async fn cli_tail_prints_one_line_per_event() -> Outcome {
     ensure!(lines.next().is_none(), "there is more");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_account_cannot_take_all_tails() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let principals = bascule_tests::principals::TestPrincipals::of(&daemon).await?;
+    let (member, mut open) = (principals.account("111111111111", "").await?, Vec::new());
+    for (client, count, words) in [(&member, 12, "kept for other accounts"), (principals.operator(), 4, "of one node")]
+    {
+        for _ in 0..count {
+            open.push(tail(client, tail_request("", "", 0)).await?);
+        }
+        let refused = client.session().tail(tail_request("", "", 0)).await;
+        ensure!(matches!(&refused, Err(Error::Refused(refusal)) if refusal.message.contains(words)), "{refused:?}");
+    }
+    Ok(())
+}

@@ -237,7 +237,11 @@ pub fn registry(file: &Path) -> Outcome<Registry> {
 }
 
 pub fn registry_in(file: &Path, env: &ProviderEnv) -> Outcome<Registry> {
-    let files = KeyTransfer::new(NodeId(1), KeyFolder::new(file.with_file_name("managed")), Arc::new(Tasks));
+    let files = KeyTransfer::new(
+        NodeId(1),
+        KeyFolder::new(file.with_file_name("managed"), Default::default()),
+        Arc::new(Tasks),
+    );
     let registry = config::load(file).and_then(|all| Registry::new(ClusterId([1; 16]), all, Arc::new(files), env));
     registry.map_err(anyhow::Error::msg)
 }

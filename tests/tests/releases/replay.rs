@@ -95,7 +95,7 @@ impl Folder {
         let identity: Identity = serde_json::from_str(&fs::read_to_string(data.join("identity"))?)?;
         let cluster = ClusterId::parse(&identity.cluster).context("the folder's cluster has no id")?;
         let air: Arc<dyn Entropy> = Arc::new(SystemAmbient);
-        let keys = NodeKeys::load(data, cluster, &RootKeys::load(root, data, Arc::clone(&air))?)?;
+        let keys = NodeKeys::load(data, cluster, &RootKeys::load(root, data, &Default::default(), Arc::clone(&air))?)?;
         let index = IndexKey::new(&keys.index);
         let seal: Arc<dyn StorageCipher> = Arc::new(KeyringCipher::new(keys.cipher(cluster, air)?, index));
         let disk = open_log(&data.join("log"))?;

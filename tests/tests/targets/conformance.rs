@@ -16,6 +16,9 @@ use bascule_tests::receiver::Receiver;
 use bascule_tests::{Outcome, skip, wait};
 use futures_util::future::try_join_all;
 
+/// With this, a kind delivers only if it makes its connections for the target's account.
+const FOR_THE_OPERATOR: &str = "delivery.allow_private=127.0.0.0/8 account=000000000000,::1/128 account=000000000000";
+
 /// Long enough for several retries of a peer on a busy machine.
 const LIMIT: Duration = Duration::from_secs(90);
 const TIMEOUT_MS: u32 = 3_000;
@@ -177,7 +180,7 @@ async fn conforms(program: Option<&str>) -> Outcome {
     let kinds: Vec<_> = KINDS.iter().filter(|kind| program.is_none_or(|program| kind.program == program)).collect();
     ensure!(!kinds.is_empty(), "no kind uses {program:?}");
     let all = kinds.iter().map(|kind| kind.start(path.as_deref())).collect::<Outcome<Vec<_>>>()?;
-    let daemon = Daemon::start(&Options::small())?;
+    let daemon = Daemon::start(&Options::small().set(FOR_THE_OPERATOR))?;
     let client = &Client::operator(&daemon).await?;
     let watcher =
         &TestPrincipals::of(&daemon).await?.user("watcher", &principals::allow("bascule:Describe*", "*")).await?;
@@ -259,7 +262,7 @@ impl Peer for Webhook {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn webhooks() -> Outcome {
-    let daemon = Daemon::start(&Options::small())?;
+    let daemon = Daemon::start(&Options::small().set(FOR_THE_OPERATOR))?;
     let client = Client::operator(&daemon).await?;
     let to = Reachable { name: "webhook", proxy: Proxy::start()?, peer: Box::new(Webhook(Receiver::start(&daemon)?)) };
     to.proxy.forward_to(to.peer.address());
@@ -272,7 +275,8 @@ async fn webhooks() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_kind_connects_to_a_forbidden_address() -> Outcome {
-    let daemon = Daemon::start(&Options::small().set("delivery.allow_private=127.0.0.2/32"))?;
+    let for_others = "delivery.allow_private=127.0.0.2/32,127.0.0.0/8 account=111111111111,127.0.0.0/8 port=1";
+    let daemon = Daemon::start(&Options::small().set(for_others))?;
     let client = Client::operator(&daemon).await?;
     for kind in KINDS {
         let to = kind.start(None)?;
@@ -283,4 +287,22 @@ async fn no_kind_connects_to_a_forbidden_address() -> Outcome {
         ensure!(to.proxy.accepted() == 0, "`{}` connected", kind.name);
     }
     daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_account_cannot_use_the_open_connection_of_another() -> Outcome {
+    let daemon = Daemon::start(&Options::small().set(FOR_THE_OPERATOR))?;
+    let (principals, receiver) = (TestPrincipals::of(&daemon).await?, Receiver::start(&daemon)?);
+    let member = principals.account("111111111111", "").await?;
+    for (client, is_allowed) in [(principals.operator(), true), (&member, false)] {
+        client.webhook("hook", r#"{"source":["shop"]}"#, &receiver.url("/ok")).await?;
+        client.put_one(bascule_tests::client::entry("shop", "order", "{}")).await?;
+        let ended = async || {
+            let is_refused = client.deliveries("", "hook").await?[0].last_error_message.contains("allow_private");
+            Ok(if is_allowed { !receiver.at("/ok")?.is_empty() } else { is_refused }.then_some(()))
+        };
+        wait::until("the first attempt ends", wait::WAIT_TIMEOUT, ended).await?;
+    }
+    ensure!(receiver.at("/ok")?.len() == 1);
+    Ok(())
 }

@@ -9,7 +9,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("schema", "pattern"),
     ("policy", "model"),
     ("keyring", "model"),
-    ("pki", "model"),
+    ("pki", "keyring model"),
     ("audit", "statemachine keyring model"),
     ("api", "model"),
     ("egress", "keyring pki model"),

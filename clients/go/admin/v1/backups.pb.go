@@ -47,6 +47,8 @@ type Backup struct {
 	Region string `protobuf:"bytes,9,opt,name=region,proto3" json:"region,omitempty"`
 	// The cluster's `node.account`.
 	Account string `protobuf:"bytes,10,opt,name=account,proto3" json:"account,omitempty"`
+	// The id of the recovery key that also opens the backup, if the node had one.
+	RecoveryKeyId *string `protobuf:"bytes,11,opt,name=recovery_key_id,json=recoveryKeyId,proto3,oneof" json:"recovery_key_id,omitempty"`
 	// The groups that had no leader, so that acknowledged writes may be missing. Only an emergency backup has any.
 	IncompleteGroups []*IncompleteGroup `protobuf:"bytes,20,rep,name=incomplete_groups,json=incompleteGroups,proto3" json:"incomplete_groups,omitempty"`
 	unknownFields    protoimpl.UnknownFields
@@ -149,6 +151,13 @@ func (x *Backup) GetRegion() string {
 func (x *Backup) GetAccount() string {
 	if x != nil {
 		return x.Account
+	}
+	return ""
+}
+
+func (x *Backup) GetRecoveryKeyId() string {
+	if x != nil && x.RecoveryKeyId != nil {
+		return *x.RecoveryKeyId
 	}
 	return ""
 }
@@ -566,7 +575,7 @@ var File_bascule_admin_v1_backups_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_backups_proto_rawDesc = "" +
 	"\n" +
-	"\x1ebascule/admin/v1/backups.proto\x12\x10bascule.admin.v1\x1a\x1fbascule/admin/v1/recovery.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa3\x03\n" +
+	"\x1ebascule/admin/v1/backups.proto\x12\x10bascule.admin.v1\x1a\x1fbascule/admin/v1/recovery.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe4\x03\n" +
 	"\x06Backup\x12\x1b\n" +
 	"\tbackup_id\x18\x01 \x01(\tR\bbackupId\x12\x1d\n" +
 	"\n" +
@@ -579,8 +588,10 @@ const file_bascule_admin_v1_backups_proto_rawDesc = "" +
 	"\tpartition\x18\b \x01(\tR\tpartition\x12\x16\n" +
 	"\x06region\x18\t \x01(\tR\x06region\x12\x18\n" +
 	"\aaccount\x18\n" +
-	" \x01(\tR\aaccount\x12N\n" +
-	"\x11incomplete_groups\x18\x14 \x03(\v2!.bascule.admin.v1.IncompleteGroupR\x10incompleteGroups\"\x8d\x02\n" +
+	" \x01(\tR\aaccount\x12+\n" +
+	"\x0frecovery_key_id\x18\v \x01(\tH\x00R\rrecoveryKeyId\x88\x01\x01\x12N\n" +
+	"\x11incomplete_groups\x18\x14 \x03(\v2!.bascule.admin.v1.IncompleteGroupR\x10incompleteGroupsB\x12\n" +
+	"\x10_recovery_key_id\"\x8d\x02\n" +
 	"\x0eBackupContents\x12\x12\n" +
 	"\x04rows\x18\x01 \x01(\x04R\x04rows\x12\x1f\n" +
 	"\vevent_buses\x18\x02 \x01(\x04R\n" +
@@ -664,6 +675,7 @@ func file_bascule_admin_v1_backups_proto_init() {
 		return
 	}
 	file_bascule_admin_v1_recovery_proto_init()
+	file_bascule_admin_v1_backups_proto_msgTypes[0].OneofWrappers = []any{}
 	file_bascule_admin_v1_backups_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -1358,9 +1358,11 @@ type DescribeClusterResponse struct {
 	// True if the responding node could not reach a majority. The response is then its last known state, and has no plan.
 	MajorityUnconfirmed bool `protobuf:"varint,10,opt,name=majority_unconfirmed,json=majorityUnconfirmed,proto3" json:"majority_unconfirmed,omitempty"`
 	// Damage and repairs of each node that reports them, ordered by node id.
-	Storage       []*NodeStorage `protobuf:"bytes,20,rep,name=storage,proto3" json:"storage,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Storage []*NodeStorage `protobuf:"bytes,20,rep,name=storage,proto3" json:"storage,omitempty"`
+	// Set from a rotation, which every removal of a node starts, until the old keys are retired.
+	AcceptsOldKeys *bool `protobuf:"varint,32,opt,name=accepts_old_keys,json=acceptsOldKeys,proto3,oneof" json:"accepts_old_keys,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *DescribeClusterResponse) Reset() {
@@ -1482,6 +1484,13 @@ func (x *DescribeClusterResponse) GetStorage() []*NodeStorage {
 		return x.Storage
 	}
 	return nil
+}
+
+func (x *DescribeClusterResponse) GetAcceptsOldKeys() bool {
+	if x != nil && x.AcceptsOldKeys != nil {
+		return *x.AcceptsOldKeys
+	}
+	return false
 }
 
 // What a node knows about damage in its files.
@@ -3474,7 +3483,7 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\rserial_number\x18\x03 \x01(\tR\fserialNumber\x12C\n" +
 	"\x0fexpiration_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x0eexpirationTime\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\"\x18\n" +
-	"\x16DescribeClusterRequest\"\xc1\x05\n" +
+	"\x16DescribeClusterRequest\"\x85\x06\n" +
 	"\x17DescribeClusterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x10\n" +
@@ -3490,7 +3499,9 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\x13ending_certificates\x18\t \x03(\v2#.bascule.admin.v1.EndingCertificateR\x12endingCertificates\x121\n" +
 	"\x14majority_unconfirmed\x18\n" +
 	" \x01(\bR\x13majorityUnconfirmed\x127\n" +
-	"\astorage\x18\x14 \x03(\v2\x1d.bascule.admin.v1.NodeStorageR\astorage\"\x9a\x02\n" +
+	"\astorage\x18\x14 \x03(\v2\x1d.bascule.admin.v1.NodeStorageR\astorage\x12-\n" +
+	"\x10accepts_old_keys\x18  \x01(\bH\x00R\x0eacceptsOldKeys\x88\x01\x01B\x13\n" +
+	"\x11_accepts_old_keys\"\x9a\x02\n" +
 	"\vNodeStorage\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x16\n" +
 	"\x06damage\x18\x02 \x01(\tR\x06damage\x129\n" +
@@ -3828,6 +3839,7 @@ func file_bascule_admin_v1_cluster_proto_init() {
 	file_bascule_admin_v1_cluster_proto_msgTypes[3].OneofWrappers = []any{}
 	file_bascule_admin_v1_cluster_proto_msgTypes[6].OneofWrappers = []any{}
 	file_bascule_admin_v1_cluster_proto_msgTypes[7].OneofWrappers = []any{}
+	file_bascule_admin_v1_cluster_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -26,6 +26,7 @@ fn request(vector: &Value) -> Request {
         query: query.to_owned(),
         headers: vector["headers"].as_array().unwrap().iter().map(header).collect(),
         body: text(&vector["body"]).to_owned().into(),
+        discarded_body: None,
     }
 }
 

@@ -28,7 +28,7 @@ impl WebIdentities {
 
     /// The parameters, if the request is for this action. Large forms are not parsed before authentication.
     pub(crate) fn parameters(request: &Request) -> Option<Params> {
-        if !request.is_query_protocol() || request.body.len() > SMALL_BODY_BYTES {
+        if !request.is_query_protocol() || request.body.len() > SMALL_BODY_BYTES || request.discarded_body.is_some() {
             return None;
         }
         let mut params = Params::from_request(request).ok()?;

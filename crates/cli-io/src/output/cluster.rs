@@ -168,6 +168,7 @@ pub fn status(response: &DescribeClusterResponse) -> CommandOutput {
         true => OutputBlock::Line("no problems found".to_owned()),
         false => OutputBlock::Block(wrong.clone()),
     });
+    parts.extend(problems::old_keys(response).map(OutputBlock::Line));
     parts.extend(archive_gap::unchecked(response).map(OutputBlock::Line));
     if !nodes.is_empty() {
         parts.push(node_table(&nodes));
@@ -195,6 +196,7 @@ pub fn status(response: &DescribeClusterResponse) -> CommandOutput {
         .items("Nodes", nodes.into_iter().map(RecordValue::Record).collect())
         .items("Groups", groups.into_iter().map(RecordValue::Record).collect())
         .record("Plan", response.plan.as_ref().map(Record::with_empty_lists).unwrap_or_default());
+    let json = if response.accepts_old_keys() { json.flag("AcceptsOldKeys", true) } else { json };
     let json = match &response.upgrade {
         Some(it) => json.record("Upgrade", Record::with_empty_lists(it)),
         // Nodes with an older build do not report upgrades.

@@ -60,7 +60,10 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
                 let _ = streaming::write_flushed(&mut ctx.stderr, format!("{INCOMPLETE}\n").as_bytes()).await;
             }
             let key = report.backup.as_ref().map_or("", |backup| &backup.root_key_id);
-            let advice = format!("restoring it needs root key {key}: keep a copy of `keys.root` apart from the backup");
+            let advice = match report.backup.as_ref().and_then(|backup| backup.recovery_key_id.as_ref()) {
+                Some(id) => format!("restoring it needs recovery key {id}, or root key {key}"),
+                None => format!("restoring it needs root key {key}: keep a copy of `keys.root` apart from the backup"),
+            };
             describe(&file, "created", &report, Some(advice))
         }
         Verb::Verify(it) => {

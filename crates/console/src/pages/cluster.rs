@@ -33,6 +33,7 @@ pub(super) fn health(status: &DescribeClusterResponse) -> Markup {
     let zones: BTreeSet<_> = status.nodes.iter().filter_map(|it| Some(&it.node.as_ref()?.zone)).collect();
     html! {
         @for problem in &problems { p.notice.bad { (parts::prose(problem)) } }
+        @if let Some(text) = problems::old_keys(status) { p.notice { (parts::prose(&text)) } }
         @if problems.is_empty() {
             p.notice.good {
                 "No problem was found in the groups, disks and certificates of "

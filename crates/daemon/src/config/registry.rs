@@ -19,6 +19,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("peers", "Addresses used between the nodes of the cluster."),
     ("tls", "Certificates and client authentication."),
     ("keys", "The root key and the providers of customer-managed keys."),
+    ("seal", "Encryption of the node's key files."),
     ("storage", "Compression, memory and disk space thresholds."),
     ("audit", "The location and retention of the audit logs."),
     ("history", "The size and age of the history of events."),
@@ -66,12 +67,12 @@ pub const KEYS: &[ConfigKey] = &[
     ConfigKey::new("listen.grpc", Address, Value("127.0.0.1:6470"))
         .about("The listen address of the gRPC API, which always uses mutual TLS. Port 0 picks a free port."),
     ConfigKey::new("listen.aws", Address, Unset).about(
-        "The listen address of the HTTPS endpoint for AWS SDKs and tools, usually on port 6471. It uses the same \
-         server certificate as gRPC. If unset, the endpoint is off.",
+        "The listen address of the HTTPS endpoint for AWS SDKs and tools, usually on port 6471. If unset, \
+         the endpoint is off.",
     ),
     ConfigKey::new("listen.console", Address, Unset).about(
         "The listen address of the web console, usually on port 6475. It uses plain HTTP on a loopback address, and \
-         otherwise HTTPS with the same server certificate as gRPC. If unset, the console is off.",
+         otherwise HTTPS. If unset, the console is off.",
     ),
     ConfigKey::new("listen.peer", Address, Value("127.0.0.1:6473")).about(
         "The listen address for peers and joining nodes. Peers authenticate with certificates from the \
@@ -86,10 +87,16 @@ pub const KEYS: &[ConfigKey] = &[
          `listen.aws`, `listen.console` and `listen.region`. A connection from them must start with its header, and \
          policies, audit records and limits then use the address in it.",
     ),
-    ConfigKey::new("listen.admin", Address, Value("127.0.0.1:6472"))
-        .about("The listen address for `/healthz`, `/readyz` and `/metrics`. Uses plain HTTP without authentication."),
+    ConfigKey::new("listen.admin", Address, Value("127.0.0.1:6472")).about(
+        "The listen address for `/healthz`, `/readyz` and `/metrics`. By default it uses plain HTTP \
+         without authentication.",
+    ),
+    ConfigKey::new("listen.admin_token_file", Path, Unset).about(
+        "A file with a bearer token of at least 32 characters. `listen.admin` then asks for it, except for health \
+         checks and public keys. A changed file is reloaded automatically.",
+    ),
     ConfigKey::new("listen.admin_exposed", Flag, Value("false"))
-        .about("Allows `listen.admin` to be a non-loopback address."),
+        .about("Allows `listen.admin` to be a non-loopback address without a token and TLS."),
     ConfigKey::new("listen.admin_bus_metrics", Flag, Value("true")).about(
         "Whether `/metrics` includes the metrics of accounts, buses, rules and queues, whose labels show their names \
          to anyone who can reach `listen.admin`. The API and OTLP have them either way.",
@@ -127,16 +134,31 @@ pub const KEYS: &[ConfigKey] = &[
          connect to one of them. The context file uses the first.",
     ),
     ConfigKey::new("tls.certificate", Path, Unset).applies(Reload).about(
-        "An externally issued server certificate chain in PEM format, leaf first. Requires `tls.key`, \
-         `tls.authorities` and `tls.operators`. If set, `init` issues only the node certificate for peer \
-         connections. Defaults to `server.pem` in `tls.folder`.",
+        "An externally issued server certificate chain in PEM format, leaf first. Requires `tls.key`. It does \
+         not change who issues client certificates. Defaults to `server.pem` in `tls.folder`.",
     ),
     ConfigKey::new("tls.key", Path, Unset).applies(Reload).about(
         "The server's private key in PEM format, closed to other users. Defaults to `server.key` in `tls.folder`.",
     ),
     ConfigKey::new("tls.authorities", Path, Unset).applies(Reload).about(
-        "The CA certificates used to verify clients, in PEM format. Defaults to `authority.pem` in `tls.folder`.",
+        "The CA certificates used to verify clients, in PEM format. Defaults to `authority.pem` in `tls.folder`. \
+         Another file requires `tls.operators`, and turns off `basculed issue`.",
     ),
+    ConfigKey::new("tls.aws_certificate", Path, Unset).about(
+        "A certificate chain for `listen.aws` alone, in PEM format. Changed files are reloaded automatically. \
+         Defaults to the server certificate.",
+    ),
+    ConfigKey::new("tls.aws_key", Path, Unset).about("The private key of `tls.aws_certificate`."),
+    ConfigKey::new("tls.console_certificate", Path, Unset).about(
+        "A certificate chain for `listen.console` alone, in PEM format. Changed files are reloaded automatically. \
+         Defaults to the server certificate.",
+    ),
+    ConfigKey::new("tls.console_key", Path, Unset).about("The private key of `tls.console_certificate`."),
+    ConfigKey::new("tls.admin_certificate", Path, Unset).about(
+        "A certificate chain for `listen.admin` alone, in PEM format. Changed files are reloaded automatically. \
+         With it, only this machine may still use plain HTTP.",
+    ),
+    ConfigKey::new("tls.admin_key", Path, Unset).about("The private key of `tls.admin_certificate`."),
     ConfigKey::new("tls.crls", Paths, Value("")).applies(Reload).about(
         "Certificate revocation lists in PEM format. If any are set, every non-root certificate must be \
          covered by a list, and no list may be expired. Revocations made with `bascule certificate revoke` do \
@@ -159,6 +181,20 @@ pub const KEYS: &[ConfigKey] = &[
         "A TOML file that defines external key providers: AWS KMS, Vault Transit and PKCS#11. All nodes need the \
          same providers.",
     ),
+    ConfigKey::new("keys.recovery_public_key", Text, Unset).about(
+        "The public half of the recovery key, as `basculed recovery-key create` prints it. The private half then \
+         opens this node's backups and sealed files. Give all nodes the same one.",
+    ),
+    ConfigKey::new("seal.provider", Text, Unset)
+        .about("The name of a provider in `keys.providers` that seals the key files. A start waits for it."),
+    ConfigKey::new("seal.secret_file", Path, Unset).about(
+        "In place of a provider: a file with at least 32 random characters, which systemd or Kubernetes supplies at \
+         each start.",
+    ),
+    ConfigKey::new("seal.previous_secret_file", Path, Unset)
+        .about("For one start with a new seal: the earlier secret or, if the earlier seal is lost, the recovery key."),
+    ConfigKey::new("seal.remove", Flag, Value("false"))
+        .about("Makes the next start store the key files in plain again."),
     ConfigKey::new("storage.compress_tables", Flag, Value("true")).about(
         "Compresses rows on disk with lz4, and older archived events with zstd. Encrypted values barely shrink, \
          but the data around them does.",
@@ -261,7 +297,7 @@ pub const KEYS: &[ConfigKey] = &[
         ),
     ConfigKey::new("delivery.allow_private", Texts, Value("")).about(
         "Private address ranges in which targets are allowed, such as `10.0.0.0/8`. If empty, only public \
-         addresses are allowed.",
+         addresses are allowed. A range can be restricted, as in `10.1.0.0/16 account=111122223333 port=443`.",
     ),
     ConfigKey::new("delivery.lend_aws_credentials", Texts, Value("")).about(
         "The accounts, by their 12 digits, whose connections may sign requests with this node's own AWS \

@@ -1,6 +1,6 @@
 //! The typed settings of a node, and validation across settings.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,12 +10,12 @@ use tracing::Level;
 use bascule_egress::Egress;
 use bascule_history::query::HistoryConfig;
 use bascule_ingress::listener::TrustedProxies;
+use bascule_keyring::recovery::RecoveryPublicKey;
+use bascule_keyring::seal::Seal;
 use bascule_model::arn::Scope;
 use bascule_model::fault::Fault;
-use bascule_model::limits::USER_IDENTITIES_LIMIT_COUNT;
 use bascule_model::name::AccountId;
 use bascule_model::uid::NodeId;
-use bascule_pki::spiffe::SpiffeId;
 use bascule_pki::token;
 use bascule_replication::group::Timing;
 use bascule_storage::tables::Compression;
@@ -27,6 +27,8 @@ use crate::config::layers::{ConfigValue, LayeredValues};
 use crate::config::otlp::OtlpConfig;
 use crate::config::reader::SettingsReader;
 use crate::config::sandbox::{SandboxConfig, SandboxMode};
+use crate::config::seal::SealConfig;
+use crate::config::tls::TlsConfig;
 use crate::config::{InvalidConfig, ValueSource, space};
 use crate::limits::ZONE_LIMIT_CHARS;
 
@@ -57,6 +59,12 @@ pub struct Settings {
     pub key_folder: PathBuf,
     /// `[keys] providers`: the file that defines external key providers.
     pub key_providers: Option<PathBuf>,
+    /// `[keys] recovery_public_key`.
+    pub recovery_key: Option<RecoveryPublicKey>,
+    /// `[seal]`.
+    pub sealing: SealConfig,
+    /// `[listen] admin_token_file`.
+    pub admin_token_file: Option<PathBuf>,
     /// `[storage] compress_tables`: whether the encrypted rows are compressed on disk.
     pub compression: Compression,
     /// `[storage] row_memory_mib`, in bytes.
@@ -81,6 +89,14 @@ pub struct Settings {
     pub timing: Timing,
     /// `[raft] start_limit_ms`: how long groups may take to elect a leader at startup.
     pub start_limit: Duration,
+}
+
+impl Settings {
+    /// Reads and writes the node's key files. It is closed until `trust::seal` has opened it.
+    #[must_use]
+    pub const fn seal(&self) -> &Seal {
+        &self.tls.seal
+    }
 }
 
 /// The `[node]` section.
@@ -124,27 +140,6 @@ pub struct PeersConfig {
     pub address: Option<String>,
     /// Peer addresses that override those stored in the cluster.
     pub seeds: BTreeMap<NodeId, String>,
-}
-
-/// The `[tls]` section.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TlsConfig {
-    /// The certificate directory.
-    pub folder: PathBuf,
-    /// The names and addresses in the server certificate. The context file uses the first.
-    pub names: Vec<String>,
-    /// The server certificate chain.
-    pub certificate: PathBuf,
-    /// The server's private key.
-    pub key: PathBuf,
-    /// The CA certificates used to verify clients.
-    pub authorities: PathBuf,
-    /// Whether the server certificate, key and client CAs are managed externally instead of created by `init`.
-    pub external: bool,
-    /// Revocation lists.
-    pub crls: Vec<PathBuf>,
-    /// SPIFFE ids of the first administrator. If empty, the default operator id is used.
-    pub operators: BTreeSet<String>,
 }
 
 /// The `[audit]` section.
@@ -229,9 +224,10 @@ pub enum LogFormat {
 pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
     let mut reading = SettingsReader { values };
     let node = reading.node();
-    let (listen, proxies) = (reading.listen(), reading.proxies());
+    let (sealing, recovery_key) = reading.sealing();
+    let (tls, admin_token_file) = (reading.tls(&sealing), reading.maybe_path("listen.admin_token_file"));
+    let (listen, proxies) = (reading.listen(tls.admin.is_some() && admin_token_file.is_some()), reading.proxies());
     let (peers, console) = (reading.peers(listen.peer), reading.console(listen.console));
-    let tls = reading.tls();
     let root_key = reading.path("keys.root");
     let (key_folder, key_providers) = (reading.maybe_path("keys.folder"), reading.maybe_path("keys.providers"));
     let compression = match reading.values.take("storage.compress_tables") {
@@ -241,15 +237,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
     let row_memory_bytes = reading.size("storage.row_memory_mib").saturating_mul(1024 * 1024);
     let (scrub, space, history) = (reading.scrub(), reading.space(), reading.history());
     let audit = reading.audit(node.as_ref().map(|node| node.data.as_path()));
-    let limits = LimitsConfig {
-        connections: reading.size("limits.connections"),
-        address_connections: reading.size("limits.address_connections"),
-        connection_age_ms: reading.count("limits.connection_age_ms"),
-        calls: reading.size("limits.calls"),
-        principal_calls_per_second: reading.rate("limits.principal_calls_per_second"),
-        bus_events_per_second: reading.rate("limits.bus_events_per_second"),
-        stop: Duration::from_millis(reading.count("limits.stop_ms")),
-    };
+    let limits = reading.limits();
     let delivery = reading.delivery();
     let (log, sandbox) = (reading.log(), reading.sandbox());
     let (timing, otlp) = (reading.timing(), reading.otlp());
@@ -277,6 +265,9 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
             tls,
             key_folder: key_folder.unwrap_or_else(|| root_key.with_file_name("managed")),
             key_providers,
+            recovery_key,
+            sealing,
+            admin_token_file,
             root_key,
             compression,
             row_memory_bytes,
@@ -323,15 +314,16 @@ impl SettingsReader {
         parse_scope(&partition?, &region?, account?).ok()
     }
 
-    fn listen(&mut self) -> ListenConfig {
+    fn listen(&mut self, is_admin_protected: bool) -> ListenConfig {
         let grpc = self.address("listen.grpc");
         let peer = self.maybe_address("listen.peer");
         let (admin, source) = self.address("listen.admin");
         let exposed = matches!(self.values.take("listen.admin_exposed"), Some((ConfigValue::Flag(true), _)));
-        if !exposed && !admin.ip().is_loopback() {
+        if !exposed && !is_admin_protected && !admin.ip().is_loopback() {
             let text = format!(
                 "`listen.admin` is `{admin}`, which is not a loopback address, and this listener has no \
-                 authentication; set `listen.admin_exposed = true` to allow it"
+                 authentication or no TLS; set `listen.admin_token_file` and `tls.admin_certificate`, or set \
+                 `listen.admin_exposed = true` to allow it"
             );
             self.values.problem(source, text);
         }
@@ -340,6 +332,18 @@ impl SettingsReader {
             matches!(self.values.take("listen.admin_bus_metrics"), Some((ConfigValue::Flag(true), _)));
         let console = self.maybe_address("listen.console");
         ListenConfig { grpc: grpc.0, aws, console, peer, region, admin, admin_bus_metrics }
+    }
+
+    fn limits(&mut self) -> LimitsConfig {
+        LimitsConfig {
+            connections: self.size("limits.connections"),
+            address_connections: self.size("limits.address_connections"),
+            connection_age_ms: self.count("limits.connection_age_ms"),
+            calls: self.size("limits.calls"),
+            principal_calls_per_second: self.rate("limits.principal_calls_per_second"),
+            bus_events_per_second: self.rate("limits.bus_events_per_second"),
+            stop: Duration::from_millis(self.count("limits.stop_ms")),
+        }
     }
 
     fn proxies(&mut self) -> TrustedProxies {
@@ -375,61 +379,6 @@ impl SettingsReader {
             }
         }
         PeersConfig { address, seeds }
-    }
-
-    fn tls(&mut self) -> TlsConfig {
-        let folder = self.path("tls.folder");
-        let names = self.names();
-        let own = ["tls.certificate", "tls.key", "tls.authorities"].map(|name| self.maybe_path(name));
-        let external = own.iter().any(Option::is_some);
-        if external && own.iter().any(Option::is_none) {
-            let text = "`tls.certificate`, `tls.key` and `tls.authorities` must be set together";
-            self.values.problem(ValueSource::Default, text.to_owned());
-        }
-        let [certificate, key, authorities] = own;
-        let operators = self.operators(external);
-        TlsConfig {
-            certificate: certificate.unwrap_or_else(|| folder.join("server.pem")),
-            key: key.unwrap_or_else(|| folder.join("server.key")),
-            authorities: authorities.unwrap_or_else(|| folder.join("authority.pem")),
-            external,
-            crls: self.paths("tls.crls"),
-            operators,
-            names,
-            folder,
-        }
-    }
-
-    fn names(&mut self) -> Vec<String> {
-        let (names, source) = self.texts("tls.names");
-        for name in names.iter().filter(|name| !bascule_pki::authority::is_server_name(name)) {
-            let text = format!(
-                "`tls.names`: `{name}` is not a host name or IP address; list each name separately, without scheme or port, \
-                 as in `[\"localhost\", \"127.0.0.1\"]`"
-            );
-            self.values.problem(source.clone(), text);
-        }
-        if names.is_empty() {
-            self.values.problem(source, "`tls.names` must contain at least one name".to_owned());
-        }
-        names
-    }
-
-    fn operators(&mut self, external: bool) -> BTreeSet<String> {
-        let (operators, source) = self.texts("tls.operators");
-        for error in operators.iter().filter_map(|id| SpiffeId::parse(id).err()) {
-            self.values.problem(source.clone(), format!("`tls.operators`: {error}"));
-        }
-        if external && operators.is_empty() {
-            let text = "`tls.operators` must contain at least one SPIFFE id when `tls.certificate` is set";
-            self.values.problem(source.clone(), text.to_owned());
-        }
-        let operators: BTreeSet<String> = operators.into_iter().collect();
-        if operators.len() > USER_IDENTITIES_LIMIT_COUNT {
-            let (count, max) = (operators.len(), USER_IDENTITIES_LIMIT_COUNT);
-            self.values.problem(source, format!("`tls.operators` has {count} ids; the limit is {max}"));
-        }
-        operators
     }
 
     fn delivery(&mut self) -> DeliveryConfig {

@@ -134,7 +134,7 @@ fn conflicting_settings_are_reported() {
     let grows = with("[raft]\nheartbeat_ms = 600");
     assert!(grows.contains("must be less than `raft.election_min_ms`"), "{grows}");
     let partly = with("[tls]\ncertificate = \"a.pem\"");
-    assert!(partly.contains("must be set together") && partly.contains("`tls.operators`"), "{partly}");
+    assert!(partly.contains("must be set together"), "{partly}");
     let operator = with("[tls]\noperators = [\"me\"]");
     assert!(operator.starts_with("b.toml:5: `tls.operators`: `me` is not a workload's SPIFFE ID"), "{operator}");
     let range = with("[delivery]\nallow_private = [\"10.0.0.0/99\"]");
@@ -245,8 +245,18 @@ fn example_config_is_valid_and_lists_every_default() {
 
 /// Returns the `key = value` of a commented-out line in the example.
 fn commented(line: &str) -> Option<&str> {
-    let starts =
-        ["address = ", "aws = ", "console = ", "endpoint = ", "oidc_", "region = ", "token_issuer = ", "url = "];
+    let starts = [
+        "address = ",
+        "aws = ",
+        "console = ",
+        "endpoint = ",
+        "oidc_",
+        "provider = ",
+        "recovery_",
+        "region = ",
+        "token_issuer = ",
+        "url = ",
+    ];
     line.strip_prefix("# ").filter(|rest| rest.contains(" = \"/") || starts.iter().any(|start| rest.starts_with(start)))
 }
 
@@ -254,17 +264,38 @@ fn commented(line: &str) -> Option<&str> {
 fn commented_out_example_settings_are_valid() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/basculed.toml");
     let text = std::fs::read_to_string(path).unwrap();
+    let key = bascule_keyring::recovery::RecoveryKey::generate(&crate::process::system::System).unwrap();
+    let text = text.replace("PUBLIC KEY", &key.public().to_string());
     let uncommented: Vec<&str> = text
         .lines()
         .map(|line| commented(line).unwrap_or(line))
         .map(|line| match line {
             "operators = []" => "operators = [\"spiffe://a/b\"]",
             "oidc_roles = []" => "oidc_roles = [\"arn:aws:iam::000000000000:role/a\"]",
+            // It excludes `secret_file`.
+            "provider = \"company-vault\"" => "",
             _ => line,
         })
         .collect();
     let settings = load_config(&uncommented.join("\n"), &[], &[]).unwrap();
     assert!(settings.tls.external && settings.delivery.roots.is_some() && settings.delivery.log_folder.is_some());
+}
+
+#[test]
+fn incomplete_seals_and_certificates_are_refused() {
+    for (text, expected) in [
+        ("[seal]\nprovider = 'p'", "a seal needs `keys.recovery_public_key`"),
+        ("[seal]\nprovider = 'p'\nsecret_file = '/s'", "only one of"),
+        ("[keys]\nrecovery_public_key = 'bascule-recovery-private-1 5ec2e7'", "is not a public recovery key"),
+        ("[tls]\naws_key = '/k'", "`tls.aws_certificate` and `tls.aws_key` must be set together"),
+        ("[tls]\nauthorities = '/a'", "`tls.operators`"),
+        ("[listen]\nadmin = '0.0.0.0:1'\nadmin_token_file = '/t'", "`tls.admin_certificate`"),
+        ("[delivery]\nallow_private = ['10.0.0.0/8 ports=1']", "`ports=1` is not a condition"),
+    ] {
+        let text = format!("[node]\nregion = 'eu-central-1'\naccount = '000000000000'\n{text}");
+        let error = format!("{:?}", load_config(&text, &[], &[]).unwrap_err());
+        assert!(error.contains(expected) && !error.contains("5ec2e7"), "{error}");
+    }
 }
 
 /// Asserts that a checked-in file matches the generated text.

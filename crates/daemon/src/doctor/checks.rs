@@ -12,6 +12,7 @@ mod node;
 mod peers;
 mod port;
 mod sandbox;
+mod seal;
 mod stored;
 mod trust;
 
@@ -40,6 +41,7 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
             findings.push(audit_files::evaluate(&node.audit_files));
             findings.push(stored::evaluate(&node.stored));
             findings.push(archives::evaluate(&node.archive_gaps));
+            findings.extend([seal::evaluate(&node.seal), seal::recovery_key(node.recovery_key_id.as_deref())]);
             findings.push(sandbox::evaluate(&node.sandbox));
             findings.extend(trust::all(&node.trust, readings.host.wall, options));
         }
@@ -56,7 +58,7 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
 }
 
 /// The checks that need a valid configuration.
-const NODE_CHECKS: [Check; 25] = [
+const NODE_CHECKS: [Check; 27] = [
     Check::DataFolder,
     Check::LogFolder,
     Check::FileSystem,
@@ -66,6 +68,8 @@ const NODE_CHECKS: [Check; 25] = [
     Check::AuditDisk,
     Check::AuditFiles,
     Check::KeyFiles,
+    Check::Seal,
+    Check::RecoveryKey,
     Check::RootKey,
     Check::StoredData,
     Check::Archives,

@@ -61,6 +61,10 @@ pub enum Check {
     ClockSync,
     /// The modes and owners of key files.
     KeyFiles,
+    /// Whether a copy of the disk would reveal the keys.
+    Seal,
+    /// Whether backups are encrypted to a recovery key.
+    RecoveryKey,
     /// Whether the root key decrypts the keys in the data folder.
     RootKey,
     /// Whether the databases are intact, belong to this node, and are consistent with each other.
@@ -103,7 +107,7 @@ pub enum Check {
 
 impl Check {
     /// All checks, in report order.
-    pub const ALL: [Self; 32] = [
+    pub const ALL: [Self; 34] = [
         Self::Configuration,
         Self::DataFolder,
         Self::LogFolder,
@@ -117,6 +121,8 @@ impl Check {
         Self::Clock,
         Self::ClockSync,
         Self::KeyFiles,
+        Self::Seal,
+        Self::RecoveryKey,
         Self::RootKey,
         Self::StoredData,
         Self::Archives,
@@ -155,6 +161,8 @@ impl Check {
             Self::Clock => "clock",
             Self::ClockSync => "clock_sync",
             Self::KeyFiles => "key_files",
+            Self::Seal => "seal",
+            Self::RecoveryKey => "recovery_key",
             Self::RootKey => "root_key",
             Self::StoredData => "stored_data",
             Self::Archives => "archives",
@@ -195,6 +203,10 @@ impl Check {
             Self::OpenFiles => "each connection and each database file needs a file descriptor",
             Self::Clock => "certificates, signatures, schedules and retention depend on the system time",
             Self::ClockSync => "an unsynchronized clock drifts by seconds a day, until certificates are rejected",
+            Self::Seal => "a copy of a disk with plain key files decrypts the data, and passes as any node or client",
+            Self::RecoveryKey => {
+                "without a recovery key, new backups need a new copy of the root key after each rotation"
+            }
             Self::KeyFiles => {
                 "anyone who can read the key files can decrypt the data or impersonate the node or the operator"
             }

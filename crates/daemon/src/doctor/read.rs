@@ -12,6 +12,7 @@ pub mod host;
 pub mod peers;
 pub mod ports;
 pub mod sandbox;
+pub mod seal;
 pub mod stored;
 pub mod trust;
 
@@ -39,6 +40,7 @@ pub fn read(configuration: ConfigReadings, settings: Option<&Settings>, env: &En
 }
 
 fn node(settings: &Settings, env: &Env) -> NodeReadings {
+    let (settings, seal) = &seal::read(settings);
     let folder = folder::read(settings);
     let ports = ports::read(settings.listen);
     let root_key = folder::root_key(settings, &folder.state, env);
@@ -52,6 +54,8 @@ fn node(settings: &Settings, env: &Env) -> NodeReadings {
         keys: folder::keys(settings),
         archive_gaps: archives::read(settings, &folder, &stored, env),
         stored,
+        seal: seal.clone(),
+        recovery_key_id: settings.recovery_key.map(|key| key.id()),
         root_key,
         trust: trust::read(settings, env),
         peers: peers::read(settings, env),

@@ -84,6 +84,10 @@ pub struct NodeReadings {
     pub audit_files: Observation<bascule_audit_store::Inspection>,
     /// The key files.
     pub keys: Vec<KeyFile>,
+    /// Their seal.
+    pub seal: SealState,
+    /// The id of `keys.recovery_public_key`.
+    pub recovery_key_id: Option<String>,
     /// Whether the root key decrypts the node keys.
     pub root_key: Observation<RootKeyMatch>,
     /// Whether a node can start from the databases.
@@ -102,6 +106,24 @@ pub struct NodeReadings {
     pub connections: u64,
     /// `raft.election_min_ms`.
     pub election_min_ms: u64,
+}
+
+/// What protects the key files.
+#[derive(Debug, Clone)]
+pub enum SealState {
+    /// It was not checked, for this reason.
+    Unknown(String),
+    /// The node would not start, for this reason.
+    Unusable(String),
+    /// These files are not sealed.
+    Plain(Vec<PathBuf>),
+    /// All files are sealed, and the seal opens.
+    Sealed {
+        /// A description of the seal.
+        by: String,
+        /// The operator's secrets that a copy of the node's disks would include.
+        on_same_disk: Vec<PathBuf>,
+    },
 }
 
 /// Readings about the data folder.
@@ -229,6 +251,8 @@ pub const OWN_AUTHORITY: &str = "cluster CA";
 pub struct TlsReadings {
     /// Whether the API certificates are managed externally.
     pub external: bool,
+    /// Whether the operator provides any listener's certificate.
+    pub has_provided_keys: bool,
     /// Whether the listener can load its certificates. The outer error means that they are not yet created or not
     /// accessible.
     pub listener: Observation<Result<(), String>>,

@@ -67,6 +67,7 @@ const RESPONSIBILITIES: &[(Party, &str, &str, Evidence)] = &[
         "Keep keys and data closed to other users of the machine",
         Checks(&[Check::KeyFiles, Check::DataFolder]),
     ),
+    (Operator, "seal", "Seal the key files, and set a recovery key", Checks(&[Check::Seal, Check::RecoveryKey])),
     (Operator, "swap", "Keep keys out of swap", Checks(&[Check::Swap])),
     (
         Operator,

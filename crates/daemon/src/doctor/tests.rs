@@ -16,6 +16,7 @@ use super::readings::{
 use super::*;
 use crate::config::forms::parse_duration;
 use crate::config::space::{SpaceThreshold, SpaceThresholds};
+use crate::doctor::readings::SealState;
 
 const NOW_S: i64 = 1_795_426_200;
 const DAY_S: i64 = 86_400;
@@ -45,15 +46,13 @@ fn host() -> HostReadings {
     }
 }
 
+fn port(key: &'static str, address: &str) -> PortReadings {
+    PortReadings { key, address: address.parse().unwrap(), tried: BindResult::InUse, answer: None }
+}
+
 fn node() -> NodeReadings {
     let access = FileAccess { mode: 0o600, owner: 990, group: 1 };
     let key = |path: &str, needed| KeyFile { path: path.into(), needed, access: Ok(Some(access)) };
-    let port = |key, address: &str| PortReadings {
-        key,
-        address: address.parse().unwrap(),
-        tried: BindResult::InUse,
-        answer: None,
-    };
     let chain = |purpose, path: &str, days| CertFile {
         purpose,
         path: path.into(),
@@ -85,11 +84,14 @@ fn node() -> NodeReadings {
             syncs_us: Ok(vec![900, 1_100, 4_000, 1_000]),
         },
         keys: vec![key("/etc/bascule/keys/root.key", true), key("/etc/bascule/pki/operator.key", false)],
+        seal: SealState::Sealed { by: "key `k` of provider `p`".to_owned(), on_same_disk: Vec::new() },
+        recovery_key_id: Some("0808".to_owned()),
         root_key: Ok(RootKeyMatch::Yes),
         stored: Err("a basculed runs on it".to_owned()),
         archive_gaps: Ok(None),
         trust: TlsReadings {
             external: false,
+            has_provided_keys: false,
             listener: Ok(Ok(())),
             files: vec![
                 chain("server's certificate", "/etc/bascule/pki/server.pem", 364),
@@ -163,6 +165,20 @@ fn audit_files_are_ok_only_if_all_were_read() {
         let files = Inspection { segments, damage: vec!["a".to_owned(); damaged], is_complete };
         check(Check::AuditFiles, status, seen, of_node(move |node| node.audit_files = Ok(files)));
     }
+}
+
+#[test]
+fn the_seal_is_ok_only_if_the_disk_holds_no_secret() {
+    for (state, status, seen) in [
+        (node().seal, CheckStatus::Ok, "provider `p`"),
+        (SealState::Sealed { by: "it".to_owned(), on_same_disk: vec!["token".into()] }, CheckStatus::Warn, "`token`"),
+        (SealState::Plain(vec!["key".into(); 6]), CheckStatus::Warn, "`key` and 2 more"),
+        (SealState::Unusable("down".to_owned()), CheckStatus::Fail, "down"),
+        (SealState::Unknown("denied".to_owned()), CheckStatus::Skipped, "denied"),
+    ] {
+        check(Check::Seal, status, seen, of_node(move |node| node.seal = state));
+    }
+    check(Check::RecoveryKey, CheckStatus::Warn, "not set", of_node(|node| node.recovery_key_id = None));
 }
 
 #[test]

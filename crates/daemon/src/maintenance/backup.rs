@@ -1,8 +1,8 @@
 //! Creates backups for the API, and runs `basculed backup verify` and `restore`.
 //!
-//! In: the rows of all groups at one instant; or a backup file and the root key.
+//! In: the rows of all groups at one instant; or a backup file and a key that opens it.
 //! Out: an encrypted file; or the first node of a new cluster.
-//! Never: puts the root key, the CA's key or a customer's key into a backup, or contacts the original cluster.
+//! Never: puts the CA's key or a customer's key into a backup, or contacts the original cluster.
 
 use std::path::PathBuf;
 
@@ -52,8 +52,11 @@ pub struct BackupSource {
     /// The backup.
     file: PathBuf,
     /// A copy of the cluster's root key (`keys.root`) from the time of the backup or later.
-    #[arg(long, value_name = "FILE")]
-    root_key: PathBuf,
+    #[arg(long, value_name = "FILE", required_unless_present = "recovery_key")]
+    root_key: Option<PathBuf>,
+    /// The private half of the recovery key, in place of `--root-key`.
+    #[arg(long, value_name = "FILE", conflicts_with = "root_key")]
+    recovery_key: Option<PathBuf>,
     /// Override a setting of the node, such as `keys.folder`. Can be repeated.
     #[arg(long, value_name = "SECTION.KEY=VALUE")]
     set: Vec<String>,

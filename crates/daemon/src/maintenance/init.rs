@@ -11,6 +11,7 @@ use bascule_audit::record::Log;
 use bascule_audit_store::COPIES_FOLDER;
 use bascule_keyring::node_keys::NodeKeys;
 use bascule_keyring::provider::local::LocalProvider;
+use bascule_keyring::recovery::RecoveryKey;
 use bascule_keyring::secret::Secret;
 use bascule_model::ambient::{Clock, Entropy};
 use bascule_model::id::ClusterId;
@@ -20,7 +21,10 @@ use crate::config::settings::NodeConfig;
 use crate::config::{Settings, forms};
 use crate::disk::data_dir::{self, DataDir, InitState, NodeIdentity};
 use crate::process::error::Error;
-use crate::trust::certificates::{self, CONTEXT, CertIssuer, OPERATOR, WriteMode};
+use crate::trust::certificates::{
+    self, AUTHORITY, CONTEXT, CertIssuer, OPERATOR, OPERATOR_KEY, SERVER_AUTHORITY, WriteMode,
+};
+use crate::trust::seal;
 
 pub mod preflight;
 
@@ -44,7 +48,8 @@ pub fn initialize(
     clock: &dyn Clock,
     entropy: &Arc<dyn Entropy>,
 ) -> Result<InitializedNode, Error> {
-    let folder = create_data_folder(settings)?;
+    let settings = &prepare(settings, None)?;
+    let folder = DataDir::create(&settings.node.data)?;
     let mut cluster = [0; 16];
     entropy.fill(&mut cluster)?;
     let cluster = ClusterId(cluster);
@@ -56,17 +61,17 @@ pub fn initialize(
     Ok(InitializedNode { folder, identity })
 }
 
-/// Creates and locks the data folder of a new cluster's first node.
+/// Checks that a new node can be created, and returns the settings with its seal.
 ///
 /// # Errors
-/// Fails, creating nothing, if one of the node's files exists or one of its folders cannot be written.
-pub fn create_data_folder(settings: &Settings) -> Result<DataDir, Error> {
+/// Fails, creating no file, if one of the node's files exists, or if a folder or the seal cannot be used.
+pub fn prepare(settings: &Settings, recovery: Option<RecoveryKey>) -> Result<Settings, Error> {
     let present = existing_paths(settings);
     if !present.is_empty() {
         return Err(Error::PathsExist { present });
     }
     preflight::check(settings)?;
-    DataDir::create(&settings.node.data)
+    seal::create(settings, recovery)
 }
 
 /// Creates a new CA and the first node's certificates.
@@ -79,11 +84,13 @@ pub fn create_certificates(
     clock: &dyn Clock,
     entropy: &dyn Entropy,
 ) -> Result<(), Error> {
-    let issuer = CertIssuer::create(&settings.tls.folder, cluster, clock, entropy)?;
+    let issuer = CertIssuer::create(&settings.tls, cluster, clock, entropy)?;
     // Peers always authenticate through the cluster CA, even if the API uses external certificates.
     issuer.node(cluster, settings.node.id, WriteMode::Create)?;
-    if !settings.tls.external {
+    if !settings.tls.external_server {
         issuer.server(&settings.tls.names, WriteMode::Create)?;
+    }
+    if settings.tls.keeps_operator_key() {
         issuer.operator(certificates::operator(&settings.tls, cluster)?, WriteMode::Create)?;
     }
     Ok(())
@@ -96,13 +103,19 @@ pub fn create_certificates(
 pub fn context(settings: &Settings) -> Result<PathBuf, Error> {
     let path = settings.tls.folder.join(CONTEXT);
     let name = settings.tls.names.first().map_or("localhost", String::as_str);
-    let text = certificates::context(&forms::endpoint(name, settings.listen.grpc.port()), "");
+    let ca = if settings.tls.external_server { SERVER_AUTHORITY } else { AUTHORITY };
+    if settings.tls.external_server {
+        let (authorities, _) = certificates::server_authorities(&settings.tls)?;
+        data_dir::write_new(&settings.tls.folder.join(ca), 0o644, authorities.as_bytes())?;
+    }
+    let text =
+        certificates::context_of(&forms::endpoint(name, settings.listen.grpc.port()), ca, OPERATOR, OPERATOR_KEY);
     data_dir::write_new(&path, 0o600, text.as_bytes())?;
     Ok(path)
 }
 
-/// Reissues the node, server and operator certificates from the cluster CA and re-signs its revocation list. With
-/// external API certificates, only the node certificate is reissued.
+/// Reissues the node, server and operator certificates from the cluster CA and re-signs its revocation list. It skips
+/// those that another CA issues.
 ///
 /// # Errors
 /// Fails with [`Error::NotInitialised`], [`Error::File`] or [`Error::Pki`].
@@ -112,17 +125,17 @@ pub fn renew(
     clock: &dyn Clock,
     entropy: &dyn Entropy,
 ) -> Result<Vec<&'static str>, Error> {
-    let issuer = CertIssuer::open(&settings.tls.folder, clock, entropy)?;
+    let issuer = CertIssuer::open(&settings.tls, clock, entropy)?;
     issuer.node(cluster, node, WriteMode::Replace)?;
     let mut renewed = vec!["node certificate"];
-    if !settings.tls.external {
+    if !settings.tls.external_server {
         issuer.server(&settings.tls.names, WriteMode::Replace)?;
         renewed.push("server certificate");
-        // Only the node that initialized the cluster has an operator certificate.
-        if settings.tls.folder.join(OPERATOR).exists() {
-            issuer.operator(certificates::operator(&settings.tls, cluster)?, WriteMode::Replace)?;
-            renewed.push("operator certificate");
-        }
+    }
+    // Only the node that initialized the cluster has an operator certificate.
+    if settings.tls.keeps_operator_key() && settings.tls.folder.join(OPERATOR).exists() {
+        issuer.operator(certificates::operator(&settings.tls, cluster)?, WriteMode::Replace)?;
+        renewed.push("operator certificate");
     }
     if issuer.renew_list()? {
         renewed.push("revocation list");
@@ -135,7 +148,7 @@ fn keys(settings: &Settings, folder: &DataDir, cluster: ClusterId, entropy: &Arc
         data_dir::create_dir(above)?;
     }
     let secret = Secret::generate(&**entropy)?;
-    let root = LocalProvider::create(&settings.root_key, folder.path(), secret, Arc::clone(entropy))?;
+    let root = LocalProvider::create(&settings.root_key, folder.path(), secret, settings.seal(), Arc::clone(entropy))?;
     NodeKeys::generate(&**entropy)?.create(folder.path(), cluster, &root, &**entropy)?;
     Ok(())
 }

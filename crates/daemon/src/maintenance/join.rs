@@ -51,11 +51,7 @@ pub fn join(
     token: &str,
     entropy: &Arc<dyn Entropy>,
 ) -> Result<String, Error> {
-    let present = init::existing_paths(settings);
-    if !present.is_empty() {
-        return Err(Error::PathsExist { present });
-    }
-    init::preflight::check(settings)?;
+    let settings = &init::prepare(settings, None)?;
     let token = read_token(token, &System)?;
     let (certificate_request, key) = certificate_request()?;
     let answer = send_request(settings, &token, certificate_request)?;
@@ -68,10 +64,13 @@ pub fn join(
         "node {} of cluster {}: all files are written",
         given.identity.node.0, given.identity.cluster
     ));
+    let advice = match settings.recovery_key {
+        Some(_) => "",
+        None => "Back up the root key separately from the data, unless you have already done so on another node.\n",
+    };
     Ok(format!(
         "this is node {node} of cluster {cluster}: data in {data}, the cluster's root key in {root}, \
-         certificates in {pki}\nBack up the root key separately from the data, unless you have already done \
-         so on another node.\nNow start the node. It catches up with its peers automatically.\n",
+         certificates in {pki}\n{advice}Now start the node. It catches up with its peers automatically.\n",
         node = given.identity.node.0,
         cluster = given.identity.cluster,
         data = settings.node.data.display(),
@@ -219,13 +218,13 @@ impl NodeCredentials {
         if let Some(above) = settings.root_key.parent().filter(|above| !above.as_os_str().is_empty()) {
             data_dir::create_dir(above)?;
         }
-        self.root.store(&settings.root_key)?;
-        let root = RootKeys::load(&settings.root_key, folder.path(), Arc::clone(entropy))?;
+        self.root.store(&settings.root_key, settings.seal())?;
+        let root = RootKeys::load(&settings.root_key, folder.path(), settings.seal(), Arc::clone(entropy))?;
         data_dir::write_new(&folder.path().join(FILE_NAME), 0o600, &self.wrapped_keys)?;
         NodeKeys::load(folder.path(), self.identity.cluster, &root)?;
         data_dir::create_dir(&settings.tls.folder)?;
         let at = |name: &str| settings.tls.folder.join(name);
-        write_private(&at(AUTHORITY_KEY), &self.authority.keys()?)?;
+        write_private(&at(AUTHORITY_KEY), &self.authority.keys()?, settings.seal())?;
         data_dir::write_new(&at(AUTHORITY), 0o644, self.authority.bundle().as_bytes())?;
         if !self.peer_authority.is_empty() {
             data_dir::write_new(&at(PEER_AUTHORITY), 0o644, self.peer_authority.as_bytes())?;
@@ -234,10 +233,10 @@ impl NodeCredentials {
             let list = certificates::own_crl(&settings.tls.folder);
             data_dir::write_new(&list, 0o644, self.revocations.as_bytes())?;
         }
-        write_private(&at(NODE_KEY), &self.key)?;
+        write_private(&at(NODE_KEY), &self.key, settings.seal())?;
         data_dir::write_new(&at(NODE), 0o644, self.certificate.as_bytes())?;
-        if !settings.tls.external {
-            let issuer = CertIssuer::open(&settings.tls.folder, &System, &**entropy)?;
+        if !settings.tls.external_server {
+            let issuer = CertIssuer::open(&settings.tls, &System, &**entropy)?;
             issuer.server(&settings.tls.names, WriteMode::Create)?;
         }
         peer_addresses::write(folder.path(), &self.members).map_err(file("written", folder.path()))?;

@@ -38,7 +38,7 @@ pub fn run(settings: &Settings, is_confirmed: bool) -> Result<String, Error> {
     bootstrap::check_identity(settings, &identity)?;
     check_user(folder.path())?;
     let env = Env { clock: Arc::new(System), entropy: Arc::new(System) };
-    CertIssuer::open(&settings.tls.folder, &System, &System).map_err(|error| {
+    CertIssuer::open(&settings.tls, &System, &System).map_err(|error| {
         refused(format!("it must replace the cluster CA, but {}. Put `authority.key` back", error.chain()))
     })?;
     let mut report = match unfinished(folder.path())? {

@@ -187,6 +187,31 @@ pub enum Error {
     /// Keys could not be loaded or created.
     #[error("cannot load or create the encryption keys")]
     Keys(#[from] bascule_keyring::error::Error),
+    /// The seal of the key files cannot be opened or changed.
+    #[error("{why}")]
+    Seal {
+        /// What happened.
+        why: String,
+    },
+    /// A file with a secret that the operator supplies is missing or invalid.
+    #[error("cannot use `{}` ({name}): {why}", path.display())]
+    SuppliedSecret {
+        /// The setting or flag.
+        name: &'static str,
+        /// The file.
+        path: PathBuf,
+        /// The problem.
+        why: String,
+    },
+    /// A listener's own certificate cannot be loaded.
+    #[error("cannot load `tls.{listener}_certificate` and `tls.{listener}_key`")]
+    ListenerCertificate {
+        /// The listener's name in `[listen]`.
+        listener: &'static str,
+        /// The underlying error.
+        #[source]
+        source: bascule_pki::Error,
+    },
     /// The system could not provide random bytes.
     #[error(transparent)]
     Entropy(#[from] NoEntropy),
@@ -397,6 +422,9 @@ impl Error {
             | Self::LogFileRefused { .. }
             | Self::LogFolderInside { .. }
             | Self::Keys(_)
+            | Self::Seal { .. }
+            | Self::SuppliedSecret { .. }
+            | Self::ListenerCertificate { .. }
             | Self::Pki(_)
             | Self::TargetTrust(_)
             | Self::Listener { .. }

@@ -2,11 +2,13 @@
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
+use std::path::Path;
 use std::time::Duration;
 
 use crate::config::{self, ConfigSources};
 use crate::limits::{HEALTH_LIMIT_BYTES, HEALTH_LIMIT_MS};
 use crate::process::error::Error;
+use crate::process::supplied_secret::admin_token;
 
 /// Checks the readiness of the configured node.
 ///
@@ -29,19 +31,21 @@ pub fn health(sources: &ConfigSources) -> Result<(), Error> {
 /// # Errors
 /// Fails if the connection fails or times out.
 pub fn query_readiness(address: SocketAddr) -> io::Result<Result<(), String>> {
-    Ok(parse_readiness(&get(address, "/readyz")?))
+    Ok(parse_readiness(&get(address, None, "/readyz")?))
 }
 
 /// Sends a GET request to the admin listener and returns the raw response, including headers.
 ///
 /// # Errors
 /// Fails if the connection fails or times out.
-pub fn get(address: SocketAddr, path: &str) -> io::Result<String> {
+pub fn get(address: SocketAddr, token_file: Option<&Path>, path: &str) -> io::Result<String> {
+    let token = token_file.map(admin_token).transpose().map_err(io::Error::other)?;
+    let header = token.map(|token| format!("authorization: Bearer {token}\r\n")).unwrap_or_default();
     let limit = Duration::from_millis(HEALTH_LIMIT_MS);
     let mut stream = TcpStream::connect_timeout(&reachable(address), limit)?;
     stream.set_read_timeout(Some(limit))?;
     stream.set_write_timeout(Some(limit))?;
-    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
+    stream.write_all(format!("GET {path} HTTP/1.0\r\n{header}\r\n").as_bytes())?;
     let mut answer = Vec::new();
     stream.take(HEALTH_LIMIT_BYTES).read_to_end(&mut answer).map_err(|error| match error.kind() {
         ErrorKind::WouldBlock => io::Error::new(ErrorKind::TimedOut, "the request timed out"),

@@ -1,4 +1,4 @@
-//! The admin listener: liveness, readiness, metrics and public keys over plain HTTP, on loopback by default.
+//! The admin listener: liveness, readiness, metrics and public keys, on loopback by default.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,6 +10,7 @@ use axum::http::{StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use axum::serve::ListenerExt;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
@@ -19,6 +20,7 @@ use bascule_pki::revoked::parse_serial;
 use bascule_targets::role_tokens::documents::{DISCOVERY_PATH, KEYS_PATH};
 
 use crate::disk::archive_check::NodeGaps;
+use crate::services::admin_access::AdminAccess;
 use crate::services::readiness::Readiness;
 use crate::services::token_issuer;
 use crate::telemetry::metrics::MetricsRegistry;
@@ -27,6 +29,8 @@ use crate::trust::revocations::{RevocationScope, RevocationStatus};
 /// State shared by the admin listener's handlers.
 #[derive(Clone)]
 pub struct Admin {
+    /// What it asks of clients.
+    pub access: AdminAccess,
     /// Whether the node is ready.
     pub readiness: Arc<Readiness>,
     /// The node's metrics.
@@ -45,7 +49,9 @@ pub async fn serve(socket: TcpListener, admin: Admin, mut stop: watch::Receiver<
     let stopping = async move {
         let _ = stop.wait_for(|stop| *stop).await;
     };
-    axum::serve(socket, router(admin).into_make_service_with_connect_info::<SocketAddr>())
+    // axum passes on the client's address only for its own types of listener.
+    let listener = admin.access.listener(socket).tap_io(|_| {});
+    axum::serve(listener, router(admin).into_make_service_with_connect_info::<SocketAddr>())
         .with_graceful_shutdown(stopping)
         .await
 }
@@ -59,8 +65,19 @@ fn router(admin: Admin) -> Router {
         .route("/revoked/{serial}", get(revoked))
         .route(DISCOVERY_PATH, get(token_issuer::serve))
         .route(KEYS_PATH, get(token_issuer::serve))
+        .layer(middleware::from_fn_with_state(admin.clone(), authenticate))
         .layer(middleware::from_fn_with_state(admin.clone(), count))
         .with_state(admin)
+}
+
+/// Supervisors, load balancers and verifiers of role tokens send no credentials, so their paths stay open.
+async fn authenticate(State(admin): State<Admin>, request: Request, next: Next) -> Response {
+    let is_public = matches!(request.uri().path(), "/healthz" | "/readyz" | DISCOVERY_PATH | KEYS_PATH);
+    if is_public || admin.access.allows(request.headers()) {
+        return next.run(request).await;
+    }
+    let text = "send the token of `listen.admin_token_file` as `Authorization: Bearer TOKEN`\n";
+    (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, "Bearer")], text).into_response()
 }
 
 /// Counts a request for the audit log. It is answered even if that log is full, so that monitoring can report it.
@@ -81,6 +98,7 @@ async fn count(
     };
     let response = next.run(request).await;
     let error_code = match response.status() {
+        StatusCode::UNAUTHORIZED => Reason::Unauthenticated.name(),
         StatusCode::NOT_FOUND => Reason::ResourceNotFound.name(),
         StatusCode::BAD_REQUEST | StatusCode::METHOD_NOT_ALLOWED => Reason::ValidationFailed.name(),
         _ => "",
@@ -98,7 +116,7 @@ async fn ready(State(admin): State<Admin>) -> Response {
     }
 }
 
-/// Reports the gaps in this node's archives, for `basculed doctor`. Callers are not authenticated, so it names none.
+/// Reports the gaps in this node's archives, for `basculed doctor`. Callers may be anyone, so it names none.
 async fn archives(State(admin): State<Admin>) -> Response {
     let Some(gaps) = admin.readiness.groups().map(|groups| NodeGaps::of_running(&groups)) else {
         return (StatusCode::SERVICE_UNAVAILABLE, "the node is starting\n").into_response();
@@ -155,7 +173,13 @@ mod tests {
         let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = socket.local_addr().unwrap();
         let metrics = Arc::new(MetricsRegistry::start().unwrap());
-        let admin = Admin { readiness: Arc::default(), metrics, revocations: Arc::default(), auditor: Arc::default() };
+        let admin = Admin {
+            access: AdminAccess::default(),
+            readiness: Arc::default(),
+            metrics,
+            revocations: Arc::default(),
+            auditor: Arc::default(),
+        };
         let readiness = Arc::clone(&admin.readiness);
         let (stop, stopped) = watch::channel(false);
         let serving = tokio::spawn(serve(socket, admin, stopped));

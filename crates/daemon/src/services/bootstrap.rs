@@ -17,6 +17,7 @@ use bascule_model::arn::Scope;
 use bascule_pki::TlsSource;
 use bascule_pki::client::{OutboundConfig, Roots, outbound};
 use bascule_pki::server::ServerTls;
+use bascule_pki::server_certificate::ListenerCertificates;
 use bascule_routing::payload_crypto::PayloadCrypto;
 use bascule_storage::encryption::{KeyringCipher, StorageCipher};
 use bascule_targets::adapter::AdapterPorts;
@@ -24,15 +25,15 @@ use bascule_targets::log::Sink;
 use bascule_targets::recorder::Recorder;
 
 use crate::config::Settings;
-use crate::config::settings::TlsConfig;
+use crate::config::tls::TlsConfig;
 use crate::disk::data_dir::{DataDir, NodeIdentity};
 use crate::process::error::{Error, file};
 use crate::process::fault_injection::InjectedFault;
 use crate::process::system::Env;
 use crate::services::log_target::{FileSink, StderrSink};
-use crate::trust::certificates;
 use crate::trust::key_providers::KeyProviders;
 use crate::trust::renewal::RenewalService;
+use crate::trust::{certificates, listener_certificates};
 
 /// The identity, keys and certificates from which the node's services are built.
 pub struct Bootstrap {
@@ -50,6 +51,8 @@ pub struct Bootstrap {
     pub keys: LiveKeys,
     /// The listener's certificates.
     pub tls: Arc<ServerTls>,
+    /// The certificates of single listeners.
+    pub listener_certificates: ListenerCertificates,
     /// Opens connections to targets.
     pub outbound: Outbound,
     /// What the clients of outside services need.
@@ -68,13 +71,14 @@ pub struct Bootstrap {
     pub injected_fault: InjectedFault,
 }
 
-/// Loads the identity, keys and certificates for the given settings and data folder.
+/// Loads the identity, keys and certificates for the given settings and data folder. `root` replaces `keys.root`.
 ///
 /// # Errors
 /// Fails on the first item that cannot be read, verified or decrypted.
 pub fn load(
     settings: &Settings,
     folder: &DataDir,
+    root: Option<RootKeys>,
     env: &Env,
     injected_fault: InjectedFault,
     spawn: Arc<dyn Spawn>,
@@ -82,7 +86,8 @@ pub fn load(
     let identity = folder.identity()?;
     check_identity(settings, &identity)?;
     crate::disk::data_dir::check_not_interrupted(folder.path())?;
-    let root = RootKeys::load(&settings.root_key, folder.path(), Arc::clone(&env.entropy))?;
+    let from_file = || RootKeys::load(&settings.root_key, folder.path(), settings.seal(), Arc::clone(&env.entropy));
+    let root = root.map_or_else(from_file, Ok)?;
     let keys = NodeKeys::load(folder.path(), identity.cluster, &root)?;
     let handles = Arc::new(HandleKeys::new(&keys.index, None));
     let sessions = Arc::new(SessionKeys::new(identity.cluster, &keys.index, Arc::clone(&env.entropy)));
@@ -103,11 +108,8 @@ pub fn load(
     // Renew before loading, because the certificates may have expired while the node was down.
     let renewal = RenewalService::new(settings.tls.clone(), identity.clone(), env.clone());
     renewal.renew_due();
-    let tls = ServerTls::load(source(&settings.tls), Arc::clone(&env.clock)).map_err(|source| {
-        let TlsConfig { certificate, key, authorities, .. } = settings.tls.clone();
-        Error::Listener { chain: certificate, key, authorities, source }
-    });
-    let tls = Arc::new(tls?);
+    let listener_certificates = listener_certificates::of_api(&settings.tls, &env.clock)?;
+    let tls = Arc::new(server_tls(&settings.tls, listener_certificates.clone(), env)?);
     let roots = outbound_tls(settings, &env.clock)?;
     let rules = Egress::new(settings.delivery.allow_private.clone())?;
     let outbound = Outbound::new(roots, rules, Arc::clone(&env.clock), Arc::clone(&spawn));
@@ -129,6 +131,7 @@ pub fn load(
         key_providers,
         keys: live,
         tls,
+        listener_certificates,
         outbound,
         adapter_ports,
         recorder: settings.dev_access.as_ref().filter(|dev| dev.emulator).map(|_| Arc::default()),
@@ -140,12 +143,20 @@ pub fn load(
     })
 }
 
+fn server_tls(tls: &TlsConfig, own: ListenerCertificates, env: &Env) -> Result<ServerTls, Error> {
+    ServerTls::load_with(source(tls), own, Arc::clone(&env.clock)).map_err(|source| {
+        let TlsConfig { certificate, key, authorities, .. } = tls.clone();
+        Error::Listener { chain: certificate, key, authorities, source }
+    })
+}
+
 /// Returns the files from which the API listener loads its certificates.
 #[must_use]
 pub fn source(tls: &TlsConfig) -> TlsSource {
     TlsSource::Files {
         chain: tls.certificate.clone(),
         key: tls.key.clone(),
+        seal: tls.seal.clone(),
         authorities: tls.authorities.clone(),
         crls: tls.crls.clone(),
         own_crl: (!tls.external).then(|| certificates::own_crl(&tls.folder)),

@@ -23,7 +23,7 @@ use bascule_statemachine::ports::snapshots::Snapshots;
 use bascule_statemachine::ports::tables::Tables;
 
 use crate::config::Settings;
-use crate::config::settings::TlsConfig;
+use crate::config::tls::TlsConfig;
 use crate::disk::data_dir::{DataDir, InitState, NodeIdentity};
 use crate::disk::databases::Databases;
 use crate::limits::{QUORUM_LOG_INTERVAL_MS, QUORUM_POLL_MS, VIEW_LIMIT_MS};

@@ -7,6 +7,7 @@
 pub mod files;
 mod metrics;
 
+use std::fmt::Display;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use bascule_keyring::key_store::{Destruction, KeyFiles, SecretBytes};
 use bascule_keyring::node_keys::NodeKeys;
 use bascule_keyring::secret::KeyId;
 use bascule_model::ambient::{Spawn, TaskKind};
+use bascule_model::time::Millis;
 use bascule_replication::groups::Groups;
 use bascule_replication::transport::limits::{RECHECK_INTERVAL_MS, REPLACED_GRACE_MS};
 use bascule_routing::keys::rotation as data_keys;
@@ -28,7 +30,9 @@ use bascule_statemachine::codec::control::rotation::{
 };
 use bascule_statemachine::codec::control::{Command, Kind};
 use bascule_statemachine::control::reply::Outcome;
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::propose::{ControlChange, Propose};
+use bascule_targets::role_tokens::{KeysError, rotation as token_keys, stored_keys};
 use bascule_view::View;
 use bascule_view::store::ViewStore;
 
@@ -193,15 +197,22 @@ impl RotationWorker {
                 let text = self.fetch(&file).await?;
                 self.blocking(move |files| files.add_root_key(&text, &wrapped)).await?;
                 tracing::warn!(
-                    "the root key file has a new key: save a new copy, because older ones do not open the data"
+                    "the root key file has a new key: save a new copy, because older ones do not open the data. A recovery key stays valid"
                 );
             }
             RotationStep::ActivateRootKey => {
                 self.blocking(|files| files.change_keys(NodeKeys::activate_newest)).await?
             }
-            RotationStep::ReplaceDataKeys => self.wait_for_data_keys(state.step_at).await?,
+            RotationStep::ReplaceDataKeys => {
+                if state.removed_node != 0 {
+                    let (root, entropy) = (&*self.files.keys.root, &*self.files.env.entropy);
+                    self.change_token_keys(|view, now| token_keys::after_removal(view, root, now, entropy)).await?;
+                }
+                self.wait_for_data_keys(state.step_at).await?;
+            }
             RotationStep::EraseTransferFiles => self.erase(&state.transfer_files).await?,
             RotationStep::Retire => {
+                self.change_token_keys(token_keys::retire).await?;
                 if !self.files.status.summary().old_issuers.is_empty() {
                     self.blocking(|files| files.change_certificates(|issuer, tls| issuer.retire_earlier(tls))).await?;
                 }
@@ -209,6 +220,24 @@ impl RotationWorker {
             }
         }
         Ok(())
+    }
+
+    /// Every node tries the change, so that it is also made while the leader runs an older build.
+    async fn change_token_keys(
+        &self,
+        change: impl Fn(&View, Millis) -> Result<Option<Kind>, KeysError>,
+    ) -> Result<(), String> {
+        let view = self.view_store.current();
+        if !view.cluster.as_ref().is_some_and(|cluster| cluster.has(Feature::RoleTokens)) {
+            return Ok(());
+        }
+        let failed = |why: &dyn Display| format!("cannot replace the key of role tokens: {why}");
+        let needed = |view: &View| change(view, self.files.env.clock.wall()).map_err(|error| failed(&error));
+        let Some(kind) = needed(&view)? else { return Ok(()) };
+        match self.propose_if(kind, stored_keys(&view).map_err(|error| failed(&error))?.1).await {
+            Err(why) if needed(&self.view_store.current())?.is_some() => Err(failed(&why)),
+            _ => Ok(()),
+        }
     }
 
     /// Waits until the data keys are replaced. One account's broken key must not block the rotation, so keys under
@@ -247,8 +276,12 @@ impl RotationWorker {
 
     /// Proposes a command and waits until the view has it.
     async fn propose(&self, kind: Kind) -> Result<(), String> {
+        self.propose_if(kind, 0).await
+    }
+
+    async fn propose_if(&self, kind: Kind, if_changed_at: u64) -> Result<(), String> {
         let groups = self.groups.upgrade().ok_or("the node is stopping")?;
-        let command = Command { account: self.account, kind: Some(kind), ..Command::default() };
+        let command = Command { account: self.account, if_changed_at, kind: Some(kind), ..Command::default() };
         let change = ControlChange { command, record: Bytes::new(), only_in_term: None };
         let reply = groups.control(change).await.map_err(|error| error.to_string())?;
         self.view_store.reached(reply.index).await;

@@ -17,6 +17,7 @@ use crate::process::notify::{self, SystemdNotifier};
 use crate::process::signals::Signals;
 use crate::process::system;
 use crate::services::admin::{self, Admin};
+use crate::services::admin_access::AdminAccess;
 use crate::services::readiness::Readiness;
 use crate::telemetry::metrics::MetricsRegistry;
 
@@ -85,11 +86,18 @@ fn has_space(space: &DataDisk) -> bool {
 
 /// Serves a not-ready status on the admin listener. Never returns, even if the address cannot be bound.
 pub async fn serve_not_ready(settings: &Settings, why: String, stopped: watch::Receiver<bool>) {
-    if let (Ok(socket), Ok(metrics)) = (TcpListener::bind(settings.listen.admin).await, MetricsRegistry::start()) {
+    if let (Ok(socket), Ok(metrics), Ok(access)) =
+        (TcpListener::bind(settings.listen.admin).await, MetricsRegistry::start(), AdminAccess::load(settings))
+    {
         let readiness = Arc::new(Readiness::default());
         readiness.waiting(why);
-        let admin =
-            Admin { readiness, metrics: Arc::new(metrics), revocations: Arc::default(), auditor: Arc::default() };
+        let admin = Admin {
+            access,
+            readiness,
+            metrics: Arc::new(metrics),
+            revocations: Arc::default(),
+            auditor: Arc::default(),
+        };
         let served = admin::serve(socket, admin, stopped).await;
         if let Err(error) = served {
             tracing::warn!(%error, "the admin listener failed");

@@ -97,7 +97,7 @@ pub async fn open(
         region: bootstrap.identity.scope.region().to_owned(),
         links,
         oidc: settings.console.oidc.clone(),
-        http: bootstrap.outbound.https(),
+        http: bootstrap.outbound.for_account(bootstrap.identity.scope.account()).https(),
         entropy: Arc::clone(&env.entropy),
     };
     let aws = aws_socket.map(|socket| (listener(socket), endpoint()));
@@ -189,7 +189,7 @@ fn api_services(
         root_keys: Arc::clone(&bootstrap.keys.root),
         token_issuer: services.token_issuer.clone(),
         console_links: None,
-        backups: Arc::new(BackupService::new(bootstrap, services, env, meter, runtimes.tasks())),
+        backups: Arc::new(BackupService::new(settings.recovery_key, bootstrap, services, env, meter, runtimes.tasks())),
         clock: Arc::clone(&env.clock),
         spawn: runtimes.tasks(),
         probe: delivery.probe(),

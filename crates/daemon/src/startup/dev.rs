@@ -87,7 +87,7 @@ pub fn dev(options: DevOptions, variables: Vec<(String, String)>, injected_fault
         }
     }
     let restored = file_copies::restore(&settings.node.data);
-    let folder = open(&home.path, &settings)?;
+    let folder = open(&settings)?;
     let secret = aws_env::secret(&home.path)?;
     settings.dev_folder = Some(home.path.clone());
     settings.dev_access = Some(DevAccess { administrator: ADMINISTRATOR, secret, emulator: options.emulator });
@@ -114,7 +114,11 @@ fn default_address(listen: ListenConfig, port: u16) -> SocketAddr {
 }
 
 /// Opens the data folder, initializing it if needed, and issues certificates for this run.
-fn open(home: &Path, settings: &Settings) -> Result<DataDir, Error> {
+fn open(settings: &Settings) -> Result<DataDir, Error> {
+    if !settings.seal().is_plain() {
+        let why = "`basculed dev` cannot be sealed, because it keeps the administrator's keys in its folder";
+        return Err(Error::Seal { why: why.to_owned() });
+    }
     let entropy: Arc<dyn Entropy> = Arc::new(System);
     let folder = match data_dir::identity(&settings.node.data) {
         Ok(_) => DataDir::open(&settings.node.data)?,
@@ -127,7 +131,7 @@ fn open(home: &Path, settings: &Settings) -> Result<DataDir, Error> {
     // Reissue on every run, because certificates in a persistent directory may have expired.
     let identity = folder.identity()?;
     init::renew(settings, (identity.cluster, identity.node), &System, &System)?;
-    CertIssuer::open(&home.join(PKI), &System as &dyn Clock, &System)?.receiver(WriteMode::Replace)?;
+    CertIssuer::open(&settings.tls, &System as &dyn Clock, &System)?.receiver(WriteMode::Replace)?;
     Ok(folder)
 }
 

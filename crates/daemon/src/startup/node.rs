@@ -231,14 +231,13 @@ fn enforce_revocations(
     runtimes: &Runtimes,
 ) -> Arc<RevocationEnforcer> {
     let callers = Arc::clone(&bootstrap.tls);
-    let folder = settings.tls.folder.clone();
     let enforcer = Arc::new(RevocationEnforcer {
         view_store: Arc::clone(&services.view_store),
         listeners: std::iter::once(callers)
             .chain(services.peer_tls.iter().map(|tls| Arc::clone(tls.material())))
             .collect(),
         key_status: Arc::clone(&services.key_status),
-        folder,
+        tls: settings.tls.clone(),
         propose: Arc::clone(&services.groups) as _,
         account: bootstrap.identity.scope.account().number(),
         spawn: runtimes.tasks(),

@@ -15,10 +15,12 @@ use tokio::time::timeout;
 
 use bascule_ingress::audit::Auditor;
 use bascule_ingress::logins::ConsoleLinks;
+use bascule_keyring::seal::Seal;
 use bascule_model::ambient::TaskKind;
 use bascule_replication::groups::stop_cause::StopCauseSlot;
 
 use crate::audit::copies;
+use crate::config::changes::changed_sections;
 use crate::config::settings::ListenConfig;
 use crate::config::{self, ConfigSources, Settings, space};
 use crate::disk::data_dir::DataDir;
@@ -36,6 +38,7 @@ use crate::process::runtimes::Runtimes;
 use crate::process::signals::{SignalAction, Signals, kill_self};
 use crate::process::system::{self, Env, System, TaskMonitor};
 use crate::services::admin::{self, Admin};
+use crate::services::admin_access::AdminAccess;
 use crate::services::bootstrap::{self, Bootstrap};
 use crate::services::readiness::{self, Readiness};
 use crate::services::wait_for_space::{self, WaitOutcome};
@@ -45,8 +48,9 @@ use crate::startup::node::RunningNode;
 use crate::telemetry::metrics::{self, MetricsRegistry};
 use crate::telemetry::{self, LogLevelHandle};
 use crate::trust::cert_watcher::CertWatcher;
+use crate::trust::listener_certificates::{self, Reloader};
 use crate::trust::revocations::RevocationStatus;
-use crate::trust::sandbox;
+use crate::trust::{sandbox, seal};
 
 /// The parameters for running a node.
 pub struct RunOptions {
@@ -217,6 +221,23 @@ struct ProcessContext {
     auditor: Arc<OnceLock<Arc<Auditor>>>,
 }
 
+impl ProcessContext {
+    /// Runs a step of the start, which is given a function to say why it waits.
+    async fn showing_waits<T>(&self, step: impl AsyncFnOnce(&dyn Fn(&str)) -> T) -> T {
+        let has_waited = Cell::new(false);
+        let waiting = |why: &str| {
+            has_waited.set(true);
+            self.readiness.waiting(why.to_owned());
+            self.notify.waiting(why);
+        };
+        let result = step(&waiting).await;
+        if has_waited.get() {
+            waiting(readiness::STARTING);
+        }
+        result
+    }
+}
+
 /// The reason why a node stopped serving.
 enum ShutdownReason {
     /// The named signal was received.
@@ -244,6 +265,10 @@ impl NodeRun<'_> {
         let (readiness, revocations, auditor) = Default::default();
         let context = ProcessContext { env, levels, notify, metrics, readiness, revocations, auditor };
         let (admin, stop_admin) = self.start_admin(&context).await?;
+        self.options.settings.tls.seal = tokio::select! {
+            opened = Box::pin(self.open_seal(&context)) => opened?,
+            name = signals.stop() => return Ok(name),
+        };
         let started = {
             let mut start = pin!(self.start(&context, &mut state.databases));
             tokio::select! {
@@ -319,7 +344,10 @@ impl NodeRun<'_> {
         let (stop, stopped) = watch::channel(false);
         let (done, ended) = tokio::sync::oneshot::channel();
         let (readiness, metrics) = (Arc::clone(&context.readiness), Arc::clone(&context.metrics));
+        let access = AdminAccess::load(&self.options.settings)?;
+        access.watch(&context.metrics.meter(), &self.reloader(context));
         let admin = Admin {
+            access,
             readiness,
             metrics,
             revocations: Arc::clone(&context.revocations),
@@ -335,12 +363,26 @@ impl NodeRun<'_> {
         Ok((bound, AdminHandle { stop, ended }))
     }
 
+    /// If the seal needs a wait, `/readyz` and systemd show the reason.
+    async fn open_seal(&self, context: &ProcessContext) -> Result<Seal, Error> {
+        context
+            .showing_waits(async |waiting| {
+                seal::open_at_start(&self.options.settings, self.runtimes.tasks(), waiting).await
+            })
+            .await
+    }
+
+    fn reloader(&self, context: &ProcessContext) -> Reloader {
+        Reloader { spawn: self.runtimes.tasks(), failures: metrics::reload_failures(&context.metrics.meter()) }
+    }
+
     async fn start(&self, context: &ProcessContext, kept: &mut Option<Databases>) -> Result<StartedNode, Error> {
         let (settings, tasks) = (&self.options.settings, self.runtimes.tasks());
         let meter = context.metrics.meter();
         let bootstrap = bootstrap::load(
             settings,
             &self.options.folder,
+            None,
             &context.env,
             self.options.injected_fault,
             Arc::clone(&tasks),
@@ -353,6 +395,11 @@ impl NodeRun<'_> {
         let watcher = CertWatcher { tls, clock, spawn: Arc::clone(&tasks), failures };
         // This is a critical task: without it, the listener would miss updated revocation lists.
         tasks.spawn(TaskKind::Listener, Box::pin(watcher.watch()));
+        let own = bootstrap.listener_certificates.clone();
+        for (listener, certificate) in [("aws", own.https), ("console", own.browsers)] {
+            let Some(certificate) = certificate else { continue };
+            listener_certificates::watch(listener, certificate, &meter, &self.reloader(context));
+        }
         let identity = &bootstrap.identity;
         tracing::info!(cluster = %identity.cluster, groups = identity.groups, "loaded keys and certificates");
         self.complete_audit_logs(context, &bootstrap).await?;
@@ -389,18 +436,12 @@ impl NodeRun<'_> {
 
     /// Fetches what the audit logs lack. If that needs a wait, `/readyz` and systemd show the reason.
     async fn complete_audit_logs(&self, context: &ProcessContext, bootstrap: &Bootstrap) -> Result<(), Error> {
-        let has_waited = Cell::new(false);
-        let waiting = |why: &str| {
-            has_waited.set(true);
-            context.readiness.waiting(why.to_owned());
-            context.notify.waiting(why);
-        };
-        let settings = &self.options.settings;
-        own_audit_logs::complete_own_logs(settings, bootstrap, &context.env, &self.runtimes, &waiting).await?;
-        if has_waited.get() {
-            waiting(readiness::STARTING);
-        }
-        Ok(())
+        let (settings, env) = (&self.options.settings, &context.env);
+        context
+            .showing_waits(async |waiting| {
+                own_audit_logs::complete_own_logs(settings, bootstrap, env, &self.runtimes, waiting).await
+            })
+            .await
     }
 
     /// Ends the startup phase of readiness, and starts the watchdog.
@@ -479,7 +520,9 @@ impl NodeRun<'_> {
         context.notify.reloading(System.monotonic_us());
         let tls = &started.bootstrap.tls;
         let certificates = match config::read(&self.options.sources) {
-            Ok(next) => {
+            Ok(mut next) => {
+                next.tls.seal = self.options.settings.seal().clone();
+                let rest = changed_sections(&self.options.settings, &next);
                 context.levels.set(next.log.level);
                 tracing::info!(from = %next.log.level, "log level set");
                 let replaced = tls.replace(bootstrap::source(&next.tls));
@@ -489,7 +532,6 @@ impl NodeRun<'_> {
                     self.options.settings.tls.clone_from(&next.tls);
                 }
                 self.options.settings.log.level = next.log.level;
-                let rest = changed_sections(&self.options.settings, &next);
                 if !rest.is_empty() {
                     tracing::warn!(
                         sections = rest.join(" "),
@@ -523,33 +565,6 @@ impl NodeRun<'_> {
         started.bootstrap.must_reopen_logs.store(true, Ordering::Relaxed);
         context.notify.ready();
     }
-}
-
-/// Returns the sections with changes that a reload does not apply.
-fn changed_sections(now: &Settings, next: &Settings) -> Vec<&'static str> {
-    let timing = now.timing != next.timing || now.start_limit != next.start_limit;
-    let pairs = [
-        ("node", now.node != next.node),
-        ("listen", now.listen != next.listen),
-        ("console", now.console != next.console),
-        ("peers", now.peers != next.peers),
-        ("tls", now.tls.operators != next.tls.operators),
-        (
-            "keys",
-            now.root_key != next.root_key
-                || now.key_folder != next.key_folder
-                || now.key_providers != next.key_providers,
-        ),
-        ("storage", now.compression != next.compression || now.space != next.space || now.scrub != next.scrub),
-        ("audit", now.audit != next.audit),
-        ("limits", now.limits != next.limits),
-        ("delivery", now.delivery != next.delivery),
-        ("sandbox", now.sandbox != next.sandbox),
-        ("log", now.log.format != next.log.format),
-        ("otlp", now.otlp != next.otlp),
-        ("raft", timing),
-    ];
-    pairs.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
 }
 
 /// A handle for stopping the admin listener, which stops last.

@@ -186,7 +186,9 @@ pub fn watch_peer_certificates(meter: &Meter, tls: &Arc<ServerTls>) -> Counter<u
     reload_failures(meter)
 }
 
-fn reload_failures(meter: &Meter) -> Counter<u64> {
+/// Returns the counter of failed reloads.
+#[must_use]
+pub fn reload_failures(meter: &Meter) -> Counter<u64> {
     meter
         .u64_counter("bascule_cert_reload_failures")
         .with_description("Failed certificate reloads. The previous certificates stay in use.")

@@ -191,9 +191,9 @@ impl JoinHandler {
         let (clock, entropy, cluster) = (Arc::clone(&self.clock), Arc::clone(&self.entropy), self.identity.cluster);
         let work = move || -> Result<JoinCredentials, Error> {
             let (_lock, tls) = renewal.lock_files();
-            let issuer = CertIssuer::open(&tls.folder, &*clock, &*entropy)?;
+            let issuer = CertIssuer::open(&tls, &*clock, &*entropy)?;
             let certificate = issuer.sign_node(cluster, node, &request)?;
-            let root = RootKeys::load(&root_key, &data, Arc::clone(&entropy))?;
+            let root = RootKeys::load(&root_key, &data, &tls.seal, Arc::clone(&entropy))?;
             let path = data.join(node_keys::FILE_NAME);
             let wrapped = std::fs::read(&path).map_err(crate::process::error::file("read", &path))?;
             let (authority, authority_key, revocations) = issuer.export_pem()?;

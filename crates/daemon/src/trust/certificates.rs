@@ -14,6 +14,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use bascule_keyring::seal::Seal;
 use bascule_model::ambient::{Clock, Entropy};
 use bascule_model::id::ClusterId;
 use bascule_model::uid::NodeId;
@@ -21,9 +22,9 @@ use bascule_pki::authority::{self, Authority, IssuedCert, Leaf, Validity};
 use bascule_pki::authority_set::AuthoritySet;
 use bascule_pki::secret::{PrivateKey, write_private};
 use bascule_pki::spiffe::SpiffeId;
-use bascule_pki::{inventory, node};
+use bascule_pki::{inventory, node, server_certificate};
 
-use crate::config::settings::TlsConfig;
+use crate::config::tls::TlsConfig;
 use crate::disk::data_dir;
 use crate::limits::{AUTHORITY_VALID_SECONDS, BACKDATE_SECONDS, LEAF_VALID_SECONDS};
 use crate::process::error::{Error, file};
@@ -46,7 +47,10 @@ pub const NODE: &str = "node.pem";
 /// File name of the node key.
 pub const NODE_KEY: &str = "node.key";
 const SERVER: &str = "server.pem";
-const SERVER_KEY: &str = "server.key";
+/// File name of the server key.
+pub const SERVER_KEY: &str = "server.key";
+/// File name of the CAs that verify the nodes, if `tls.certificate` is set. `init` writes it for its context file.
+pub const SERVER_AUTHORITY: &str = "server-authority.pem";
 const REVOKED: &str = "revoked.pem";
 /// File name of the CLI context that `init` writes.
 pub const CONTEXT: &str = "context.toml";
@@ -66,6 +70,7 @@ pub struct CertIssuer<'a> {
     authority: Authority,
     all: AuthoritySet,
     folder: PathBuf,
+    seal: Seal,
     clock: &'a dyn Clock,
     entropy: &'a dyn Entropy,
 }
@@ -81,8 +86,9 @@ pub fn own_crl(folder: &Path) -> PathBuf {
 #[must_use]
 pub fn files(tls: &TlsConfig) -> Vec<PathBuf> {
     let ours = [AUTHORITY, AUTHORITY_KEY, PEER_AUTHORITY, NODE, NODE_KEY, REVOKED];
-    let api = [SERVER, SERVER_KEY, OPERATOR, OPERATOR_KEY, CONTEXT];
-    let names = ours.iter().chain(api.iter().filter(|_| !tls.external));
+    let server = [SERVER, SERVER_KEY].into_iter().filter(|_| !tls.external_server);
+    let operator = [OPERATOR, OPERATOR_KEY, CONTEXT, SERVER_AUTHORITY].into_iter().filter(|_| !tls.external);
+    let names = ours.into_iter().chain(server).chain(operator);
     names.map(|name| tls.folder.join(name)).collect()
 }
 
@@ -115,12 +121,12 @@ pub fn operator(tls: &TlsConfig, cluster: ClusterId) -> Result<SpiffeId, Error> 
 }
 
 impl<'a> CertIssuer<'a> {
-    /// Creates a new CA in `folder`.
+    /// Creates a new CA in the certificate directory.
     ///
     /// # Errors
     /// Fails with [`Error::File`], [`Error::Pki`] or [`Error::Entropy`].
     pub fn create(
-        folder: &Path,
+        TlsConfig { folder, seal, .. }: &TlsConfig,
         cluster: ClusterId,
         clock: &'a dyn Clock,
         entropy: &'a dyn Entropy,
@@ -128,22 +134,33 @@ impl<'a> CertIssuer<'a> {
         data_dir::create_dir(folder)?;
         let authority =
             Authority::create(&authority::name(cluster), validity(clock, AUTHORITY_VALID_SECONDS), serial(entropy)?)?;
-        write_private(&folder.join(AUTHORITY_KEY), authority.key())?;
+        write_private(&folder.join(AUTHORITY_KEY), authority.key(), seal)?;
         data_dir::write_new(&folder.join(AUTHORITY), 0o644, authority.certificate_pem().as_bytes())?;
         let all = AuthoritySet::parse(authority.certificate_pem(), authority.key())?;
-        Ok(Self { authority, all, folder: folder.to_owned(), clock, entropy })
+        Ok(Self { authority, all, folder: folder.clone(), seal: seal.clone(), clock, entropy })
     }
 
-    /// Loads the CA from `folder`.
+    /// Loads the CA from the certificate directory.
     ///
     /// # Errors
     /// Fails with [`Error::File`] or [`Error::Pki`].
-    pub fn open(folder: &Path, clock: &'a dyn Clock, entropy: &'a dyn Entropy) -> Result<Self, Error> {
+    pub fn open(
+        TlsConfig { folder, seal, .. }: &TlsConfig,
+        clock: &'a dyn Clock,
+        entropy: &'a dyn Entropy,
+    ) -> Result<Self, Error> {
         let path = folder.join(AUTHORITY);
         let certificate = bascule_pki::pem::read(&path).map_err(file("read", &path))?;
-        let key = PrivateKey::read(&folder.join(AUTHORITY_KEY))?;
+        let key = PrivateKey::read(&folder.join(AUTHORITY_KEY), seal)?;
         let all = AuthoritySet::parse(&certificate, &key)?;
-        Ok(Self { authority: all.active(now_unix_s(clock))?, all, folder: folder.to_owned(), clock, entropy })
+        Ok(Self {
+            authority: all.active(now_unix_s(clock))?,
+            all,
+            folder: folder.clone(),
+            seal: seal.clone(),
+            clock,
+            entropy,
+        })
     }
 
     /// Issues the certificate that a node presents to its peers.
@@ -218,7 +235,7 @@ impl<'a> CertIssuer<'a> {
         let (certificate, key) = (self.folder.join(certificate), self.folder.join(key));
         match mode {
             WriteMode::Create => {
-                write_private(&key, &secret)?;
+                write_private(&key, &secret, &self.seal)?;
                 data_dir::write_new(&certificate, 0o644, certificate_pem.as_bytes())
             }
             WriteMode::Replace => {
@@ -229,7 +246,7 @@ impl<'a> CertIssuer<'a> {
                 }
                 // Write both files before replacing either, so that a full disk cannot leave a key without its
                 // certificate.
-                write_private(&next, &secret)?;
+                write_private(&next, &secret, &self.seal)?;
                 let next_certificate = staging_path(&certificate);
                 data_dir::stage(&next_certificate, certificate_pem.as_bytes())
                     .map_err(file("written", &next_certificate))?;
@@ -248,11 +265,28 @@ pub fn context(endpoint: &str, folder: &str) -> String {
 }
 
 /// Renders a context file that refers to the given files.
-fn context_of(endpoint: &str, ca: &str, certificate: &str, key: &str) -> String {
+#[must_use]
+pub fn context_of(endpoint: &str, ca: &str, certificate: &str, key: &str) -> String {
     format!(
         "# The cluster endpoint and credentials for the `bascule` CLI.\nendpoint = \"{endpoint}\"\nca = \
          \"{ca}\"\ncertificate = \"{certificate}\"\nkey = \"{key}\"\n"
     )
+}
+
+/// Returns the CAs with which clients verify the nodes, and a note if the one of `tls.certificate` is not among them.
+///
+/// # Errors
+/// Fails if a certificate file cannot be read.
+pub fn server_authorities(tls: &TlsConfig) -> Result<(String, &'static str), Error> {
+    let own = read_optional(&tls.folder.join(AUTHORITY))?;
+    if !tls.external_server {
+        return Ok((own, ""));
+    }
+    let chain = read_optional(&tls.certificate)?;
+    let roots = if chain.is_empty() { chain } else { server_certificate::roots_of(&chain)? };
+    let note =
+        "This machine does not know the root CA of `tls.certificate`. Append it to the `ca` file of the new context.\n";
+    Ok((own + &roots, if roots.is_empty() { note } else { "" }))
 }
 
 /// Reads a PEM file, or returns an empty string if it does not exist.
@@ -266,7 +300,9 @@ pub fn read_optional(path: &Path) -> Result<String, Error> {
     }
 }
 
-fn staging_path(path: &Path) -> PathBuf {
+/// Returns the temporary file through which `path` is replaced.
+#[must_use]
+pub fn staging_path(path: &Path) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".next");
     PathBuf::from(name)

@@ -72,7 +72,8 @@ impl KeyProviders {
         if let Some(folder) = settings.node.data.canonicalize().ok().filter(|data| existing.starts_with(data)) {
             return Err(bascule_keyring::error::Error::KeyInsideData { path, folder }.into());
         }
-        let transfer = Arc::new(KeyTransfer::new(identity.node, KeyFolder::new(path), Arc::clone(spawn)));
+        let transfer =
+            Arc::new(KeyTransfer::new(identity.node, KeyFolder::new(path, settings.seal().clone()), Arc::clone(spawn)));
         let files: Arc<dyn KeyFiles> = transfer.clone();
         let env = ProviderEnv {
             clock: Arc::clone(&env.clock),

@@ -19,7 +19,7 @@ use bascule_replication::transport::service::{Options, Service};
 use bascule_view::store::ViewStore;
 
 use crate::config::Settings;
-use crate::config::settings::TlsConfig;
+use crate::config::tls::TlsConfig;
 use crate::disk::data_dir::NodeIdentity;
 use crate::process::error::Error;
 use crate::process::runtimes::Runtimes;
@@ -87,6 +87,7 @@ pub fn source(tls: &TlsConfig) -> TlsSource {
     TlsSource::Files {
         chain: at(NODE),
         key: at(NODE_KEY),
+        seal: tls.seal.clone(),
         authorities: at(if at(PEER_AUTHORITY).symlink_metadata().is_ok() { PEER_AUTHORITY } else { AUTHORITY }),
         crls: Vec::new(),
         own_crl: Some(certificates::own_crl(&tls.folder)),

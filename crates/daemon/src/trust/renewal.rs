@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use bascule_ingress::cert_expiry::{CertHolder, ExpiringCert, ExpiryTracker};
 use bascule_model::ambient::{Spawn, TaskKind};
 
-use crate::config::settings::TlsConfig;
+use crate::config::tls::TlsConfig;
 use crate::disk::data_dir::NodeIdentity;
 use crate::disk::scrub::Check;
 use crate::limits::{AUTHORITY_ALARM_SECONDS, RENEWAL_INTERVAL_MS};

@@ -8,7 +8,6 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
@@ -29,6 +28,7 @@ use bascule_view::View;
 use bascule_view::revocations::Revocations;
 use bascule_view::store::ViewStore;
 
+use crate::config::tls::TlsConfig;
 use crate::limits::{REVOCATION_BATCH_LIMIT_COUNT, REVOCATION_RETRY_MS, REVOCATION_SYNC_INTERVAL_MS};
 use crate::process::error::Error;
 use crate::trust::certificates::revoke::{self, SignMode};
@@ -49,7 +49,7 @@ pub struct RevocationEnforcer {
     /// Provides the cluster CAs.
     pub key_status: Arc<KeyStatus>,
     /// The directory that contains the revocation list.
-    pub folder: PathBuf,
+    pub tls: TlsConfig,
     /// Proposes to the control group.
     pub propose: Arc<dyn Propose>,
     /// The management account's number.
@@ -170,7 +170,7 @@ impl RevocationEnforcer {
             // A missing cluster CA is harmless while nothing is revoked.
             Err(_) if revocations.is_empty() => {}
             Err(error) => {
-                let folder = self.folder.display();
+                let folder = self.tls.folder.display();
                 tracing::error!(%error, %folder, "cannot enforce revocations, because authority.pem cannot be read");
             }
         }
@@ -225,7 +225,7 @@ impl RevocationEnforcer {
                 Err(error) => Some(error.chain()),
             };
             if let Some(why) = failure.as_ref().filter(|why| logged.as_ref() != Some(*why)) {
-                tracing::warn!(why, folder = %self.folder.display(), "cannot sync revoked.pem with the cluster; retrying");
+                tracing::warn!(why, folder = %self.tls.folder.display(), "cannot sync revoked.pem with the cluster; retrying");
             }
             let pause = failure.is_some();
             logged = failure;
@@ -250,7 +250,7 @@ impl RevocationEnforcer {
         }
         // Take the file's metadata before reading it, so that a concurrent write is detected next time.
         let stamp = self.stamp();
-        let listed: BTreeSet<Vec<u8>> = match revoke::read(&self.folder)? {
+        let listed: BTreeSet<Vec<u8>> = match revoke::read(&self.tls.folder)? {
             Some(list) => list.revoked.iter().map(|serial| normalize_serial(serial).to_vec()).collect(),
             None => BTreeSet::new(),
         };
@@ -263,7 +263,7 @@ impl RevocationEnforcer {
         let mut failure = None;
         if !listed.is_empty() || !settled.revocations.is_empty() {
             let state = settled.revocations.iter().map(|(serial, _)| serial.to_vec());
-            let signed = CertIssuer::open(&self.folder, &*self.clock, &*self.entropy)
+            let signed = CertIssuer::open(&self.tls, &*self.clock, &*self.entropy)
                 .and_then(|issuer| issuer.update_crl(state, SignMode::IfDue));
             match signed {
                 // The next comparison picks up any change to the file, including this one.
@@ -276,7 +276,7 @@ impl RevocationEnforcer {
 
     /// Returns the list file's inode, size and modification time, for change detection.
     fn stamp(&self) -> Option<(u64, u64, i64, i64)> {
-        let facts = fs::metadata(own_crl(&self.folder)).ok()?;
+        let facts = fs::metadata(own_crl(&self.tls.folder)).ok()?;
         Some((facts.ino(), facts.size(), facts.mtime(), facts.mtime_nsec()))
     }
 

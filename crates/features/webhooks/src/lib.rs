@@ -23,6 +23,7 @@ use opentelemetry::metrics::Counter;
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
+use bascule_ingress::listener::anonymous::Authentication;
 use bascule_ingress::listener::grpc::ListenerOptions;
 use bascule_ingress::stack::ClientInfo;
 use bascule_keyring::mac::IndexKey;
@@ -57,6 +58,7 @@ impl Receiver {
     pub async fn receive<Body: Future<Output = Result<Bytes, Refusal>>>(
         &self,
         client: &ClientInfo,
+        authentication: &Authentication,
         head: &Parts,
         read_body: impl FnOnce(usize) -> Body,
     ) -> Response<Bytes> {
@@ -68,7 +70,7 @@ impl Receiver {
             Method::POST => read_body(source.settings.body_limit_bytes).await,
             _ => Err(Refusal::new(Reason::OperationUnknown, "send webhooks with POST")),
         };
-        match self.verify_and_put(client, head, &source, body).await {
+        match self.verify_and_put(client, authentication, head, &source, body).await {
             Ok(reply) => self.respond(reply),
             Err(refusal) => self.refuse_unverified(client, Some(&source), refusal),
         }
@@ -78,6 +80,7 @@ impl Receiver {
     async fn verify_and_put(
         &self,
         client: &ClientInfo,
+        authentication: &Authentication,
         Parts { headers, .. }: &Parts,
         source: &Source,
         body: Result<Bytes, Refusal>,
@@ -85,6 +88,7 @@ impl Receiver {
         let (body, settings, now) = (body?, &source.settings, self.clock.wall());
         let signed = verifier::verify(&settings.signing, &source.keys(now), headers, &body, now)
             .map_err(|why| Refusal::new(Reason::Unauthenticated, why))?;
+        authentication.set_done();
         let event = match event::read(settings, headers, &body, &signed) {
             Ok(Content::Challenge(text)) => return Ok(Reply::Challenge(text)),
             Ok(Content::Event(event)) => Ok(event),

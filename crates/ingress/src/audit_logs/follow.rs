@@ -8,7 +8,6 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use tokio::sync::OwnedSemaphorePermit;
 
 use bascule_api::admin::v1::AuditGap;
 use bascule_audit::reader::{Filter, ReadError, StoredRecord};
@@ -86,7 +85,6 @@ type Read = PortFuture<'static, (Cursor, Result<Vec<StoredRecord>, ReadError>)>;
 
 /// The state of one tail.
 pub struct Follower {
-    _slot: OwnedSemaphorePermit,
     source: Arc<AuditLogs>,
     logs: &'static [Log],
     filter: Filter,
@@ -97,10 +95,9 @@ pub struct Follower {
 }
 
 impl Follower {
-    /// Returns `None` if too many tails are open. A log that is first reached later is read from `filter.start`.
-    pub fn open(source: &Arc<AuditLogs>, logs: &'static [Log], filter: Filter) -> Option<Self> {
-        Some(Self {
-            _slot: Arc::clone(&source.tails).try_acquire_owned().ok()?,
+    /// A log that is first reached later is read from `filter.start`.
+    pub fn open(source: &Arc<AuditLogs>, logs: &'static [Log], filter: Filter) -> Self {
+        Self {
             source: Arc::clone(source),
             logs,
             filter,
@@ -108,7 +105,7 @@ impl Follower {
             reads: FuturesUnordered::new(),
             recent_ids: BTreeSet::new(),
             older_ids: BTreeSet::new(),
-        })
+        }
     }
 
     /// The first call finds the end of each log. Later ones return the result of one read, which is often empty.

@@ -154,7 +154,7 @@ async fn follow(follower: &mut Follower) -> (Vec<u8>, Vec<u64>) {
 #[tokio::test(start_paused = true)]
 async fn a_tail_continues_through_outages_joins_expiry_and_replaced_logs() {
     let (cluster, logs) = Cluster::of(&[&[1], &[1]]);
-    let mut follower = Follower::open(&logs, LOGS, Filter::default()).unwrap();
+    let mut follower = Follower::open(&logs, LOGS, Filter::default());
     assert_eq!(follow(&mut follower).await, (vec![], vec![]));
     cluster.change(1, |log| log.numbers.push(2));
     cluster.change(2, |log| (log.numbers, log.hangs) = (vec![1, 2, 3], true));
@@ -167,14 +167,4 @@ async fn a_tail_continues_through_outages_joins_expiry_and_replaced_logs() {
     assert_eq!(follow(&mut follower).await, (vec![6], vec![1]));
     cluster.change(2, |log| log.numbers = vec![7]);
     assert_eq!(follow(&mut follower).await, (vec![7], vec![2]));
-}
-
-#[test]
-fn the_number_of_tails_is_limited() {
-    let (_, logs) = Cluster::of(&[]);
-    let open = || Follower::open(&logs, LOGS, Filter::default());
-    let mut tails: Vec<_> = std::iter::from_fn(open).take(100).collect();
-    assert_eq!(tails.len(), TAILS_LIMIT_COUNT);
-    tails.pop();
-    assert!(open().is_some());
 }

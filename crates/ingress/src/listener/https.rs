@@ -9,11 +9,12 @@ use bascule_model::ambient::PortFuture;
 use bascule_pki::stream::TlsStream;
 
 use crate::listener::accept::{self, AcceptOptions, Established, Handshake};
+use crate::listener::anonymous::{AnonymousConnections, Authentication};
 use crate::listener::grpc::ListenerOptions;
 use crate::stack::ClientInfo;
 
 /// Serves HTTP on one connection. It must enforce its own timeouts, and finish after [`ClientInfo::draining`].
-pub type HttpHandler = Box<dyn Fn(TlsStream, ClientInfo) -> PortFuture<'static, ()> + Send + Sync>;
+pub type HttpHandler = Box<dyn Fn(TlsStream, ClientInfo, Arc<Authentication>) -> PortFuture<'static, ()> + Send + Sync>;
 
 /// Serves until `stop` is set, then returns when the last connection has closed.
 pub async fn serve(options: ListenerOptions, handler: HttpHandler, stop: watch::Receiver<bool>) {
@@ -31,18 +32,34 @@ pub async fn serve(options: ListenerOptions, handler: HttpHandler, stop: watch::
         meter,
     };
     let shared = (tls, services.key_status, services.expiring_certs, Arc::new(handler), Arc::clone(stack.auditor()));
+    let anonymous = AnonymousConnections::new(connections_limit);
     let handshake: Handshake = Box::new(move |tcp, address, limit| {
         let (tls, key_status, expiring_certs, handler, auditor) = shared.clone();
+        let authentication = Arc::new(anonymous.add(address.ip()));
         Box::pin(async move {
-            let (stream, caller) = tls.accept_https(tcp, limit).await.map_err(|error| {
+            let accepted = tokio::select! {
+                accepted = tls.accept_https(tcp, limit) => accepted,
+                () = authentication.evicted() => return Err("too many connections have not authenticated".to_owned()),
+            };
+            let (stream, caller) = accepted.map_err(|error| {
                 auditor.summarize("https", "TlsHandshake", Some(address.ip()), Reason::Unauthenticated.name());
                 error.to_string()
             })?;
             if let Some(caller) = &caller {
+                authentication.set_done();
                 key_status.observe_client(caller);
                 expiring_certs.observe_client(caller);
             }
-            Ok(Established::new(stream, caller, move |stream, client| handler(stream, client)))
+            Ok(Established::new(stream, caller, move |stream, client| {
+                Box::pin(async move {
+                    tokio::select! {
+                        () = handler(stream, client, Arc::clone(&authentication)) => {}
+                        () = authentication.evicted() => {
+                            auditor.summarize("https", "Connect", Some(address.ip()), Reason::Throttled.name());
+                        }
+                    }
+                })
+            }))
         })
     });
     accept::serve(options, handshake, stop).await;

@@ -7,6 +7,7 @@
 mod abort;
 pub mod accept;
 mod accept_loop;
+pub mod anonymous;
 mod audited;
 pub mod browsers;
 pub(crate) mod codec;

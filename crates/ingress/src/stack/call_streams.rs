@@ -8,18 +8,19 @@ use std::time::Duration;
 
 use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt, StreamExt};
-use tokio::sync::{SemaphorePermit, mpsc};
+use tokio::sync::mpsc;
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_model::ambient::{Spawn, TaskKind};
+use bascule_permissions::operation::Operation;
 use bascule_permissions::{RequiresPermissions, required};
 
 use crate::limits::{
-    NODE_LIMIT_PUT_STREAMS, PUT_STREAM_CHECK_INTERVAL_MS, PUT_STREAM_IDLE_MS, PUT_STREAM_LIMIT_CALLS,
-    STALL_CHECK_INTERVAL_MS, STREAM_RETRY_MS,
+    PUT_STREAM_CHECK_INTERVAL_MS, PUT_STREAM_IDLE_MS, PUT_STREAM_LIMIT_CALLS, STALL_CHECK_INTERVAL_MS,
 };
 use crate::listener::DrainSignal;
+use crate::stack::account_slots::AccountSlot;
 use crate::stack::authenticated::Authenticated;
 use crate::stack::authorized::Authorized;
 use crate::stack::incoming::{Incoming, RequestStream, ResponseStream};
@@ -133,13 +134,10 @@ impl Stack {
         &self,
         authenticated: Authenticated,
         request: &impl RequiresPermissions<F>,
-    ) -> Result<(Authorized, SemaphorePermit<'_>), Refusal> {
+    ) -> Result<(Authorized, AccountSlot), Refusal> {
         authenticated.recheck(&self.tls, self.clock.wall())?;
         let permit = Authorized::authorize(authenticated, &|scope| required(request, scope), &self.authority)?;
-        let slot = self.put_streams.try_acquire().map_err(|_| {
-            let message = format!("this node has its limit of {NODE_LIMIT_PUT_STREAMS} put streams; use PutEvents");
-            Refusal::new(Reason::Overloaded, message).with_retry_after(Duration::from_millis(STREAM_RETRY_MS))
-        })?;
+        let slot = self.account_slot(Operation::StreamEvents, &permit)?;
         Ok((permit, slot))
     }
 }

@@ -10,6 +10,7 @@
 //! ones, and [`authorization`] checks them. [`unary`] runs the stages for single calls, and
 //! [`streams`] for streams.
 
+mod account_slots;
 mod admission;
 pub mod authenticated;
 pub mod authorization;
@@ -51,8 +52,9 @@ use bascule_statemachine::ports::cluster::Cluster;
 use bascule_view::store::ViewStore;
 
 use crate::audit::Auditor;
-use crate::limits::{NODE_LIMIT_PUT_STREAMS, NODE_LIMIT_RECEIVES, SIMULATIONS_LIMIT_COUNT};
+use crate::limits::SIMULATIONS_LIMIT_COUNT;
 use crate::ports::metrics::MetricSource;
+use crate::stack::account_slots::AccountSlots;
 use crate::stack::admission::Admission;
 use crate::stack::authorization::RequestAuthorizer;
 use crate::stack::majority::MajorityCheck;
@@ -103,8 +105,7 @@ pub struct Stack {
     buses: Arc<BusRates>,
     open: Semaphore,
     admission: Admission,
-    receives: Semaphore,
-    put_streams: Semaphore,
+    account_slots: AccountSlots,
     slots: Arc<StreamSlots>,
     stalls: Arc<StallDetector>,
     draining: watch::Sender<bool>,
@@ -158,8 +159,7 @@ impl Stack {
             sessions,
             admission: Admission::new(settings.calls_limit, Arc::clone(&clock), meter),
             clock,
-            put_streams: Semaphore::new(NODE_LIMIT_PUT_STREAMS),
-            receives: Semaphore::new(NODE_LIMIT_RECEIVES),
+            account_slots: AccountSlots::new(),
             simulations: Semaphore::new(SIMULATIONS_LIMIT_COUNT),
             callers: KeyedRateLimiter::new(settings.principal_calls_per_second),
             buses: Arc::clone(&settings.bus_rates),

@@ -1,16 +1,14 @@
-//! Limits open streams per connection and per node, since long-lived streams do not count towards the concurrent call
-//! limit.
+//! Limits open streams per connection, since long-lived streams do not count towards the concurrent call limit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 
-use crate::limits::{CONNECTION_LIMIT_SUBSCRIPTIONS, NODE_LIMIT_SUBSCRIPTIONS, STREAM_RETRY_MS};
+use crate::limits::CONNECTION_LIMIT_SUBSCRIPTIONS;
 
 /// The number of open streams on each connection that has any.
 #[derive(Debug, Default)]
@@ -29,25 +27,21 @@ impl StreamSlots {
     /// Reserves a slot. `connection` is a memory address that stays unique while the slot is held.
     ///
     /// # Errors
-    /// Fails with [`Reason::LimitExceeded`] at the connection's limit, or [`Reason::Overloaded`] at the node's.
+    /// Fails with [`Reason::LimitExceeded`] at the connection's limit.
     pub(super) fn take(self: &Arc<Self>, connection: usize) -> Result<StreamSlot, Refusal> {
         let mut taken = self.taken.lock();
-        let (here, all) = (taken.get(&connection).copied().unwrap_or_default(), taken.values().sum::<usize>());
+        let here = taken.get(&connection).copied().unwrap_or_default();
         if here >= CONNECTION_LIMIT_SUBSCRIPTIONS {
             let refusal =
                 full(Reason::LimitExceeded, "subscriptions of one connection", CONNECTION_LIMIT_SUBSCRIPTIONS);
             return Err(refusal);
-        }
-        if all >= NODE_LIMIT_SUBSCRIPTIONS {
-            let refusal = full(Reason::Overloaded, "subscriptions of one node", NODE_LIMIT_SUBSCRIPTIONS);
-            return Err(refusal.with_retry_after(Duration::from_millis(STREAM_RETRY_MS)));
         }
         taken.insert(connection, here + 1);
         Ok(StreamSlot { slots: Arc::clone(self), connection })
     }
 }
 
-fn full(reason: Reason, limit: &str, max: usize) -> Refusal {
+pub(super) fn full(reason: Reason, limit: &str, max: usize) -> Refusal {
     let message = format!("limit `{limit}` exceeded: {} of at most {max}", max + 1);
     let refusal = Refusal::new(reason, message.clone()).with_quota(limit, message);
     refusal
@@ -82,14 +76,7 @@ mod tests {
         assert_eq!(message, "limit `subscriptions of one connection` exceeded: 65 of at most 64");
         open.pop();
         open.push(take(1).unwrap());
-        for connection in 2.. {
-            if open.len() == NODE_LIMIT_SUBSCRIPTIONS {
-                break;
-            }
-            let left = NODE_LIMIT_SUBSCRIPTIONS - open.len();
-            open.extend((0..CONNECTION_LIMIT_SUBSCRIPTIONS.min(left)).map(|_| take(connection).unwrap()));
-        }
-        assert_eq!(take(1_000_000).unwrap_err().0, Reason::Overloaded);
+        assert!(take(2).is_ok());
         drop(open);
         assert!(slots.taken.lock().is_empty());
         assert!(take(1).is_ok());

@@ -20,6 +20,7 @@ use bascule_permissions::{Access, RequiresPermissions, StreamPermissions, requir
 
 use crate::audit::{self, CallAudit};
 use crate::limits::BUSY_RETRY_MS;
+use crate::stack::account_slots::AccountSlot;
 use crate::stack::authenticated::Authenticated;
 use crate::stack::authorized::Authorized;
 use crate::stack::call::Call;
@@ -30,7 +31,7 @@ use crate::stack::{Stack, shutting_down};
 /// An authorized stream's permit, slot and deadline.
 pub struct StreamPermit {
     // Must be dropped before the permit, which keeps the slot's connection key alive.
-    _slot: StreamSlot,
+    _slots: (StreamSlot, AccountSlot),
     permit: Authorized,
     stack: Arc<Stack>,
     /// The caller's deadline, or a time decades away if there is none.
@@ -108,7 +109,7 @@ impl<Q: OperationRequest> OpeningStream<Q> {
         })?;
         let Some(request) = request else { return Ok(None) };
         let asked = check(&permit, request)?;
-        let held = self.stack.hold(permit, end, connection)?;
+        let held = self.stack.hold(Q::OPERATION, permit, end, connection)?;
         audit.succeed(None);
         audit.durable().await?;
         Ok(Some((OpenStream { held, audit, requests: self.requests }, asked)))
@@ -230,7 +231,7 @@ impl Stack {
             let permit = Authorized::authorize(authenticated, &|scope| required(&request, scope), &self.authority)?;
             let asked = check(&permit, request)?;
             // The listener waits until this record is durable.
-            handle(self.hold(permit, end, connection)?, asked).inspect(|_| audit.succeed(None))
+            handle(self.hold(Q::OPERATION, permit, end, connection)?, asked).inspect(|_| audit.succeed(None))
         })
     }
 
@@ -313,12 +314,13 @@ impl Stack {
     /// Reserves a stream slot. This comes last, so that unauthorized callers cannot use up slots.
     fn hold(
         self: &Arc<Self>,
+        operation: Operation,
         permit: Authorized,
         end: Pin<Box<Sleep>>,
         connection: usize,
     ) -> Result<StreamPermit, Refusal> {
-        let place = self.slots.take(connection)?;
-        Ok(StreamPermit { _slot: place, permit, stack: Arc::clone(self), end })
+        let slots = (self.slots.take(connection)?, self.account_slot(operation, &permit)?);
+        Ok(StreamPermit { _slots: slots, permit, stack: Arc::clone(self), end })
     }
 }
 

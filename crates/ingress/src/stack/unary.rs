@@ -162,8 +162,8 @@ impl Stack {
         if *self.draining.borrow() {
             return Err(shutting_down());
         }
-        let slots = if operation == Operation::ReceiveMessage { &self.receives } else { &self.open };
-        let Ok(_open) = slots.try_acquire() else {
+        let is_receive = operation == Operation::ReceiveMessage;
+        let Ok(_open) = (!is_receive).then(|| self.open.try_acquire()).transpose() else {
             let retry = Duration::from_millis(BUSY_RETRY_MS);
             return Err(Refusal::new(Reason::Overloaded, "this node is handling too many calls; try again shortly")
                 .with_retry_after(retry));
@@ -176,6 +176,7 @@ impl Stack {
         let admitted = self.admit_put(operation, &authenticated, unary.request())?;
         audit::note_parameters(unary.request());
         let permit = Authorized::authorize(authenticated, &|scope| unary.accesses(scope), &self.authority)?;
+        let _slot = is_receive.then(|| self.account_slot(operation, &permit)).transpose()?;
         admitted.as_ref().map_or(Ok(()), |put| put.check_lag(self.lag()))?;
         let is_stored = |value: &str| secret_guard::is_stored(&self.authority.view(), permit.opened_on(), value);
         secret_guard::check(operation, unary.request(), is_stored)?;

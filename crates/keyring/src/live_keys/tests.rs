@@ -9,6 +9,7 @@ use bascule_model::id::ClusterId;
 use super::*;
 use crate::at_rest::RowLocation;
 use crate::mac::HandleKind;
+use crate::seal::Seal;
 use crate::secret::Secret;
 use crate::testing::CounterEntropy;
 
@@ -25,7 +26,7 @@ impl KeyFilesOnDisk {
     fn new() -> Self {
         let (data, outside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let files = Self { data, outside, entropy: Arc::new(CounterEntropy::new(1)) };
-        files.root(1).store(&files.path()).unwrap();
+        files.root(1).store(&files.path(), &Seal::default()).unwrap();
         let keys = NodeKeys::generate(&*files.entropy).unwrap();
         keys.create(files.data.path(), CLUSTER, &files.root(1), &*files.entropy).unwrap();
         files
@@ -40,7 +41,7 @@ impl KeyFilesOnDisk {
     }
 
     fn load(&self) -> (RootKeys, NodeKeys) {
-        let root = RootKeys::load(&self.path(), self.data.path(), Arc::clone(&self.entropy)).unwrap();
+        let root = RootKeys::load(&self.path(), self.data.path(), &Seal::default(), Arc::clone(&self.entropy)).unwrap();
         let keys = NodeKeys::load(self.data.path(), CLUSTER, &root).unwrap();
         (root, keys)
     }
@@ -66,7 +67,7 @@ impl KeyFilesOnDisk {
 
     fn distribute(&self, live: &LiveKeys, byte: u8) {
         let root = self.root(byte).active();
-        self.load().0.append(Arc::clone(&root), &self.path()).unwrap();
+        self.load().0.append(Arc::clone(&root), &self.path(), &Seal::default()).unwrap();
         assert_eq!(self.start().root.id(), live.root.id(), "a crash between the two files activates nothing");
         let wrapped = NodeKeys::new_generation(CLUSTER, &root, &*self.entropy).unwrap();
         self.change(live, |keys| keys.add_generation(CLUSTER, &root, &wrapped).unwrap());

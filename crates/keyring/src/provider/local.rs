@@ -17,6 +17,7 @@ use zeroize::Zeroizing;
 use crate::cipher::{self, COMMITMENT_BYTES, Subkey, TAG_BYTES};
 use crate::error::{DecryptError, Error};
 use crate::provider::{KeyContext, KeyProvider, WrappedKey};
+use crate::seal::Seal;
 use crate::secret::Secret;
 
 const HEAD: &[u8; 14] = b"bascule-key-1 ";
@@ -67,10 +68,16 @@ impl LocalProvider {
     ///
     /// # Errors
     /// Fails if the path is inside the data folder, already exists, or cannot be written.
-    pub fn create(path: &Path, data_folder: &Path, secret: Secret, entropy: Arc<dyn Entropy>) -> Result<Self, Error> {
+    pub fn create(
+        path: &Path,
+        data_folder: &Path,
+        secret: Secret,
+        seal: &Seal,
+        entropy: Arc<dyn Entropy>,
+    ) -> Result<Self, Error> {
         let folder = parent(path);
         refuse_inside(&canonical(folder)?, data_folder)?;
-        let text = render(&secret);
+        let text = seal.encode(&render(&secret)).map_err(io_at(path))?;
         write_new(path, &text).map_err(io_at(path))?;
         sync_folder(folder)?;
         Ok(Self::new(secret, entropy))

@@ -100,12 +100,13 @@ async fn expired_cluster_ca_list_does_not_lock_out_clients() {
     let list = |span| ca.revocation_list(&[serial(&gone)], 1, span).unwrap();
     fs::write(at("chain"), &own.certificate_pem).unwrap();
     fs::write(at("ca"), ca.certificate_pem()).unwrap();
-    write_private(&at("key"), &own.key).unwrap();
+    write_private(&at("key"), &own.key, &Default::default()).unwrap();
     fs::write(at("own.crl"), list(over)).unwrap();
     fs::write(at("others.crl"), authority("theirs").revocation_list(&[], 1, LONG).unwrap()).unwrap();
     let files = |crls| TlsSource::Files {
         chain: at("chain"),
         key: at("key"),
+        seal: Default::default(),
         authorities: at("ca"),
         crls,
         own_crl: Some(at("own.crl")),

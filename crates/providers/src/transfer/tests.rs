@@ -61,8 +61,11 @@ impl Cluster {
         Arc::new_cyclic(|cluster| {
             let home = tempfile::tempdir().unwrap();
             let node = |id: u64| {
-                let node =
-                    KeyTransfer::new(NodeId(id), KeyFolder::new(home.path().join(id.to_string())), Arc::new(Inline));
+                let node = KeyTransfer::new(
+                    NodeId(id),
+                    KeyFolder::new(home.path().join(id.to_string()), Default::default()),
+                    Arc::new(Inline),
+                );
                 node.connect(Arc::new(Link(NodeId(id), cluster.clone())));
                 node
             };

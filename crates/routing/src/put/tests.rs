@@ -151,7 +151,7 @@ impl Fixture {
             Arc::default(),
             &meter,
         );
-        let tail = publisher.tails().open(BUS).unwrap();
+        let tail = publisher.tails().open(BUS);
         Self { publisher, view: View::of(ControlIndex(1), state), group, tail, threads }
     }
 

@@ -115,13 +115,13 @@ impl Invoker for DestinationInvoker {
 
     fn check<'a>(&'a self, view: &'a View, lane: &'a Arc<Lane>) -> PortFuture<'a, Result<String, AttemptOutcome>> {
         Box::pin(async move {
-            let ResolvedDestination { destination, connection, tokens, .. } =
+            let ResolvedDestination { destination, connection, tokens, http, .. } =
                 self.resolve(view, lane, &lane.target.arn).await?;
             let host = destination.endpoint.split(['/', '?']).nth(2).unwrap_or_default();
             let address = host.parse::<Address>().or_else(|_| format!("{host}:443").parse::<Address>());
             let address = address.map_err(|_| InvalidHttpRequest("the endpoint has no valid host".to_owned()))?;
             let security = sinks::tls(&self.ports.outbound, &connection)?;
-            self.ports.outbound.connect(&address, &security).await?;
+            http.outbound().connect(&address, &security).await?;
             let token = if tokens.bearer().await?.is_some() { ", and the connection has a token" } else { "" };
             Ok(format!(
                 "{address} accepts TLS connections and has a trusted certificate{token}. No request was sent, so the \

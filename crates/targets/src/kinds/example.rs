@@ -64,7 +64,8 @@ impl Adapter for LineAdapter {
     fn open(&self, setup: SinkSetup) -> Result<Arc<dyn Sink>, AttemptOutcome> {
         let address = setup.destination.and_then(|it| it.addresses.first()?.parse().ok());
         let address = address.ok_or_else(|| AttemptOutcome::missing("the destination's address"))?;
-        let sink = Arc::new(LineSink { outbound: self.0.clone(), address, security: setup.security });
+        let sink =
+            Arc::new(LineSink { outbound: self.0.for_account(setup.account), address, security: setup.security });
         Ok(Arc::new(Batcher::<Message>::new(sink, setup.limits)))
     }
 }

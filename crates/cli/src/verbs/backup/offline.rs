@@ -17,8 +17,11 @@ pub struct BackupSource {
     /// The backup
     pub file: PathBuf,
     /// A copy of the cluster's root key (`keys.root`) from the time of the backup or later
-    #[arg(long, value_name = "FILE")]
-    root_key: PathBuf,
+    #[arg(long, value_name = "FILE", required_unless_present = "recovery_key")]
+    root_key: Option<PathBuf>,
+    /// The private half of the recovery key, in place of `--root-key`
+    #[arg(long, value_name = "FILE", conflicts_with = "root_key")]
+    recovery_key: Option<PathBuf>,
     /// Override a setting of the node, such as `keys.folder`; may be repeated
     #[arg(long, value_name = "SECTION.KEY=VALUE")]
     set: Vec<String>,
@@ -70,8 +73,10 @@ impl BackupSource {
     /// Returns the arguments of `basculed`, with `flag` if it has a value.
     fn words(&self, verb: &str, flag: &str, value: Option<&Path>) -> Vec<OsString> {
         let option = |flag: &str, value: &OsStr| [OsStr::new(flag), value].join(OsStr::new("="));
-        let mut words = vec!["backup".into(), verb.into(), option("--root-key", self.root_key.as_os_str())];
-        words.extend(value.map(|value| option(flag, value.as_os_str())));
+        let mut words = vec!["backup".into(), verb.into()];
+        let paths =
+            [("--root-key", self.root_key.as_deref()), ("--recovery-key", self.recovery_key.as_deref()), (flag, value)];
+        words.extend(paths.into_iter().filter_map(|(flag, path)| Some(option(flag, path?.as_os_str()))));
         words.extend(self.set.iter().map(|setting| option("--set", OsStr::new(setting))));
         words.extend([OsString::from("--"), self.file.clone().into_os_string()]);
         words

@@ -10,6 +10,7 @@ use crate::limits::{AUTHORITY_ALARM_SECONDS, EXPIRY_WARN_SECONDS};
 
 const RENEW: &str = "run `basculed renew --config FILE`: docs/troubleshooting.md#certificate-expired";
 const RENEW_ELSEWHERE: &str = "get new certificates from your external CA: docs/troubleshooting.md#certificate-expired";
+const RENEW_EITHER: &str = "replace the file if it is your own; otherwise run `basculed renew --config FILE`";
 
 /// Runs all certificate checks.
 pub fn all(trust: &TlsReadings, now: Millis, options: CheckOptions) -> [CheckResult; 5] {
@@ -17,7 +18,11 @@ pub fn all(trust: &TlsReadings, now: Millis, options: CheckOptions) -> [CheckRes
 }
 
 const fn renew(trust: &TlsReadings) -> &'static str {
-    if trust.external { RENEW_ELSEWHERE } else { RENEW }
+    match (trust.external, trust.has_provided_keys) {
+        (true, _) => RENEW_ELSEWHERE,
+        (false, true) => RENEW_EITHER,
+        (false, false) => RENEW,
+    }
 }
 
 fn listener(trust: &TlsReadings) -> CheckResult {

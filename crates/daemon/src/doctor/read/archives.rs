@@ -31,7 +31,7 @@ pub fn read(
             Err("basculed is running, and cannot be asked because `listen.admin` has port 0".to_owned())
         }
         _ => {
-            let answer = health::get(settings.listen.admin, "/archives");
+            let answer = health::get(settings.listen.admin, settings.admin_token_file.as_deref(), "/archives");
             parse(&answer.map_err(|error| format!("basculed is running, but cannot be asked: {error}"))?)
         }
     }

@@ -24,7 +24,7 @@ pub fn read(settings: &Settings, root_key: &Observation<RootKeyMatch>, env: &Env
 fn read_files(settings: &Settings, env: &Env) -> Result<Inspection, Error> {
     let (data, dir) = (&settings.node.data, &settings.audit.dir);
     let identity = data_dir::identity(data)?;
-    let root = RootKeys::load(&settings.root_key, data, Arc::clone(&env.entropy))?;
+    let root = RootKeys::load(&settings.root_key, data, settings.seal(), Arc::clone(&env.entropy))?;
     let cipher = NodeKeys::load(data, identity.cluster, &root)?.cipher(identity.cluster, Arc::clone(&env.entropy))?;
     let began = env.clock.boot();
     inspect(dir, identity.node, &cipher, &|| env.clock.boot().since(began) < READ_THROUGH_LIMIT_MS)

@@ -119,6 +119,7 @@ pub fn keys(settings: &Settings) -> Vec<KeyFile> {
     if !settings.tls.external {
         paths.extend(certificates::spare_keys(&settings.tls.folder).into_iter().map(|path| (path, false)));
     }
+    paths.extend(settings.tls.listeners().map(|(_, files)| (files.key.clone(), true)));
     let providers = crate::trust::key_providers::configured(settings).unwrap_or_default();
     paths.extend(providers.iter().filter_map(|provider| Some((provider.credentials_file()?.to_owned(), true))));
     paths.into_iter().map(|(path, needed)| key(path, needed)).collect()
@@ -145,6 +146,7 @@ pub fn root_key(settings: &Settings, state: &DataDirState, env: &Env) -> Observa
         DataDirState::Uninitialized => return Err("there is no data to decrypt yet".to_owned()),
         DataDirState::Invalid(_) => return Err("the data_folder check failed".to_owned()),
     }
+    super::seal::require_open(settings)?;
     let (path, data) = (&settings.root_key, &settings.node.data);
     match File::open(path) {
         Err(error) if error.kind() == ErrorKind::PermissionDenied => return Err(permission_denied(path)),
@@ -152,7 +154,7 @@ pub fn root_key(settings: &Settings, state: &DataDirState, env: &Env) -> Observa
     }
     let opened = || {
         let cluster = data_dir::identity(data)?.cluster;
-        let root = RootKeys::load(path, data, Arc::clone(&env.entropy))?;
+        let root = RootKeys::load(path, data, settings.seal(), Arc::clone(&env.entropy))?;
         NodeKeys::load(data, cluster, &root)?.check_root_keys(&root)?;
         Ok::<(), Error>(())
     };

@@ -29,10 +29,11 @@ pub fn read(settings: &Settings, env: &Env) -> PeerReadings {
     };
     let port = Some(ports::probe("listen.peer", address));
     let unmade = |_| "the node is not initialized".to_owned();
-    let identity = match data_dir::identity(&settings.node.data).map_err(unmade) {
-        Ok(identity) => identity,
-        Err(why) => return PeerReadings { port, certificate: Err(why.clone()), seeds: Err(why) },
-    };
+    let identity =
+        match super::seal::require_open(settings).and(data_dir::identity(&settings.node.data).map_err(unmade)) {
+            Ok(identity) => identity,
+            Err(why) => return PeerReadings { port, certificate: Err(why.clone()), seeds: Err(why) },
+        };
     let clock = Arc::clone(&env.clock);
     let tls = match PeerTls::load(identity.cluster, peer_setup::source(&settings.tls), clock) {
         Ok(tls) => Arc::new(tls),

@@ -62,7 +62,7 @@ pub fn read(
 /// Loads the keys that decrypt the logs and rows.
 pub fn load_cipher(settings: &Settings, identity: &NodeIdentity, env: &Env) -> Result<Arc<dyn StorageCipher>, Error> {
     let data = &settings.node.data;
-    let root = RootKeys::load(&settings.root_key, data, Arc::clone(&env.entropy))?;
+    let root = RootKeys::load(&settings.root_key, data, settings.seal(), Arc::clone(&env.entropy))?;
     let keys = NodeKeys::load(data, identity.cluster, &root)?;
     let index = IndexKey::new(&keys.index);
     Ok(Arc::new(KeyringCipher::new(keys.cipher(identity.cluster, Arc::clone(&env.entropy))?, index)))

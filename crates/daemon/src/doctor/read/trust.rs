@@ -23,8 +23,10 @@ use crate::doctor::readings::{CLIENTS, CertFile, OWN_AUTHORITY, Observation, Tls
 use crate::limits::{HANDSHAKE_LIMIT_MS, HANDSHAKE_LIMIT_NAMES};
 use crate::process::error::Error;
 use crate::process::system::{self, Env};
+use crate::services::admin_access::AdminAccess;
 use crate::services::bootstrap;
 use crate::trust::certificates::{self, AUTHORITY, AUTHORITY_KEY, NODE, OPERATOR, OPERATOR_KEY};
+use crate::trust::listener_certificates;
 
 const TARGETS: &str = "target CA";
 /// The owner's write permission bit.
@@ -47,7 +49,8 @@ pub fn read(settings: &Settings, env: &Env) -> TlsReadings {
         CertFile { purpose, path: path.to_owned(), bundle, facts: facts(path) }
     };
     let mut files = vec![chain("server's certificate", &tls.certificate), chain(CLIENTS, &tls.authorities)];
-    if !tls.external {
+    files.extend(tls.listeners().map(|(_, files)| chain("listener's certificate", &files.chain)));
+    if tls.keeps_operator_key() {
         files.push(chain("operator's certificate", &tls.folder.join(OPERATOR)));
     }
     if settings.listen.peer.is_some() {
@@ -61,7 +64,16 @@ pub fn read(settings: &Settings, env: &Env) -> TlsReadings {
     }
     let targets = bootstrap::outbound_tls(settings, &env.clock).map(drop).map_err(error_chain);
     let renewal = renewal(settings);
-    TlsReadings { external: tls.external, listener, files, lists_until_unix_s, renewal, targets, handshakes }
+    TlsReadings {
+        external: tls.external,
+        has_provided_keys: tls.provided_keys().next().is_some(),
+        listener,
+        files,
+        lists_until_unix_s,
+        renewal,
+        targets,
+        handshakes,
+    }
 }
 
 /// Checks whether the daemon's user, assumed to be the data folder's owner, can issue and write certificates.
@@ -119,7 +131,9 @@ fn listener(settings: &Settings, env: &Env) -> Observation<Result<ServerTls, Str
             _ => {}
         }
     }
-    Ok(ServerTls::load(bootstrap::source(tls), Arc::clone(&env.clock)).map_err(error_chain))
+    super::seal::require_open(settings)?;
+    let own = AdminAccess::load(settings).and_then(|_| listener_certificates::of_api(tls, &env.clock));
+    Ok(own.and_then(|_| Ok(ServerTls::load(bootstrap::source(tls), Arc::clone(&env.clock))?)).map_err(error_chain))
 }
 
 fn handshakes(settings: &Settings, server: &ServerTls, env: &Env) -> Observation<Vec<(String, Result<(), String>)>> {
@@ -129,12 +143,18 @@ fn handshakes(settings: &Settings, server: &ServerTls, env: &Env) -> Observation
             "the certificates are managed externally, so there is no client certificate to test with".to_owned()
         );
     }
+    if tls.external_server {
+        return Err("the server certificate is from another CA; test it with `bascule whoami`".to_owned());
+    }
     if !tls.folder.join(OPERATOR).exists() {
-        return Err("there is no operator certificate to test with, which is normal on a joined node".to_owned());
+        return Err(
+            "there is no operator certificate to test with, which is normal on a joined or sealed node".to_owned()
+        );
     }
     let source = TlsSource::Files {
         chain: tls.folder.join(OPERATOR),
         key: tls.folder.join(OPERATOR_KEY),
+        seal: tls.seal.clone(),
         authorities: tls.authorities.clone(),
         crls: Vec::new(),
         own_crl: None,

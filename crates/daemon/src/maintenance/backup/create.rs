@@ -13,6 +13,7 @@ use bascule_api::admin::v1::{Backup, CreateBackupResponse};
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_ingress::ports::backups::{Backups, EmergencyBackup, RunningBackup};
+use bascule_keyring::recovery::RecoveryPublicKey;
 use bascule_keyring::root_keys::RootKeys;
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_model::time::Millis;
@@ -40,6 +41,7 @@ const SLOT_WAIT: Duration = Duration::from_secs(3);
 pub struct BackupService {
     identity: NodeIdentity,
     root: Arc<RootKeys>,
+    recovery_key: Option<RecoveryPublicKey>,
     cipher: Arc<dyn StorageCipher>,
     groups: Arc<Groups>,
     replicas: LocalReplicas,
@@ -53,6 +55,7 @@ pub struct BackupService {
 impl BackupService {
     /// Creates the service.
     pub fn new(
+        recovery_key: Option<RecoveryPublicKey>,
         bootstrap: &Bootstrap,
         services: &BaseServices,
         env: &Env,
@@ -63,6 +66,7 @@ impl BackupService {
         Self {
             identity: bootstrap.identity.clone(),
             root: Arc::clone(&bootstrap.keys.root),
+            recovery_key,
             cipher: Arc::clone(&bootstrap.cipher),
             groups: Arc::clone(&services.groups),
             replicas: LocalReplicas::of(services, Arc::clone(&spawn)),
@@ -90,12 +94,9 @@ impl BackupService {
             true => Some(AuditExport::start(&self.audit_copies).await),
             false => None,
         };
-        // The root key is read after the snapshot, so it is at least as new as those that wrap the data keys in it.
-        let root = self.root.newest();
         let NodeIdentity { cluster, groups, scope, .. } = &self.identity;
         let backup = Backup {
             creation_time: Some(bascule_api::time::timestamp(began)),
-            root_key_id: root.id(),
             build: env!("CARGO_PKG_VERSION").to_owned(),
             feature_level: level,
             shard_groups: *groups,
@@ -105,7 +106,9 @@ impl BackupService {
             incomplete_groups: local.incomplete.clone(),
             ..Backup::default()
         };
-        let (writer, header) = BackupWriter::start(backup, *cluster, &*root, &*self.env.entropy).map_err(internal)?;
+        // The root key is read after the snapshot, so it is at least as new as those that wrap the data keys in it.
+        let started = BackupWriter::start(backup, *cluster, &self.root, self.recovery_key.as_ref(), &*self.env.entropy);
+        let (writer, header) = started.map_err(internal)?;
         let (service, header, writer) = (self.clone(), Some(header), Some(writer));
         let stored_view = local.view.take();
         let backup = Box::new(BackupStream { service, began, snapshot, local, audit, header, writer, _slot: slot });

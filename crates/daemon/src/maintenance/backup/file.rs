@@ -6,6 +6,7 @@
 //! Other records hold audit logs (see `audit_part`).
 
 use std::io::{self, ErrorKind, Read};
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -14,6 +15,8 @@ use bascule_api::backup::{BackupHeader, HeaderError};
 use bascule_keyring::backup::{BackupCipher, key_context, parse_id};
 use bascule_keyring::error::Error as KeyError;
 use bascule_keyring::provider::{KeyProvider, WrappedKey};
+use bascule_keyring::recovery::{RecoveryKey, RecoveryPublicKey};
+use bascule_keyring::root_keys::RootKeys;
 use bascule_keyring::secret::{KeyId, Secret};
 use bascule_model::ambient::Entropy;
 use bascule_model::id::ClusterId;
@@ -43,6 +46,12 @@ pub enum FileError {
         "wrong root key: it needs root key `{wanted}`, but `{present}` was given. Use a copy of `keys.root` that is not older than the backup"
     )]
     WrongKey { wanted: String, present: String },
+    /// Another recovery key is needed.
+    #[error("wrong recovery key: it needs recovery key `{wanted}`, but `{present}` was given")]
+    WrongRecoveryKey { wanted: String, present: String },
+    /// No recovery key opens the file.
+    #[error("the node that created it had no `keys.recovery_public_key`. Use `--root-key`")]
+    NoRecoveryKey,
     /// A newer build wrote the file.
     #[error("it holds data that this build does not support. Use build `{0}` or later")]
     Newer(String),
@@ -76,13 +85,25 @@ impl BackupWriter {
     pub fn start(
         backup: Backup,
         cluster: ClusterId,
-        root: &dyn KeyProvider,
+        root: &RootKeys,
+        recovery: Option<&RecoveryPublicKey>,
         entropy: &dyn Entropy,
     ) -> Result<(Self, Vec<u8>), KeyError> {
         let (id, key) = (KeyId::generate(entropy)?, Secret::generate(entropy)?);
-        let backup = Backup { backup_id: id.to_string(), cluster_id: cluster.to_string(), ..backup };
-        let wrapped_key = root.wrap(&key_context(cluster, id), &key)?.as_bytes().to_vec();
-        let header = BackupHeader { backup: backup.clone(), wrapped_key }.encode().ok_or(KeyError::CipherRefused)?;
+        let (newest, context) = (root.newest(), key_context(cluster, id));
+        let (root_key_id, recovery_key_id) = (newest.id(), recovery.map(RecoveryPublicKey::id));
+        let backup = Backup {
+            backup_id: id.to_string(),
+            cluster_id: cluster.to_string(),
+            root_key_id,
+            recovery_key_id,
+            ..backup
+        };
+        let wrapped_key = newest.wrap(&context, &key)?.as_bytes().to_vec();
+        let root_keys =
+            recovery.map_or(Ok(Vec::new()), |it| it.encrypt(&context.encode(), &root.to_bytes(), entropy))?;
+        let header =
+            BackupHeader { backup: backup.clone(), wrapped_key, root_keys }.encode().ok_or(KeyError::CipherRefused)?;
         Ok((
             Self {
                 backup,
@@ -117,6 +138,24 @@ impl BackupWriter {
     }
 }
 
+/// Decrypts the root keys in a file's header.
+pub fn recover_root_keys(
+    from: &mut dyn Read,
+    key: &RecoveryKey,
+    entropy: &Arc<dyn Entropy>,
+) -> Result<RootKeys, FileError> {
+    let (BackupHeader { backup, wrapped_key, root_keys }, _) = BackupHeader::read(from)?;
+    let (wanted, present) = (backup.recovery_key_id.ok_or(FileError::NoRecoveryKey)?, key.public().id());
+    if wanted != present {
+        return Err(FileError::WrongRecoveryKey { wanted, present });
+    }
+    let ids = ClusterId::parse(&backup.cluster_id).zip(parse_id(&backup.backup_id));
+    let keys = ids.and_then(|(cluster, id)| key.decrypt(&key_context(cluster, id).encode(), &root_keys));
+    // Whoever has the public key can make a file, but must not be able to give it the id of the cluster's root key.
+    let keys = keys.filter(|_| RootKeys::wrapping_id(&wrapped_key) == Some(backup.root_key_id));
+    Ok(keys.and_then(|bytes| RootKeys::from_bytes(&bytes, entropy)).ok_or(HeaderError::Damaged)?)
+}
+
 /// Reads a backup file one record at a time, and returns only authenticated rows.
 pub struct BackupReader<R> {
     /// The backup's description.
@@ -136,7 +175,7 @@ pub struct BackupReader<R> {
 impl<R: Read> BackupReader<R> {
     /// Reads the header, and authenticates it by decrypting the first record.
     pub fn open(mut from: R, root: &dyn KeyProvider) -> Result<Self, FileError> {
-        let (BackupHeader { backup, wrapped_key }, header) = BackupHeader::read(&mut from)?;
+        let (BackupHeader { backup, wrapped_key, .. }, header) = BackupHeader::read(&mut from)?;
         let parsed = (ClusterId::parse(&backup.cluster_id), parse_id(&backup.backup_id), WrappedKey::new(wrapped_key));
         let (Some(cluster), Some(id), Some(wrapped)) = parsed else { return Err(HeaderError::Damaged.into()) };
         let cipher = root.unwrap(&key_context(cluster, id), &wrapped).and_then(|key| BackupCipher::new(key, &header));

@@ -10,7 +10,9 @@ use opentelemetry::metrics::Meter;
 
 use bascule_keyring::mac::IndexKey;
 use bascule_keyring::node_keys::NodeKeys;
+use bascule_keyring::recovery::RecoveryKey;
 use bascule_keyring::root_keys::RootKeys;
+use bascule_keyring::seal::Seal;
 use bascule_storage::encryption::{KeyringCipher, StorageCipher};
 
 use crate::config::Settings;
@@ -19,20 +21,31 @@ use crate::disk::databases::{Databases, LossPolicy};
 use crate::disk::node_audit::NodeAudit;
 use crate::limits::RELEASE_LIMIT_MS;
 use crate::maintenance::backup::BackupSource;
-use crate::maintenance::backup::file::{BackupReader, FileError};
+use crate::maintenance::backup::file::{BackupReader, FileError, recover_root_keys};
 use crate::process::error::Error;
 use crate::process::fault_injection::InjectedFault;
 use crate::process::runtimes::Runtimes;
 use crate::process::system::{self, Env, System};
 use crate::telemetry::metrics::MetricsRegistry;
+use crate::trust::recovery_key;
 
 impl BackupSource {
-    /// Loads the root key, which must be outside the existing folder `data`, and opens the backup with it.
+    /// Opens the backup, and also returns its root keys. A file with them must be outside the existing folder `data`.
     pub(super) fn open(&self, data: &Path) -> Result<(BackupReader<File>, RootKeys), Error> {
-        let root = RootKeys::load(&self.root_key, data, Arc::new(System));
-        let root = root.map_err(|error| self.error(format!("`--root-key`: {}", Error::Keys(error).chain())))?;
-        let reader = File::open(&self.file).map_err(FileError::Io).and_then(|file| BackupReader::open(file, &root));
-        Ok((reader.map_err(|error| self.error(error))?, root))
+        let (open, entropy) = (|| File::open(&self.file).map_err(FileError::Io), Arc::new(System) as _);
+        let root = if let Some(key) = self.recovery_key()? {
+            open()
+                .and_then(|mut file| recover_root_keys(&mut file, &key, &entropy))
+                .map_err(|error| self.error(error))?
+        } else {
+            let root = RootKeys::load(&self.root_key.clone().unwrap_or_default(), data, &Seal::default(), entropy);
+            root.map_err(|error| self.error(format!("`--root-key`: {}", Error::Keys(error).chain())))?
+        };
+        Ok((open().and_then(|file| BackupReader::open(file, &root)).map_err(|error| self.error(error))?, root))
+    }
+
+    pub(super) fn recovery_key(&self) -> Result<Option<RecoveryKey>, Error> {
+        self.recovery_key.as_deref().map(recovery_key::read).transpose()
     }
 
     pub(super) fn error(&self, why: impl Display) -> Error {

@@ -36,10 +36,12 @@ use crate::maintenance::backup::offline::with_node;
 use crate::maintenance::init;
 use crate::process::error::Error;
 use crate::process::system::System;
+use crate::trust::seal;
 
 /// Creates the data folder, keys and certificates, like `init`. A failure removes the files again.
 pub fn restore(source: &BackupSource, settings: &Settings) -> Result<BackupReport, Error> {
-    let folder = init::create_data_folder(settings)?;
+    let settings = &init::prepare(settings, source.recovery_key()?)?;
+    let folder = DataDir::create(&settings.node.data)?;
     create_node(source, settings, &folder).inspect_err(|_| remove_created(settings))
 }
 
@@ -47,9 +49,11 @@ fn create_node(source: &BackupSource, settings: &Settings, folder: &DataDir) -> 
     let (mut reader, root) = source.open(folder.path())?;
     let identity = write_node(source, (&mut reader, &root), settings, folder)?;
     data_dir::create_dir(settings.root_key.parent().unwrap_or(folder.path()))?;
-    root.store(&settings.root_key)?;
+    root.store(&settings.root_key, settings.seal())?;
+    // The keys that were copied to `keys.folder` have the seal of one of the original's nodes.
+    seal::files::rewrite(settings, &seal::files::scan(settings)?, settings.seal())?;
     let mut report = reader.report();
-    if !settings.tls.external {
+    if settings.tls.keeps_operator_key() {
         report.context_file = init::context(settings)?.display().to_string();
     }
     // The identity comes last, so that an incomplete node cannot start.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use bascule_api::admin::v1::{Backup, BackupReport};
+use bascule_keyring::root_keys::RootKeys;
 use bascule_keyring::secret::KeyId;
 use bascule_model::uid::GroupId;
 use bascule_routing::archiving;
@@ -32,6 +33,7 @@ use crate::process::fault_injection::InjectedFault;
 use crate::process::system::System;
 use crate::services::base::BaseServices;
 use crate::services::bootstrap::{self, Bootstrap};
+use crate::trust::seal;
 
 const DATA: &str = "data";
 
@@ -52,12 +54,13 @@ pub fn verify(source: &BackupSource, parent: &Path) -> Result<(BackupReport, Opt
     data_dir::create_dir(&scratch.0)?;
     let folder = DataDir::create(&scratch.0.join(DATA))?;
     let (mut reader, root) = source.open(folder.path())?;
-    let settings = scratch_settings(source, &reader.backup, &scratch.0)?;
+    let settings = seal::open(scratch_settings(source, &reader.backup, &scratch.0)?, source.recovery_key()?)?;
     let identity = write_node(source, (&mut reader, &root), &settings, &folder)?;
     folder.set_identity(&identity)?;
     with_node(&settings, (&folder, &identity), &root, async |node| {
         let OfflineNode { databases, env, meter, runtimes } = node;
-        let bootstrap = bootstrap::load(&settings, &folder, env, InjectedFault::Nothing, runtimes.tasks())?;
+        let root = RootKeys::from_bytes(&root.to_bytes(), &env.entropy);
+        let bootstrap = bootstrap::load(&settings, &folder, root, env, InjectedFault::Nothing, runtimes.tasks())?;
         let (storage, unobserved) = ((&bootstrap, databases), (ViewStore::start(runtimes.tasks()), Arc::default()));
         let services = BaseServices::start(&settings, &folder, storage, unobserved, env, meter, runtimes).await?;
         bootstrap.payload_crypto.connect(Arc::clone(&services.view_store), Arc::clone(&bootstrap.key_providers.stores));
@@ -70,12 +73,11 @@ pub fn verify(source: &BackupSource, parent: &Path) -> Result<(BackupReport, Opt
 
 fn scratch_settings(source: &BackupSource, backup: &Backup, scratch: &Path) -> Result<Settings, Error> {
     let inside = |name: &str| scratch.join(name).display().to_string();
-    let root_key = source.root_key.canonicalize().map_err(file("found", &source.root_key))?;
     let paths = [
         ("node.data", inside(DATA)),
         ("audit.dir", inside("audit")),
         ("tls.folder", inside("pki")),
-        ("keys.root", root_key.display().to_string()),
+        ("keys.root", inside("unused.key")),
     ];
     Ok(config::read(&ConfigSources {
         defaults: vec![("keys.folder", inside("managed"))],

@@ -66,7 +66,7 @@ impl Fixture {
         let env = Env { clock: Arc::new(System), entropy: Arc::new(System) };
         let tasks =
             Arc::new(TaskSpawner::on(self.runtime.handle(), &TaskMonitor::default(), LeaderTaskLifetime::Terms));
-        load(&settings, &folder, &env, InjectedFault::Nothing, tasks).map(drop)
+        load(&settings, &folder, None, &env, InjectedFault::Nothing, tasks).map(drop)
     }
 
     fn check(&self, flags: &[&str], said: &str) {

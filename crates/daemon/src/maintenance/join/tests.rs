@@ -197,6 +197,7 @@ impl TestMember {
         let source = TlsSource::Files {
             chain: folder.join(NODE),
             key: folder.join(NODE_KEY),
+            seal: Default::default(),
             authorities: folder.join(AUTHORITY),
             crls: Vec::new(),
             own_crl: Some(certificates::own_crl(&folder)),

@@ -31,7 +31,7 @@ pub fn rewrite(
     report: &RecoveryReport,
     env: &Env,
 ) -> Result<(), Error> {
-    let root = RootKeys::load(&settings.root_key, folder.path(), Arc::clone(&env.entropy))?;
+    let root = RootKeys::load(&settings.root_key, folder.path(), settings.seal(), Arc::clone(&env.entropy))?;
     let request_id = new_id(env)?;
     with_node(settings, (folder, identity), &root, async |node| {
         record(node, identity, report, request_id, true).await?;
@@ -74,7 +74,7 @@ async fn take_over(settings: &Settings, identity: &NodeIdentity, node: &OfflineN
 /// From now on, peers need a certificate from a new CA, and clients keep theirs. Removing the known members is not
 /// enough: the lost nodes may have admitted others, or may still do so.
 fn replace_peer_authority(settings: &Settings, identity: &NodeIdentity, env: &Env) -> Result<(), Error> {
-    let issuer = || CertIssuer::open(&settings.tls.folder, &*env.clock, &*env.entropy);
+    let issuer = || CertIssuer::open(&settings.tls, &*env.clock, &*env.entropy);
     let successor = issuer()?.generate_successor(identity.cluster)?;
     issuer()?.add_successor(successor.as_bytes())?;
     issuer()?.reissue(&settings.tls, identity.cluster, identity.node)?;

@@ -27,9 +27,7 @@ impl Error {
             Self::InconsistentDataDir { .. } => {
                 "Restore the data folder, or replace the node: docs/troubleshooting.md#data-folder-lost"
             }
-            Self::IdentityMismatch { .. } => {
-                "Correct the configuration, or point `node.data` to the matching data folder"
-            }
+            Self::IdentityMismatch { .. } => "Correct the configuration, or point `node.data` to the matching folder",
             Self::AuditFolder { .. } => "See docs/troubleshooting.md#audit-log-unusable",
             Self::InUse { .. } => "Stop the other process first, or use another data folder",
             Self::NotLoopback { .. } => {
@@ -50,6 +48,8 @@ impl Error {
                  other and have not expired. `basculed doctor` finds the problem, and `basculed renew` \
                  reissues the node's certificates"
             }
+            Self::Seal { .. } => "See docs/seal.md",
+            Self::SuppliedSecret { .. } | Self::ListenerCertificate { .. } => "Correct the file or its path",
             Self::KeyProviders { .. } => "Correct the file; docs/key-providers.md describes it",
             Self::NothingToLend { .. } => "Correct the variables, or remove the setting; see docs/aws-targets.md",
             Self::SecretExposed { .. } => "Replace the secret if another user may have read it",

@@ -10,6 +10,7 @@ use bascule_keyring::key_store::SecretBytes;
 use bascule_keyring::live_keys::LiveKeys;
 use bascule_keyring::node_keys::{self, NodeKeys};
 use bascule_keyring::root_keys::RootKeys;
+use bascule_keyring::seal::Seal;
 use bascule_keyring::secret::Secret;
 use bascule_model::id::ClusterId;
 use bascule_model::time::Millis;
@@ -20,7 +21,7 @@ use bascule_pki::server::ServerTls;
 use bascule_pki::{inventory, pem};
 
 use crate::config::Settings;
-use crate::config::settings::TlsConfig;
+use crate::config::tls::TlsConfig;
 use crate::disk::file_copies;
 use crate::process::error::{Error, file};
 use crate::process::system::Env;
@@ -29,6 +30,7 @@ use crate::services::bootstrap::Bootstrap;
 use crate::trust::certificates::{self, AUTHORITY, CertIssuer};
 use crate::trust::peer_setup;
 use crate::trust::renewal::RenewalService;
+use crate::trust::seal::files::NEW_ROOT_KEY;
 
 /// The files that a rotation changes, and the services that use them.
 pub struct RotatedFiles {
@@ -41,7 +43,8 @@ pub struct RotatedFiles {
     data: PathBuf,
     root_key: PathBuf,
     key_folder: PathBuf,
-    keys: LiveKeys,
+    seal: Seal,
+    pub(super) keys: LiveKeys,
     api_tls: Arc<ServerTls>,
     renewal: Arc<RenewalService>,
 }
@@ -62,6 +65,7 @@ impl RotatedFiles {
             data: settings.node.data.clone(),
             root_key: settings.root_key.clone(),
             key_folder: settings.key_folder.clone(),
+            seal: settings.seal().clone(),
             keys: bootstrap.keys.clone(),
             api_tls: Arc::clone(&bootstrap.tls),
             renewal: Arc::clone(&bootstrap.renewal),
@@ -104,14 +108,17 @@ impl RotatedFiles {
     }
 
     /// Adds a root key to `keys.root`, and then its at-rest key to the data folder. If `keys.root` cannot be written,
-    /// leaves the key in a file for the operator.
+    /// leaves the key in a file for the operator, unless the node is sealed.
     pub(super) fn add_root_key(&self, text: &[u8], wrapped: &[u8]) -> Result<(), String> {
         let line = RootKeys::parse(text, Arc::clone(&self.env.entropy)).ok_or("the new root key is damaged")?;
-        let (new, copy) = (line.active(), self.key_folder.join(format!("new-root-key-{}", line.id())));
+        let (new, copy) = (line.active(), self.key_folder.join(format!("{NEW_ROOT_KEY}{}", line.id())));
         let root = self.load_root().map_err(|error| error.chain())?;
-        if let Err(error) = root.append(Arc::clone(&new), &self.root_key) {
+        if let Err(error) = root.append(Arc::clone(&new), &self.root_key, &self.seal) {
+            if !self.seal.is_plain() {
+                return Err(format!("{}; make the folder of `keys.root` writable", Error::Keys(error).chain()));
+            }
             if !copy.exists() {
-                line.store(&copy).map_err(|error| Error::Keys(error).chain())?;
+                line.store(&copy, &self.seal).map_err(|error| Error::Keys(error).chain())?;
             }
             return Err(format!(
                 "{}; make the folder of `keys.root` writable, or append `{}` to the root key file yourself",
@@ -200,10 +207,10 @@ impl RotatedFiles {
     }
 
     fn issuer(&self, tls: &TlsConfig) -> Result<CertIssuer<'_>, Error> {
-        CertIssuer::open(&tls.folder, &*self.env.clock, &*self.env.entropy)
+        CertIssuer::open(tls, &*self.env.clock, &*self.env.entropy)
     }
 
     fn load_root(&self) -> Result<RootKeys, Error> {
-        Ok(RootKeys::load(&self.root_key, &self.data, Arc::clone(&self.env.entropy))?)
+        Ok(RootKeys::load(&self.root_key, &self.data, &self.seal, Arc::clone(&self.env.entropy))?)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use bascule_keyring::seal::Seal;
 use bascule_model::ambient::{Clock, Entropy};
 use bascule_model::id::ClusterId;
 use bascule_model::limits::PRINCIPAL_NAME_LIMIT_CHARS;
@@ -17,7 +18,9 @@ use crate::config::forms::endpoint;
 use crate::disk::data_dir;
 use crate::limits::LEAF_VALID_SECONDS;
 use crate::process::error::Error;
-use crate::trust::certificates::{AUTHORITY, CONTEXT, CertIssuer, context_of, serial, validity};
+use crate::trust::certificates::{
+    AUTHORITY, CONTEXT, CertIssuer, context_of, operator, serial, server_authorities, validity,
+};
 
 const CERTIFICATE: &str = "client.pem";
 const KEY: &str = "client.key";
@@ -31,6 +34,8 @@ pub enum ClientSubject {
     Name(String),
     /// A DNS name, without a URI.
     Dns(String),
+    /// The first administrator.
+    Operator,
 }
 
 /// A request for a client certificate.
@@ -71,11 +76,15 @@ pub fn issue(
             (Leaf::Client(id), identity)
         }
         ClientSubject::Dns(name) => (Leaf::Named(name.clone()), format!("dns:{name}")),
+        ClientSubject::Operator => {
+            let id = operator(&settings.tls, cluster)?;
+            (Leaf::Client(id.clone()), id.as_str().to_owned())
+        }
     };
     if !(1..=LEAF_VALID_SECONDS).contains(&request.valid_seconds) {
         return Err(refused(format!("`--valid` must be between 1s and {}d", LEAF_VALID_SECONDS / 86_400)));
     }
-    let issuer = CertIssuer::open(&settings.tls.folder, clock, entropy)?;
+    let issuer = CertIssuer::open(&settings.tls, clock, entropy)?;
     let span = validity(clock, request.valid_seconds);
     let authority = inventory::parse_pem(issuer.authority.certificate_pem())?;
     if authority.iter().any(|facts| facts.not_after_unix_s < span.not_after_unix_s) {
@@ -92,31 +101,39 @@ pub fn issue(
         named @ bascule_pki::Error::BadIdentity { .. } => refused(named.to_string()),
         other => Error::Pki(other),
     })?;
+    let (authorities, note) = server_authorities(&settings.tls)?;
     data_dir::create_dir(&request.out)?;
-    write_private(&at(KEY), &key)?;
+    write_private(&at(KEY), &key, &Seal::default())?;
     data_dir::write_new(&at(CERTIFICATE), 0o644, certificate_pem.as_bytes())?;
-    data_dir::write_new(&at(AUTHORITY), 0o644, issuer.all.bundle().as_bytes())?;
+    data_dir::write_new(&at(AUTHORITY), 0o644, authorities.as_bytes())?;
     let host = settings.tls.names.first().map_or("localhost", String::as_str);
     let endpoint = request.endpoint.clone().unwrap_or_else(|| endpoint(host, settings.listen.grpc.port()));
     let context = context_of(&endpoint, AUTHORITY, CERTIFICATE, KEY);
     data_dir::write_new(&at(CONTEXT), 0o600, context.as_bytes())?;
-    Ok(next_steps(&identity, &certificate_pem, span.not_after_unix_s, request))
+    Ok(next_steps(&identity, &certificate_pem, span.not_after_unix_s, request) + note)
 }
 
 fn next_steps(identity: &str, certificate_pem: &str, until_unix_s: i64, request: &IssueRequest) -> String {
     let until = Millis(until_unix_s.unsigned_abs().saturating_mul(1_000));
     let facts = inventory::parse_pem(certificate_pem).unwrap_or_default();
     let serial = facts.first().map(|facts| hex(&facts.serial)).unwrap_or_default();
-    let (ClientSubject::Name(name) | ClientSubject::Dns(name)) = &request.subject;
-    let user: String =
-        name.replace('/', "-").trim_start_matches('-').chars().take(PRINCIPAL_NAME_LIMIT_CHARS).collect();
+    let create_user = match &request.subject {
+        ClientSubject::Operator => String::new(),
+        ClientSubject::Name(name) | ClientSubject::Dns(name) => {
+            let user: String =
+                name.replace('/', "-").trim_start_matches('-').chars().take(PRINCIPAL_NAME_LIMIT_CHARS).collect();
+            format!(
+                "As an administrator, create its user. Add `--attach POLICY` to give it permissions:\n  \
+                 bascule user create {user} --identity {identity}\n"
+            )
+        }
+    };
     let context = request.out.join(CONTEXT);
     let context = std::path::absolute(&context).unwrap_or(context);
     let node: Vec<String> = request.node_arguments.iter().map(|argument| shell_word(argument)).collect();
     format!(
         "Issued a certificate for {identity}, valid until {until}, in {out}\n\
-         As an administrator, create its user. Add `--attach POLICY` to give it permissions:\n  \
-         bascule user create {user} --identity {identity}\n\
+         {create_user}\
          To use the certificate:\n  \
          export BASCULE_CONTEXT={context}\n\
          If it is for another machine, move the folder there and leave no copy of {KEY} here.\n\

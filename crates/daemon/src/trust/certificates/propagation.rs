@@ -1,6 +1,7 @@
 //! Lets `basculed revoke` ask the running node whether a revocation has reached the other nodes.
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::time::Duration;
 use std::{io, thread};
 
@@ -24,7 +25,7 @@ enum PropagationReply {
 
 /// Polls the node at `address` until the revocation has reached the other nodes or the wait times out. Returns the
 /// message to print.
-pub fn wait_for_propagation(address: SocketAddr, serial: &[u8]) -> String {
+pub fn wait_for_propagation(address: SocketAddr, token_file: Option<&Path>, serial: &[u8]) -> String {
     let serial = hex(serial);
     if address.port() == 0 {
         return format!(
@@ -34,7 +35,7 @@ pub fn wait_for_propagation(address: SocketAddr, serial: &[u8]) -> String {
     }
     let mut why = String::new();
     for _ in 0..REVOCATION_WAIT_LIMIT_MS / REVOCATION_POLL_MS {
-        match read(health::get(address, &format!("/revoked/{serial}"))) {
+        match read(health::get(address, token_file, &format!("/revoked/{serial}"))) {
             PropagationReply::Everywhere => {
                 return "Every node will reject the certificate within five seconds.".to_owned();
             }
@@ -96,8 +97,10 @@ mod tests {
         let socket = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = socket.local_addr().unwrap();
         drop(socket);
-        let said = wait_for_propagation(address, &[0x4a, 1]);
+        let said = wait_for_propagation(address, None, &[0x4a, 1]);
         assert!(said.contains("When this node starts") && said.ends_with("bascule certificate revoke 4a01"), "{said}");
-        assert!(wait_for_propagation("127.0.0.1:0".parse().unwrap(), &[0x4a, 1]).contains("bascule certificate list"));
+        assert!(
+            wait_for_propagation("127.0.0.1:0".parse().unwrap(), None, &[0x4a, 1]).contains("bascule certificate list")
+        );
     }
 }

@@ -16,7 +16,7 @@ use bascule_pki::inventory::{self, CertInfo, Issuance};
 use bascule_pki::secret::{self, PrivateKey};
 use bascule_pki::spiffe::SpiffeId;
 
-use crate::config::settings::TlsConfig;
+use crate::config::tls::TlsConfig;
 use crate::limits::RENEW_LIFE_PART;
 use crate::process::error::Error;
 use crate::trust::certificates::revoke::{self, SignMode};
@@ -153,7 +153,7 @@ impl CertRenewer<'_> {
         if now_unix_s(self.clock) < revoke::due(list.until_unix_s) {
             return;
         }
-        let signed = CertIssuer::open(&self.tls.folder, self.clock, self.entropy)
+        let signed = CertIssuer::open(self.tls, self.clock, self.entropy)
             .and_then(|issuer| issuer.update_crl([], SignMode::IfDue));
         match signed {
             Ok(_) => report.renewed.push(CertPurpose::List),
@@ -171,11 +171,11 @@ impl CertRenewer<'_> {
     /// Returns the certificate and key files to renew. Skips the operator certificate if its key has been moved away.
     fn renewable(&self) -> Vec<(CertPurpose, &'static str, &'static str)> {
         let mut own = vec![(CertPurpose::Node, NODE, NODE_KEY)];
-        if !self.tls.external {
+        if !self.tls.external_server {
             own.push((CertPurpose::Server, SERVER, SERVER_KEY));
-            if self.tls.folder.join(OPERATOR_KEY).exists() {
-                own.push((CertPurpose::Operator, OPERATOR, OPERATOR_KEY));
-            }
+        }
+        if self.tls.keeps_operator_key() && self.tls.folder.join(OPERATOR_KEY).exists() {
+            own.push((CertPurpose::Operator, OPERATOR, OPERATOR_KEY));
         }
         own
     }
@@ -192,7 +192,8 @@ impl CertRenewer<'_> {
     /// two files.
     fn is_half_renewed(&self, certificate: &str, key: &str) -> bool {
         let at = |name: &str| self.tls.folder.join(name);
-        let (Ok(text), Ok(key)) = (bascule_pki::pem::read(at(certificate)), PrivateKey::read(&at(key))) else {
+        let (Ok(text), Ok(key)) = (bascule_pki::pem::read(at(certificate)), PrivateKey::read(&at(key), &self.tls.seal))
+        else {
             return false;
         };
         secret::matches_certificate(&key, &text).is_ok_and(|belongs| !belongs)
@@ -204,7 +205,7 @@ impl CertRenewer<'_> {
         if is_revoked {
             return Err("the certificate is revoked; run `basculed renew` if you need a replacement".to_owned());
         }
-        let renewed = CertIssuer::open(&self.tls.folder, self.clock, self.entropy).and_then(|issuer| match purpose {
+        let renewed = CertIssuer::open(self.tls, self.clock, self.entropy).and_then(|issuer| match purpose {
             CertPurpose::Authority | CertPurpose::List => Ok(()),
             CertPurpose::Node => issuer.node(self.cluster, self.node, WriteMode::Replace),
             CertPurpose::Server => issuer.server(&self.tls.names, WriteMode::Replace),

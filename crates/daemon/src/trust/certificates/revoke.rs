@@ -58,7 +58,7 @@ pub fn revoke(
         }
         CertSelector::Certificate(path) => read_certificate(path, &own)?,
     };
-    let issuer = CertIssuer::open(&settings.tls.folder, clock, entropy)?;
+    let issuer = CertIssuer::open(&settings.tls, clock, entropy)?;
     let listed = issuer.update_crl([serial.clone()], SignMode::Always)?;
     Ok(RevokeOutcome { again: listed.is_some_and(|listed| listed.added == 0), serial })
 }

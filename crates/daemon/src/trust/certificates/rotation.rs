@@ -13,7 +13,7 @@ use bascule_pki::secret::PrivateKey;
 use bascule_pki::spiffe::SpiffeId;
 use bascule_pki::{TlsSource, inventory, node, pem};
 
-use crate::config::settings::TlsConfig;
+use crate::config::tls::TlsConfig;
 use crate::disk::data_dir;
 use crate::limits::{AUTHORITY_VALID_SECONDS, BACKDATE_SECONDS};
 use crate::process::error::{Error, file};
@@ -51,12 +51,12 @@ impl CertIssuer<'_> {
         self.all.add(&Authority::from_pem(certificate, key, now_unix_s(self.clock))?);
         self.write_keys()?;
         self.renew_list()?;
-        self.write(AUTHORITY, &self.all.bundle(), 0o644)?;
+        self.write(AUTHORITY, self.all.bundle(), 0o644)?;
         let peers = read_optional(&self.folder.join(PEER_AUTHORITY))?;
         if peers.is_empty() || peers.contains(certificate) {
             return Ok(());
         }
-        self.write(PEER_AUTHORITY, &[certificate, peers.as_str()].concat(), 0o644)
+        self.write(PEER_AUTHORITY, [certificate, peers.as_str()].concat(), 0o644)
     }
 
     /// Activates the newest CA and replaces the node's certificates. Every member must trust that CA first.
@@ -69,11 +69,10 @@ impl CertIssuer<'_> {
         self.write_keys()?;
         self.renew_list()?;
         self.node(cluster, node, WriteMode::Replace)?;
-        if tls.external {
-            return Ok(());
+        if !tls.external_server {
+            self.server(&tls.names, WriteMode::Replace)?;
         }
-        self.server(&tls.names, WriteMode::Replace)?;
-        self.reissue_operator(cluster)
+        if tls.keeps_operator_key() { self.reissue_operator(cluster) } else { Ok(()) }
     }
 
     /// Replaces an operator certificate from an earlier CA, unless it is revoked or its key was moved away.
@@ -106,11 +105,11 @@ impl CertIssuer<'_> {
     /// Fails with [`Error::File`], [`Error::Pki`] or [`Error::Entropy`].
     pub fn retire_earlier(mut self, tls: &TlsConfig) -> Result<(), Error> {
         self.all.retire_earlier();
-        if !tls.external {
+        if !tls.external_server {
             self.server(&tls.names, WriteMode::Replace)?;
         }
         // Certificates go first, because one without its key would be kept as an operator's addition.
-        self.write(AUTHORITY, &self.all.bundle(), 0o644)?;
+        self.write(AUTHORITY, self.all.bundle(), 0o644)?;
         self.write_keys()?;
         self.renew_list().map(drop)
     }
@@ -144,13 +143,14 @@ impl CertIssuer<'_> {
     }
 
     fn write_keys(&self) -> Result<(), Error> {
-        self.write(AUTHORITY_KEY, self.all.keys()?.expose_pem(), 0o600)
+        let stored = self.seal.encode(self.all.keys()?.expose_pem().as_bytes());
+        self.write(AUTHORITY_KEY, stored.map_err(file("written", &self.folder.join(AUTHORITY_KEY)))?, 0o600)
     }
 
-    fn write(&self, name: &str, text: &str, mode: u32) -> Result<(), Error> {
+    fn write(&self, name: &str, text: impl AsRef<[u8]>, mode: u32) -> Result<(), Error> {
         let path = self.folder.join(name);
         let next = staging_path(&path);
-        data_dir::stage(&next, text.as_bytes())
+        data_dir::stage(&next, text.as_ref())
             .and_then(|()| fs::set_permissions(&next, Permissions::from_mode(mode)))
             .and_then(|()| data_dir::commit_staged(&next, &path))
             .map_err(file("written", &path))

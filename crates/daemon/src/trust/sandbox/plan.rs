@@ -72,7 +72,9 @@ impl Plan {
 fn readable(settings: &Settings, config_file: Option<&Path>, providers: &[ProviderConfig]) -> Vec<PathBuf> {
     let (tls, trusted) = (&settings.tls, env::var_os("SSL_CERT_FILE").map(PathBuf::from));
     let optional = [&settings.delivery.roots, &settings.key_providers, &trusted].into_iter().flatten();
-    let optional = optional.chain(settings.console.secret_file());
+    let optional = optional.chain(settings.console.secret_file()).chain(&settings.admin_token_file);
+    let of_listeners = tls.listeners().flat_map(|(_, files)| [&files.chain, &files.key]);
+    let optional = optional.chain(settings.sealing.files()).chain(of_listeners);
     let files = [&tls.certificate, &tls.key, &tls.authorities].into_iter().chain(&tls.crls).chain(optional);
     let files = files.map(PathBuf::as_path).chain(config_file).chain(providers.iter().flat_map(ProviderConfig::files));
     let mut paths: Vec<PathBuf> = files.chain([Path::new("/etc/resolv.conf")]).flat_map(folders_of).collect();

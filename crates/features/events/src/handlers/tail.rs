@@ -12,7 +12,6 @@ use std::time::Duration;
 use futures_util::{Stream, stream};
 use tokio::sync::watch;
 
-use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::tail_events_response::Says;
 use bascule_api::v1::{TailEventsRequest, TailEventsResponse, TailSkipped, TailStarted, TailedEvent};
@@ -103,10 +102,7 @@ impl Tail {
         let scope = Services::cluster(&view)?.scope.of_account(account);
         let name = bus.local_name(&scope, account, Noun::Bus)?;
         let row = view.bus(account, name).ok_or_else(|| errors::fault(Fault::not_found(Noun::Bus, name)))?;
-        let tap = service.services.put.tails().open(row.uid).map_err(|why| {
-            let retry = Duration::from_millis(STREAM_RETRY_MS);
-            Refusal::new(Reason::Overloaded, why.to_string()).with_retry_after(retry)
-        })?;
+        let tap = service.services.put.tails().open(row.uid);
         let started =
             TailStarted { event_bus_arn: Arn::bus(&scope, &row.name).to_string(), max_events_per_second: rate };
         Ok(Self {

@@ -75,7 +75,11 @@ impl Endpoint {
         };
         let default_port = if authority.as_str() == authority.host() { ":80" } else { "" };
         let address: Address = format!("{authority}{default_port}").parse().map_err(|_| wrong())?;
-        if address.host.parse::<IpAddr>().is_ok_and(|literal| Egress::for_links().check(literal).is_err()) {
+        if address
+            .host
+            .parse::<IpAddr>()
+            .is_ok_and(|literal| Egress::for_links().check((literal, 0).into(), None).is_err())
+        {
             return Err("must not be a link-local, metadata, multicast or reserved address".to_owned());
         }
         Ok(Self(url))

@@ -44,14 +44,14 @@ fn context() -> KeyContext {
 fn a_created_key_file_loads() {
     let (_all, data, secrets) = folders();
     let path = secrets.join("root.key");
-    let made = LocalProvider::create(&path, &data, Secret::new([0xab; 32]), steps(1)).unwrap();
+    let made = LocalProvider::create(&path, &data, Secret::new([0xab; 32]), &Seal::default(), steps(1)).unwrap();
     assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o7777, 0o600);
     assert_eq!(fs::metadata(&path).unwrap().len(), FILE_BYTES as u64);
     let loaded = LocalProvider::load(&path, &data, steps(2)).unwrap();
     assert_eq!((loaded.secret().expose(), loaded.id()), (&[0xab; 32], made.id()));
     assert!(!format!("{loaded:?}").contains("abab"));
 
-    let again = LocalProvider::create(&path, &data, Secret::new([1; 32]), steps(1));
+    let again = LocalProvider::create(&path, &data, Secret::new([1; 32]), &Seal::default(), steps(1));
     assert!(matches!(again, Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::AlreadyExists));
     assert_eq!(LocalProvider::load(&path, &data, steps(2)).unwrap().id(), made.id());
 
@@ -64,7 +64,7 @@ fn a_created_key_file_loads() {
 fn key_file_accessible_to_others_is_rejected() {
     let (_all, data, secrets) = folders();
     let path = secrets.join("root.key");
-    LocalProvider::create(&path, &data, Secret::new([1; 32]), steps(1)).unwrap();
+    LocalProvider::create(&path, &data, Secret::new([1; 32]), &Seal::default(), steps(1)).unwrap();
     for (mode, taken) in
         [(0o600, true), (0o400, true), (0o644, false), (0o640, true), (0o660, true), (0o601, false), (0o602, false)]
     {
@@ -86,7 +86,7 @@ fn a_key_inside_the_data_folder_is_refused() {
     let deep = data.join("deep");
     fs::create_dir(&deep).unwrap();
     let outside = secrets.join("root.key");
-    LocalProvider::create(&outside, &data, Secret::new([1; 32]), steps(1)).unwrap();
+    LocalProvider::create(&outside, &data, Secret::new([1; 32]), &Seal::default(), steps(1)).unwrap();
     let inside = deep.join("root.key");
     fs::copy(&outside, &inside).unwrap();
     let link = secrets.join("link.key");
@@ -98,7 +98,7 @@ fn a_key_inside_the_data_folder_is_refused() {
     let way_in = secrets.join("way-in");
     symlink(&deep, &way_in).unwrap();
     for path in [data.join("new.key"), way_in.join("new.key"), secrets.join("../data/new.key")] {
-        let made = LocalProvider::create(&path, &data, Secret::new([1; 32]), steps(1));
+        let made = LocalProvider::create(&path, &data, Secret::new([1; 32]), &Seal::default(), steps(1));
         assert!(matches!(made, Err(Error::KeyInsideData { .. })), "{path:?}");
         assert!(!path.exists());
     }

@@ -173,10 +173,11 @@ async fn revoked_or_removed_peers_are_disconnected() {
     let own = world.issued(1);
     std::fs::write(at("chain"), &own.certificate_pem).unwrap();
     std::fs::write(at("ca"), world.authority.certificate_pem()).unwrap();
-    write_private(&at("key"), &own.key).unwrap();
+    write_private(&at("key"), &own.key, &Default::default()).unwrap();
     let source = TlsSource::Files {
         chain: at("chain"),
         key: at("key"),
+        seal: Default::default(),
         authorities: at("ca"),
         crls: Vec::new(),
         own_crl: Some(at("crl")),

@@ -27,13 +27,13 @@ impl Clients {
         connection: &Connection,
     ) -> Result<Http, AttemptOutcome> {
         if connection.tls.is_empty() {
-            return Ok(ports.http.clone());
+            return Ok(ports.http.for_account(stored.account));
         }
         let (key, mut clients) = ((stored.uid, stored.changed_at), self.0.lock());
         if let Some(http) = clients.get(&key) {
             return Ok(http.clone());
         }
-        let http = ports.outbound.http(&sinks::tls(&ports.outbound, connection)?);
+        let http = ports.outbound.for_account(stored.account).http(&sinks::tls(&ports.outbound, connection)?);
         if clients.len() >= SINKS_LIMIT_COUNT {
             clients.clear();
         }

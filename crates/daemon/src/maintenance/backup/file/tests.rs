@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use bascule_keyring::provider::local::LocalProvider;
 use bascule_statemachine::key::Part;
 
 use super::*;
 use crate::process::system::System;
 
-fn root(byte: u8) -> LocalProvider {
-    LocalProvider::new(Secret::new([byte; 32]), Arc::new(System))
+fn root(byte: u8) -> RootKeys {
+    RootKeys::new(Secret::new([byte; 32]), Arc::new(System))
 }
 
 fn sample() -> Vec<GroupRows> {
@@ -21,7 +20,7 @@ fn sample() -> Vec<GroupRows> {
 /// Returns the header and each record.
 fn parts(feature_level: u32) -> Vec<Vec<u8>> {
     let backup = Backup { feature_level, build: "9.9".to_owned(), ..Backup::default() };
-    let (mut writer, header) = BackupWriter::start(backup, ClusterId([7; 16]), &root(1), &System).unwrap();
+    let (mut writer, header) = BackupWriter::start(backup, ClusterId([7; 16]), &root(1), None, &System).unwrap();
     let mut parts = vec![header];
     parts.extend(sample().iter().map(|rows| writer.write(rows).unwrap()));
     parts.push(writer.finish().unwrap().0);
@@ -77,4 +76,22 @@ fn a_changed_header_with_a_correct_checksum_is_refused() {
     header.backup.shard_groups += 1;
     parts[0] = header.encode().unwrap();
     assert!(matches!(BackupReader::open(&parts.concat()[..], &root(1)), Err(FileError::Damaged(_))));
+}
+
+#[test]
+fn only_its_recovery_key_gives_back_all_root_keys() {
+    let entropy: Arc<dyn Entropy> = Arc::new(System);
+    let most: Vec<u8> =
+        (0..bascule_keyring::limits::ROOT_KEYS_LIMIT_KEYS as u64).flat_map(|it| it.to_be_bytes().repeat(4)).collect();
+    let roots = RootKeys::from_bytes(&most, &entropy).unwrap();
+    let [key, other] = [(); 2].map(|()| RecoveryKey::generate(&System).unwrap());
+    let started = BackupWriter::start(Backup::default(), ClusterId([7; 16]), &roots, Some(&key.public()), &System);
+    let header = started.unwrap().1;
+    let recover = |mut file: &[u8], key| recover_root_keys(&mut file, key, &entropy);
+    assert_eq!(*recover(&header, &key).unwrap().to_bytes(), most);
+    assert!(matches!(recover(&header, &other), Err(FileError::WrongRecoveryKey { .. })));
+    assert!(matches!(recover(&parts(1).concat(), &key), Err(FileError::NoRecoveryKey)));
+    let mut forged = BackupHeader::read(&mut &header[..]).unwrap().0;
+    forged.backup.root_key_id = root(1).id();
+    assert!(matches!(recover(&forged.encode().unwrap(), &key), Err(FileError::Header(HeaderError::Damaged))));
 }

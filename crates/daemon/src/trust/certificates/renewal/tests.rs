@@ -92,6 +92,7 @@ impl Fixture {
         let operator = TlsSource::Files {
             chain: self.at(OPERATOR),
             key: self.at(OPERATOR_KEY),
+            seal: Default::default(),
             authorities: self.at(AUTHORITY),
             crls: Vec::new(),
             own_crl: None,
@@ -105,7 +106,7 @@ impl Fixture {
         let env = Env { clock: Arc::clone(&self.clock) as _, entropy: Arc::new(System) };
         let tasks = Arc::new(TaskSpawner::on(runtime.handle(), &TaskMonitor::default(), LeaderTaskLifetime::Terms));
         let data = DataDir::open(&self.settings.node.data)?;
-        bootstrap::load(&self.settings, &data, &env, InjectedFault::Nothing, tasks).map(drop)
+        bootstrap::load(&self.settings, &data, None, &env, InjectedFault::Nothing, tasks).map(drop)
     }
 
     fn serial(&self, name: &str) -> Vec<u8> {
@@ -200,7 +201,7 @@ fn revoked_moved_or_foreign_certificates_are_not_renewed() {
     let issued = other.issue(&Leaf::Server(vec!["localhost".to_owned()]), span, [8; 16]).unwrap();
     fs::write(fixture.at(SERVER), &issued.certificate_pem).unwrap();
     fs::remove_file(fixture.at(SERVER_KEY)).unwrap();
-    write_private(&fixture.at(SERVER_KEY), &issued.key).unwrap();
+    write_private(&fixture.at(SERVER_KEY), &issued.key, &Default::default()).unwrap();
     let before = [NODE, SERVER, OPERATOR].map(|name| fixture.serial(name));
     fixture.day(299);
     let report = fixture.look();
@@ -214,7 +215,7 @@ fn revoked_moved_or_foreign_certificates_are_not_renewed() {
 fn interrupted_renewal_is_repeated() {
     let fixture = Fixture::initialized();
     let identity = data_dir::identity(&fixture.settings.node.data).unwrap();
-    let issuer = CertIssuer::open(&fixture.settings.tls.folder, &*fixture.clock, &System).unwrap();
+    let issuer = CertIssuer::open(&fixture.settings.tls, &*fixture.clock, &System).unwrap();
     // The new key was installed, but the new certificate was not.
     let old = fs::read(fixture.at(NODE)).unwrap();
     issuer.node(identity.cluster, identity.node, WriteMode::Replace).unwrap();
@@ -235,7 +236,7 @@ fn concurrent_revocations_are_both_recorded() {
             let fixture = &fixture;
             scope.spawn(move || {
                 for number in 1..=EACH {
-                    let issuer = CertIssuer::open(&fixture.settings.tls.folder, &*fixture.clock, &System).unwrap();
+                    let issuer = CertIssuer::open(&fixture.settings.tls, &*fixture.clock, &System).unwrap();
                     issuer.update_crl([vec![writer, number]], SignMode::Always).unwrap();
                 }
             });

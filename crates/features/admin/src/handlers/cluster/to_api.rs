@@ -77,6 +77,7 @@ pub(super) fn cluster(
         storage: status.nodes.iter().filter_map(|(id, seen)| Some(storage(*id, seen.storage.clone()?))).collect(),
         upgrade: Some(upgrade(&status.upgrade)),
         ending_certificates: Vec::new(),
+        accepts_old_keys: None,
     })
 }
 

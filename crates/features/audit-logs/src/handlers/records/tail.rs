@@ -1,15 +1,10 @@
 //! Handles TailAuditRecords. A tail is a single call, so reading records creates no further records.
 
-use std::time::Duration;
-
 use futures_util::stream;
 
 use bascule_api::admin::v1::{TailAuditRecordsRequest, TailAuditRecordsResponse};
-use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
-use bascule_ingress::audit_logs::TAILS_LIMIT_COUNT;
 use bascule_ingress::audit_logs::follow::Follower;
-use bascule_ingress::limits::STREAM_RETRY_MS;
 use bascule_ingress::routes::StreamHandler;
 use bascule_ingress::stack::{Incoming, ResponseStream, StreamPermit, shutting_down};
 use bascule_model::time::Millis;
@@ -47,11 +42,6 @@ impl Tail {
     }
 }
 
-fn too_many_tails() -> Refusal {
-    let message = format!("this node already serves {TAILS_LIMIT_COUNT} audit tails: close one, or use another node");
-    Refusal::new(Reason::Overloaded, message).with_retry_after(Duration::from_millis(STREAM_RETRY_MS))
-}
-
 impl StreamHandler<TailAuditRecordsRequest> for Handlers {
     fn open(
         &self,
@@ -59,7 +49,7 @@ impl StreamHandler<TailAuditRecordsRequest> for Handlers {
     ) -> Result<ResponseStream<TailAuditRecordsResponse>, Refusal> {
         let handle = |permit, Selection { logs, mut filter }| {
             filter.start = Some(Millis(self.services.clock.wall().0.saturating_sub(MARGIN_MS)));
-            let follower = Follower::open(&self.services.audit_logs, logs, filter).ok_or_else(too_many_tails)?;
+            let follower = Follower::open(&self.services.audit_logs, logs, filter);
             Ok(stream::try_unfold(Tail { service: self.clone(), permit, follower, has_started: false }, Tail::next))
         };
         self.stack.server_stream(request, |permit, request| selection::check(permit, request.filter), handle)
