@@ -48,9 +48,9 @@ def basculed(*words, **env):
 
 def test_the_aws_endpoint_has_its_own_certificate_and_reloads_it(tmp_path):
     first = certify(tmp_path, "public", "first")
-    with Daemon(tmp_path, *settings(tmp_path, "aws_")) as daemon:
+    with Daemon(tmp_path, *settings(tmp_path, "aws_"), ca_bundle=first) as daemon:
         address = daemon.ready["aws"]
-        assert get(address, "/", first) and not get(address, "/", daemon.ca_bundle)
+        assert get(address, "/", first) and not get(address, "/", daemon.folder / "pki/authority.pem")
         assert daemon.bascule("whoami")
         assert daemon.metric("bascule_listener_cert_expiry_timestamp_seconds") > 0
         (tmp_path / "public.key").write_text("damaged")
@@ -62,7 +62,7 @@ def test_the_aws_endpoint_has_its_own_certificate_and_reloads_it(tmp_path):
 
 def test_clients_get_working_certificates_with_a_public_server_certificate(tmp_path):
     public = certify(tmp_path, "public", "root")
-    with Daemon(tmp_path, *settings(tmp_path, "")) as daemon:
+    with Daemon(tmp_path, *settings(tmp_path, ""), ca_bundle=public) as daemon:
         issue = ["issue", "--operator", "--dev", daemon.folder, *settings(tmp_path, ""), "--out"]
         assert "does not know the root CA" in basculed(*issue, tmp_path / "unknown")
         assert "does not know" not in basculed(*issue, tmp_path / "known", SSL_CERT_FILE=str(public))

@@ -76,7 +76,8 @@ class Daemon:
     The default is the administrator's key from `aws.env`.
     """
 
-    def __init__(self, folder, *arguments, groups=GROUPS):
+    def __init__(self, folder, *arguments, groups=GROUPS, ca_bundle=None):
+        self.own_variables = {"AWS_CA_BUNDLE": str(ca_bundle)} if ca_bundle else {}
         self.folder, self.log = Path(folder, "dev"), Path(folder, "basculed.log")
         ports = ["--grpc", ANY_PORT, "--admin", ANY_PORT, "--aws", ANY_PORT]
         settings = ["--data", self.folder, "--set", f"node.groups={groups}"]
@@ -102,7 +103,7 @@ class Daemon:
         assert line, f"basculed did not start:\n{self.log.read_text()[-4000:]}"
         self.ready = json.loads(line)
         words = shlex.split((self.folder / "aws.env").read_text(), comments=True)
-        self.env = ISOLATION | dict(word.split("=", 1) for word in words if word != "export")
+        self.env = ISOLATION | dict(word.split("=", 1) for word in words if word != "export") | self.own_variables
         self.endpoint, self.ca_bundle = self.env["AWS_ENDPOINT_URL"], self.env["AWS_CA_BUNDLE"]
         assert urllib.parse.urlsplit(self.endpoint).hostname in ("127.0.0.1", "localhost")
         self.region = self.env["AWS_REGION"]
