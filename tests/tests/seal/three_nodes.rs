@@ -3,11 +3,11 @@
 use std::fs;
 
 use anyhow::{Context as _, ensure};
-use bascule_api::admin::v1::CreateJoinTokenRequest;
+use bascule_api::admin::v1::{CreateJoinTokenRequest, NodeState};
 use bascule_tests::binaries::Program;
 use bascule_tests::load::Load;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
-use bascule_tests::{Outcome, is_long};
+use bascule_tests::{Outcome, is_long, wait};
 
 use super::node::{Node, files, read_canary, revealing_files, store_canary, use_operator, write_private};
 use crate::providers::setup::cli;
@@ -44,6 +44,11 @@ async fn replace(nodes: &mut Nodes, old: u64, safe: &Node) -> Outcome {
     nodes.start(new)?;
     let node = nodes.node(new)?;
     use_operator(node, &safe.at("operator"))?;
+    wait::until("the new node is active, so that the old one can leave", FORM_LIMIT, async || {
+        let members = nodes.status(old).await?.nodes.into_iter();
+        Ok(members.filter_map(|seen| seen.node).find(|node| node.id == new && node.state() == NodeState::Active))
+    })
+    .await?;
     cli(node, &format!("cluster remove {old} --yes --wait 0"))?;
     let status = cli(node, "cluster rotation status --wait 240")?;
     ensure!(status["RemovedNodeId"] == old && status["InProgress"] == false, "{status}");
