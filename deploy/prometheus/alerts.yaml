@@ -160,6 +160,13 @@ groups:
     annotations:
       summary: A key rotation waits.
       runbook_url: docs/rotation.md#if-a-rotation-waits
+  - alert: BasculeQuotaNearlyUsed
+    expr: max by (job, account, quota, archive) (bascule_quota_used / bascule_quota_limit) > 0.9
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Account {{ $labels.account }} uses more than 90% of its quota {{ $labels.quota }}.
+      runbook_url: docs/quotas.md#watch-the-usage
   - alert: BasculeOldKeysAccepted
     expr: bascule_rotation_old_keys_accepted > 0
     for: 1h

@@ -39,6 +39,7 @@ mod operator;
 mod partners;
 mod providers;
 mod put_streams;
+mod quotas;
 mod recovery;
 mod regions;
 mod registries;

@@ -112,8 +112,12 @@ type Archive struct {
 	Missing *ArchiveGap `protobuf:"bytes,15,opt,name=missing,proto3" json:"missing,omitempty"`
 	// The nodes that have not finished checking their archives, so that more events may be missing.
 	UncheckedNodeCount uint32 `protobuf:"varint,16,opt,name=unchecked_node_count,json=uncheckedNodeCount,proto3" json:"unchecked_node_count,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The limit on `size_bytes`; 0 for none.
+	MaxBytes uint64 `protobuf:"varint,17,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
+	// Whether it deletes its oldest events at that limit, instead of refusing puts.
+	DropOldest    bool `protobuf:"varint,18,opt,name=drop_oldest,json=dropOldest,proto3" json:"drop_oldest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Archive) Reset() {
@@ -258,6 +262,20 @@ func (x *Archive) GetUncheckedNodeCount() uint32 {
 	return 0
 }
 
+func (x *Archive) GetMaxBytes() uint64 {
+	if x != nil {
+		return x.MaxBytes
+	}
+	return 0
+}
+
+func (x *Archive) GetDropOldest() bool {
+	if x != nil {
+		return x.DropOldest
+	}
+	return false
+}
+
 // The archive to create.
 type CreateArchiveRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -277,6 +295,10 @@ type CreateArchiveRequest struct {
 	Policy string `protobuf:"bytes,7,opt,name=policy,proto3" json:"policy,omitempty"`
 	// At most 50 tags. Setting them also needs `events:TagResource`.
 	Tags map[string]string `protobuf:"bytes,8,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The limit on its size; 0 for none. At the limit, puts of events that it would keep are refused.
+	MaxBytes uint64 `protobuf:"varint,9,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
+	// Deletes the oldest events at that limit instead.
+	DropOldest bool `protobuf:"varint,10,opt,name=drop_oldest,json=dropOldest,proto3" json:"drop_oldest,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// Dry run: authorizes and validates the request without changing anything.
@@ -369,6 +391,20 @@ func (x *CreateArchiveRequest) GetTags() map[string]string {
 		return x.Tags
 	}
 	return nil
+}
+
+func (x *CreateArchiveRequest) GetMaxBytes() uint64 {
+	if x != nil {
+		return x.MaxBytes
+	}
+	return 0
+}
+
+func (x *CreateArchiveRequest) GetDropOldest() bool {
+	if x != nil {
+		return x.DropOldest
+	}
+	return false
 }
 
 func (x *CreateArchiveRequest) GetRequestId() string {
@@ -566,6 +602,10 @@ type UpdateArchiveRequest struct {
 	KmsKeyIdentifier *string `protobuf:"bytes,6,opt,name=kms_key_identifier,json=kmsKeyIdentifier,proto3,oneof" json:"kms_key_identifier,omitempty"`
 	// The resource policy; an empty value removes it. Also needs `bascule:PutArchivePolicy`.
 	Policy *string `protobuf:"bytes,7,opt,name=policy,proto3,oneof" json:"policy,omitempty"`
+	// The limit on its size; 0 for none.
+	MaxBytes *uint64 `protobuf:"varint,9,opt,name=max_bytes,json=maxBytes,proto3,oneof" json:"max_bytes,omitempty"`
+	// Whether it deletes its oldest events at that limit, instead of refusing puts.
+	DropOldest *bool `protobuf:"varint,10,opt,name=drop_oldest,json=dropOldest,proto3,oneof" json:"drop_oldest,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// Dry run: authorizes and validates the request without changing anything.
@@ -644,6 +684,20 @@ func (x *UpdateArchiveRequest) GetPolicy() string {
 		return *x.Policy
 	}
 	return ""
+}
+
+func (x *UpdateArchiveRequest) GetMaxBytes() uint64 {
+	if x != nil && x.MaxBytes != nil {
+		return *x.MaxBytes
+	}
+	return 0
+}
+
+func (x *UpdateArchiveRequest) GetDropOldest() bool {
+	if x != nil && x.DropOldest != nil {
+		return *x.DropOldest
+	}
+	return false
 }
 
 func (x *UpdateArchiveRequest) GetRequestId() string {
@@ -1251,7 +1305,7 @@ var File_bascule_v1_archives_proto protoreflect.FileDescriptor
 const file_bascule_v1_archives_proto_rawDesc = "" +
 	"\n" +
 	"\x19bascule/v1/archives.proto\x12\n" +
-	"bascule.v1\x1a\x1cbascule/v1/archive_gap.proto\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xed\x05\n" +
+	"bascule.v1\x1a\x1cbascule/v1/archive_gap.proto\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb7\x06\n" +
 	"\aArchive\x12#\n" +
 	"\x04name\x18\x01 \x01(\tB\x0f\xca\xc1\x18\vArchiveNameR\x04name\x12 \n" +
 	"\x03arn\x18\x02 \x01(\tB\x0e\xca\xc1\x18\n" +
@@ -1272,9 +1326,12 @@ const file_bascule_v1_archives_proto_rawDesc = "" +
 	"\rcreation_time\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\x12H\n" +
 	"\x12last_modified_time\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\x120\n" +
 	"\amissing\x18\x0f \x01(\v2\x16.bascule.v1.ArchiveGapR\amissing\x126\n" +
-	"\x14unchecked_node_count\x18\x10 \x01(\rB\x04\xd8\xc1\x18\x01R\x12uncheckedNodeCountB\x0e\n" +
+	"\x14unchecked_node_count\x18\x10 \x01(\rB\x04\xd8\xc1\x18\x01R\x12uncheckedNodeCount\x12!\n" +
+	"\tmax_bytes\x18\x11 \x01(\x04B\x04\xd8\xc1\x18\x01R\bmaxBytes\x12%\n" +
+	"\vdrop_oldest\x18\x12 \x01(\bB\x04\xd8\xc1\x18\x01R\n" +
+	"dropOldestB\x0e\n" +
 	"\f_event_countB\r\n" +
-	"\v_size_bytes\"\x90\x04\n" +
+	"\v_size_bytes\"\xda\x04\n" +
 	"\x14CreateArchiveRequest\x12'\n" +
 	"\x04name\x18\x01 \x01(\tB\x13\xca\xc1\x18\vArchiveName\xf0\xc1\x18\x01R\x04name\x12&\n" +
 	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12:\n" +
@@ -1283,7 +1340,11 @@ const file_bascule_v1_archives_proto_rawDesc = "" +
 	"\x0eretention_days\x18\x05 \x01(\rR\rretentionDays\x122\n" +
 	"\x12kms_key_identifier\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x01R\x10kmsKeyIdentifier\x12\x1c\n" +
 	"\x06policy\x18\a \x01(\tB\x04\xf0\xc1\x18\x01R\x06policy\x12D\n" +
-	"\x04tags\x18\b \x03(\v2*.bascule.v1.CreateArchiveRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
+	"\x04tags\x18\b \x03(\v2*.bascule.v1.CreateArchiveRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12!\n" +
+	"\tmax_bytes\x18\t \x01(\x04B\x04\xd8\xc1\x18\x01R\bmaxBytes\x12%\n" +
+	"\vdrop_oldest\x18\n" +
+	" \x01(\bB\x04\xd8\xc1\x18\x01R\n" +
+	"dropOldest\x12#\n" +
 	"\n" +
 	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
@@ -1299,14 +1360,18 @@ const file_bascule_v1_archives_proto_rawDesc = "" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"N\n" +
 	"\x17DescribeArchiveResponse\x123\n" +
-	"\aarchive\x18\x01 \x01(\v2\x13.bascule.v1.ArchiveB\x04\xd0\xc1\x18\x01R\aarchive\"\xc5\x03\n" +
+	"\aarchive\x18\x01 \x01(\v2\x13.bascule.v1.ArchiveB\x04\xd0\xc1\x18\x01R\aarchive\"\xab\x04\n" +
 	"\x14UpdateArchiveRequest\x12'\n" +
 	"\x04name\x18\x01 \x01(\tB\x13\xca\xc1\x18\vArchiveName\xf0\xc1\x18\x01R\x04name\x12+\n" +
 	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12.\n" +
 	"\revent_pattern\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\feventPattern\x88\x01\x01\x12*\n" +
 	"\x0eretention_days\x18\x05 \x01(\rH\x02R\rretentionDays\x88\x01\x01\x127\n" +
 	"\x12kms_key_identifier\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x01H\x03R\x10kmsKeyIdentifier\x88\x01\x01\x12!\n" +
-	"\x06policy\x18\a \x01(\tB\x04\xf0\xc1\x18\x01H\x04R\x06policy\x88\x01\x01\x12#\n" +
+	"\x06policy\x18\a \x01(\tB\x04\xf0\xc1\x18\x01H\x04R\x06policy\x88\x01\x01\x12 \n" +
+	"\tmax_bytes\x18\t \x01(\x04H\x05R\bmaxBytes\x88\x01\x01\x12$\n" +
+	"\vdrop_oldest\x18\n" +
+	" \x01(\bH\x06R\n" +
+	"dropOldest\x88\x01\x01\x12#\n" +
 	"\n" +
 	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
@@ -1314,7 +1379,10 @@ const file_bascule_v1_archives_proto_rawDesc = "" +
 	"\x0e_event_patternB\x11\n" +
 	"\x0f_retention_daysB\x15\n" +
 	"\x13_kms_key_identifierB\t\n" +
-	"\a_policy\"\xa8\x01\n" +
+	"\a_policyB\f\n" +
+	"\n" +
+	"_max_bytesB\x0e\n" +
+	"\f_drop_oldest\"\xa8\x01\n" +
 	"\x15UpdateArchiveResponse\x123\n" +
 	"\aarchive\x18\x01 \x01(\v2\x13.bascule.v1.ArchiveB\x04\xd0\xc1\x18\x01R\aarchive\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +

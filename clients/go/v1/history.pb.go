@@ -339,7 +339,7 @@ const (
 	DiagnosisReason_DIAGNOSIS_REASON_RETRYING DiagnosisReason = 24
 	// The event waits because other calls to the target keep failing.
 	DiagnosisReason_DIAGNOSIS_REASON_CIRCUIT_OPEN DiagnosisReason = 25
-	// The queue or broker is at its size limit.
+	// The queue, broker, archive or account is at its size limit.
 	DiagnosisReason_DIAGNOSIS_REASON_QUEUE_FULL DiagnosisReason = 26
 	// A temporary problem on a node prevented the attempt.
 	DiagnosisReason_DIAGNOSIS_REASON_NODE_PROBLEM DiagnosisReason = 27

@@ -16,6 +16,10 @@ use bascule_model::uid::GroupId;
 use crate::fields::{Fields, put_bytes, put_key, put_numbers};
 use crate::limits::GAPS_LIMIT_COUNT;
 
+/// Marks a record that was written again because its segment was deleted. No filter has this attribute's number, so
+/// every build reads such a record like any other.
+const CARRIED: [u8; 3] = [u8::MAX, 0, 0];
+
 /// A stored record.
 pub(crate) struct Entry<'a> {
     pub key: SortKey,
@@ -40,6 +44,25 @@ impl<'a> Entry<'a> {
         let attributes = out.len() - attribute_bytes..out.len();
         let json_bytes = put_bytes(out, |out| record.write_json(out)).len();
         Self { key, attributes: Fields(&out[attributes]), json: &out[out.len() - json_bytes..] }
+    }
+
+    /// Appends a copy to `out` that is marked as carried over.
+    pub(crate) fn carry_to<'out>(&self, out: &'out mut Vec<u8>) -> Option<Entry<'out>> {
+        let (start, attributes) = (out.len(), self.attributes.0);
+        put_key(out, self.key);
+        put_bytes(out, |out| out.extend(CARRIED.iter().chain(attributes.strip_prefix(&CARRIED).unwrap_or(attributes))));
+        put_bytes(out, |out| out.extend_from_slice(self.json));
+        Entry::decode(&mut Fields(&out[start..]))
+    }
+
+    pub(crate) fn is_carried(&self) -> bool {
+        self.attributes.0.starts_with(&CARRIED)
+    }
+
+    /// The account whose share it takes: the caller's, or else the one that the call operates in.
+    pub(crate) fn account(&self) -> Option<u64> {
+        let (_, digits) = self.attributes().find(|(attribute, _)| *attribute == Attribute::AccountId as u8)?;
+        str::from_utf8(digits).ok()?.parse().ok()
     }
 
     fn decode(fields: &mut Fields<'a>) -> Option<Self> {

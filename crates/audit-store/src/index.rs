@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use bascule_audit::reader::{Filter, SortKey};
+use bascule_model::shares::BytesByAccount;
 use bascule_model::time::Millis;
 use bascule_storage::raftlog::segments::FileName;
 
@@ -105,7 +106,7 @@ pub(crate) fn filter_bits(attribute: u8, value: &[u8]) -> [(usize, u8); 4] {
 }
 
 /// All that is kept in memory of a closed segment.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(crate) struct Summary {
     pub bounds: Bounds,
     /// When its last record was written, by this node's clock.
@@ -113,6 +114,10 @@ pub(crate) struct Summary {
     /// `None` if the segment is still open, is missing, or has a damaged summary.
     pub index_offset: Option<usize>,
     pub file_bytes: u64,
+    /// The earliest time of a record that was not carried over.
+    pub oldest: Option<Millis>,
+    /// The size of each account's JSON. Empty if release 0.3 or an earlier one closed the segment.
+    pub accounts: BytesByAccount,
 }
 
 impl Summary {
@@ -123,6 +128,8 @@ impl Summary {
             written: MAX_KEY.time,
             index_offset: None,
             file_bytes,
+            oldest: None,
+            accounts: BytesByAccount::new(),
         }
     }
 
@@ -134,11 +141,23 @@ impl Summary {
         let mut out = Vec::new();
         self.bounds.encode(&mut out);
         put_numbers(&mut out, [self.written.0, index_offset as u64]);
+        // Earlier releases ignore the rest.
+        put_numbers(&mut out, [self.oldest.unwrap_or(MAX_KEY.time).0]);
+        put_numbers(&mut out, self.accounts.iter().flat_map(|(account, bytes)| [*account, *bytes]));
         out
     }
 
     pub(crate) fn decode(mut fields: Fields<'_>, file_bytes: u64) -> Option<Self> {
         let bounds = Bounds::decode(&mut fields)?;
-        Some(Self { bounds, written: Millis(fields.number()?), index_offset: Some(fields.size()?), file_bytes })
+        let (written, index_offset) = (Millis(fields.number()?), Some(fields.size()?));
+        let oldest = Some(fields.number().map_or(bounds.min.time, Millis)).filter(|time| *time != MAX_KEY.time);
+        let accounts = fields.list(|fields| Some((fields.number()?, fields.number()?)))?.into_iter().collect();
+        Some(Self { bounds, written, index_offset, file_bytes, oldest, accounts })
+    }
+
+    /// Divides the file's size among the accounts, in proportion to their JSON.
+    pub(crate) fn file_bytes_by_account(&self) -> BytesByAccount {
+        let all = self.accounts.values().sum::<u64>().max(1);
+        self.accounts.iter().map(|(account, bytes)| (*account, bytes.saturating_mul(self.file_bytes) / all)).collect()
     }
 }

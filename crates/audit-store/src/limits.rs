@@ -32,6 +32,9 @@ pub(crate) const SYNC_DELAY_MS: u64 = 400;
 /// How often an idle log applies its retention.
 pub(crate) const RETENTION_INTERVAL_MS: u64 = 60_000;
 
+/// Between two syncs, this much of a segment is searched for records to carry over, unless the log is far too large.
+pub(crate) const CARRY_WORK_BYTES: usize = 64 << 20;
+
 /// A page or batch ends after this much JSON, or after reading this much uncompressed data.
 pub(crate) const PAGE_BYTES: usize = 2 << 20;
 pub(crate) const PAGE_WORK_BYTES: usize = 32 << 20;

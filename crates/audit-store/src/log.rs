@@ -1,4 +1,10 @@
 //! Writes one log: appends, syncs, starts new segments and deletes expired ones. Every step can be retried.
+//!
+//! In: records, and the time.
+//! Out: synced segments, and a snapshot of them for readers.
+//! Never: changes a synced record.
+
+mod carry;
 
 use std::io;
 use std::sync::Arc;
@@ -40,6 +46,7 @@ pub(crate) struct SegmentLog {
     /// The files of records before this index are gone.
     deleted: u64,
     snapshot: Arc<Snapshot>,
+    carry: Option<carry::Carry>,
 }
 
 impl SegmentLog {
@@ -52,7 +59,19 @@ impl SegmentLog {
         let closed = Arc::new(closed);
         let snapshot = Arc::new(Snapshot::new(files.clone(), Arc::clone(&closed), open.clone()));
         let (entries, progress) = Default::default();
-        let log = Self { files, settings, closed, open, entries, progress, unsynced, allocated, deleted: 0, snapshot };
+        let log = Self {
+            files,
+            settings,
+            closed,
+            open,
+            entries,
+            progress,
+            unsynced,
+            allocated,
+            deleted: 0,
+            snapshot,
+            carry: None,
+        };
         if log.unsynced.is_empty() {
             log.mark_synced();
         }
@@ -201,7 +220,11 @@ impl SegmentLog {
         // INVARIANT AU-2: a segment is complete and synced before the next one is created.
         files.folder.sync(name)?;
         let file_bytes = (end + footer.len()) as u64;
-        Arc::make_mut(&mut self.closed).push(Summary { index_offset: Some(end), file_bytes, ..self.open.summary });
+        Arc::make_mut(&mut self.closed).push(Summary {
+            index_offset: Some(end),
+            file_bytes,
+            ..self.open.summary.clone()
+        });
         (self.open, self.unsynced) = next;
         self.sync(now)
     }
@@ -211,7 +234,7 @@ impl SegmentLog {
         // Until the open segment's header is synced, recovery needs the segment before it.
         let candidates = self.closed.len().saturating_sub(usize::from(self.synced_bytes() == 0));
         let mut bytes: u64 = self.closed.iter().chain([&self.open.summary]).map(|it| it.file_bytes).sum();
-        let mut count = 0;
+        let (mut count, excess_bytes) = (0, bytes.saturating_sub(self.settings.limit_bytes));
         for (number, segment) in self.closed[..candidates].iter().enumerate() {
             if bytes > self.settings.limit_bytes || now.since(segment.written) > self.settings.retention_ms {
                 count = number + 1;
@@ -221,6 +244,7 @@ impl SegmentLog {
             }
             bytes -= segment.file_bytes;
         }
+        let count = self.carry_over(count, excess_bytes, now);
         if count > 0 {
             self.progress.first = self.closed[count - 1].bounds.end;
             Arc::make_mut(&mut self.closed).drain(..count);

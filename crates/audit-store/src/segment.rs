@@ -25,7 +25,7 @@ pub(crate) struct OpenSegment {
 impl OpenSegment {
     pub(crate) fn new(tree: Tree, progress: Progress, header_bytes: usize) -> Self {
         let (bounds, span) = (Bounds::empty(tree.size()), Span::empty(tree.size(), header_bytes));
-        let summary = Summary { bounds, written: Millis(0), index_offset: None, file_bytes: header_bytes as u64 };
+        let summary = Summary { bounds, written: Millis(0), ..Summary::unreadable(0, 0, header_bytes as u64) };
         Self { tree, progress, summary, started: None, full_spans: Arc::default(), span, span_json_bytes: 0 }
     }
 
@@ -40,6 +40,12 @@ impl OpenSegment {
         self.span_json_bytes += entry.json.len();
         self.summary.bounds.add(entry.key);
         self.summary.written = self.summary.written.max(now);
+        if !entry.is_carried() {
+            self.summary.oldest = Some(self.summary.oldest.unwrap_or(entry.key.time).min(entry.key.time));
+        }
+        if let Some(account) = entry.account() {
+            *self.summary.accounts.entry(account).or_default() += entry.json.len() as u64;
+        }
         self.started.get_or_insert(now);
     }
 

@@ -43,7 +43,7 @@ impl Snapshot {
     pub(crate) fn head(&self) -> LogHead {
         let head = self.head.get_or_init(|| {
             let readable = self.closed.iter().filter(|it| it.index_offset.is_some()).chain([&self.open.summary]);
-            let oldest = readable.filter(|it| it.bounds.count() > 0).map(|it| it.bounds.min.time).min();
+            let oldest = readable.filter_map(|it| it.oldest).min();
             LogHead {
                 first: self.first(),
                 oldest,
@@ -126,13 +126,15 @@ impl Snapshot {
 
     fn fill(&self, batch: &mut Batch, filter: &Filter, limit: usize, work_limit: usize) -> Result<(), ReadError> {
         let (from, mut work, mut bytes) = (batch.next, 0, 0);
+        // An export reads without a filter. A tail has one, and has seen a carried record when it was new.
+        let wants_every_leaf = *filter == Filter::default();
         let is_full = |batch: &Batch, bytes: usize| batch.records.len() >= limit || bytes >= PAGE_BYTES;
         for segment in self.segments().filter(|it| it.bounds.end > from && it.bounds.may_match(filter)) {
             for span in self.spans(segment, filter, &mut work)?.into_iter().filter(|(bounds, _)| bounds.end > from) {
                 self.scan(segment, span, &mut work, |index, entry| {
                     if index >= from && !is_full(batch, bytes) {
                         batch.next = index + 1;
-                        if entry.matches(filter) {
+                        if entry.matches(filter) && (wants_every_leaf || !entry.is_carried()) {
                             bytes += entry.json.len();
                             batch.records.push(entry.to_record(index));
                         }

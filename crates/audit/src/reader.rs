@@ -64,7 +64,7 @@ pub struct Batch {
 pub struct LogHead {
     /// The index of the oldest record that retention has kept.
     pub first: u64,
-    /// The earliest time of a record that is kept.
+    /// The earliest time of a record that is kept, apart from older ones that were carried over for an account's share.
     pub oldest: Option<Millis>,
     /// The number of records ever written.
     pub size: u64,

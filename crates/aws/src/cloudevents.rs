@@ -66,7 +66,7 @@ impl From<Refusal> for Problem {
             | Reason::EntryDetailTypeReserved => StatusCode::FORBIDDEN,
             Reason::ResourceNotFound => StatusCode::NOT_FOUND,
             Reason::RequestTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
-            Reason::Throttled | Reason::Overloaded => StatusCode::TOO_MANY_REQUESTS,
+            Reason::Throttled | Reason::Overloaded | Reason::LimitExceeded => StatusCode::TOO_MANY_REQUESTS,
             reason if reason.aws_error() == Reason::Internal.aws_error() => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::BAD_REQUEST,
         };

@@ -18,6 +18,7 @@ mod log_target;
 mod log_target_sync;
 pub mod observers;
 pub mod own_audit_logs;
+pub mod quotas;
 pub mod readiness;
 pub mod regions;
 pub mod rotation;

@@ -5,7 +5,9 @@
 use bytes::Bytes;
 
 use bascule_authz::target_authz;
+use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
+use bascule_model::uid::Uid;
 use bascule_routing::event_text::{ERROR_MESSAGE, EventText};
 use bascule_statemachine::codec::shard::{Attribute, DeadLetter};
 use bascule_statemachine::level::Feature;
@@ -14,11 +16,16 @@ use bascule_view::{Lane, View};
 use crate::delivery_state::DeadDelivery;
 use crate::pacing::ExhaustedLimit;
 
-/// Builds the dead-letter command for a failed delivery. It uses the target's dead-letter queue if there is one and it
-/// is allowed, and the bus's dead-letter table otherwise.
-pub(crate) fn build_dead_letter(view: &View, dead: &DeadDelivery, now: Millis) -> DeadLetter {
+/// Builds the dead-letter command for a failed delivery. It uses the target's dead-letter queue if there is one, it
+/// is allowed and it is not in another account that is full. Otherwise it uses the bus's dead-letter table.
+pub(crate) fn build_dead_letter(
+    view: &View,
+    dead: &DeadDelivery,
+    now: Millis,
+    has_room: &dyn Fn(Uid, AccountId) -> bool,
+) -> DeadLetter {
     let lane = view.lane(dead.target);
-    let queue = lane.and_then(|lane| queue(view, lane, now));
+    let queue = lane.and_then(|lane| queue(view, lane, now, has_room));
     let mut attributes = Vec::with_capacity(6);
     let mut say = |name: &str, value: String| attributes.push(Attribute { name: name.to_owned(), value });
     if let Some(lane) = lane {
@@ -45,9 +52,13 @@ pub(crate) fn build_dead_letter(view: &View, dead: &DeadDelivery, now: Millis) -
 }
 
 /// Returns the uid of the lane's dead-letter queue, if it exists and may be used.
-fn queue(view: &View, lane: &Lane, now: Millis) -> Option<u64> {
+fn queue(view: &View, lane: &Lane, now: Millis, has_room: &dyn Fn(Uid, AccountId) -> bool) -> Option<u64> {
     let arn = lane.target.dead_letter.as_ref()?;
     let queue = view.queue_of(arn)?;
+    if !has_room(lane.bus, queue.account) && view.bus_by_uid(lane.bus)?.account != queue.account {
+        tracing::warn!(target_uid = %lane.uid, queue = %arn, "the account of the dead-letter queue is full; storing the dead letter in the bus's table instead");
+        return None;
+    }
     match target_authz::authorize_dead_letter(view, lane, arn, now) {
         Ok(()) => Some(queue.uid.0),
         Err(refused) => {
@@ -66,7 +77,7 @@ const fn condition(exhausted: ExhaustedLimit) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use bascule_model::uid::{Sequence, Uid};
+    use bascule_model::uid::Sequence;
     use bascule_targets::code::DeadLetterCode;
 
     use super::*;
@@ -83,7 +94,7 @@ mod tests {
             undecryptable: false,
         };
         let told = |dead: DeadDelivery| {
-            let letter = build_dead_letter(&View::default(), &dead, Millis(0));
+            let letter = build_dead_letter(&View::default(), &dead, Millis(0), &|_, _| true);
             assert_eq!((letter.sequence, letter.target, letter.queue), (3, 7, 0));
             let told = letter.attributes.iter().map(|a| format!("{}={}", a.name, &a.value[..a.value.len().min(24)]));
             told.collect::<Vec<_>>().join(" ")

@@ -499,7 +499,8 @@ impl Dispatcher {
             group = %self.group, target_uid = %dead.target, sequence = dead.sequence.0, code = dead.code.as_str(),
             attempts = dead.attempts, "delivery failed permanently; writing a dead letter"
         );
-        let letter = build_dead_letter(&state.lookup.0, &dead, self.context.clock.wall());
+        let has_room = |bus, account| self.context.put.quotas().check_delivery(&state.lookup.0, bus, account).is_ok();
+        let letter = build_dead_letter(&state.lookup.0, &dead, self.context.clock.wall(), &has_room);
         state.delivery_state.dead_letter(letter);
         let stored = || read::event(&*self.context.tables.view(self.group).ok()?, dead.sequence).ok()?;
         if let Some(event) = event.or_else(|| stored().as_ref().map(EventKey::of)) {

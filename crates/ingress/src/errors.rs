@@ -12,6 +12,7 @@ use bascule_pattern::Invalid;
 use bascule_policy::error::InvalidPolicy;
 use bascule_policy::limits::REPEATED_VALUE_MAX_CHARS;
 use bascule_routing::error::{EntryError, Error as PutError, PayloadCryptoError};
+use bascule_routing::quotas::Exceeded;
 use bascule_statemachine::ports::propose::ProposeError;
 use bascule_statemachine::ports::query::LeaderQueryError;
 use bascule_view::keys::{KeyError, KeyProblem};
@@ -231,6 +232,9 @@ pub const fn entry(error: &EntryError) -> Reason {
         EntryError::Key(error) => key_reason(error),
         EntryError::Busy => Reason::Overloaded,
         EntryError::StorageFull(_) => Reason::StorageFull,
+        EntryError::Quota(Exceeded::EventsPerSecond(..) | Exceeded::DeduplicationIds) => Reason::Throttled,
+        EntryError::Quota(Exceeded::DiskShare(_)) => Reason::StorageFull,
+        EntryError::Quota(_) => Reason::LimitExceeded,
         EntryError::NoLeader => Reason::NoLeader,
         EntryError::Unknown => Reason::OutcomeUnknown,
         EntryError::Internal(_) => Reason::Internal,
@@ -244,6 +248,12 @@ pub fn write_error(error: &EntryError) -> Refusal {
         EntryError::Key(error) => key_error(error),
         EntryError::Busy => {
             Refusal::new(Reason::Overloaded, error.to_string()).with_retry_after(Duration::from_millis(BUSY_RETRY_MS))
+        }
+        EntryError::Quota(exceeded) => {
+            let refusal = Refusal::new(entry(error), error.to_string())
+                .with_quota(exceeded.name(), error.to_string())
+                .with_metadata("quota", exceeded.name());
+            if let Exceeded::EventsPerSecond(.., wait) = exceeded { refusal.with_retry_after(*wait) } else { refusal }
         }
         _ => Refusal::new(entry(error), error.to_string()),
     }

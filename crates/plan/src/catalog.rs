@@ -235,12 +235,19 @@ pub fn retention_days(it: &Definition) -> u64 {
     it.number("RetentionDays").max(it.number("RetentionInDays"))
 }
 
+/// Returns an archive's new size limit if the change can make it drop events that it would have kept.
+pub fn lower_size_limit(old: &Definition, new: &Definition) -> Option<u64> {
+    let kept_bytes = |it: &Definition| Some(it.number("MaxBytes")).filter(|bytes| *bytes > 0 && it.flag("DropOldest"));
+    kept_bytes(new).filter(|after| kept_bytes(old).is_none_or(|before| *after < before))
+}
+
 fn lost_events(action: StepAction, old: Option<&Definition>, new: &Definition) -> Option<v1::Warning> {
     let days = retention_days(new);
     let is_shorter = old.map(retention_days).is_some_and(|old| days != 0 && (old == 0 || days < old));
     let which = match action {
         StepAction::Delete => "all its events",
         StepAction::Update if is_shorter => "the events older than its new retention period",
+        StepAction::Update if lower_size_limit(old?, new).is_some() => "its oldest events beyond its new size limit",
         _ => return None,
     };
     let code = if *new.kind == LOG_GROUP { "LOG_EVENTS_DELETED" } else { "ARCHIVED_EVENTS_DELETED" };

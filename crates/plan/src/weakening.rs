@@ -11,7 +11,7 @@ use bascule_policy::DocumentKind;
 use crate::Setup;
 use crate::catalog::log_settings::POLICY as LOG_POLICY;
 use crate::catalog::schemas::SCHEMA;
-use crate::catalog::{ARCHIVE, LOG_GROUP, VALIDATOR, retention_days};
+use crate::catalog::{ARCHIVE, LOG_GROUP, VALIDATOR, lower_size_limit, retention_days};
 use crate::document::{BusDocument, MESSAGE_RETENTION_SECONDS, QueueDocument};
 use crate::generic::Definition;
 use crate::plan::{ApplyStep, StepAction, StepResource};
@@ -169,6 +169,9 @@ impl Review<'_> {
         let (before, after) = (retention_days(old), retention_days(new));
         if after > 0 && (before == 0 || after < before) {
             self.add(format!("shortens its retention to {after} days"));
+        }
+        if let Some(after) = lower_size_limit(old, new) {
+            self.add(format!("drops its oldest events beyond {after} bytes"));
         }
     }
 

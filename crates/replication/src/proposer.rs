@@ -340,7 +340,7 @@ fn is_clear(command: &Command) -> bool {
         }
         Some(Kind::SendMessages(_) | Kind::Redeliver(_) | Kind::AppendLog(_)) => true,
         Some(Kind::Detach(detach)) => detach.pending.iter().all(|owed| owed.fault.is_empty()),
-        Some(Kind::ControlReplay(_) | Kind::ForgetReplay(_)) => true,
+        Some(Kind::ControlReplay(_) | Kind::ForgetReplay(_) | Kind::CountUsage(_)) => true,
         Some(Kind::AdvanceReplay(step)) => {
             step.progress.waiting_for.is_empty() && step.progress.counts.rules.is_empty()
         }

@@ -66,6 +66,9 @@ pub enum EntryError {
          messages, or try again later; deliveries, deletes and reads continue"
     )]
     StorageFull(DiskShortage),
+    /// An account or archive has reached a limit. Nothing was written.
+    #[error(transparent)]
+    Quota(#[from] crate::quotas::Exceeded),
     /// No shard group has a reachable leader. Nothing was written.
     #[error("not stored: no shard group has a reachable leader; try again once a majority of the nodes is up")]
     NoLeader,

@@ -20,6 +20,7 @@ pub mod move_tasks;
 pub mod payload_crypto;
 pub mod put;
 pub mod queue_space;
+pub mod quotas;
 pub mod replay_envelope;
 pub mod stamp;
 pub mod steps;

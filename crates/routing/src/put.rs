@@ -15,6 +15,7 @@ mod log;
 mod own_events;
 mod partner;
 mod proposal;
+mod quotas;
 mod released;
 mod replayed;
 pub mod runs;
@@ -45,9 +46,10 @@ use bascule_view::{Bus, View};
 use crate::envelope::Envelope;
 use crate::error::{EntryError, Error};
 use crate::event_tail::TailRegistry;
-use crate::limits::ACCOUNT_COMPILED_SCHEMAS_LIMIT_KIB;
+use crate::limits::COMPILED_SCHEMAS_LIMIT_KIB;
 use crate::payload_crypto::PayloadCrypto;
 use crate::queue_space::QueueSpaces;
+use crate::quotas::QuotaGate;
 use crate::steps::Steps;
 use crate::validation::{Invalid, Mode, Validation};
 
@@ -96,6 +98,7 @@ pub struct EventPublisher {
     authz_cache: AuthzCache,
     scratches: ScratchPool,
     queue_spaces: QueueSpaces,
+    quotas: Arc<QuotaGate>,
     validation: Validation,
     lagging_dispatchers: Arc<AtomicUsize>,
 }
@@ -130,12 +133,19 @@ impl EventPublisher {
             dropped_partner_events: partner::dropped_counter(meter),
             tails: Arc::default(),
             steps,
+            quotas: Arc::new(QuotaGate::new(meter)),
             queue_spaces: QueueSpaces::default(),
             authz_cache: AuthzCache::default(),
             scratches: ScratchPool::default(),
-            validation: Validation::new(spawn, ACCOUNT_COMPILED_SCHEMAS_LIMIT_KIB),
+            validation: Validation::new(spawn, COMPILED_SCHEMAS_LIMIT_KIB),
             lagging_dispatchers: Arc::default(),
         }
+    }
+
+    /// Returns what enforces the quotas of accounts on this node.
+    #[must_use]
+    pub const fn quotas(&self) -> &Arc<QuotaGate> {
+        &self.quotas
     }
 
     /// Returns the registry of event tails.

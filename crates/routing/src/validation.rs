@@ -16,6 +16,7 @@ use tokio::sync::{Semaphore, oneshot};
 use bascule_model::ambient::{Spawn, TaskKind};
 use bascule_model::event::{EntryCode, EntryRefusal};
 use bascule_model::name::AccountId;
+use bascule_model::shares::Pool;
 use bascule_model::uid::Uid;
 use bascule_schema::Describes;
 use bascule_view::validators::{CompiledVersion, Verdict};
@@ -47,13 +48,6 @@ impl Invalid {
         let refusal = || EntryRefusal { code: EntryCode::SchemaViolated, message: self.message.clone() }.into();
         (self.mode == Mode::Reject).then(refusal)
     }
-}
-
-/// What one account's validators may use of a node.
-#[derive(Clone)]
-struct Allowance {
-    threads: Arc<Semaphore>,
-    memory_kib: Arc<Semaphore>,
 }
 
 /// The fields of a serialized event that validation depends on. Reading fails if one of them is repeated.
@@ -104,16 +98,22 @@ impl<'a> Subject<'a> {
 pub(crate) struct Validation {
     spawn: Arc<dyn Spawn>,
     threads: Arc<Semaphore>,
-    account_memory_kib: usize,
-    allowances: Mutex<BTreeMap<AccountId, Allowance>>,
+    memory_kib: Pool,
+    account_threads: Mutex<BTreeMap<AccountId, Arc<Semaphore>>>,
     /// The versions that validators keep in memory, so that those of one account can share them.
     compiled: Mutex<BTreeMap<(AccountId, Uid), Weak<CompiledVersion>>>,
 }
 
 impl Validation {
-    pub(crate) fn new(spawn: Arc<dyn Spawn>, account_memory_kib: usize) -> Self {
+    pub(crate) fn new(spawn: Arc<dyn Spawn>, memory_kib: usize) -> Self {
         let threads = Arc::new(Semaphore::new(VALIDATION_LIMIT_THREADS));
-        Self { spawn, threads, account_memory_kib, allowances: Mutex::default(), compiled: Mutex::default() }
+        Self {
+            spawn,
+            threads,
+            memory_kib: Pool::new(memory_kib as u64),
+            account_threads: Mutex::default(),
+            compiled: Mutex::default(),
+        }
     }
 
     /// Returns what is invalid in an event, if one of the validators applies to it.
@@ -183,17 +183,15 @@ impl Validation {
         event: &Subject<'_>,
     ) -> Result<Verdict, EntryError> {
         let stopped = || EntryError::Internal("its validation stopped unexpectedly".to_owned());
-        let new = || Allowance {
-            threads: Arc::new(Semaphore::new(ACCOUNT_VALIDATION_LIMIT_THREADS)),
-            memory_kib: Arc::new(Semaphore::new(self.account_memory_kib)),
-        };
-        let Allowance { threads, memory_kib } = self.allowances.lock().entry(account).or_insert_with(new).clone();
+        let new = || Arc::new(Semaphore::new(ACCOUNT_VALIDATION_LIMIT_THREADS));
+        let threads = Arc::clone(self.account_threads.lock().entry(account).or_insert_with(new));
+        let (memory_kib, accounts) = (self.memory_kib.clone(), view.sharing_accounts());
         let permits = (threads.acquire_owned().await, Arc::clone(&self.threads).acquire_owned().await);
         let version = view.schema_version(schema, Some(number)).ok_or_else(stopped)?;
         let (text, (send, done)) = (event.text(version.describes).into_owned(), oneshot::channel());
         // The thread holds the permits, so cancelling calls cannot exceed the limits.
         let work = move || {
-            drop(send.send(compiled.validate(&version, memory_kib, &text)));
+            drop(send.send(compiled.validate(&version, &|kib| memory_kib.take(account, kib, accounts).ok(), &text)));
             drop(permits);
         };
         self.spawn.block(TaskKind::Call, Box::new(work));

@@ -34,6 +34,8 @@ pub const RELEASED: u32 = 2;
 pub enum Feature {
     /// Everything that release 0.1.0 does.
     Base,
+    /// The quotas of single accounts, size limits of archives, counts of stored bytes, and shares of the tokens.
+    AccountQuotas,
     /// Alarms on metrics.
     Alarms,
     /// Gaps in the pages of an archive. Older builds fail a read that meets one.
@@ -184,7 +186,7 @@ impl Feature {
             Self::Base => 0,
             Self::DeadLetterQueueRedrive | Self::DeadLettersUnlimited => 3,
             Self::DenyEverywhere | Self::TargetRecovery => 3,
-            Self::UniqueIdentities => 3,
+            Self::UniqueIdentities | Self::AccountQuotas => 3,
             // Release 0.2.0.
             Self::Archives
             | Self::AuditAnchors

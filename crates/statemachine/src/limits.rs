@@ -53,8 +53,19 @@ pub const REASON_LIMIT_BYTES: usize = 64;
 pub const TOKEN_LIMIT_MS: u64 = 24 * 60 * 60 * 1_000;
 /// Maximum client tokens per group. Puts with a new token are rejected at the limit.
 pub const TOKENS_LIMIT_ROWS: u64 = 1_000_000;
-/// The same for events from outside senders. The rest is kept for schedules, alarms and forwarded events.
+/// The same for events from outside senders, below feature level 3. The rest is kept for schedules, alarms and forwarded events.
 pub const OUTSIDE_TOKENS_LIMIT_ROWS: u64 = 750_000;
+/// The tokens of events from outside senders in all groups together, which the accounts share. Half of it holds a day
+/// of 2,000 webhooks per second.
+pub const SHARED_TOKENS_LIMIT_ROWS: u32 = 360_000_000;
+/// About what the two rows of a token take on disk.
+pub const TOKEN_BYTES: u64 = 128;
+/// About what a log event takes on disk besides its message.
+pub const LOG_EVENT_BYTES: u64 = 128;
+/// One step of counting stored bytes ends after this many bytes, with a KiB added for each row and scan.
+pub const USAGE_STEP_LIMIT_BYTES: usize = 4 << 20;
+/// The expired tokens that such a step deletes.
+pub const USAGE_SWEEP_LIMIT_ROWS: usize = 1_024;
 /// Maximum expired tokens deleted per put with a token. More than one, so that a full table shrinks.
 pub const TOKEN_SWEEP_LIMIT_ROWS: usize = 4;
 /// Maximum events per transfer command.

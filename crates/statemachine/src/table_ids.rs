@@ -91,7 +91,8 @@ pub enum Table {
     Outcomes = 73,
     /// Shard: (bus uid, token MAC) → the event that was put with the token.
     Tokens = 74,
-    /// Shard: (expiry, bus uid, token MAC) → empty. Indexes tokens by expiry time.
+    /// Shard: (expiry, bus uid, token MAC) → its account's number, or empty without an account.
+    /// Indexes tokens by expiry time.
     TokenAges = 75,
     /// Shard: (bus uid, both halves of the event id, sequence) → empty. Indexes events by id.
     EventIds = 76,
@@ -101,6 +102,8 @@ pub enum Table {
     ArchiveMinutes = 78,
     /// Shard: (archive uid) → count and bytes, and the progress of deletion.
     ArchiveTotals = 79,
+    /// Shard: (0, uid of a bus or queue) → the bytes that it stores; (1, account) → the number of its tokens.
+    Usage = 80,
     /// Shard: (replay uid) → the replay's position, counts and share of its rate limit.
     Replays = 90,
     /// Shard: (both halves of a lane id) → the floor and last use of a lane in another region.
@@ -113,7 +116,7 @@ pub enum Table {
 
 impl Table {
     /// All tables, sorted by number.
-    pub const ALL: [Self; 50] = [
+    pub const ALL: [Self; 51] = [
         Self::Meta,
         Self::Buses,
         Self::Rules,
@@ -160,6 +163,7 @@ impl Table {
         Self::ArchiveEvents,
         Self::ArchiveMinutes,
         Self::ArchiveTotals,
+        Self::Usage,
         Self::Replays,
         Self::TransferLanes,
         Self::TransferLaneAges,
@@ -193,6 +197,7 @@ impl Table {
                 | Self::ArchiveEvents
                 | Self::ArchiveMinutes
                 | Self::ArchiveTotals
+                | Self::Usage
                 | Self::TransferLanes
                 | Self::TransferLaneAges
                 | Self::TransferArrivals

@@ -4,6 +4,7 @@ use std::fmt::Display;
 
 use bascule_model::arn::Arn;
 use bascule_model::uid::ControlIndex;
+use bascule_routing::quotas::Exceeded;
 use bascule_view::View;
 
 use crate::code::DeadLetterCode;
@@ -87,6 +88,11 @@ pub enum DeliveryScope {
 }
 
 impl AttemptOutcome {
+    /// The receiving account or one of its archives is full. The delivery is tried again, as for a full queue.
+    pub(crate) fn over_quota(exceeded: &Exceeded) -> Self {
+        Self::failed(DeadLetterCode::ResourceLimitExceeded, exceeded.to_string())
+    }
+
     /// A retryable failure with no delay requested by the target.
     #[must_use]
     pub fn failed(code: DeadLetterCode, message: impl Into<EventText>) -> Self {

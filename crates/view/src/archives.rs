@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bascule_model::uid::Uid;
 use bascule_pattern::Pattern;
 use bascule_pattern::matcher::Matcher;
-use bascule_statemachine::control::archive::{self, ArchiveSpec};
+use bascule_statemachine::control::archive::{self, ArchiveSpec, SizeLimit};
 use bascule_statemachine::control::log_group;
 
 use crate::persistent::Map;
@@ -22,6 +22,8 @@ pub struct Archive {
     pub bus: Uid,
     /// The retention period. Zero means forever.
     pub retention_days: u32,
+    /// Its size limit, if it has one.
+    pub limit: Option<SizeLimit>,
     /// Its event pattern. Without one, it keeps all events.
     pub pattern: Option<Arc<Pattern>>,
 }
@@ -31,7 +33,8 @@ impl Archive {
         let ArchiveSpec { event_pattern, retention_days } = ArchiveSpec::read(&resource.spec)?;
         let pattern = (!event_pattern.is_empty()).then(|| Pattern::parse_stored(&event_pattern)).transpose().ok()?;
         let bus = resource.reference(archive::BUS_KIND)?;
-        Some(Self { uid: resource.uid, bus, retention_days, pattern: pattern.map(Arc::new) })
+        let limit = Some(SizeLimit::read(&resource.spec)?).filter(|limit| limit.max_bytes > 0);
+        Some(Self { uid: resource.uid, bus, retention_days, limit, pattern: pattern.map(Arc::new) })
     }
 
     /// The retention period. Zero means forever.

@@ -5,13 +5,28 @@ use std::sync::Arc;
 use bascule_keyring::secret::KeyId;
 use bascule_model::arn::Arn;
 use bascule_model::name::{AccountId, BusName};
+use bascule_model::shares::Accounts;
 use bascule_model::uid::Uid;
+use bascule_statemachine::codec::control::AccountQuotas;
 use bascule_statemachine::control::destination;
 
 use crate::persistent::Map;
 use crate::{Bus, Connection, Lane, Queue, Resource, Rule, Tombstone, View};
 
 impl View {
+    /// The accounts that share the cluster.
+    #[must_use]
+    pub fn sharing_accounts(&self) -> Accounts {
+        let management = self.cluster.as_ref().map(|cluster| cluster.scope.account()).unwrap_or_default();
+        Accounts { count: self.iam.account_count(), management }
+    }
+
+    /// An account's quotas.
+    #[must_use]
+    pub fn quotas_of(&self, account: AccountId) -> AccountQuotas {
+        self.iam.account(account).map(|account| account.quotas).unwrap_or_default()
+    }
+
     /// The bus of this name in this account.
     #[must_use]
     pub fn bus(&self, account: AccountId, name: &str) -> Option<&Arc<Bus>> {

@@ -3,8 +3,8 @@
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwapOption;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use bascule_model::shares::Lease;
 use bascule_model::uid::Uid;
 use bascule_schema::{Schema, SchemaError, Violation};
 use bascule_statemachine::codec::control::schemas::SCHEMA_KIND;
@@ -106,12 +106,12 @@ pub struct CompiledVersion {
     /// The version's uid.
     pub uid: Uid,
     /// With its share of the account's memory. Without room there it stays empty, and each event compiles it.
-    pub schema: OnceLock<(Result<Schema, SchemaError>, OwnedSemaphorePermit)>,
+    pub schema: OnceLock<(Result<Schema, SchemaError>, Lease)>,
 }
 
 impl CompiledVersion {
     /// Compiles the version if it is not in memory, and validates with the full budget.
-    pub fn validate(&self, version: &SchemaVersion, memory_kib: Arc<Semaphore>, text: &str) -> Verdict {
+    pub fn validate(&self, version: &SchemaVersion, take_kib: &dyn Fn(u64) -> Option<Lease>, text: &str) -> Verdict {
         let verdict = |schema: &Result<Schema, SchemaError>| {
             schema.as_ref().map(|schema| schema.validate(text)).map_err(Clone::clone)
         };
@@ -120,7 +120,7 @@ impl CompiledVersion {
         }
         let schema = Schema::compile(version.format, &version.content);
         let (result, kib) = (verdict(&schema), schema.as_ref().map_or(0, Schema::memory_bytes).div_ceil(1_024));
-        if let Ok(share) = memory_kib.try_acquire_many_owned(u32::try_from(kib).unwrap_or(u32::MAX)) {
+        if let Some(share) = take_kib(kib as u64) {
             // Another thread may have been faster.
             drop(self.schema.set((schema, share)));
         }

@@ -51,7 +51,7 @@ const WITHOUT_ROW: [(&str, &str); 5] = [
     (
         "it changes nothing that a call creates",
         "ChangeMessageVisibility PutEvents PutLogEvents PutPartnerEvents ResumeNode ResumeUpgrade RotateRoleTokenKey \
-         UpdateAccountSettings UpdateClusterSettings UpdateQuotas",
+         UpdateAccountQuotas UpdateAccountSettings UpdateClusterSettings UpdateQuotas",
     ),
 ];
 

@@ -170,6 +170,9 @@ async fn an_upgrade_changes_only_where_events_with_a_customer_key_go() -> Outcom
     route(&client, "pay", vec![group("keyed")]).await?;
     route(&client, "default", vec![group("unchanged")]).await?;
     contains(&sh(daemon, "bascule cluster settings --require-log-groups true", 3)?, "level")?;
+    for line in ["quota usage", "quota set 000000000000 --stored-bytes 1", "archive create a --max-bytes 1"] {
+        contains(&sh(daemon, &format!("bascule {line}"), 3)?, "level")?;
+    }
     let changes = sh(daemon, "bascule cluster upgrade check -o json || true", 0)?;
     ensure!(changes.contains("log group `keyed`") && !changes.contains("`unchanged`"), "{changes}");
     sh(daemon, "bascule cluster upgrade finish", 0)?;

@@ -57,6 +57,7 @@ const FEATURES: &[(&str, &str)] = &[
     ("logs", ""),
     ("partners", "events"),
     ("queues", "delivery"),
+    ("quotas", ""),
     ("regions", ""),
     ("rules", "buses"),
     ("scheduler", "delivery rules"),

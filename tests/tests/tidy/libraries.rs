@@ -48,7 +48,7 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("rand", Only(&["replication"]), "openraft's runtime needs its trait; our own randomness comes from a port"),
     (
         "prost",
-        Only(&["telemetry", "regions", "history", "adapters", "statemachine", "api", "replication"]),
+        Only(&["telemetry", "regions", "history", "quotas", "adapters", "statemachine", "api", "replication"]),
         "canonical encoding and the API",
     ),
     ("prost-types", Only(&["aws", "api", "console"]), "well-known protobuf types of the API"),

@@ -398,6 +398,426 @@ func (x *UpdateQuotasResponse) GetControlIndex() uint64 {
 	return 0
 }
 
+// The quotas of one account. 0 means no limit.
+type AccountQuotas struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The bytes that it may store, counted for one replica.
+	StoredBytes uint64 `protobuf:"varint,1,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
+	// The events and messages that it may put per second, on all nodes together.
+	EventsPerSecond uint32 `protobuf:"varint,2,opt,name=events_per_second,json=eventsPerSecond,proto3" json:"events_per_second,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *AccountQuotas) Reset() {
+	*x = AccountQuotas{}
+	mi := &file_bascule_admin_v1_quotas_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccountQuotas) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccountQuotas) ProtoMessage() {}
+
+func (x *AccountQuotas) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_quotas_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccountQuotas.ProtoReflect.Descriptor instead.
+func (*AccountQuotas) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_quotas_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *AccountQuotas) GetStoredBytes() uint64 {
+	if x != nil {
+		return x.StoredBytes
+	}
+	return 0
+}
+
+func (x *AccountQuotas) GetEventsPerSecond() uint32 {
+	if x != nil {
+		return x.EventsPerSecond
+	}
+	return 0
+}
+
+// The quotas to set. Absent ones stay unchanged, and 0 removes one.
+type UpdateAccountQuotasRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The account: twelve digits.
+	AccountId string `protobuf:"bytes,1,opt,name=account_id,json=accountId,proto3" json:"account_id,omitempty"`
+	// The bytes that it may store, counted for one replica.
+	StoredBytes *uint64 `protobuf:"varint,2,opt,name=stored_bytes,json=storedBytes,proto3,oneof" json:"stored_bytes,omitempty"`
+	// The events and messages that it may put per second, at most 10,000,000.
+	EventsPerSecond *uint32 `protobuf:"varint,3,opt,name=events_per_second,json=eventsPerSecond,proto3,oneof" json:"events_per_second,omitempty"`
+	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
+	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Dry run: authorizes and validates the request without changing anything.
+	ValidateOnly  bool `protobuf:"varint,15,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateAccountQuotasRequest) Reset() {
+	*x = UpdateAccountQuotasRequest{}
+	mi := &file_bascule_admin_v1_quotas_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateAccountQuotasRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateAccountQuotasRequest) ProtoMessage() {}
+
+func (x *UpdateAccountQuotasRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_quotas_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateAccountQuotasRequest.ProtoReflect.Descriptor instead.
+func (*UpdateAccountQuotasRequest) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_quotas_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *UpdateAccountQuotasRequest) GetAccountId() string {
+	if x != nil {
+		return x.AccountId
+	}
+	return ""
+}
+
+func (x *UpdateAccountQuotasRequest) GetStoredBytes() uint64 {
+	if x != nil && x.StoredBytes != nil {
+		return *x.StoredBytes
+	}
+	return 0
+}
+
+func (x *UpdateAccountQuotasRequest) GetEventsPerSecond() uint32 {
+	if x != nil && x.EventsPerSecond != nil {
+		return *x.EventsPerSecond
+	}
+	return 0
+}
+
+func (x *UpdateAccountQuotasRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *UpdateAccountQuotasRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+// The account's quotas as set.
+type UpdateAccountQuotasResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The quotas after the update. A dry run returns the values that would apply.
+	Quotas *AccountQuotas `protobuf:"bytes,1,opt,name=quotas,proto3" json:"quotas,omitempty"`
+	// Control index of the change. For a dry run, the index of the view that was checked.
+	ControlIndex  uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateAccountQuotasResponse) Reset() {
+	*x = UpdateAccountQuotasResponse{}
+	mi := &file_bascule_admin_v1_quotas_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateAccountQuotasResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateAccountQuotasResponse) ProtoMessage() {}
+
+func (x *UpdateAccountQuotasResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_quotas_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateAccountQuotasResponse.ProtoReflect.Descriptor instead.
+func (*UpdateAccountQuotasResponse) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_quotas_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *UpdateAccountQuotasResponse) GetQuotas() *AccountQuotas {
+	if x != nil {
+		return x.Quotas
+	}
+	return nil
+}
+
+func (x *UpdateAccountQuotasResponse) GetControlIndex() uint64 {
+	if x != nil {
+		return x.ControlIndex
+	}
+	return 0
+}
+
+// Selects the accounts to measure.
+type DescribeQuotaUsageRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// All accounts instead of the caller's. Only the management account can ask for that.
+	AllAccounts   bool `protobuf:"varint,1,opt,name=all_accounts,json=allAccounts,proto3" json:"all_accounts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribeQuotaUsageRequest) Reset() {
+	*x = DescribeQuotaUsageRequest{}
+	mi := &file_bascule_admin_v1_quotas_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeQuotaUsageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeQuotaUsageRequest) ProtoMessage() {}
+
+func (x *DescribeQuotaUsageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_quotas_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeQuotaUsageRequest.ProtoReflect.Descriptor instead.
+func (*DescribeQuotaUsageRequest) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_quotas_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *DescribeQuotaUsageRequest) GetAllAccounts() bool {
+	if x != nil {
+		return x.AllAccounts
+	}
+	return false
+}
+
+// What one account uses.
+type AccountUsage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The account.
+	AccountId string `protobuf:"bytes,1,opt,name=account_id,json=accountId,proto3" json:"account_id,omitempty"`
+	// Its quotas.
+	Quotas *AccountQuotas `protobuf:"bytes,2,opt,name=quotas,proto3" json:"quotas,omitempty"`
+	// The sum of the next five fields.
+	StoredBytes uint64 `protobuf:"varint,3,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
+	// Events that wait for delivery, dead letters and quarantined events.
+	EventBusBytes uint64 `protobuf:"varint,4,opt,name=event_bus_bytes,json=eventBusBytes,proto3" json:"event_bus_bytes,omitempty"`
+	// Messages in queues.
+	QueueBytes uint64 `protobuf:"varint,5,opt,name=queue_bytes,json=queueBytes,proto3" json:"queue_bytes,omitempty"`
+	// Archived events.
+	ArchiveBytes uint64 `protobuf:"varint,6,opt,name=archive_bytes,json=archiveBytes,proto3" json:"archive_bytes,omitempty"`
+	// Events in log groups.
+	LogGroupBytes uint64 `protobuf:"varint,7,opt,name=log_group_bytes,json=logGroupBytes,proto3" json:"log_group_bytes,omitempty"`
+	// The ids by which repeated webhooks, partners' events and findings are recognized.
+	DeduplicationBytes uint64 `protobuf:"varint,8,opt,name=deduplication_bytes,json=deduplicationBytes,proto3" json:"deduplication_bytes,omitempty"`
+	// The events and messages that it sent in the last second, including refused ones.
+	EventsPerSecond uint64 `protobuf:"varint,9,opt,name=events_per_second,json=eventsPerSecond,proto3" json:"events_per_second,omitempty"`
+	// What it may store while disk space is low. Absent at other times.
+	DiskShareBytes *uint64 `protobuf:"varint,10,opt,name=disk_share_bytes,json=diskShareBytes,proto3,oneof" json:"disk_share_bytes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *AccountUsage) Reset() {
+	*x = AccountUsage{}
+	mi := &file_bascule_admin_v1_quotas_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccountUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccountUsage) ProtoMessage() {}
+
+func (x *AccountUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_quotas_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccountUsage.ProtoReflect.Descriptor instead.
+func (*AccountUsage) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_quotas_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *AccountUsage) GetAccountId() string {
+	if x != nil {
+		return x.AccountId
+	}
+	return ""
+}
+
+func (x *AccountUsage) GetQuotas() *AccountQuotas {
+	if x != nil {
+		return x.Quotas
+	}
+	return nil
+}
+
+func (x *AccountUsage) GetStoredBytes() uint64 {
+	if x != nil {
+		return x.StoredBytes
+	}
+	return 0
+}
+
+func (x *AccountUsage) GetEventBusBytes() uint64 {
+	if x != nil {
+		return x.EventBusBytes
+	}
+	return 0
+}
+
+func (x *AccountUsage) GetQueueBytes() uint64 {
+	if x != nil {
+		return x.QueueBytes
+	}
+	return 0
+}
+
+func (x *AccountUsage) GetArchiveBytes() uint64 {
+	if x != nil {
+		return x.ArchiveBytes
+	}
+	return 0
+}
+
+func (x *AccountUsage) GetLogGroupBytes() uint64 {
+	if x != nil {
+		return x.LogGroupBytes
+	}
+	return 0
+}
+
+func (x *AccountUsage) GetDeduplicationBytes() uint64 {
+	if x != nil {
+		return x.DeduplicationBytes
+	}
+	return 0
+}
+
+func (x *AccountUsage) GetEventsPerSecond() uint64 {
+	if x != nil {
+		return x.EventsPerSecond
+	}
+	return 0
+}
+
+func (x *AccountUsage) GetDiskShareBytes() uint64 {
+	if x != nil && x.DiskShareBytes != nil {
+		return *x.DiskShareBytes
+	}
+	return 0
+}
+
+// The measured usage.
+type DescribeQuotaUsageResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In order of account.
+	Accounts []*AccountUsage `protobuf:"bytes,1,rep,name=accounts,proto3" json:"accounts,omitempty"`
+	// The shard groups that did not answer or are still being counted. Unless it is 0, the sizes may be wrong.
+	IncompleteGroupCount uint32 `protobuf:"varint,2,opt,name=incomplete_group_count,json=incompleteGroupCount,proto3" json:"incomplete_group_count,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
+}
+
+func (x *DescribeQuotaUsageResponse) Reset() {
+	*x = DescribeQuotaUsageResponse{}
+	mi := &file_bascule_admin_v1_quotas_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeQuotaUsageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeQuotaUsageResponse) ProtoMessage() {}
+
+func (x *DescribeQuotaUsageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_quotas_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeQuotaUsageResponse.ProtoReflect.Descriptor instead.
+func (*DescribeQuotaUsageResponse) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_quotas_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *DescribeQuotaUsageResponse) GetAccounts() []*AccountUsage {
+	if x != nil {
+		return x.Accounts
+	}
+	return nil
+}
+
+func (x *DescribeQuotaUsageResponse) GetIncompleteGroupCount() uint32 {
+	if x != nil {
+		return x.IncompleteGroupCount
+	}
+	return 0
+}
+
 var File_bascule_admin_v1_quotas_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_quotas_proto_rawDesc = "" +
@@ -437,10 +857,48 @@ const file_bascule_admin_v1_quotas_proto_rawDesc = "" +
 	"\x19_event_pattern_characters\"r\n" +
 	"\x14UpdateQuotasResponse\x125\n" +
 	"\x06quotas\x18\x01 \x01(\v2\x1d.bascule.admin.v1.QuotaValuesR\x06quotas\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex2\xcc\x01\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"^\n" +
+	"\rAccountQuotas\x12!\n" +
+	"\fstored_bytes\x18\x01 \x01(\x04R\vstoredBytes\x12*\n" +
+	"\x11events_per_second\x18\x02 \x01(\rR\x0feventsPerSecond\"\x8b\x02\n" +
+	"\x1aUpdateAccountQuotasRequest\x12#\n" +
+	"\n" +
+	"account_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\taccountId\x12&\n" +
+	"\fstored_bytes\x18\x02 \x01(\x04H\x00R\vstoredBytes\x88\x01\x01\x12/\n" +
+	"\x11events_per_second\x18\x03 \x01(\rH\x01R\x0feventsPerSecond\x88\x01\x01\x12#\n" +
+	"\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
+	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0f\n" +
+	"\r_stored_bytesB\x14\n" +
+	"\x12_events_per_second\"{\n" +
+	"\x1bUpdateAccountQuotasResponse\x127\n" +
+	"\x06quotas\x18\x01 \x01(\v2\x1f.bascule.admin.v1.AccountQuotasR\x06quotas\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\">\n" +
+	"\x19DescribeQuotaUsageRequest\x12!\n" +
+	"\fall_accounts\x18\x01 \x01(\bR\vallAccounts\"\xc0\x03\n" +
+	"\fAccountUsage\x12\x1d\n" +
+	"\n" +
+	"account_id\x18\x01 \x01(\tR\taccountId\x127\n" +
+	"\x06quotas\x18\x02 \x01(\v2\x1f.bascule.admin.v1.AccountQuotasR\x06quotas\x12!\n" +
+	"\fstored_bytes\x18\x03 \x01(\x04R\vstoredBytes\x12&\n" +
+	"\x0fevent_bus_bytes\x18\x04 \x01(\x04R\reventBusBytes\x12\x1f\n" +
+	"\vqueue_bytes\x18\x05 \x01(\x04R\n" +
+	"queueBytes\x12#\n" +
+	"\rarchive_bytes\x18\x06 \x01(\x04R\farchiveBytes\x12&\n" +
+	"\x0flog_group_bytes\x18\a \x01(\x04R\rlogGroupBytes\x12/\n" +
+	"\x13deduplication_bytes\x18\b \x01(\x04R\x12deduplicationBytes\x12*\n" +
+	"\x11events_per_second\x18\t \x01(\x04R\x0feventsPerSecond\x12-\n" +
+	"\x10disk_share_bytes\x18\n" +
+	" \x01(\x04H\x00R\x0ediskShareBytes\x88\x01\x01B\x13\n" +
+	"\x11_disk_share_bytes\"\x8e\x01\n" +
+	"\x1aDescribeQuotaUsageResponse\x12:\n" +
+	"\baccounts\x18\x01 \x03(\v2\x1e.bascule.admin.v1.AccountUsageR\baccounts\x124\n" +
+	"\x16incomplete_group_count\x18\x02 \x01(\rR\x14incompleteGroupCount2\xb1\x03\n" +
 	"\x06Quotas\x12c\n" +
 	"\x0eDescribeQuotas\x12'.bascule.admin.v1.DescribeQuotasRequest\x1a(.bascule.admin.v1.DescribeQuotasResponse\x12]\n" +
-	"\fUpdateQuotas\x12%.bascule.admin.v1.UpdateQuotasRequest\x1a&.bascule.admin.v1.UpdateQuotasResponseb\x06proto3"
+	"\fUpdateQuotas\x12%.bascule.admin.v1.UpdateQuotasRequest\x1a&.bascule.admin.v1.UpdateQuotasResponse\x12r\n" +
+	"\x13UpdateAccountQuotas\x12,.bascule.admin.v1.UpdateAccountQuotasRequest\x1a-.bascule.admin.v1.UpdateAccountQuotasResponse\x12o\n" +
+	"\x12DescribeQuotaUsage\x12+.bascule.admin.v1.DescribeQuotaUsageRequest\x1a,.bascule.admin.v1.DescribeQuotaUsageResponseb\x06proto3"
 
 var (
 	file_bascule_admin_v1_quotas_proto_rawDescOnce sync.Once
@@ -454,27 +912,40 @@ func file_bascule_admin_v1_quotas_proto_rawDescGZIP() []byte {
 	return file_bascule_admin_v1_quotas_proto_rawDescData
 }
 
-var file_bascule_admin_v1_quotas_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_bascule_admin_v1_quotas_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_bascule_admin_v1_quotas_proto_goTypes = []any{
-	(*QuotaValues)(nil),            // 0: bascule.admin.v1.QuotaValues
-	(*DescribeQuotasRequest)(nil),  // 1: bascule.admin.v1.DescribeQuotasRequest
-	(*DescribeQuotasResponse)(nil), // 2: bascule.admin.v1.DescribeQuotasResponse
-	(*UpdateQuotasRequest)(nil),    // 3: bascule.admin.v1.UpdateQuotasRequest
-	(*UpdateQuotasResponse)(nil),   // 4: bascule.admin.v1.UpdateQuotasResponse
+	(*QuotaValues)(nil),                 // 0: bascule.admin.v1.QuotaValues
+	(*DescribeQuotasRequest)(nil),       // 1: bascule.admin.v1.DescribeQuotasRequest
+	(*DescribeQuotasResponse)(nil),      // 2: bascule.admin.v1.DescribeQuotasResponse
+	(*UpdateQuotasRequest)(nil),         // 3: bascule.admin.v1.UpdateQuotasRequest
+	(*UpdateQuotasResponse)(nil),        // 4: bascule.admin.v1.UpdateQuotasResponse
+	(*AccountQuotas)(nil),               // 5: bascule.admin.v1.AccountQuotas
+	(*UpdateAccountQuotasRequest)(nil),  // 6: bascule.admin.v1.UpdateAccountQuotasRequest
+	(*UpdateAccountQuotasResponse)(nil), // 7: bascule.admin.v1.UpdateAccountQuotasResponse
+	(*DescribeQuotaUsageRequest)(nil),   // 8: bascule.admin.v1.DescribeQuotaUsageRequest
+	(*AccountUsage)(nil),                // 9: bascule.admin.v1.AccountUsage
+	(*DescribeQuotaUsageResponse)(nil),  // 10: bascule.admin.v1.DescribeQuotaUsageResponse
 }
 var file_bascule_admin_v1_quotas_proto_depIdxs = []int32{
-	0, // 0: bascule.admin.v1.DescribeQuotasResponse.quotas:type_name -> bascule.admin.v1.QuotaValues
-	0, // 1: bascule.admin.v1.DescribeQuotasResponse.defaults:type_name -> bascule.admin.v1.QuotaValues
-	0, // 2: bascule.admin.v1.UpdateQuotasResponse.quotas:type_name -> bascule.admin.v1.QuotaValues
-	1, // 3: bascule.admin.v1.Quotas.DescribeQuotas:input_type -> bascule.admin.v1.DescribeQuotasRequest
-	3, // 4: bascule.admin.v1.Quotas.UpdateQuotas:input_type -> bascule.admin.v1.UpdateQuotasRequest
-	2, // 5: bascule.admin.v1.Quotas.DescribeQuotas:output_type -> bascule.admin.v1.DescribeQuotasResponse
-	4, // 6: bascule.admin.v1.Quotas.UpdateQuotas:output_type -> bascule.admin.v1.UpdateQuotasResponse
-	5, // [5:7] is the sub-list for method output_type
-	3, // [3:5] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	0,  // 0: bascule.admin.v1.DescribeQuotasResponse.quotas:type_name -> bascule.admin.v1.QuotaValues
+	0,  // 1: bascule.admin.v1.DescribeQuotasResponse.defaults:type_name -> bascule.admin.v1.QuotaValues
+	0,  // 2: bascule.admin.v1.UpdateQuotasResponse.quotas:type_name -> bascule.admin.v1.QuotaValues
+	5,  // 3: bascule.admin.v1.UpdateAccountQuotasResponse.quotas:type_name -> bascule.admin.v1.AccountQuotas
+	5,  // 4: bascule.admin.v1.AccountUsage.quotas:type_name -> bascule.admin.v1.AccountQuotas
+	9,  // 5: bascule.admin.v1.DescribeQuotaUsageResponse.accounts:type_name -> bascule.admin.v1.AccountUsage
+	1,  // 6: bascule.admin.v1.Quotas.DescribeQuotas:input_type -> bascule.admin.v1.DescribeQuotasRequest
+	3,  // 7: bascule.admin.v1.Quotas.UpdateQuotas:input_type -> bascule.admin.v1.UpdateQuotasRequest
+	6,  // 8: bascule.admin.v1.Quotas.UpdateAccountQuotas:input_type -> bascule.admin.v1.UpdateAccountQuotasRequest
+	8,  // 9: bascule.admin.v1.Quotas.DescribeQuotaUsage:input_type -> bascule.admin.v1.DescribeQuotaUsageRequest
+	2,  // 10: bascule.admin.v1.Quotas.DescribeQuotas:output_type -> bascule.admin.v1.DescribeQuotasResponse
+	4,  // 11: bascule.admin.v1.Quotas.UpdateQuotas:output_type -> bascule.admin.v1.UpdateQuotasResponse
+	7,  // 12: bascule.admin.v1.Quotas.UpdateAccountQuotas:output_type -> bascule.admin.v1.UpdateAccountQuotasResponse
+	10, // 13: bascule.admin.v1.Quotas.DescribeQuotaUsage:output_type -> bascule.admin.v1.DescribeQuotaUsageResponse
+	10, // [10:14] is the sub-list for method output_type
+	6,  // [6:10] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_bascule_admin_v1_quotas_proto_init() }
@@ -483,13 +954,15 @@ func file_bascule_admin_v1_quotas_proto_init() {
 		return
 	}
 	file_bascule_admin_v1_quotas_proto_msgTypes[3].OneofWrappers = []any{}
+	file_bascule_admin_v1_quotas_proto_msgTypes[6].OneofWrappers = []any{}
+	file_bascule_admin_v1_quotas_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_bascule_admin_v1_quotas_proto_rawDesc), len(file_bascule_admin_v1_quotas_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

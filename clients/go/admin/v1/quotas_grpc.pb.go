@@ -21,8 +21,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Quotas_DescribeQuotas_FullMethodName = "/bascule.admin.v1.Quotas/DescribeQuotas"
-	Quotas_UpdateQuotas_FullMethodName   = "/bascule.admin.v1.Quotas/UpdateQuotas"
+	Quotas_DescribeQuotas_FullMethodName      = "/bascule.admin.v1.Quotas/DescribeQuotas"
+	Quotas_UpdateQuotas_FullMethodName        = "/bascule.admin.v1.Quotas/UpdateQuotas"
+	Quotas_UpdateAccountQuotas_FullMethodName = "/bascule.admin.v1.Quotas/UpdateAccountQuotas"
+	Quotas_DescribeQuotaUsage_FullMethodName  = "/bascule.admin.v1.Quotas/DescribeQuotaUsage"
 )
 
 // QuotasClient is the client API for Quotas service.
@@ -36,6 +38,10 @@ type QuotasClient interface {
 	// Sets the quotas present in the request. Existing resources above a lowered quota are kept, but no more can be
 	// added.
 	UpdateQuotas(ctx context.Context, in *UpdateQuotasRequest, opts ...grpc.CallOption) (*UpdateQuotasResponse, error)
+	// Sets the quotas of one account. Only the management account can. Needs feature level 3.
+	UpdateAccountQuotas(ctx context.Context, in *UpdateAccountQuotasRequest, opts ...grpc.CallOption) (*UpdateAccountQuotasResponse, error)
+	// Measures what accounts store and put. Needs feature level 3.
+	DescribeQuotaUsage(ctx context.Context, in *DescribeQuotaUsageRequest, opts ...grpc.CallOption) (*DescribeQuotaUsageResponse, error)
 }
 
 type quotasClient struct {
@@ -66,6 +72,26 @@ func (c *quotasClient) UpdateQuotas(ctx context.Context, in *UpdateQuotasRequest
 	return out, nil
 }
 
+func (c *quotasClient) UpdateAccountQuotas(ctx context.Context, in *UpdateAccountQuotasRequest, opts ...grpc.CallOption) (*UpdateAccountQuotasResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UpdateAccountQuotasResponse)
+	err := c.cc.Invoke(ctx, Quotas_UpdateAccountQuotas_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *quotasClient) DescribeQuotaUsage(ctx context.Context, in *DescribeQuotaUsageRequest, opts ...grpc.CallOption) (*DescribeQuotaUsageResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DescribeQuotaUsageResponse)
+	err := c.cc.Invoke(ctx, Quotas_DescribeQuotaUsage_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // QuotasServer is the server API for Quotas service.
 // All implementations must embed UnimplementedQuotasServer
 // for forward compatibility.
@@ -77,6 +103,10 @@ type QuotasServer interface {
 	// Sets the quotas present in the request. Existing resources above a lowered quota are kept, but no more can be
 	// added.
 	UpdateQuotas(context.Context, *UpdateQuotasRequest) (*UpdateQuotasResponse, error)
+	// Sets the quotas of one account. Only the management account can. Needs feature level 3.
+	UpdateAccountQuotas(context.Context, *UpdateAccountQuotasRequest) (*UpdateAccountQuotasResponse, error)
+	// Measures what accounts store and put. Needs feature level 3.
+	DescribeQuotaUsage(context.Context, *DescribeQuotaUsageRequest) (*DescribeQuotaUsageResponse, error)
 	mustEmbedUnimplementedQuotasServer()
 }
 
@@ -92,6 +122,12 @@ func (UnimplementedQuotasServer) DescribeQuotas(context.Context, *DescribeQuotas
 }
 func (UnimplementedQuotasServer) UpdateQuotas(context.Context, *UpdateQuotasRequest) (*UpdateQuotasResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UpdateQuotas not implemented")
+}
+func (UnimplementedQuotasServer) UpdateAccountQuotas(context.Context, *UpdateAccountQuotasRequest) (*UpdateAccountQuotasResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method UpdateAccountQuotas not implemented")
+}
+func (UnimplementedQuotasServer) DescribeQuotaUsage(context.Context, *DescribeQuotaUsageRequest) (*DescribeQuotaUsageResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DescribeQuotaUsage not implemented")
 }
 func (UnimplementedQuotasServer) mustEmbedUnimplementedQuotasServer() {}
 func (UnimplementedQuotasServer) testEmbeddedByValue()                {}
@@ -150,6 +186,42 @@ func _Quotas_UpdateQuotas_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Quotas_UpdateAccountQuotas_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UpdateAccountQuotasRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QuotasServer).UpdateAccountQuotas(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Quotas_UpdateAccountQuotas_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QuotasServer).UpdateAccountQuotas(ctx, req.(*UpdateAccountQuotasRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Quotas_DescribeQuotaUsage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DescribeQuotaUsageRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QuotasServer).DescribeQuotaUsage(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Quotas_DescribeQuotaUsage_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QuotasServer).DescribeQuotaUsage(ctx, req.(*DescribeQuotaUsageRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Quotas_ServiceDesc is the grpc.ServiceDesc for Quotas service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -164,6 +236,14 @@ var Quotas_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "UpdateQuotas",
 			Handler:    _Quotas_UpdateQuotas_Handler,
+		},
+		{
+			MethodName: "UpdateAccountQuotas",
+			Handler:    _Quotas_UpdateAccountQuotas_Handler,
+		},
+		{
+			MethodName: "DescribeQuotaUsage",
+			Handler:    _Quotas_DescribeQuotaUsage_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

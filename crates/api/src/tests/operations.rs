@@ -359,7 +359,15 @@ pub(super) const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
         &[("GetAuditPublicKey", false), ("GetAuditManifest", false), ("ReadAuditLog", false)],
     ),
     ("bascule.v1.Metrics", &[("ListMetrics", false), ("GetMetricData", false)]),
-    ("bascule.admin.v1.Quotas", &[("DescribeQuotas", false), ("UpdateQuotas", true)]),
+    (
+        "bascule.admin.v1.Quotas",
+        &[
+            ("DescribeQuotas", false),
+            ("UpdateQuotas", true),
+            ("UpdateAccountQuotas", true),
+            ("DescribeQuotaUsage", false),
+        ],
+    ),
     ("bascule.v1.Tags", &[("TagResource", true), ("UntagResource", true), ("ListTagsForResource", false)]),
     (
         "bascule.iam.v1.Users",

@@ -3,6 +3,7 @@
 mod copies;
 mod reading;
 mod recovery;
+mod shares;
 mod store;
 
 use std::io;

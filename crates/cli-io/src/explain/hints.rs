@@ -144,6 +144,7 @@ pub(super) fn denied(operation: &str, metadata: &BTreeMap<String, String>) -> St
 /// Returns the hint for an exceeded limit. Only the limits in [`QUOTAS`] can be raised.
 pub(super) fn limit(operation: &str, metadata: &BTreeMap<String, String>) -> &'static str {
     match metadata.get("limit") {
+        _ if metadata.contains_key("quota") => "`bascule quota usage` shows what the account stores, and its limits",
         Some(limit) if QUOTAS.contains(&limit.as_str()) => {
             "remove what is no longer needed, or ask the operators for a higher quota; `bascule quota describe` lists them"
         }

@@ -32,7 +32,7 @@ commands! {
     } reading => Ok(resource::describe(&ARCHIVE, ARCHIVE.key("", &name), reading, ctx).await?.outcome);
     /// Update an archive; omitted settings stay unchanged
     #[command(group = ArgGroup::new("change").required(true).multiple(true)
-        .args(["pattern", "retention_days", "kms_key_identifier", "policy", "description"]))]
+        .args(["pattern", "retention_days", "kms_key_identifier", "policy", "description", "max_bytes", "drop_oldest"]))]
     Update {
         /// Name
         name: String,
@@ -61,6 +61,12 @@ pub struct Settings {
     /// Days to keep each event; 0, the default for a new archive, means forever
     #[arg(long, value_name = "DAYS")]
     retention_days: Option<u32>,
+    /// Maximum size, such as `500GiB`, or 0 for unlimited; a full archive refuses the puts that it would keep
+    #[arg(long, value_name = "SIZE", value_parser = super::queue::bytes)]
+    max_bytes: Option<u64>,
+    /// Whether a full archive deletes its oldest events instead
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    drop_oldest: Option<bool>,
     /// Name, ARN or `alias/NAME` of the encryption key for new events; empty for the key of the bus
     #[arg(long, value_name = "KEY")]
     kms_key_identifier: Option<String>,
@@ -119,6 +125,8 @@ impl Settings {
             description: self.description.clone(),
             event_pattern: document(ctx, "--pattern", self.pattern.as_deref())?,
             retention_days: self.retention_days,
+            max_bytes: self.max_bytes,
+            drop_oldest: self.drop_oldest,
             kms_key_identifier: self.kms_key_identifier.clone(),
             policy: document(ctx, "--policy", self.policy.as_deref())?,
             ..UpdateArchiveRequest::default()

@@ -196,7 +196,7 @@ commands! {
 }
 
 /// Parses a size with an optional unit.
-fn bytes(text: &str) -> Result<u64, String> {
+pub(super) fn bytes(text: &str) -> Result<u64, String> {
     bascule_model::size::parse(text)
         .ok_or_else(|| "expected a whole number, optionally followed by KiB, MiB, GiB or TiB".to_owned())
 }

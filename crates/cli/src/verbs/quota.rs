@@ -1,4 +1,10 @@
 //! `bascule quota`: shows and updates per-account quotas.
+//!
+//! In: the subcommand and its flags.
+//! Out: quotas and their use, as text or JSON.
+//! Never: changes a quota that was not named.
+
+mod account;
 
 use clap::{ArgGroup, Args, Subcommand};
 
@@ -16,6 +22,10 @@ pub enum Verb {
     Describe(ReadArgs),
     /// Update quotas; omitted quotas stay unchanged
     Update(Update),
+    /// Limit what one account stores and how fast it puts
+    Set(account::Set),
+    /// Show what an account stores and puts, beside its limits
+    Usage(account::Usage),
 }
 
 /// The quotas to change.
@@ -56,6 +66,8 @@ pub struct Update {
 pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
     match verb {
+        Verb::Set(set) => set.run(&client).await,
+        Verb::Usage(usage) => usage.run(&client).await,
         Verb::Describe(reading) => {
             let request = DescribeQuotasRequest { allow_stale: reading.allow_stale };
             let response = client.read(request).await?;

@@ -30,6 +30,7 @@ pub const ALL: &[Feature] = &[
     bascule_logs::FEATURE,
     bascule_partners::FEATURE,
     bascule_queues::FEATURE,
+    bascule_quotas::FEATURE,
     bascule_regions::FEATURE,
     bascule_rules::FEATURE,
     bascule_scheduler::FEATURE,

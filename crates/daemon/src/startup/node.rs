@@ -30,6 +30,7 @@ use crate::services::audit_bus::AuditBusPublisher;
 use crate::services::base::BaseServices;
 use crate::services::bootstrap::Bootstrap;
 use crate::services::observers::Observers;
+use crate::services::quotas;
 use crate::services::rotation::files::RotatedFiles;
 use crate::services::{cluster_init, features, regions, rotation};
 use crate::startup::api_listeners::{self, ApiListeners, bind_if_set};
@@ -47,8 +48,8 @@ pub struct RunningNode {
     /// The cluster-wide revocation status.
     pub revocations: Arc<RevocationStatus>,
     observers: Observers,
-    /// The evaluation of alarms, and the discovery of schemas.
-    tasks: [ServiceHandle; 2],
+    /// The evaluation of alarms, the discovery of schemas, and the measurement of quotas.
+    tasks: [ServiceHandle; 3],
     links: ServiceHandle,
     delivery: ServiceHandle,
     freshness: ServiceHandle,
@@ -124,7 +125,8 @@ impl RunningNode {
         });
         let revocations = Arc::clone(&enforcer.status);
         let alarms = observers.start_alarms(&services, env, meter, runtimes);
-        let tasks = [alarms, observers.start_discovery(&services, runtimes)];
+        let quotas = quotas::start(&services, Arc::clone(&databases.rows) as _, env, meter, runtimes);
+        let tasks = [alarms, observers.start_discovery(&services, runtimes), quotas];
         Ok(Self { services, api, region, revocations, observers, tasks, links, delivery, freshness })
     }
 

@@ -7,8 +7,7 @@ use crate::Handlers;
 
 requires_permission! {
     |request, scope, access|
-    DescribeQuotas | CreateConsoleLink: scope.everything();
-    UpdateQuotas: scope.cluster();
+    CreateConsoleLink: scope.everything();
     CreateBackup | DescribeCluster | DescribeClusterSettings | UpdateClusterSettings | ListNodes | CreateJoinToken
     | ListJoinTokens | DeleteJoinToken | FinishUpgrade | HoldUpgrade | ResumeUpgrade | StartRotation
     | DescribeRotation | RetireOldKeys | RevokeCertificate | ListRevokedCertificates: scope.whole_cluster();

@@ -8,4 +8,3 @@ mod backups;
 mod certificates;
 mod cluster;
 mod console;
-mod quotas;

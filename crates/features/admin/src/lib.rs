@@ -1,4 +1,4 @@
-//! Administers the cluster: nodes, upgrades, rotations, backups, revocations and quotas.
+//! Administers the cluster: nodes, upgrades, rotations, backups and revocations.
 //!
 //! In: validated requests of operators.
 //! Out: the status of the cluster, changes to it, and backups.
@@ -9,7 +9,7 @@ mod handlers;
 mod limits;
 
 bascule_handlers::feature! {
-    DescribeClusterSettings UpdateClusterSettings DescribeQuotas UpdateQuotas DescribeCluster CreateBackup
+    DescribeClusterSettings UpdateClusterSettings DescribeCluster CreateBackup
     CreateEmergencyBackup ListNodes CreateJoinToken ListJoinTokens DeleteJoinToken FinishUpgrade HoldUpgrade
     ResumeUpgrade RevokeCertificate ListRevokedCertificates StartRotation DescribeRotation RetireOldKeys
     CreateConsoleLink DrainNode ResumeNode RemoveNode CanStopNode

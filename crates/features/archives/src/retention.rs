@@ -9,16 +9,19 @@ use tokio::sync::watch;
 
 use bascule_delivery::context::DeliveryContext;
 use bascule_delivery::limits::RETENTION_INTERVAL_MS;
+use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, Uid};
 use bascule_statemachine::codec::shard::{Command, ExpireArchive, Kind};
+use bascule_statemachine::control::archive::SizeLimit;
 use bascule_statemachine::ports::query::LeaderQueries;
+use bascule_statemachine::ports::tables::Read;
 use bascule_statemachine::shard::archive_read::{self, ArchiveQuery};
 use bascule_statemachine::shard::reply::Reply;
 use bascule_view::log_groups;
 
 type Failure = Box<dyn Error + Send + Sync>;
 
-/// The background task that enforces the retention periods of archives.
+/// The background task that enforces the retention periods and size limits of archives.
 #[derive(Clone)]
 pub(crate) struct ArchiveRetention {
     queries: Arc<dyn LeaderQueries>,
@@ -91,14 +94,30 @@ impl ArchiveRetention {
 
     async fn expire(&self, context: &DeliveryContext, group: GroupId, term: u64, uid: Uid) -> Result<bool, Failure> {
         let (now, kept_ms) = (context.propose.time(group, term), context.view_store.current().retention_ms(uid));
-        if !archive_read::has_expired_rows(&*context.tables.view(group)?, uid, now, kept_ms)? {
+        let size = context.put.quotas().usage().archives.get(&uid).copied().unwrap_or_default();
+        if !has_rows_to_delete(&*context.tables.view(group)?, uid, (now, kept_ms), size.first_minute)? {
             return Ok(false);
         }
-        // The owner may have extended the period without this node knowing yet, and a deletion cannot be undone.
+        // The owner may have extended the period or the limit without this node knowing yet, and a deletion cannot be undone.
         let index = self.queries.barrier().await?;
         let view = context.view_store.reached(index).await.ok_or("this node's view is behind")?;
-        let kind = Some(Kind::ExpireArchive(ExpireArchive { archive: uid.0, kept_ms: view.retention_ms(uid) }));
+        let limit = SizeLimit { max_bytes: size.max_bytes, drop_oldest: true };
+        let first_minute =
+            if view.archive(uid).is_some_and(|it| it.limit == Some(limit)) { size.first_minute } else { 0 };
+        let kind =
+            Some(Kind::ExpireArchive(ExpireArchive { archive: uid.0, kept_ms: view.retention_ms(uid), first_minute }));
         let replies = context.propose.shard(group, Some(term), vec![Command { kind }]).await?;
         Ok(matches!(replies.as_slice(), [Reply::Expired(1..)]))
     }
+}
+
+fn has_rows_to_delete(
+    rows: &dyn Read,
+    uid: Uid,
+    (now, kept_ms): (Millis, u64),
+    first_minute: u64,
+) -> Result<bool, Failure> {
+    let oldest = || archive_read::minutes(rows, uid, archive_read::totals(rows, uid)?.expired_minute, 1);
+    let is_too_large = first_minute > 0 && oldest()?.first().is_some_and(|(minute, _)| *minute < first_minute);
+    Ok(is_too_large || archive_read::has_expired_rows(rows, uid, now, kept_ms)?)
 }

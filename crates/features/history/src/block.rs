@@ -1,5 +1,7 @@
 //! The plaintext of a block, the unit that is encrypted and written. A block can be read without any other.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use prost::{Enumeration, Message};
 
@@ -23,6 +25,9 @@ pub(crate) struct Block {
     pub(crate) names: Vec<TargetName>,
     #[prost(message, repeated, tag = "5")]
     pub(crate) gaps: Vec<Gap>,
+    /// The account of each bus and target, by uid. Blocks of release 0.3 have none.
+    #[prost(btree_map = "uint64, uint64", tag = "6")]
+    pub(crate) owners: BTreeMap<u64, u64>,
 }
 
 /// Events that arrived together. Either a group stored all of them, or none was stored.

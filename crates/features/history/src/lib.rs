@@ -16,6 +16,7 @@ mod recent_events;
 pub mod record;
 mod recorder;
 mod segment;
+mod shares;
 mod store;
 mod writer;
 

@@ -18,6 +18,7 @@ use bytes::Bytes;
 use prost::Message;
 
 use bascule_keyring::at_rest::{AtRestCipher, RowLocation};
+use bascule_model::shares::BytesByAccount;
 
 use crate::block::{Block, Gap, GapCause};
 
@@ -143,6 +144,9 @@ pub(crate) struct Summary {
     /// When the last block was written.
     #[prost(uint64, tag = "4")]
     pub(crate) written_ms: u64,
+    /// What each account takes of the blocks.
+    #[prost(btree_map = "uint64, uint64", tag = "5")]
+    pub(crate) accounts: BytesByAccount,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -264,7 +268,8 @@ impl Segment {
     /// Adds the next block, which ends at `end`, to the index.
     fn index(&mut self, block: &Block, end: u64) {
         let start = self.block_bytes();
-        let Summary { pages, gaps, written_ms, .. } = &mut self.summary;
+        let Summary { pages, gaps, written_ms, accounts, .. } = &mut self.summary;
+        block.add_sizes(end - start, accounts);
         if pages.last().is_none_or(|page| page.end - page.start >= PAGE_BYTES) {
             pages.push(Page { start, end, oldest_ms: u64::MAX, newest_ms: 0, keys: Vec::new() });
         }

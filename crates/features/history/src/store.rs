@@ -7,6 +7,10 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use prost::Message as _;
+
+use bascule_model::shares;
+
 use crate::block::{Block, Gap, GapCause};
 use crate::segment::{Folder, SEGMENT_LIMIT_BYTES, Segment};
 
@@ -173,18 +177,44 @@ impl Store {
     }
 
     fn evict(&mut self, retention: Retention, now_ms: u64) {
-        let mut bytes = self.disk_bytes();
-        while self.segments.len() > usize::from(self.open.is_some()) {
+        for _ in usize::from(self.open.is_some())..self.segments.len() {
             let Some(oldest) = self.segments.front().cloned() else { return };
-            if bytes <= retention.max_bytes && oldest.summary.written_ms.saturating_add(retention.max_age_ms) > now_ms {
-                return;
+            if oldest.summary.written_ms.saturating_add(retention.max_age_ms) > now_ms {
+                if self.disk_bytes() <= retention.max_bytes {
+                    return;
+                }
+                let carried = self.carry_over(&oldest, retention, now_ms);
+                self.report(carried);
             }
             self.folder.first_number.store(oldest.number.saturating_add(1), Ordering::SeqCst);
             let deleted = oldest.delete(&self.folder);
             self.report(deleted);
-            bytes -= oldest.disk_bytes();
             self.segments.pop_front();
         }
+    }
+
+    /// Appends those records of the oldest segment again that are within their account's share.
+    fn carry_over(&mut self, oldest: &Segment, retention: Retention, now_ms: u64) -> io::Result<()> {
+        let later = self.segments.iter().skip(1).map(|segment| &segment.summary.accounts);
+        let mut room = shares::room_in_log(retention.max_bytes, &oldest.summary.accounts, later);
+        let mut kept = Vec::new();
+        // The newest records get the room first.
+        for page in oldest.summary.pages.iter().rev() {
+            if room.values().all(|left| *left == 0) {
+                break;
+            }
+            for mut block in oldest.read_page(&self.folder, page).into_iter().flatten().rev() {
+                block.keep_within(&mut room, block.encoded_len() as u64, now_ms.saturating_sub(retention.max_age_ms));
+                kept.extend((block.count() > 0).then_some(block));
+            }
+        }
+        for block in kept.into_iter().rev() {
+            self.append(&Block { written_ms: now_ms, ..block }, now_ms)?;
+            if self.is_full(retention, now_ms) {
+                self.close();
+            }
+        }
+        self.begin_segment(now_ms)
     }
 
     /// Closes the newest segment. The next write begins another.

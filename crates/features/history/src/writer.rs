@@ -74,7 +74,10 @@ impl Writer {
         let views: Vec<Arc<View>> = previous.into_iter().chain(views).chain([view]).collect();
         let begins_now = std::mem::take(&mut self.was_below_level);
         let write = move |node: &NodeHistory| {
-            blocks.iter_mut().for_each(|block| name_targets(block, &views, &followed));
+            for block in &mut blocks {
+                name_targets(block, &views, &followed);
+                block.note_owners(|uid| views.iter().rev().find_map(|view| owner_of(view, Uid(uid))));
+            }
             let (now_ms, mut store) = (node.ports.clock.wall().0, node.store.lock());
             if begins_now {
                 store.begin_at(now_ms);
@@ -90,6 +93,11 @@ impl Writer {
         };
         node.blocking(write).await;
     }
+}
+
+/// Returns the account of a bus, or of a target's bus.
+fn owner_of(view: &View, uid: Uid) -> Option<u64> {
+    Some(view.bus_by_uid(view.lane(uid).map_or(uid, |lane| lane.bus))?.account.number())
 }
 
 fn newest_control_index(blocks: &[Block]) -> ControlIndex {

@@ -222,6 +222,7 @@ fn unavailable(error: &EntryError) -> Refusal {
     let why = match error {
         EntryError::Key(_) => "the key of the bus or of its archive cannot be used",
         EntryError::StorageFull(_) => "a disk is nearly full",
+        EntryError::Quota(_) => "the account or an archive of the bus has reached a quota",
         EntryError::NoLeader => "a shard group has no leader",
         EntryError::Busy => "it is overloaded, or its permissions have just changed",
         EntryError::Unknown => "the write was not confirmed",

@@ -96,7 +96,7 @@ impl Reader for DeliveryLog {
         let Some(bus) = view.bus_by_uid(uid).filter(|bus| bus.log.is_on()) else { return };
         let Some(mut logged) = LoggedStep::of(view, &bus.log, step, &*self.clock) else { return };
         logged.has_customer_key |= view.keys.own_key(uid).is_some();
-        let is_queued = self.queue.lock().push(bus, logged);
+        let is_queued = self.queue.lock().push(bus, logged, view.sharing_accounts());
         if !is_queued {
             self.count_dropped(1, "queue_full");
         }

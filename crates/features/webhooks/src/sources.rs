@@ -204,6 +204,7 @@ impl WebhookApi {
             Refusal::new(Reason::AccessDenied, denial.public_reason)
         })?;
         self.stack.check_bus_rate(bus_arn, 1).inspect_err(|refusal| report(&entry, refusal))?;
+        self.stack.check_account_rate(resource.account, 1).inspect_err(|refusal| report(&entry, refusal))?;
         if bus.audit_full_events {
             audit::record_in_full(&[(0, &entry, resource.account, bus_arn.as_str())]).await?;
         }

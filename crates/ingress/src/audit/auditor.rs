@@ -134,7 +134,8 @@ impl Auditor {
     /// Appends a refusal. Returns `false` if it was only counted, because there are too many or the log is full.
     pub(super) fn append_refusal(&self, record: &Record<'_>) -> bool {
         let has_room = self.recorder.admit(Log::Management, Priority::Normal).is_ok();
-        let appended = has_room && self.refusals.lock().allows(record, self.clock.boot());
+        let accounts = self.view_store.current().sharing_accounts();
+        let appended = has_room && self.refusals.lock().allows(record, accounts, self.clock.boot());
         if appended {
             self.recorder.append(record)
         } else {

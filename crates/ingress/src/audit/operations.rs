@@ -61,6 +61,7 @@ pub(super) const fn priority(operation: Operation) -> Priority {
         | Operation::DrainNode
         | Operation::RemoveNode
         | Operation::ListQueues
+        | Operation::DescribeQuotaUsage
         | Operation::ListArchives
         | Operation::LookupEvents
         | Operation::GetAuditManifest

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use bascule_audit::record::{Identity, Record};
+use bascule_model::name::AccountId;
+use bascule_model::shares::{Accounts, Shares};
 use bascule_model::time::BootMillis;
 
 use crate::listener::network;
@@ -32,11 +34,13 @@ pub(super) struct RefusalLimit {
     window: u64,
     totals: [u32; 2],
     callers: BTreeMap<String, u32>,
+    /// For callers with credentials.
+    shares: Option<Shares>,
 }
 
 impl RefusalLimit {
     /// Whether this refusal gets its own record.
-    pub(super) fn allows(&mut self, record: &Record<'_>, now: BootMillis) -> bool {
+    pub(super) fn allows(&mut self, record: &Record<'_>, accounts: Accounts, now: BootMillis) -> bool {
         if self.window != now.0 / WINDOW_MS {
             *self = Self { window: now.0 / WINDOW_MS, ..Self::default() };
         }
@@ -49,7 +53,10 @@ impl RefusalLimit {
             (origin, _) => origin.to_owned(),
         };
         let count = self.callers.entry(caller).or_default();
-        let allowed = *count < limits.records_per_caller;
+        let account = record.identity.account.and_then(AccountId::from_number);
+        let shares = self.shares.get_or_insert_with(|| Shares::new(LIMITS[1].records_per_node.into()));
+        let allowed =
+            *count < limits.records_per_caller && account.is_none_or(|it| shares.take(it, 1, accounts).is_ok());
         *count += u32::from(allowed);
         *total += u32::from(allowed);
         allowed
@@ -100,8 +107,25 @@ mod tests {
             ("b", 1, 0, 3_000),
             ("", 1, WINDOW_MS, 300),
         ] {
-            let allowed = (0..4_000).filter(|_| limit.allows(&refusal(origin, address), BootMillis(now))).count();
+            let allowed =
+                (0..4_000).filter(|_| limit.allows(&refusal(origin, address), two_accounts(), BootMillis(now))).count();
             assert_eq!(allowed, expected, "{origin} {address} {now}");
+        }
+    }
+
+    fn two_accounts() -> Accounts {
+        Accounts { count: 2, management: AccountId::default() }
+    }
+
+    #[test]
+    fn many_callers_of_one_account_do_not_displace_another() {
+        let mut limit = RefusalLimit::default();
+        for (origin, account, expected) in
+            [("a", 1, 3_000), ("b", 1, 3_000), ("c", 1, 3_000), ("d", 1, 0), ("e", 0, 3_000)]
+        {
+            let mut record = refusal(origin, 1);
+            record.identity.account = Some(account);
+            assert_eq!((0..4_000).filter(|_| limit.allows(&record, two_accounts(), BootMillis(0))).count(), expected);
         }
     }
 

@@ -1,4 +1,4 @@
-//! Limits the connections on which nobody has authenticated yet, so that they leave room for known callers.
+//! Limits unauthenticated connections, so that they leave room for known callers.
 //!
 //! A new connection is always admitted, since it may be a known caller's. At the limit, the address that has the most
 //! loses its oldest one.

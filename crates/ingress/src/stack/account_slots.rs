@@ -1,14 +1,11 @@
-//! Limits the streams and waiting calls of a node, and gives each account a share of them.
+//! Limits the streams and calls of a node, and gives each account a share of them.
 
-use std::sync::Arc;
 use std::time::Duration;
-
-use parking_lot::Mutex;
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_model::name::AccountId;
-use bascule_model::shares::{Accounts, Exhausted, Shares};
+use bascule_model::shares::{Accounts, Exhausted, Lease, Pool};
 use bascule_permissions::operation::Operation;
 
 use crate::limits::{
@@ -19,30 +16,28 @@ use crate::stack::{Authorized, Stack};
 
 /// The slots of one kind.
 #[derive(Debug)]
-struct Pool {
+struct Slots {
     name: &'static str,
     limit: usize,
-    shares: Mutex<Shares>,
+    pool: Pool,
 }
 
 /// All slots of a node.
 pub(super) struct AccountSlots {
-    receives: Arc<Pool>,
-    put_streams: Arc<Pool>,
-    event_tails: Arc<Pool>,
-    audit_tails: Arc<Pool>,
+    calls: Slots,
+    receives: Slots,
+    put_streams: Slots,
+    event_tails: Slots,
+    audit_tails: Slots,
     /// Also for any other stream.
-    subscriptions: Arc<Pool>,
+    subscriptions: Slots,
 }
 
-/// A slot, released on drop.
-#[derive(Debug)]
-pub(super) struct AccountSlot(Arc<Pool>, AccountId);
-
 impl AccountSlots {
-    pub(super) fn new() -> Self {
-        let pool = |name, limit| Arc::new(Pool { name, limit, shares: Mutex::new(Shares::new(limit)) });
+    pub(super) fn new(calls_limit: usize) -> Self {
+        let pool = |name, limit| Slots { name, limit, pool: Pool::new(limit as u64) };
         Self {
+            calls: pool("calls in progress", calls_limit),
             receives: pool("receives", NODE_LIMIT_RECEIVES),
             put_streams: pool("put streams", NODE_LIMIT_PUT_STREAMS),
             event_tails: pool("event tails", NODE_LIMIT_TAILS),
@@ -51,7 +46,7 @@ impl AccountSlots {
         }
     }
 
-    fn take(&self, operation: Operation, account: AccountId, accounts: Accounts) -> Result<AccountSlot, Refusal> {
+    fn take(&self, operation: Operation, account: AccountId, accounts: Accounts) -> Result<Lease, Refusal> {
         let pool = match operation {
             Operation::ReceiveMessage => &self.receives,
             Operation::StreamEvents => &self.put_streams,
@@ -59,32 +54,35 @@ impl AccountSlots {
             Operation::TailAuditRecords => &self.audit_tails,
             _ => &self.subscriptions,
         };
-        let taken = pool.shares.lock().take(account, accounts);
-        let (whose, max, why) = match taken {
-            Ok(()) => return Ok(AccountSlot(Arc::clone(pool), account)),
-            Err(Exhausted::Capacity) => ("one node", pool.limit, ""),
+        pool.take(account, accounts)
+    }
+}
+
+impl Slots {
+    fn take(&self, account: AccountId, accounts: Accounts) -> Result<Lease, Refusal> {
+        let (whose, max, why) = match self.pool.take(account, 1, accounts) {
+            Ok(lease) => return Ok(lease),
+            Err(Exhausted::Capacity) => ("one node", self.limit, ""),
             Err(Exhausted::Share { held }) => {
-                ("one account on a node", held, ", because the rest is kept for other accounts")
+                ("one account on a node", held as usize, ", because the rest is kept for other accounts")
             }
         };
-        let mut refusal = full(Reason::Overloaded, &format!("{} of {whose}", pool.name), max);
-        refusal.message.extend([why, "; close some, or use another node"]);
+        let mut refusal = full(Reason::Overloaded, &format!("{} of {whose}", self.name), max);
+        refusal.message.extend([why, "; end some, or use another node"]);
         Err(refusal.with_retry_after(Duration::from_millis(STREAM_RETRY_MS)))
     }
 }
 
 impl Stack {
     /// Takes a slot for the caller's account. It needs a permit, so that unauthorized callers cannot use up slots.
-    pub(super) fn account_slot(&self, operation: Operation, permit: &Authorized) -> Result<AccountSlot, Refusal> {
-        let (view, account) = (self.authority.view(), permit.caller_account());
-        let management = view.cluster.as_ref().map_or(account, |cluster| cluster.scope.account());
-        self.account_slots.take(operation, account, Accounts { count: view.iam.account_count(), management })
+    pub(super) fn account_slot(&self, operation: Operation, permit: &Authorized) -> Result<Lease, Refusal> {
+        self.account_slots.take(operation, permit.caller_account(), self.authority.view().sharing_accounts())
     }
-}
 
-impl Drop for AccountSlot {
-    fn drop(&mut self) {
-        self.0.shares.lock().release(self.1);
+    /// Takes one of `limits.calls` for the caller's account, unless there is no other account.
+    pub(super) fn call_slot(&self, permit: &Authorized) -> Result<Option<Lease>, Refusal> {
+        let accounts = Some(self.authority.view().sharing_accounts()).filter(|accounts| accounts.count > 1);
+        accounts.map(|accounts| self.account_slots.calls.take(permit.caller_account(), accounts)).transpose()
     }
 }
 
@@ -94,7 +92,7 @@ mod tests {
 
     #[test]
     fn each_kind_of_slot_is_limited_shared_and_released() {
-        let (slots, mut held) = (AccountSlots::new(), Vec::new());
+        let (slots, mut held) = (AccountSlots::new(1), Vec::new());
         let [management, member] = ["000000000000", "111111111111"].map(|id| AccountId::parse(id).unwrap());
         for (operation, limit) in [
             (Operation::ReceiveMessage, NODE_LIMIT_RECEIVES),

@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_model::ambient::{Spawn, TaskKind};
+use bascule_model::shares::Lease;
 use bascule_permissions::operation::Operation;
 use bascule_permissions::{RequiresPermissions, required};
 
@@ -20,7 +21,6 @@ use crate::limits::{
     PUT_STREAM_CHECK_INTERVAL_MS, PUT_STREAM_IDLE_MS, PUT_STREAM_LIMIT_CALLS, STALL_CHECK_INTERVAL_MS,
 };
 use crate::listener::DrainSignal;
-use crate::stack::account_slots::AccountSlot;
 use crate::stack::authenticated::Authenticated;
 use crate::stack::authorized::Authorized;
 use crate::stack::incoming::{Incoming, RequestStream, ResponseStream};
@@ -134,7 +134,7 @@ impl Stack {
         &self,
         authenticated: Authenticated,
         request: &impl RequiresPermissions<F>,
-    ) -> Result<(Authorized, AccountSlot), Refusal> {
+    ) -> Result<(Authorized, Lease), Refusal> {
         authenticated.recheck(&self.tls, self.clock.wall())?;
         let permit = Authorized::authorize(authenticated, &|scope| required(request, scope), &self.authority)?;
         let slot = self.account_slot(Operation::StreamEvents, &permit)?;

@@ -159,7 +159,7 @@ impl Stack {
             sessions,
             admission: Admission::new(settings.calls_limit, Arc::clone(&clock), meter),
             clock,
-            account_slots: AccountSlots::new(),
+            account_slots: AccountSlots::new(settings.calls_limit),
             simulations: Semaphore::new(SIMULATIONS_LIMIT_COUNT),
             callers: KeyedRateLimiter::new(settings.principal_calls_per_second),
             buses: Arc::clone(&settings.bus_rates),

@@ -1,18 +1,23 @@
 //! Admits puts, and counts PutEvents calls for their caller's account, also those that a stage refuses before the handler.
 
 use std::any::Any;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
-use bascule_api::v1::{PutEventsRequest, PutEventsResponse};
+use bascule_api::v1::{PutEventsRequest, PutEventsResponse, PutPartnerEventsRequest, SendMessageRequest};
+use bascule_model::name::AccountId;
 use bascule_permissions::operation::{AnyMessage, Operation};
 use bascule_routing::put::Lag;
 
+use crate::errors;
 use crate::ports::metrics::PutCall;
 use crate::services::Services;
 use crate::stack::admission::{self, AdmittedPut};
 use crate::stack::{Authenticated, Stack};
+
+/// No valid put has more entries. This caps what an oversized one takes from its account's rate.
+const CHARGED_LIMIT_ENTRIES: usize = 20;
 
 impl Stack {
     /// Sets where puts are counted, and whose lag slows them down. Only the first call has an effect.
@@ -34,6 +39,31 @@ impl Stack {
         let account = authenticated.principal().account(&self.authority.view().iam);
         let admitted = account.map(|account| self.admission.admit(account, request.size_bytes())).transpose();
         admitted.inspect_err(|_| self.authority.note_caller(authenticated))
+    }
+
+    /// Counts the events of an authorized put against its caller's quota.
+    pub(super) fn check_put_rate(&self, account: AccountId, request: &dyn Any) -> Result<(), Refusal> {
+        let entries = (request.downcast_ref::<PutEventsRequest>().map(|put| (put.entries.len(), put.validate_only)))
+            .or_else(|| {
+                request.downcast_ref::<PutPartnerEventsRequest>().map(|put| (put.entries.len(), put.validate_only))
+            })
+            .or_else(|| request.downcast_ref::<SendMessageRequest>().map(|put| (put.entries.len(), put.validate_only)));
+        match entries {
+            Some((_, true)) => Ok(()),
+            Some((count, false)) => self.check_account_rate(account, count.min(CHARGED_LIMIT_ENTRIES) as u32),
+            // A batch of log events counts once.
+            None => self.check_account_rate(account, 1),
+        }
+    }
+
+    /// Counts events against an account's quota.
+    ///
+    /// # Errors
+    /// Fails with [`Reason::Throttled`] if they exceed it.
+    pub fn check_account_rate(&self, account: AccountId, events: u32) -> Result<(), Refusal> {
+        let Some(publisher) = self.publisher.get().and_then(Weak::upgrade) else { return Ok(()) };
+        let taken = publisher.quotas().put(&self.authority.view(), account, events, self.clock.boot());
+        taken.map_err(|exceeded| errors::write_error(&exceeded.into()))
     }
 
     /// Returns what is behind on this node, if anything.

@@ -15,12 +15,12 @@ use tokio::time::Sleep;
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
+use bascule_model::shares::Lease;
 use bascule_permissions::operation::{Operation, OperationRequest};
 use bascule_permissions::{Access, RequiresPermissions, StreamPermissions, required};
 
 use crate::audit::{self, CallAudit};
 use crate::limits::BUSY_RETRY_MS;
-use crate::stack::account_slots::AccountSlot;
 use crate::stack::authenticated::Authenticated;
 use crate::stack::authorized::Authorized;
 use crate::stack::call::Call;
@@ -31,7 +31,7 @@ use crate::stack::{Stack, shutting_down};
 /// An authorized stream's permit, slot and deadline.
 pub struct StreamPermit {
     // Must be dropped before the permit, which keeps the slot's connection key alive.
-    _slots: (StreamSlot, AccountSlot),
+    _slots: (StreamSlot, Lease),
     permit: Authorized,
     stack: Arc<Stack>,
     /// The caller's deadline, or a time decades away if there is none.

@@ -176,8 +176,11 @@ impl Stack {
         let admitted = self.admit_put(operation, &authenticated, unary.request())?;
         audit::note_parameters(unary.request());
         let permit = Authorized::authorize(authenticated, &|scope| unary.accesses(scope), &self.authority)?;
-        let _slot = is_receive.then(|| self.account_slot(operation, &permit)).transpose()?;
-        admitted.as_ref().map_or(Ok(()), |put| put.check_lag(self.lag()))?;
+        let _slot = if is_receive { Some(self.account_slot(operation, &permit)?) } else { self.call_slot(&permit)? };
+        if let Some(put) = &admitted {
+            put.check_lag(self.lag())?;
+            self.check_put_rate(permit.caller_account(), unary.request())?;
+        }
         let is_stored = |value: &str| secret_guard::is_stored(&self.authority.view(), permit.opened_on(), value);
         secret_guard::check(operation, unary.request(), is_stored)?;
         let handler = unary.validate(permit)?;

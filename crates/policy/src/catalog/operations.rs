@@ -256,6 +256,8 @@ operations! {
     UpdateClusterSettings "bascule:UpdateClusterSettings" changes [CLUSTER];
     DescribeQuotas "bascule:DescribeQuotas" reads [];
     UpdateQuotas "bascule:UpdateQuotas" changes [];
+    UpdateAccountQuotas "bascule:UpdateAccountQuotas" changes [];
+    DescribeQuotaUsage "bascule:DescribeQuotaUsage" reads [];
     DescribeCluster "bascule:DescribeCluster" reads [CLUSTER];
     CreateBackup "bascule:CreateBackup" reads [CLUSTER];
     CreateEmergencyBackup "bascule:CreateEmergencyBackup" reads [CLUSTER];

@@ -63,7 +63,7 @@ impl EventPublisher {
             return Err(EntryError::StorageFull(shortage));
         }
         let mut batch = [self.admit_entry(view, bus, entry, id, false).await?];
-        self.store(view, origin, &mut batch, Placement::Once(group, token(&bus, id, name, kept_ms))).await?;
+        self.store(view, origin, &mut batch, Placement::OnceFromOutside(group, token(&bus, id, name, kept_ms))).await?;
         Ok((id, batch[0].result()?))
     }
 

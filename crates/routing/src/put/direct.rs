@@ -50,6 +50,9 @@ impl EventPublisher {
     /// Nothing was stored, except possibly after [`EntryError::Unknown`].
     pub async fn send(&self, permit: Permit, messages: Vec<NewMessage>) -> Result<bool, EntryError> {
         let bytes = messages.iter().map(|message| message.frame.len() + 256).sum();
+        let view = self.view_store.current();
+        let stored = messages.iter().map(|message| message.frame.len() as u64).sum();
+        self.quotas.store(&view, view.queue_by_uid(permit.destination()).map(|queue| (queue.account, stored)), None)?;
         let kind = Kind::SendMessages(SendMessages { queue: permit.destination().0, messages });
         Ok(first_sequence(self.propose_to_any_group(&kind, bytes, EventOrigin::Caller).await?)?.is_some())
     }
@@ -94,6 +97,7 @@ impl EventPublisher {
         {
             return Ok(());
         }
+        self.quotas.store(view, view.bus_by_uid(lane.bus).map(|bus| (bus.account, payload.body.len() as u64)), None)?;
         let kind = Kind::Redeliver(Redeliver { is_copy: true, ..command });
         first_sequence(self.propose_to_any_group(&kind, payload.body.len() + 256, EventOrigin::Caller).await?).map(drop)
     }

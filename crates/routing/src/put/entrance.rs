@@ -27,6 +27,7 @@ use crate::event_tail::AcceptedEvent;
 use crate::event_text::EventText;
 use crate::limits::PUT_OVERHEAD_LIMIT_BYTES;
 use crate::payload_crypto::FrameBinding;
+use crate::quotas::Exceeded;
 use crate::stamp::{self, MatchInput};
 use crate::steps::EventKey;
 use crate::validation::{Invalid, Mode};
@@ -100,6 +101,8 @@ pub(super) enum Placement {
     AnyGroup(EventOrigin),
     /// One event, unless the group knows the token.
     Once(GroupId, Token),
+    /// The same for a sender outside the cluster. The token counts against the share of the bus's account.
+    OnceFromOutside(GroupId, Token),
     /// The events that are new to the command's lane. `store` adds them to the command.
     Lane(GroupId, AppendTransfer),
 }
@@ -133,6 +136,8 @@ pub(super) struct Admitted {
     pub(super) payload: Option<Payload>,
     pub(super) span: Option<Span>,
     is_for_tails: bool,
+    /// The quota that kept it from being stored.
+    pub(super) exceeded: Option<Exceeded>,
 }
 
 impl Admitted {
@@ -142,7 +147,8 @@ impl Admitted {
 
     /// What became of it, once `store` has succeeded.
     pub(super) fn result(&self) -> Result<Transferred, EntryError> {
-        self.invalid.as_ref().and_then(Invalid::refusal).map_or(Ok(self.outcome), Err)
+        let exceeded = self.exceeded.clone().map(EntryError::from);
+        exceeded.or_else(|| self.invalid.as_ref()?.refusal()).map_or(Ok(self.outcome), Err)
     }
 
     /// Rejects an event that had no room in quarantine.
@@ -231,6 +237,7 @@ impl EventPublisher {
             key,
             stamp: None,
             payload: None,
+            exceeded: None,
             span: self.arrival_span(key, &content),
             is_for_tails: !matches!(mode, Some(Mode::Reject | Mode::Quarantine))
                 && (is_matched || (matches!(audience, Audience::All) && self.tails.is_watched(bus.uid))),
@@ -276,7 +283,7 @@ impl EventPublisher {
     /// changes.
     pub(super) fn target_check<'a>(&'a self, view: &'a View) -> impl Fn(&Rule, &Arc<Lane>) -> bool + use<'a> {
         let now = self.clock.wall();
-        move |rule, lane| self.authz_cache.is_allowed(view, rule, lane, now)
+        move |rule, lane| self.authz_cache.is_allowed(view, rule, lane, now) && self.has_room_for(view, lane)
     }
 
     /// Encrypts an event for its bus and its archives.
@@ -308,10 +315,11 @@ impl EventPublisher {
     ) -> Result<(), EntryError> {
         // A transfer fails as a whole. A put's unmatched entries succeed even if the others fail.
         let fails_whole = matches!(placement, Placement::Lane(..));
+        let placement = self.apply_quotas(view, origin, batch, placement);
         let written = self.append(batch, placement, has(view, Feature::History).then_some(origin)).await;
         let finished = batch.iter().filter(|admitted| match admitted.outcome {
             Transferred::Stored => written.is_ok(),
-            Transferred::Unmatched => written.is_ok() || !fails_whole,
+            Transferred::Unmatched => admitted.exceeded.is_none() && (written.is_ok() || !fails_whole),
             Transferred::Repeated | Transferred::BelowFloor => false,
         });
         self.report(view, origin, finished);
@@ -359,6 +367,7 @@ impl EventPublisher {
     ) -> Result<(), EntryError> {
         let events: Vec<Event> = batch.iter_mut().filter_map(|admitted| admitted.event.take()).collect();
         let count = events.len();
+        let has_share = matches!(&placement, Placement::OnceFromOutside(_, token) if token.share.is_some());
         let reply = match placement {
             _ if count == 0 => return Ok(()),
             Placement::AnyGroup(when_full) => {
@@ -367,7 +376,7 @@ impl EventPublisher {
                 let append = Append { events, token: None, origin: origin.cloned() };
                 self.propose_to_any_group(&Kind::Append(append), bytes, when_full).await?
             }
-            Placement::Once(group, token) => {
+            Placement::Once(group, token) | Placement::OnceFromOutside(group, token) => {
                 self.propose(group, Kind::Append(Append { events, token: Some(token), origin: origin.cloned() }))
                     .await?
             }
@@ -393,6 +402,7 @@ impl EventPublisher {
                     }
                 }
             }
+            Reply::TokensFull if has_share => return Err(self.quotas.counted(Exceeded::DeduplicationIds).into()),
             Reply::TokensFull => return Err(EntryError::Busy),
             other => return Err(unexpected(&[other])),
         }

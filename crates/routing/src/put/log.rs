@@ -16,7 +16,7 @@ use bascule_statemachine::codec::control::log_sources::AddLogSource;
 use bascule_statemachine::codec::control::{self, PutResource};
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::codec::shard::{AppendLog, Kind, NewLogEvent};
-use bascule_statemachine::limits::LOG_APPEND_LIMIT_ROWS;
+use bascule_statemachine::limits::{LOG_APPEND_LIMIT_ROWS, LOG_EVENT_BYTES};
 use bascule_statemachine::ports::propose::ControlChange;
 use bascule_statemachine::shard::reply::Reply;
 use bascule_view::{Resource, View, log_groups};
@@ -51,6 +51,8 @@ impl EventPublisher {
         (group, stream): (&Resource, Uid),
         entries: Vec<LogEntry>,
     ) -> Result<bool, EntryError> {
+        let stored = entries.iter().map(|entry| entry.message.len() as u64 + LOG_EVENT_BYTES).sum();
+        self.quotas.store(view, Some((group.account, stored)), None)?;
         self.append_log_with(view, (group, stream), None, entries).await
     }
 
@@ -100,6 +102,7 @@ impl EventPublisher {
         key: Option<KeyId>,
         entries: Vec<LogEntry>,
     ) -> Result<bool, EntryError> {
+        self.quotas.check_own_work(view, group.account)?;
         let known = log_groups::stream(view, group, stream).map(|found| found.uid);
         let found = match known {
             Some(uid) => Some(uid),

@@ -75,7 +75,7 @@ impl EventPublisher {
         if let Some(shortage) = self.propose.disk_shortage(group) {
             return Err(EntryError::StorageFull(shortage));
         }
-        let placement = Placement::Once(group, token(bus, id, name, kept_ms));
+        let placement = Placement::OnceFromOutside(group, token(bus, id, name, kept_ms));
         self.store(view, origin, std::slice::from_mut(admitted), placement).await?;
         admitted.result().map(|_| id)
     }

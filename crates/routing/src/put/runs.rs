@@ -61,6 +61,7 @@ impl RunToken {
             kept_ms: SCHEDULE_TOKEN_KEPT_MS,
             replaces: obsolete.map_or_else(Bytes::new, |(name, _)| Bytes::copy_from_slice(&name)),
             run_floor: Some(obsolete.map_or(0, |(_, recorded)| recorded.0)),
+            share: None,
         }
     }
 }
@@ -99,9 +100,10 @@ impl EventPublisher {
             payload.body = with_attempt_number(payload.body, 1);
         }
         let content = Content::Written(payload);
-        let admitted = self.admit(view, bus, (id, id.arrival(), 0), content, Audience::Rule(rule)).await?;
+        let mut batch = [self.admit(view, bus, (id, id.arrival(), 0), content, Audience::Rule(rule)).await?];
         let placement = Placement::Once(token.group, token.replacing(obsolete));
-        self.store(view, &Origin::of(OriginKind::Schedule, arn), &mut [admitted], placement).await
+        self.store(view, &Origin::of(OriginKind::Schedule, arn), &mut batch, placement).await?;
+        batch[0].result().map(drop)
     }
 }
 

@@ -23,7 +23,7 @@ pub const SCHEDULED_EVENT: [&str; 2] = ["aws.events", "Scheduled Event"];
 impl EventPublisher {
     /// Publishes a scheduled event to its rule and the bus's archives only. Repeats within [`SCHEDULE_TOKEN_KEPT_MS`]
     /// of group time are deduplicated. On success it is durable, unless no target or archive receives it, or a
-    /// policy denies it.
+    /// policy or quota refuses it.
     ///
     /// # Errors
     /// Fails if the event cannot be encrypted or stored.
@@ -52,6 +52,16 @@ impl EventPublisher {
             Err(EntryError::Denied(_)) => return Ok(()),
             decided => decided?,
         };
+        if let Err(exceeded) = self.quotas.check_own_work(view, bus.account) {
+            let empty = Entry { bus: Some(bus.name.to_string()), ..Entry::default() };
+            self.report_refused(
+                bus.account,
+                &origin,
+                &empty,
+                ("LIMIT_EXCEEDED", &self.quotas.counted(exceeded).to_string()),
+            );
+            return Ok(());
+        }
         let admitted = self.admit(view, permitted, (id, id.arrival(), 0), content, Audience::Rule(rule)).await?;
         // All events of a rule go to one group, so that each token can replace the previous one.
         let group = proposal::group_for_key(view, bus, &rule.uid.0.to_be_bytes())?;

@@ -46,7 +46,8 @@ pub use membership::{
     AdmitFirst, AdmitNode, AnnounceNode, Assign, Assignment, ChangeNode, CreateJoinToken, NodeFacts, NodeState,
 };
 pub use organization::{
-    AccountNumber, AccountSettings, CreateAccount, CreateUnit, MoveAccount, Organize, RenameUnit, UnitId,
+    AccountNumber, AccountQuotas, AccountSettings, CreateAccount, CreateUnit, MoveAccount, Organize, RenameUnit,
+    UnitId, UpdateAccountQuotas,
 };
 pub use policies::{
     AttachControlPolicy, CreatePolicy, CreatePolicyVersion, PolicyKind, PolicyName, PolicyVersion, PutResourcePolicy,

@@ -27,9 +27,9 @@ pub use history::{Attempt, AttemptResult, Attempts, Origin, OriginKind};
 pub use meta::MetaRow;
 pub use removal::{Expire, Item, Tombstone, TombstoneRow};
 pub use send::{NewMessage, Redeliver, SendMessages};
-pub use size::{Measure, SizeRow};
+pub use size::{CountUsage, Measure, SizeRow, UsageCursor};
 pub use stamp::{DirectTarget, Stamp, ViolationStamp, stamp_hash};
-pub use token::{Token, TokenRow};
+pub use token::{Token, TokenRow, TokenShare};
 pub use transfer::{AppendTransfer, TransferLaneRow};
 
 /// [`MessageRow::kind`]: the frame holds the original event.
@@ -65,7 +65,7 @@ pub struct Commands {
 #[derive(Clone, PartialEq, Message)]
 pub struct Command {
     /// The command. Missing if a newer build wrote an unknown kind, which is an error.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 24, 30, 31, 32, 40, 50, 51")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 24, 30, 31, 32, 40, 50, 51, 52")]
     pub kind: Option<Kind>,
 }
 
@@ -105,6 +105,9 @@ pub enum Kind {
     /// Starts tracking a queue's size. Since feature level 1.
     #[prost(message, tag = "20")]
     Measure(Measure),
+    /// Counts stored bytes, and deletes expired tokens. Since feature level 3.
+    #[prost(message, tag = "52")]
+    CountUsage(CountUsage),
     /// Stores messages in a queue. Since feature level 1.
     #[prost(message, tag = "21")]
     SendMessages(SendMessages),

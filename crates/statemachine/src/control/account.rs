@@ -121,6 +121,15 @@ pub(super) fn set_settings(
     Ok(save(ctx, row))
 }
 
+pub(super) fn update_quotas(
+    ctx: &mut CommandContext<'_, '_>,
+    update: wire::UpdateAccountQuotas,
+) -> Result<CommandSuccess, CommandAbort> {
+    organization::require_management(ctx)?;
+    let row = get_or_not_found(ctx, update.number)?;
+    Ok(save(ctx, AccountRow { quotas: Some(row.quotas.unwrap_or_default().updated(update)), ..row }))
+}
+
 fn save(ctx: &mut CommandContext<'_, '_>, mut row: AccountRow) -> CommandSuccess {
     row.changed_ms = ctx.now_ms;
     row.changed_at = ctx.index.0;

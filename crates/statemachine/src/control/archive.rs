@@ -19,6 +19,25 @@ pub struct ArchiveSpec {
     pub retention_days: u32,
 }
 
+/// The fields of the same request that limit an archive's size. Since feature level 3.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct SizeLimit {
+    /// The limit. Zero means none.
+    #[prost(uint64, tag = "9")]
+    pub max_bytes: u64,
+    /// Whether a full archive deletes its oldest events, instead of refusing new ones.
+    #[prost(bool, tag = "10")]
+    pub drop_oldest: bool,
+}
+
+impl SizeLimit {
+    /// Reads these fields from a stored spec, ignoring all others.
+    #[must_use]
+    pub fn read(spec: &[u8]) -> Option<Self> {
+        Self::decode(spec).ok()
+    }
+}
+
 impl ArchiveSpec {
     /// Reads these fields from a stored spec, ignoring all others.
     #[must_use]

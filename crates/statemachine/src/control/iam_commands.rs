@@ -20,6 +20,7 @@ macro_rules! iam_command {
             | Kind::CloseAccount(_)
             | Kind::ReopenAccount(_)
             | Kind::SetAccountSettings(_)
+            | Kind::UpdateAccountQuotas(_)
             | Kind::CreateRole(_)
             | Kind::UpdateRole(_)
             | Kind::DeleteRole(_)
@@ -60,6 +61,7 @@ pub(super) fn perform(ctx: &mut CommandContext<'_, '_>, kind: &Kind) -> Result<C
         Kind::MoveAccount(to) => account::relocate(ctx, to),
         Kind::CloseAccount(account) => account::close(ctx, account.number),
         Kind::ReopenAccount(account) => account::reopen(ctx, account.number),
+        Kind::UpdateAccountQuotas(update) => account::update_quotas(ctx, *update),
         Kind::SetAccountSettings(settings) => account::set_settings(ctx, settings),
         Kind::CreateRole(create) => role::create(ctx, create),
         Kind::UpdateRole(update) => role::update(ctx, update),

@@ -89,6 +89,7 @@ fn is_known_iam(kind: &Kind) -> bool {
         | Kind::CloseAccount(_)
         | Kind::ReopenAccount(_)
         | Kind::SetAccountSettings(_)
+        | Kind::UpdateAccountQuotas(_)
         | Kind::CreateRole(_)
         | Kind::UpdateRole(_)
         | Kind::DeleteRole(_)

@@ -116,6 +116,7 @@ levels! {
         TagPolicy: Tags, SetAccountSettings: PublicAccessBlock, ChangeKey: EncryptionKeys, SetDataKey: EncryptionKeys,
         ReencryptSecret: EncryptionKeys, AnchorAuditLog: AuditAnchors, SetTargetPaused: TargetControls,
         RecordTargetTest: TargetRecovery, UpdateClusterSettings: ClusterSettings, AddLogSource: AutomaticLogGroups,
+        UpdateAccountQuotas: AccountQuotas,
         ReleaseIdentity: UniqueIdentities,
         RecordRuns: ScheduleRuns,
     };
@@ -188,6 +189,8 @@ levels! {
     struct CreateAccount: Base { number, name, parent, data_key, role, role_policy };
     struct MoveAccount: Base { number, parent };
     struct AccountNumber: Base { number };
+    struct AccountQuotas: AccountQuotas { stored_bytes, events_per_second };
+    struct UpdateAccountQuotas: AccountQuotas { number, stored_bytes, events_per_second };
     struct AccountSettings: PublicAccessBlock { block_public_access };
     enum PolicyKind: Base { Unspecified, Identity, ServiceControl, ResourceControl };
     struct CreatePolicy: Base { kind as PolicyKind, name, path, description, document, tags: Tags };

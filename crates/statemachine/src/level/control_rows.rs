@@ -51,7 +51,7 @@ levels! {
     struct UnitNameRow: Base { id };
     struct AccountRow: Base {
         number, name, parent, closed, attached, roles, users, policies, created_ms, changed_ms, changed_at, epoch,
-        block_public_access: PublicAccessBlock,
+        block_public_access: PublicAccessBlock, quotas: AccountQuotas,
     };
     struct InlinePolicy: Base { name, document };
     struct Grants: Base { boundary, inline, attached, tags };

@@ -80,19 +80,22 @@ pub const ARCHIVE: ResourceLevels = ResourceLevels {
     arn: ArnForm::EVENTS,
     feature: Feature::Archives,
     request: "bascule.v1.CreateArchiveRequest",
-    settings: &[(
-        Feature::Archives,
-        &[
-            "name",
-            "description",
-            "event_bus_arn",
-            "event_pattern",
-            "retention_days",
-            "kms_key_identifier",
-            "policy",
-            "tags",
-        ],
-    )],
+    settings: &[
+        (
+            Feature::Archives,
+            &[
+                "name",
+                "description",
+                "event_bus_arn",
+                "event_pattern",
+                "retention_days",
+                "kms_key_identifier",
+                "policy",
+                "tags",
+            ],
+        ),
+        (Feature::AccountQuotas, &["max_bytes", "drop_oldest"]),
+    ],
 };
 
 /// Log groups.

@@ -13,7 +13,7 @@ levels! {
         Append, Checkpoint, Detach, Attach, DeadLetter, Enqueue, Receive, Settle, Tombstone, Expire,
         Measure: QueueSettings, SendMessages: DirectSends, Redeliver: Redrive, ExpireArchive: Archives,
         ControlReplay: Replays, AdvanceReplay: Replays, ForgetReplay: Replays, AuditRecord: AuditRecords,
-        AppendLog: LogGroups,
+        AppendLog: LogGroups, CountUsage: AccountQuotas,
         AppendTransfer: Regions, Attempts: History,
     };
     struct Stamp: Base { control_index, rules, direct, hops, archives: Archives, violation: EventValidation };
@@ -49,9 +49,14 @@ levels! {
     struct Settlement: Base { receipt, visible_in_ms, unseen };
     struct Settle: Base { settlements };
     struct OutcomeRow: Base { terminal as FinalStatus, reason, at_ms };
-    struct MetaRow: Base { next_sequence, watermark, time_ms, lanes, outcomes, tokens, transfer_rows: Regions, run_floor: ScheduleRuns };
+    struct MetaRow: Base {
+        next_sequence, watermark, time_ms, lanes, outcomes, tokens, transfer_rows: Regions, run_floor: ScheduleRuns,
+        usage: AccountQuotas, tokens_from_ms: AccountQuotas,
+    };
+    struct CountUsage: AccountQuotas {};
+    struct UsageCursor: AccountQuotas { stage, owner, sequence };
     struct ArchiveStamp: Archives { uids, time_ms, bytes, own_key };
-    struct ExpireArchive: Archives { archive, kept_ms };
+    struct ExpireArchive: Archives { archive, kept_ms, first_minute: AccountQuotas };
     struct AppendLog: LogGroups { log_group, stream_tag, events };
     struct NewLogEvent: LogGroups { id, time_ms, bytes, frame };
     struct ArchiveEventRow: Archives {
@@ -97,7 +102,8 @@ levels! {
     };
     struct Measure: QueueSettings { queue };
     struct SizeRow: QueueSettings { messages, bytes, whole, sequence, target };
-    struct Token: Base { bus, mac, content, event_id, kept_ms, replaces, run_floor: ScheduleRuns };
+    struct Token: Base { bus, mac, content, event_id, kept_ms, replaces, run_floor: ScheduleRuns, share: AccountQuotas };
+    struct TokenShare: AccountQuotas { account, accounts, capacity };
     struct TokenRow: Base { event_id, content, until_ms };
     struct AppendTransfer: Regions { lane, floor, rewind, events, sequences, origin: History };
     struct Origin: History { kind as OriginKind, name, account, request_id };

@@ -11,7 +11,7 @@ pub enum DiskPressure {
     /// All writes are allowed.
     #[default]
     Ample,
-    /// All writes are allowed, but the node warns.
+    /// The node warns, and each account is limited to its share of the disk.
     Low,
     /// New events are rejected. Deliveries, deletes and reads continue.
     Refusing,

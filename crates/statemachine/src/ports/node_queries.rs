@@ -21,6 +21,8 @@ pub enum Topic {
     History = 2,
     /// The metrics of accounts, buses and rules.
     Metrics = 3,
+    /// What each account stores and puts.
+    Usage = 4,
 }
 
 /// Answers the questions of one topic. An error says in plain words why it cannot.

@@ -8,6 +8,7 @@ use crate::key::Key;
 use crate::shard::apply_context::{ShardApplyContext, is_direct};
 use crate::shard::facts::StoredFact;
 use crate::shard::reply::{Effect, Reply};
+use crate::shard::usage::{self, Stored};
 use crate::shard::{Error, archive, event_rows, quarantine, queue, rows, size};
 use crate::table_ids::Table;
 
@@ -118,9 +119,9 @@ pub(super) fn redeliver(ctx: &mut ShardApplyContext<'_, '_>, redeliver: &Redeliv
 
 /// Deletes a dead letter of `bus`, and returns whether it existed.
 pub(super) fn take_dead_letter(ctx: &mut ShardApplyContext<'_, '_>, bus: u64, key: Key) -> Result<bool, Error> {
-    if ctx.fetch::<DeadLetterRow>(&key)?.is_none() {
-        return Ok(false);
-    }
+    let Some(row) = ctx.fetch::<DeadLetterRow>(&key)? else { return Ok(false) };
+    let bytes = row.message.map_or(0, |message| message.frame.len());
+    usage::removed(ctx, (Stored::DeadLetter, bus, rows::number(&key, 1)?), bytes);
     ctx.delete(key);
     // INVARIANT SH-6: the bus's count row holds the number of its dead letters.
     let held = &mut ctx.count(bus)?.held;

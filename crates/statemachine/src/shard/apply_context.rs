@@ -22,7 +22,7 @@ use crate::ports::tables::Read;
 use crate::shard::facts::Facts;
 use crate::shard::new_events::NewEvents;
 use crate::shard::reply::Effect;
-use crate::shard::{Error, event_rows, read, rows};
+use crate::shard::{Error, event_rows, read, rows, usage};
 use crate::table_ids::Table;
 
 /// The stored status of a delivery.
@@ -73,6 +73,7 @@ pub(super) struct ShardApplyContext<'entry, 'rows> {
     effects: BTreeSet<Effect>,
     pub(super) new_events: NewEvents,
     pub(super) facts: Facts,
+    pub(super) usage: usage::Changes,
     /// Whether to delete old outcome rows at the end of the entry.
     pub(super) sweeps: bool,
 }
@@ -94,6 +95,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             lanes: None,
             effects: BTreeSet::new(),
             facts: Facts::default(),
+            usage: usage::Changes::new(),
             sweeps: false,
         })
     }
@@ -112,6 +114,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
         if self.sweeps {
             self.sweep()?;
         }
+        usage::write(&mut self)?;
         for (uid, row) in &self.counts {
             self.overlay.put(rows::count(*uid), codec::encode(row));
         }
@@ -255,7 +258,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
                 let owners = event.owners.checked_sub(1);
                 event.owners = owners.ok_or(Error::Inconsistent { table: Table::Events, invariant: "SH-2" })?;
                 if event.owners == 0 && sequence < self.meta.watermark {
-                    event_rows::delete(self, sequence, event_rows::index(sequence, &event));
+                    event_rows::delete(self, sequence, event_rows::footprint(sequence, &event));
                 } else {
                     self.put(rows::event(sequence), &event);
                 }
@@ -280,15 +283,14 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
     }
 
     /// Like [`Self::end`], for a delivery that is known to be the only reference to an event below the watermark.
-    /// `index` is the event's key in the event id index.
     pub(super) fn end_last_reference(
         &mut self,
-        (sequence, index): (u64, Option<Key>),
+        (sequence, footprint): (u64, event_rows::Footprint),
         target: u64,
         end: &OutcomeRow,
     ) -> Result<(), Error> {
         self.delete(rows::reference(target, sequence));
-        event_rows::delete(self, sequence, index);
+        event_rows::delete(self, sequence, footprint);
         self.count_outcome(sequence, target, end)
     }
 

@@ -108,7 +108,9 @@ fn add_event(ctx: &mut ShardApplyContext<'_, '_>, archive: u64, row: &ArchiveEve
 /// Deletes minutes that have expired in group time. Replies with the number of deleted rows.
 pub(super) fn expire(ctx: &mut ShardApplyContext<'_, '_>, expire: ExpireArchive) -> Result<Reply, Error> {
     let mut left = ARCHIVE_EXPIRE_LIMIT_ROWS;
-    delete_before(ctx, expire.archive, first_kept_minute(ctx.meta.time_ms, expire.kept_ms), &mut left)?;
+    // The current minute stays, because its next events would reuse the positions of deleted ones.
+    let by_size = expire.first_minute.min(ctx.meta.time_ms / MINUTE_MS);
+    delete_before(ctx, expire.archive, first_kept_minute(ctx.meta.time_ms, expire.kept_ms).max(by_size), &mut left)?;
     Ok(Reply::Expired(u32::try_from(ARCHIVE_EXPIRE_LIMIT_ROWS - left).unwrap_or(u32::MAX)))
 }
 

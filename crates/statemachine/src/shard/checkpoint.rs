@@ -6,9 +6,10 @@ use bascule_model::uid::Sequence;
 
 use crate::codec;
 use crate::codec::shard::{Checkpoint, EventRow, Outcome};
-use crate::key::{Key, Range};
+use crate::key::Range;
 use crate::limits::{CHECKPOINT_STEP_LIMIT_ROWS, SCAN_CHUNK_ROWS};
 use crate::shard::apply_context::{ShardApplyContext, stamp};
+use crate::shard::event_rows::Footprint;
 use crate::shard::reply::Reply;
 use crate::shard::{Error, event_rows, event_scan, rows};
 use crate::table_ids::Table;
@@ -19,7 +20,7 @@ struct PassedEvent {
     owners: u32,
     /// Whether the stamp shows that none of its targets is direct.
     has_only_rules: bool,
-    index: Option<Key>,
+    footprint: Footprint,
 }
 
 /// Records the outcomes before moving the watermark. Below the watermark, they could not be distinguished from
@@ -38,9 +39,9 @@ pub(super) fn checkpoint(ctx: &mut ShardApplyContext<'_, '_>, checkpoint: &Check
     let mut last_references = read_last_references(ctx, &checkpoint.outcomes)?;
     let mut ended = 0;
     for outcome in &checkpoint.outcomes {
-        if let Some(index) = last_references.remove(&(outcome.target, outcome.sequence)) {
+        if let Some(footprint) = last_references.remove(&(outcome.target, outcome.sequence)) {
             let end = ctx.outcome(outcome.terminal(), &outcome.reason);
-            ctx.end_last_reference((outcome.sequence, index), outcome.target, &end)?;
+            ctx.end_last_reference((outcome.sequence, footprint), outcome.target, &end)?;
             ended += 1;
             continue;
         }
@@ -51,7 +52,7 @@ pub(super) fn checkpoint(ctx: &mut ShardApplyContext<'_, '_>, checkpoint: &Check
     }
     // INVARIANT SH-2: an event row is deleted only when it is below the watermark and has no references.
     for event in passed.into_iter().filter(|event| event.owners == 0) {
-        event_rows::delete(ctx, event.sequence, event.index);
+        event_rows::delete(ctx, event.sequence, event.footprint);
     }
     ctx.meta.watermark = reached;
     // Each such row belongs to an event that was just scanned, so this limit is sufficient.
@@ -77,9 +78,8 @@ fn record(
     Ok(true)
 }
 
-/// The deliveries that are the only reference to an event below the watermark, by target and sequence number, each with
-/// the event's key in the event id index.
-type LastReferences = BTreeMap<(u64, u64), Option<Key>>;
+/// The deliveries that are the only reference to an event below the watermark, by target and sequence number.
+type LastReferences = BTreeMap<(u64, u64), Footprint>;
 
 /// Finds such deliveries among the outcomes of a backlog, with two scans per run instead of two searches per event.
 fn read_last_references(ctx: &ShardApplyContext<'_, '_>, outcomes: &[Outcome]) -> Result<LastReferences, Error> {
@@ -95,7 +95,7 @@ fn read_last_references(ctx: &ShardApplyContext<'_, '_>, outcomes: &[Outcome]) -
             let referenced = references.iter().map(|(key, _)| rows::number(key, 1)).collect::<Result<Vec<_>, _>>()?;
             for (sequence, row) in event_scan::read(ctx.rows(), run)? {
                 if row.owners == 1 && referenced.binary_search(&sequence).is_ok() {
-                    found.insert((target, sequence), event_rows::index(sequence, &row));
+                    found.insert((target, sequence), event_rows::footprint(sequence, &row));
                 }
             }
         }
@@ -117,8 +117,8 @@ fn read_passed(ctx: &ShardApplyContext<'_, '_>, mut from: u64, to: u64) -> Resul
             let sequence = rows::number(&key, 0)?;
             let row: EventRow = codec::decode(&bytes)?;
             let has_only_rules = stamp(&row).is_ok_and(|stamp| stamp.direct.is_empty());
-            let index = event_rows::index(sequence, &row);
-            passed.push(PassedEvent { sequence, owners: row.owners, has_only_rules, index });
+            let footprint = event_rows::footprint(sequence, &row);
+            passed.push(PassedEvent { sequence, owners: row.owners, has_only_rules, footprint });
             from = sequence + 1;
         }
         if !full {

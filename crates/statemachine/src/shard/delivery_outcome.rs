@@ -7,6 +7,7 @@ use crate::limits::{BUS_DEAD_LETTERS_LIMIT_ROWS, REASON_LIMIT_BYTES};
 use crate::shard::apply_context::{ShardApplyContext, StoredDelivery};
 use crate::shard::facts::LetterFact;
 use crate::shard::reply::{Reply, StoredIn};
+use crate::shard::usage::{self, Stored};
 use crate::shard::{Error, rows, send, size};
 use crate::table_ids::Table;
 
@@ -85,6 +86,7 @@ fn store_in_bus_table(
     }
     // INVARIANT SH-6: the bus's count row matches the number of its dead letters.
     count.held += 1;
+    usage::added(ctx, (Stored::DeadLetter, bus, letter.sequence), message.frame.len());
     let row = DeadLetterRow { message: Some(message), target: letter.target };
     ctx.put(rows::dead_letter(bus, letter.sequence, letter.target), &row);
     Ok(StoredIn::Bus(Uid(bus)))

@@ -3,8 +3,7 @@
 use crate::codec::shard::{DeadLetterRow, Expire, Item, MessageRow};
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::Reply;
-use crate::shard::{Error, rows, size};
-use crate::table_ids::Table;
+use crate::shard::{Error, append, rows, size};
 
 /// Deletes the listed rows that are expired in group time. The leader's claim is not sufficient.
 pub(super) fn expire(ctx: &mut ShardApplyContext<'_, '_>, expire: &Expire) -> Result<Reply, Error> {
@@ -39,9 +38,5 @@ fn dead_letter(ctx: &mut ShardApplyContext<'_, '_>, expire: &Expire, item: Item)
     if !enqueued_ms.is_some_and(|enqueued_ms| is_old(ctx, expire, enqueued_ms)) {
         return Ok(false);
     }
-    ctx.delete(key);
-    // INVARIANT SH-6: the bus's count row matches the number of its dead letters.
-    let held = &mut ctx.count(expire.uid)?.held;
-    *held = held.checked_sub(1).ok_or(Error::Inconsistent { table: Table::Counts, invariant: "SH-6" })?;
-    Ok(true)
+    append::take_dead_letter(ctx, expire.uid, key)
 }

@@ -36,6 +36,7 @@ mod tests;
 mod token;
 mod tombstone;
 mod transfer;
+pub mod usage;
 mod validate;
 
 use crate::codec::CodecError;
@@ -126,6 +127,7 @@ fn command(ctx: &mut ShardApplyContext<'_, '_>, kind: &Kind) -> Result<Reply, Er
         Kind::ExpireArchive(expire) => archive::expire(ctx, *expire),
         Kind::AppendLog(append) => archive::append_log(ctx, append),
         Kind::Measure(measure) => size::measure(ctx, *measure),
+        Kind::CountUsage(_) => usage::count(ctx),
         Kind::SendMessages(send) => send::send(ctx, send),
         Kind::Redeliver(redeliver) => append::redeliver(ctx, redeliver),
         Kind::ControlReplay(control) => replay::control(ctx, *control),

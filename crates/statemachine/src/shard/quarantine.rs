@@ -7,6 +7,7 @@ use crate::limits::QUARANTINE_LIMIT_ROWS;
 use crate::ports::query::StoredDeadLetter;
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::facts::StoredFact;
+use crate::shard::usage::{self, Stored};
 use crate::shard::{Error, rows};
 
 /// The `ERROR_CODE` of a quarantined event.
@@ -47,6 +48,7 @@ pub(super) fn store(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, hops: u3
     let message = MessageRow { delivery_id: event.arrival_id.clone(), attributes, ..ctx.message(event, event.bus)? };
     // INVARIANT SH-6: the bus's count row matches the number of its dead letters.
     ctx.count(event.bus)?.held += 1;
+    usage::added(ctx, (Stored::DeadLetter, event.bus, sequence), message.frame.len());
     let row = DeadLetterRow { message: Some(message), target: event.bus };
     ctx.put(rows::dead_letter(event.bus, sequence, event.bus), &row);
     ctx.facts.stored(ctx.meta.time_ms, StoredFact { sequence, event: event.clone(), skip: Vec::new() });

@@ -8,6 +8,7 @@ use crate::key::Range;
 use crate::limits::MEASURE_LIMIT_ROWS;
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::Reply;
+use crate::shard::usage::{self, Stored};
 use crate::shard::{Error, rows};
 use crate::table_ids::Table;
 
@@ -58,6 +59,7 @@ pub(super) fn message_added(
     (queue, sequence, target): (u64, u64, u64),
     row: &MessageRow,
 ) -> Result<(), Error> {
+    usage::added(ctx, (Stored::Message, queue, sequence), row.frame.len());
     if let Some(size) = ctx.size(queue)?.filter(|size| is_counted(size, sequence, target)) {
         size.messages += 1;
         size.bytes += row.frame.len() as u64;
@@ -71,6 +73,7 @@ pub(super) fn message_removed(
     (queue, sequence, target): (u64, u64, u64),
     row: &MessageRow,
 ) -> Result<(), Error> {
+    usage::removed(ctx, (Stored::Message, queue, sequence), row.frame.len());
     if let Some(size) = ctx.size(queue)?.filter(|size| is_counted(size, sequence, target)) {
         // INVARIANT SH-13: a queue's tracked size matches its stored messages.
         let less = (size.messages.checked_sub(1), size.bytes.checked_sub(row.frame.len() as u64));

@@ -2,17 +2,21 @@
 
 use bascule_model::uid::Sequence;
 
-use crate::codec::shard::{Append, OriginKind, Token, TokenRow};
+use crate::codec;
+use crate::codec::shard::{Append, MetaRow, OriginKind, Token, TokenRow};
 use crate::key::{Part, Range};
 use crate::limits::{OUTSIDE_TOKENS_LIMIT_ROWS, TOKEN_SWEEP_LIMIT_ROWS, TOKENS_LIMIT_ROWS};
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::{Reply, ShardRejection};
-use crate::shard::{Error, append, quarantine, rows};
+use crate::shard::{Error, append, quarantine, rows, usage};
 use crate::table_ids::Table;
 
 /// Appends at most once per token. The token is stored even for an unmatched event, so that a repeat gets the same id.
 pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, append: &Append, token: &Token) -> Result<Reply, Error> {
-    sweep_expired(ctx)?;
+    if token.share.is_some() {
+        ctx.meta.tokens_from_ms = ctx.meta.tokens_from_ms.max(1);
+    }
+    sweep_expired(ctx, TOKEN_SWEEP_LIMIT_ROWS)?;
     let Ok(mac) = token.mac.as_ref().try_into() else {
         return Ok(Reply::Refused(ShardRejection::Incomplete));
     };
@@ -27,7 +31,7 @@ pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, append: &Append, token
     if let Ok(replaced) = token.replaces.as_ref().try_into() {
         let row = ctx.fetch::<TokenRow>(&rows::token(token.bus, replaced))?.filter(|_| replaced != mac);
         if let Some(row) = row {
-            remove(ctx, token.bus, replaced, row.until_ms);
+            remove(ctx, token.bus, replaced, row.until_ms)?;
         }
     }
     let key = rows::token(token.bus, mac);
@@ -43,12 +47,12 @@ pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, append: &Append, token
         return Ok(if row.content == token.content { Reply::Repeated(first) } else { Reply::TokenReused });
     }
     if let Some(old) = row {
-        remove(ctx, token.bus, mac, old.until_ms);
+        remove(ctx, token.bus, mac, old.until_ms)?;
     }
     let is_outside =
         append.origin.as_ref().is_some_and(|origin| matches!(origin.kind(), OriginKind::Webhook | OriginKind::Partner));
     let limit = if is_outside { OUTSIDE_TOKENS_LIMIT_ROWS } else { TOKENS_LIMIT_ROWS };
-    if ctx.meta.tokens >= limit {
+    if token.share.map_or(Ok(ctx.meta.tokens >= limit), |share| usage::has_all_its_tokens(ctx, share))? {
         return Ok(Reply::TokensFull);
     }
     // Its sender is told that it was refused, so a repeat must not count as stored.
@@ -58,29 +62,49 @@ pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, append: &Append, token
         return Ok(Reply::Appended(vec![Sequence(0)]));
     }
     let until_ms = ctx.meta.time_ms.saturating_add(token.kept_ms);
-    // INVARIANT SH-9: each token has one `TokenAges` row at its expiry time, and the meta row counts the tokens.
+    // INVARIANT SH-9: each token has one `TokenAges` row at its expiry time, and counts for its account or in the meta row.
     ctx.put(key, &TokenRow { event_id: token.event_id.clone(), content: token.content.clone(), until_ms });
-    ctx.mark(rows::token_age(until_ms, token.bus, mac));
-    ctx.meta.tokens += 1;
+    let age = rows::token_age(until_ms, token.bus, mac);
+    if let Some(share) = token.share {
+        ctx.put(age, &share.account);
+        usage::count_token(ctx, share.account, 1);
+    } else {
+        ctx.mark(age);
+        ctx.meta.tokens += 1;
+    }
     append::append(ctx, append)
 }
 
-/// Deletes a few of the oldest expired tokens.
-fn sweep_expired(ctx: &mut ShardApplyContext<'_, '_>) -> Result<(), Error> {
-    let over = Range { to: Some(ctx.meta.time_ms.saturating_add(1)), ..Range::all(Table::TokenAges, []) };
-    for (key, _) in ctx.scan(&over, TOKEN_SWEEP_LIMIT_ROWS)? {
+/// The index rows of the tokens that have expired at this time.
+pub(super) fn expired(meta: &MetaRow, time_ms: u64) -> Range {
+    let to = time_ms.saturating_add(1).max(meta.tokens_from_ms);
+    Range { from: Some(meta.tokens_from_ms), to: Some(to), ..Range::all(Table::TokenAges, []) }
+}
+
+/// Deletes the oldest expired tokens. Returns whether there may be more.
+pub(super) fn sweep_expired(ctx: &mut ShardApplyContext<'_, '_>, limit_rows: usize) -> Result<bool, Error> {
+    let found = ctx.scan(&expired(&ctx.meta, ctx.meta.time_ms), limit_rows)?;
+    for (key, _) in &found {
         let [Part::Number(until_ms), Part::Number(bus), Part::Bytes(mac)] = *key.parts.as_slice() else {
             return Err(Error::Inconsistent { table: Table::TokenAges, invariant: "SH-9" });
         };
-        remove(ctx, bus, mac, until_ms);
+        remove(ctx, bus, mac, until_ms)?;
+        if ctx.meta.tokens_from_ms > 0 {
+            ctx.meta.tokens_from_ms = until_ms;
+        }
     }
-    Ok(())
+    Ok(found.len() == limit_rows)
 }
 
-fn remove(ctx: &mut ShardApplyContext<'_, '_>, bus: u64, mac: [u8; 16], until_ms: u64) {
+fn remove(ctx: &mut ShardApplyContext<'_, '_>, bus: u64, mac: [u8; 16], until_ms: u64) -> Result<(), Error> {
+    let age = rows::token_age(until_ms, bus, mac);
+    match ctx.rows().get(&age)?.filter(|row| !row.is_empty()) {
+        Some(account) => usage::count_token(ctx, codec::decode(&account)?, -1),
+        None => ctx.meta.tokens = ctx.meta.tokens.saturating_sub(1),
+    }
     ctx.delete(rows::token(bus, mac));
-    ctx.delete(rows::token_age(until_ms, bus, mac));
-    ctx.meta.tokens = ctx.meta.tokens.saturating_sub(1);
+    ctx.delete(age);
+    Ok(())
 }
 
 #[cfg(test)]
@@ -88,7 +112,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::codec::shard::{Command, Entry, Event, Kind, MetaRow, Origin, Stamp};
+    use crate::codec::shard::{Command, Entry, Event, Kind, Origin, Stamp};
     use crate::overlay::{InMemory, Overlay};
     use crate::ports::tables::Read as _;
     use crate::shard::{apply, read};
@@ -121,6 +145,7 @@ mod tests {
             kept_ms: KEPT_MS,
             replaces: replaces.map_or_else(Bytes::new, |mac| Bytes::copy_from_slice(&[mac; 16])),
             run_floor: None,
+            share: None,
         };
         let append = Append { events: wanted.then_some(event).into_iter().collect(), token: Some(token), origin: None };
         let entry = Entry { time_ms, only_in_term: 0, commands: vec![Command { kind: Some(Kind::Append(append)) }] };

@@ -5,7 +5,7 @@ use crate::key::Range;
 use crate::limits::{SCAN_CHUNK_ROWS, TOMBSTONE_LIMIT_ROWS};
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::Reply;
-use crate::shard::{Error, archive, rows};
+use crate::shard::{Error, archive, rows, usage};
 use crate::table_ids::Table;
 
 /// Writes the tombstone first, so that nothing new is stored under the uid (SH-5), then deletes existing rows.
@@ -15,6 +15,7 @@ pub(super) fn add_tombstone(ctx: &mut ShardApplyContext<'_, '_>, tombstone: Tomb
         ctx.put(rows::tombstone(tombstone.uid), &row);
         ctx.cache_tombstone(tombstone.uid);
     }
+    usage::forget(ctx, tombstone.uid);
     let mut left = TOMBSTONE_LIMIT_ROWS;
     // The uid can be a queue's, a bus's or an archive's, so try the tables of each.
     messages(ctx, tombstone.uid, &mut left)?;

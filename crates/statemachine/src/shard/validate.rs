@@ -63,7 +63,7 @@ pub(super) fn refusal(kind: &Kind) -> Option<ShardRejection> {
             most(step.events.len(), STEP_LIMIT_EVENTS).or_else(|| step.events.iter().find_map(of_replayed))
         }
         Kind::ForgetReplay(replay) => uid(*replay),
-        Kind::AuditRecord(_) | Kind::Attempts(_) => None,
+        Kind::AuditRecord(_) | Kind::Attempts(_) | Kind::CountUsage(_) => None,
         Kind::Measure(measure) => uid(measure.queue),
         Kind::SendMessages(send) => {
             let incomplete = send.messages.iter().any(|message| message.id.len() != 16);

@@ -104,6 +104,12 @@ impl Invoker for BusInvoker {
                 let name = target.arn.bus_name().ok().flatten().map(|name| name.to_string()).unwrap_or_default();
                 return AttemptOutcome::missing_target(&invocation.view, &target.arn, &format!("bus `{name}`"));
             };
+            if let Some(to) = invocation.view.bus_by_uid(bus.destination())
+                && let Err(exceeded) =
+                    self.0.put.quotas().check_delivery(&invocation.view, invocation.binding.bus, to.account)
+            {
+                return AttemptOutcome::over_quota(&exceeded);
+            }
             let lane = invocation.view.lane(invocation.target);
             let (hops, origin) = match next(invocation.hops) {
                 // A schedule's event is new on this bus, so a rule can still forward it.
@@ -144,6 +150,7 @@ fn to_outcome(hop: Result<(), EntryError>) -> AttemptOutcome {
         Err(EntryError::Refused(refusal)) => {
             AttemptOutcome::refused(DeadLetterCode::ErrorFromTarget, EventText::of_refusal(&refusal.message))
         }
+        Err(EntryError::Quota(exceeded)) => AttemptOutcome::over_quota(&exceeded),
         Err(EntryError::Key(_)) => {
             AttemptOutcome::NoKey { message: "the data key of the target bus is currently unavailable".to_owned() }
         }

@@ -85,6 +85,7 @@ impl LogInvoker {
                 AttemptOutcome::failed(DeadLetterCode::ErrorFromTarget, message)
             }
             StoreError::Changed => AttemptOutcome::postponed(message),
+            StoreError::Entry(EntryError::Quota(exceeded)) => AttemptOutcome::over_quota(&exceeded),
             StoreError::Entry(EntryError::Key(error)) => AttemptOutcome::NoKey { message: error.to_string() },
             StoreError::Entry(error) => AttemptOutcome::internal(error),
         }

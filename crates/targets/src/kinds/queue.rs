@@ -133,6 +133,8 @@ impl QueueInvoker {
         };
         let queue = found.uid;
         let bus = invocation.view.bus_by_uid(invocation.binding.bus).ok_or(AttemptOutcome::Cancelled)?;
+        let room = self.ports.put.quotas().check_delivery(&invocation.view, bus.uid, found.account);
+        room.map_err(|exceeded| AttemptOutcome::over_quota(&exceeded))?;
         let binding = FrameBinding { kind: RecordKind::Input, ..invocation.binding };
         let key = invocation.view.keys.own_key(queue).unwrap_or(bus.key);
         let frame = self.ports.crypto.encrypt(&invocation.view, key, binding, &payload).await;
@@ -166,7 +168,10 @@ impl QueueInvoker {
         payload: &Payload,
     ) -> Result<AttemptOutcome, AttemptOutcome> {
         let put = &self.ports.put;
-        let failed = |error: EntryError| AttemptOutcome::failed(DeadLetterCode::InternalError, error.to_string());
+        let failed = |error| match error {
+            EntryError::Quota(exceeded) => AttemptOutcome::over_quota(&exceeded),
+            _ => AttemptOutcome::failed(DeadLetterCode::InternalError, error.to_string()),
+        };
         let message = put.new_message(view, queue, payload, queue.delay_s).await.map_err(failed)?;
         let _reserved = match limited(view, queue.uid) {
             Some(settings) => Some(self.reserve(view, (queue.uid, settings), message.frame.len() as u64).await?),

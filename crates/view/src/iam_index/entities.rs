@@ -13,6 +13,7 @@ use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
 use bascule_policy::{DocumentKind as Document, Policy};
 use bascule_statemachine::codec::control as wire;
+use bascule_statemachine::codec::control::AccountQuotas;
 use bascule_statemachine::codec::control::rows::{
     self, AccountRow, OrganizationRow, PolicyRow, RoleRow, UnitRow, UserRow, VersionRow,
 };
@@ -108,6 +109,8 @@ pub struct Account {
     pub closed: bool,
     /// Whether public resource policies are refused.
     pub block_public_access: bool,
+    /// Its quotas.
+    pub quotas: AccountQuotas,
     /// The control policies attached to it.
     pub attached: Vec<AttachedPolicy>,
     /// How many roles it has.
@@ -132,6 +135,7 @@ impl Account {
             parent: row.parent,
             closed: row.closed,
             block_public_access: row.block_public_access,
+            quotas: row.quotas.unwrap_or_default(),
             attached: AttachedPolicy::all(&row.attached),
             roles: row.roles,
             users: row.users,

@@ -145,6 +145,10 @@ fn gone() -> Vec<Row> {
 pub fn quotas() -> Vec<Row> {
     vec![
         row!(DescribeQuotas {} => [("bascule:DescribeQuotas", "*")]),
+        row!(DescribeQuotaUsage {} => [("bascule:DescribeQuotaUsage", "*")]),
+        row!(UpdateAccountQuotas { account_id: text("000000000000"), stored_bytes: Some(0) } => [
+            ("bascule:UpdateAccountQuotas", "*"),
+        ]),
         row!(UpdateQuotas { rules_per_event_bus: Some(299) } => [("bascule:UpdateQuotas", "*")]),
     ]
 }

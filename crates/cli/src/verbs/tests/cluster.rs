@@ -350,6 +350,12 @@ answers! { Tags:
 }
 
 answers! { Quotas:
+    update_account_quotas(UpdateAccountQuotasRequest) -> UpdateAccountQuotasResponse = |_| with!(UpdateAccountQuotasResponse quotas: Some(AccountQuotas::default()));
+    describe_quota_usage(DescribeQuotaUsageRequest) -> DescribeQuotaUsageResponse = |_| {
+        let quotas = Some(AccountQuotas { stored_bytes: 1 << 30, events_per_second: 100 });
+        let usage = AccountUsage { account_id: "111111111111".into(), quotas, stored_bytes: 2_048, queue_bytes: 2_048, ..Default::default() };
+        Ok(DescribeQuotaUsageResponse { accounts: vec![usage], incomplete_group_count: 2 })
+    };
     describe_quotas(DescribeQuotasRequest) -> DescribeQuotasResponse = |_| with!(DescribeQuotasResponse quotas: Some(QuotaValues { queues_per_account: 5, ..Default::default() }));
     update_quotas(UpdateQuotasRequest) -> UpdateQuotasResponse = |_| with!(UpdateQuotasResponse quotas: Some(QuotaValues::default()));
 }

@@ -64,6 +64,8 @@ const LINES: &[(&str, &str)] = &[
     ("tag remove arn:r --key a", "tag remove arn:r"),
     ("quota describe", "quota describe x"),
     ("quota update --queues-per-account 9", "quota update"),
+    ("quota set 111111111111 --stored-bytes 1GiB", "quota set 111111111111"),
+    ("quota usage --all-accounts", "quota usage x"),
     ("queue create q", "queue create q --redrive-arn a"),
     ("queue update q --max-messages 5", "queue update q"),
     ("queue list", "queue list q"),

@@ -166,6 +166,13 @@ impl Worker {
         if !self.replay.record.dry_run && self.context.propose.disk_shortage(self.group).is_some() {
             return Ok(Some("free disk space".to_owned()));
         }
+        // A redrive replaces dead letters, so it needs no room.
+        if !self.replay.record.dry_run
+            && let Some(archive) = view.archive_resource(Uid(self.replay.record.archive))
+            && let Err(exceeded) = self.context.put.quotas().check_own_work(view, archive.account)
+        {
+            return Ok(Some(format!("room in the account's quota `{}`", exceeded.name())));
+        }
         let (Some(deliveries), now) = (self.throttle.full_batch(), self.context.clock.boot()) else { return Ok(None) };
         for (target, sequence) in deliveries {
             // A paused target must not hold up the others. Its events wait in its lane.

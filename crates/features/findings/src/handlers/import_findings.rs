@@ -81,6 +81,7 @@ impl Handlers {
             return Ok(ImportedFinding::default());
         }
         self.stack.check_bus_rate(permit.entry_arn(0), 1)?;
+        self.stack.check_account_rate(permit.caller_account(), 1)?;
         let stored = self.services.put.put_once(view, bus, origin, &entry, name, TOKEN_LIMIT_MS).await;
         let (id, outcome) = stored.map_err(|error| errors::write_error(&error))?;
         let is_repeat = outcome == Transferred::Repeated;

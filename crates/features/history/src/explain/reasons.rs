@@ -192,7 +192,7 @@ pub(super) const REASONS: &[(Reason, &str, &str)] = &[
     ),
     (
         Reason::QueueFull,
-        "The queue or broker is at its size limit.",
+        "The queue, broker, archive or account is at its size limit.",
         "Consume its messages, or raise the limit. The event is tried again.",
     ),
     (

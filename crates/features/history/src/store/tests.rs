@@ -286,3 +286,25 @@ proptest! {
         prop_assert_eq!(ids, expected);
     }
 }
+
+#[test]
+fn a_quiet_account_keeps_its_events_through_a_flood_until_they_expire() {
+    let (home, retention) = (TempDir::new().unwrap(), Retention { max_bytes: 1 << 20, max_age_ms: 100_000 });
+    let write_as = |store: &mut Store, account, facts: &[Fact], now_ms| {
+        let mut batch = Batch::default();
+        facts.iter().for_each(|fact| batch.add_fact(GROUP, fact));
+        batch.blocks.iter_mut().for_each(|block| block.note_owners(|_| Some(account)));
+        store.write(batch.blocks, &[], retention, now_ms);
+        assert!(store.disk_bytes() <= retention.max_bytes);
+    };
+    let mut store = open(&home, 900);
+    write_as(&mut store, 1, &[stored(1, 1_000, 100), failed(1, 1), ended(1, 1_500, FinalStatus::Delivered)], 2_000);
+    let before = find(&store, 1);
+    assert_eq!(before[0].outcome(), Outcome::Delivered);
+    for (first, now_ms, is_kept) in [(100, 50_000, true), (200, 60_000, true), (300, 102_000, false)] {
+        store = open(&home, now_ms);
+        (first..first + 100).for_each(|number| write_as(&mut store, 2, &[stored(number, now_ms, 30_000)], now_ms));
+        assert!(find(&store, first).is_empty() && store.since_ms() >= now_ms);
+        assert!(find(&store, 1) == if is_kept { before.clone() } else { Vec::new() }, "at {now_ms}");
+    }
+}

@@ -107,6 +107,7 @@ impl World {
             kept_ms: SCHEDULE_TOKEN_KEPT_MS,
             replaces: before,
             run_floor: None,
+            share: None,
         };
         let append = shard::Kind::Append(shard::Append { events: vec![event], token: Some(token), origin: None });
         let entry = shard::Entry {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use bascule_model::shares::{Accounts, Shares};
 use bascule_model::uid::Uid;
 use bascule_view::Bus;
 
@@ -15,6 +16,8 @@ const BATCH_LIMIT_BYTES: usize = 256 << 10;
 pub(super) struct Queue {
     pub(super) is_closed: bool,
     free_bytes: usize,
+    /// Keeps an account with many buses from taking all of the memory.
+    shares: Shares,
     /// Only the buses that have steps or gaps.
     buses: BTreeMap<Uid, BusQueue>,
     last_served: Uid,
@@ -38,7 +41,13 @@ pub(super) struct Batch {
 
 impl Queue {
     pub(super) const fn new(limit_bytes: usize) -> Self {
-        Self { is_closed: false, free_bytes: limit_bytes, buses: BTreeMap::new(), last_served: Uid(0) }
+        Self {
+            is_closed: false,
+            free_bytes: limit_bytes,
+            shares: Shares::new(limit_bytes as u64),
+            buses: BTreeMap::new(),
+            last_served: Uid(0),
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -47,7 +56,7 @@ impl Queue {
 
     /// Returns false if the step is dropped. A bus may hold as much as stays free, so busy buses get equal shares and
     /// leave room for a quiet one.
-    pub(super) fn push(&mut self, bus: &Arc<Bus>, step: LoggedStep) -> bool {
+    pub(super) fn push(&mut self, bus: &Arc<Bus>, step: LoggedStep, accounts: Accounts) -> bool {
         if self.is_closed {
             return false;
         }
@@ -56,7 +65,7 @@ impl Queue {
         if !Arc::ptr_eq(&own.bus, bus) {
             own.bus = Arc::clone(bus);
         }
-        if own.bytes + 2 * size > self.free_bytes {
+        if own.bytes + 2 * size > self.free_bytes || self.shares.take(bus.account, size as u64, accounts).is_err() {
             own.dropped += 1;
             return false;
         }
@@ -80,6 +89,7 @@ impl Queue {
         }
         own.bytes -= bytes;
         self.free_bytes += bytes;
+        self.shares.release(own.bus.account, bytes as u64);
         let batch = Batch { bus: Arc::clone(&own.bus), steps, dropped: std::mem::take(&mut own.dropped) };
         if own.steps.is_empty() {
             self.buses.remove(&self.last_served);

@@ -106,3 +106,39 @@ pub struct AccountSettings {
     #[prost(bool, tag = "1")]
     pub block_public_access: bool,
 }
+
+/// The quotas of one account. Zero means no limit. Since feature level 3.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct AccountQuotas {
+    /// The bytes that it may store.
+    #[prost(uint64, tag = "1")]
+    pub stored_bytes: u64,
+    /// The events that it may put per second, on all nodes together.
+    #[prost(uint32, tag = "2")]
+    pub events_per_second: u32,
+}
+
+impl AccountQuotas {
+    /// Returns the quotas after an update.
+    #[must_use]
+    pub fn updated(self, update: UpdateAccountQuotas) -> Self {
+        Self {
+            stored_bytes: update.stored_bytes.unwrap_or(self.stored_bytes),
+            events_per_second: update.events_per_second.unwrap_or(self.events_per_second),
+        }
+    }
+}
+
+/// Changes an account's quotas. Absent fields are left unchanged.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct UpdateAccountQuotas {
+    /// The account.
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// See [`AccountQuotas::stored_bytes`].
+    #[prost(uint64, optional, tag = "2")]
+    pub stored_bytes: Option<u64>,
+    /// See [`AccountQuotas::events_per_second`].
+    #[prost(uint32, optional, tag = "3")]
+    pub events_per_second: Option<u32>,
+}

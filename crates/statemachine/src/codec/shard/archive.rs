@@ -29,6 +29,9 @@ pub struct ExpireArchive {
     /// The retention period, measured in group time. Zero means forever.
     #[prost(uint64, tag = "2")]
     pub kept_ms: u64,
+    /// Earlier minutes are deleted too, because of a size limit. Since feature level 3.
+    #[prost(uint64, tag = "3")]
+    pub first_minute: u64,
 }
 
 /// Stores events in a log group. Since feature level 2.

@@ -20,7 +20,7 @@ pub struct MetaRow {
     /// The number of rows in `Outcomes`, used to enforce its limit.
     #[prost(uint64, tag = "5")]
     pub outcomes: u64,
-    /// The number of rows in `Tokens`, used to enforce its limit.
+    /// The number of rows in `Tokens` that count for no account, used to enforce their limit.
     #[prost(uint64, tag = "6")]
     pub tokens: u64,
     /// The number of rows in `TransferLanes` and `TransferArrivals`, which is limited. Since feature level 2.
@@ -29,4 +29,10 @@ pub struct MetaRow {
     /// The highest `run_floor` of a token. Since feature level 2.
     #[prost(uint64, tag = "31")]
     pub run_floor: u64,
+    /// Set once the group tracks stored bytes. Since feature level 3.
+    #[prost(message, optional, tag = "32")]
+    pub usage: Option<super::UsageCursor>,
+    /// If nonzero, no token expires earlier, so a scan need not step over deleted ones. Since feature level 3.
+    #[prost(uint64, tag = "33")]
+    pub tokens_from_ms: u64,
 }

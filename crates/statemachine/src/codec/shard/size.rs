@@ -1,4 +1,4 @@
-//! Wire format for tracking the size of queues that have a limit.
+//! Wire format for tracking the size of queues that have a limit, and the bytes that each bus and queue stores.
 
 use prost::Message;
 
@@ -28,4 +28,22 @@ pub struct SizeRow {
     /// The target of the last counted message.
     #[prost(uint64, tag = "5")]
     pub target: u64,
+}
+
+/// Takes one step in counting the rows that a group had when it began to track their bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct CountUsage {}
+
+/// The first row that is not counted yet.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
+pub struct UsageCursor {
+    /// 0 for events, 1 for messages, 2 for dead letters, and 3 when all are counted.
+    #[prost(uint32, tag = "1")]
+    pub stage: u32,
+    /// The uid with which its key starts. Zero for events.
+    #[prost(uint64, tag = "2")]
+    pub owner: u64,
+    /// Its sequence number.
+    #[prost(uint64, tag = "3")]
+    pub sequence: u64,
 }

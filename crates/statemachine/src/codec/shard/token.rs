@@ -28,6 +28,23 @@ pub struct Token {
     /// then refuses runs that were matched before that index, because their tokens may be gone. Since feature level 2.
     #[prost(uint64, optional, tag = "7")]
     pub run_floor: Option<u64>,
+    /// Set for an event from outside. Since feature level 3.
+    #[prost(message, optional, tag = "8")]
+    pub share: Option<TokenShare>,
+}
+
+/// The account that a token counts for, and what decides how many it may have.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct TokenShare {
+    /// The account's number.
+    #[prost(uint64, tag = "1")]
+    pub account: u64,
+    /// How many accounts there are.
+    #[prost(uint32, tag = "2")]
+    pub accounts: u32,
+    /// How many tokens the group keeps for all of them.
+    #[prost(uint32, tag = "3")]
+    pub capacity: u32,
 }
 
 /// Row of `Tokens`.

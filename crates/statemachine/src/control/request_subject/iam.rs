@@ -21,6 +21,7 @@ impl Subjects<'_> {
             Kind::MoveAccount(it) => self.member(it.number, |row| row.parent.into_bytes()),
             Kind::CloseAccount(it) | Kind::ReopenAccount(it) => self.member(it.number, |row| list([&row.closed])),
             Kind::SetAccountSettings(_) => self.member(self.account, |row| list([&row.block_public_access])),
+            Kind::UpdateAccountQuotas(it) => self.member(it.number, |row| list(&row.quotas)),
             Kind::CreateRole(it) => self.role(&it.name, nothing),
             Kind::DeleteRole(it) => self.role(&it.name, nothing),
             Kind::UpdateRole(it) => self.role(&it.name, |row| list([&row.changed_at])),

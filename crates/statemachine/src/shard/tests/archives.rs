@@ -27,7 +27,7 @@ fn archived(uids: &[u64], time_ms: u64, bytes: u32) -> Event {
 }
 
 fn expire(archive: u64, kept_ms: u64) -> Kind {
-    Kind::ExpireArchive(ExpireArchive { archive, kept_ms })
+    Kind::ExpireArchive(ExpireArchive { archive, kept_ms, first_minute: 0 })
 }
 
 fn reply(rows: &mut InMemory, time_ms: u64, kind: Kind) -> Reply {

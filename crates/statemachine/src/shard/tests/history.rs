@@ -441,6 +441,7 @@ proptest! {
             prop_assert_eq!(&again, &rows);
             entries.push(entry);
         }
+        super::usage::assert_tracked_from(&entries, stretch - 2);
         prop_assert_eq!(&replay(&entries, stretch), &rows);
         prop_assert_eq!(&replay(&entries, entries.len()), &rows);
     }

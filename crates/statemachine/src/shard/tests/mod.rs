@@ -7,6 +7,7 @@ mod moves;
 mod naive;
 mod replay;
 mod table;
+mod usage;
 
 use bytes::Bytes;
 

@@ -138,4 +138,7 @@ pub struct AccountRow {
     /// Whether public resource policies are refused. Since feature level 1.
     #[prost(bool, tag = "13")]
     pub block_public_access: bool,
+    /// Its quotas, once any were set. Since feature level 3.
+    #[prost(message, optional, tag = "14")]
+    pub quotas: Option<crate::codec::control::AccountQuotas>,
 }

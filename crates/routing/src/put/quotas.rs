@@ -1,0 +1,64 @@
+//! Decides which limits apply to a batch of events, by where it comes from.
+
+use bascule_model::uid::Uid;
+use bascule_statemachine::codec::shard::{Origin, OriginKind, TokenShare};
+use bascule_statemachine::level::Feature;
+use bascule_statemachine::limits::SHARED_TOKENS_LIMIT_ROWS;
+use bascule_view::{Lane, View};
+
+use super::EventPublisher;
+use super::entrance::{Admitted, Placement, Transferred};
+use super::proposal::EventOrigin;
+
+impl EventPublisher {
+    /// Withholds the events that have no room, and gives a token its share.
+    pub(super) fn apply_quotas(
+        &self,
+        view: &View,
+        origin: &Origin,
+        batch: &mut [Admitted],
+        mut placement: Placement,
+    ) -> Placement {
+        let counts_for_account = match &mut placement {
+            // Bascule's own events, such as alarms and audit records, must reach a full account too.
+            _ if origin.kind() == OriginKind::Audit => return placement,
+            Placement::Once(_, token) if token.run_floor.is_none() => return placement,
+            // The invoker has already checked the receiving account's quota.
+            Placement::AnyGroup(EventOrigin::Delivery) => false,
+            Placement::OnceFromOutside(_, token) => {
+                token.share = token_share(view, Uid(token.bus));
+                true
+            }
+            Placement::AnyGroup(EventOrigin::Caller) | Placement::Once(..) | Placement::Lane(..) => true,
+        };
+        for admitted in batch {
+            let Some((event, stamp)) = admitted.event.as_ref().zip(admitted.stamp.as_ref()) else { continue };
+            let archives = stamp.archives.as_ref();
+            let copies = stamp.rules.len().min(1) + stamp.direct.len() + archives.map_or(0, |it| it.uids.len());
+            let bus = view.bus_by_uid(admitted.bus).filter(|_| counts_for_account);
+            let account = bus.map(|bus| (bus.account, (event.frame.len() * copies.max(1)) as u64));
+            admitted.exceeded = self.quotas.store(view, account, archives).err();
+            if admitted.exceeded.is_some() {
+                (admitted.outcome, admitted.event, admitted.stamp) = (Transferred::Unmatched, None, None);
+            }
+        }
+        placement
+    }
+
+    /// Whether a queue may get its message with the put. If not, the delivery is attempted and can fail.
+    pub(super) fn has_room_for(&self, view: &View, lane: &Lane) -> bool {
+        view.iam.account_count() < 2
+            || view
+                .account_here(&lane.target.arn)
+                .is_none_or(|to| self.quotas.check_delivery(view, lane.bus, to).is_ok())
+    }
+}
+
+fn token_share(view: &View, bus: Uid) -> Option<TokenShare> {
+    let cluster = view.cluster.as_ref().filter(|cluster| cluster.has(Feature::AccountQuotas))?;
+    Some(TokenShare {
+        account: view.bus_by_uid(bus)?.account.number(),
+        accounts: view.iam.account_count() as u32,
+        capacity: SHARED_TOKENS_LIMIT_ROWS / cluster.groups.len().max(1) as u32,
+    })
+}

@@ -1,0 +1,56 @@
+//! Tests both kinds of size limit of an archive.
+
+use anyhow::ensure;
+use bascule_tests::archives::everything;
+use bascule_tests::client::{Client, entry};
+use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::wait::{self, WAIT_TIMEOUT};
+use bascule_tests::{Outcome, another_day};
+
+use super::{SHOP, ensure_refused, order, usage};
+use crate::providers::setup::cli;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_archive_refuses_only_the_events_that_it_would_keep() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let client = Client::operator(&daemon).await?;
+    client.queued("inbox", r#"{"source":["shop","other"]}"#).await?;
+    cli(&daemon, &format!("archive create orders --pattern {SHOP} --max-bytes 2KiB"))?;
+    client.put_one(order(3_000)).await?;
+    usage(&client).await?;
+    ensure_refused(&client, "LIMIT_EXCEEDED", "MaxBytes").await?;
+    let results = client.try_put(vec![order(1), entry("other", "t", "{}"), order(1)]).await?.entries;
+    ensure!(results.iter().map(|it| it.error_code.is_empty()).eq([false, true, false]), "{results:?}");
+    ensure!(client.drain("inbox").await?.len() == 2 && client.archive_totals("orders").await?.0 == 1);
+
+    let folder = daemon.home().join("export");
+    cli(&daemon, &format!("export {}", folder.display()))?;
+    cli(&daemon, "archive update orders --max-bytes 0")?;
+    client.put_one(order(1)).await?;
+    cli(&daemon, &format!("apply {}", folder.display()))?;
+    ensure!(cli(&daemon, "archive describe orders")?["MaxBytes"] == 2_048);
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_archive_that_drops_its_oldest_events_keeps_the_newest_that_fit() -> Outcome {
+    let (home, library, mut ids) = (tempfile::tempdir()?, tempfile::tempdir()?, Vec::new());
+    for start in 0..3 {
+        // An archive drops whole minutes.
+        let daemon =
+            Daemon::start(&another_day::shifted(Options::small().home(home.path()), library.path(), start * 120)?)?;
+        let client = Client::operator(&daemon).await?;
+        if start == 0 {
+            cli(&daemon, "archive create orders --max-bytes 25000 --drop-oldest")?;
+        }
+        ids.push(client.put_one(order(10_000)).await?);
+        if start == 2 {
+            let fits = async || Ok((client.archive_totals("orders").await?.1 <= 25_000).then_some(()));
+            wait::until("the archive fits", WAIT_TIMEOUT, fits).await?;
+            let kept = client.archived(everything("orders")).await?;
+            ensure!(kept.len() == 2 && kept.iter().zip(&ids[1..]).all(|(it, id)| it.event.contains(id)));
+        }
+        daemon.end()?;
+    }
+    Ok(())
+}
