@@ -9,6 +9,7 @@
 
 mod cluster;
 mod faults;
+mod greed;
 mod page;
 mod programs;
 mod record;
@@ -59,10 +60,11 @@ pub async fn run(arguments: &Arguments) -> Outcome<CampaignVerdict> {
     world.await_arrivals().await?;
     say(&format!("{} workloads are running", world.lanes.len()));
     let began_ms = now_ms();
+    let turns = if world.is_short { None } else { world.note("a greedy account", Box::pin(greed::play(&world)).await) };
     let episodes = Box::pin(inject_faults(&world, arguments)).await;
     let lanes = Box::pin(world.collect(senders.stop().await?)).await?;
     workers.shutdown().await;
-    let run = Run { began_ms, lanes, episodes, errors: world.errors() };
+    let run = Run { began_ms, lanes, episodes, turns: turns.unwrap_or_default(), errors: world.errors() };
     let verdict = verdict::judge(&run, !arguments.is_short);
     let page = page::Page { arguments, commit: &commit, world: &world, run: &run, verdict: &verdict, began };
     let (text, summary) = (page.text(), page.summary());

@@ -24,6 +24,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use crate::Outcome;
+use crate::signature::hmac_sha256;
 use crate::wait::WAIT_TIMEOUT;
 
 /// How to connect.
@@ -74,6 +75,16 @@ impl Caller {
         )
     }
 
+    /// Opens an HTTP/1.1 connection for many requests.
+    ///
+    /// # Errors
+    /// Fails if the handshake fails.
+    pub async fn keep_alive(&self, address: SocketAddr) -> Outcome<Connection> {
+        let (sender, connection) = http1::handshake(TokioIo::new(Box::pin(self.connect(address)).await?)).await?;
+        tokio::spawn(connection);
+        Ok(Connection(sender))
+    }
+
     /// Sends one request on a new connection. The response's headers include its trailers.
     ///
     /// # Errors
@@ -96,6 +107,27 @@ impl Caller {
             anyhow::Ok(Response::from_parts(head, body.to_bytes()))
         };
         timeout(WAIT_TIMEOUT, Box::pin(exchange)).await.context("no response in time")?
+    }
+}
+
+/// An open HTTP/1.1 connection.
+#[derive(Debug)]
+pub struct Connection(http1::SendRequest<Full<Bytes>>);
+
+impl Connection {
+    /// Sends a webhook as GitHub does, and returns the reply.
+    ///
+    /// # Errors
+    /// Fails unless the status is 200.
+    pub async fn send_webhook(&mut self, path: &str, secret: &str, id: &str, body: &str) -> Outcome<Bytes> {
+        let signature = format!("sha256={}", hex::encode(hmac_sha256(secret.as_bytes(), body.as_bytes())));
+        let request = Request::post(path).header("x-hub-signature-256", signature).header("x-github-delivery", id);
+        self.0.ready().await?;
+        let sent = self.0.send_request(request.body(Full::from(body.to_owned()))?);
+        let (head, reply) = timeout(WAIT_TIMEOUT, sent).await.context("no response in time")??.into_parts();
+        let reply = reply.collect().await?.to_bytes();
+        anyhow::ensure!(head.status == 200, "{}: {reply:?}", head.status);
+        Ok(reply)
     }
 }
 

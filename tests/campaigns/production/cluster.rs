@@ -115,6 +115,7 @@ impl Cluster {
         plan.environment.push(hung_disk::environment(library.path())?);
         if !arguments.is_short {
             plan.groups = GROUPS;
+            plan = super::greed::SETTINGS.into_iter().fold(plan, Plan::set);
         }
         let nodes = Nodes::form(&plan).await?;
         let (receiver, operator) = (nodes.receiver()?, Login::write(&nodes, "operator", &nodes.context(1)?)?);
@@ -123,10 +124,10 @@ impl Cluster {
     }
 
     /// Creates the accounts, and returns a user of each.
-    pub async fn create_accounts(&self) -> Outcome<Vec<Login>> {
+    pub async fn create_accounts(&self, accounts: &[&str]) -> Outcome<Vec<Login>> {
         let state = self.state.lock().await;
         let (principals, mut logins) = (TestPrincipals::of(state.nodes.node(1)?).await?, Vec::new());
-        for account in ACCOUNTS {
+        for &account in accounts {
             let exists = account == ACCOUNTS[0];
             let owner = if exists { principals.operator().clone() } else { principals.account(account, "").await? };
             let name = format!("app-{account}");
@@ -135,6 +136,11 @@ impl Cluster {
             logins.push(Login::write(&state.nodes, account, &user)?);
         }
         Ok(logins)
+    }
+
+    /// Runs the CLI as the operator.
+    pub fn operate(&self, words: &[&str]) -> Outcome {
+        block_in_place(|| self.operator.run(words)).map(drop)
     }
 
     /// Waits until every node knows all changes so far, which a read makes it do.

@@ -89,6 +89,11 @@ impl Page<'_> {
             });
             let _ = writeln!(text, "| {} | {} |", record.name, cells.join(" | "));
         }
+        text += &format!("\n{}", header("one account takes | p99 of the others, ms"));
+        for turn in &self.run.turns {
+            let p99 = verdict::p99_ms(&self.verdict.figures, turn).map(|ms| ms.to_string());
+            let _ = writeln!(text, "| {} | {} |", turn.takes, p99.unwrap_or_default());
+        }
         text
     }
 

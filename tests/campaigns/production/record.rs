@@ -12,8 +12,19 @@ pub struct Run {
     pub lanes: Vec<LaneRecord>,
     /// The injected faults.
     pub episodes: Vec<Episode>,
+    /// The turns of the greedy account. In the first, it takes nothing.
+    pub turns: Vec<Turn>,
     /// Clients that gave up, and steps of the campaign that failed.
     pub errors: Vec<String>,
+}
+
+/// A time in which one account takes all it can of something.
+#[derive(Debug)]
+pub struct Turn {
+    /// What it takes.
+    pub takes: &'static str,
+    /// When.
+    pub during_ms: std::ops::Range<u64>,
 }
 
 /// The events of one workload.

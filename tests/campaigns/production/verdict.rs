@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use bascule_tests::ledger::{Ledger, LedgerReport, PutStatus};
 use bascule_tests::producers::SentEvent;
 
-use super::record::{Arrival, Episode, LaneRecord, Run, Victim};
+use super::record::{Arrival, Episode, LaneRecord, Run, Turn, Victim};
 use super::workloads::BAD;
 
 /// The time from put to arrival of an event that no fault touches.
@@ -83,7 +83,25 @@ pub fn judge(run: &Run, is_timed: bool) -> Verdict {
         let what = format!("{} ({}, second {})", episode.fault, episode.victim, second(run, episode.began_ms));
         verdict.findings.extend(reporting(episode, is_timed).iter().map(|text| format!("{what}: {text}")));
     }
+    let p99 = |turn| p99_ms(&verdict.figures, turn);
+    let calm_ms = run.turns.first().and_then(p99).unwrap_or_default();
+    for turn in &run.turns {
+        let wrong = match p99(turn) {
+            Some(ms) if ms <= 2 * calm_ms => continue,
+            Some(ms) => format!("the p99 of the others rose from {calm_ms} to {ms} ms"),
+            None => "no event of the others was measured".to_owned(),
+        };
+        verdict.findings.push(format!("while one account took {}, {wrong}", turn.takes));
+    }
     verdict
+}
+
+/// The p99 from put to arrival of all events that were put during a turn.
+pub fn p99_ms(figures: &[Figures], turn: &Turn) -> Option<u64> {
+    let all = figures.iter().flat_map(|figures| figures.delays.values().flatten());
+    let mut delays: Vec<u64> = all.filter(|(_, put_ms)| turn.during_ms.contains(put_ms)).map(|(ms, _)| *ms).collect();
+    delays.sort_unstable();
+    delays.get((delays.len() * 99).div_ceil(100).checked_sub(1)?).copied()
 }
 
 /// The second of the run that a time lies in.

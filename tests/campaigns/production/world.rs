@@ -22,7 +22,7 @@ use tokio::task::block_in_place;
 
 use super::cluster::{Cluster, Login};
 use super::record::{Arrival, LaneRecord};
-use super::workloads::{BAD, Destination, GOOD, WORKLOADS, Workload};
+use super::workloads::{ACCOUNTS, BAD, Destination, GOOD, WORKLOADS, Workload};
 use super::{PATIENCE, POLL, programs, verdict};
 use crate::arguments::Arguments;
 use crate::say;
@@ -103,7 +103,7 @@ impl World {
             None => Broker::Fake((nats::KIND.fake)(proxy.address())?),
         };
         proxy.forward_to(broker.peer().address());
-        let logins = Box::pin(cluster.create_accounts()).await?;
+        let logins = Box::pin(cluster.create_accounts(&ACCOUNTS)).await?;
         let (lanes, errors) = (Vec::new(), Mutex::default());
         let mut world = Self { is_short, lanes, receiver, broker, _proxy: proxy, errors, cluster };
         let has_driver = |language| !is_short && programs::driver_path(language).is_some();

@@ -34,7 +34,7 @@ fn passing_run() -> Run {
         (Victim::BadEvents("other"), 400_000),
         (Victim::Worker("other"), 500_000),
     ];
-    Run { began_ms: 5_000, lanes: vec![lane], episodes: faults.map(episode).into(), errors: Vec::new() }
+    Run { began_ms: 5_000, lanes: vec![lane], episodes: faults.map(episode).into(), ..Run::default() }
 }
 
 #[track_caller]
@@ -124,5 +124,19 @@ fn what_a_slow_machine_can_cause_fails_only_a_timed_run() {
         change(&mut run);
         check(&run, true, expected);
         check(&run, false, None);
+    }
+}
+
+#[test]
+fn a_greedy_account_may_at_most_double_the_p99_of_the_others() {
+    for (factor, expected) in [(2, None), (3, Some("the p99 of the others rose"))] {
+        let mut run = passing_run();
+        let lane = &mut run.lanes[0];
+        let measured = lane.sent.iter().zip(&mut lane.arrivals).filter(|(sent, _)| sent.began_ms >= run.began_ms);
+        for ((sent, arrival), took_ms) in measured.zip([100, 100 * factor]) {
+            arrival.at_ms = sent.began_ms + took_ms;
+            run.turns.push(Turn { takes: "something", during_ms: sent.began_ms..sent.began_ms + 1 });
+        }
+        check(&run, true, expected);
     }
 }

@@ -1,0 +1,146 @@
+//! A fourth account takes all it can of one shared thing after another, while the workloads of the others run.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use anyhow::ensure;
+use bascule_api::v1::{PutEventsRequestEntry, TailEventsRequest, UpdateEventBusRequest};
+use bascule_tests::chance::{TestRng, now_ms};
+use bascule_tests::client::{Client, entry, reason};
+use bascule_tests::{Outcome, audit, wait};
+use serde_json::json;
+
+use super::PATIENCE;
+use super::record::Turn;
+use super::workloads::ACCOUNTS;
+use super::world::World;
+use crate::say;
+
+const GREEDY: &str = "333333333333";
+/// The default sizes would take development builds an hour to fill.
+pub const SETTINGS: [&str; 2] = ["audit.data_max_mib=16", "history.max_mib=16"];
+/// The shortest turn, which gives the p99 about a thousand events of the others.
+const TURN: Duration = Duration::from_secs(60);
+/// The pause between two of its calls. The nodes and all clients share two cores, which no quota can divide.
+const PAUSE: Duration = Duration::from_millis(50);
+
+struct Greedy<'a> {
+    world: &'a World,
+    /// One for each node.
+    clients: Vec<Client>,
+}
+
+/// Plays all turns. In the first, the account does nothing.
+pub async fn play(world: &World) -> Outcome<Vec<Turn>> {
+    let mut greedy = Greedy { world, clients: Vec::new() };
+    for context in world.cluster.create_accounts(&[GREEDY]).await?.iter().flat_map(|login| &login.contexts) {
+        greedy.clients.push(Client::connect(context).await?);
+    }
+    world.cluster.await_views().await?;
+    let calm = async {
+        wait::let_pass(TURN, "the other turns are compared with this one").await;
+        Ok(())
+    };
+    let mut turns = vec![turn("nothing", calm).await?];
+    turns.push(Box::pin(greedy.fill_logs()).await?);
+    turns.push(turn("event tails", Box::pin(greedy.take_tails())).await?);
+    greedy.clients[0].archive("all", "default", "").await?;
+    for (name, flag, value, bytes) in
+        [("StoredBytes", "--stored-bytes", "8MiB", 4_000), ("EventsPerSecond", "--events-per-second", "50", 100)]
+    {
+        world.cluster.operate(&["quota", "set", GREEDY, flag, value])?;
+        turns.push(turn(name, Box::pin(greedy.exceed(name, bytes))).await?);
+        world.cluster.operate(&["quota", "set", GREEDY, flag, "0"])?;
+    }
+    Ok(turns)
+}
+
+async fn turn(takes: &'static str, work: impl Future<Output = Outcome>) -> Outcome<Turn> {
+    say(&format!("a greedy account takes: {takes}"));
+    let separate = || wait::let_pass(Duration::from_secs(3), "the campaign's own look-ups must not count for a turn");
+    separate().await;
+    let began_ms = now_ms();
+    work.await?;
+    let during_ms = began_ms..now_ms();
+    separate().await;
+    Ok(Turn { takes, during_ms })
+}
+
+/// An event that does not compress.
+fn noise(random: &mut TestRng, bytes: usize) -> PutEventsRequestEntry {
+    entry("greedy", "noise", &json!({"noise": hex::encode(random.bytes(bytes / 2))}).to_string())
+}
+
+impl Greedy<'_> {
+    /// Returns the audit records of these accounts' puts.
+    async fn records(&self, accounts: &[&str]) -> Outcome<BTreeSet<String>> {
+        let reader = Client::connect(&self.world.lane("orders")?.login.contexts[0]).await?;
+        let mut ids = BTreeSet::new();
+        for account in accounts {
+            let attributes = [("Username", &*format!("app-{account}")), ("EventName", "PutEvents")];
+            ids.extend(audit::lookup(reader.session(), &attributes).await?.iter().map(|it| it["eventID"].to_string()));
+        }
+        Ok(ids)
+    }
+
+    async fn fill_logs(&self) -> Outcome<Turn> {
+        let mut random = TestRng::from_env("greed");
+        for client in &self.clients {
+            client.put_one(noise(&mut random, 2)).await?;
+        }
+        let (own, others) = (self.records(&[GREEDY]).await?, self.records(&ACCOUNTS).await?);
+        let request = UpdateEventBusRequest { audit_full_events: Some(true), ..Default::default() };
+        self.clients[0].session().event_buses().update_event_bus(request.clone()).await?;
+        let flood = async {
+            for client in self.clients.iter().cycle().take(3 * 400) {
+                client.put_one(noise(&mut random, 50_000)).await?;
+                tokio::time::sleep(PAUSE).await;
+            }
+            Ok(())
+        };
+        let played = turn("the audit log and the history", flood).await?;
+        let request = UpdateEventBusRequest { audit_full_events: Some(false), ..request };
+        self.clients[0].session().event_buses().update_event_bus(request).await?;
+        let reader = Client::connect(&self.world.lane("orders")?.login.contexts[0]).await?;
+        ensure!(own.len() == self.clients.len() && !others.is_empty(), "there were no records to lose");
+        for id in &own {
+            let left = audit::records(reader.session(), &[("EventId", id.trim_matches('"'))]).await?;
+            ensure!(left.is_empty(), "the flood did not fill the audit log of every node");
+        }
+        let lost = others.difference(&self.records(&ACCOUNTS).await?).count();
+        ensure!(lost == 0, "the other accounts lost {lost} of {} audit records", others.len());
+        Ok(played)
+    }
+
+    async fn take_tails(&self) -> Outcome {
+        let mut held = Vec::new();
+        for client in &self.clients {
+            let refusal = loop {
+                match client.session().events().tail_events(TailEventsRequest::default()).await {
+                    Ok(tail) => held.push(tail),
+                    Err(refusal) => break refusal,
+                }
+            };
+            ensure!(reason(&refusal) == "OVERLOADED", "{refusal:?}");
+        }
+        for context in &self.world.lane("invoices")?.login.contexts {
+            Client::connect(context).await?.session().events().tail_events(TailEventsRequest::default()).await?;
+        }
+        wait::let_pass(TURN, "the others are measured while the tails are held").await;
+        Ok(())
+    }
+
+    /// Puts until every node has refused for this quota, and for at least one turn.
+    async fn exceed(&self, quota: &str, bytes: usize) -> Outcome {
+        let (began, mut refusing, mut random) = (Instant::now(), BTreeSet::new(), TestRng::from_env("greed"));
+        while refusing.len() < self.clients.len() || began.elapsed() < TURN {
+            ensure!(began.elapsed() < PATIENCE, "only {} nodes enforce `{quota}`", refusing.len());
+            for (node, client) in self.clients.iter().enumerate() {
+                let result = client.try_put(vec![noise(&mut random, bytes); 10]).await;
+                refusing.extend(format!("{result:?}").contains(quota).then_some(node));
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+        Ok(())
+    }
+}
