@@ -10,11 +10,12 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use bascule_api::v1::{CreateWebhookSourceRequest, WebhookPreset};
+use bascule_api::v1::{CreateWebhookSourceRequest, Target, WebhookPreset};
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, secret, target};
 use bascule_tests::https::Caller;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
+use bascule_tests::principals::{allow, trust};
 use tokio::task::JoinSet;
 
 const ROUNDS: u64 = 5;
@@ -69,7 +70,8 @@ fn table_bytes(path: &Path) -> Outcome<u64> {
 async fn create_source(client: &Client) -> Outcome {
     client.bus("sink").await?;
     client.rule("", "all", r#"{"source":["github"]}"#).await?;
-    client.targets("", "all", vec![target("sink", &format!("{BUSES}/sink"))]).await?;
+    let role_arn = client.role("all", &trust(r#"{"Service":"events.amazonaws.com"}"#), &allow("*", "*")).await?;
+    client.targets("", "all", vec![Target { role_arn, ..target("sink", &format!("{BUSES}/sink")) }]).await?;
     let request = CreateWebhookSourceRequest {
         name: "code".to_owned(),
         event_bus_arn: format!("{BUSES}/default"),
