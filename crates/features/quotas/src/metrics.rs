@@ -11,7 +11,7 @@ use bascule_view::store::ViewStore;
 
 use crate::worker::is_needed;
 
-/// Labels, use, and the limit, which is zero if there is none.
+/// The labels, the amount used, and the limit. A limit of zero means none.
 type Series = (Vec<KeyValue>, u64, u64);
 
 fn series(view: &View, usage: &Usage) -> Vec<Series> {

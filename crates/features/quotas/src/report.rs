@@ -67,7 +67,7 @@ pub(crate) struct ArchiveReport {
 }
 
 impl GroupReport {
-    /// Adds up a group's counts by account. Deleted resources count for nobody.
+    /// Adds up a group's counts by account. Deleted resources are left out.
     pub(crate) fn read(rows: &dyn Read, view: &View, term: u64, question: &Question) -> Result<Self, Error> {
         let mut report = Self { term, is_complete: usage::is_counted(rows)?, ..Self::default() };
         for (uid, bytes) in usage::stored_bytes(rows)? {
