@@ -102,6 +102,14 @@ async fn only_the_management_account_sets_quotas_and_a_rate_slows_down_one_accou
     ensure!(operator.session().quotas().describe_quota_usage(all).await?.into_inner().accounts.len() == 2);
     ensure!(usage(&member).await?.account_id == MEMBER);
 
+    // A user who may not put cannot use up the account's rate.
+    let denied = Client::connect(&principals.user_by(&member, "denied", "").await?).await?;
+    for _ in 0..3 {
+        let results = denied.try_put(vec![order(1); 10]).await?.entries;
+        ensure!(results.iter().filter(|it| it.error_code == "ACCESS_DENIED").count() == 10, "{results:?}");
+    }
+    member.put_one(order(1)).await?;
+
     let refusal = wait::until("a refusal", WAIT_TIMEOUT, async || {
         operator.put(vec![order(1); 10]).await?;
         Ok(member.try_put(vec![order(1); 10]).await.err())

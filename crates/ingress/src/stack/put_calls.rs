@@ -14,7 +14,7 @@ use crate::errors;
 use crate::ports::metrics::PutCall;
 use crate::services::Services;
 use crate::stack::admission::{self, AdmittedPut};
-use crate::stack::{Authenticated, Stack};
+use crate::stack::{Authenticated, Authorized, Stack};
 
 /// No valid put has more entries. This caps what an oversized one takes from its account's rate.
 const CHARGED_LIMIT_ENTRIES: usize = 20;
@@ -41,19 +41,22 @@ impl Stack {
         admitted.inspect_err(|_| self.authority.note_caller(authenticated))
     }
 
-    /// Counts the events of an authorized put against its caller's quota.
-    pub(super) fn check_put_rate(&self, account: AccountId, request: &dyn Any) -> Result<(), Refusal> {
+    /// Counts the events of a put against its caller's quota. Denied entries take nothing from it.
+    pub(super) fn check_put_rate(&self, permit: &Authorized, request: &dyn Any) -> Result<(), Refusal> {
         let entries = (request.downcast_ref::<PutEventsRequest>().map(|put| (put.entries.len(), put.validate_only)))
             .or_else(|| {
                 request.downcast_ref::<PutPartnerEventsRequest>().map(|put| (put.entries.len(), put.validate_only))
             })
             .or_else(|| request.downcast_ref::<SendMessageRequest>().map(|put| (put.entries.len(), put.validate_only)));
-        match entries {
-            Some((_, true)) => Ok(()),
-            Some((count, false)) => self.check_account_rate(account, count.min(CHARGED_LIMIT_ENTRIES) as u32),
+        let events = match entries {
+            Some((_, true)) => 0,
+            Some((count, false)) => {
+                (0..count.min(CHARGED_LIMIT_ENTRIES)).filter(|at| permit.denial(*at).is_none()).count()
+            }
             // A batch of log events counts once.
-            None => self.check_account_rate(account, 1),
-        }
+            None => 1,
+        };
+        if events == 0 { Ok(()) } else { self.check_account_rate(permit.caller_account(), events as u32) }
     }
 
     /// Counts events against an account's quota.

@@ -179,7 +179,7 @@ impl Stack {
         let _slot = if is_receive { Some(self.account_slot(operation, &permit)?) } else { self.call_slot(&permit)? };
         if let Some(put) = &admitted {
             put.check_lag(self.lag())?;
-            self.check_put_rate(permit.caller_account(), unary.request())?;
+            self.check_put_rate(&permit, unary.request())?;
         }
         let is_stored = |value: &str| secret_guard::is_stored(&self.authority.view(), permit.opened_on(), value);
         secret_guard::check(operation, unary.request(), is_stored)?;
