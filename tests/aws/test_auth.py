@@ -293,6 +293,17 @@ def test_the_bodies_of_unknown_keys_take_no_memory_and_get_the_usual_answer(daem
         assert json.loads(body)["__type"] == "UnrecognizedClientException"
 
 
+def test_unverified_bodies_give_way_to_a_first_request(daemon, nobody):
+    large, guessed = b"{}".ljust(4 << 20), nobody | {"SecretAccessKey": "wrong"}
+    signed = "".join(f"{name}: {value}\r\n" for name, value in daemon.sign("events", large, {}, keys=guessed).items())
+    with contextlib.ExitStack() as held:
+        for _ in range(24):
+            head = HEAD + f"{signed}Content-Length: {len(large)}\r\n\r\n".encode()
+            with contextlib.suppress(OSError):
+                held.enter_context(connect(daemon)).sendall(head + large[:-1])
+        assert daemon.post("events", large[: 1 << 20], LIST).status == 200
+
+
 def test_sessions_count_towards_the_rate_limit_of_their_user(tmp_path):
     with Daemon(tmp_path, "--set", "limits.principal_calls_per_second=2") as daemon:
         events = daemon.client("events", daemon.client("sts").get_session_token()["Credentials"])

@@ -92,10 +92,11 @@ def site(tmp_path_factory):
 def test_a_login_gives_the_rights_of_the_role(site):
     assert "Log in as viewers" in site.get("/login").text
     url, cookie = site.authorize()
-    session = site.get(url, cookie).cookie
-    buses = site.get("/buses", session).text
-    assert "assumed-role/viewers/ada@example.com" in buses and 'href="/bus?bus=default"' in buses
-    assert "Not allowed" in site.get("/audit", session).text
+    login = site.get(url, cookie)
+    session, home = login.cookie, login.headers["Location"]
+    buses = site.get(f"{home}buses", session).text
+    assert "assumed-role/viewers/ada@example.com" in buses and f'href="{home}bus?bus=default"' in buses
+    assert "Not allowed" in site.get(f"{home}audit", session).text
     assert site.get(url, cookie).status == 403, "a code worked twice"
     records = json.dumps(site.daemon.bascule("audit", "lookup", "--event-name", "ConsoleLogin"))
     assert "WebIdentityUser" in records and "id|7" in records

@@ -35,6 +35,7 @@ def kind(url: str) -> str:
 class Check:
     def __init__(self, page: Page, scene: str, origin: str) -> None:
         self.page, self.scene, self.origin = page, scene, origin
+        self.session_path = ""
         self.problems: list[str] = []
         page.on("console", self.on_message)
         page.on("request", self.on_request)
@@ -79,20 +80,25 @@ class Check:
     def crawl(self, starts: list[str]) -> None:
         waiting, seen = deque([*starts, "/"]), set[str]()
         while waiting:
-            url = waiting.popleft()
+            url = waiting.popleft().removeprefix(self.session_path)
             if url.startswith("/") and (kind(url) not in seen or url in starts):
                 name = f"{kind(url)}-{starts.index(url)}" if url in starts else kind(url)
                 starts = ["" if start == url else start for start in starts]
                 seen.add(kind(url))
-                self.page.goto(self.origin + url)
+                self.page.goto(self.origin + self.session_path + url)
                 self.look(name)
                 self.tab_through()
                 waiting += self.page.eval_on_selector_all("a", "all => all.map(it => it.getAttribute('href'))")
         print(f"{self.scene}: {len(seen)} kinds of screens")
 
+    def follow_links_from_elsewhere(self) -> None:
+        for path in ("", "/s/of-a-colleague"):
+            self.page.goto(f"{self.origin}{path}/buses?prefix=d", wait_until="commit")
+            self.page.wait_for_url(f"{self.origin}{self.session_path}/buses?prefix=d")
+
     def edit_a_rule_by_keyboard(self) -> None:
         page, keyboard = self.page, self.page.keyboard
-        page.goto(f"{self.origin}/do/put-rule?bus=shop&rule=orders")
+        page.goto(f"{self.origin}{self.session_path}/do/put-rule?bus=shop&rule=orders")
         expect(page.locator("#preview")).to_contain_text("It matches 1 of")
         for key in ("Tab", "Enter", "Tab", "Control+a"):
             keyboard.press(key)
@@ -120,6 +126,9 @@ def main(scene: str, link: str, *starts: str) -> None:
         check.look("link")
         check.page.get_by_role("button", name="Log in").press("Enter")
         expect(check.page.locator("h1")).to_have_text("Overview")
+        check.page.wait_for_load_state()
+        check.session_path = urlsplit(check.page.url).path.removesuffix("/")
+        check.follow_links_from_elsewhere()
         check.crawl(list(starts))
         if scene == "one":
             check.edit_a_rule_by_keyboard()

@@ -102,6 +102,8 @@ pub async fn link_for(client: &Client) -> Outcome<String> {
 pub struct Browser {
     address: SocketAddr,
     cookie: String,
+    /// The start of its session's URLs. Requests get it, and links and redirects are shown without it.
+    pub session_path: String,
 }
 
 impl Browser {
@@ -121,11 +123,13 @@ impl Browser {
     /// Fails if the link is malformed or the console does not answer.
     pub async fn open(link: &str) -> Outcome<(Self, Page)> {
         let (address, token) = link.trim_start_matches("http://").split_once("/login?token=").context("no link")?;
-        let mut browser = Self { address: address.parse()?, cookie: String::new() };
+        let mut browser = Self { address: address.parse()?, cookie: String::new(), session_path: String::new() };
         browser.get(&format!("/login?token={token}")).await?;
         let page = browser.send("/login", Some(&[("token", token)]), &[]).await?;
         let cookie = page.headers.get("set-cookie").map(|value| value.to_str()).transpose()?.unwrap_or_default();
         cookie.split(';').next().unwrap_or_default().clone_into(&mut browser.cookie);
+        let first_page = page.headers.get("location").map(|value| value.to_str()).transpose()?.unwrap_or_default();
+        first_page.trim_end_matches('/').clone_into(&mut browser.session_path);
         Ok((browser, page))
     }
 
@@ -161,7 +165,7 @@ impl Browser {
     pub async fn confirm(&self, page: &Page, fields: &[(&str, &str)]) -> Outcome<Page> {
         let sent = self.submit(page, &[fields, &[("confirm", "yes")]].concat()).await?;
         let next = sent.headers.get("location").with_context(|| format!("{} failed: {}", page.url, sent.text()))?;
-        self.get(next.to_str()?).await
+        self.get(next.to_str()?.strip_prefix(&self.session_path).context("the redirect leaves the session")?).await
     }
 
     /// Sends one request on a new connection: a POST if there is a form.
@@ -169,7 +173,8 @@ impl Browser {
     /// # Errors
     /// Fails if the console does not answer.
     pub async fn send(&self, url: &str, form: Option<&[(&str, &str)]>, headers: &[(&str, &str)]) -> Outcome<Page> {
-        let mut request = if form.is_some() { Request::post(url) } else { Request::get(url) };
+        let whole = format!("{}{url}", self.session_path);
+        let mut request = if form.is_some() { Request::post(whole) } else { Request::get(whole) };
         for (name, value) in [("host", "localhost"), ("cookie", &self.cookie)].iter().chain(headers) {
             request = request.header(*name, *value);
         }
@@ -183,6 +188,10 @@ impl Browser {
             tokio::spawn(connection);
             let (head, body) = sender.send_request(request).await?.into_parts();
             let html = String::from_utf8(body.collect().await?.to_bytes().into())?;
+            let own = format!("=\"{}/", self.session_path);
+            let of_session = html.split_once("data-session=\"valid\"").unwrap_or_default().1.replace("value=\"", "");
+            ensure!(!of_session.replace(&own, "").contains("=\"/"), "a link of {url} leaves the session");
+            let html = html.replace(&own, "=\"/");
             Ok(Page { url: url.to_owned(), status: head.status.as_u16(), headers: head.headers, html })
         };
         timeout(WAIT_TIMEOUT, Box::pin(exchange)).await.context("the console did not answer in time")?

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use bascule_audit::record::Record;
 use bascule_audit::recorder::{Priority, Unwritable};
+use bascule_model::name::AccountId;
+use bascule_model::shares::{self, BytesByAccount};
 use bascule_model::uid::GroupId;
 use parking_lot::{Condvar, Mutex};
 
@@ -66,6 +68,8 @@ pub(crate) type Waiter = Box<dyn FnOnce(Result<(), Unwritable>) + Send>;
 #[derive(Default)]
 struct State {
     items: Vec<u8>,
+    /// What the callers of each account have added to `items` beyond the half that any may use.
+    reserved_bytes: BytesByAccount,
     waiters: Vec<Waiter>,
     /// Whether any item, queued or taken, is not yet durable.
     unsynced: bool,
@@ -115,6 +119,12 @@ impl Queue {
         }
     }
 
+    /// Accounts share the size at which apply waits, because that delays all of them.
+    pub(crate) fn has_share(&self, account: AccountId, accounts: usize) -> bool {
+        let each = shares::reserved(QUEUE_APPLY_BYTES as u64, accounts);
+        accounts < 2 || self.state.lock().reserved_bytes.get(&account.number()).is_none_or(|bytes| *bytes < each)
+    }
+
     pub(crate) fn push_local(&self, record: &Record<'_>) {
         self.push(|state| {
             // Calls have been refused since long before this point.
@@ -123,7 +133,12 @@ impl Queue {
                 return;
             }
             state.items.push(LOCAL);
-            put_bytes(&mut state.items, |out| record.encode(out));
+            let bytes = put_bytes(&mut state.items, |out| record.encode(out)).len();
+            if let Some(account) =
+                record.identity.account.or(record.account).filter(|_| state.items.len() > QUEUE_APPLY_BYTES / 2)
+            {
+                *state.reserved_bytes.entry(account).or_default() += bytes as u64;
+            }
         });
     }
 
@@ -201,6 +216,7 @@ impl Queue {
         self.changed.wait_while_for(&mut state, can_wait, timeout);
         if state.closing || !state.has_failed() {
             std::mem::swap(items, &mut state.items);
+            state.reserved_bytes.clear();
         }
         (std::mem::take(&mut state.waiters), state.closing)
     }
@@ -231,5 +247,27 @@ impl Queue {
 
     pub(crate) fn wait_until_stopped(&self) {
         self.changed.wait_while(&mut self.state.lock(), |state| !state.stopped);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bascule_audit::record::Identity;
+
+    use super::*;
+
+    #[test]
+    fn one_account_is_refused_before_its_records_delay_the_others() {
+        let (queue, parameters) = (Queue::default(), "x".repeat(100_000));
+        let [busy, quiet] = [1, 2].map(|number| AccountId::from_number(number).unwrap());
+        let identity = Identity { account: Some(1), ..Identity::default() };
+        let record = Record { identity, parameters: &parameters, ..Record::default() };
+        while queue.has_share(busy, 2) {
+            queue.push_local(&record);
+            assert!(!queue.is_backlogged());
+        }
+        assert!(queue.bytes() > QUEUE_APPLY_BYTES / 2 && queue.has_share(quiet, 2) && queue.has_share(busy, 1));
+        queue.take(&mut Vec::new(), Duration::ZERO);
+        assert!(queue.has_share(busy, 2));
     }
 }

@@ -12,11 +12,14 @@ use bascule_audit::record::{Log, Record};
 use bascule_audit::recorder::{Priority, Recorder, Unwritable};
 use bascule_keyring::at_rest::AtRestCipher;
 use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
+use bascule_model::name::AccountId;
+use bascule_model::shares::BytesByAccount;
 use bascule_model::uid::NodeId;
 use bascule_storage::raftlog::segments::{Folder, SystemFolder};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use crate::frame::{Files, is_damage};
+use crate::index::Summary;
 use crate::limits::{CONCURRENT_READS, PAGE_WORK_BYTES, RESERVE_BYTES};
 use crate::log::{SegmentLog, Settings};
 use crate::lookup::lookup;
@@ -119,6 +122,16 @@ impl AuditStore {
         self.handle(log).queue.health()
     }
 
+    /// What each account's records take of a log's files. Those of release 0.3 and earlier are left out.
+    #[must_use]
+    pub fn bytes_by_account(&self, log: Log) -> BytesByAccount {
+        let (snapshot, mut all) = (Arc::clone(&self.handle(log).snapshot.borrow()), BytesByAccount::new());
+        for (account, bytes) in snapshot.segments().flat_map(Summary::file_bytes_by_account) {
+            *all.entry(account).or_default() += bytes;
+        }
+        all
+    }
+
     /// Queues the compact records of a Raft entry, each with the error code if apply refused its command. Records that
     /// a log already has are skipped, so entries can be applied again after a crash.
     pub fn append_applied(&self, group: u32, index: u64, records: &mut dyn Iterator<Item = (&[u8], Option<&str>)>) {
@@ -205,6 +218,10 @@ impl Drop for AuditStore {
 impl Recorder for AuditStore {
     fn admit(&self, log: Log, priority: Priority) -> Result<(), Unwritable> {
         self.handle(log).queue.admit(priority)
+    }
+
+    fn has_share(&self, log: Log, account: AccountId, accounts: usize) -> bool {
+        self.handle(log).queue.has_share(account, accounts)
     }
 
     fn append(&self, record: &Record<'_>) {

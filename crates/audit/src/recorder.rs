@@ -1,6 +1,7 @@
 //! The port through which listeners write to this node's audit logs.
 
 use bascule_model::ambient::PortFuture;
+use bascule_model::name::AccountId;
 
 use crate::record::{Log, Record};
 
@@ -25,6 +26,9 @@ pub trait Recorder: Send + Sync {
     /// # Errors
     /// Fails if the disk is full or failing, or too many records are waiting.
     fn admit(&self, log: Log, priority: Priority) -> Result<(), Unwritable>;
+
+    /// Whether the waiting records of one of `accounts` accounts leave room for those of the others.
+    fn has_share(&self, log: Log, account: AccountId, accounts: usize) -> bool;
 
     /// Queues the record of an admitted call for [`Record::log`]. It is durable within a second. If writing fails, it
     /// is kept and retried.

@@ -41,9 +41,13 @@ async fn exchange(
     request: http::Request<Incoming>,
 ) -> Response {
     let (head, body) = request.into_parts();
-    let memory = endpoint.request_memory.reserve(client.address()).anonymous(!authentication.is_done());
+    let memory =
+        &mut endpoint.request_memory.reserve(client.address(), authentication.account().map(|it| endpoint.owner(it)));
     if head.uri.path().starts_with(bascule_webhooks::PATH_PREFIX) {
-        let read = |limit| async move { keep_body(body, memory, limit).await.map_err(body_refusal) };
+        let read = |limit, account| async move {
+            let body = keep_body(body, memory, limit).await.map_err(body_refusal)?;
+            memory.assign(endpoint.owner(account)).map(|()| body).map_err(body_refusal)
+        };
         return Box::pin(endpoint.webhooks.receive(client, authentication, &head, read)).await;
     }
     let (path, query) = (head.uri.path().to_owned(), head.uri.query().unwrap_or_default().to_owned());
@@ -57,7 +61,7 @@ async fn exchange(
         true => keep_body(body, memory, BODY_LIMIT_BYTES).await.map(|body| request.body = body),
         false => Box::pin(keep_body_if_small(body, &mut request)).await,
     };
-    Box::pin(endpoint.handle(client, authentication, &request, received)).await
+    Box::pin(endpoint.handle(client, authentication, &request, received.map(|()| memory))).await
 }
 
 fn body_refusal(error: AwsError) -> Refusal {
@@ -71,11 +75,14 @@ fn body_refusal(error: AwsError) -> Refusal {
 }
 
 /// Counts memory as bytes arrive, so that a declared length alone reserves nothing.
-async fn keep_body(body: Incoming, mut memory: Reservation, limit: usize) -> Result<Bytes, AwsError> {
-    let mut bytes = Vec::new();
+async fn keep_body(body: Incoming, memory: &mut Reservation, limit: usize) -> Result<Bytes, AwsError> {
+    let (mut bytes, evicted) = (Vec::new(), memory.evicted());
     let mut keep = |data: &[u8]| memory.cover(bytes.len() + data.len()).map(|()| bytes.extend_from_slice(data));
-    receive_body(body, limit, &mut keep).await?;
-    memory.attach(bytes.into())
+    tokio::select! {
+        received = receive_body(body, limit, &mut keep) => received?,
+        error = evicted => return Err(error),
+    }
+    memory.set_arrived().map(|()| bytes.into())
 }
 
 /// The request then fails as it would with its body, so that the response does not reveal which keys exist.

@@ -16,12 +16,13 @@ use bascule_ingress::listener::grpc::ListenerOptions;
 use bascule_ingress::signed::{SignedApi, SignedCaller};
 use bascule_ingress::stack::ClientInfo;
 use bascule_model::ambient::Clock;
+use bascule_model::name::AccountId;
 
 use crate::EndpointOptions;
 use crate::dev::{DevAccess, recorded, reset};
 use crate::errors::AwsError;
 use crate::limits::HOST_LIMIT_BYTES;
-use crate::memory::MemoryBudget;
+use crate::memory::{MemoryBudget, Owner, Reservation};
 use crate::query::excerpt;
 use crate::replay::{Attempt, ReplayCache};
 use crate::service::{Context, Request, Response};
@@ -182,25 +183,29 @@ impl Endpoint {
         }
     }
 
+    pub(crate) fn owner(&self, account: AccountId) -> Owner {
+        (account, self.auditor.sharing_accounts())
+    }
+
     /// Whether the request names credentials that exist, so that its body is worth keeping.
     pub(crate) fn may_authenticate(&self, client: &ClientInfo, request: &Request) -> bool {
         let Some((key_id, token)) = sigv4::credentials(request) else { return client.has_certificate() };
         self.dev.as_ref().is_some_and(|dev| dev.handles(key_id)) || self.api.knows(key_id, token)
     }
 
-    /// Responds to a request and records it. `received` has the error if its body did not arrive.
+    /// Responds to a request and records it. `received` has its body's memory, or why that did not arrive.
     pub(crate) async fn handle(
         &self,
         client: &ClientInfo,
         authentication: &Authentication,
         request: &Request,
-        received: Result<(), AwsError>,
+        received: Result<&mut Reservation, AwsError>,
     ) -> Response {
         let audit = client.audit(&self.auditor, request.header("user-agent").unwrap_or_default());
         crate::audit::describe(&audit, request, AwsService::addressed(request).map(AwsService::name));
         let request_id = audit.request_id();
         let dispatched = match received {
-            Ok(()) => audit.scope(self.dispatch(client, authentication, request, &request_id)).await,
+            Ok(memory) => audit.scope(self.dispatch(client, authentication, request, memory, &request_id)).await,
             Err(error) => Err(error),
         };
         let is_authenticated = dispatched.is_ok();
@@ -228,6 +233,7 @@ impl Endpoint {
         client: &ClientInfo,
         authentication: &Authentication,
         request: &Request,
+        memory: &mut Reservation,
         request_id: &str,
     ) -> Result<(Option<AwsService>, Result<Response, AwsError>), AwsError> {
         let is_query = request.method == Method::GET && request.is_query_protocol();
@@ -244,14 +250,16 @@ impl Endpoint {
         }
         if let Some(params) = WebIdentities::parameters(request) {
             let result = Box::pin(self.web_identities.assume_role(&self.api, client, params, request_id)).await?;
-            authentication.set_done();
             return Ok((Some(AwsService::Sts), Ok(result)));
         }
         let (service, caller) = match request.headers.contains_key(AUTHORIZATION) {
             true => self.authenticate_signature(client, request).await?,
             false => self.authenticate_certificate(client, request)?,
         };
-        authentication.set_done();
+        let (account, accounts) = self.owner(caller.scope().account());
+        authentication.set_caller(client, account, accounts)?;
+        memory.assign((account, accounts))?;
+        let reserve = |budget: &MemoryBudget| budget.reserve(client.address(), Some((account, accounts)));
         let context = Context {
             request_id: request_id.to_owned(),
             scope: caller.scope().clone(),
@@ -260,12 +268,12 @@ impl Endpoint {
             dropped_events: self.dropped_events.clone(),
         };
         if request.is_cloudevents() {
-            let memory = self.request_memory.reserve(client.address());
+            let memory = reserve(&self.request_memory);
             return Ok((Some(service), Box::pin(crate::cloudevents::handle(&context, request, memory)).await));
         }
         let result = route(service, &context, request).await.and_then(|response| {
             let (head, body) = response.into_parts();
-            Ok(Response::from_parts(head, self.response_memory.reserve(client.address()).attach(body)?))
+            Ok(Response::from_parts(head, reserve(&self.response_memory).attach(body)?))
         });
         Ok((Some(service), result))
     }

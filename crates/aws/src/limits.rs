@@ -14,8 +14,6 @@ pub(crate) const SMALL_BODY_BYTES: usize = 32 * 1_024;
 pub(crate) const BODIES_LIMIT_BYTES: usize = 256 * 1_024 * 1_024;
 /// The same for one client address.
 pub(crate) const ADDRESS_BODIES_LIMIT_BYTES: usize = 64 * 1_024 * 1_024;
-/// The part of the memory for requests that only connections with an authenticated caller can use.
-pub(crate) const KNOWN_CALLERS_RESERVE_BYTES: usize = 64 * 1_024 * 1_024;
 /// Difference between the time of a signature and the node's clock.
 pub(crate) const CLOCK_SKEW_LIMIT_MS: u64 = 300_000;
 /// Length of an access key id.

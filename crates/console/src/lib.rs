@@ -12,6 +12,7 @@ mod oidc_login;
 mod pages;
 mod params;
 mod responses;
+mod session_path;
 mod sessions;
 mod site;
 mod visit;

@@ -22,6 +22,15 @@ impl Console {
         self.plain_page(problem.map_or(StatusCode::OK, |problem| responses::status_of(problem.reason)), &body)
     }
 
+    /// For a request with a session's cookie but without its path. A script adds that, if the browser has it.
+    pub(crate) fn page_outside_session(&self) -> Response {
+        let body = html! {
+            p data-session="missing" { "This address is not of your session. Use a tab that you have open, or log in again." }
+            p { a.button.primary href="/login" { "Log in" } }
+        };
+        self.plain_page(StatusCode::OK, &body)
+    }
+
     fn plain_page(&self, status: StatusCode, body: &Markup) -> Response {
         responses::html(status, layout::login_document(&self.region, body))
     }
@@ -51,7 +60,8 @@ impl Console {
     ) -> Result<Response, Refusal> {
         let (login, identity) = Box::pin(self.api.log_in(request.browser, attempt)).await?;
         self.sessions.end(request.headers);
-        Ok(responses::with_cookie(responses::redirect("/"), &self.sessions.start(login, identity)?))
+        let (first_page, cookie) = self.sessions.start(login, identity, self.api.view()?.sharing_accounts())?;
+        Ok(responses::with_cookie(responses::redirect(&first_page), &cookie))
     }
 
     /// `why` is set if the login's credentials are no longer valid.

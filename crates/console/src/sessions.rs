@@ -15,8 +15,11 @@ use bascule_ingress::signed::Login;
 use bascule_keyring::signature::sha256_hex;
 use bascule_model::ambient::{Clock, Entropy};
 use bascule_model::connection::Secret;
+use bascule_model::name::AccountId;
+use bascule_model::shares::Accounts;
 
 use crate::actions::confirmation::OpenForms;
+use crate::session_path::SessionPath;
 
 /// The name and attributes of a cookie.
 pub(crate) struct Cookie {
@@ -52,6 +55,7 @@ pub(crate) struct Session {
     pub(crate) identity: GetCallerIdentityResponse,
     /// Every form carries it. Other sites cannot read it, so they cannot send forms.
     pub(crate) form_token: Secret,
+    pub(crate) path: SessionPath,
     pub(crate) open_forms: Mutex<OpenForms>,
     /// The result of the last action, which the next page shows.
     pub(crate) result: Mutex<Option<Markup>>,
@@ -68,13 +72,26 @@ impl Sessions {
         Self { table: TokenTable::new(clock, Arc::clone(&entropy)), cookie: Cookie::new("session", url), entropy }
     }
 
-    /// Returns the value of `Set-Cookie`.
-    pub(crate) fn start(&self, login: Login, identity: GetCallerIdentityResponse) -> Result<String, Refusal> {
+    /// Returns the URL of its first page, and the value of `Set-Cookie`.
+    pub(crate) fn start(
+        &self,
+        login: Login,
+        identity: GetCallerIdentityResponse,
+        accounts: Accounts,
+    ) -> Result<(String, String), Refusal> {
+        let path = SessionPath::new(&random_token(&*self.entropy)?);
+        let (first_page, owner) = (path.url("/"), (AccountId::parse(&identity.account).unwrap_or_default(), accounts));
         let (origin, form_token) = (login.origin().to_owned(), random_token(&*self.entropy)?);
-        let session =
-            Arc::new(Session { login, identity, form_token, open_forms: Mutex::default(), result: Mutex::default() });
-        let token = self.table.insert(&origin, session, u64::from(CONSOLE_SESSION_LIMIT_SECONDS) * 1_000)?;
-        Ok(self.cookie.set(token.reveal(), CONSOLE_SESSION_LIMIT_SECONDS))
+        let session = Arc::new(Session {
+            login,
+            identity,
+            form_token,
+            path,
+            open_forms: Mutex::default(),
+            result: Mutex::default(),
+        });
+        let token = self.table.insert(&origin, owner, session, u64::from(CONSOLE_SESSION_LIMIT_SECONDS) * 1_000)?;
+        Ok((first_page, self.cookie.set(token.reveal(), CONSOLE_SESSION_LIMIT_SECONDS)))
     }
 
     pub(crate) fn find(&self, headers: &HeaderMap) -> Option<Arc<Session>> {

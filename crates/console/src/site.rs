@@ -22,7 +22,7 @@ use crate::params::{Params, invalid};
 use crate::responses::{self, Response};
 use crate::sessions::{Session, Sessions};
 use crate::visit::Visit;
-use crate::{Options, pages};
+use crate::{Options, pages, session_path};
 
 pub(crate) struct Console {
     pub(crate) api: Arc<SignedApi>,
@@ -37,6 +37,8 @@ pub(crate) struct Console {
 pub(crate) struct Parsed<'a> {
     pub(crate) browser: Browser<'a>,
     pub(crate) headers: &'a HeaderMap,
+    session_path: &'a str,
+    /// The rest of the path.
     pub(crate) path: &'a str,
     pub(crate) query: Params,
     /// Set for a POST.
@@ -70,7 +72,8 @@ fn parse<'a>(client: &'a ClientInfo, request: &'a Request<Bytes>, url: &str) -> 
     };
     let query = Params::parse(request.uri().query().unwrap_or_default().as_bytes())?;
     let browser = Browser { client, user_agent: header("user-agent").unwrap_or_default() };
-    Ok(Parsed { browser, headers: request.headers(), path: request.uri().path(), query, form })
+    let (session_path, path) = session_path::split(request.uri().path());
+    Ok(Parsed { browser, headers: request.headers(), session_path, path, query, form })
 }
 
 fn foreign_form() -> Refusal {
@@ -104,7 +107,11 @@ impl Console {
                 Ok(responses::with_cookie(Box::pin(self.log_in(request, attempt)).await?, &oidc.forget()))
             }
             _ => match self.sessions.find(request.headers) {
-                Some(session) => Ok(Box::pin(self.visit(request, &session)).await),
+                Some(session) if session.path.is(request.session_path) => {
+                    Ok(Box::pin(self.visit(request, &session)).await)
+                }
+                Some(_) if request.form.is_some() => Err(foreign_form()),
+                Some(_) => Ok(self.page_outside_session()),
                 None if request.form.is_some() => {
                     Err(Refusal::new(Reason::Unauthenticated, "Your session has ended. Nothing was changed."))
                 }
@@ -129,7 +136,7 @@ impl Console {
             return self.log_out(request, Some(&refusal));
         }
         match answer {
-            Ok(Answer::Redirect(location)) => responses::redirect(&location),
+            Ok(Answer::Redirect(location)) => responses::redirect(&session.path.url(&location)),
             Ok(Answer::Page(page)) => responses::html(StatusCode::OK, layout::document(&visit, &page)),
             Err(refusal) => {
                 responses::html(responses::status_of(refusal.reason), layout::document(&visit, &Page::error(&refusal)))

@@ -15,6 +15,7 @@ pub(crate) mod forms;
 mod history;
 pub mod keys;
 pub mod layers;
+pub mod lending;
 pub mod otel_variables;
 pub mod otlp;
 mod reader;

@@ -11,6 +11,7 @@ mod attached;
 mod auditor;
 mod call;
 mod connection;
+mod disk_shares;
 mod entrances;
 mod facts;
 mod operations;

@@ -186,3 +186,8 @@ pub const LOGINS_LIMIT_COUNT: usize = 4_096;
 pub const ORIGIN_LOGINS_LIMIT_COUNT: usize = 16;
 /// How long a session of the console lasts.
 pub const CONSOLE_SESSION_LIMIT_SECONDS: u32 = 8 * 3_600;
+
+/// Connections of one listener that are beyond their account's share, and stay open until they have been told so.
+pub(crate) const REFUSED_LIMIT_CONNECTIONS: usize = 16;
+/// What an account beyond its share of the management audit log may add each minute, for calls and again for refusals.
+pub(crate) const BEYOND_SHARE_LIMIT_KIB: u32 = 60;

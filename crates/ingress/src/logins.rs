@@ -11,6 +11,8 @@ use bascule_api::status::Refusal;
 use bascule_keyring::signature::sha256_hex;
 use bascule_model::ambient::{Clock, Entropy};
 use bascule_model::connection::Secret;
+use bascule_model::name::AccountId;
+use bascule_model::shares::{Accounts, Lease, Pool};
 use bascule_model::time::BootMillis;
 
 use crate::errors;
@@ -31,12 +33,14 @@ struct Entry<T> {
     origin: String,
     expires: BootMillis,
     value: T,
+    _share: Lease,
 }
 
 /// Values that a token gives access to, for a limited time.
 pub struct TokenTable<T> {
     /// By the token's digest, so that the time of a lookup reveals nothing about a token.
     entries: Mutex<BTreeMap<String, Entry<T>>>,
+    shares: Pool,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
 }
@@ -45,14 +49,20 @@ impl<T: Clone> TokenTable<T> {
     /// An empty table.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
-        Self { entries: Mutex::default(), clock, entropy }
+        Self { entries: Mutex::default(), shares: Pool::new(LOGINS_LIMIT_COUNT as u64), clock, entropy }
     }
 
     /// Stores a value for the user or web identity `origin`, and returns its token.
     ///
     /// # Errors
-    /// [`Reason::LimitExceeded`] if the table is full. Nobody can push out the entries of others.
-    pub fn insert(&self, origin: &str, value: T, lifetime_ms: u64) -> Result<Secret, Refusal> {
+    /// [`Reason::LimitExceeded`] if the account's share is full. Nobody can push out the entries of others.
+    pub fn insert(
+        &self,
+        origin: &str,
+        (account, accounts): (AccountId, Accounts),
+        value: T,
+        lifetime_ms: u64,
+    ) -> Result<Secret, Refusal> {
         let (token, now) = (random_token(&*self.entropy)?, self.clock.boot());
         let mut entries = self.entries.lock();
         entries.retain(|_, entry| now < entry.expires);
@@ -62,11 +72,11 @@ impl<T: Clone> TokenTable<T> {
         if own.len() >= ORIGIN_LOGINS_LIMIT_COUNT {
             entries.remove(&own[0].1);
         }
-        if entries.len() >= LOGINS_LIMIT_COUNT {
-            let message = format!("this node's console has {LOGINS_LIMIT_COUNT} logins, its limit; use another node");
-            return Err(Refusal::new(Reason::LimitExceeded, message));
-        }
-        let entry = Entry { origin: origin.to_owned(), expires: BootMillis(now.0 + lifetime_ms), value };
+        let share = self.shares.take(account, 1, accounts).map_err(|_| {
+            let message = format!("the account has used up its share of the {LOGINS_LIMIT_COUNT} logins to this node's console; use another node");
+            Refusal::new(Reason::LimitExceeded, message)
+        })?;
+        let entry = Entry { origin: origin.to_owned(), expires: BootMillis(now.0 + lifetime_ms), value, _share: share };
         entries.insert(sha256_hex(token.reveal().as_bytes()), entry);
         Ok(token)
     }
@@ -109,8 +119,8 @@ impl ConsoleLinks {
     ///
     /// # Errors
     /// As [`TokenTable::insert`].
-    pub fn create(&self, login: &Login, lifetime_ms: u64) -> Result<Secret, Refusal> {
-        let token = self.links.insert(login.origin(), login.clone(), lifetime_ms)?;
+    pub fn create(&self, login: &Login, owner: (AccountId, Accounts), lifetime_ms: u64) -> Result<Secret, Refusal> {
+        let token = self.links.insert(login.origin(), owner, login.clone(), lifetime_ms)?;
         Ok(Secret::new(format!("{}/login?token={}", self.url, token.reveal())))
     }
 
@@ -156,10 +166,22 @@ mod tests {
         (TokenTable::new(Arc::clone(&clock) as _, Arc::new(Number::default())), clock)
     }
 
+    fn one_of(count: usize, account: u64) -> (AccountId, Accounts) {
+        (AccountId::from_number(account).unwrap(), Accounts { count, management: AccountId::default() })
+    }
+
+    #[test]
+    fn the_users_of_one_account_leave_room_for_others() {
+        let (table, _) = table();
+        let taken = (0..).take_while(|at: &usize| table.insert(&at.to_string(), one_of(4, 1), 0, 100).is_ok()).count();
+        assert_eq!(taken, LOGINS_LIMIT_COUNT / 8 * 5);
+        assert!(table.insert("other", one_of(4, 2), 0, 100).is_ok());
+    }
+
     #[test]
     fn a_token_ends_with_its_lifetime_or_its_removal() {
         let (table, clock) = table();
-        let [used, old] = [1, 2].map(|value| table.insert("a", value, 100).unwrap());
+        let [used, old] = [1, 2].map(|value| table.insert("a", one_of(1, 0), value, 100).unwrap());
         assert_eq!([table.remove(used.reveal()), table.remove(used.reveal()), table.get("")], [Some(1), None, None]);
         clock.0.store(99, Ordering::Relaxed);
         assert_eq!(table.get(old.reveal()), Some(2));
@@ -170,9 +192,10 @@ mod tests {
     #[test]
     fn an_origin_replaces_only_its_own_oldest_token() {
         let (table, _) = table();
-        let other = table.insert("other", 0, 1).unwrap();
-        let own: Vec<_> =
-            (0..=ORIGIN_LOGINS_LIMIT_COUNT).map(|at| table.insert("a", at, 9 + at as u64).unwrap()).collect();
+        let other = table.insert("other", one_of(1, 0), 0, 1).unwrap();
+        let own: Vec<_> = (0..=ORIGIN_LOGINS_LIMIT_COUNT)
+            .map(|at| table.insert("a", one_of(1, 0), at, 9 + at as u64).unwrap())
+            .collect();
         assert_eq!([&other, &own[0], &own[1]].map(|token| table.get(token.reveal())), [Some(0), None, Some(1)]);
     }
 
@@ -180,10 +203,10 @@ mod tests {
     fn a_full_table_refuses_until_tokens_expire() {
         let (table, clock) = table();
         for at in 0..LOGINS_LIMIT_COUNT {
-            table.insert(&at.to_string(), at, 100).unwrap();
+            table.insert(&at.to_string(), one_of(1, 0), at, 100).unwrap();
         }
-        assert_eq!(table.insert("new", 0, 100).unwrap_err().reason, Reason::LimitExceeded);
+        assert_eq!(table.insert("new", one_of(1, 0), 0, 100).unwrap_err().reason, Reason::LimitExceeded);
         clock.0.store(100, Ordering::Relaxed);
-        assert!(table.insert("new", 0, 100).is_ok());
+        assert!(table.insert("new", one_of(1, 0), 0, 100).is_ok());
     }
 }

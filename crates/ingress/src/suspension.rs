@@ -13,6 +13,7 @@ use bascule_api::status::Refusal;
 use bascule_audit::record::{Log, Record};
 use bascule_audit::recorder::{Priority, Recorder, Unwritable};
 use bascule_model::ambient::PortFuture;
+use bascule_model::name::AccountId;
 
 /// How long work that has begun may still take. It may not need the disk that hangs.
 const GRACE: Duration = Duration::from_millis(250);
@@ -82,6 +83,10 @@ impl Recorder for SuspendableRecorder {
     fn admit(&self, log: Log, priority: Priority) -> Result<(), Unwritable> {
         self.inner.admit(log, priority)?;
         self.suspension.reason().map_or(Ok(()), |reason| Err(Unwritable(reason)))
+    }
+
+    fn has_share(&self, log: Log, account: AccountId, accounts: usize) -> bool {
+        self.inner.has_share(log, account, accounts)
     }
 
     fn append(&self, record: &Record<'_>) {

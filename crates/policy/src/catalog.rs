@@ -227,6 +227,7 @@ pub const KEYS: &[&str] = &[
     "aws:SourceOrgID",
     "aws:SourceOrgPaths",
     "aws:ViaAWSService",
+    "bascule:CertificateIdentity",
     "bascule:OmitEvent",
     "bascule:ReadFor",
     "events:TargetArn",

@@ -1,6 +1,7 @@
 //! The traits through which the crate `adapters` sends events to outside services.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -41,14 +42,8 @@ impl AdapterPorts {
     }
 }
 
-/// The node's own AWS credentials, and who may use them.
-#[derive(Clone)]
-pub struct LentCredentials {
-    /// The accounts in `delivery.lend_aws_credentials`.
-    pub accounts: Vec<AccountId>,
-    /// The credentials.
-    pub credentials: Arc<RoleCredentials>,
-}
+/// The credentials of each account in `delivery.lend_aws_credentials`.
+pub type LentCredentials = Arc<BTreeMap<AccountId, Arc<RoleCredentials>>>;
 
 /// Adapters by the label of the target kind that each serves.
 pub type Adapters = Vec<(&'static str, Arc<dyn Adapter>)>;

@@ -115,7 +115,7 @@ impl Cluster {
         plan.environment.push(hung_disk::environment(library.path())?);
         if !arguments.is_short {
             plan.groups = GROUPS;
-            plan = super::greed::SETTINGS.into_iter().fold(plan, Plan::set);
+            plan = super::greed::settings()?.iter().map(String::as_str).fold(plan, Plan::set);
         }
         let nodes = Nodes::form(&plan).await?;
         let (receiver, operator) = (nodes.receiver()?, Login::write(&nodes, "operator", &nodes.context(1)?)?);

@@ -1,24 +1,32 @@
 //! A fourth account takes all it can of one shared thing after another, while the workloads of the others run.
+//!
+//! In: the running cluster.
+//! Out: the time of each turn; an error if the account met no limit, or another account met one.
+//! Never: a fault of a node.
+
+mod disk;
+mod slots;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use bascule_api::v1::{PutEventsRequestEntry, TailEventsRequest, UpdateEventBusRequest};
+use bascule_api::v1::{PutEventsRequestEntry, UpdateEventBusRequest};
 use bascule_tests::chance::{TestRng, now_ms};
-use bascule_tests::client::{Client, entry, reason};
+use bascule_tests::client::{Client, entry};
 use bascule_tests::{Outcome, audit, wait};
 use serde_json::json;
 
 use super::PATIENCE;
+use super::cluster::Login;
 use super::record::Turn;
 use super::workloads::ACCOUNTS;
 use super::world::World;
 use crate::say;
 
 const GREEDY: &str = "333333333333";
-/// The default sizes would take development builds an hour to fill.
-pub const SETTINGS: [&str; 2] = ["audit.data_max_mib=16", "history.max_mib=16"];
+/// The default sizes would take development builds an hour to fill, and all connections come from one address.
+const SETTINGS: [&str; 3] = ["audit.data_max_mib=16", "history.max_mib=16", "limits.connections=512"];
 /// The shortest turn, which gives the p99 about a thousand events of the others.
 const TURN: Duration = Duration::from_secs(60);
 /// The pause between two of its calls. The nodes and all clients share two cores, which no quota can divide.
@@ -26,24 +34,31 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 struct Greedy<'a> {
     world: &'a World,
+    login: Login,
     /// One for each node.
     clients: Vec<Client>,
 }
 
+/// The settings that the nodes need for the turns.
+pub fn settings() -> Outcome<Vec<String>> {
+    Ok(SETTINGS.map(str::to_owned).into_iter().chain(disk::settings()?).collect())
+}
+
 /// Plays all turns. In the first, the account does nothing.
 pub async fn play(world: &World) -> Outcome<Vec<Turn>> {
-    let mut greedy = Greedy { world, clients: Vec::new() };
-    for context in world.cluster.create_accounts(&[GREEDY]).await?.iter().flat_map(|login| &login.contexts) {
+    let login = world.cluster.create_accounts(&[GREEDY]).await?.remove(0);
+    world.cluster.await_views().await?;
+    let mut greedy = Greedy { world, login, clients: Vec::new() };
+    for context in &greedy.login.contexts {
         greedy.clients.push(Client::connect(context).await?);
     }
-    world.cluster.await_views().await?;
     let calm = async {
         wait::let_pass(TURN, "the other turns are compared with this one").await;
         Ok(())
     };
     let mut turns = vec![turn("nothing", calm).await?];
     turns.push(Box::pin(greedy.fill_logs()).await?);
-    turns.push(turn("event tails", Box::pin(greedy.take_tails())).await?);
+    turns.extend(Box::pin(slots::play(&greedy)).await?);
     greedy.clients[0].archive("all", "default", "").await?;
     for (name, flag, value, bytes) in
         [("StoredBytes", "--stored-bytes", "8MiB", 4_000), ("EventsPerSecond", "--events-per-second", "50", 100)]
@@ -52,6 +67,7 @@ pub async fn play(world: &World) -> Outcome<Vec<Turn>> {
         turns.push(turn(name, Box::pin(greedy.exceed(name, bytes))).await?);
         world.cluster.operate(&["quota", "set", GREEDY, flag, "0"])?;
     }
+    turns.push(Box::pin(disk::play(&greedy)).await?);
     Ok(turns)
 }
 
@@ -110,24 +126,6 @@ impl Greedy<'_> {
         let lost = others.difference(&self.records(&ACCOUNTS).await?).count();
         ensure!(lost == 0, "the other accounts lost {lost} of {} audit records", others.len());
         Ok(played)
-    }
-
-    async fn take_tails(&self) -> Outcome {
-        let mut held = Vec::new();
-        for client in &self.clients {
-            let refusal = loop {
-                match client.session().events().tail_events(TailEventsRequest::default()).await {
-                    Ok(tail) => held.push(tail),
-                    Err(refusal) => break refusal,
-                }
-            };
-            ensure!(reason(&refusal) == "OVERLOADED", "{refusal:?}");
-        }
-        for context in &self.world.lane("invoices")?.login.contexts {
-            Client::connect(context).await?.session().events().tail_events(TailEventsRequest::default()).await?;
-        }
-        wait::let_pass(TURN, "the others are measured while the tails are held").await;
-        Ok(())
     }
 
     /// Puts until every node has refused for this quota, and for at least one turn.

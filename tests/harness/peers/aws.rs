@@ -251,7 +251,16 @@ fn serve(stream: &TcpStream, resource: Resource, state: &Mutex<State>, moto: Opt
 /// Issues credentials, checks them, and stages the behaviour. `None` lets the service answer.
 fn staged(request: &Request, resource: Resource, state: &mut State) -> Option<Response> {
     state.requests.push(request.clone());
-    let is_sts = request.form().get("Action").is_some_and(|action| action == "AssumeRoleWithWebIdentity");
+    let token = request.header("x-amz-security-token");
+    let session = token.strip_prefix("token/").and_then(|number| number.parse::<usize>().ok());
+    let key_id = session.map_or_else(|| KEY_ID.to_owned(), |number| format!("SESSION{number}"));
+    let is_sts = match request.form().get("Action").map(String::as_str) {
+        Some("AssumeRole") => {
+            state.behaviour != Behaviour::Refuse
+                && request.is_signed(&key_id, SECRET, Resource { service: "sts", region: "us-east-1", ..resource })
+        }
+        action => action == Some("AssumeRoleWithWebIdentity"),
+    };
     if is_sts || request.path == "/credentials" {
         let (id, token) = (format!("SESSION{}", state.sessions), format!("token/{}", state.sessions));
         state.sessions += 1;
@@ -262,9 +271,6 @@ fn staged(request: &Request, resource: Resource, state: &mut State) -> Option<Re
         let json = json!({"AccessKeyId": id, "SecretAccessKey": SECRET, "Token": token});
         return Some(Response::new(200, if is_sts { xml } else { json.to_string() }));
     }
-    let token = request.header("x-amz-security-token");
-    let session = token.strip_prefix("token/").and_then(|number| number.parse::<usize>().ok());
-    let key_id = session.map_or_else(|| KEY_ID.to_owned(), |number| format!("SESSION{number}"));
     let (status, code) = match (state.behaviour, resource.service) {
         _ if !request.is_signed(&key_id, SECRET, resource) => (403, "InvalidSignatureException"),
         _ if session.is_some_and(|number| number < state.first_valid_session) => (400, "ExpiredTokenException"),

@@ -143,3 +143,22 @@ async fn a_node_has_no_console_unless_it_is_turned_on() -> Outcome {
     ensure!(refused.code != Some(0) && refused.errors.contains("set `listen.console`"), "{refused:?}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_cookie_alone_opens_no_session() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let client = Client::operator(&daemon).await?;
+    client.rule("", "orders", r#"{"source":["a"]}"#).await?;
+    let (browser, other) = (Browser::of(&client).await?, Browser::of(&client).await?);
+    let (form, own) = (browser.get(DISABLE).await?, browser.session_path.as_str());
+    for path in ["", "/s/", &own[..own.len() - 1], &other.session_path] {
+        let mut thief = browser.clone();
+        path.clone_into(&mut thief.session_path);
+        let page = thief.get("/bus").await?;
+        page.ensure_shows("not of your session")?;
+        ensure!(!page.html.contains("orders") && !format!("{page:?}").contains(own), "{page:?}");
+        assert_eq!(thief.submit(&form, &[("confirm", "yes")]).await?.status, 403);
+    }
+    ensure!(command::run_json(&daemon, &["rule", "describe", "orders"])?["State"] == "ENABLED");
+    browser.get("/bus").await?.ensure_shows("orders")
+}

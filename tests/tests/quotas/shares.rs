@@ -1,11 +1,12 @@
-//! Lets one account take all it can of a node's disk, audit log and history, without any quota.
+//! Lets one account take all it can of a node's connections, disk, audit log and history, without any quota.
 
 use anyhow::ensure;
-use bascule_api::v1::{ExplainEventRequest, UpdateEventBusRequest};
+use bascule_api::iam::v1::{CreateUserRequest, SetUserIdentitiesRequest};
+use bascule_api::v1::{ExplainEventRequest, ListRulesRequest, UpdateEventBusRequest};
 use bascule_tests::chance::TestRng;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::principals::TestPrincipals;
+use bascule_tests::principals::{TestPrincipals, allow};
 use bascule_tests::wait::{self, WAIT_TIMEOUT};
 use bascule_tests::{Outcome, audit, skip, small_disk};
 use serde_json::json;
@@ -81,5 +82,80 @@ async fn a_low_disk_refuses_only_the_account_that_fills_it() -> Outcome {
     .await?;
     small_disk::free(&daemon)?;
     wait::until("the share ends", WAIT_TIMEOUT, async || Ok(busy.put_one(order(1)).await.ok())).await?;
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_account_cannot_take_all_connections() -> Outcome {
+    let daemon = Daemon::start(&Options::small().set("limits.connections=48"))?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    let busy = principals.user_by(&principals.account(MEMBER, "").await?, "busy", &allow("*", "*")).await?;
+    let mut idle = Vec::new();
+    for _ in 0..60 {
+        idle.push(Client::connect(&busy).await);
+    }
+    let call = async || Client::connect(&busy).await?.put_one(order(1)).await;
+    let is_refused = async || Ok(format!("{:?}", call().await).contains("`limits.connections`").then_some(()));
+    wait::until_every(wait::LONG_PAUSE, "a refusal names the limit", WAIT_TIMEOUT, is_refused).await?;
+    Client::operator(&daemon).await?.put_one(order(1)).await?;
+    drop(idle);
+    wait::until("closed connections free the share", WAIT_TIMEOUT, async || Ok(call().await.ok())).await?;
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_room_for_the_audit_log_only_the_account_that_filled_it_is_slowed_down() -> Outcome {
+    if let Some(why) = small_disk::unavailable_reason() {
+        return Ok(skip("without_room_for_the_audit_log_only_the_account_that_filled_it_is_slowed_down", &why)?);
+    }
+    let home = tempfile::tempdir()?;
+    let options = small_disk::audit_options(home.path(), 32)?.set("node.groups=1");
+    let options =
+        options.set("storage.warn_free=32MiB").set("storage.refuse_free=32MiB").set("storage.pause_free=1MiB");
+    let daemon = Daemon::start(&options)?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    let (busy, quiet) = (principals.account(MEMBER, "").await?, principals.account("333333333333", "").await?);
+    let list = async |client: &Client| client.session().rules().list_rules(ListRulesRequest::default()).await;
+    let refusal = wait::until("the busy account is slowed down", WAIT_TIMEOUT, async || {
+        Ok(futures_util::future::try_join_all((0..100).map(|_| list(&busy))).await.err())
+    })
+    .await?;
+    ensure!(refusal.message().contains("`AuditLogShare`"), "{refusal:?}");
+    busy.bus("changes-have-their-own-rate").await?;
+    list(&quiet).await?;
+    list(principals.operator()).await?;
+    wait::until("it can still make a call", WAIT_TIMEOUT, async || Ok(list(&busy).await.ok())).await?;
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_control_policy_gives_each_account_its_own_identities() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    let mut users = principals.account(MEMBER, "").await?.session().users();
+    let condition = json!({"bascule:CertificateIdentity": "dns:*.${aws:PrincipalAccount}.shop.test"});
+    let policy = json!({"Version": "2012-10-17", "Statement": {"Effect": "Deny", "Action": "bascule:SetUserIdentities",
+        "Resource": "*", "Condition": {"ForAnyValue:StringNotLike": condition}}});
+    let file = daemon.home().join("policy.json");
+    std::fs::write(&file, policy.to_string())?;
+    let created = cli(&daemon, &format!("org policy create own --type scp --document {}", file.display()))?;
+    cli(&daemon, &format!("org attach {MEMBER} {}", created["Arn"].as_str().unwrap_or_default()))?;
+    cli(&daemon, "user create first --identity dns:taken.shop.test")?;
+    let own = format!("dns:app.{MEMBER}.shop.test");
+    let create = |identities| CreateUserRequest { user_name: "app".to_owned(), identities, ..Default::default() };
+    let set = |identities| SetUserIdentitiesRequest { user_name: "app".to_owned(), identities, ..Default::default() };
+    users.create_user(create(vec![own.clone()])).await?;
+    let mut answers = Vec::new();
+    for other in ["dns:taken.shop.test", "dns:app.333333333333.shop.test"] {
+        let both = vec![own.clone(), other.to_owned()];
+        let refusals =
+            [users.create_user(create(both.clone())).await.err(), users.set_user_identities(set(both)).await.err()];
+        answers.extend(refusals.map(|it| it.map(|it| it.message().to_owned()).unwrap_or_default()));
+    }
+    ensure!(
+        answers[..2] == answers[2..] && answers.iter().all(|it| it.contains("bascule:SetUserIdentities")),
+        "{answers:?}"
+    );
+    users.set_user_identities(set(Vec::new())).await?;
     daemon.end()
 }

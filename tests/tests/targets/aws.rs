@@ -172,12 +172,28 @@ async fn the_nodes_credentials_are_used_only_while_they_are_lent() -> Outcome {
         // Variables of the test's own environment must not choose another source.
         let options = options.environment("AWS_WEB_IDENTITY_TOKEN_FILE", "");
         let options = options.environment("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "");
+        let options = options.environment("AWS_ENDPOINT_URL_STS", &format!("http://{}", server.address()));
         Daemon::start(&options.environment("AWS_CONTAINER_CREDENTIALS_FULL_URI", &source))
     };
     let daemon = lending_to("000000000000")?;
     let client = Client::operator(&daemon).await?;
     route(&client, "role", server.setup_with(Credentials::Node(AwsNodeCredentials {}))).await?;
     sessions_are_shared_and_renewed(&client, &server).await?;
+    daemon.end()?;
+
+    // With a role, the node's own credentials sign nothing but the call to STS, even if that fails.
+    let role = format!("arn:aws:iam::{ACCOUNT}:role/shop+1");
+    let own_token = format!("token/{}", server.state().sessions);
+    server.behave(Behaviour::Refuse)?;
+    let daemon = lending_to(&format!("000000000000 role={role}"))?;
+    let client = Client::operator(&daemon).await?;
+    put(&client, "role", &["d"]).await?;
+    until(&client, "role", |it| it.last_error_message.contains("cannot get its AWS credentials")).await?;
+    server.behave(Behaviour::Accept)?;
+    until(&client, "role", |it| it.delivered == 21).await?;
+    let mut signed = server.state().requests.clone();
+    signed.retain(|it| it.header("x-amz-security-token") == own_token);
+    ensure!(signed.len() > 1 && signed.iter().all(|it| it.form().get("RoleArn") == Some(&role)));
     daemon.end()?;
 
     let request_count = server.state().requests.len();

@@ -52,8 +52,8 @@ impl Identity {
                 clock: Arc::clone(&ports.clock),
                 session: Mutex::new(None),
             }),
-            AwsCredentials::Node => match ports.lent.as_ref().filter(|lent| lent.accounts.contains(&setup.account)) {
-                Some(lent) => Self::Node(Arc::clone(&lent.credentials)),
+            AwsCredentials::Node => match ports.lent.as_ref().and_then(|lent| lent.get(&setup.account)) {
+                Some(lent) => Self::Node(Arc::clone(lent)),
                 None => Self::NotLent(setup.account),
             },
         }

@@ -6,7 +6,7 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 
 use crate::html::parts;
-use crate::responses::{SCRIPT_PATH, STYLE_PATH};
+use crate::responses::{SCRIPT_PATH, SESSION_SCRIPT_PATH, STYLE_PATH};
 use crate::visit::Visit;
 
 /// The field of every form that proves where the form is from.
@@ -68,6 +68,7 @@ fn frame(title: &str, region: &str, body: &Markup) -> Markup {
                 title { (title.replace('`', "")) " · Bascule " (region) }
                 link rel="icon" href="data:,";
                 link rel="stylesheet" href=(STYLE_PATH);
+                script defer src=(SESSION_SCRIPT_PATH) {}
                 script defer src=(SCRIPT_PATH) {}
             }
             body { (body) }
@@ -89,7 +90,7 @@ pub(crate) fn document(visit: &Visit<'_>, page: &Page) -> Markup {
     let result = visit.request.form.is_none().then(|| visit.session.result.lock().take()).flatten();
     let body = html! {
         a.skip href="#content" { "Skip to content" }
-        header {
+        header data-session="valid" {
             p.brand { "Bascule " span.muted { (visit.region()) } }
             nav aria-label="Main" {
                 @for (label, url, below) in MENU {
@@ -118,5 +119,5 @@ pub(crate) fn document(visit: &Visit<'_>, page: &Page) -> Markup {
             p.muted.loaded { "Loaded at " (visit.now.rfc3339_seconds()) ". All times are UTC." }
         }
     };
-    frame(&page.title, visit.region(), &body)
+    frame(&page.title, visit.region(), &visit.session.path.apply(body))
 }

@@ -301,7 +301,8 @@ pub const KEYS: &[ConfigKey] = &[
     ),
     ConfigKey::new("delivery.lend_aws_credentials", Texts, Value("")).about(
         "The accounts, by their 12 digits, whose connections may sign requests with this node's own AWS \
-         credentials. They can then do whatever those credentials allow. Set it on every node.",
+         credentials. With `111122223333 role=ARN`, the node assumes that role in AWS for the account. Without a role, \
+         the account can do whatever the node can. Set it on every node.",
     ),
     ConfigKey::new("delivery.roots", Path, Unset)
         .about("A PEM bundle of CA certificates to trust when calling targets, in addition to the system's."),

@@ -24,6 +24,7 @@ use bascule_targets::role_tokens::documents::check_url;
 use crate::config::console::ConsoleConfig;
 use crate::config::forms::ScrubConfig;
 use crate::config::layers::{ConfigValue, LayeredValues};
+use crate::config::lending::{self, Borrowers};
 use crate::config::otlp::OtlpConfig;
 use crate::config::reader::SettingsReader;
 use crate::config::sandbox::{SandboxConfig, SandboxMode};
@@ -186,7 +187,7 @@ pub struct DeliveryConfig {
     /// Private address ranges in which targets are allowed.
     pub allow_private: Vec<String>,
     /// The accounts whose connections may use this node's AWS credentials.
-    pub lend_aws_credentials: Vec<AccountId>,
+    pub lend_aws_credentials: Borrowers,
     /// Additional CA certificates for verifying targets.
     pub roots: Option<PathBuf>,
     /// The URL of the issuer of role tokens.
@@ -389,13 +390,10 @@ impl SettingsReader {
         }
         let (roots, log_folder) = (self.maybe_path("delivery.roots"), self.maybe_path("delivery.log_folder"));
         let (accounts, source) = self.texts("delivery.lend_aws_credentials");
-        let lend_aws_credentials: Vec<AccountId> = accounts.iter().filter_map(|it| AccountId::parse(it).ok()).collect();
-        if let Some(wrong) = accounts.iter().find(|it| AccountId::parse(it).is_err()) {
-            self.values.problem(
-                source,
-                format!("`delivery.lend_aws_credentials`: `{wrong}` is not a 12-digit account number"),
-            );
-        }
+        let lend_aws_credentials = lending::parse(&accounts).unwrap_or_else(|error| {
+            self.values.problem(source, format!("`delivery.lend_aws_credentials`: {error}"));
+            Borrowers::new()
+        });
         let token_issuer =
             self.checked("delivery.token_issuer", |url| check_url(url).map(|()| url.to_owned()).map_err(str::to_owned));
         let log_file = self.maybe_path("delivery.log_file");

@@ -8,6 +8,8 @@ use std::time::Duration;
 use opentelemetry::metrics::Meter;
 use tokio::sync::oneshot;
 
+use bascule_audit::record::Log;
+use bascule_ingress::audit::Auditor;
 use bascule_model::ambient::{Clock, Spawn, TaskKind};
 use bascule_model::size;
 use bascule_replication::groups::Groups;
@@ -23,6 +25,8 @@ use crate::limits::{RECLAIM_INTERVAL_MS, RECLAIM_SPARE_PART, SPACE_POLL_MS};
 
 /// How often changed groups are flushed, so that deleted rows free their space even if little else is written.
 const FLUSH_INTERVAL_MS: u64 = 60_000;
+/// How often the accounts' shares of the management audit log are set. That adds up all its segments.
+const SHARE_INTERVAL_MS: u64 = 2_000;
 
 /// The latest measurement.
 #[derive(Default)]
@@ -47,6 +51,7 @@ pub struct SpaceMonitor {
     data: PathBuf,
     audit_dir: PathBuf,
     audit: Arc<NodeAudit>,
+    auditor: Weak<Auditor>,
     limits: SpaceThresholds,
     groups: Weak<Groups>,
     log: Weak<Logs>,
@@ -64,7 +69,7 @@ impl SpaceMonitor {
     #[must_use]
     pub fn start(
         (data, audit_dir, limits): (PathBuf, PathBuf, SpaceThresholds),
-        groups: &Arc<Groups>,
+        (groups, auditor): (&Arc<Groups>, &Arc<Auditor>),
         databases: &Databases,
         clock: Arc<dyn Clock>,
         spawn: Arc<dyn Spawn>,
@@ -73,9 +78,22 @@ impl SpaceMonitor {
         let (log, tables) = (Arc::downgrade(&databases.log), Arc::downgrade(&databases.tables));
         let (groups, latest, reclaims) = (Arc::downgrade(groups), Arc::default(), Arc::default());
         let buffered = Arc::downgrade(&databases.rows);
-        let audit = Arc::clone(&databases.audit);
-        let watch =
-            Self { data, audit_dir, audit, limits, groups, log, tables, buffered, clock, spawn, latest, reclaims };
+        let (audit, auditor) = (Arc::clone(&databases.audit), Arc::downgrade(auditor));
+        let watch = Self {
+            data,
+            audit_dir,
+            audit,
+            auditor,
+            limits,
+            groups,
+            log,
+            tables,
+            buffered,
+            clock,
+            spawn,
+            latest,
+            reclaims,
+        };
         register_metrics(meter, &watch.latest);
         watch.record(watch.limits.measure_worse(&watch.data, &watch.audit_dir, DiskPressure::Ample));
         watch
@@ -84,6 +102,7 @@ impl SpaceMonitor {
     /// Polls until the groups are dropped.
     pub async fn run(self) {
         let (mut reclaimed, mut flushed) = (None, self.clock.boot());
+        let mut shared = flushed;
         loop {
             tokio::time::sleep(Duration::from_millis(SPACE_POLL_MS)).await;
             if self.groups.strong_count() == 0 {
@@ -93,11 +112,19 @@ impl SpaceMonitor {
             let (data, audit_dir, limits, before) =
                 (self.data.clone(), self.audit_dir.clone(), self.limits, self.latest.stage());
             // Use a blocking thread so that a hung file system cannot stall other tasks.
-            let look = move || drop(done.send(limits.measure_worse(&data, &audit_dir, before)));
+            let look = move || {
+                drop(done.send((limits.measure_worse(&data, &audit_dir, before), limits.measure(&audit_dir, before))))
+            };
             self.spawn.block(TaskKind::Maintenance, Box::new(look));
-            let Ok(seen) = looked.await else { continue };
-            self.record(seen);
+            let Ok((seen, audit_disk)) = looked.await else { continue };
             let now = self.clock.boot();
+            if let (Ok(disk), Some(auditor)) = (audit_disk, self.auditor.upgrade())
+                && now.since(shared) >= SHARE_INTERVAL_MS
+            {
+                shared = now;
+                auditor.share_disk(&self.audit.store.bytes_by_account(Log::Management), disk);
+            }
+            self.record(seen);
             if self.latest.stage() >= DiskPressure::Refusing
                 && reclaimed.is_none_or(|at| now.since(at) >= RECLAIM_INTERVAL_MS)
             {

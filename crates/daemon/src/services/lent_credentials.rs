@@ -1,9 +1,10 @@
 //! Finds the node's own AWS credentials, for the accounts in `delivery.lend_aws_credentials`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bascule_egress::aws::credentials::RoleCredentials;
 use bascule_egress::aws::credentials::source::{Source, SourceKind};
+use bascule_egress::aws::credentials::{self, RoleCredentials};
 use bascule_model::ambient::{Clock, Spawn};
 use bascule_pki::client::{Roots, outbound};
 use bascule_targets::adapter::LentCredentials;
@@ -26,12 +27,19 @@ pub fn load(
     if accounts.is_empty() {
         return Ok(None);
     }
+    for (account, _) in accounts.iter().filter(|(_, role)| role.is_none()) {
+        tracing::warn!(
+            %account,
+            "an account can use all rights of this node's AWS role; add `role=ARN` to its entry in `delivery.lend_aws_credentials`"
+        );
+    }
     let variables = aws_variables();
     let none = "set `AWS_WEB_IDENTITY_TOKEN_FILE`, `AWS_CONTAINER_CREDENTIALS_FULL_URI` or, for an EC2 instance's role, \
                 `AWS_EC2_METADATA_SERVICE_ENDPOINT`";
     let kind = SourceKind::detect(&variables).ok_or_else(|| Error::NothingToLend { why: none.to_owned() })?;
-    let source = Source::new(kind, &variables, settings.node.scope.region())
-        .map_err(|error| Error::NothingToLend { why: error.to_string() })?;
+    let invalid = |error: credentials::Error| Error::NothingToLend { why: error.to_string() };
+    let region = settings.node.scope.region();
+    let source = Source::new(kind, &variables, region).map_err(invalid)?;
     let tls = match variables.ca_bundle() {
         Some(path) => {
             let bundle = bascule_pki::pem::read(&path).map_err(file("read", &path))?;
@@ -39,6 +47,12 @@ pub fn load(
         }
         None => outbound_tls(settings, clock)?,
     };
-    let credentials = RoleCredentials::new(source, tls, Arc::clone(clock), Arc::clone(spawn));
-    Ok(Some(LentCredentials { accounts, credentials }))
+    let credentials = |source| RoleCredentials::new(source, tls.clone(), Arc::clone(clock), Arc::clone(spawn));
+    let (own, mut lent) = (credentials(source), BTreeMap::new());
+    for (account, role) in accounts {
+        let assumed =
+            role.map(|role| Source::assumed_role(&own, &role, &format!("bascule-{account}"), &variables, region));
+        lent.insert(account, assumed.transpose().map_err(invalid)?.map_or_else(|| Arc::clone(&own), credentials));
+    }
+    Ok(Some(Arc::new(lent)))
 }

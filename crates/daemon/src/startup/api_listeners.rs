@@ -207,6 +207,6 @@ fn api_services(
         key_status: Arc::clone(&services.key_status),
         expiring_certs: Arc::clone(bootstrap.renewal.expiring()),
         recorder: bootstrap.recorder.clone(),
-        lend_aws_credentials: settings.delivery.lend_aws_credentials.as_slice().into(),
+        lend_aws_credentials: settings.delivery.lend_aws_credentials.keys().copied().collect(),
     }
 }

@@ -18,6 +18,7 @@ use bascule_ingress::logins::ConsoleLinks;
 use bascule_ingress::signed::Login;
 use bascule_model::ambient::{Clock, Entropy};
 use bascule_model::arn::Scope;
+use bascule_model::shares::Accounts;
 
 use crate::config::settings::ListenConfig;
 use crate::config::{self, ConfigSources, Settings, forms};
@@ -211,8 +212,10 @@ fn print_next_steps(
     let next = home.join("context.toml.next");
     data_dir::replace(&context, &next, text.as_bytes()).map_err(file("written", &context))?;
     let (context, receiver) = (context.display(), home.join(PKI).join(RECEIVER));
-    let link =
-        links.and_then(|links| links.create(&Login::of_dev_user(scope.account(), ADMINISTRATOR), CONSOLE_LINK_MS).ok());
+    let owner = (scope.account(), Accounts { count: 1, management: scope.account() });
+    let link = links.and_then(|links| {
+        links.create(&Login::of_dev_user(scope.account(), ADMINISTRATOR), owner, CONSOLE_LINK_MS).ok()
+    });
     let console = link
         .map(|link| format!("Console: {}\n(The link works once. `bascule console` prints another.)\n", link.reveal()));
     let console = console.unwrap_or_default();

@@ -219,8 +219,14 @@ fn watch_disk_space(
     runtimes: &Runtimes,
 ) {
     let which = (settings.node.data.clone(), settings.audit.dir.clone(), settings.space);
-    let watch =
-        SpaceMonitor::start(which, &services.groups, databases, Arc::clone(&env.clock), runtimes.tasks(), meter);
+    let watch = SpaceMonitor::start(
+        which,
+        (&services.groups, &services.auditor),
+        databases,
+        Arc::clone(&env.clock),
+        runtimes.tasks(),
+        meter,
+    );
     runtimes.tasks().spawn(TaskKind::Maintenance, Box::pin(watch.run()));
 }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use bascule_model::ambient::{Clock, Spawn, TaskKind};
+use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
 use bascule_model::connection::Secret;
 use bascule_model::time::{BootMillis, Millis};
 use bascule_pki::client::OutboundConfig;
@@ -106,13 +106,18 @@ impl RoleCredentials {
         self.cached.lock().take_if(|(credentials, _)| Arc::ptr_eq(credentials, rejected));
     }
 
+    /// For a role that is assumed with this one. Its future would otherwise contain itself.
+    fn get_boxed<'a>(self: &'a Arc<Self>) -> PortFuture<'a, Result<Arc<Credentials>, Error>> {
+        Box::pin(self.get())
+    }
+
     fn usable(&self) -> Option<(Arc<Credentials>, Schedule)> {
         let cached = self.cached.lock().clone();
         cached.filter(|(_, schedule)| self.clock.boot() < schedule.unusable_at)
     }
 
     async fn fetch(&self) -> Result<Arc<Credentials>, Error> {
-        let (credentials, expiration) = Box::pin(self.fetcher.fetch()).await?;
+        let (credentials, expiration) = Box::pin(self.fetcher.fetch(&*self.clock)).await?;
         let credentials = Arc::new(credentials);
         let schedule = Schedule::new(expiration, self.clock.wall(), self.clock.boot());
         *self.cached.lock() = Some((Arc::clone(&credentials), schedule));

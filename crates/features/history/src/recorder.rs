@@ -9,6 +9,7 @@ use tokio::sync::Notify;
 
 use bascule_keyring::secret::KeyId;
 use bascule_model::ambient::Clock;
+use bascule_model::shares::{self, BytesByAccount};
 use bascule_model::uid::{ControlIndex, GroupId, Uid};
 use bascule_routing::steps::{ArrivalResult, EventKey, Reader, Step};
 use bascule_statemachine::codec::payload::Payload;
@@ -21,6 +22,7 @@ use bascule_view::{Bus, View};
 use crate::block::{Arrivals, Block, Ended, Gap, GapCause, KeptEvent, Progress};
 use crate::payload_rates::{Burst, PayloadRates};
 use crate::record::EndRecord;
+use crate::shares::owner_of;
 
 /// What may wait for the writer. Further records are dropped.
 const QUEUE_LIMIT_BYTES: usize = 32 << 20;
@@ -53,6 +55,8 @@ pub(crate) struct Batch {
     pub(crate) gaps: Vec<Gap>,
     bytes: usize,
     last_block_bytes: usize,
+    /// What each account has added beyond the half that any may use.
+    reserved_bytes: BytesByAccount,
 }
 
 /// An event that was not stored.
@@ -66,6 +70,10 @@ pub(crate) struct Unstored<'a> {
 }
 
 impl Batch {
+    const fn is_half_full(&self) -> bool {
+        self.bytes >= QUEUE_LIMIT_BYTES / 2
+    }
+
     /// Returns the block for a record of this size.
     fn block(&mut self, bytes: usize) -> &mut Block {
         if self.blocks.is_empty() || self.last_block_bytes >= BLOCK_BYTES {
@@ -214,41 +222,59 @@ impl Recorder {
         self.queue.lock().batch.number
     }
 
-    /// Runs `add` unless the queue is full. `lost` returns the number of records and the time of the oldest.
-    fn enqueue(&self, add: impl FnOnce(&mut Queue), lost: impl FnOnce() -> (usize, u64)) {
-        let mut queue = self.queue.lock();
+    /// Runs `add` unless the queue or the account's share of it is full. `owner` returns the account and the number of
+    /// accounts, and `lost` the number of records and the time of the oldest.
+    fn enqueue(
+        &self,
+        queue: &mut Queue,
+        owner: impl FnOnce() -> Option<(u64, usize)>,
+        add: impl FnOnce(&mut Queue),
+        lost: impl FnOnce() -> (usize, u64),
+    ) {
         let before = queue.batch.bytes;
-        if before >= QUEUE_LIMIT_BYTES {
+        let owner = queue.batch.is_half_full().then(owner).flatten();
+        let is_beyond_share = owner.is_some_and(|(account, count)| {
+            queue.batch.reserved_bytes.get(&account) >= Some(&shares::reserved(QUEUE_LIMIT_BYTES as u64, count))
+        });
+        if before >= QUEUE_LIMIT_BYTES || is_beyond_share {
             let (count, from_ms) = lost();
             self.dropped.fetch_add(count as u64, Ordering::Relaxed);
             Gap::new(GapCause::QueueFull, from_ms, self.clock.wall().0).add_to(&mut queue.batch.gaps);
             return;
         }
-        add(&mut queue);
-        let is_due = before < WAKE_BYTES && queue.batch.bytes >= WAKE_BYTES;
-        drop(queue);
-        if is_due {
+        add(queue);
+        if let Some((account, _)) = owner {
+            *queue.batch.reserved_bytes.entry(account).or_default() += (queue.batch.bytes - before) as u64;
+        }
+        if before < WAKE_BYTES && queue.batch.bytes >= WAKE_BYTES {
             self.wake.notify_one();
         }
     }
 
     fn add_facts(&self, view: &View, group: GroupId, facts: &[Fact]) {
-        let add = |queue: &mut Queue| {
-            let views = &mut queue.batch.views;
-            if views.last().is_none_or(|last| last.index < view.index) && views.len() < VIEWS_LIMIT_COUNT {
-                views.push(self.views.current());
+        let mut queue = self.queue.lock();
+        let views = &mut queue.batch.views;
+        if views.last().is_none_or(|last| last.index < view.index) && views.len() < VIEWS_LIMIT_COUNT {
+            views.push(self.views.current());
+        }
+        let owner = |uid| Some((owner_of(view, Uid(uid))?, view.iam.account_count()));
+        facts.iter().for_each(|fact| self.add_fact(&mut queue, group, fact, &owner));
+    }
+
+    fn add_fact(&self, queue: &mut Queue, group: GroupId, fact: &Fact, owner: &impl Fn(u64) -> Option<(u64, usize)>) {
+        let (uid, lost) = match fact {
+            Fact::Stored { at_ms, events, .. } => (events.first().map(|it| it.event.bus), (events.len(), *at_ms)),
+            // They can belong to several accounts.
+            Fact::Attempted(attempts) if attempts.len() > 1 && queue.batch.is_half_full() => {
+                return attempts
+                    .chunks(1)
+                    .for_each(|one| self.add_fact(queue, group, &Fact::Attempted(one.to_vec()), owner));
             }
-            facts.iter().for_each(|fact| queue.batch.add_fact(group, fact));
+            Fact::Attempted(attempts) => (attempts.first().map(|it| it.target), (attempts.len(), u64::MAX)),
+            Fact::Ended(ended) => (Some(ended.target), (1, u64::MAX)),
+            Fact::Moved { .. } => return,
         };
-        let lost = || {
-            facts.iter().fold((0, u64::MAX), |(count, from_ms), fact| match fact {
-                Fact::Stored { at_ms, events, .. } => (count + events.len(), from_ms.min(*at_ms)),
-                Fact::Attempted(attempts) => (count + attempts.len(), from_ms),
-                Fact::Ended(_) => (count + 1, from_ms),
-                Fact::Moved { .. } => (count, from_ms),
-            })
-        };
-        self.enqueue(add, lost);
+        self.enqueue(queue, || uid.and_then(owner), |queue| queue.batch.add_fact(group, fact), || lost);
     }
 }
 
@@ -273,7 +299,8 @@ impl Reader for Recorder {
                     });
                     queue.batch.add_unstored(&unstored, payload.map(|payload| (arrival.bus.key, payload)));
                 };
-                self.enqueue(add, || (1, event.received.0));
+                let owner = || Some((arrival.bus.account.number(), view.iam.account_count()));
+                self.enqueue(&mut self.queue.lock(), owner, add, || (1, event.received.0));
             }
             _ => {}
         }
@@ -308,6 +335,20 @@ mod tests {
         fn spawn(&self, _: TaskKind, _: PortFuture<'static, ()>) {}
 
         fn block(&self, _: TaskKind, _: Box<dyn FnOnce() + Send>) {}
+    }
+
+    #[test]
+    fn one_account_leaves_room_in_the_queue_for_the_others() {
+        let recorder = Recorder::new(ViewStore::start(Arc::new(Idle)), Arc::new(Idle), 500);
+        let kept = [1, 2].map(|bus| {
+            let event = Event { bus, frame: Bytes::from(vec![0; 1 << 20]), ..Event::default() };
+            let events = vec![StoredFact { sequence: 1, event, skip: Vec::new() }];
+            let fact = Fact::Stored { at_ms: 1_000, origin: Origin::default(), events };
+            (0..40)
+                .for_each(|_| recorder.add_fact(&mut recorder.queue.lock(), GroupId(1), &fact, &|bus| Some((bus, 4))));
+            40 - recorder.dropped.swap(0, Ordering::Relaxed)
+        });
+        assert_eq!(kept, [20, 4]);
     }
 
     #[test]

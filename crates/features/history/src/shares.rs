@@ -3,9 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bascule_model::shares::{BytesByAccount, take_room};
+use bascule_model::uid::Uid;
 use bascule_statemachine::codec::shard::Attempt;
+use bascule_view::View;
 
 use crate::block::{Block, Ended, KeptEvent};
+
+/// Returns the account of a bus, or of a target's bus.
+pub(crate) fn owner_of(view: &View, uid: Uid) -> Option<u64> {
+    Some(view.bus_by_uid(view.lane(uid).map_or(uid, |lane| lane.bus))?.account.number())
+}
 
 // These are only estimates. They divide a block's real size among its records.
 

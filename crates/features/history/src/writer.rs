@@ -16,6 +16,7 @@ use crate::node::NodeHistory;
 use crate::payload_rates::PayloadRates;
 use crate::record::TargetName;
 use crate::recorder::{Batch, Plaintext, is_below_level};
+use crate::shares::owner_of;
 use crate::store::Retention;
 
 /// How long records wait for the writer. A crash loses those of events that were not stored.
@@ -93,11 +94,6 @@ impl Writer {
         };
         node.blocking(write).await;
     }
-}
-
-/// Returns the account of a bus, or of a target's bus.
-fn owner_of(view: &View, uid: Uid) -> Option<u64> {
-    Some(view.bus_by_uid(view.lane(uid).map_or(uid, |lane| lane.bus))?.account.number())
 }
 
 fn newest_control_index(blocks: &[Block]) -> ControlIndex {

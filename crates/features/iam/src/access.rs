@@ -1,11 +1,11 @@
 //! The permissions that this feature's requests need.
 
-use bascule_model::limits::ARN_LIMIT_CHARS;
+use bascule_model::limits::{ARN_LIMIT_CHARS, IDENTITY_LIMIT_CHARS, USER_IDENTITIES_LIMIT_COUNT};
 use bascule_model::policy::PolicyArn;
 use bascule_permissions::operation::{Operation, OperationRequest};
 use bascule_permissions::organizations::{type_name, type_of, typed};
 use bascule_permissions::tags::keys;
-use bascule_permissions::{Access, Accesses, NamedResource, RequestScope, requires_permission};
+use bascule_permissions::{Access, Accesses, ConditionKeyValue, NamedResource, RequestScope, requires_permission};
 
 use crate::Handlers;
 use crate::limits::SIMULATION_LIMIT_RESOURCES;
@@ -18,7 +18,8 @@ const BOUNDARY: &str = "iam:PermissionsBoundary";
 
 requires_permission! {
     |request, scope, access|
-    GetUser | DeleteUser | SetUserIdentities | PutUserPolicy | DeleteUserPolicy: scope.user(&request.user_name);
+    GetUser | DeleteUser | PutUserPolicy | DeleteUserPolicy: scope.user(&request.user_name);
+    SetUserIdentities: scope.user(&request.user_name) => Accesses::one(with_identities(access, &request.identities));
     ListReservedIdentities | ReleaseIdentity | ListUsers | ListRoles | ListPolicies: scope.everything();
     CreateAccessKey | ListAccessKeys | UpdateAccessKey | DeleteAccessKey: scope.user_or_caller(&request.user_name);
     GetRole | UpdateAssumeRolePolicy | RevokeRoleSessions | DeleteRole | PutRolePolicy | DeleteRolePolicy:
@@ -29,7 +30,7 @@ requires_permission! {
         let tagging = Access::tagging("iam:TagUser", &access.resource, &request.tags);
         // Assigning certificate identities allows acting as the user, so it needs its own permission.
         let named = (!request.identities.is_empty())
-            .then(|| Access::of(Operation::SetUserIdentities, access.resource.clone()));
+            .then(|| with_identities(Access::of(Operation::SetUserIdentities, access.resource.clone()), &request.identities));
         let access = with_boundary(access.with_tags(&request.tags), &request.permissions_boundary);
         Accesses::one(access).and(tagging).and(named)
     };
@@ -116,4 +117,11 @@ fn attachment_accesses(
 ) -> Accesses {
     let on = |named| typed(Access::of(operation, named), type_of(policy));
     Accesses::one(on(target)).and([on(request_scope.policy(policy))])
+}
+
+/// Adds the identities that the user gets. Validation refuses a request of which anything is cut off here.
+fn with_identities(access: Access, identities: &[String]) -> Access {
+    let shortened = |text: &String| text.chars().take("dns:".len() + IDENTITY_LIMIT_CHARS).collect();
+    let identities = identities.iter().take(USER_IDENTITIES_LIMIT_COUNT).map(shortened).collect();
+    access.with("bascule:CertificateIdentity", ConditionKeyValue::Texts(identities))
 }

@@ -28,6 +28,7 @@ use bascule_ingress::listener::grpc::ListenerOptions;
 use bascule_ingress::stack::ClientInfo;
 use bascule_keyring::mac::IndexKey;
 use bascule_model::ambient::Clock;
+use bascule_model::name::AccountId;
 
 use crate::sources::{Source, WebhookApi};
 
@@ -54,20 +55,20 @@ impl Receiver {
         Self { api, clock: Arc::clone(&listener.services.clock), requests }
     }
 
-    /// Answers a request. `read_body` gets the largest size that the source accepts; without a source it is not called.
+    /// Answers a request. `read_body` gets the source's size limit and account; without a source it is not called.
     pub async fn receive<Body: Future<Output = Result<Bytes, Refusal>>>(
         &self,
         client: &ClientInfo,
         authentication: &Authentication,
         head: &Parts,
-        read_body: impl FnOnce(usize) -> Body,
+        read_body: impl FnOnce(usize, AccountId) -> Body,
     ) -> Response<Bytes> {
         let source = match self.api.find(head.uri.path()) {
             Ok(source) => source,
             Err(refusal) => return self.refuse_unverified(client, None, refusal),
         };
         let body = match head.method {
-            Method::POST => read_body(source.settings.body_limit_bytes).await,
+            Method::POST => read_body(source.settings.body_limit_bytes, source.account()).await,
             _ => Err(Refusal::new(Reason::OperationUnknown, "send webhooks with POST")),
         };
         match self.verify_and_put(client, authentication, head, &source, body).await {
@@ -76,7 +77,7 @@ impl Receiver {
         }
     }
 
-    /// Fails only if the request is not verified.
+    /// Fails only if the request is not verified, or its connection is beyond the account's share.
     async fn verify_and_put(
         &self,
         client: &ClientInfo,
@@ -88,7 +89,7 @@ impl Receiver {
         let (body, settings, now) = (body?, &source.settings, self.clock.wall());
         let signed = verifier::verify(&settings.signing, &source.keys(now), headers, &body, now)
             .map_err(|why| Refusal::new(Reason::Unauthenticated, why))?;
-        authentication.set_done();
+        source.count_connection(client, authentication)?;
         let event = match event::read(settings, headers, &body, &signed) {
             Ok(Content::Challenge(text)) => return Ok(Reply::Challenge(text)),
             Ok(Content::Event(event)) => Ok(event),

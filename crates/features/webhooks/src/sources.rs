@@ -20,6 +20,7 @@ use bascule_authz::entrance::{Destination, Sender};
 use bascule_ingress::audit::{self, CallAudit};
 use bascule_ingress::errors;
 use bascule_ingress::limits::RATES_LIMIT_KEYS;
+use bascule_ingress::listener::anonymous::Authentication;
 use bascule_ingress::services::Services;
 use bascule_ingress::stack::{ClientInfo, Stack};
 use bascule_keyring::mac::IndexKey;
@@ -56,6 +57,14 @@ pub struct Source {
 }
 
 impl Source {
+    pub(crate) fn account(&self) -> AccountId {
+        self.resource.account
+    }
+
+    pub(crate) fn count_connection(&self, client: &ClientInfo, authentication: &Authentication) -> Result<(), Refusal> {
+        authentication.set_caller(client, self.resource.account, self.view.sharing_accounts())
+    }
+
     /// Returns the keys that a signature may have at this time: the secret's, and for a while the previous one's.
     #[must_use]
     pub fn keys(&self, now: Millis) -> Vec<Vec<u8>> {
@@ -172,6 +181,7 @@ impl WebhookApi {
             facts.control_index = view.index.0;
         });
         call.admit(Operation::PutEvents)?;
+        call.admit_account(resource.account, None)?;
         let origin = Origin {
             kind: OriginKind::Webhook.into(),
             name: arn.clone(),

@@ -9,14 +9,20 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use bascule_api::status::Refusal;
 use bascule_audit::record::{Log, Record};
 use bascule_audit::recorder::{Priority, Recorder, Unwritable};
 use bascule_model::ambient::{Clock, Entropy, NoEntropy};
 use bascule_model::id::EventId;
+use bascule_model::name::AccountId;
+use bascule_model::shares::{Accounts, BytesByAccount};
 use bascule_model::uid::NodeId;
 use bascule_routing::steps::EntranceCounts;
+use bascule_statemachine::ports::disk_space::DataDisk;
+use bascule_view::View;
 use bascule_view::store::ViewStore;
 
+use crate::audit::disk_shares::{DiskShares, RecordKind};
 use crate::audit::entrances::{self, EntranceSummaries};
 use crate::audit::operations::OWN_SOURCE;
 use crate::audit::summaries::{RefusalLimit, Summaries};
@@ -41,6 +47,7 @@ pub struct Auditor {
     ids: DefaultHasher,
     next_id: AtomicU64,
     refusals: Mutex<RefusalLimit>,
+    disk_shares: Mutex<DiskShares>,
     summaries: Mutex<Summaries>,
     has_summaries: Notify,
     entrance_counts: OnceLock<Arc<EntranceCounts>>,
@@ -80,6 +87,7 @@ impl Auditor {
             ids,
             next_id: AtomicU64::new(0),
             refusals: Mutex::default(),
+            disk_shares: Mutex::default(),
             summaries: Mutex::default(),
             has_summaries: Notify::new(),
             entrance_counts: OnceLock::new(),
@@ -91,6 +99,25 @@ impl Auditor {
     #[must_use]
     pub const fn suspension(&self) -> &Suspension {
         &self.suspension
+    }
+
+    pub(crate) fn view(&self) -> Arc<View> {
+        self.view_store.current()
+    }
+
+    /// The accounts that share this node, however old the view is.
+    #[must_use]
+    pub fn sharing_accounts(&self) -> Accounts {
+        self.view().sharing_accounts()
+    }
+
+    /// Sets the accounts' shares of the management log, from its size and the space into which it can grow.
+    pub fn share_disk(&self, log: &BytesByAccount, disk: DataDisk) {
+        self.disk_shares.lock().update(log, disk, self.sharing_accounts());
+    }
+
+    pub(super) fn take_room(&self, account: AccountId, kind: RecordKind, bytes: usize) -> Result<(), Refusal> {
+        self.disk_shares.lock().take(account, kind, bytes, self.clock.boot())
     }
 
     pub(super) fn new_id(&self) -> EventId {
@@ -133,8 +160,18 @@ impl Auditor {
 
     /// Appends a refusal. Returns `false` if it was only counted, because there are too many or the log is full.
     pub(super) fn append_refusal(&self, record: &Record<'_>) -> bool {
-        let has_room = self.recorder.admit(Log::Management, Priority::Normal).is_ok();
-        let accounts = self.view_store.current().sharing_accounts();
+        let accounts = self.sharing_accounts();
+        let is_within_share = |account| {
+            self.recorder.has_share(Log::Management, account, accounts.count)
+                && self.take_room(account, RecordKind::Refusal, record.parameters.len()).is_ok()
+        };
+        let has_room = self.recorder.admit(Log::Management, Priority::Normal).is_ok()
+            && record
+                .identity
+                .account
+                .or(record.account.filter(|_| !record.identity.origin.is_empty()))
+                .and_then(AccountId::from_number)
+                .is_none_or(is_within_share);
         let appended = has_room && self.refusals.lock().allows(record, accounts, self.clock.boot());
         if appended {
             self.recorder.append(record)

@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::task::futures::TaskLocalFuture;
@@ -14,14 +15,17 @@ use bascule_audit::recorder::{Priority, Unwritable};
 use bascule_audit::short_text::ShortText;
 use bascule_authz::AuthzRequest;
 use bascule_model::id::EventId;
-use bascule_permissions::operation::Operation;
+use bascule_model::name::AccountId;
+use bascule_permissions::operation::{AnyMessage, Operation};
 use bascule_policy::decision::Decision;
 
 use crate::audit::auditor::Auditor;
 use crate::audit::connection::Connection;
+use crate::audit::disk_shares::RecordKind;
 use crate::audit::facts::{Facts, clean};
 use crate::audit::operations;
 use crate::audit::outcome::{self, Failure};
+use crate::limits::BUSY_RETRY_MS;
 use crate::suspension;
 
 const NAME_LIMIT_BYTES: usize = 64;
@@ -172,8 +176,41 @@ impl CallAudit {
 
     /// Refuses the call if its record could not be written.
     pub fn admit(&self, operation: Operation) -> Result<(), Refusal> {
-        let log = if self.state.lock().data_event { Log::Data } else { Log::Management };
-        self.auditor.recorder.admit(log, operations::priority(operation)).map_err(|why| self.unavailable(&why))
+        self.auditor.recorder.admit(self.log(), operations::priority(operation)).map_err(|why| self.unavailable(&why))
+    }
+
+    /// Refuses the call if its record would take the room of other accounts, in the log's queue or on the disk.
+    pub fn admit_account(&self, account: AccountId, request: Option<&dyn AnyMessage>) -> Result<(), Refusal> {
+        let accounts = self.auditor.sharing_accounts();
+        if accounts.count < 2 {
+            return Ok(());
+        }
+        let log = self.log();
+        if !self.auditor.recorder.has_share(log, account, accounts.count) {
+            let message =
+                format!("too many audit records of account {account} are waiting for the disk; try again shortly");
+            return Err(
+                Refusal::new(Reason::Overloaded, message).with_retry_after(Duration::from_millis(BUSY_RETRY_MS))
+            );
+        }
+        match log {
+            Log::Management => {
+                self.auditor.take_room(account, self.record_kind(), request.map_or(0, AnyMessage::size_bytes))
+            }
+            Log::Data => Ok(()),
+        }
+    }
+
+    fn record_kind(&self) -> RecordKind {
+        match &*self.state.lock() {
+            state if state.name.starts_with("AssumeRole") => RecordKind::Session,
+            state if state.read_only => RecordKind::Read,
+            _ => RecordKind::Change,
+        }
+    }
+
+    fn log(&self) -> Log {
+        if self.state.lock().data_event { Log::Data } else { Log::Management }
     }
 
     pub(super) fn unavailable(&self, why: &Unwritable) -> Refusal {

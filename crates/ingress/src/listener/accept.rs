@@ -18,7 +18,7 @@ use bascule_pki::server::ServerTls;
 use bascule_pki::stream::TlsStream;
 
 use crate::audit::{Auditor, TlsDetails};
-use crate::limits::HANDSHAKE_LIMIT_MS;
+use crate::limits::{ANONYMOUS_CONNECTIONS_PART, HANDSHAKE_LIMIT_MS};
 use crate::listener::accept_loop::{AcceptLoop, ServeClient};
 use crate::listener::connections::{ClientSlot, ConnectionLimits, ConnectionTracker};
 use crate::listener::proxy_protocol::TrustedProxies;
@@ -79,12 +79,15 @@ pub type Handshake =
 pub async fn serve(options: AcceptOptions, handshake: Handshake, stop: watch::Receiver<bool>) {
     let AcceptOptions { name, socket, callers, connections_limit, bounds, proxies, auditor, clock, spawn, meter } =
         options;
-    let connections = ConnectionTracker::new(bounds, clock, &meter);
+    // An account could fill the rest with connections that never authenticate.
+    let shared = connections_limit - connections_limit / ANONYMOUS_CONNECTIONS_PART;
+    let connections = ConnectionTracker::new(bounds, shared, clock, &meter);
     let (alive, mut all_closed) = mpsc::channel(1);
     let acceptor = Arc::new(Acceptor {
         name,
         connections: Arc::clone(&connections),
         handshake,
+        auditor: Arc::clone(&auditor),
         stop: stop.clone(),
         _alive: alive,
     });
@@ -107,6 +110,7 @@ struct Acceptor {
     name: &'static str,
     connections: Arc<ConnectionTracker>,
     handshake: Handshake,
+    auditor: Arc<Auditor>,
     stop: watch::Receiver<bool>,
     /// Dropped after the accept loop and the last connection.
     _alive: mpsc::Sender<Infallible>,
@@ -136,6 +140,7 @@ impl Acceptor {
             std::future::pending().await
         };
         let client = live.client(self.name, from, tls);
+        client.count_for_certificate(&self.auditor);
         let aborted = poll_fn(|cx| if live.abort.check(cx).is_ok() { Poll::Pending } else { Poll::Ready(()) });
         tokio::select! {
             () = serve(client) => {}

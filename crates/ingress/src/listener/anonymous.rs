@@ -6,14 +6,19 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use bascule_api::status::Refusal;
+use bascule_model::name::AccountId;
+use bascule_model::shares::Accounts;
+
 use crate::limits::{ANONYMOUS_CONNECTIONS_PART, ANONYMOUS_MIN_CONNECTIONS};
 use crate::listener::network;
+use crate::stack::ClientInfo;
 
 /// The anonymous connections of one listener.
 pub(super) struct AnonymousConnections {
@@ -34,6 +39,7 @@ pub struct Authentication {
     key: (IpAddr, u64),
     evicted: Arc<Notify>,
     is_done: AtomicBool,
+    account: OnceLock<AccountId>,
 }
 
 impl Open {
@@ -69,27 +75,44 @@ impl AnonymousConnections {
         let (key, evicted) = ((network(from), open.next), Arc::<Notify>::default());
         open.by_network.entry(key.0).or_default().insert(key.1, Arc::clone(&evicted));
         (open.next, open.count) = (open.next + 1, open.count + 1);
-        Authentication { all: Arc::clone(self), key, evicted, is_done: AtomicBool::new(false) }
+        Authentication {
+            all: Arc::clone(self),
+            key,
+            evicted,
+            is_done: AtomicBool::new(false),
+            account: OnceLock::new(),
+        }
     }
 }
 
 impl Authentication {
-    /// Records that a caller has authenticated. The connection is then never closed to make room.
-    pub fn set_done(&self) {
+    /// Records that a caller has authenticated, and counts the connection for its account.
+    ///
+    /// # Errors
+    /// Fails if that account has used up its share of the connections.
+    pub fn set_caller(&self, client: &ClientInfo, account: AccountId, accounts: Accounts) -> Result<(), Refusal> {
+        client.share.take(|| Some(account), accounts)?;
+        self.account.get_or_init(|| account);
+        self.set_done();
+        Ok(())
+    }
+
+    /// The connection is from now on never closed to make room.
+    pub(super) fn set_done(&self) {
         if !self.is_done.swap(true, Ordering::Relaxed) {
             self.all.open.lock().remove(self.key);
         }
     }
 
-    /// Whether a caller has authenticated.
-    pub fn is_done(&self) -> bool {
-        self.is_done.load(Ordering::Relaxed)
+    /// The account of the first caller who has authenticated.
+    pub fn account(&self) -> Option<AccountId> {
+        self.account.get().copied()
     }
 
     /// Resolves when the connection must be closed.
     pub(super) async fn evicted(&self) {
         self.evicted.notified().await;
-        if self.is_done() {
+        if self.is_done.load(Ordering::Relaxed) {
             std::future::pending::<()>().await;
         }
     }

@@ -26,6 +26,7 @@ use crate::limits::{
     DRAIN_EARLY_PART, DRAIN_GRACE_MS, DRAIN_JITTER_PART, UNFINISHED_LIMIT_MS,
 };
 use crate::listener::abort::AbortSignal;
+use crate::listener::connection_shares::{ConnectionShare, ConnectionShares};
 use crate::listener::drain::DrainSignal;
 use crate::stack::ClientInfo;
 use crate::suspension::Suspension;
@@ -42,6 +43,7 @@ pub struct ConnectionLimits {
 /// The connections of one listener.
 pub(super) struct ConnectionTracker {
     bounds: ConnectionLimits,
+    shares: ConnectionShares,
     clock: Arc<dyn Clock>,
     open: Mutex<OpenConnections>,
     refused: Counter<u64>,
@@ -79,6 +81,7 @@ pub(super) struct LiveConnection {
     /// is none.
     pub(super) unfinished_ms: AtomicU64,
     drain_at: BootMillis,
+    share: Arc<ConnectionShare>,
 }
 
 /// The result of checking a connection.
@@ -90,22 +93,23 @@ enum ConnectionAction {
 }
 
 impl ConnectionTracker {
-    pub(super) fn new(bounds: ConnectionLimits, clock: Arc<dyn Clock>, meter: &Meter) -> Arc<Self> {
+    /// `shared` is the number of connections that accounts share.
+    pub(super) fn new(bounds: ConnectionLimits, shared: usize, clock: Arc<dyn Clock>, meter: &Meter) -> Arc<Self> {
         let refused = meter
             .u64_counter("bascule.connections.refused")
-            .with_description("Connections closed before or during the TLS handshake, by reason.")
+            .with_description("Connections refused up to the TLS handshake or for an account's share, by reason.")
             .build();
         let ended = meter
             .u64_counter("bascule.connections.ended")
             .with_description("Established connections that this node closed, by reason.")
             .build();
-        for reason in ["address", "handshake", "proxy_header"] {
+        for reason in ["address", "handshake", "proxy_header", "share"] {
             refused.add(0, &[KeyValue::new("reason", reason)]);
         }
-        for reason in ["flood", "retired", "slow", "unknown"] {
+        for reason in ["flood", "retired", "share", "slow", "unknown"] {
             ended.add(0, &[KeyValue::new("reason", reason)]);
         }
-        Arc::new(Self { bounds, clock, open: Mutex::default(), refused, ended })
+        Arc::new(Self { bounds, shares: ConnectionShares::new(shared), clock, open: Mutex::default(), refused, ended })
     }
 
     /// Reserves a connection slot. Returns `None` if the address is at its limit.
@@ -197,6 +201,7 @@ impl LiveConnection {
             from: Some(from),
             abort: abort.clone(),
             drain: drain.clone(),
+            share: Arc::clone(&self.share),
         }
     }
 
@@ -204,6 +209,8 @@ impl LiveConnection {
         let unfinished_ms = self.unfinished_ms.load(Ordering::Relaxed);
         if !known {
             ConnectionAction::Abort("unknown")
+        } else if self.share.is_due_to_close() {
+            ConnectionAction::Abort("share")
         } else if unfinished_ms > 0 && now.since(BootMillis(unfinished_ms)) > UNFINISHED_LIMIT_MS {
             ConnectionAction::Abort("slow")
         } else if now < self.drain_at {
@@ -219,16 +226,18 @@ impl LiveConnection {
 impl ClientSlot {
     /// Registers the connection after its handshake.
     pub(super) fn establish(&mut self, peer: Option<Arc<TlsPeer>>) -> Arc<LiveConnection> {
-        let ConnectionTracker { bounds, clock, open, .. } = &*self.connections;
+        let ConnectionTracker { bounds, shares, clock, open, .. } = &*self.connections;
         let (now, wall_ms) = (clock.boot(), clock.wall().0);
         let not_after_s = peer.as_ref().map_or(i64::MAX, |peer| peer.not_after_unix_s);
         let left_ms = u64::try_from(not_after_s).unwrap_or(0).saturating_mul(1_000).saturating_sub(wall_ms);
         let mut open = open.lock();
         let key = open.next;
         open.next += 1;
+        let abort = AbortSignal::default();
         let live = Arc::new(LiveConnection {
             peer,
-            abort: AbortSignal::default(),
+            share: Arc::new(shares.add(abort.clone())),
+            abort,
             drain: DrainSignal::default(),
             unfinished_ms: AtomicU64::new(now.0.max(1)),
             drain_at: BootMillis(now.0.saturating_add(drain_after_ms(left_ms, bounds.age_limit_ms, key))),
@@ -245,8 +254,8 @@ impl ClientSlot {
 impl Drop for ClientSlot {
     fn drop(&mut self) {
         let mut open = self.connections.open.lock();
-        if let Some(key) = self.live {
-            open.live.remove(&key);
+        if self.live.and_then(|key| open.live.remove(&key)).is_some_and(|live| live.share.is_refused()) {
+            self.connections.count_rejected("share");
         }
         if let Some(held) = open.addresses.get_mut(&self.network) {
             held.all -= 1;

@@ -13,6 +13,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot, watch};
 use tonic::service::Routes;
 use tonic::transport::Server;
+use tonic::transport::server::Connected as _;
 use tonic_health::ServingStatus;
 use tonic_health::server::{HealthReporter, health_reporter};
 use tonic_reflection::server::v1::{ServerReflection, ServerReflectionServer};
@@ -86,7 +87,7 @@ type ClosedReceiver = oneshot::Receiver<()>;
 /// Fails if the reflection service cannot be built.
 pub async fn serve(options: ListenerOptions, stop: watch::Receiver<bool>) -> Result<(), Error> {
     let ListenerOptions { socket, tls, stack, services, connections_limit, bounds, proxies, spawn, meter } = options;
-    let connections = ConnectionTracker::new(bounds, Arc::clone(&services.clock), &meter);
+    let connections = ConnectionTracker::new(bounds, connections_limit, Arc::clone(&services.clock), &meter);
     let auditor = Arc::clone(stack.auditor());
     let (health, health_service) = health_reporter();
     set_health(&health, ServingStatus::Serving).await;
@@ -214,6 +215,7 @@ impl ClientAcceptor {
                 self.key_status.observe_client(&peer);
                 let connections = Arc::clone(&self.connections);
                 let (secured, gone) = ClientTlsConnection::new(stream, from, Arc::new(peer), slot, connections);
+                secured.connect_info().count_for_certificate(&self.auditor);
                 let drain = secured.drain_signal().clone();
                 (self.serve_connection)(secured, gone, &drain).await;
             }

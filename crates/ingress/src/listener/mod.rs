@@ -11,6 +11,7 @@ pub mod anonymous;
 mod audited;
 pub mod browsers;
 pub(crate) mod codec;
+mod connection_shares;
 mod connections;
 mod drain;
 mod frame_monitor;
@@ -24,6 +25,7 @@ mod tls_connection;
 mod transport_errors;
 
 pub(crate) use abort::AbortSignal;
+pub(crate) use connection_shares::ConnectionShare;
 pub use connections::{ConnectionLimits, network};
 pub(crate) use drain::DrainSignal;
 pub use proxy_protocol::TrustedProxies;

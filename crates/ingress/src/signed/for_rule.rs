@@ -66,6 +66,7 @@ impl SignedApi {
             from: None,
             abort: AbortSignal::default(),
             drain: DrainSignal::default(),
+            share: Arc::default(),
         })
     }
 }

@@ -145,6 +145,7 @@ impl SignedApi {
         identity
             .authorize(&view, role, &request.role_session_name, client.from, now, audit::note_decision)
             .map_err(|why| denied(&why))?;
+        audit::required()?.admit_account(role.account, Some(&request))?;
         secret_guard::check(Operation::AssumeRole, &request, |_| false)?;
         let registered = view.resource(OIDC_PROVIDER.kind, role.account, provider);
         let uid = registered.ok_or_else(|| denied("the provider was deleted"))?.uid;
@@ -175,6 +176,7 @@ impl SignedCaller {
     pub fn session_token(&self, seconds: Option<u32>) -> Result<TemporaryCredentials, Refusal> {
         let signer = self.signer()?;
         self.api.stack.check_rate(&signer.origin)?;
+        audit::required()?.admit_account(self.scope.account(), None)?;
         if signer.expires_ms.is_some() || signer.role_session().is_some() {
             return Err(Refusal::new(Reason::AccessDenied, "Cannot call GetSessionToken with session credentials"));
         }

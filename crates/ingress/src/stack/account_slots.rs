@@ -12,7 +12,7 @@ use crate::limits::{
     NODE_LIMIT_PUT_STREAMS, NODE_LIMIT_RECEIVES, NODE_LIMIT_SUBSCRIPTIONS, NODE_LIMIT_TAILS, STREAM_RETRY_MS,
 };
 use crate::stack::stream_slots::full;
-use crate::stack::{Authorized, Stack};
+use crate::stack::{Authenticated, Authorized, Stack};
 
 /// The slots of one kind.
 #[derive(Debug)]
@@ -74,6 +74,14 @@ impl Slots {
 }
 
 impl Stack {
+    /// Refuses a call on a connection that is beyond its account's share.
+    pub(super) fn check_connection(&self, authenticated: &Authenticated) -> Result<(), Refusal> {
+        let view = self.authority.view();
+        let account = || authenticated.principal().account(&view.iam);
+        let taken = authenticated.call().client().share.take(account, view.sharing_accounts());
+        taken.inspect_err(|_| self.authority.note_caller(authenticated))
+    }
+
     /// Takes a slot for the caller's account. It needs a permit, so that unauthorized callers cannot use up slots.
     pub(super) fn account_slot(&self, operation: Operation, permit: &Authorized) -> Result<Lease, Refusal> {
         self.account_slots.take(operation, permit.caller_account(), self.authority.view().sharing_accounts())

@@ -11,10 +11,10 @@ use bascule_api::status::Refusal;
 use bascule_pki::peer::TlsPeer;
 
 use crate::audit::{Auditor, CallAudit, Connection};
-use crate::listener::{AbortSignal, DrainSignal};
-use crate::stack::AwsOperation;
+use crate::listener::{AbortSignal, ConnectionShare, DrainSignal};
 use crate::stack::session::SessionTokenError;
 use crate::stack::signer::Signer;
+use crate::stack::{AuthenticatedPrincipal, AwsOperation};
 
 /// The client at the other end of a connection.
 #[derive(Debug, Clone)]
@@ -33,6 +33,7 @@ pub struct ClientInfo {
     pub(crate) abort: AbortSignal,
     /// Closes the connection after its calls finish.
     pub(crate) drain: DrainSignal,
+    pub(crate) share: Arc<ConnectionShare>,
 }
 
 impl ClientInfo {
@@ -40,6 +41,15 @@ impl ClientInfo {
     #[must_use]
     pub fn audit(&self, auditor: &Arc<Auditor>, user_agent: &str) -> Arc<CallAudit> {
         CallAudit::new(auditor, &self.connection, user_agent)
+    }
+
+    /// Counts a connection with a certificate at once, because it may never make a call. Its calls get the refusal.
+    pub(crate) fn count_for_certificate(&self, auditor: &Auditor) {
+        if self.has_certificate() {
+            let view = auditor.view();
+            let account = || AuthenticatedPrincipal::of_client(self).and_then(|it| it.account(&view.iam));
+            let _ = self.share.take(account, view.sharing_accounts());
+        }
     }
 
     /// Returns the client's IP address, if known.

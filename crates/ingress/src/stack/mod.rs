@@ -204,7 +204,8 @@ impl Stack {
     }
 
     fn authenticate(&self, call: Call) -> Result<Authenticated, Refusal> {
-        Authenticated::authenticate(call, &self.tls, &self.sessions, self.clock.wall())
+        let authenticated = Authenticated::authenticate(call, &self.tls, &self.sessions, self.clock.wall())?;
+        self.check_connection(&authenticated).map(|()| authenticated)
     }
 
     /// Applies the per-caller rate limit. All sessions of a caller share it, because a caller can create many. It

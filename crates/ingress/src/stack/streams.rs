@@ -308,6 +308,9 @@ impl Stack {
         self.check_caller_rate(&authenticated)?;
         let audit = audit::required()?;
         audit.admit(operation)?;
+        if let Some(account) = authenticated.principal().account(&self.authority.view().iam) {
+            audit.admit_account(account, None).inspect_err(|_| self.authority.note_caller(&authenticated))?;
+        }
         Ok(AuthenticatedStream { audit, authenticated, end, connection })
     }
 

@@ -176,6 +176,7 @@ impl Stack {
         let admitted = self.admit_put(operation, &authenticated, unary.request())?;
         audit::note_parameters(unary.request());
         let permit = Authorized::authorize(authenticated, &|scope| unary.accesses(scope), &self.authority)?;
+        audit.admit_account(permit.caller_account(), Some(unary.request()))?;
         let _slot = if is_receive { Some(self.account_slot(operation, &permit)?) } else { self.call_slot(&permit)? };
         if let Some(put) = &admitted {
             put.check_lag(self.lag())?;

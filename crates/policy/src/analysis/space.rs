@@ -135,6 +135,7 @@ impl Space {
                 let can_be_list = self.claim(&key).is_some_and(|claim| claim != "sub" && claim != "aud");
                 key == "events:targetarn"
                     || key == "kms:resourcealiases"
+                    || key == "bascule:certificateidentity"
                     || can_be_list
                     || is_from_pattern && self.base.action.eq_ignore_ascii_case("events:PutRule")
             }

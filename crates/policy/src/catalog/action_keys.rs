@@ -65,6 +65,7 @@ pub fn has_key(action: &str, key: &str) -> bool {
     match key.split('/').next().unwrap_or_default().to_ascii_lowercase().as_str() {
         "aws:requesttag" | "aws:tagkeys" => starts(name, "Tag") || starts(name, "Untag") || among(WITH_REQUEST_TAGS),
         "aws:resourcetag" => resource_types(action).iter().any(|own| ![CONNECTION, EVENT_SOURCE].contains(own)),
+        "bascule:certificateidentity" => among(&["bascule:SetUserIdentities"]),
         "events:creatoraccount" => on(RULE),
         "events:source" | "events:detail-type" => among(&["events:PutEvents", "events:PutRule"]),
         "events:detail.eventtypecode" | "events:detail.service" | "events:detail.useridentity.principalid" => {

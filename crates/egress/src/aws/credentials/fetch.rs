@@ -13,12 +13,13 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use tokio::sync::oneshot;
 
-use bascule_model::ambient::{Spawn, TaskKind};
+use bascule_model::ambient::{Clock, Spawn, TaskKind};
 use bascule_model::connection::Secret;
 use bascule_model::time::Millis;
 
 use crate::aws::credentials::source::{Settings, Source};
 use crate::aws::credentials::{Credentials, Error};
+use crate::aws::sigv4;
 use crate::failure::Failure;
 use crate::http::Http;
 use crate::limits::ROLE_DOCUMENT_LIMIT_BYTES;
@@ -45,13 +46,26 @@ impl Fetcher {
         Self { settings: source.0, https, http, spawn: Arc::clone(outbound.spawn()) }
     }
 
-    pub(super) async fn fetch(&self) -> Result<Issued, Error> {
+    pub(super) async fn fetch(&self, clock: &dyn Clock) -> Result<Issued, Error> {
         match &self.settings {
             Settings::WebIdentity { url, token_file, role_arn, session_name } => {
                 let token = self.read_token(token_file).await?;
                 let form = web_identity_form(role_arn, session_name, &token);
                 let request = Request::post(url).header("content-type", "application/x-www-form-urlencoded");
                 from_xml(&self.send(STS, request, form).await?).ok_or_else(|| malformed(STS))
+            }
+            Settings::AssumedRole { url, region, form, signer } => {
+                let own = signer.get_boxed().await?;
+                let request = Request::post(url).header("content-type", "application/x-www-form-urlencoded");
+                let mut request = build(STS, request, form.clone())?;
+                sigv4::sign(&mut request, &own, region, "sts", clock.wall())
+                    .map_err(|error| Error(error.to_string()))?;
+                let on_error = |code: &str| {
+                    if matches!(code, "ExpiredToken" | "InvalidClientTokenId") {
+                        signer.discard(&own);
+                    }
+                };
+                from_xml(&self.exchange(STS, request, on_error).await?).ok_or_else(|| malformed(STS))
             }
             Settings::Container { url, token_file, token } => {
                 self.ask_agent(url, token_file.as_deref(), token.as_ref()).await
@@ -87,10 +101,12 @@ impl Fetcher {
 
     /// Returns the body of a successful response.
     async fn send(&self, who: &str, request: Builder, body: String) -> Result<String, Error> {
-        let request = request.body(Full::new(Bytes::from(body)));
-        let request = request.map_err(|_| Error(format!("the request to {who} would contain invalid characters")))?;
+        self.exchange(who, build(who, request, body)?, |_| {}).await
+    }
+
+    async fn exchange(&self, who: &str, request: Request<Bytes>, on_error: impl Fn(&str)) -> Result<String, Error> {
         let client = if request.uri().scheme_str() == Some("http") { &self.http } else { &self.https };
-        let response = client.call(request, ROLE_DOCUMENT_LIMIT_BYTES).await.map_err(|failure| {
+        let response = client.call(request.map(Full::new), ROLE_DOCUMENT_LIMIT_BYTES).await.map_err(|failure| {
             Error(match failure {
                 Failure::Timeout => format!("{who} did not respond in time"),
                 other => format!("{who}: {other}"),
@@ -102,7 +118,8 @@ impl Fetcher {
         }
         // Only the code, because a message may repeat the token.
         let is_code = |code: &&str| code.len() <= 64 && code.bytes().all(|byte| byte.is_ascii_alphabetic());
-        let code = element(&text, "Code").filter(is_code).map(|code| format!(" ({code})")).unwrap_or_default();
+        let code = element(&text, "Code").filter(is_code).inspect(|code| on_error(code));
+        let code = code.map(|code| format!(" ({code})")).unwrap_or_default();
         Err(Error(format!("{who} responded with HTTP status {}{code}", response.status)))
     }
 
@@ -114,6 +131,10 @@ impl Fetcher {
         let token = result.await.unwrap_or_else(|_| Err(io::ErrorKind::Interrupted.into()));
         token.map_err(|error| Error(format!("cannot read the token in `{}`: {error}", path.display())))
     }
+}
+
+fn build(who: &str, request: Builder, body: String) -> Result<Request<Bytes>, Error> {
+    request.body(body.into()).map_err(|_| Error(format!("the request to {who} would contain invalid characters")))
 }
 
 fn read_file(path: &Path) -> io::Result<Secret> {

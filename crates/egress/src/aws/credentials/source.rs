@@ -4,12 +4,14 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use http::Uri;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use bascule_model::connection::Secret;
 
-use crate::aws::credentials::Error;
+use crate::aws::credentials::{Error, RoleCredentials};
 use crate::aws::domain;
 
 const IDENTITY_FILE: &str = "AWS_WEB_IDENTITY_TOKEN_FILE";
@@ -96,9 +98,27 @@ pub(super) enum Settings {
     WebIdentity { url: Uri, token_file: PathBuf, role_arn: String, session_name: String },
     Container { url: Uri, token_file: Option<PathBuf>, token: Option<Secret> },
     Instance { base_url: String },
+    AssumedRole { url: Uri, region: String, form: String, signer: Arc<RoleCredentials> },
 }
 
 impl Source {
+    /// A role that is assumed with the credentials of another. STS is called in `region`.
+    ///
+    /// # Errors
+    /// Fails if a variable names an invalid endpoint.
+    pub fn assumed_role(
+        signer: &Arc<RoleCredentials>,
+        role_arn: &str,
+        session_name: &str,
+        variables: &Variables,
+        region: &str,
+    ) -> Result<Self, Error> {
+        let [role, session] = [role_arn, session_name].map(|text| utf8_percent_encode(text, NON_ALPHANUMERIC));
+        let form = format!("Action=AssumeRole&Version=2011-06-15&RoleArn={role}&RoleSessionName={session}");
+        let (url, signer) = (sts_url(variables, region)?, Arc::clone(signer));
+        Ok(Self(Settings::AssumedRole { url, region: region.to_owned(), form, signer }))
+    }
+
     /// Reads the settings of a source. STS is called in `region`.
     ///
     /// # Errors
@@ -113,13 +133,17 @@ impl Source {
     }
 }
 
-fn web_identity(variables: &Variables, region: &str) -> Result<Settings, Error> {
+fn sts_url(variables: &Variables, region: &str) -> Result<Uri, Error> {
     let regional = format!("https://sts.{region}.{}/", domain(region));
     let names = ["AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"];
     let configured = names.into_iter().find_map(|name| Some((name, variables.get(name)?)));
     let (name, url) = configured.unwrap_or(("region", regional.as_str()));
+    protected_url(name, url, &[])
+}
+
+fn web_identity(variables: &Variables, region: &str) -> Result<Settings, Error> {
     Ok(Settings::WebIdentity {
-        url: protected_url(name, url, &[])?,
+        url: sts_url(variables, region)?,
         token_file: variables.required(IDENTITY_FILE)?.into(),
         role_arn: variables.required(ROLE_ARN)?.to_owned(),
         session_name: variables.get("AWS_ROLE_SESSION_NAME").unwrap_or("bascule").to_owned(),
@@ -184,7 +208,9 @@ mod tests {
         let variables: Variables = pairs.map(|(name, value)| (format!("AWS_{name}"), value.to_owned())).collect();
         let Some(kind) = kind.or(SourceKind::detect(&variables)) else { return "none".to_owned() };
         match Source::new(kind, &variables, region) {
-            Ok(Source(Settings::WebIdentity { url, .. } | Settings::Container { url, .. })) => url.to_string(),
+            Ok(Source(
+                Settings::WebIdentity { url, .. } | Settings::Container { url, .. } | Settings::AssumedRole { url, .. },
+            )) => url.to_string(),
             Ok(Source(Settings::Instance { base_url })) => base_url,
             Err(error) => error.to_string(),
         }

@@ -16,7 +16,8 @@ impl Handlers {
         let (permit, ()) = validated.into_parts();
         let message = "this node has no console: set `listen.console`, and restart it";
         let links = self.services.console_links.as_ref().ok_or_else(|| Refusal::new(Reason::InvalidState, message))?;
-        let url = links.create(&permit.login(), CONSOLE_LINK_LIMIT_MS)?;
+        let owner = (permit.caller_account(), self.services.view_store.current().sharing_accounts());
+        let url = links.create(&permit.login(), owner, CONSOLE_LINK_LIMIT_MS)?;
         Ok(CreateConsoleLinkResponse {
             url: Some(Secret { value: url.reveal().to_owned() }),
             expiration_time: Some(timestamp(self.services.clock.wall().plus(CONSOLE_LINK_LIMIT_MS))),

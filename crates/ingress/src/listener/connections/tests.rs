@@ -22,7 +22,7 @@ impl Clock for Hand {
 
 fn connections(limit: usize) -> Arc<ConnectionTracker> {
     let bounds = ConnectionLimits { address_limit_connections: limit, age_limit_ms: 3_600_000 };
-    ConnectionTracker::new(bounds, Arc::new(Hand), &NoopMeterProvider::new().meter("test"))
+    ConnectionTracker::new(bounds, 100, Arc::new(Hand), &NoopMeterProvider::new().meter("test"))
 }
 
 #[test]
