@@ -128,7 +128,7 @@ impl LeaderRouter {
         asking.filter_map(|groups| async move { groups }).concat().await
     }
 
-    /// Waits until another node reports a visible message. Never returns if none does.
+    /// Waits until another node reports a visible message, or for a moment if one cannot be asked. May never return.
     async fn visible_elsewhere(&self, queue: Uid, limit_ms: u64) {
         let query = ForwardedQuery::Visible { queue, limit_ms };
         let limit = Duration::from_millis(limit_ms + HINT_LIMIT_MS);
@@ -138,7 +138,10 @@ impl LeaderRouter {
             .into_iter()
             .map(|leader| async move {
                 let call = self.groups.peers().ask(leader, query);
-                let answer = tokio::time::timeout(limit, call).await.ok()?.ok()?;
+                let Ok(answer) = tokio::time::timeout(limit, call).await.ok()? else {
+                    tokio::time::sleep(Duration::from_millis(HINT_LIMIT_MS)).await;
+                    return Some(());
+                };
                 match answer {
                     Ok(QueryResponse::Groups(groups)) if !groups.is_empty() => Some(()),
                     _ => None,

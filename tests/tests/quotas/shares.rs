@@ -94,7 +94,7 @@ async fn one_account_cannot_take_all_connections() -> Outcome {
     for _ in 0..60 {
         idle.push(Client::connect(&busy).await);
     }
-    let call = async || Client::connect(&busy).await?.put_one(order(1)).await;
+    let call = async || Outcome::Ok(Client::connect(&busy).await?.try_put(vec![order(1)]).await?);
     let is_refused = async || Ok(format!("{:?}", call().await).contains("`limits.connections`").then_some(()));
     wait::until_every(wait::LONG_PAUSE, "a refusal names the limit", WAIT_TIMEOUT, is_refused).await?;
     Client::operator(&daemon).await?.put_one(order(1)).await?;

@@ -9,8 +9,10 @@ use crate::output::{CommandOutput, OutputBlock, whole_rows};
 pub fn status(status: &DescribeRotationResponse) -> CommandOutput {
     let columns = [("CA", "Subject"), ("ACTIVE", "Active"), ("EXPIRES", "ExpirationTime")];
     let mut parts = vec![OutputBlock::Block(progress(status)), whole_rows(&Record::all(&status.authorities), &columns)];
-    let mut lines =
-        vec![format!("root key {}: your saved copy of `keys.root` must contain this id", status.root_key_id)];
+    let mut lines = vec![format!(
+        "root key {}: your saved copy of `keys.root` must contain this id, unless you have a recovery key",
+        status.root_key_id
+    )];
     let changes_key = status.remaining_steps().any(|step| step == RotationStep::ActivateRootKey);
     if changes_key || !status.leaving_node_ids.is_empty() {
         lines

@@ -30,7 +30,7 @@ const CLEANUP_NOTICE: [&str; 6] = [
     "once the node is removed, the other nodes reject its certificate and close its connections within seconds",
     "the cluster then rotates its root key and CA, unless it is still at feature level 0:",
     "  1. wait for that with `bascule cluster rotation status --wait 600`",
-    "  2. when that succeeds, save `keys.root` again from a node that stays: older copies do not open new data or new backups",
+    "  2. when that succeeds, save `keys.root` again from a node that stays, unless you have a recovery key: older copies do not open new data or new backups",
     "  3. destroy the removed node's data folder, keys and `tls.folder`, but not those of its replacement",
     "  4. its files can pass as a client until you retire the old keys: see docs/troubleshooting.md#node-removed",
 ];

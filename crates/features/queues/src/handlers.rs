@@ -5,7 +5,7 @@
 //! Never: reports a count that lacks a shard group.
 
 mod counts;
-pub(crate) mod long_polls;
+mod long_polls;
 mod move_tasks;
 mod queue_settings;
 mod queue_tags;
@@ -14,6 +14,7 @@ mod send_message;
 mod settlements;
 mod statements;
 mod subscribe;
+mod watches;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -59,6 +60,13 @@ use bascule_view::View;
 
 use crate::Handlers;
 use crate::limits::{RECEIVE_LIMIT_BYTES, RECEIVE_PAUSE_MS, SUBSCRIBE_REDELIVERY_MS};
+
+/// The consumers that wait for messages.
+#[derive(Default)]
+pub(crate) struct Waiting {
+    long_polls: long_polls::LongPolls,
+    watches: watches::Watches,
+}
 
 /// The SQS message attribute that carries an event's trace header
 /// (<https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/API_ReceiveMessage.html>).
@@ -333,7 +341,7 @@ impl Handlers {
         let left_ms = || wait_ms.saturating_sub(self.services.clock.boot().since(began));
         let mut messages = self.receive_now(&permit, &view, uid, limit, visibility_ms).await?;
         let mut retired = Box::pin(permit.draining());
-        let poll = self.state.join(uid);
+        let poll = self.state.long_polls.join(uid);
         let mut turn = None;
         while messages.is_empty() && left_ms() > 0 {
             let visible = async {
@@ -343,7 +351,8 @@ impl Handlers {
                     // Another consumer was faster, or the leader's clock is behind. Pause to avoid a busy loop.
                     tokio::time::sleep(Duration::from_millis(RECEIVE_PAUSE_MS)).await;
                 }
-                self.services.leaders.visible(uid, left_ms()).await;
+                let wait = self.services.leaders.visible(uid, left_ms());
+                self.state.watches.limited(permit.caller_account(), view.sharing_accounts(), wait).await;
             };
             tokio::select! {
                 _ = tokio::time::timeout(Duration::from_millis(left_ms()), visible) => {}

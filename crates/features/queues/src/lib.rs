@@ -10,7 +10,7 @@ mod limits;
 pub mod worker;
 
 bascule_handlers::feature! {
-    state: std::sync::Arc<handlers::long_polls::LongPolls>;
+    state: std::sync::Arc<handlers::Waiting>;
     CreateQueue DeleteQueue PurgeQueue DescribeQueue UpdateQueue PutQueuePolicy DeleteQueuePolicy SendMessage
     GetQueueArn TagQueue UntagQueue ListQueueTags AddQueuePermission RemoveQueuePermission ListDeadLetterSourceQueues
     StartMessageMoveTask CancelMessageMoveTask ListMessageMoveTasks ReceiveMessage Subscribe DeleteMessage

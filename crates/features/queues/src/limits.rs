@@ -6,6 +6,12 @@ use bascule_ingress::limits::{RECEIVE_LIMIT_MESSAGES, STALLED_LIMIT_MS};
 /// Pause in a long poll after a group that reported visible messages returned none.
 pub const RECEIVE_PAUSE_MS: u64 = 100;
 
+/// Waits for a queue's next message. Those of gRPC and the AWS endpoint together fit into one connection to a peer.
+pub const LISTENER_LIMIT_WATCHES: usize = 1_024;
+
+/// How often a queue is polled if its consumer gets none of these.
+pub const UNWATCHED_POLL_MS: u64 = 5_000;
+
 /// Maximum receipt handles per DeleteMessage request.
 pub const DELETE_LIMIT_RECEIPTS: usize = 10;
 

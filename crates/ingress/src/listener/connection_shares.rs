@@ -47,7 +47,7 @@ pub(crate) struct ConnectionShare {
 struct Taken {
     has_account: bool,
     lease: Result<Lease, Option<OwnedSemaphorePermit>>,
-    was_checked: bool,
+    checks: u32,
 }
 
 impl ConnectionShare {
@@ -61,7 +61,7 @@ impl ConnectionShare {
             let holder = account.or(AccountId::from_number(NO_ACCOUNT)).unwrap_or_default();
             let lease = all.pool.take(holder, 1, Accounts { count: accounts.count + 1, ..accounts });
             let linger = |_| Arc::clone(&all.refused).try_acquire_owned().map_err(|_| self.abort.trigger()).ok();
-            Taken { has_account: account.is_some(), lease: lease.map_err(linger), was_checked: false }
+            Taken { has_account: account.is_some(), lease: lease.map_err(linger), checks: 0 }
         });
         taken.lease.as_ref().map(drop).map_err(|_| {
             let message = "the account has used up its share of this node's connections (`limits.connections`); close \
@@ -71,9 +71,12 @@ impl ConnectionShare {
         })
     }
 
-    /// For the periodic check: whether the connection was already refused at the previous one.
-    pub(super) fn is_due_to_close(&self) -> bool {
-        self.taken.lock().as_mut().is_some_and(|it| it.lease.is_err() && std::mem::replace(&mut it.was_checked, true))
+    /// For the periodic check: returns how many of them, with this one, have found the connection refused.
+    pub(super) fn count_check(&self) -> u32 {
+        self.taken.lock().as_mut().filter(|it| it.lease.is_err()).map_or(0, |refused| {
+            refused.checks += 1;
+            refused.checks
+        })
     }
 
     pub(super) fn is_refused(&self) -> bool {
@@ -98,7 +101,7 @@ mod tests {
         assert_eq!(held.each_ref().map(|own| own.iter().filter(|it| it.0).count()), [50, 10, 10, 10]);
         let is_open = |it: &ConnectionShare| it.abort.check(&Context::from_waker(Waker::noop())).is_ok();
         assert_eq!(held.iter().flatten().filter(|it| is_open(&it.1)).count(), 80 + REFUSED_LIMIT_CONNECTIONS);
-        assert_eq!([0, 0, 50, 50].map(|at| held[0][at].1.is_due_to_close()), [false, false, false, true]);
+        assert_eq!([0, 0, 50, 50].map(|at| held[0][at].1.count_check()), [0, 0, 1, 2]);
         // A certificate without a user can carry the signed requests of an account.
         assert!(held[1][0].1.take(|| AccountId::from_number(1), accounts).is_err() && open(None).0);
         drop(held);

@@ -207,13 +207,15 @@ impl LiveConnection {
 
     fn next_action(&self, known: bool, now: BootMillis) -> ConnectionAction {
         let unfinished_ms = self.unfinished_ms.load(Ordering::Relaxed);
+        // A refused connection is drained first, so that a retry on it does not end with an unknown outcome.
+        let refused_checks = self.share.count_check();
         if !known {
             ConnectionAction::Abort("unknown")
-        } else if self.share.is_due_to_close() {
+        } else if refused_checks > 2 {
             ConnectionAction::Abort("share")
         } else if unfinished_ms > 0 && now.since(BootMillis(unfinished_ms)) > UNFINISHED_LIMIT_MS {
             ConnectionAction::Abort("slow")
-        } else if now < self.drain_at {
+        } else if now < self.drain_at && refused_checks < 2 {
             ConnectionAction::Keep
         } else if now.since(self.drain_at) > DRAIN_GRACE_MS {
             ConnectionAction::Abort("retired")

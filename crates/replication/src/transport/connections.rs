@@ -1,7 +1,7 @@
-//! Sends outgoing peer RPCs over one connection per peer, plus a second one for snapshots and audit files.
+//! Sends outgoing peer RPCs over one connection per peer, plus one for snapshots and audit files, and one for waits.
 //!
 //! Snapshots use their own TCP connection, because a heartbeat queued behind megabytes of rows would arrive late and
-//! trigger an election.
+//! trigger an election. Waits for messages are many and often cancelled, and too many cancellations close a connection.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,6 +26,7 @@ use bascule_statemachine::ports::query::forwarded::ForwardedQuery;
 
 use crate::peer_codec;
 use crate::peers::{AskResult, ControlResult, PeerError, PeerStream, Peers, ShardProposal, ShardResult};
+use crate::transport::call_slots::CallKind;
 use crate::transport::cancellable_requests;
 use crate::transport::limits::{MESSAGE_LIMIT_BYTES, NODE_LIMIT_SNAPSHOTS};
 use crate::transport::link::{LinkContext, PeerLink};
@@ -68,6 +69,7 @@ pub struct PeerConnections {
 enum LinkPurpose {
     Calls,
     Snapshots,
+    Waits,
 }
 
 impl PeerConnections {
@@ -97,7 +99,10 @@ impl PeerConnections {
     /// # Errors
     /// Fails if the peer cannot be reached or does not carry out the request.
     pub async fn key_file(&self, peer: NodeId, request: KeyFileRequest) -> Result<KeyFileAnswer, PeerError> {
-        self.unary_call(peer, request, |wire, request| async move { wire.backbone().key_file(request).await }).await
+        self.unary_call(peer, CallKind::Cluster, request, |wire, request| async move {
+            wire.backbone().key_file(request).await
+        })
+        .await
     }
 
     fn link(&self, peer: NodeId, purpose: LinkPurpose) -> Result<Arc<PeerLink>, PeerError> {
@@ -114,6 +119,7 @@ impl PeerConnections {
     async fn unary_call<Q: Message, A, F>(
         &self,
         peer: NodeId,
+        kind: CallKind,
         request: Q,
         call: impl FnOnce(PeerChannel, Q) -> F,
     ) -> Result<A, PeerError>
@@ -125,8 +131,8 @@ impl PeerConnections {
             let why = format!("the request is {size} bytes; the limit is {MESSAGE_LIMIT_BYTES}");
             return Err(PeerError::Refused { peer, why });
         }
-        let link = self.link(peer, LinkPurpose::Calls)?;
-        let Ok(_open) = link.calls.try_acquire() else {
+        let link = self.link(peer, if kind == CallKind::Wait { LinkPurpose::Waits } else { LinkPurpose::Calls })?;
+        let Some(_open) = link.calls.take(kind).await else {
             return Err(PeerError::Unreachable { peer, why: "too many concurrent requests to this peer".to_owned() });
         };
         let wire = link.wire().await?;
@@ -206,7 +212,9 @@ impl Peers for PeerConnections {
     }
 
     fn vote(&self, peer: NodeId, request: VoteRequest) -> PortFuture<'_, Result<VoteAnswer, PeerError>> {
-        Box::pin(self.unary_call(peer, request, |wire, request| async move { wire.raft().vote(request).await }))
+        Box::pin(self.unary_call(peer, CallKind::Cluster, request, |wire, request| async move {
+            wire.raft().vote(request).await
+        }))
     }
 
     fn snapshot(
@@ -218,22 +226,30 @@ impl Peers for PeerConnections {
     }
 
     fn transfer(&self, peer: NodeId, request: TransferRequest) -> PortFuture<'_, Result<TransferAnswer, PeerError>> {
-        Box::pin(self.unary_call(peer, request, |wire, request| async move { wire.raft().transfer(request).await }))
+        Box::pin(self.unary_call(peer, CallKind::Cluster, request, |wire, request| async move {
+            wire.raft().transfer(request).await
+        }))
     }
 
     fn heartbeat(&self, peer: NodeId, request: GreetRequest) -> PortFuture<'_, Result<GreetAnswer, PeerError>> {
-        Box::pin(self.unary_call(peer, request, |wire, request| async move { wire.backbone().greet(request).await }))
+        Box::pin(self.unary_call(peer, CallKind::Cluster, request, |wire, request| async move {
+            wire.backbone().greet(request).await
+        }))
     }
 
     fn propose_control(&self, peer: NodeId, change: ControlChange) -> PortFuture<'_, Result<ControlResult, PeerError>> {
         Box::pin(peer_codec::send_change(change, move |request| {
-            self.unary_call(peer, request, |wire, request| async move { wire.backbone().propose(request).await })
+            self.unary_call(peer, CallKind::Proposal, request, |wire, request| async move {
+                wire.backbone().propose(request).await
+            })
         }))
     }
 
     fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> PortFuture<'_, Result<ShardResult, PeerError>> {
         Box::pin(peer_codec::send_commands(proposal, move |request| {
-            self.unary_call(peer, request, |wire, request| async move { wire.backbone().propose(request).await })
+            self.unary_call(peer, CallKind::Proposal, request, |wire, request| async move {
+                wire.backbone().propose(request).await
+            })
         }))
     }
 
@@ -242,11 +258,9 @@ impl Peers for PeerConnections {
         peer: NodeId,
         request: ReadIndexRequest,
     ) -> PortFuture<'_, Result<ReadIndexAnswer, PeerError>> {
-        Box::pin(self.unary_call(
-            peer,
-            request,
-            |wire, request| async move { wire.backbone().read_index(request).await },
-        ))
+        Box::pin(self.unary_call(peer, CallKind::Cluster, request, |wire, request| async move {
+            wire.backbone().read_index(request).await
+        }))
     }
 
     fn read_audit_log(
@@ -261,7 +275,7 @@ impl Peers for PeerConnections {
                 answer.map(Response::into_inner).map_err(|status| outcome::error(peer, &status))
             });
         }
-        Box::pin(self.unary_call(peer, request, |wire, request| async move {
+        Box::pin(self.unary_call(peer, CallKind::NodeQuery, request, |wire, request| async move {
             wire.backbone().read_audit_log(request).await.map_err(|status| match status.code() {
                 tonic::Code::Unimplemented => Status::failed_precondition("its version keeps no audit log; upgrade it"),
                 _ => status,
@@ -274,7 +288,7 @@ impl Peers for PeerConnections {
         peer: NodeId,
         request: NodeQueryRequest,
     ) -> PortFuture<'_, Result<NodeQueryAnswer, PeerError>> {
-        Box::pin(self.unary_call(peer, request, |wire, request| async move {
+        Box::pin(self.unary_call(peer, CallKind::NodeQuery, request, |wire, request| async move {
             wire.backbone().query_node(request).await.map_err(|status| match status.code() {
                 tonic::Code::Unimplemented => Status::failed_precondition("its version cannot answer; upgrade it"),
                 _ => status,
@@ -291,16 +305,19 @@ impl Peers for PeerConnections {
     }
 
     fn ask(&self, peer: NodeId, query: ForwardedQuery) -> PortFuture<'_, Result<AskResult, PeerError>> {
+        let kind = match query {
+            ForwardedQuery::Visible { .. } => CallKind::Wait,
+            ForwardedQuery::Hinted { .. } => CallKind::Hint,
+            _ => CallKind::LeaderQuery,
+        };
         Box::pin(peer_codec::send_question(query, move |request| {
-            self.unary_call(peer, request, |wire, request| async move { wire.backbone().ask(request).await })
+            self.unary_call(peer, kind, request, |wire, request| async move { wire.backbone().ask(request).await })
         }))
     }
 
     fn hand_over(&self, peer: NodeId, request: HandOverRequest) -> PortFuture<'_, Result<HandOverAnswer, PeerError>> {
-        Box::pin(self.unary_call(
-            peer,
-            request,
-            |wire, request| async move { wire.backbone().hand_over(request).await },
-        ))
+        Box::pin(self.unary_call(peer, CallKind::Cluster, request, |wire, request| async move {
+            wire.backbone().hand_over(request).await
+        }))
     }
 }

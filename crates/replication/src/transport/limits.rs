@@ -10,8 +10,8 @@ pub const CONNECT_LIMIT_MS: u64 = 2_000;
 pub const HANDSHAKE_LIMIT_MS: u64 = 5_000;
 /// Maximum concurrent incoming connections, including handshakes. Further connections are closed.
 pub const LISTENER_LIMIT_CONNECTIONS: usize = 256;
-/// Maximum concurrent connections from one node. It needs two, but may reconnect before its old connections time out.
-pub const NODE_LIMIT_CONNECTIONS: usize = 8;
+/// Maximum concurrent connections from one node. It needs three, but may reconnect before its old connections time out.
+pub const NODE_LIMIT_CONNECTIONS: usize = 12;
 /// Maximum concurrent handshakes, so that unauthenticated clients cannot use all connection slots.
 pub const LISTENER_LIMIT_HANDSHAKES: usize = 64;
 /// Maximum concurrent handshakes from one address.
@@ -34,8 +34,10 @@ pub const REMOVED_AGE_LIMIT_MS: u64 = 2_000;
 pub const REMOVED_LIMIT_STREAMS: u32 = 16;
 /// Maximum concurrent calls per connection: two append streams per group, plus many unary calls.
 pub const CONNECTION_LIMIT_STREAMS: u32 = 2_048;
-/// Maximum concurrent unary calls to one peer.
+/// Maximum concurrent proposals to one peer, and likewise votes and heartbeats.
 pub const LINK_LIMIT_CALLS: usize = 512;
+/// Maximum concurrent queries of each kind to one peer.
+pub const LINK_LIMIT_QUERIES: usize = 168;
 /// Flow control window of a connection.
 pub const CONNECTION_WINDOW_BYTES: u32 = 8 * 1_048_576;
 /// Flow control window of a call. Small, so that stalled calls do not use up the connection's window.
@@ -81,9 +83,11 @@ pub const REASON_LIMIT_BYTES: usize = 512;
 pub const JOIN_CALL_LIMIT_MS: u64 = 20_000;
 
 const _: () = assert!(crate::limits::ENTRY_LIMIT_BYTES < MESSAGE_LIMIT_BYTES);
-const _: () = assert!(NODE_LIMIT_CONNECTIONS >= 2 && NODE_LIMIT_CONNECTIONS < LISTENER_LIMIT_CONNECTIONS);
+const _: () = assert!(NODE_LIMIT_CONNECTIONS >= 3 && NODE_LIMIT_CONNECTIONS < LISTENER_LIMIT_CONNECTIONS);
 const _: () = assert!(LISTENER_LIMIT_HANDSHAKES < LISTENER_LIMIT_CONNECTIONS);
 const _: () = assert!(ADDRESS_LIMIT_HANDSHAKES < LISTENER_LIMIT_HANDSHAKES);
+// The rest is for the append streams of 257 groups.
+const _: () = assert!(2 * LINK_LIMIT_CALLS + 3 * LINK_LIMIT_QUERIES + 2 * 257 <= CONNECTION_LIMIT_STREAMS as usize);
 // Sixteen stalled groups use at most half of a connection's window.
 const _: () = assert!(32 * STREAM_WINDOW_BYTES <= CONNECTION_WINDOW_BYTES);
 const _: () = assert!(BACKOFF_FIRST_MS <= BACKOFF_LIMIT_MS && JOIN_CALL_LIMIT_MS < JOIN_AGE_LIMIT_MS);

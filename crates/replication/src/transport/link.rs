@@ -15,9 +15,10 @@ use bascule_pki::peering::PeerTls;
 
 use crate::peers::PeerError;
 use crate::transport::abortable_stream::StreamAbortHandle;
+use crate::transport::call_slots::CallSlots;
 use crate::transport::connections::PeerDirectory;
 use crate::transport::limits::{
-    BACKOFF_FIRST_MS, BACKOFF_LIMIT_MS, CONNECT_LIMIT_MS, FIRST_WAIT_LIMIT_MS, HANDSHAKE_LIMIT_MS, LINK_LIMIT_CALLS,
+    BACKOFF_FIRST_MS, BACKOFF_LIMIT_MS, CONNECT_LIMIT_MS, FIRST_WAIT_LIMIT_MS, HANDSHAKE_LIMIT_MS,
     PEER_LIMIT_SNAPSHOTS, RECHECK_INTERVAL_MS, REPLACED_GRACE_MS, STEADY_MS,
 };
 use crate::transport::outcome::chain;
@@ -38,7 +39,7 @@ pub(super) struct PeerLink {
     context: Arc<LinkContext>,
     state: Mutex<LinkState>,
     /// Permits for concurrent unary calls.
-    pub(super) calls: Arc<Semaphore>,
+    pub(super) calls: CallSlots,
     /// Permits for concurrent snapshots.
     pub(super) snapshots: Arc<Semaphore>,
 }
@@ -90,7 +91,7 @@ impl PeerLink {
             peer,
             context,
             state: Mutex::default(),
-            calls: Arc::new(Semaphore::new(LINK_LIMIT_CALLS)),
+            calls: CallSlots::new(),
             snapshots: Arc::new(Semaphore::new(PEER_LIMIT_SNAPSHOTS)),
         })
     }

@@ -8,6 +8,7 @@
 
 mod abortable_stream;
 pub mod admission;
+mod call_slots;
 mod cancellable_requests;
 mod connection_slots;
 pub mod connections;

@@ -12,10 +12,10 @@ use tokio::task::block_in_place;
 
 use super::{Greedy, PAUSE, Turn, turn};
 
-/// What is kept free above `storage.refuse_free`. It must outlast a flush on all nodes.
-const ROOM_BYTES: u64 = 256 << 20;
-/// Each counts the event again.
-const ARCHIVES: usize = 20;
+/// What is kept free above `storage.refuse_free`.
+const ROOM_BYTES: u64 = 96 << 20;
+/// Each stores the event again, so that the share is reached within a turn.
+const ARCHIVES: usize = 3;
 
 static REFUSE_BELOW_BYTES: LazyLock<u64> = LazyLock::new(|| free_bytes().unwrap_or_default() / 8 * 7);
 

@@ -76,7 +76,7 @@ async fn take(slot: Slot, client: &Client) -> Outcome<Box<dyn Send>> {
     let (session, event) = (client.session(), entry("greedy", "held", "{}"));
     let (open, closed) = tokio::sync::oneshot::channel::<()>();
     Ok(match slot {
-        Slot::Connection => Box::new((client.put_one(event).await?, client.clone())),
+        Slot::Connection => Box::new((client.try_put(vec![event]).await?, client.clone())),
         Slot::EventTail => Box::new(session.events().tail_events(lasting(TailEventsRequest::default())).await?),
         Slot::AuditTail => {
             let mut tail = session.tail_audit_records(Default::default()).await?;

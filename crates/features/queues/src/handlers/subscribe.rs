@@ -3,17 +3,19 @@
 //!
 //! In: an opened stream of requests.
 //! Out: messages, each consuming one credit; results for receipt handles; stream state changes.
-//! Never: buffering more than one receive, busy polling, or spawning a task. The stream runs only when the connection
+//! Never: buffering more than one receive, or busy polling. The stream runs only when the connection
 //! can send. If the client disconnects, its messages reappear after the visibility timeout.
 
 mod flow;
 mod requests;
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use futures_util::{Stream, stream};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
@@ -26,6 +28,7 @@ use bascule_handlers::{ApiService, queues};
 use bascule_ingress::limits::{RECEIVE_LIMIT_MESSAGES, STREAM_RETRY_MS};
 use bascule_ingress::stack::{OpenStream, OpeningStream, shutting_down};
 use bascule_ingress::{audit, errors};
+use bascule_model::ambient::TaskKind;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::uid::{ControlIndex, GroupId, Uid};
 use bascule_permissions::operation::Operation;
@@ -38,6 +41,7 @@ use bascule_view::View;
 use crate::Handlers;
 use crate::handlers::subscribe::flow::{FlowAction, FlowControl, PollResult};
 use crate::handlers::subscribe::requests::{SubscribeAction, SubscribeInput};
+use crate::handlers::watches::Watch;
 use crate::handlers::{self, settlements};
 use crate::limits::{SUBSCRIBE_LIMIT_CREDITS, SUBSCRIBE_START_LIMIT_MS};
 
@@ -74,6 +78,10 @@ struct Subscription {
     name: String,
     visibility_ms: u64,
     flow: FlowControl,
+    /// Kept from one wait for the queue to the next.
+    watch: Option<Watch>,
+    /// Whether a watch has ended since the last poll.
+    expects_message: bool,
     changes: watch::Receiver<ControlIndex>,
     /// The responses of the last step that have not been sent yet.
     events: VecDeque<Event>,
@@ -117,6 +125,8 @@ impl Subscription {
             name: queue.name,
             visibility_ms: visibility_ms.unwrap_or(own_ms),
             flow: FlowControl::new(credits),
+            watch: None,
+            expects_message: false,
             events: VecDeque::new(),
             end: None,
             service,
@@ -198,16 +208,21 @@ impl Subscription {
     /// `false` if the client closed its side.
     async fn wait(&mut self, ms: u64, for_queue: bool) -> Result<bool, Refusal> {
         let Self { service, opened, changes, queue, .. } = self;
-        let passed = async {
-            match for_queue {
-                true => service.services.leaders.visible(*queue, ms).await,
-                false => tokio::time::sleep(Duration::from_millis(ms)).await,
-            }
-        };
+        let account = opened.permit().caller_account();
+        let start = || service.state.watches.for_subscription(&service.services, account, *queue);
+        self.watch = for_queue.then(|| self.watch.take().unwrap_or_else(start));
         let request = tokio::select! {
             request = opened.next(requests::later) => Some(request?),
-            () = passed => {
+            Some(()) = OptionFuture::from(self.watch.as_mut()) => {
+                (self.watch, self.expects_message) = (None, true);
                 self.flow.woken();
+                None
+            }
+            () = tokio::time::sleep(Duration::from_millis(ms)) => {
+                // The poll reports an unusable key.
+                if !for_queue || queues::check_key(&service.services.view_store.current(), *queue).is_err() {
+                    self.flow.woken();
+                }
                 None
             }
             () = service.stack.drained() => None,
@@ -253,11 +268,17 @@ impl Subscription {
             self.flow.record_poll(polled, self.service.services.clock.boot());
             return;
         }
-        let groups = self.service.services.leaders.groups_with_messages(self.queue).await;
+        // In a task of its own, the query frees its slot on the connections to other nodes even if the client stops reading.
+        let (leaders, queue, (done, groups)) =
+            (Arc::clone(&self.service.services.leaders), self.queue, oneshot::channel());
+        let query = async move { drop(done.send(leaders.groups_with_messages(queue).await)) };
+        self.service.services.spawn.spawn(TaskKind::Call, Box::pin(query));
+        let groups = groups.await.unwrap_or_default();
         let redrive =
             if groups.is_empty() { None } else { handlers::redrive(&self.service.services, view, self.queue) };
         let limit = limit.min(receive_limit(view));
-        let mut polled = PollResult::Nothing;
+        let mut polled =
+            if std::mem::take(&mut self.expects_message) { PollResult::NothingYet } else { PollResult::Nothing };
         for group in groups {
             let audit = match self.opened.begin(Operation::ReceiveMessage) {
                 Ok(audit) => audit,

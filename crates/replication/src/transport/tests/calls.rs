@@ -279,3 +279,23 @@ async fn vanished_peer_is_detected() {
     until("the call is gone", || one.memory.hanging.load(Ordering::SeqCst) == 0).await;
     one.stops().await;
 }
+
+#[tokio::test]
+async fn unanswered_queries_leave_room_for_votes_and_proposals() {
+    let world = World::new();
+    let _one = world.listens(1, RecordingPeer::default()).await;
+    let (two, queue) = (world.calls(world.tls(2)), Uid(5));
+    let mut open = Vec::new();
+    for query in
+        [ForwardedQuery::Visible { queue, limit_ms: 20_000 }, ForwardedQuery::Depth { group: GroupId(3), queue }]
+    {
+        for _ in 0..600 {
+            let mut call = two.ask(ONE, query);
+            assert!(future::poll_immediate(&mut call).await.is_none());
+            open.push(call);
+        }
+        assert!(two.vote(ONE, vote(3)).await.is_ok() && two.read_index(ONE, ReadIndexRequest {}).await.is_ok());
+        assert!(two.ask(ONE, ForwardedQuery::Hinted { queue }).await.is_ok());
+        assert!(two.propose_control(ONE, change(4)).await.is_ok());
+    }
+}

@@ -231,8 +231,11 @@ impl Peers for Inner {
         Box::pin(future::ready(Ok(ReadIndexAnswer { index: 7, leader: 0 })))
     }
 
-    fn ask(&self, peer: NodeId, _: ForwardedQuery) -> PortFuture<'_, Result<AskResult, PeerError>> {
+    fn ask(&self, peer: NodeId, query: ForwardedQuery) -> PortFuture<'_, Result<AskResult, PeerError>> {
         self.0.note(peer, "ask");
+        if matches!(query, ForwardedQuery::Visible { .. } | ForwardedQuery::Depth { .. }) {
+            return Box::pin(future::pending());
+        }
         Box::pin(future::ready(Ok(Ok(QueryResponse::Groups(vec![GroupId(3)])))))
     }
 
