@@ -165,14 +165,12 @@ impl DatabaseFiles {
                 if never_changes && fs::hard_link(&from, &to).is_ok() {
                     return Ok(());
                 }
-                match length {
-                    Some(length) => {
-                        let mut part = io::Read::take(File::open(&from)?, length);
-                        io::copy(&mut part, &mut File::create(&to)?).map(drop)
-                    }
-                    None if name.starts_with("LOG") || name.starts_with("OPTIONS") || name == "LOCK" => Ok(()),
-                    None => fs::copy(&from, &to).map(drop),
+                if length.is_none() && (name.starts_with("LOG") || name.starts_with("OPTIONS") || name == "LOCK") {
+                    return Ok(());
                 }
+                // `fs::copy` would set the file's mode, which the sandbox refuses.
+                let mut part = io::Read::take(File::open(&from)?, length.unwrap_or(u64::MAX));
+                io::copy(&mut part, &mut File::create(&to)?).map(drop)
             };
             copy().map_err(failed(&from))?;
         }

@@ -210,6 +210,7 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("comfy-table", Only(&["cli-io"]), "tables for people"),
     ("indicatif", Only(&["cli", "cli-io"]), "progress for people"),
     ("proptest", InTests, "properties"),
+    ("socket2", InTests, "kinds of sockets that the sandbox must refuse"),
     ("tempfile", InTests, "folders that tests leave no trace of"),
 ];
 

@@ -324,8 +324,10 @@ pub const KEYS: &[ConfigKey] = &[
     ),
     ConfigKey::new("sandbox.read_paths", Paths, Value(""))
         .about("Further files and folders that the node may read in `strict` mode."),
-    ConfigKey::new("sandbox.write_paths", Paths, Value(""))
-        .about("Further files and folders that the node may read and write, such as those of a PKCS#11 module."),
+    ConfigKey::new("sandbox.write_paths", Paths, Value("")).about(
+        "Further files and folders that the node may read and write, such as those of a PKCS#11 module. Listing a Unix \
+         socket allows all Unix sockets.",
+    ),
     ConfigKey::new("log.level", OneOf(&["error", "warn", "info", "debug", "trace"]), Value("info"))
         .applies(Reload)
         .about("The log level of Bascule's own messages. Third-party libraries log only warnings and errors."),

@@ -5,9 +5,10 @@ use std::io;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::sync::OnceLock;
 
 /// The variable that names the socket.
-pub const VARIABLE: &str = "NOTIFY_SOCKET";
+const VARIABLE: &str = "NOTIFY_SOCKET";
 
 /// Sends notifications to systemd. Does nothing if no socket is configured.
 #[derive(Debug, Default)]
@@ -16,9 +17,14 @@ pub struct SystemdNotifier {
 }
 
 impl SystemdNotifier {
+    /// Returns the notifier of this process. The first call opens its socket.
+    pub fn of_process() -> &'static Self {
+        static NOTIFIER: OnceLock<SystemdNotifier> = OnceLock::new();
+        NOTIFIER.get_or_init(|| Self::open(std::env::var_os(VARIABLE).as_deref()))
+    }
+
     /// Opens the named socket. A leading `@` selects the abstract namespace.
-    #[must_use]
-    pub fn open(name: Option<&OsStr>) -> Self {
+    fn open(name: Option<&OsStr>) -> Self {
         let Some(name) = name.filter(|name| !name.is_empty()) else {
             return Self::default();
         };

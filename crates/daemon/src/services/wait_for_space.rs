@@ -13,7 +13,7 @@ use bascule_statemachine::ports::disk_space::{DataDisk, DiskPressure};
 use crate::config::Settings;
 use crate::limits::{FULL_PAUSE_MS, FULL_POLL_MS};
 use crate::process::error::Error;
-use crate::process::notify::{self, SystemdNotifier};
+use crate::process::notify::SystemdNotifier;
 use crate::process::signals::Signals;
 use crate::process::system;
 use crate::services::admin::{self, Admin};
@@ -45,8 +45,7 @@ pub fn for_space(settings: &Settings, why: &str) -> Result<WaitOutcome, Error> {
         "stopped serving: the disk of `{data}` is full ({why}). No acknowledged data is lost. Free some space \
          or grow the disk (docs/troubleshooting.md#disk-full); the node then resumes automatically"
     );
-    SystemdNotifier::open(std::env::var_os(notify::VARIABLE).as_deref())
-        .waiting("the disk is full: waiting for free space");
+    SystemdNotifier::of_process().waiting("the disk is full: waiting for free space");
     let waited = runtime.block_on(async {
         let mut signals = Signals::catch()?;
         let (stop, stopped) = watch::channel(false);

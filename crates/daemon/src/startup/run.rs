@@ -212,7 +212,7 @@ struct NodeRun<'a> {
 struct ProcessContext {
     env: Env,
     levels: LogLevelHandle,
-    notify: SystemdNotifier,
+    notify: &'static SystemdNotifier,
     metrics: Arc<MetricsRegistry>,
     readiness: Arc<Readiness>,
     /// Set once the node is serving.
@@ -261,7 +261,7 @@ impl NodeRun<'_> {
         let mut signals = Signals::catch()?;
         let metrics = Arc::new(MetricsRegistry::start()?.showing_names(self.options.settings.listen.admin_bus_metrics));
         metrics::watch_process(&metrics.meter(), Arc::clone(&env.clock));
-        let notify = SystemdNotifier::open(std::env::var_os(crate::process::notify::VARIABLE).as_deref());
+        let notify = SystemdNotifier::of_process();
         let (readiness, revocations, auditor) = Default::default();
         let context = ProcessContext { env, levels, notify, metrics, readiness, revocations, auditor };
         let (admin, stop_admin) = self.start_admin(&context).await?;

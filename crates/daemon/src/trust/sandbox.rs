@@ -14,6 +14,7 @@ use crate::config::sandbox::SandboxMode;
 use crate::config::{ConfigError, InvalidConfig, Settings, ValueSource};
 use crate::disk::data_dir;
 use crate::process::error::Error;
+use crate::process::notify::SystemdNotifier;
 use crate::trust::sandbox::plan::Plan;
 
 /// Restricts this process. Call it before the first thread starts: on most kernels, Landlock covers only the calling
@@ -34,7 +35,9 @@ pub fn enter(settings: &Settings, config_file: Option<&Path>) -> Result<(), Erro
     for path in settings.sandbox.write_paths.iter().chain(&settings.sandbox.read_paths).filter(|path| !path.exists()) {
         tracing::warn!(path = %path.display(), "a path in `[sandbox]` does not exist; create it and restart the node");
     }
-    let results = [files::restrict(&plan), system_calls::restrict(plan.allow_programs)];
+    // The filter refuses new Unix sockets.
+    SystemdNotifier::of_process();
+    let results = [files::restrict(&plan), system_calls::restrict(&plan)];
     let [landlock, seccomp] = results.each_ref().map(|result| result.as_ref().err().map_or("on", String::as_str));
     match results.iter().find_map(|result| result.as_ref().err()) {
         None => tracing::info!(landlock, seccomp, writable = ?plan.writable, "the sandbox is on"),

@@ -21,7 +21,7 @@ use crate::disk::data_dir::NodeIdentity;
 use crate::disk::peer_addresses;
 use crate::limits::{RELEASE_LIMIT_MS, REPAIR_POLL_MS, REPAIR_WAIT_LIMIT_MS};
 use crate::process::error::Error;
-use crate::process::notify::{self, SystemdNotifier};
+use crate::process::notify::SystemdNotifier;
 use crate::process::signals::Signals;
 use crate::process::system::{self, Env};
 use crate::services::wait_for_space::serve_not_ready;
@@ -51,7 +51,7 @@ pub fn wait(settings: &Settings, identity: &NodeIdentity, env: &Env) -> Result<P
     let tls = PeerTls::load(identity.cluster, peer_setup::source(&settings.tls), Arc::clone(&env.clock))?;
     let runtime = system::runtime("bascule-repair", Some(1));
     let runtime = runtime.map_err(|source| Error::System { what: "a runtime", source })?;
-    SystemdNotifier::open(std::env::var_os(notify::VARIABLE).as_deref()).waiting(WAITING);
+    SystemdNotifier::of_process().waiting(WAITING);
     let addresses = peer_addresses::of_others(settings, identity.node);
     let nodes: Vec<NodeId> = addresses.keys().copied().collect();
     let peers = peer_probe::connections(Arc::new(tls), addresses, runtime.handle(), env);

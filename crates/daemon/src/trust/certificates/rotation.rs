@@ -1,8 +1,7 @@
 //! Changes the certificate directory during a rotation. Each change can be repeated, and a node can start after any of
 //! its writes.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::fs;
 
 use bascule_model::id::ClusterId;
 use bascule_model::uid::NodeId;
@@ -150,9 +149,9 @@ impl CertIssuer<'_> {
     fn write(&self, name: &str, text: impl AsRef<[u8]>, mode: u32) -> Result<(), Error> {
         let path = self.folder.join(name);
         let next = staging_path(&path);
-        data_dir::stage(&next, text.as_ref())
-            .and_then(|()| fs::set_permissions(&next, Permissions::from_mode(mode)))
-            .and_then(|()| data_dir::commit_staged(&next, &path))
-            .map_err(file("written", &path))
+        // A file gets its mode only when it is created. If a leftover cannot be removed, the next step reports it.
+        let _ = fs::remove_file(&next);
+        data_dir::write_new(&next, mode, text.as_ref())?;
+        data_dir::commit_staged(&next, &path).map_err(file("written", &path))
     }
 }

@@ -1,8 +1,8 @@
-//! Restricts file access and signals with Landlock.
+//! Restricts file access, listening ports and signals with Landlock.
 
 use landlock::{
-    ABI, Access, AccessFs, BitFlags, CompatLevel, Compatible, Ruleset, RulesetAttr, RulesetCreated, RulesetCreatedAttr,
-    RulesetError, RulesetStatus, Scope, path_beneath_rules,
+    ABI, Access, AccessFs, AccessNet, BitFlags, CompatLevel, Compatible, NetPort, Ruleset, RulesetAttr, RulesetCreated,
+    RulesetCreatedAttr, RulesetError, RulesetStatus, Scope, path_beneath_rules,
 };
 
 use crate::trust::sandbox::plan::Plan;
@@ -33,17 +33,21 @@ pub fn restrict(plan: &Plan) -> Result<(), String> {
 }
 
 fn add_rules(ruleset: Ruleset, plan: &Plan) -> Result<RulesetCreated, RulesetError> {
-    // Later versions also restrict Unix sockets, which systemd and name resolution need.
+    // Later versions also restrict sending to Unix sockets, which the notifications for systemd need.
     let handled: BitFlags<AccessFs> =
         if plan.readable.is_some() { AccessFs::from_all(ABI::V3) } else { AccessFs::from_write(ABI::V3) };
     // A new link in the data folder would make its target writable at the next start.
     let write = handled & !(AccessFs::Execute | AccessFs::MakeChar | AccessFs::MakeBlock | AccessFs::MakeSym);
     // The node opens a parent folder to sync it.
     let parents = plan.created.iter().filter_map(|folder| folder.parent()).filter(|_| plan.readable.is_some());
+    let ruleset = if plan.ports.is_some() { ruleset.handle_access(AccessNet::BindTcp)? } else { ruleset };
+    // A client may bind port 0 before it connects.
+    let ports = plan.ports.iter().flat_map(|ports| ports.iter().chain(&[0]));
     ruleset
         .handle_access(handled)?
         .scope(Scope::Signal)?
         .create()?
+        .add_rules(ports.map(|port| Ok::<_, RulesetError>(NetPort::new(*port, AccessNet::BindTcp))))?
         .add_rules(path_beneath_rules(&plan.writable, write))?
         .add_rules(path_beneath_rules(plan.readable.iter().flatten(), AccessFs::ReadFile | AccessFs::ReadDir))?
         .add_rules(path_beneath_rules(parents, AccessFs::ReadDir))?

@@ -1,6 +1,7 @@
 //! Derives from the settings what a node must still be able to do inside the sandbox.
 
 use std::env;
+use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 use bascule_providers::config::ProviderConfig;
@@ -8,6 +9,7 @@ use bascule_telemetry::otlp::destination::Destination;
 
 use crate::config::Settings;
 use crate::config::sandbox::SandboxMode;
+use crate::config::settings::ListenConfig;
 use crate::process::error::Error;
 use crate::trust::key_providers;
 
@@ -27,6 +29,14 @@ pub struct Plan {
     pub dev_parent: Option<PathBuf>,
     /// Whether programs may be started, as some PKCS#11 modules do.
     pub allow_programs: bool,
+    /// Whether Unix sockets may be opened. PKCS#11 modules reach their hardware's service through one.
+    pub allow_unix_sockets: bool,
+    /// Whether files may get any mode, as PKCS#11 modules need for their own.
+    pub allow_modes: bool,
+    /// Whether files may get another owner. A node that runs as root gives new files to the owner of their folder.
+    pub allow_owners: bool,
+    /// The TCP ports that may be bound. `None` allows all, because the kernel chooses one of them.
+    pub ports: Option<Vec<u16>>,
     /// Whether a PKCS#11 module may need to write files that no setting names.
     pub has_unknown_paths: bool,
 }
@@ -39,7 +49,8 @@ impl Plan {
     pub fn of(settings: &Settings, config_file: Option<&Path>) -> Result<Self, Error> {
         let providers = key_providers::configured(settings)?;
         let strict = settings.sandbox.mode == SandboxMode::Strict;
-        let allow_programs = !strict && providers.iter().any(ProviderConfig::loads_module);
+        let loads_module = providers.iter().any(ProviderConfig::loads_module);
+        let allow_programs = !strict && loads_module;
         let mut created = vec![settings.key_folder.clone(), settings.audit.dir.clone()];
         created.extend(settings.delivery.log_folder.clone());
         // Rotation replaces the file, so a rule for the file itself would not last.
@@ -53,7 +64,12 @@ impl Plan {
         writable.extend(created.iter().chain(&settings.sandbox.write_paths).chain(&settings.dev_folder).cloned());
         writable.sort();
         writable.dedup();
+        let is_socket = |path: &PathBuf| path.metadata().is_ok_and(|facts| facts.file_type().is_socket());
         Ok(Self {
+            allow_unix_sockets: loads_module || settings.sandbox.write_paths.iter().any(is_socket),
+            allow_modes: loads_module,
+            allow_owners: loads_module || rustix::process::geteuid().is_root(),
+            ports: ports(&settings.listen),
             writable,
             created,
             readable: strict.then(|| readable(settings, config_file, &providers)),
@@ -67,6 +83,13 @@ impl Plan {
     pub fn folders_to_create(&self) -> impl Iterator<Item = &PathBuf> {
         self.created.iter().filter(|folder| !self.writable.iter().any(|it| it != *folder && folder.starts_with(it)))
     }
+}
+
+fn ports(listen: &ListenConfig) -> Option<Vec<u16>> {
+    let optional = [listen.aws, listen.console, listen.peer, listen.region].into_iter().flatten();
+    let ports: Vec<u16> = optional.chain([listen.grpc, listen.admin]).map(|address| address.port()).collect();
+    // After a full disk, a node binds the same ports again.
+    (!ports.contains(&0)).then_some(ports)
 }
 
 fn readable(settings: &Settings, config_file: Option<&Path>, providers: &[ProviderConfig]) -> Vec<PathBuf> {
