@@ -46,7 +46,10 @@ pub const CONTROL_GATE_LIMIT_MS: u64 = 200;
 pub const STAMP_AHEAD_LIMIT_MS: u64 = 2_000;
 /// Interval between log compaction checks.
 pub const COMPACTION_INTERVAL_MS: u64 = 1_000;
-/// When disk space is low, a group's rows are flushed after this many bytes of log writes.
+/// When disk space is low, a flush is due before the logs of all groups take one in this many of the bytes that are left
+/// until events are refused.
+pub const LOW_DISK_UNFLUSHED_PART: u64 = 4;
+/// However little space is left, a group's rows are not flushed before this many bytes of log writes.
 pub const LOW_DISK_UNFLUSHED_BYTES: u64 = 1_048_576;
 /// When disk space is low, this many log bytes are kept for an unresponsive replica.
 pub const LOW_DISK_ABSENT_BYTES: u64 = 64 * 1_048_576;

@@ -150,7 +150,7 @@ impl SpaceMonitor {
         let before = self.latest.stage();
         self.latest.set(space);
         if let Some(groups) = self.groups.upgrade() {
-            groups.set_space(space);
+            groups.set_space(space, self.limits.warn.of(space.total_bytes));
         }
         if let Some(log) = self.log.upgrade() {
             log.set_space_low(space.stage >= DiskPressure::Low);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use futures_util::{StreamExt, future, stream};
 use parking_lot::Mutex;
@@ -31,6 +31,8 @@ pub(super) fn disk_full(peer: NodeId) -> PeerError {
 #[derive(Default)]
 pub(super) struct DiskSpaceState {
     own: Mutex<Option<DataDisk>>,
+    /// The free space below which that disk is low.
+    low_bytes: AtomicU64,
     short: Mutex<BTreeMap<GroupId, DiskShortage>>,
     /// Whether `short` has any entry. Lets every put check without taking the lock.
     any_short: AtomicBool,
@@ -65,8 +67,10 @@ fn shortage(
 }
 
 impl Groups {
-    /// Records the local disk space and recomputes which groups accept events. Call this a few times a second.
-    pub fn set_space(&self, own: DataDisk) {
+    /// Records the local disk space, which is low below `low_bytes`, and recomputes which groups accept events. Call
+    /// this a few times a second.
+    pub fn set_space(&self, own: DataDisk, low_bytes: u64) {
+        self.spaces.low_bytes.store(low_bytes, Ordering::Relaxed);
         *self.spaces.own.lock() = Some(own);
         let now = self.clock.boot();
         let mut spaces = self.known.spaces(now, PEER_INFO_TTL_MS);
@@ -91,6 +95,11 @@ impl Groups {
         } else {
             self.known.space(node, self.clock.boot(), PEER_INFO_TTL_MS)
         }
+    }
+
+    /// Returns the free space below which the local disk is low.
+    pub(super) fn low_bytes(&self) -> u64 {
+        self.spaces.low_bytes.load(Ordering::Relaxed)
     }
 
     /// Returns the local disk's pressure stage.

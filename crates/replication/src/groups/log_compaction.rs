@@ -10,13 +10,13 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use bascule_model::uid::GroupId;
-use bascule_statemachine::ports::disk_space::DiskPressure;
+use bascule_statemachine::ports::disk_space::{DataDisk, DiskPressure};
 
 use crate::group::{Group, LogProgress, ReplicaProgress};
 use crate::groups::Groups;
 use crate::limits::{
     COMPACTION_INTERVAL_MS, KEPT_AT_START_LIMIT_ENTRIES, LOW_DISK_ABSENT_BYTES, LOW_DISK_NEAR_ENTRIES,
-    LOW_DISK_PRESENT_BYTES, LOW_DISK_UNFLUSHED_BYTES,
+    LOW_DISK_PRESENT_BYTES, LOW_DISK_UNFLUSHED_BYTES, LOW_DISK_UNFLUSHED_PART,
 };
 use crate::machine::Machine;
 
@@ -46,14 +46,19 @@ impl Default for LogRetention {
 }
 
 impl LogRetention {
-    /// Returns the retention for a disk pressure stage. Less is kept when space is low.
-    fn at(self, stage: DiskPressure) -> Self {
-        if stage < DiskPressure::Low {
+    /// Returns the retention for a disk with this many groups. Less is kept below `low_bytes` of free space.
+    fn on(self, disk: DataDisk, low_bytes: u64, groups: u64) -> Self {
+        if disk.stage < DiskPressure::Low {
             return self;
         }
+        // Every flush delays the writes of all accounts, so they become more frequent only as the room shrinks.
+        let [room, first_room] = [disk.free_bytes, low_bytes].map(|free| free.saturating_sub(disk.refuse_below_bytes));
+        let in_proportion = (u128::from(self.unflushed_bytes) * u128::from(room)).checked_div(first_room.into());
+        let fitting = u128::from(room / LOW_DISK_UNFLUSHED_PART / groups);
+        let unflushed = (in_proportion.unwrap_or(0).min(fitting) as u64).max(LOW_DISK_UNFLUSHED_BYTES);
         let least = |usual: u64, low_disk: u64| usual.min(low_disk);
         Self {
-            unflushed_bytes: least(self.unflushed_bytes, LOW_DISK_UNFLUSHED_BYTES),
+            unflushed_bytes: least(self.unflushed_bytes, unflushed),
             absent_bytes: least(self.absent_bytes, LOW_DISK_ABSENT_BYTES),
             present_bytes: least(self.present_bytes, LOW_DISK_PRESENT_BYTES),
             near_entries: least(self.near_entries, LOW_DISK_NEAR_ENTRIES),
@@ -71,8 +76,8 @@ struct CompactionState {
     early_bytes: u64,
     /// The last index and total bytes written at each flush, oldest first.
     flushes: VecDeque<(u64, u64)>,
-    /// Whether disk space was low at the last check.
-    low_disk: bool,
+    /// Whether the disk refused events at the last check.
+    is_refusing: bool,
 }
 
 impl CompactionState {
@@ -91,11 +96,10 @@ impl CompactionState {
         due
     }
 
-    /// Updates the disk pressure. Returns true if space has just become low, so that the log should be compacted now.
-    fn update_pressure(&mut self, usual: LogRetention, stage: DiskPressure, written_bytes: u64) -> bool {
-        self.retention = usual.at(stage);
-        let (before, now) = (self.low_disk, stage >= DiskPressure::Low);
-        self.low_disk = now;
+    /// Returns true if the disk has just begun to refuse events, so that the log should be compacted now.
+    fn update_pressure(&mut self, stage: DiskPressure, written_bytes: u64) -> bool {
+        let (before, now) = (self.is_refusing, stage >= DiskPressure::Refusing);
+        self.is_refusing = now;
         if now && !before {
             self.asked_at = Some(written_bytes);
         }
@@ -134,33 +138,44 @@ pub(super) async fn run(groups: Arc<Groups>, retention: LogRetention, mut stoppe
     for (nth, id) in (0..).zip(groups.shards.keys()) {
         compactions.entry(*id).or_default().early_bytes = retention.unflushed_bytes / groups.shards.len() as u64 * nth;
     }
+    // When space becomes low, all groups can be due at once. Flushing them together would stall every write, so they
+    // then take turns. This is the first that may be next.
+    let mut next = GroupId::CONTROL;
     loop {
         tokio::select! {
             biased;
             _ = ticks.tick() => {}
             _ = stopped.changed() => return,
         }
-        let kept = (retention, groups.stage());
+        let (disk, low_bytes) = (groups.space(groups.node).unwrap_or_default(), groups.low_bytes());
+        let kept = (retention.on(disk, low_bytes, groups.shards.len() as u64 + 1), disk.stage);
+        let (takes_turns, first) = (disk.stage == DiskPressure::Low, std::mem::replace(&mut next, GroupId::CONTROL));
         let control = compactions.entry(GroupId::CONTROL).or_default();
-        compact(&groups.control.group, control, kept).await;
+        compact(&groups.control.group, control, kept, true).await;
         for (id, shard) in &groups.shards {
-            compact(&shard.group, compactions.entry(*id).or_default(), kept).await;
+            let may_flush = !takes_turns || (next == GroupId::CONTROL && *id >= first);
+            if compact(&shard.group, compactions.entry(*id).or_default(), kept, may_flush).await {
+                next = GroupId(id.0 + 1);
+            }
         }
     }
 }
 
+/// Returns whether it has flushed the group.
 async fn compact<M: Machine>(
     group: &Group<M>,
     compaction: &mut CompactionState,
     (retention, stage): (LogRetention, DiskPressure),
-) {
+    may_flush: bool,
+) -> bool {
     group.snapshots().expire_partial().await;
     group.expire_backups();
     let written_bytes = group.counts().append_bytes;
-    // This fails only if the group has stopped, which is reported elsewhere.
-    if compaction.update_pressure(retention, stage, written_bytes)
-        || compaction.is_due(group.log_progress(), written_bytes)
-    {
+    compaction.retention = retention;
+    let flushes = compaction.update_pressure(stage, written_bytes)
+        || (may_flush && compaction.is_due(group.log_progress(), written_bytes));
+    if flushes {
+        // This fails only if the group has stopped, which is reported elsewhere.
         let _ = group.snapshot().await;
     }
     let (now, replicas) = (group.log_progress(), group.replicas());
@@ -168,6 +183,7 @@ async fn compact<M: Machine>(
     if spare > now.purged {
         let _ = group.purge(spare).await;
     }
+    flushes
 }
 
 #[cfg(test)]
@@ -209,18 +225,36 @@ mod tests {
     #[test]
     fn low_disk_space_reduces_log_retention() {
         let usual = LogRetention::default();
+        let disk = |stage, free_mib| DataDisk {
+            free_bytes: free_mib * MIB,
+            total_bytes: u64::MAX,
+            refuse_below_bytes: 5_000 * MIB,
+            stage,
+        };
+        assert_eq!(usual.on(disk(DiskPressure::Ample, 5_000), 0, 10), usual);
+        for (stage, free_mib, low_mib, unflushed_mib) in [
+            (DiskPressure::Low, 21_000, 21_000, 64),
+            (DiskPressure::Low, 9_000, 21_000, 16),
+            (DiskPressure::Low, 5_001, 21_000, 1),
+            (DiskPressure::Low, 5_400, 5_400, 10),
+            (DiskPressure::Refusing, 4_000, 5_000, 1),
+        ] {
+            let retention = usual.on(disk(stage, free_mib), low_mib * MIB, 10);
+            assert_eq!(retention.unflushed_bytes, unflushed_mib * MIB, "{free_mib} MiB are free");
+            let mut compaction = CompactionState { retention, ..CompactionState::default() };
+            let flushed = LogProgress { snapshot: 10_000, ..LogProgress::default() };
+            assert_eq!(compaction.purgeable_index(flushed, 7 * MIB, &[]), 10_000 - LOW_DISK_NEAR_ENTRIES);
+        }
+    }
+
+    #[test]
+    fn a_group_is_flushed_once_when_the_disk_begins_to_refuse_events() {
+        use DiskPressure::{Ample, Low, Paused, Refusing};
         let mut compaction = CompactionState::default();
-        assert!(!compaction.update_pressure(usual, DiskPressure::Ample, 0));
-        assert_eq!(compaction.retention, usual);
+        let flushed = [Ample, Low, Refusing, Paused, Low, Paused].map(|stage| compaction.update_pressure(stage, MIB));
+        assert_eq!(flushed, [false, false, true, false, false, true]);
         let now = LogProgress { last: 1_000, ..LogProgress::default() };
-        assert!(compaction.update_pressure(usual, DiskPressure::Low, 5 * MIB), "it is flushed at once");
-        assert!(!compaction.update_pressure(usual, DiskPressure::Refusing, 5 * MIB), "and once alone");
-        assert!(!compaction.is_due(now, 5 * MIB + LOW_DISK_UNFLUSHED_BYTES));
-        assert!(compaction.is_due(now, 6 * MIB + LOW_DISK_UNFLUSHED_BYTES));
-        let flushed = LogProgress { snapshot: 10_000, ..LogProgress::default() };
-        assert_eq!(compaction.purgeable_index(flushed, 7 * MIB, &[]), 10_000 - LOW_DISK_NEAR_ENTRIES);
-        assert!(!compaction.update_pressure(usual, DiskPressure::Ample, 7 * MIB));
-        assert_eq!(compaction.purgeable_index(flushed, 7 * MIB, &[]), 10_000 - usual.near_entries);
+        assert_eq!([65, 66].map(|mib| compaction.is_due(now, mib * MIB)), [false, true]);
     }
 
     #[test]
