@@ -1,11 +1,14 @@
 //! Tests both kinds of size limit of an archive.
 
 use anyhow::ensure;
+use bascule_api::v1::{CreateArchiveRequest, UpdateArchiveRequest};
 use bascule_tests::archives::everything;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::principals::{TestPrincipals, allow};
 use bascule_tests::wait::{self, WAIT_TIMEOUT};
 use bascule_tests::{Outcome, another_day};
+use tonic::Status;
 
 use super::{SHOP, ensure_refused, order, usage};
 use crate::providers::setup::cli;
@@ -29,6 +32,33 @@ async fn a_full_archive_refuses_only_the_events_that_it_would_keep() -> Outcome 
     client.put_one(order(1)).await?;
     cli(&daemon, &format!("apply {}", folder.display()))?;
     ensure!(cli(&daemon, "archive describe orders")?["MaxBytes"] == 2_048);
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_who_may_update_a_bus_can_make_an_archive_refuse_its_puts() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    let user = principals.user_by(principals.operator(), "keeper", &allow("events:*Archive", "*")).await?;
+    let mut archives = Client::connect(&user).await?.session().archives();
+    let is_denied = |error: Option<Status>| error.map(|it| it.message().contains("events:UpdateEventBus"));
+    for (drop_oldest, expected) in [(false, Some(true)), (true, None)] {
+        let request = CreateArchiveRequest { name: "own".into(), max_bytes: 1, drop_oldest, ..Default::default() };
+        ensure!(is_denied(archives.create_archive(request).await.err()) == expected, "{drop_oldest}");
+    }
+    cli(&daemon, "archive create strict --max-bytes 1GiB")?;
+    for (name, max_bytes, drop_oldest, retention_days, expected) in [
+        ("own", None, Some(false), None, Some(true)),
+        ("own", Some(2), None, None, None),
+        ("strict", Some(1), None, None, Some(true)),
+        ("strict", None, None, Some(900), Some(true)),
+        ("strict", Some(0), None, None, None),
+    ] {
+        let request =
+            UpdateArchiveRequest { name: name.into(), max_bytes, drop_oldest, retention_days, ..Default::default() };
+        let result = archives.update_archive(request.clone()).await;
+        ensure!(is_denied(result.err()) == expected, "{request:?}");
+    }
     daemon.end()
 }
 

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bascule_api::fields::{self, Fields};
 use bascule_api::v1::{
-    CreateEventBusRequest, CreateQueueRequest, CreateValidatorRequest, CreateWebhookSourceRequest, LogConfig,
-    PutRuleRequest, RuleState, UpdateEventBusRequest, UpdateQueueRequest, UpdateValidatorRequest, ValidationMode,
+    CreateArchiveRequest, CreateEventBusRequest, CreateQueueRequest, CreateValidatorRequest,
+    CreateWebhookSourceRequest, LogConfig, PutRuleRequest, RuleState, UpdateArchiveRequest, UpdateEventBusRequest,
+    UpdateQueueRequest, UpdateValidatorRequest, ValidationMode,
 };
 use bascule_authz::Requirement::{AllowIfStrict, NoDeny};
 use bascule_model::arn::Arn;
@@ -149,6 +150,20 @@ pub(super) fn archived_events(call: &Call<'_>) -> Option<Vec<Access>> {
         _ => call.bus_of(call.resource().filter(|_| !call.only_describes())?)?,
     };
     Some(vec![read_bus(bus, NoDeny)])
+}
+
+/// An archive that refuses puts when it is full decides what enters its bus, as a validator does.
+pub(super) fn refused_puts(call: &Call<'_>) -> Option<Vec<Access>> {
+    let (bus, max_bytes, drop_oldest) = if call.operation == Operation::CreateArchive {
+        let new: CreateArchiveRequest = call.request.message();
+        (call.scope.bus(&new.event_bus_arn), new.max_bytes, new.drop_oldest)
+    } else {
+        let stored = call.resource().filter(|_| !call.only_describes())?;
+        let old: CreateArchiveRequest = fields::decode(&stored.spec).ok()?;
+        let new: UpdateArchiveRequest = call.request.message();
+        (call.bus_of(stored)?, new.max_bytes.unwrap_or(old.max_bytes), new.drop_oldest.unwrap_or(old.drop_oldest))
+    };
+    (max_bytes > 0 && !drop_oldest).then(|| vec![Access::of(Operation::UpdateEventBus, bus)])
 }
 
 /// A validator makes dead letters of a bus's events, or changes of which.
