@@ -47,11 +47,7 @@ impl EventPublisher {
         let content = Content::Entry(&envelope, &entry);
         let sender = Sender::service(view, EVENTS_SERVICE, bus.account, rule_arn.clone());
         let origin = Origin::of(OriginKind::Schedule, rule_arn);
-        let permitted = match self.permit_own(view, bus, (&sender, &origin), &entry) {
-            // The due time is skipped, as for a disabled rule.
-            Err(EntryError::Denied(_)) => return Ok(()),
-            decided => decided?,
-        };
+        // This comes first, because the decision is recorded as a put.
         if let Err(exceeded) = self.quotas.check_own_work(view, bus.account) {
             let empty = Entry { bus: Some(bus.name.to_string()), ..Entry::default() };
             self.report_refused(
@@ -62,6 +58,11 @@ impl EventPublisher {
             );
             return Ok(());
         }
+        let permitted = match self.permit_own(view, bus, (&sender, &origin), &entry) {
+            // The due time is skipped, as for a disabled rule.
+            Err(EntryError::Denied(_)) => return Ok(()),
+            decided => decided?,
+        };
         let admitted = self.admit(view, permitted, (id, id.arrival(), 0), content, Audience::Rule(rule)).await?;
         // All events of a rule go to one group, so that each token can replace the previous one.
         let group = proposal::group_for_key(view, bus, &rule.uid.0.to_be_bytes())?;
