@@ -445,8 +445,8 @@ campaign() {
         return
     fi
     build=""
-    # Failover times are only meaningful in a release build.
-    [ "${1:-}" != failover ] || build=release
+    # Failover times and latencies are only meaningful in a release build.
+    case "$* " in *" --short "*) ;; "failover "* | "production "*) build=release ;; esac
     for word in "$@"; do
         [ "$word" != --planted ] || build=planted
     done

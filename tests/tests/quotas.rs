@@ -24,7 +24,7 @@ fn order(bytes: usize) -> PutEventsRequestEntry {
 }
 
 /// Returns the caller's usage once all groups have answered. The node enforces it from then on.
-async fn usage(client: &Client) -> Outcome<AccountUsage> {
+pub async fn usage(client: &Client) -> Outcome<AccountUsage> {
     wait::until_every(LONG_PAUSE, "all groups report their usage", WAIT_TIMEOUT, async || {
         let answer = client.session().quotas().describe_quota_usage(DescribeQuotaUsageRequest::default()).await;
         let complete = answer.ok().map(tonic::Response::into_inner).filter(|it| it.incomplete_group_count == 0);

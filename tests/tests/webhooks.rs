@@ -22,6 +22,9 @@ use bytes::Bytes;
 use hyper::Request;
 use serde_json::{Value, json};
 
+use crate::providers::setup::cli;
+use crate::quotas::usage;
+
 const SECRET: &str = "a secret that GitHub knows";
 const EVENTS: usize = 8;
 const BUS: &str = "arn:aws:events:us-east-1:000000000000:event-bus/default";
@@ -50,6 +53,24 @@ async fn deliver(daemon: &Daemon, id: &str, body: &str) -> Outcome<Value> {
     });
     let reply = accepted.await;
     Ok(serde_json::from_slice(&reply.context(last)?)?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_account_refuses_webhooks_until_it_has_room_and_loses_none() -> Outcome {
+    let daemon = Daemon::start(&Options::small().set("listen.aws=127.0.0.1:0"))?;
+    let client = Client::operator(&daemon).await?;
+    client.queued("inbox", r#"{"source":["github"]}"#).await?;
+    client.session().webhook_sources().create_webhook_source(source("code", "github")).await?;
+    deliver(&daemon, "first", "{}").await?;
+    cli(&daemon, &format!("quota set {ACCOUNT} --stored-bytes 1"))?;
+    ensure!(usage(&client).await?.deduplication_bytes > 0);
+    let mut connection = Caller::new(None, "http/1.1").keep_alive(daemon.aws()?).await?;
+    let refused = connection.send_webhook(&format!("/webhooks/{ACCOUNT}/code"), SECRET, "second", "{}").await;
+    ensure!(refused.as_ref().is_err_and(|it| it.to_string().starts_with("503")), "{refused:?}");
+    cli(&daemon, &format!("quota set {ACCOUNT} --stored-bytes 0"))?;
+    ensure!(deliver(&daemon, "second", "{}").await?["repeat"] == false, "the refused id was remembered");
+    ensure!(client.drain_at_least("inbox", 2).await?.len() == 2);
+    daemon.end()
 }
 
 #[tokio::test(flavor = "multi_thread")]

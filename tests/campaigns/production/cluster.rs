@@ -125,17 +125,22 @@ impl Cluster {
 
     /// Creates the accounts, and returns a user of each.
     pub async fn create_accounts(&self, accounts: &[&str]) -> Outcome<Vec<Login>> {
-        let state = self.state.lock().await;
-        let (principals, mut logins) = (TestPrincipals::of(state.nodes.node(1)?).await?, Vec::new());
+        let principals = TestPrincipals::of(self.state.lock().await.nodes.node(1)?).await?;
+        let mut logins = Vec::new();
         for &account in accounts {
             let exists = account == ACCOUNTS[0];
             let owner = if exists { principals.operator().clone() } else { principals.account(account, "").await? };
-            let name = format!("app-{account}");
-            principals.user_by(&owner, &name, &allow("*", "*")).await?;
-            let user = principals.certificates().for_seconds(&name, CERTIFICATE_SECONDS)?;
-            logins.push(Login::write(&state.nodes, account, &user)?);
+            logins.push(self.create_user(&owner, &format!("app-{account}"), &allow("*", "*")).await?);
         }
         Ok(logins)
+    }
+
+    /// Creates a user in the account of `owner`. With an empty policy it has no rights.
+    pub async fn create_user(&self, owner: &Client, name: &str, policy: &str) -> Outcome<Login> {
+        let state = self.state.lock().await;
+        let principals = TestPrincipals::of(state.nodes.node(1)?).await?;
+        principals.user_by(owner, name, policy).await?;
+        Login::write(&state.nodes, name, &principals.certificates().for_seconds(name, CERTIFICATE_SECONDS)?)
     }
 
     /// Runs the CLI as the operator.

@@ -5,7 +5,9 @@
 //! Never: a fault of a node.
 
 mod disk;
+mod refusals;
 mod slots;
+mod waiting;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -25,8 +27,11 @@ use super::world::World;
 use crate::say;
 
 const GREEDY: &str = "333333333333";
-/// The default sizes would take development builds an hour to fill, and all connections come from one address.
-const SETTINGS: [&str; 3] = ["audit.data_max_mib=16", "history.max_mib=16", "limits.connections=512"];
+/// Reaching the default sizes would take too long or all of the processors, and all connections come from one address.
+const SETTINGS: [&str; 4] =
+    ["audit.data_max_mib=16", "history.max_mib=16", "limits.connections=512", "limits.calls=256"];
+/// An empty queue, in the greedy account and in another.
+const QUEUE: &str = "held";
 /// The shortest turn, which gives the p99 about a thousand events of the others.
 const TURN: Duration = Duration::from_secs(60);
 /// The pause between two of its calls. The nodes and all clients share two cores, which no quota can divide.
@@ -58,7 +63,12 @@ pub async fn play(world: &World) -> Outcome<Vec<Turn>> {
     };
     let mut turns = vec![turn("nothing", calm).await?];
     turns.push(Box::pin(greedy.fill_logs()).await?);
+    for context in [&greedy.login.contexts[0], &world.lane("invoices")?.login.contexts[0]] {
+        Client::connect(context).await?.queue(QUEUE).await?;
+    }
     turns.extend(Box::pin(slots::play(&greedy)).await?);
+    turns.extend(Box::pin(waiting::play(&greedy)).await?);
+    turns.push(Box::pin(refusals::play(&greedy)).await?);
     greedy.clients[0].archive("all", "default", "").await?;
     for (name, flag, value, bytes) in
         [("StoredBytes", "--stored-bytes", "8MiB", 4_000), ("EventsPerSecond", "--events-per-second", "50", 100)]

@@ -1,4 +1,4 @@
-//! The table of workloads. Three development builds must carry all of them on less than one core.
+//! The table of workloads. In the short form, three development builds must carry them on less than one core.
 
 /// The accounts. The first is the cluster's own.
 pub const ACCOUNTS: [&str; 3] = [bascule_tests::principals::ACCOUNT, "111111111111", "222222222222"];

@@ -121,4 +121,15 @@ mod tests {
             assert!(take(member).is_err() && take(management).is_ok());
         }
     }
+
+    #[test]
+    fn an_account_gets_only_its_share_of_the_calls() {
+        let [management, member] = [0, 1].map(|number| AccountId::from_number(number).unwrap());
+        let (slots, accounts) = (AccountSlots::new(40), Accounts { count: 2, management });
+        let take_all = |account| Vec::from_iter(std::iter::from_fn(|| slots.calls.take(account, accounts).ok()));
+        let held = take_all(member);
+        let refusal = slots.calls.take(member, accounts).unwrap_err();
+        assert!(refusal.message.contains("calls in progress of one account"), "{refusal:?}");
+        assert_eq!((held.len(), take_all(management).len()), (30, 10));
+    }
 }

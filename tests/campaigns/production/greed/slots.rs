@@ -10,9 +10,8 @@ use bascule_tests::{Outcome, wait};
 use futures_util::{StreamExt as _, stream};
 use tonic::Request;
 
-use super::{Greedy, PAUSE, TURN, Turn, turn};
+use super::{Greedy, PAUSE, QUEUE, TURN, Turn, turn};
 
-const QUEUE: &str = "held";
 /// Below the limit of one connection.
 const STREAMS_PER_CONNECTION: usize = 50;
 /// A put stream ends if it is idle for longer.
@@ -38,9 +37,6 @@ const SLOTS: [(Slot, &str); 5] = [
 
 pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
     let (own, other) = (&greedy.login.contexts[0], &greedy.world.lane("invoices")?.login.contexts[0]);
-    for context in [own, other] {
-        Client::connect(context).await?.queue(QUEUE).await?;
-    }
     let mut turns = Vec::new();
     for (slot, name) in SLOTS {
         let mut held = Vec::new();

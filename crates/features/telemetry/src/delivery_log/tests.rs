@@ -7,6 +7,8 @@ use bascule_authz::plain_text::PlainOutput;
 use bascule_keyring::secret::KeyId;
 use bascule_model::arn::Arn;
 use bascule_model::id::{DeliveryId, EventId};
+use bascule_model::name::AccountId;
+use bascule_model::shares::Accounts;
 use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::{ControlIndex, Uid};
 use bascule_routing::event_text::TextPermit;
@@ -17,6 +19,7 @@ use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::codec::shard::{Attempt, AttemptResult, DirectTarget, Origin, OriginKind, Stamp};
 use bascule_statemachine::control::state::State;
 
+use super::logged_step::StepKind;
 use super::records::RECORD_LIMIT_BYTES;
 use super::*;
 
@@ -309,6 +312,25 @@ fn a_busy_bus_loses_only_its_own_steps_and_its_log_says_so() {
     let note = records.iter().find(|it| it["message_type"] == "LOG_RECORDS_DROPPED").unwrap();
     let dropped = 3_000 - (records.len() - 2);
     assert_eq!(note["details"], json!({"dropped_steps": dropped, "reason": "QUEUE_FULL"}));
+}
+
+#[test]
+fn an_account_with_many_buses_leaves_room_for_another() {
+    let [busy, quiet] = [11, 22].map(|number| AccountId::from_number(number).unwrap());
+    let view = view(LogLevel::Error, false, false);
+    let bus = |uid, account| Arc::new(Bus { uid: Uid(uid), account, ..Bus::clone(view.bus_by_uid(Uid(BUS)).unwrap()) });
+    let step = || LoggedStep {
+        level: bascule_model::delivery_log::LogLevel::Error,
+        is_full: false,
+        has_customer_key: false,
+        time: Millis(0),
+        trace: None,
+        whole_error: None,
+        kind: StepKind::Gap(1, ""),
+    };
+    let (mut queue, accounts) = (Queue::new(100 * step().size_bytes()), Accounts { count: 2, management: busy });
+    assert_eq!((0..200).filter(|uid| queue.push(&bus(*uid, busy), step(), accounts)).count(), 75);
+    assert!(queue.push(&bus(200, quiet), step(), accounts));
 }
 
 #[test]

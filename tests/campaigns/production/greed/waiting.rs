@@ -1,0 +1,81 @@
+//! The greedy account makes calls that wait on one node until it is refused, and renews each that ends.
+
+use std::time::Instant;
+
+use anyhow::{Context as _, ensure};
+use bascule_api::v1::ReceiveMessageRequest;
+use bascule_tests::Outcome;
+use bascule_tests::client::{Client, entry, reason};
+use tokio::task::JoinSet;
+use tonic::Status;
+
+use super::{Greedy, PATIENCE, PAUSE, QUEUE, TURN, Turn, turn};
+
+/// Below the limit of one connection.
+const CALLS_PER_CONNECTION: usize = 100;
+
+#[derive(Clone, Copy)]
+enum Call {
+    Receive,
+    /// A put that asks for settings which do not exist yet.
+    Put,
+}
+
+/// Each with the name that its refusal has, and how many more begin after each pause.
+const CALLS: [(Call, &str, usize); 2] = [(Call::Receive, "receives", 10), (Call::Put, "calls in progress", 1)];
+
+pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
+    let other = Client::connect(&greedy.world.lane("invoices")?.login.contexts[0]).await?;
+    let mut turns = Vec::new();
+    for (call, name, step) in CALLS {
+        let mut callers = JoinSet::new();
+        let take_all = async {
+            let (began, mut client) = (Instant::now(), greedy.clients[0].clone());
+            let refusal = loop {
+                ensure!(began.elapsed() < PATIENCE, "{} {name} were accepted", callers.len());
+                for _ in 0..step {
+                    if callers.len() % CALLS_PER_CONNECTION == 0 {
+                        client = Client::connect(&greedy.login.contexts[0]).await?;
+                    }
+                    callers.spawn(repeat(call, client.clone()));
+                }
+                tokio::time::sleep(PAUSE).await;
+                if let Some(refusal) = callers.try_join_next() {
+                    break refusal?.to_string();
+                }
+            };
+            ensure!(refusal.contains(name) && refusal.contains("account"), "after {} {name}: {refusal}", callers.len());
+            Box::pin(make(call, &other, false)).await.context("another account was refused")?;
+            tokio::time::sleep_until((began + TURN).into()).await;
+            Ok(())
+        };
+        turns.push(turn(name, Box::pin(take_all)).await?);
+    }
+    Ok(turns)
+}
+
+/// Returns the first refusal.
+async fn repeat(call: Call, client: Client) -> Status {
+    loop {
+        match Box::pin(make(call, &client, true)).await {
+            Err(refusal) if reason(&refusal) != "STALE_VIEW" => return refusal,
+            _ => {}
+        }
+    }
+}
+
+async fn make(call: Call, client: &Client, waits: bool) -> Result<(), Status> {
+    match call {
+        Call::Receive => {
+            let wait_seconds = if waits { 20 } else { 0 };
+            let request = ReceiveMessageRequest { queue_name: QUEUE.to_owned(), wait_seconds, ..Default::default() };
+            let mut request = tonic::Request::new(request);
+            request.set_timeout(TURN);
+            client.session().queues().receive_message(request).await.map(drop)
+        }
+        Call::Put => {
+            let index = if waits { u32::MAX.into() } else { 0 };
+            client.try_put_after(index, vec![entry("greedy", "held", "{}")]).await.map(drop)
+        }
+    }
+}
