@@ -6,8 +6,9 @@
 //! once the scratch buffers are large enough.
 //!
 //! An event is read 64 bytes at a time (`block`). Its bytes are classified (`bytes`, `plane`) and validated
-//! (`grammar`), which yields bitmaps of its structure (`marks`). Where the CPU allows, `avx512` and `nesting` do the
-//! same for common events with less work. `scan` follows the `paths` that rules use and collects their `leaves`.
+//! (`grammar`), which yields bitmaps of its structure (`marks`). Where the CPU allows, `avx512` or `one_pass` does
+//! the same for common events with less work, both with `nesting`. `scan` follows the `paths` that rules use and
+//! collects their `leaves`.
 //!
 //! `search` looks up their keys (`anchor`) in a `segment`, where `build` has indexed each rule by its most selective
 //! field (`selectivity`). It then checks each candidate's remaining conditions (`program`, `bytecode`, `elements`,
@@ -38,6 +39,8 @@ mod lengths;
 mod marks;
 #[cfg(target_arch = "x86_64")]
 mod nesting;
+#[cfg(target_arch = "x86_64")]
+mod one_pass;
 mod order;
 mod part;
 mod paths;
@@ -53,6 +56,8 @@ mod segment;
 mod selectivity;
 mod table;
 mod text;
+#[cfg(target_arch = "x86_64")]
+mod wide;
 
 #[cfg(test)]
 mod tests;

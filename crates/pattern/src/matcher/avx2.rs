@@ -2,14 +2,16 @@
 #![allow(unsafe_code)]
 
 use std::arch::x86_64::{
-    __m256i, _mm_clmulepi64_si128, _mm_cvtsi128_si64, _mm_set_epi64x, _mm_set1_epi8, _mm256_add_epi8,
-    _mm256_loadu_si256, _mm256_movemask_epi8, _pext_u64,
+    __m256i, _mm_clmulepi64_si128, _mm_cvtsi128_si64, _mm_set_epi64x, _mm_set1_epi8, _mm256_add_epi8, _mm256_and_si256,
+    _mm256_cmpeq_epi8, _mm256_loadu_si256, _mm256_movemask_epi8, _mm256_set1_epi8, _mm256_set1_epi64x,
+    _mm256_shuffle_epi8, _mm256_srli_epi16, _pext_u64,
 };
 
 use crate::matcher::block::{Block, BlockStep, Kernel};
 use crate::matcher::bytes::ByteClasses;
 use crate::matcher::grammar::{self, TextSummary};
 use crate::matcher::marks::Outline;
+use crate::matcher::one_pass;
 use crate::matcher::paths::PathId;
 use crate::matcher::scan::Scan;
 use crate::matcher::text::MalformedJson;
@@ -40,6 +42,19 @@ impl Avx2 {
     ) -> Result<TextSummary, MalformedJson> {
         // SAFETY: `self` exists, so `detect` has seen every feature that `read` is compiled for.
         unsafe { read(self, text, around, bytes, outlines) }
+    }
+
+    /// Calls [`one_pass::read`].
+    pub fn read_common(self, text: &[u8], begins: u64, outlines: &mut [Outline]) -> Option<TextSummary> {
+        // SAFETY: `self` exists, so `detect` has seen every feature that `one_pass::read` is compiled for.
+        unsafe { one_pass::read(self, text, begins, outlines) }
+    }
+
+    /// Returns the bytes that are in the bit set modulo 64, and those that are not ASCII.
+    #[inline(always)]
+    pub fn in_set(self, block: &Block, set: u64) -> u64 {
+        // SAFETY: `self` exists, so `detect` has seen AVX2.
+        unsafe { in_set(block, set) }
     }
 
     /// AVX2 version of [`Scan::object`].
@@ -118,6 +133,17 @@ fn bits(block: &Block) -> [u64; 8] {
         halves = halves.map(|half| _mm256_add_epi8(half, half));
     }
     bits
+}
+
+#[inline]
+#[target_feature(enable = "avx2")]
+fn in_set(block: &Block, set: u64) -> u64 {
+    tops(load(block).map(|half| {
+        let index = _mm256_and_si256(_mm256_srli_epi16::<3>(half), _mm256_set1_epi8(7));
+        let byte = _mm256_shuffle_epi8(_mm256_set1_epi64x(set as i64), index);
+        let bit = _mm256_shuffle_epi8(_mm256_set1_epi64x(0x8040_2010_0804_0201_u64 as i64), half);
+        _mm256_cmpeq_epi8(_mm256_and_si256(byte, bit), bit)
+    }))
 }
 
 /// Not inlined: inside a loop, the compiler vectorizes this differently and produces slower code.

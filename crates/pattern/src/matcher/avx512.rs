@@ -149,7 +149,8 @@ fn is_object(kernel: Avx2, tokens: &[u8], count: usize) -> bool {
         if _mm512_test_epi8_mask(allowed, splat(LETTER)) != 0 {
             let mut words = is(token, b't') | is(token, b'f') | is(token, b'n');
             while words != 0 {
-                faults |= u64::from(!is_literal(&tokens[base + words.trailing_zeros() as usize..]));
+                let next = text::after_literal(&tokens[base + words.trailing_zeros() as usize..]);
+                faults |= u64::from(next.is_none_or(|next| next.is_ascii_lowercase()));
                 words &= words - 1;
             }
         }
@@ -167,17 +168,6 @@ fn is_object(kernel: Avx2, tokens: &[u8], count: usize) -> bool {
     }
     faults |= is(least, 0) | _mm512_movepi8_mask(any);
     faults == 0 && tokens[0] == b'{' && nesting.is_one_value(kernel)
-}
-
-/// Whether the letters at the start of `tokens` are `true`, `false` or `null`.
-#[inline(always)]
-fn is_literal(tokens: &[u8]) -> bool {
-    match tokens {
-        [b't', b'r', b'u', b'e', next, ..]
-        | [b'f', b'a', b'l', b's', b'e', next, ..]
-        | [b'n', b'u', b'l', b'l', next, ..] => !next.is_ascii_lowercase(),
-        _ => false,
-    }
 }
 
 // The classes of tokens, one bit each.

@@ -213,9 +213,15 @@ impl StringState {
             self.escaped = escapes >> 63;
             quotes &= !escaped;
         }
+        StringMasks { quotes, inside: self.toggle(kernel, quotes), escapes }
+    }
+
+    /// Returns [`StringMasks::inside`] for the next block, given its quotes that are not escaped.
+    #[inline(always)]
+    pub fn toggle(&mut self, kernel: impl Kernel, quotes: u64) -> u64 {
         let inside = kernel.parity(quotes) ^ self.inside;
         // Carry the last byte's state into the next block.
         self.inside = ((inside as i64) >> 63) as u64;
-        StringMasks { quotes, inside, escapes }
+        inside
     }
 }

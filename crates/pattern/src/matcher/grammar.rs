@@ -272,7 +272,7 @@ fn check_rare_cases(bytes: &mut ByteClasses, count: usize, text: &[u8], base: us
 }
 
 /// Returns the closing brackets that end an empty object or array.
-fn empty(text: &[u8], base: usize, mut close: u64) -> u64 {
+pub fn empty(text: &[u8], base: usize, mut close: u64) -> u64 {
     let mut found = 0;
     while close != 0 {
         let before = text[..base + close.trailing_zeros() as usize].iter().rfind(|byte| !is_whitespace(**byte));

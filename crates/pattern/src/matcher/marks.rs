@@ -60,7 +60,10 @@ impl Marks {
         let (bytes, outlines) = (&mut *self.bytes, &mut self.blocks[..count]);
         let TextSummary { blocks, slashed, keys_end } = match self.machine {
             #[cfg(target_arch = "x86_64")]
-            SelectedKernel::Avx2(kernel) => kernel.read(text, around, bytes, outlines),
+            SelectedKernel::Avx2(kernel) => match kernel.read_common(text, begins, outlines) {
+                Some(read) => Ok(read),
+                None => kernel.read(text, around, bytes, outlines),
+            },
             #[cfg(target_arch = "x86_64")]
             SelectedKernel::Avx512(reader) => match reader.read(text, begins, &mut self.tokens, outlines) {
                 Some(read) => Ok(read),

@@ -3,15 +3,16 @@
 
 use crate::matcher::block::Kernel;
 
-/// The brackets and commas among 64 tokens.
+/// The brackets among 64 tokens or bytes, and what lies between them.
 #[derive(Clone, Copy)]
 pub struct BracketMasks {
     pub all: u64,
     /// Which brackets open. Like `curly`, it is only read at the positions in `all`.
     pub open: u64,
     pub curly: u64,
-    /// Commas that are valid only in an object. `in_array` is the same for arrays.
+    /// Places that are valid only in an object. None is a bracket.
     pub in_object: u64,
+    /// The same for arrays. A bracket counts for the gap before it.
     pub in_array: u64,
 }
 
@@ -21,7 +22,7 @@ pub struct Nesting {
     count: u32,
     open: u64,
     curly: u64,
-    /// The gaps with a comma that is valid only in an object. Bit `n` is the gap before bracket `n`.
+    /// The gaps with a place that is valid only in an object. Bit `n` is the gap before bracket `n`.
     in_object: u64,
     in_array: u64,
     /// Not zero if a removed pair was invalid.
@@ -39,20 +40,20 @@ impl Nesting {
                 return false;
             }
         }
-        let gaps = |commas: u64| {
-            // The addition carries each comma to the next bracket, or out of the word.
-            let (sum, over) = (!masks.all).overflowing_add(commas);
-            kernel.pick(sum, masks.all) | u64::from(over) << more
+        let gaps = |places: u64, on_brackets: u64| {
+            // The addition carries each place to the next bracket, or out of the word.
+            let (sum, over) = (!masks.all).overflowing_add(places);
+            kernel.pick(sum | on_brackets, masks.all) | u64::from(over) << more
         };
-        self.in_object |= gaps(masks.in_object) << self.count;
-        self.in_array |= gaps(masks.in_array) << self.count;
+        self.in_object |= gaps(masks.in_object, 0) << self.count;
+        self.in_array |= gaps(masks.in_array & !masks.all, masks.in_array) << self.count;
         self.open |= kernel.pick(masks.open, masks.all) << self.count;
         self.curly |= kernel.pick(masks.curly, masks.all) << self.count;
         self.count += more;
         true
     }
 
-    /// Whether all brackets form pairs, and every comma is in the right kind of pair.
+    /// Whether all brackets form pairs, and every marked place is in the right kind of pair.
     #[inline(always)]
     pub fn is_one_value(&mut self, kernel: impl Kernel) -> bool {
         self.remove_pairs(kernel);

@@ -122,6 +122,18 @@ fn unit_pair<'t>(text: &'t [u8], out: &mut Vec<u8>) -> &'t [u8] {
     rest
 }
 
+/// If `text` starts with `true`, `false` or `null`, returns the byte after that word.
+#[cfg(target_arch = "x86_64")]
+#[inline(always)]
+pub fn after_literal(text: &[u8]) -> Option<u8> {
+    match text {
+        [b't', b'r', b'u', b'e', next, ..]
+        | [b'f', b'a', b'l', b's', b'e', next, ..]
+        | [b'n', b'u', b'l', b'l', next, ..] => Some(*next),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
