@@ -48,7 +48,7 @@ help() {
                      crash, power-cut, queue or rotation: inject faults into one node under load
 ./x campaign failover [--kills N] [--cuts N] [--power N] [--seed N] [--minutes M] [--planted]
                      the same for three nodes; power cuts need root
-./x campaign production [--minutes M | --rounds N] [--seed N] [--short] [--daemon PATH]
+./x campaign production [--minutes M | --rounds N] [--seed N] [--short] [--daemon PATH] [--turns LIST]
                      20 minutes of many workloads and partial faults on three nodes; --daemon runs another basculed
 ./x campaign simulation [--seed N] [--minutes M | --seeds N] [--jobs N]
                      run simulated clusters for M minutes; with --seeds, run that many and write no report

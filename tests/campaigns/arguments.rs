@@ -9,6 +9,7 @@ use bascule_tests::Outcome;
 use bascule_tests::chance::SystemAmbient;
 
 use crate::failover::plan::FaultCounts;
+use crate::production::TURNS;
 
 /// Default number of messages in the `queue` campaign.
 const QUEUE_MESSAGES: u32 = 100_000;
@@ -98,6 +99,8 @@ pub struct Arguments {
     pub is_short: bool,
     /// Another `basculed` for `production`, such as that of a release.
     pub daemon: Option<PathBuf>,
+    /// Makes `production` play only these turns of its greedy account, and inject no fault.
+    pub turns: Option<Vec<String>>,
     /// The folder for the report, if one is to be written.
     pub evidence: Option<PathBuf>,
     /// The original command line.
@@ -106,7 +109,8 @@ pub struct Arguments {
 
 impl Arguments {
     /// Reads `NAME [--seed N] [--minutes M] [--rounds N] [--messages N] [--life SECONDS] [--kills N] [--cuts N]
-    /// [--power N] [--short] [--daemon PATH] [--planted | --forgetful] [--evidence DIR | --no-evidence]`.
+    /// [--power N] [--short] [--daemon PATH] [--turns LIST] [--planted | --forgetful]
+    /// [--evidence DIR | --no-evidence]`.
     ///
     /// # Errors
     /// Fails if an argument is invalid.
@@ -139,6 +143,7 @@ impl Arguments {
             forgetful: false,
             is_short: false,
             daemon: None,
+            turns: None,
             evidence,
             typed,
         };
@@ -160,6 +165,7 @@ impl Arguments {
                 "--power" => power = Some(value()?.parse().context("`--power` takes a number")?),
                 "--short" => read.is_short = true,
                 "--daemon" => read.daemon = Some(value()?.into()),
+                "--turns" => read.turns = Some(value()?.split(',').map(str::to_owned).collect()),
                 "--planted" => read.planted = true,
                 "--forgetful" => read.forgetful = true,
                 "--evidence" => read.evidence = Some(value()?.into()),
@@ -189,6 +195,10 @@ impl Arguments {
             is_production || (!self.is_short && self.daemon.is_none()),
             "`--short` and `--daemon` belong to `production`"
         );
+        for turn in self.turns.iter().flatten() {
+            ensure!(is_production && !self.is_short, "`--turns` belongs to `production` without `--short`");
+            ensure!(TURNS.contains(&turn.as_str()), "`--turns` takes some of {}, not `{turn}`", TURNS.join(","));
+        }
         if is_production && !self.is_short && rounds.is_none() {
             self.limit.get_or_insert(PRODUCTION_SPAN);
         }

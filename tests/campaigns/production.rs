@@ -29,6 +29,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use self::faults::{FAULTS, Fault, Span};
+pub use self::greed::TURNS;
 use self::record::{Episode, Run};
 use self::senders::Senders;
 use self::world::World;
@@ -60,8 +61,9 @@ pub async fn run(arguments: &Arguments) -> Outcome<CampaignVerdict> {
     world.await_arrivals().await?;
     say(&format!("{} workloads are running", world.lanes.len()));
     let began_ms = now_ms();
-    let turns = if world.is_short { None } else { world.note("a greedy account", Box::pin(greed::play(&world)).await) };
-    let episodes = Box::pin(inject_faults(&world, arguments)).await;
+    let greed = || Box::pin(greed::play(&world, arguments.turns.as_deref()));
+    let turns = if world.is_short { None } else { world.note("a greedy account", greed().await) };
+    let episodes = if arguments.turns.is_some() { vec![] } else { Box::pin(inject_faults(&world, arguments)).await };
     let lanes = Box::pin(world.collect(senders.stop().await?)).await?;
     workers.shutdown().await;
     let run = Run { began_ms, lanes, episodes, turns: turns.unwrap_or_default(), errors: world.errors() };

@@ -26,6 +26,8 @@ use super::workloads::ACCOUNTS;
 use super::world::World;
 use crate::say;
 
+/// The names by which turns can be selected.
+pub const TURNS: [&str; 6] = ["logs", "waiting", "refusals", "slots", "quotas", "disk"];
 const GREEDY: &str = "333333333333";
 /// Reaching the default sizes would take too long or all of the processors, and all connections come from one address.
 const SETTINGS: [&str; 4] =
@@ -49,8 +51,8 @@ pub fn settings() -> Outcome<Vec<String>> {
     Ok(SETTINGS.map(str::to_owned).into_iter().chain(disk::settings()?).collect())
 }
 
-/// Plays all turns. In the first, the account does nothing.
-pub async fn play(world: &World) -> Outcome<Vec<Turn>> {
+/// Plays the selected turns, or all. In the first, the account does nothing.
+pub async fn play(world: &World, selected: Option<&[String]>) -> Outcome<Vec<Turn>> {
     let login = world.cluster.create_accounts(&[GREEDY]).await?.remove(0);
     world.cluster.await_views().await?;
     let mut greedy = Greedy { world, login, clients: Vec::new() };
@@ -61,23 +63,20 @@ pub async fn play(world: &World) -> Outcome<Vec<Turn>> {
         wait::let_pass(TURN, "the other turns are compared with this one").await;
         Ok(())
     };
-    let mut turns = vec![turn("nothing", calm).await?];
-    turns.push(Box::pin(greedy.fill_logs()).await?);
     for context in [&greedy.login.contexts[0], &world.lane("invoices")?.login.contexts[0]] {
         Client::connect(context).await?.queue(QUEUE).await?;
     }
-    turns.extend(Box::pin(slots::play(&greedy)).await?);
-    turns.extend(Box::pin(waiting::play(&greedy)).await?);
-    turns.push(Box::pin(refusals::play(&greedy)).await?);
-    greedy.clients[0].archive("all", "default", "").await?;
-    for (name, flag, value, bytes) in
-        [("StoredBytes", "--stored-bytes", "8MiB", 4_000), ("EventsPerSecond", "--events-per-second", "50", 100)]
-    {
-        world.cluster.operate(&["quota", "set", GREEDY, flag, value])?;
-        turns.push(turn(name, Box::pin(greedy.exceed(name, bytes))).await?);
-        world.cluster.operate(&["quota", "set", GREEDY, flag, "0"])?;
+    let mut turns = vec![turn("nothing", calm).await?];
+    for name in TURNS.into_iter().filter(|name| selected.is_none_or(|all| all.iter().any(|it| it == name))) {
+        turns.extend(match name {
+            "logs" => vec![Box::pin(greedy.fill_logs()).await?],
+            "waiting" => Box::pin(waiting::play(&greedy)).await?,
+            "refusals" => vec![Box::pin(refusals::play(&greedy)).await?],
+            "slots" => Box::pin(slots::play(&greedy)).await?,
+            "quotas" => Box::pin(greedy.exceed_quotas()).await?,
+            _ => vec![Box::pin(disk::play(&greedy)).await?],
+        });
     }
-    turns.push(Box::pin(disk::play(&greedy)).await?);
     Ok(turns)
 }
 
@@ -136,6 +135,19 @@ impl Greedy<'_> {
         let lost = others.difference(&self.records(&ACCOUNTS).await?).count();
         ensure!(lost == 0, "the other accounts lost {lost} of {} audit records", others.len());
         Ok(played)
+    }
+
+    async fn exceed_quotas(&self) -> Outcome<Vec<Turn>> {
+        let mut turns = Vec::new();
+        self.clients[0].archive("all", "default", "").await?;
+        for (name, flag, value, bytes) in
+            [("StoredBytes", "--stored-bytes", "8MiB", 4_000), ("EventsPerSecond", "--events-per-second", "50", 100)]
+        {
+            self.world.cluster.operate(&["quota", "set", GREEDY, flag, value])?;
+            turns.push(turn(name, Box::pin(self.exceed(name, bytes))).await?);
+            self.world.cluster.operate(&["quota", "set", GREEDY, flag, "0"])?;
+        }
+        Ok(turns)
     }
 
     /// Puts until every node has refused for this quota, and for at least one turn.

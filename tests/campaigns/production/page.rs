@@ -89,10 +89,11 @@ impl Page<'_> {
             });
             let _ = writeln!(text, "| {} | {} |", record.name, cells.join(" | "));
         }
-        text += &format!("\n{}", header("one account takes | p99 of the others, ms"));
+        text += &format!("\n{}", header("one account takes | p50 of the others, ms | p99 | maximum"));
         for turn in &self.run.turns {
-            let p99 = verdict::p99_ms(&self.verdict.figures, turn).map(|ms| ms.to_string());
-            let _ = writeln!(text, "| {} | {} |", turn.takes, p99.unwrap_or_default());
+            let ms = |percent| verdict::percentile_ms(&self.verdict.figures, turn, percent).map(|ms| ms.to_string());
+            let cells = [50, 99, 100].map(|percent| ms(percent).unwrap_or_default());
+            let _ = writeln!(text, "| {} | {} |", turn.takes, cells.join(" | "));
         }
         text
     }

@@ -83,7 +83,7 @@ pub fn judge(run: &Run, is_timed: bool) -> Verdict {
         let what = format!("{} ({}, second {})", episode.fault, episode.victim, second(run, episode.began_ms));
         verdict.findings.extend(reporting(episode, is_timed).iter().map(|text| format!("{what}: {text}")));
     }
-    let p99 = |turn| p99_ms(&verdict.figures, turn);
+    let p99 = |turn| percentile_ms(&verdict.figures, turn, 99);
     let calm_ms = run.turns.first().and_then(p99).unwrap_or_default();
     for turn in &run.turns {
         let wrong = match p99(turn) {
@@ -96,12 +96,12 @@ pub fn judge(run: &Run, is_timed: bool) -> Verdict {
     verdict
 }
 
-/// The p99 from put to arrival of all events that were put during a turn.
-pub fn p99_ms(figures: &[Figures], turn: &Turn) -> Option<u64> {
+/// A percentile of the time from put to arrival, over all events that were put during a turn.
+pub fn percentile_ms(figures: &[Figures], turn: &Turn, percent: usize) -> Option<u64> {
     let all = figures.iter().flat_map(|figures| figures.delays.values().flatten());
     let mut delays: Vec<u64> = all.filter(|(_, put_ms)| turn.during_ms.contains(put_ms)).map(|(ms, _)| *ms).collect();
     delays.sort_unstable();
-    delays.get((delays.len() * 99).div_ceil(100).checked_sub(1)?).copied()
+    delays.get((delays.len() * percent).div_ceil(100).checked_sub(1)?).copied()
 }
 
 /// The second of the run that a time lies in.

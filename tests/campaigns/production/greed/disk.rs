@@ -43,7 +43,7 @@ async fn keep_low(filler: &File) -> Outcome {
 }
 
 pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
-    for number in 1..ARCHIVES {
+    for number in 0..ARCHIVES {
         greedy.clients[0].archive(&format!("all-{number}"), "default", "").await?;
     }
     let filler = tempfile::tempfile()?;
