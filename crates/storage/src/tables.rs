@@ -16,7 +16,7 @@ use crate::encryption::StorageCipher;
 use crate::error::Error;
 use crate::families::{Family, FamilySettings};
 use crate::flush::Flushes;
-use crate::limits::TABLE_MEMTABLES_BYTES;
+use crate::limits::{TABLE_MEMTABLES_BYTES, TABLE_WRITE_BYTES};
 use crate::raftlog::{Disk, generation_key};
 use crate::reader::{FIRST_ROW, GroupReader, Rocks};
 use crate::stamp::{self, OwnerStamp};
@@ -76,7 +76,10 @@ impl Database {
         compression: Compression,
         access: OpenMode,
     ) -> Result<Self, Error> {
-        let mut options = Options::default();
+        // A whole table file that goes to the disk at once delays every sync of the Raft log until it is written.
+        let in_pieces = format!("bytes_per_sync={TABLE_WRITE_BYTES};strict_bytes_per_sync=true");
+        let mut options =
+            Options::default().get_options_from_string(in_pieces).map_err(open_error("table database"))?;
         options.create_if_missing(true);
         options.set_db_write_buffer_size(TABLE_MEMTABLES_BYTES);
         // Without a write-ahead log, only this keeps a group's column families at the same applied state in a crash.
