@@ -54,12 +54,12 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
     Ok(turns)
 }
 
-/// Returns the first refusal.
+/// Returns the first refusal for lack of room.
 async fn repeat(call: Call, client: Client) -> Status {
     loop {
         match Box::pin(make(call, &client, true)).await {
-            Err(refusal) if reason(&refusal) != "STALE_VIEW" => return refusal,
-            _ => {}
+            Err(refusal) if reason(&refusal) == "OVERLOADED" => return refusal,
+            _ => tokio::time::sleep(PAUSE).await,
         }
     }
 }
@@ -74,7 +74,7 @@ async fn make(call: Call, client: &Client, waits: bool) -> Result<(), Status> {
             client.session().queues().receive_message(request).await.map(drop)
         }
         Call::Put => {
-            let index = if waits { u32::MAX.into() } else { 0 };
+            let index = if waits { u64::MAX } else { 0 };
             client.try_put_after(index, vec![entry("greedy", "held", "{}")]).await.map(drop)
         }
     }
