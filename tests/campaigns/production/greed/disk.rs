@@ -46,8 +46,9 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
     for number in 0..ARCHIVES {
         greedy.clients[0].archive(&format!("all-{number}"), "default", "").await?;
     }
-    let filler = tempfile::tempfile()?;
     let work = async {
+        // It must go as soon as nothing adjusts it, because the nodes still compact what they have stored.
+        let filler = tempfile::tempfile()?;
         tokio::select! {
             failed = keep_low(&filler) => failed,
             played = greedy.exceed("DiskShare", 4_000) => played,
