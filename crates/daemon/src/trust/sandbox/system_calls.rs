@@ -65,7 +65,7 @@ const MODE_CALLS: &[(i64, u8)] = &[
     (libc::SYS_fchmodat, 2),
     (SYS_FCHMODAT2, 2),
 ];
-/// The one mode that a node may set. It gives nobody else a right.
+/// The only mode that a node may set: read and write for the owner alone.
 const PRIVATE_MODE: i32 = 0o600;
 /// Access control lists are extended attributes.
 const ATTRIBUTE_CALLS: &[i64] = &[
