@@ -60,7 +60,7 @@ help() {
 ./x bench limits     run the tests that bound a duration, one at a time, and enforce those bounds; needs an idle machine
 ./x bench cluster [--rounds N] [--only throughput,latency,overload] [--kills N] [--pauses N] [--help]
                      compare three nodes, built as for the package, with three NATS JetStream nodes
-./x bench delivery [--rounds N] [--only webhook,backlog,queue,broker,dead-target] [--backlog N] [--nodes 6] [--help]
+./x bench delivery [--rounds N] [--only webhook,backlog,queue,fan-out,broker,dead-target] [--backlog N] [--nodes 6] [--help]
                      compare deliveries, live and from a backlog, with a NATS consumer that feeds the same receiver
 ./x bench aws [--events N] [--processes N] [--timeout SECONDS]
                      put 100,000 events from 16 processes with boto3, then with gRPC

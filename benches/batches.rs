@@ -9,6 +9,7 @@ use anyhow::{Context as _, ensure};
 use bascule_api::v1::{CallSettings, Target};
 use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::orders;
 use bascule_tests::peers::proxy::Mode;
 use bascule_tests::peers::{self, KINDS, Reachable};
 use bascule_tests::{Outcome, command, wait};
@@ -81,7 +82,7 @@ impl Backlog<'_> {
     }
 
     async fn fill(&self) -> Outcome {
-        let event = entry("bench", "put", &format!(r#"{{"text":"{}"}}"#, "x".repeat(200)));
+        let event = entry("bench", "put", &format!(r#"{{"text":"{}"}}"#, orders::padding(200)));
         let mut producers = JoinSet::<Outcome>::new();
         for _ in 0..PRODUCERS {
             let (client, batch) = (self.client.clone(), vec![event.clone(); 10]);

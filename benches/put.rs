@@ -16,6 +16,7 @@ use anyhow::Context as _;
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::orders;
 use tokio::task::JoinSet;
 
 mod rounds;
@@ -56,7 +57,7 @@ async fn puts(clients: &[Arc<Client>], in_flight: usize, next: &Arc<AtomicU64>) 
             let mut times = Vec::new();
             while began.elapsed() < STRETCH {
                 let number = next.fetch_add(1, Ordering::Relaxed);
-                let filler = "x".repeat(EVENT_BYTES - 200);
+                let filler = orders::padding(EVENT_BYTES - 200);
                 let detail = format!(r#"{{"number":{number},"filler":"{filler}"}}"#);
                 let at = Instant::now();
                 client.put_one(entry("bench.rule-7", "Benched", &detail)).await?;

@@ -12,6 +12,7 @@ use anyhow::{Context as _, bail, ensure};
 use bascule_api::v1::{CreateRegionLinkRequest, PauseRegionLinkRequest, ResumeRegionLinkRequest};
 use bascule_tests::client::Client;
 use bascule_tests::nodes::Plan;
+use bascule_tests::orders;
 use bascule_tests::regions::{ARRIVED, BUS, FORWARDER, FROM, Pair, Region, TO, order};
 use bascule_tests::{Outcome, wait};
 use tokio::task::JoinSet;
@@ -177,7 +178,7 @@ fn calls(events: u64) -> u64 {
 }
 
 async fn put(client: &Client, calls: u64) -> Outcome {
-    let event = order("placed", &format!(r#"{{"text":"{}"}}"#, "x".repeat(DETAIL_BYTES)));
+    let event = order("placed", &format!(r#"{{"text":"{}"}}"#, orders::padding(DETAIL_BYTES)));
     let mut producers = JoinSet::<Outcome>::new();
     for _ in 0..PRODUCERS {
         let (client, entries) = (client.clone(), vec![event.clone(); PUT_ENTRIES as usize]);

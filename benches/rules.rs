@@ -17,6 +17,7 @@ use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, target};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::ledger::read_event;
+use bascule_tests::orders;
 use tokio::task::JoinSet;
 
 mod stretch;
@@ -40,7 +41,7 @@ fn pattern(rule: u32) -> String {
 fn detail(customer: u32) -> String {
     format!(
         r#"{{"order":{{"id":"o-{customer}-7","lines":[{{"sku":"A-113","count":2}}],"total":41.5}},"customer":"c-{customer}","note":"{}"}}"#,
-        "x".repeat(500)
+        orders::padding(500)
     )
 }
 

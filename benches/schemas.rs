@@ -14,6 +14,7 @@ use bascule_schema::{Format, Schema};
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, target};
 use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::orders;
 use serde_json::{Map, Value, json};
 use tokio::task::JoinSet;
 
@@ -63,7 +64,7 @@ fn usual_detail() -> String {
         "total": 82.0,
         "note": "",
     });
-    order["note"] = "x".repeat(1_024 - order.to_string().len()).into();
+    order["note"] = orders::padding(1_024 - order.to_string().len()).into();
     order.to_string()
 }
 

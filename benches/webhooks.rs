@@ -1,12 +1,10 @@
 //! Benchmarks inbound webhooks on three nodes, beside single puts over gRPC, and measures what their ids cost.
 //!
-//! Each event has 1 KiB, and a rule forwards it to a bus without rules, so that only its id stays. One webhook in a
+//! Each event is an order of 1 KiB, and a rule forwards it to a bus without rules, so that only its id stays. One webhook in a
 //! hundred is sent again to another node, and must be recognized.
 
-use std::fs;
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
@@ -15,7 +13,9 @@ use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, secret, target};
 use bascule_tests::https::Caller;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
+use bascule_tests::orders::order;
 use bascule_tests::principals::{allow, trust};
+use bascule_tests::table_size::table_bytes;
 use tokio::task::JoinSet;
 
 const ROUNDS: u64 = 5;
@@ -27,7 +27,7 @@ const PATH: &str = "/webhooks/000000000000/code";
 const BUSES: &str = "arn:aws:events:us-east-1:000000000000:event-bus";
 
 fn body() -> String {
-    format!(r#"{{"note":"{}"}}"#, "x".repeat(1_000))
+    order(1, 1_024)
 }
 
 async fn send_webhooks(name: String, [own, other]: [SocketAddr; 2]) -> Outcome<u64> {
@@ -58,13 +58,6 @@ async fn gather(senders: JoinSet<Outcome<u64>>) -> Outcome<(u64, f64)> {
     let began = Instant::now();
     let count = senders.join_all().await.into_iter().sum::<Outcome<u64>>()?;
     Ok((count, count as f64 / began.elapsed().as_secs_f64()))
-}
-
-fn table_bytes(path: &Path) -> Outcome<u64> {
-    if path.is_dir() {
-        return fs::read_dir(path)?.map(|entry| table_bytes(&entry?.path())).sum();
-    }
-    Ok(if path.extension().is_some_and(|kind| kind == "sst") { path.metadata()?.len() } else { 0 })
 }
 
 async fn create_source(client: &Client) -> Outcome {

@@ -12,12 +12,10 @@ use bascule_tests::client::{Client, entry};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
 use tokio::task::JoinSet;
 
+use crate::events;
+
 /// The number of rules on the bus. An event matches at most one.
 pub const RULES: u64 = 1_000;
-/// The approximate size of an event, including its envelope.
-pub const EVENT_BYTES: usize = 1_024;
-/// The size of an event without its padding.
-const BESIDE_BYTES: usize = 250;
 /// Shard groups: the default of a cluster.
 const GROUPS: u32 = 12;
 /// The total number of client connections, across all nodes.
@@ -30,7 +28,6 @@ pub struct Cluster {
     /// The daemons.
     pub nodes: Nodes,
     clients: Vec<Client>,
-    filler: String,
 }
 
 impl Cluster {
@@ -53,7 +50,7 @@ impl Cluster {
         for nth in 0..CONNECTIONS as u64 {
             clients.push(nodes.client(nth % u64::from(count) + 1).await?);
         }
-        Ok(Self { nodes, clients, filler: "x".repeat(EVENT_BYTES - BESIDE_BYTES) })
+        Ok(Self { nodes, clients })
     }
 
     /// Creates [`RULES`] rules with this target. The rule `rule-N` matches the kind `kind-N`.
@@ -88,14 +85,9 @@ impl Cluster {
         &self.clients[caller % self.clients.len()]
     }
 
-    /// Builds an event of about [`EVENT_BYTES`].
+    /// Builds an event with the chosen content.
     pub fn event(&self, number: Option<u64>, kind: impl Display) -> PutEventsRequestEntry {
-        let filler = &self.filler;
-        let detail = match number {
-            Some(number) => format!(r#"{{"number":{number},"kind":"{kind}","filler":"{filler}"}}"#),
-            None => format!(r#"{{"kind":"{kind}","filler":"{filler}"}}"#),
-        };
-        entry("bench", "Benched", &detail)
+        entry("bench", "Benched", &events::detail(number, kind))
     }
 
     /// Puts events in one call and returns their number.

@@ -6,6 +6,7 @@
 
 pub mod certificates;
 pub mod cluster;
+pub mod events;
 pub mod load;
 pub mod machine;
 pub mod nats;

@@ -9,11 +9,12 @@ use prost_types::Timestamp;
 
 use crate::Outcome;
 use crate::client::{Client, entry};
+use crate::orders;
 
 /// An event for `bus` whose time is `second` seconds after the Unix epoch, padded with `padding` bytes.
 #[must_use]
 pub fn timed_entry(bus: &str, second: i64, padding: usize) -> PutEventsRequestEntry {
-    let detail = format!(r#"{{"second":{second},"padding":"{}"}}"#, "x".repeat(padding));
+    let detail = format!(r#"{{"second":{second},"padding":"{}"}}"#, orders::padding(padding));
     let time = Some(Timestamp { seconds: second, nanos: 0 });
     PutEventsRequestEntry { event_bus_name: bus.to_owned(), time, ..entry("test.archive", "Timed", &detail) }
 }

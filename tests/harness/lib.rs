@@ -31,6 +31,7 @@ pub mod linear;
 pub mod links;
 pub mod load;
 pub mod nodes;
+pub mod orders;
 pub mod peers;
 mod preload;
 pub mod principals;
@@ -42,6 +43,7 @@ pub mod released;
 pub mod schedules;
 pub mod signature;
 pub mod small_disk;
+pub mod table_size;
 pub mod tasks;
 pub mod wait;
 

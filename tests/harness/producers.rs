@@ -20,6 +20,7 @@ use crate::Outcome;
 use crate::chance::now_ms;
 use crate::client::entry;
 use crate::ledger::{Put, PutStatus};
+use crate::orders;
 use outcome::{NO_CONNECTION, is_retryable};
 
 /// The pause before a retry, after a call that stored nothing, and between the polls of a paused producer.
@@ -78,7 +79,8 @@ impl ProducerPlan {
 
     fn request(&self, events: &[SentEvent]) -> PutEventsRequest {
         let entries = events.iter().map(|event| {
-            let detail = format!(r#"{{"mark":"{}","padding":"{}"}}"#, event.put.mark, "p".repeat(self.padding_bytes));
+            let detail =
+                format!(r#"{{"mark":"{}","padding":"{}"}}"#, event.put.mark, orders::padding(self.padding_bytes));
             PutEventsRequestEntry {
                 event_bus_name: self.bus.clone(),
                 ..entry(&self.source, &event.detail_type, &detail)

@@ -4,25 +4,27 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
+use bascule_bench_cluster::events;
 use bascule_bench_cluster::run::say;
 use bascule_tests::Outcome;
 
 const HELP: &str = "\
 ./x bench delivery [--only ROWS] [--rounds N] [--seconds S] [--rate N] [--backlog N] [--backlog-rounds N] [--nodes N]
                    [--ack-each] [--evidence FOLDER]
-    --only ROWS         run only these rows, separated by commas: webhook, backlog, queue, broker, dead-target;
-                        `backlog` is the webhook's, and `queue` and `broker` include their own
+    --only ROWS         run only these rows, separated by commas: webhook, backlog, queue, fan-out, broker, dead-target;
+                        `backlog` is the webhook's, and the next three include their own; `fan-out` has ten queues
     --rounds N          interleaved rounds of live load (default 5)
+    --events KIND       what both sides get: orders (default, 1 KiB), large-orders (10 KiB) or random (text of 1 KiB)
     --seconds S         length of each measurement of live load (default 3)
     --rate N            events per second while latency is measured (default 500)
-    --backlog N         events in a backlog (default 1000000)
+    --backlog N         events in a backlog, and a tenth of that for fan-out (default 1000000)
     --backlog-rounds N  interleaved rounds of each backlog (default 1)
     --nodes N           Bascule nodes, 3 or 6 (default 3); NATS always has three
     --ack-each          the NATS consumer acknowledges each message, instead of all up to the last one it has delivered
     --evidence F        the folder for delivery-bench.md, which is not written with --only
 ";
 
-const ROWS: [&str; 5] = ["webhook", "backlog", "queue", "broker", "dead-target"];
+const ROWS: [&str; 6] = ["webhook", "backlog", "queue", "fan-out", "broker", "dead-target"];
 
 /// The arguments.
 #[derive(Debug, Clone)]
@@ -70,6 +72,7 @@ impl Arguments {
                 // Cargo passes this flag to every benchmark.
                 "--bench" => {}
                 "--only" => read.only = value()?.split(',').map(|name| name.trim().to_owned()).collect(),
+                "--events" => events::choose(&value()?)?,
                 "--rounds" => read.rounds = value()?.parse()?,
                 "--seconds" => read.span = Duration::try_from_secs_f64(value()?.parse()?)?,
                 "--rate" => read.rate = value()?.parse()?,

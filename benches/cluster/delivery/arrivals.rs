@@ -22,6 +22,8 @@ struct State {
     first: u64,
     /// When each event was put; `None` once it has arrived.
     put_at: Vec<Option<Instant>>,
+    /// For each event, a bit for each copy that has arrived.
+    copies: Vec<u16>,
     latencies_us: Vec<u64>,
     last_arrival: Option<Instant>,
     duplicates: u64,
@@ -37,19 +39,29 @@ impl Arrivals {
         let mut state = self.state();
         let issued = state.put_at.len();
         state.put_at.resize(issued + count, Some(Instant::now()));
+        state.copies.resize(issued + count, 0);
         let first = state.first + issued as u64;
         first..first + count as u64
     }
 
     /// Records the arrival of an event. One without a number is ignored.
     pub fn record(&self, body: &[u8]) {
+        self.record_copy(body, 0, 1);
+    }
+
+    /// Records one of up to 15 copies of an event. The event has arrived with the last of them.
+    pub fn record_copy(&self, body: &[u8], nth: usize, copies: usize) {
         let Some(number) = number_in(body) else { return };
         let mut state = self.state();
-        let place = number.checked_sub(state.first);
-        let Some(put_at) = place.and_then(|place| state.put_at.get_mut(place as usize)?.take()) else {
+        let place = number.checked_sub(state.first).map(|place| place as usize);
+        let Some(place) = place.filter(|place| state.copies.get(*place).is_some_and(|bits| bits & 1 << nth == 0))
+        else {
             state.duplicates += 1;
             return;
         };
+        state.copies[place] |= 1 << nth;
+        let is_complete = state.copies[place].count_ones() as usize == copies;
+        let Some(put_at) = state.put_at[place].take_if(|_| is_complete) else { return };
         let now = Instant::now();
         state.latencies_us.push((now - put_at).as_micros() as u64);
         state.last_arrival = Some(now);

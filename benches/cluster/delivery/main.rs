@@ -1,5 +1,5 @@
 //! Compares Bascule's deliveries to a webhook, a queue and a broker with a consumer of three NATS JetStream servers
-//! that feeds the same receiver. Events have 1 KiB, and every connection uses TLS.
+//! that feeds the same receiver. Every connection uses TLS.
 //!
 //! An event counts when it arrives, never when a server reports it as delivered. Rounds are interleaved. Results are
 //! medians and ranges across rounds, with ratios taken within each round. See `./x bench delivery --help` for options.

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
+use bascule_bench_cluster::events;
 use bascule_bench_cluster::load::{self, Calls};
 use bascule_bench_cluster::machine::{Spent, Watch};
 use bascule_bench_cluster::run::say;
@@ -14,7 +15,7 @@ use tokio::runtime::Handle;
 use crate::arrivals::Arrivals;
 use crate::consumers::{self, Consumers};
 use crate::ours::Ours;
-use crate::peer::{self, Peer};
+use crate::peer::Peer;
 use crate::receiver::Receiver;
 
 /// Events per put at full speed.
@@ -31,6 +32,8 @@ pub enum Destination {
     Webhook,
     /// Consumers that only acknowledge.
     Queue,
+    /// Ten of those, each of which gets every event.
+    FanOut,
     /// Another NATS server.
     Broker,
 }
@@ -41,8 +44,19 @@ impl Destination {
         match self {
             Self::Webhook => "webhook",
             Self::Queue => "queue",
+            Self::FanOut => "fan-out",
             Self::Broker => "broker",
         }
+    }
+
+    /// Returns how often each event must arrive.
+    pub const fn copies(self) -> usize {
+        if matches!(self, Self::FanOut) { 10 } else { 1 }
+    }
+
+    /// Returns the name of the target, or of the NATS consumer, that gets one of the copies.
+    pub fn name_of_copy(self, nth: usize) -> String {
+        if self.copies() == 1 { self.name().to_owned() } else { format!("{}-{nth}", self.name()) }
     }
 }
 
@@ -89,15 +103,15 @@ impl Side {
                 let entries = numbers.map(|number| ours.cluster.event(Some(number), to.name())).collect();
                 ours.cluster.put(caller, entries).await
             }
-            Self::Peer(peer) if count == 1 => peer.nats.publish(caller, peer::payload(numbers.start)).await,
-            Self::Peer(peer) => peer.nats.publish_batch(caller, numbers.map(peer::payload).collect()).await,
+            Self::Peer(peer) if count == 1 => peer.nats.publish(caller, events::message(numbers.start)).await,
+            Self::Peer(peer) => peer.nats.publish_batch(caller, numbers.map(events::message).collect()).await,
         }
     }
 
     async fn settle(&self, to: Destination) -> Outcome {
         match self {
             Self::Ours(ours) => ours.settle(to).await,
-            Self::Peer(peer) => peer.settle().await,
+            Self::Peer(peer) => peer.settle(to).await,
         }
     }
 }
@@ -153,7 +167,7 @@ impl Meter {
     /// Fails if a call is rejected or an event does not arrive.
     pub async fn live(&self, name: &str, side: &Side, to: Destination, [warm_up, load]: [Load; 2]) -> Outcome<Sample> {
         if let Side::Peer(peer) = side {
-            peer.hold().await?;
+            peer.hold(to).await?;
         }
         let consumers = self.deliver(side, to).await?;
         let label = format!("{name} {}", side.name());
@@ -207,7 +221,7 @@ impl Meter {
         let label = |step: &str| format!("{}-{step} {}", to.name(), side.name());
         match side {
             Side::Ours(ours) => ours.hold(to).await?,
-            Side::Peer(peer) => peer.hold().await?,
+            Side::Peer(peer) => peer.hold(to).await?,
         }
         let (puts, cost) = self.cost_of(&label("fill"), side, self.put(side, to, Load::Count(events))).await?;
         ensure!(self.arrivals.count() == 0, "events arrived although delivery was stopped");

@@ -1,6 +1,7 @@
 //! The Bascule side: the targets, pausing them, and the consumers of the queue.
 //!
-//! Each target has a rule of its own. The rule, the target and the kind of event that they get have the same name.
+//! Each target has a rule of its own. The rule, the target and the kind of event that they get have the same name,
+//! except that the targets of a fan-out share their kind.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -46,8 +47,11 @@ impl Ours {
         let roots = format!("delivery.roots={}", certificates.join("authority.pem").display());
         let ours = Self { cluster: Cluster::form(home, nodes, None, &roots).await? };
         ours.cluster.create_rules(None).await?;
-        let name = Destination::Queue.name();
-        ours.route(target(name, &ours.client().queue(name).await?)).await?;
+        for to in [Destination::Queue, Destination::FanOut] {
+            for name in (0..to.copies()).map(|nth| to.name_of_copy(nth)) {
+                ours.route_kind(target(&name, &ours.client().queue(&name).await?), to.name()).await?;
+            }
+        }
         Ok(ours)
     }
 
@@ -78,8 +82,13 @@ impl Ours {
     }
 
     async fn route(&self, target: Target) -> Outcome {
+        let kind = target.id.clone();
+        self.route_kind(target, &kind).await
+    }
+
+    async fn route_kind(&self, target: Target, kind: &str) -> Outcome {
         let name = target.id.clone();
-        self.client().rule("", &name, &pattern(&name)).await?;
+        self.client().rule("", &name, &pattern(kind)).await?;
         self.await_views(self.client().targets("", &name, vec![target]).await?).await
     }
 
@@ -107,7 +116,7 @@ impl Ours {
     /// # Errors
     /// Fails if the call is rejected.
     pub async fn hold(&self, to: Destination) -> Outcome {
-        if to == Destination::Queue {
+        if matches!(to, Destination::Queue | Destination::FanOut) {
             return Ok(());
         }
         let name = to.name().to_owned();
@@ -122,9 +131,10 @@ impl Ours {
     /// Fails if the call is rejected.
     pub async fn deliver(&self, to: Destination, arrivals: &Arrivals, runtime: &Handle) -> Outcome<Consumers> {
         let mut consumers = Consumers::default();
-        if to == Destination::Queue {
-            for context in self.cluster.nodes.contexts()?.into_iter().cycle().take(CONNECTIONS) {
-                consumers.spawn(runtime, |stop| consume(context, arrivals.clone(), stop));
+        if matches!(to, Destination::Queue | Destination::FanOut) {
+            let contexts = self.cluster.nodes.contexts()?.into_iter().cycle().take(CONNECTIONS.max(to.copies()));
+            for (context, nth) in contexts.zip((0..to.copies()).cycle()) {
+                consumers.spawn(runtime, |stop| consume(context, (to, nth), arrivals.clone(), stop));
             }
         } else {
             let name = to.name().to_owned();
@@ -139,13 +149,13 @@ impl Ours {
     /// # Errors
     /// Fails on timeout.
     pub async fn settle(&self, to: Destination) -> Outcome {
-        self.client().settled("", to.name(), wait::WAIT_TIMEOUT).await.map(drop)
+        self.client().settled("", &to.name_of_copy(0), wait::WAIT_TIMEOUT).await.map(drop)
     }
 }
 
 /// Receives and deletes messages over a subscription.
-async fn consume(context: Context, arrivals: Arrivals, stop: Stop) -> Outcome {
-    let queue_name = Destination::Queue.name().to_owned();
+async fn consume(context: Context, (to, nth): (Destination, usize), arrivals: Arrivals, stop: Stop) -> Outcome {
+    let queue_name = to.name_of_copy(nth);
     let following = Following { queue_name, credits: CREDITS, visibility_timeout: Some(HIDDEN_SECONDS) };
     let mut subscription = Client::connect(&context).await?.session().subscribe(following).await?;
     while !*stop.borrow() {
@@ -155,7 +165,7 @@ async fn consume(context: Context, arrivals: Arrivals, stop: Stop) -> Outcome {
         {
             match heard? {
                 Heard::Message(message) => {
-                    arrivals.record(message.body.as_bytes());
+                    arrivals.record_copy(message.body.as_bytes(), nth, to.copies());
                     handles.push(message.receipt_handle);
                 }
                 other => check(&other)?,

@@ -3,6 +3,7 @@
 use std::fmt::{self, Write as _};
 use std::time::Duration;
 
+use bascule_bench_cluster::events;
 use bascule_bench_cluster::machine;
 use bascule_bench_cluster::run::said;
 use bascule_bench_cluster::spread::{Spread, fine, whole};
@@ -67,10 +68,11 @@ impl Goal {
 pub fn text(arguments: &Arguments, results: &[Series], took: Duration) -> String {
     let Arguments { nodes, rounds, rate, backlog, backlog_rounds, .. } = arguments;
     let acks = if arguments.acks_each { "each message" } else { "up to 500 messages at once" };
+    let content = events::description();
     format!(
         "# Deliveries of {nodes} nodes beside three of NATS JetStream\n\n\
          `./x bench delivery {}` at {}, {}; it took {} s.\n\n\
-         Events have 1 KiB, and all connections use TLS. Bascule has 12 shard groups and 1,000 other rules, with audit and history on.\n\
+         Events are {content}, and all connections use TLS. Bascule has 12 shard groups and 1,000 other rules, with audit and history on.\n\
          NATS has one stream of three replicas with `sync_interval: always`, and a pull consumer that acknowledges {acks}.\n\
          `live` and `fill` put batches of 10 at full speed, 16 at a time. `latency` and `dead-target` put {rate} single events per second.\n\
          A backlog has {backlog} events. Live load has {rounds} rounds and backlogs have {backlog_rounds}, interleaved. The tables show\n\
@@ -97,7 +99,7 @@ fn comparisons(out: &mut String, results: &[Series]) -> fmt::Result {
         series.map(|series| series.samples.iter().map(figure).collect()).unwrap_or_default()
     };
     writeln!(out, "| comparison | first | second | ratio | goal |\n|---|---|---|---|---|")?;
-    for to in ["webhook", "queue", "broker"] {
+    for to in ["webhook", "queue", "fan-out", "broker"] {
         let goal = |goal| (to == "webhook").then_some(goal);
         let against_peer: [(&str, &str, Figure, Option<Goal>); 6] = [
             ("live", "arrivals/s", |sample| sample.arrival_rate, goal(Goal::AtLeast(1.0))),

@@ -13,11 +13,9 @@ use anyhow::Context as _;
 use async_nats::jetstream::consumer::{AckPolicy, PullConsumer, pull};
 use async_nats::jetstream::message::PublishMessage;
 use async_nats::jetstream::{self, Message};
-use bascule_bench_cluster::cluster::EVENT_BYTES;
 use bascule_bench_cluster::nats::{Nats, STREAM, server_number};
 use bascule_bench_cluster::nats_server;
 use bascule_tests::Outcome;
-use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use tokio::runtime::Handle;
 
@@ -27,7 +25,6 @@ use crate::consumers::{Consumers, Stop};
 use crate::measure::Destination;
 use crate::poster::Poster;
 
-const CONSUMER: &str = "deliver";
 /// Messages per fetch. The client asks for more when half of them are left.
 const FETCH_MESSAGES: usize = 2_000;
 /// Concurrent posts to the webhook.
@@ -52,17 +49,8 @@ pub struct Peer {
 /// Where the consumer hands a message.
 enum Sink<'a> {
     Webhook(&'a Poster),
-    Queue(Arrivals),
+    Queue { arrivals: Arrivals, nth: usize, copies: usize },
     Broker(Box<jetstream::Context>),
-}
-
-/// Builds a message of exactly [`EVENT_BYTES`].
-pub fn payload(number: u64) -> Bytes {
-    let mut payload = Vec::with_capacity(EVENT_BYTES);
-    payload.extend_from_slice(format!(r#"{{"number":{number},"filler":""#).as_bytes());
-    payload.resize(EVENT_BYTES - 2, b'x');
-    payload.extend_from_slice(br#""}"#);
-    payload.into()
 }
 
 impl Peer {
@@ -81,64 +69,71 @@ impl Peer {
         Ok(Self { nats, poster, broker, certificates: certificates.to_owned(), acks_each })
     }
 
-    /// Creates the consumer on the servers. Messages wait until [`Peer::deliver`].
+    /// Creates the consumers on the servers. Messages wait until [`Peer::deliver`].
     ///
     /// # Errors
     /// Fails if the call is rejected.
-    pub async fn hold(&self) -> Outcome {
+    pub async fn hold(&self, to: Destination) -> Outcome {
         let config = pull::Config {
-            durable_name: Some(CONSUMER.to_owned()),
             ack_policy: if self.acks_each { AckPolicy::Explicit } else { AckPolicy::All },
             // Neither a redelivery nor the default of 1,000 unacknowledged messages is to slow it down.
             ack_wait: Duration::from_secs(600),
             max_ack_pending: 100_000,
             ..pull::Config::default()
         };
-        self.nats.stream().await?.create_consumer(config).await?;
+        for nth in 0..to.copies() {
+            let named = pull::Config { durable_name: Some(to.name_of_copy(nth)), ..config.clone() };
+            self.nats.stream().await?.create_consumer(named).await?;
+        }
         Ok(())
     }
 
     /// Starts fetching.
     pub fn deliver(self: &Arc<Self>, to: Destination, arrivals: &Arrivals, runtime: &Handle) -> Consumers {
-        let (peer, arrivals, mut consumers) = (Arc::clone(self), arrivals.clone(), Consumers::default());
-        consumers.spawn(runtime, |mut stop: Stop| async move {
-            tokio::select! {
-                outcome = peer.consume(to, arrivals) => outcome,
-                _ = stop.changed() => Ok(()),
-            }
-        });
+        let mut consumers = Consumers::default();
+        for nth in 0..to.copies() {
+            let (peer, arrivals) = (Arc::clone(self), arrivals.clone());
+            consumers.spawn(runtime, |mut stop: Stop| async move {
+                tokio::select! {
+                    outcome = peer.consume(to, nth, arrivals) => outcome,
+                    _ = stop.changed() => Ok(()),
+                }
+            });
+        }
         consumers
     }
 
-    /// Deletes the consumer and all messages, so that each measurement starts alike.
+    /// Deletes the consumers and all messages, so that each measurement starts alike.
     ///
     /// # Errors
     /// Fails if a call is rejected.
-    pub async fn settle(&self) -> Outcome {
+    pub async fn settle(&self, to: Destination) -> Outcome {
         let stream = self.nats.stream().await?;
-        stream.delete_consumer(CONSUMER).await?;
+        for nth in 0..to.copies() {
+            stream.delete_consumer(&to.name_of_copy(nth)).await?;
+        }
         stream.purge().await?;
         Ok(())
     }
 
-    async fn connect_to_leader(&self) -> Outcome<PullConsumer> {
-        let cluster = self.nats.stream().await?.consumer_info(CONSUMER).await?.cluster;
+    async fn connect_to_leader(&self, name: &str) -> Outcome<PullConsumer> {
+        let cluster = self.nats.stream().await?.consumer_info(name).await?.cluster;
         let leader =
             cluster.and_then(|cluster| server_number(&cluster.leader?)).context("the consumer has no leader")?;
         let client = self.nats.connect(&[leader]).await?;
-        Ok(jetstream::new(client).get_consumer_from_stream(CONSUMER, STREAM).await?)
+        Ok(jetstream::new(client).get_consumer_from_stream(name, STREAM).await?)
     }
 
-    async fn consume(&self, to: Destination, arrivals: Arrivals) -> Outcome {
+    async fn consume(&self, to: Destination, nth: usize, arrivals: Arrivals) -> Outcome {
         let (sink, open) = match to {
             Destination::Webhook => (Sink::Webhook(&self.poster), OPEN_POSTS),
-            Destination::Queue => (Sink::Queue(arrivals), 1),
+            Destination::Queue | Destination::FanOut => (Sink::Queue { arrivals, nth, copies: to.copies() }, 1),
             Destination::Broker => {
                 let client = nats_server::connect(&self.certificates, &[self.broker]).await?;
                 (Sink::Broker(Box::new(jetstream::new(client))), OPEN_PUBLISHES)
             }
         };
-        let consumer = self.connect_to_leader().await?;
+        let consumer = self.connect_to_leader(&to.name_of_copy(nth)).await?;
         let messages = consumer.stream().max_messages_per_batch(FETCH_MESSAGES).messages().await?;
         let handed = messages.map_err(anyhow::Error::from).map_ok(|message| sink.take(message));
         // A cumulative acknowledgement must wait for all earlier messages.
@@ -164,7 +159,7 @@ impl Sink<'_> {
     async fn take(&self, message: Message) -> Outcome<Message> {
         match self {
             Self::Webhook(poster) => poster.post(message.payload.clone()).await?,
-            Self::Queue(arrivals) => arrivals.record(&message.payload),
+            Self::Queue { arrivals, nth, copies } => arrivals.record_copy(&message.payload, *nth, *copies),
             Self::Broker(stream) => {
                 // Bascule sends an id too, by which the broker drops repeats.
                 let id = message.info().map_err(anyhow::Error::from_boxed)?.stream_sequence.to_string();

@@ -21,9 +21,10 @@ use crate::peer::Peer;
 use crate::receiver::{Behaviour, Receiver};
 
 /// Each destination, with the rows that select its live load and its backlog.
-const DESTINATIONS: [(Destination, &str, &str); 3] = [
+const DESTINATIONS: [(Destination, &str, &str); 4] = [
     (Destination::Webhook, "webhook", "backlog"),
     (Destination::Queue, "queue", "queue"),
+    (Destination::FanOut, "fan-out", "fan-out"),
     (Destination::Broker, "broker", "broker"),
 ];
 /// The load before each live measurement.
@@ -105,7 +106,8 @@ impl<'a> Bench<'a> {
         for round in 1..=arguments.backlog_rounds {
             for (to, ..) in destinations().filter(|(.., row)| arguments.wants(row)) {
                 for side in in_turn(self.meter.sides.clone(), round) {
-                    let [fill, drain] = self.meter.backlog(&side, to, arguments.backlog).await?;
+                    let [fill, drain] =
+                        self.meter.backlog(&side, to, arguments.backlog.div_ceil(to.copies() as u64)).await?;
                     self.record(&format!("{}-fill", to.name()), side.name(), fill);
                     self.record(&format!("{}-drain", to.name()), side.name(), drain);
                 }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use bascule_bench_cluster::events;
 use bascule_bench_cluster::run::say;
 use bascule_tests::Outcome;
 
@@ -15,6 +16,7 @@ const HELP: &str = "\
     --only NAMES    run only these benchmarks, separated by commas:
                     throughput, batches, latency, unmatched, overload, failover-puts, failover-control,
                     paused-leader
+    --events KIND   what both sides get: orders (default, 1 KiB), large-orders (10 KiB) or random (text of 1 KiB)
     --seconds S     length of each measurement (default 3)
     --kills N       leaders to kill on each side for failover-puts and failover-control (default 20)
     --pauses N      leaders to pause for paused-leader (default 10)
@@ -78,6 +80,7 @@ impl Arguments {
             match word.as_str() {
                 // Cargo passes this flag to every benchmark.
                 "--bench" => {}
+                "--events" => events::choose(&value()?)?,
                 "--rounds" => read.rounds = value()?.parse()?,
                 "--seconds" => read.span = Duration::from_secs_f64(value()?.parse()?),
                 "--kills" => read.kills = value()?.parse()?,

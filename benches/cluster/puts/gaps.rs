@@ -7,7 +7,7 @@ use anyhow::{Context as _, ensure};
 use async_nats::jetstream;
 use bascule_api::client::Context;
 use bascule_api::v1::TagResourceRequest;
-use bascule_bench_cluster::cluster::EVENT_BYTES;
+use bascule_bench_cluster::events;
 use bascule_bench_cluster::nats::Nats;
 use bascule_bench_cluster::run::say;
 use bascule_tests::Outcome;
@@ -15,7 +15,6 @@ use bascule_tests::client::{Client, entry};
 use bascule_tests::nodes::FORM_LIMIT;
 use bascule_tests::producers::longest;
 use bascule_tests::wait;
-use bytes::Bytes;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -137,7 +136,7 @@ async fn connected(contexts: &[Context], at: usize) -> Outcome<Client> {
 
 async fn produce(contexts: Vec<Context>, producer: usize, times: Times) {
     let (mut at, mut client) = (producer, None);
-    let detail = format!(r#"{{"kind":"kind-1","filler":"{}"}}"#, "x".repeat(EVENT_BYTES / 2));
+    let detail = events::detail(None, "kind-1");
     loop {
         let open = match client.take() {
             Some(open) => Ok(open),
@@ -184,7 +183,7 @@ async fn hit_peer(nats: &mut Nats, fault: Fault) -> Outcome<f64> {
         let servers: Vec<usize> = (0..3).map(|nth| (producer + nth) % 3).collect();
         let mut stream = jetstream::new(nats.connect(&servers).await?);
         stream.set_timeout(DEADLINE);
-        let (times, payload) = (times.clone(), Bytes::from(vec![b'x'; EVENT_BYTES]));
+        let (times, payload) = (times.clone(), events::message(0));
         tasks.spawn(async move {
             loop {
                 if let Ok(Ok(stored)) = timeout(DEADLINE, stream.publish("bench.event", payload.clone())).await

@@ -1,4 +1,4 @@
-//! Compares three Bascule nodes with three NATS servers on one machine: 1 KiB events, synced on a majority before each
+//! Compares three Bascule nodes with three NATS servers on one machine: events are synced on a majority before each
 //! acknowledgement, with delivery and TLS enabled.
 //!
 //! Bascule matches each event against 1,000 rules (one matches), encrypts it, and delivers it to an in-memory log

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
 
+use bascule_bench_cluster::events;
 use bascule_bench_cluster::machine;
 use bascule_bench_cluster::spread::{Spread, fine, whole};
 use bascule_tests::Outcome;
@@ -23,11 +24,12 @@ pub fn show(figures: &Figures) -> Outcome {
 pub fn text(figures: &Figures) -> String {
     let command = ["./x bench cluster"].into_iter().chain(figures.words.iter().map(String::as_str));
     let command: Vec<&str> = command.collect();
+    let content = events::description();
     format!(
         "# Three nodes beside three of NATS JetStream\n\n\
          `{}` at {}, release build, {}; it took {} s. NATS 2.15.1, one stream of three replicas, `sync_interval: always`. Both with TLS 1.3\n\
          for clients and between nodes, clients in Rust, six connections, on one machine, with load and the other side's idle nodes beside.\n\
-         Events of 1 KiB. Ours: three nodes in three zones, 12 groups, one rule of 1,000 matches, a log target writes into memory; clients at\n\
+         Events are {content}. Ours: three nodes in three zones, 12 groups, one rule of 1,000 matches, a log target writes into memory; clients at\n\
          all nodes; where it says publish, the client sends together what tasks hand in at once, up to ten events a call, as NATS' does with\n\
          what it writes. NATS': clients at the stream's leader, one subject, a pull consumer that confirms 500 at once.\n\
          {} rounds, interleaved; medians and ranges over the rounds; ratios within a round.\n\n{}",

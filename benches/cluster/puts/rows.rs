@@ -4,12 +4,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bascule_bench_cluster::cluster::EVENT_BYTES;
+use bascule_bench_cluster::events;
 use bascule_bench_cluster::load::{self, Calls};
 use bascule_bench_cluster::machine::{self, Spent, Watch};
 use bascule_bench_cluster::nats::Nats;
 use bascule_tests::Outcome;
-use bytes::Bytes;
 
 use crate::discard::Discard;
 use crate::ours::{Ours, Wanted};
@@ -18,8 +17,6 @@ use crate::ours::{Ours, Wanted};
 const DRAIN_LIMIT: Duration = Duration::from_secs(120);
 /// The duration of the raw disk measurement in each round.
 const BARE_SPAN: Duration = Duration::from_secs(1);
-/// The payload of every NATS message.
-static PAYLOAD: Bytes = Bytes::from_static(&[b'x'; EVENT_BYTES]);
 
 /// The system and kind of call to measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -173,7 +170,7 @@ impl Sides {
                 let nats = Arc::clone(nats);
                 let call = move |caller| {
                     let nats = Arc::clone(&nats);
-                    async move { nats.publish(caller, PAYLOAD.clone()).await }
+                    async move { nats.publish(caller, events::message(caller as u64)).await }
                 };
                 load::closed(row.in_flight, span, call).await
             }
@@ -181,7 +178,7 @@ impl Sides {
                 let nats = Arc::clone(nats);
                 let call = move |caller| {
                     let nats = Arc::clone(&nats);
-                    async move { nats.publish_batch(caller, vec![PAYLOAD.clone(); batch]).await }
+                    async move { nats.publish_batch(caller, (0..batch as u64).map(events::message).collect()).await }
                 };
                 load::closed(row.in_flight, span, call).await
             }
