@@ -68,6 +68,8 @@ pub const USAGE_STEP_LIMIT_BYTES: usize = 4 << 20;
 pub const USAGE_SWEEP_LIMIT_ROWS: usize = 1_024;
 /// Maximum expired tokens deleted per put with a token. More than one, so that a full table shrinks.
 pub const TOKEN_SWEEP_LIMIT_ROWS: usize = 4;
+/// How far ahead a search for expired tokens looks, so that the puts in that time need none.
+pub const TOKEN_SWEEP_AHEAD_MS: u64 = 1_000;
 /// Maximum events per transfer command.
 pub const TRANSFER_LIMIT_EVENTS: usize = 256;
 /// Maximum arrivals remembered for one lane of another region. Beyond it, the oldest are forgotten.

@@ -7,7 +7,8 @@
 mod presets;
 pub mod settings;
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -48,7 +49,7 @@ pub(crate) const SECRET_FIELD: &str = "secret";
 /// A webhook source, as one view has it.
 pub struct Source {
     /// Its settings.
-    pub settings: Settings,
+    pub settings: Arc<Settings>,
     view: Arc<View>,
     resource: Arc<Resource>,
     arn: String,
@@ -84,12 +85,20 @@ pub struct WebhookEvent {
     pub identity: Option<[u8; 16]>,
 }
 
+/// The settings that were read from one version of a source, below or at the level of [`Feature::WebhookDeliveryIds`].
+struct KnownSettings {
+    resource: Weak<Resource>,
+    has_delivery_ids: bool,
+    settings: Arc<Settings>,
+}
+
 /// What the receiver of webhooks needs from a node.
 pub struct WebhookApi {
     stack: Arc<Stack>,
     services: Services,
     index_key: Arc<IndexKey>,
     rates: Mutex<Buckets<Uid>>,
+    known: Mutex<BTreeMap<Uid, KnownSettings>>,
 }
 
 impl WebhookApi {
@@ -97,7 +106,7 @@ impl WebhookApi {
     #[must_use]
     pub fn new(stack: &Arc<Stack>, services: &Services, index_key: Arc<IndexKey>) -> Self {
         let rates = Mutex::new(Buckets::new(RATES_LIMIT_KEYS));
-        Self { stack: Arc::clone(stack), services: services.clone(), index_key, rates }
+        Self { stack: Arc::clone(stack), services: services.clone(), index_key, rates, known: Mutex::default() }
     }
 
     /// Finds the source that a request's path names.
@@ -118,20 +127,36 @@ impl WebhookApi {
         let is_open = !view.iam.account(account).is_some_and(|it| it.closed);
         let resource = view.resource(WEBHOOK_SOURCE.kind, account, name).filter(|_| is_open).ok_or_else(missing)?;
         let bus = resource.reference(BUS_KIND).and_then(|uid| view.bus_by_uid(uid)).ok_or_else(missing)?;
-        let mut stored: CreateWebhookSourceRequest =
-            bascule_api::fields::decode(&resource.spec).map_err(|error| errors::internal(&error.to_string()))?;
         let cluster = Services::cluster(&view)?;
-        // All nodes must recognize the same repeats, and older builds are always strict.
-        stored.strict_deduplication |= !cluster.has(Feature::WebhookDeliveryIds);
         let scope = cluster.scope.of_account(account);
         Ok(Source {
-            settings: Settings::of(&stored).map_err(|fault| errors::internal(&fault.to_string()))?,
+            settings: self.settings_of(resource, cluster.has(Feature::WebhookDeliveryIds))?,
             arn: WEBHOOK_SOURCE.arn_of(&scope, name),
             bus_arn: Arn::bus(&scope, &bus.name).to_string(),
             resource: Arc::clone(resource),
             bus: Arc::clone(bus),
             view: Arc::clone(&view),
         })
+    }
+
+    fn settings_of(&self, resource: &Arc<Resource>, has_delivery_ids: bool) -> Result<Arc<Settings>, Refusal> {
+        let mut known = self.known.lock();
+        let is_current = |it: &&KnownSettings| {
+            it.resource.as_ptr() == Arc::as_ptr(resource) && it.has_delivery_ids == has_delivery_ids
+        };
+        if let Some(current) = known.get(&resource.uid).filter(is_current) {
+            return Ok(Arc::clone(&current.settings));
+        }
+        let mut stored: CreateWebhookSourceRequest =
+            bascule_api::fields::decode(&resource.spec).map_err(|error| errors::internal(&error.to_string()))?;
+        // All nodes must recognize the same repeats, and older builds are always strict.
+        stored.strict_deduplication |= !has_delivery_ids;
+        let settings = Arc::new(Settings::of(&stored).map_err(|fault| errors::internal(&fault.to_string()))?);
+        known.retain(|_, it| it.resource.strong_count() > 0);
+        let new =
+            KnownSettings { resource: Arc::downgrade(resource), has_delivery_ids, settings: Arc::clone(&settings) };
+        known.insert(resource.uid, new);
+        Ok(settings)
     }
 
     /// Counts a request that was refused before it was verified. It gets no audit record of its own.

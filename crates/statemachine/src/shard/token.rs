@@ -5,7 +5,7 @@ use bascule_model::uid::Sequence;
 use crate::codec;
 use crate::codec::shard::{Append, MetaRow, OriginKind, Token, TokenRow};
 use crate::key::{Part, Range};
-use crate::limits::{OUTSIDE_TOKENS_LIMIT_ROWS, TOKEN_SWEEP_LIMIT_ROWS, TOKENS_LIMIT_ROWS};
+use crate::limits::{OUTSIDE_TOKENS_LIMIT_ROWS, TOKEN_SWEEP_AHEAD_MS, TOKEN_SWEEP_LIMIT_ROWS, TOKENS_LIMIT_ROWS};
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::{Reply, ShardRejection};
 use crate::shard::{Error, append, quarantine, rows, usage};
@@ -62,6 +62,7 @@ pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, append: &Append, token
         return Ok(Reply::Appended(vec![Sequence(0)]));
     }
     let until_ms = ctx.meta.time_ms.saturating_add(token.kept_ms);
+    ctx.meta.tokens_from_ms = ctx.meta.tokens_from_ms.min(until_ms.max(1));
     // INVARIANT SH-9: each token has one `TokenAges` row at its expiry time, and counts for its account or in the meta row.
     ctx.put(key, &TokenRow { event_id: token.event_id.clone(), content: token.content.clone(), until_ms });
     let age = rows::token_age(until_ms, token.bus, mac);
@@ -83,15 +84,26 @@ pub(super) fn expired(meta: &MetaRow, time_ms: u64) -> Range {
 
 /// Deletes the oldest expired tokens. Returns whether there may be more.
 pub(super) fn sweep_expired(ctx: &mut ShardApplyContext<'_, '_>, limit_rows: usize) -> Result<bool, Error> {
-    let found = ctx.scan(&expired(&ctx.meta, ctx.meta.time_ms), limit_rows)?;
+    let (now_ms, has_bound) = (ctx.meta.time_ms, ctx.meta.tokens_from_ms > 0);
+    if ctx.meta.tokens_from_ms > now_ms {
+        return Ok(false);
+    }
+    let last_ms = if has_bound { now_ms.saturating_add(TOKEN_SWEEP_AHEAD_MS) } else { now_ms };
+    let found = ctx.scan(&expired(&ctx.meta, last_ms), limit_rows)?;
     for (key, _) in &found {
         let [Part::Number(until_ms), Part::Number(bus), Part::Bytes(mac)] = *key.parts.as_slice() else {
             return Err(Error::Inconsistent { table: Table::TokenAges, invariant: "SH-9" });
         };
-        remove(ctx, bus, mac, until_ms)?;
-        if ctx.meta.tokens_from_ms > 0 {
+        if has_bound {
             ctx.meta.tokens_from_ms = until_ms;
         }
+        if until_ms > now_ms {
+            return Ok(false);
+        }
+        remove(ctx, bus, mac, until_ms)?;
+    }
+    if has_bound && found.len() < limit_rows {
+        ctx.meta.tokens_from_ms = last_ms;
     }
     Ok(found.len() == limit_rows)
 }

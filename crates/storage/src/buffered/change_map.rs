@@ -19,6 +19,8 @@ const VALUE_OVERHEAD_BYTES: usize = 64;
 struct Prefix {
     table: Table,
     first: u64,
+    /// Whether the second part is an id or a MAC, which sort after numbers and names. `second` is then its start.
+    is_id: bool,
     second: u64,
     /// The number of parts if this is the whole key, and otherwise [`PARTIAL`].
     parts: u8,
@@ -28,15 +30,19 @@ const PARTIAL: u8 = u8::MAX;
 
 impl Prefix {
     fn of(key: &Key) -> Self {
+        if let [Part::Number(first), Part::Bytes(id), ..] = key.parts[..] {
+            let second = (u128::from_be_bytes(id) >> 64) as u64;
+            return Self { table: key.table, first, is_id: true, second, parts: PARTIAL };
+        }
         let (first, second, parts) = match key.parts[..] {
             [] => (0, 0, 0),
             [Part::Number(first)] => (first, 0, 1),
             [Part::Number(first), Part::Number(second)] => (first, second, 2),
             [Part::Number(first), Part::Number(second), ..] => (first, second, PARTIAL),
             [Part::Number(first), ..] => (first, u64::MAX, PARTIAL),
-            _ => (u64::MAX, u64::MAX, PARTIAL),
+            _ => return Self { table: key.table, first: u64::MAX, is_id: true, second: u64::MAX, parts: PARTIAL },
         };
-        Self { table: key.table, first, second, parts }
+        Self { table: key.table, first, is_id: false, second, parts }
     }
 
     /// Compares two keys by their prefixes, and with `whole_keys` if those do not decide.
@@ -156,7 +162,8 @@ mod tests {
 
     #[test]
     fn prefixes_sort_like_their_keys() {
-        let parts = [Part::Number(0), Part::Number(1), Part::Number(u64::MAX), Part::Bytes([0; 16])];
+        let parts =
+            [Part::Number(0), Part::Number(1), Part::Number(u64::MAX), Part::Bytes([0; 16]), Part::Bytes([255; 16])];
         let mut keys = vec![Key::new(Table::Events, []), Key::new(Table::Refs, [])];
         for _ in 0..3 {
             let longer = |key: &Key| parts.clone().map(|part| Key::new(key.table, [&key.parts[..], &[part]].concat()));

@@ -61,6 +61,20 @@ fn rows_that_come_and_go_during_the_count_are_counted_once() {
 }
 
 #[test]
+fn a_token_that_expires_before_all_earlier_ones_is_still_deleted_in_time() {
+    let mut rows = InMemory::default();
+    let mut put = |time_ms: u64, number: u8, kept_ms: u64| {
+        let (mac, share) = (Bytes::from(vec![number; 16]), Some(TokenShare { account: 1, accounts: 1, capacity: 99 }));
+        let token =
+            Token { bus: 1, content: mac.clone(), event_id: mac.clone(), mac, kept_ms, share, ..Token::default() };
+        run(&mut rows, 7, &entry(time_ms, [Kind::Append(Append { token: Some(token), ..Append::default() })]));
+        rows.rows().filter(|(key, _)| key.table == Table::Tokens).count()
+    };
+    let counts = [(1_000, 1, 9_000), (1_001, 2, 900), (1_002, 3, 10), (1_012, 4, 9_000), (1_901, 5, 9_000)];
+    assert_eq!(counts.map(|(time_ms, number, kept_ms)| put(time_ms, number, kept_ms)), [1, 2, 3, 3, 3]);
+}
+
+#[test]
 fn an_account_gets_only_its_share_of_the_tokens_on_any_bus() {
     let mut rows = InMemory::default();
     let put = |account: u64, number: u8| {
