@@ -18,6 +18,6 @@ fn is_long() -> bool {
 }
 
 fn event(mark: &str, padding_bytes: usize) -> bascule_api::v1::PutEventsRequestEntry {
-    let detail = format!(r#"{{"mark":"{mark}","padding":"{}"}}"#, "p".repeat(padding_bytes));
+    let detail = format!(r#"{{"mark":"{mark}","padding":"{}"}}"#, bascule_tests::orders::padding(padding_bytes));
     bascule_tests::client::entry("test.backup", "t", &detail)
 }

@@ -15,6 +15,7 @@ mod audit_reading;
 mod aws;
 mod backlog;
 mod backup;
+mod bodies;
 mod canary;
 mod cli;
 mod clients;

@@ -6,6 +6,7 @@
 
 mod commands;
 mod format_1;
+mod mixed_rows;
 mod newer_folders;
 mod recorded_folders;
 mod replay;

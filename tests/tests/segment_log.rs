@@ -9,6 +9,7 @@ use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::nodes::{Nodes, Plan};
+use bascule_tests::orders;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_of_a_new_cluster_starts_on_segments() -> Outcome {
@@ -27,7 +28,7 @@ async fn events_survive_kills_while_old_segments_are_removed() -> Outcome {
     let mut daemon = Daemon::start(&Options::default().set("node.groups=2").set("storage.warn_free=1000000GiB"))?;
     let log = SystemFolder::at(&daemon.data().join("log"));
     Client::operator(&daemon).await?.queued("kept", r#"{"source":["test.segments"]}"#).await?;
-    let detail = format!(r#"{{"padding":"{}"}}"#, "x".repeat(100_000));
+    let detail = format!(r#"{{"padding":"{}"}}"#, orders::padding(125_000));
     for round in 1..=rounds {
         let (client, mut ids) = (Client::operator(&daemon).await?, BTreeSet::new());
         while log.list()?.contains(&FileName::Segment(round)) {

@@ -296,9 +296,11 @@ type EventBus struct {
 	// Whether the audit log records each event that is put on this bus, and not only a hash.
 	AuditFullEvents bool `protobuf:"varint,10,opt,name=audit_full_events,json=auditFullEvents,proto3" json:"audit_full_events,omitempty"`
 	// Whether its rules may deliver only within this region.
-	RegionOnly    bool `protobuf:"varint,11,opt,name=region_only,json=regionOnly,proto3" json:"region_only,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RegionOnly bool `protobuf:"varint,11,opt,name=region_only,json=regionOnly,proto3" json:"region_only,omitempty"`
+	// Whether new events are stored without compression.
+	StoreUncompressed bool `protobuf:"varint,12,opt,name=store_uncompressed,json=storeUncompressed,proto3" json:"store_uncompressed,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *EventBus) Reset() {
@@ -408,6 +410,13 @@ func (x *EventBus) GetRegionOnly() bool {
 	return false
 }
 
+func (x *EventBus) GetStoreUncompressed() bool {
+	if x != nil {
+		return x.StoreUncompressed
+	}
+	return false
+}
+
 // The bus to create.
 type CreateEventBusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -435,9 +444,12 @@ type CreateEventBusRequest struct {
 	// Not possible with a customer-managed key. Needs feature level 1.
 	AuditFullEvents bool `protobuf:"varint,8,opt,name=audit_full_events,json=auditFullEvents,proto3" json:"audit_full_events,omitempty"`
 	// Whether its rules may deliver only within this region. Needs feature level 2.
-	RegionOnly    bool `protobuf:"varint,9,opt,name=region_only,json=regionOnly,proto3" json:"region_only,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RegionOnly bool `protobuf:"varint,9,opt,name=region_only,json=regionOnly,proto3" json:"region_only,omitempty"`
+	// Stores events without compression, so that their size on disk does not depend on their content.
+	// Needs feature level 3.
+	StoreUncompressed bool `protobuf:"varint,10,opt,name=store_uncompressed,json=storeUncompressed,proto3" json:"store_uncompressed,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *CreateEventBusRequest) Reset() {
@@ -543,6 +555,13 @@ func (x *CreateEventBusRequest) GetAuditFullEvents() bool {
 func (x *CreateEventBusRequest) GetRegionOnly() bool {
 	if x != nil {
 		return x.RegionOnly
+	}
+	return false
+}
+
+func (x *CreateEventBusRequest) GetStoreUncompressed() bool {
+	if x != nil {
+		return x.StoreUncompressed
 	}
 	return false
 }
@@ -734,9 +753,11 @@ type UpdateEventBusRequest struct {
 	AuditFullEvents *bool `protobuf:"varint,6,opt,name=audit_full_events,json=auditFullEvents,proto3,oneof" json:"audit_full_events,omitempty"`
 	// Whether its rules may deliver only within this region. Needs feature level 2. Absent leaves it unchanged.
 	// Turning it off also needs `bascule:RemoveRegionOnly`.
-	RegionOnly    *bool `protobuf:"varint,7,opt,name=region_only,json=regionOnly,proto3,oneof" json:"region_only,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RegionOnly *bool `protobuf:"varint,7,opt,name=region_only,json=regionOnly,proto3,oneof" json:"region_only,omitempty"`
+	// Stores new events without compression. Needs feature level 3. Absent leaves it unchanged.
+	StoreUncompressed *bool `protobuf:"varint,8,opt,name=store_uncompressed,json=storeUncompressed,proto3,oneof" json:"store_uncompressed,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *UpdateEventBusRequest) Reset() {
@@ -828,6 +849,13 @@ func (x *UpdateEventBusRequest) GetAuditFullEvents() bool {
 func (x *UpdateEventBusRequest) GetRegionOnly() bool {
 	if x != nil && x.RegionOnly != nil {
 		return *x.RegionOnly
+	}
+	return false
+}
+
+func (x *UpdateEventBusRequest) GetStoreUncompressed() bool {
+	if x != nil && x.StoreUncompressed != nil {
+		return *x.StoreUncompressed
 	}
 	return false
 }
@@ -1534,7 +1562,7 @@ const file_bascule_v1_event_buses_proto_rawDesc = "" +
 	"\x05level\x18\x01 \x01(\x0e2\x14.bascule.v1.LogLevelR\x05level\x12<\n" +
 	"\x0einclude_detail\x18\x02 \x01(\x0e2\x15.bascule.v1.LogDetailR\rincludeDetail\x12D\n" +
 	"\fdestinations\x18\x03 \x03(\x0e2\x1a.bascule.v1.LogDestinationB\x04\xd8\xc1\x18\x01R\fdestinations\x12.\n" +
-	"\x0elog_group_name\x18\x04 \x01(\tB\b\xd8\xc1\x18\x01\xf0\xc1\x18\x01R\flogGroupName\"\xfe\x03\n" +
+	"\x0elog_group_name\x18\x04 \x01(\tB\b\xd8\xc1\x18\x01\xf0\xc1\x18\x01R\flogGroupName\"\xb3\x04\n" +
 	"\bEventBus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\x02 \x01(\tR\x03arn\x12 \n" +
@@ -1549,7 +1577,8 @@ const file_bascule_v1_event_buses_proto_rawDesc = "" +
 	"\x11audit_full_events\x18\n" +
 	" \x01(\bB\x04\xd8\xc1\x18\x01R\x0fauditFullEvents\x12%\n" +
 	"\vregion_only\x18\v \x01(\bB\x04\xd8\xc1\x18\x01R\n" +
-	"regionOnly\"\xe2\x04\n" +
+	"regionOnly\x123\n" +
+	"\x12store_uncompressed\x18\f \x01(\bB\x04\xd8\xc1\x18\x01R\x11storeUncompressed\"\x97\x05\n" +
 	"\x15CreateEventBusRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x120\n" +
 	"\x11event_source_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x0feventSourceName\x12&\n" +
@@ -1564,7 +1593,9 @@ const file_bascule_v1_event_buses_proto_rawDesc = "" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x12*\n" +
 	"\x11audit_full_events\x18\b \x01(\bR\x0fauditFullEvents\x12%\n" +
 	"\vregion_only\x18\t \x01(\bB\x04\xd8\xc1\x18\x01R\n" +
-	"regionOnly\x1a7\n" +
+	"regionOnly\x123\n" +
+	"\x12store_uncompressed\x18\n" +
+	" \x01(\bB\x04\xd8\xc1\x18\x01R\x11storeUncompressed\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa7\x01\n" +
@@ -1577,7 +1608,7 @@ const file_bascule_v1_event_buses_proto_rawDesc = "" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"S\n" +
 	"\x18DescribeEventBusResponse\x127\n" +
-	"\tevent_bus\x18\x01 \x01(\v2\x14.bascule.v1.EventBusB\x04\xd0\xc1\x18\x01R\beventBus\"\x87\x04\n" +
+	"\tevent_bus\x18\x01 \x01(\v2\x14.bascule.v1.EventBusB\x04\xd0\xc1\x18\x01R\beventBus\"\xd2\x04\n" +
 	"\x15UpdateEventBusRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
 	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x127\n" +
@@ -1590,11 +1621,13 @@ const file_bascule_v1_event_buses_proto_rawDesc = "" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x12/\n" +
 	"\x11audit_full_events\x18\x06 \x01(\bH\x02R\x0fauditFullEvents\x88\x01\x01\x12$\n" +
 	"\vregion_only\x18\a \x01(\bH\x03R\n" +
-	"regionOnly\x88\x01\x01B\x0e\n" +
+	"regionOnly\x88\x01\x01\x122\n" +
+	"\x12store_uncompressed\x18\b \x01(\bH\x04R\x11storeUncompressed\x88\x01\x01B\x0e\n" +
 	"\f_descriptionB\x15\n" +
 	"\x13_kms_key_identifierB\x14\n" +
 	"\x12_audit_full_eventsB\x0e\n" +
-	"\f_region_only\"\xa7\x01\n" +
+	"\f_region_onlyB\x15\n" +
+	"\x13_store_uncompressed\"\xa7\x01\n" +
 	"\x16UpdateEventBusResponse\x127\n" +
 	"\tevent_bus\x18\x01 \x01(\v2\x14.bascule.v1.EventBusB\x04\xd0\xc1\x18\x01R\beventBus\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +

@@ -15,6 +15,7 @@ use bascule_routing::event_text;
 use bascule_routing::payload_crypto::FrameBinding;
 use bascule_routing::put::runs;
 use bascule_routing::steps::EventKey;
+use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::shard::read;
 use bascule_statemachine::shard::stored::StoredEvent;
@@ -242,7 +243,7 @@ fn transformed(view: &View, lane: &Lane, event: &str, accepted_ms: u64) -> Resul
 
 /// Returns the memory that an attempt takes for its event, encrypted and decrypted.
 fn payload_bytes(event: &StoredEvent) -> u32 {
-    u32::try_from((event.frame.len() * 2).min(TARGET_PAYLOADS_LIMIT_BYTES)).unwrap_or(u32::MAX)
+    u32::try_from((counted_bytes(&event.frame) * 2).min(TARGET_PAYLOADS_LIMIT_BYTES)).unwrap_or(u32::MAX)
 }
 
 /// Returns the link of a target that is a forwarder.

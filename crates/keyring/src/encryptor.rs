@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::context::FrameContext;
 use crate::data_keys::{DataKey, SALT_BYTES};
 use crate::error::Error;
-use crate::frame;
+use crate::frame::{self, Encoding, Head};
 use crate::limits::{FRAME_LIMIT_SLOTS, PAYLOAD_LIMIT_BYTES};
 use crate::nonce::Nonces;
 use crate::secret::Secret;
@@ -60,12 +60,27 @@ impl FrameEncryptor {
     /// Fails if `keys` is empty, too long or has duplicates, if the payload is too large, or if no random bytes are
     /// available.
     pub fn encrypt(&self, payload: &[u8], context: &FrameContext, keys: &[Arc<DataKey>]) -> Result<Bytes, Error> {
+        self.encrypt_as(Encoding::Compatible, payload, context, keys)
+    }
+
+    /// Like [`FrameEncryptor::encrypt`], with a choice of encoding.
+    ///
+    /// # Errors
+    /// Fails in the same cases.
+    pub fn encrypt_as(
+        &self,
+        encoding: Encoding,
+        payload: &[u8],
+        context: &FrameContext,
+        keys: &[Arc<DataKey>],
+    ) -> Result<Bytes, Error> {
         validate(payload, keys)?;
         #[cfg(feature = "planted-faults")]
         if self.sealing == Sealing::Off {
             return Ok(Bytes::from([&[frame::PLAIN_FORMAT], payload].concat()));
         }
-        let associated = context.encode(frame::FORMAT);
+        let (head, compressed) = Head::of(payload, encoding);
+        let associated = head.associated(context);
         let content = Secret::generate(self.nonces.entropy())?;
         let (salt, counter) = self.nonces.take()?;
         let mut slots = Vec::with_capacity(keys.len());
@@ -75,7 +90,7 @@ impl FrameEncryptor {
             let under = (&*subkey, subkey.commitment());
             slots.push(frame::make_slot(&associated, &content, key.id(), (&salt, counter), under)?);
         }
-        frame::assemble(payload, &associated, &content, &slots)
+        frame::assemble((head, compressed.as_ref().map_or(payload, |it| it.as_slice())), &associated, &content, &slots)
     }
 }
 

@@ -3,6 +3,9 @@
 //!
 //! Layout of format 1, in bytes: format (1), slot count (1), slots (136 each), ciphertext, tag (16). A slot: key id
 //! (16), salt (32), counter (8, big-endian), commitment (32), wrapped content key (32), tag (16).
+//!
+//! Format 2 has two more fields after the slot count: the payload's length (4, big-endian), and its codec (1), which is
+//! 0 for none and 1 for zstd. Both are authenticated.
 
 use std::sync::Arc;
 
@@ -10,14 +13,21 @@ use bytes::Bytes;
 use zeroize::Zeroizing;
 
 use crate::cipher::{self, COMMITMENT_BYTES, Subkey, TAG_BYTES};
+use crate::compression;
 use crate::context::FrameContext;
 use crate::data_keys::{DataKey, SALT_BYTES};
 use crate::error::{DecryptError, Error};
 use crate::limits::{FRAME_LIMIT_SLOTS, PAYLOAD_LIMIT_BYTES};
 use crate::secret::{KeyId, Secret};
 
-/// The format that this build writes.
+/// The format that every build reads.
 pub const FORMAT: u8 = 1;
+/// The format that states its payload's length and codec.
+pub const SIZED_FORMAT: u8 = 2;
+/// Bytes before the first slot in [`SIZED_FORMAT`].
+pub const SIZED_HEAD_BYTES: usize = HEAD_BYTES + 5;
+const NO_CODEC: u8 = 0;
+const ZSTD: u8 = 1;
 /// The format byte of a payload that an injected fault left unencrypted.
 #[cfg(feature = "planted-faults")]
 pub(crate) const PLAIN_FORMAT: u8 = 0xf0;
@@ -30,7 +40,78 @@ const WRAPPED_BYTES: usize = Secret::LEN_BYTES + TAG_BYTES;
 /// Bytes of one slot.
 pub const SLOT_BYTES: usize = CLEAR_BYTES + WRAPPED_BYTES;
 
-/// Returns the number of bytes that a frame adds to its payload.
+/// How a new frame holds its payload.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Encoding {
+    /// In [`FORMAT`].
+    Compatible,
+    /// In [`SIZED_FORMAT`], as it is.
+    Uncompressed,
+    /// In [`SIZED_FORMAT`], compressed if that pays.
+    Compressed,
+}
+
+/// The fields before a frame's slots, except for their count.
+#[derive(Clone, Copy)]
+pub(crate) enum Head {
+    Compatible,
+    Sized { bytes: u32, codec: u8 },
+}
+
+impl Head {
+    /// Returns the head for a payload within the size limit, and its compressed form if that is to be stored.
+    pub(crate) fn of(payload: &[u8], encoding: Encoding) -> (Self, Option<Zeroizing<Vec<u8>>>) {
+        let compressed = match encoding {
+            Encoding::Compatible => return (Self::Compatible, None),
+            Encoding::Uncompressed => None,
+            Encoding::Compressed => compression::compress(payload),
+        };
+        let codec = if compressed.is_some() { ZSTD } else { NO_CODEC };
+        (Self::Sized { bytes: u32::try_from(payload.len()).unwrap_or(u32::MAX), codec }, compressed)
+    }
+
+    const fn format(self) -> u8 {
+        match self {
+            Self::Compatible => FORMAT,
+            Self::Sized { .. } => SIZED_FORMAT,
+        }
+    }
+
+    fn write_fields(self, out: &mut Vec<u8>) {
+        if let Self::Sized { bytes, codec } = self {
+            out.extend_from_slice(&bytes.to_be_bytes());
+            out.push(codec);
+        }
+    }
+
+    /// Starts a frame that has room for `slots` slots and a ciphertext with its tag.
+    fn start_frame(self, slots: u8, encrypted_bytes: usize) -> Vec<u8> {
+        let mut frame = Vec::with_capacity(SIZED_HEAD_BYTES + usize::from(slots) * SLOT_BYTES + encrypted_bytes);
+        frame.extend_from_slice(&[self.format(), slots]);
+        self.write_fields(&mut frame);
+        frame
+    }
+
+    /// Returns the associated data of the slots and the ciphertext.
+    pub(crate) fn associated(self, context: &FrameContext) -> Vec<u8> {
+        let mut associated = context.encode(self.format());
+        self.write_fields(&mut associated);
+        associated
+    }
+
+    /// Turns authenticated plaintext into the payload.
+    fn decode(self, plain: Zeroizing<Vec<u8>>) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
+        let Self::Sized { bytes, codec } = self else { return Ok(plain) };
+        let payload = match (codec, bytes as usize) {
+            (NO_CODEC, bytes) => (plain.len() == bytes).then_some(plain),
+            (ZSTD, bytes @ ..=PAYLOAD_LIMIT_BYTES) => compression::decompress(&plain, bytes),
+            _ => None,
+        };
+        payload.ok_or(DecryptError::Unauthentic)
+    }
+}
+
+/// Returns the number of bytes that a frame in [`FORMAT`] adds to its payload.
 #[must_use]
 pub const fn overhead_bytes(slots: usize) -> usize {
     HEAD_BYTES + slots * SLOT_BYTES + TAG_BYTES
@@ -57,9 +138,10 @@ pub fn decrypt(
             first_missing.get_or_insert(id);
             continue;
         };
-        let associated = context.encode(FORMAT);
+        let associated = parsed.head.associated(context);
         let content = slot.unwrap(&associated, &key)?;
-        return cipher::decrypt_once(&content, &associated, parsed.payload, DecryptError::KeyUnavailable { key: id });
+        let unready = DecryptError::KeyUnavailable { key: id };
+        return parsed.head.decode(cipher::decrypt_once(&content, &associated, parsed.payload, unready)?);
     }
     Err(first_missing.map_or(DecryptError::Unauthentic, |key| DecryptError::KeyUnavailable { key }))
 }
@@ -91,8 +173,7 @@ pub fn keep_slot(frame: &[u8], key: KeyId) -> Result<Bytes, Error> {
     let parsed = ParsedFrame::read(frame)?;
     for slot in parsed.slots() {
         if slot.key_id()? == key {
-            let mut copy = Vec::with_capacity(HEAD_BYTES + SLOT_BYTES + parsed.payload.len());
-            copy.extend_from_slice(&[FORMAT, 1]);
+            let mut copy = parsed.head.start_frame(1, parsed.payload.len());
             copy.extend_from_slice(slot.0);
             copy.extend_from_slice(parsed.payload);
             return Ok(Bytes::from(copy));
@@ -103,14 +184,13 @@ pub fn keep_slot(frame: &[u8], key: KeyId) -> Result<Bytes, Error> {
 
 /// Builds a frame from `payload`, a new `content` key, and the `slots` that wrap that key.
 pub(crate) fn assemble(
-    payload: &[u8],
+    (head, payload): (Head, &[u8]),
     associated: &[u8],
     content: &Secret,
     slots: &[[u8; SLOT_BYTES]],
 ) -> Result<Bytes, Error> {
     let count = u8::try_from(slots.len()).map_err(|_| too_many(slots.len()))?;
-    let mut frame = Vec::with_capacity(overhead_bytes(slots.len()) + payload.len());
-    frame.extend_from_slice(&[FORMAT, count]);
+    let mut frame = head.start_frame(count, payload.len() + TAG_BYTES);
     for slot in slots {
         frame.extend_from_slice(slot);
     }
@@ -149,27 +229,29 @@ pub(crate) const fn too_many(count: usize) -> Error {
 
 /// The parts of a frame, not yet authenticated.
 struct ParsedFrame<'a> {
+    head: Head,
     slots: &'a [u8],
     payload: &'a [u8],
 }
 
 impl<'a> ParsedFrame<'a> {
     fn read(frame: &'a [u8]) -> Result<Self, DecryptError> {
-        match frame.first() {
-            Some(&FORMAT) => {}
-            Some(&version) => return Err(DecryptError::UnknownVersion { version }),
-            None => return Err(DecryptError::Unauthentic),
-        }
-        let count = usize::from(*frame.get(1).ok_or(DecryptError::Unauthentic)?);
+        let (head, count, rest) = match *frame {
+            [FORMAT, count, ref rest @ ..] => (Head::Compatible, usize::from(count), rest),
+            [SIZED_FORMAT, count, a, b, c, d, codec, ref rest @ ..] => {
+                (Head::Sized { bytes: u32::from_be_bytes([a, b, c, d]), codec }, usize::from(count), rest)
+            }
+            [] | [FORMAT | SIZED_FORMAT, ..] => return Err(DecryptError::Unauthentic),
+            [version, ..] => return Err(DecryptError::UnknownVersion { version }),
+        };
         if count == 0 || count > FRAME_LIMIT_SLOTS {
             return Err(DecryptError::Unauthentic);
         }
-        let (slots, payload) =
-            frame[HEAD_BYTES..].split_at_checked(count * SLOT_BYTES).ok_or(DecryptError::Unauthentic)?;
+        let (slots, payload) = rest.split_at_checked(count * SLOT_BYTES).ok_or(DecryptError::Unauthentic)?;
         if payload.len() < TAG_BYTES || payload.len() > PAYLOAD_LIMIT_BYTES + TAG_BYTES {
             return Err(DecryptError::Unauthentic);
         }
-        Ok(Self { slots, payload })
+        Ok(Self { head, slots, payload })
     }
 
     fn slots(&self) -> impl Iterator<Item = KeySlot<'a>> + use<'a> {

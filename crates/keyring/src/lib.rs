@@ -9,6 +9,7 @@ pub mod at_rest;
 pub mod audit_seeds;
 pub mod backup;
 mod cipher;
+mod compression;
 pub mod context;
 pub mod data_keys;
 pub mod encryptor;

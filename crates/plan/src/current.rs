@@ -143,6 +143,7 @@ fn bus(bus: v1::EventBus, rules: Vec<RuleDocument>, tags: BTreeMap<String, Strin
         log_config: bus.log_config.as_ref().map(LogDocument::of),
         audit_full_events: bus.audit_full_events,
         region_only: bus.region_only,
+        store_uncompressed: bus.store_uncompressed,
         policy: None,
         tags,
         rules,

@@ -94,6 +94,9 @@ pub struct BusDocument {
     /// Whether its rules may deliver only within the region.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub region_only: bool,
+    /// Whether its events are stored without compression.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub store_uncompressed: bool,
     /// The resource policy. Empty removes the policy; `None` leaves it unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<PatternText>,
@@ -366,6 +369,7 @@ impl BusDocument {
             || self.log_config.is_some()
             || self.audit_full_events
             || self.region_only
+            || self.store_uncompressed
     }
 
     /// Returns a copy without the rules.

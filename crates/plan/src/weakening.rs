@@ -103,6 +103,9 @@ impl Review<'_> {
         if old.region_only && !new.region_only {
             self.add("lets its events leave the region");
         }
+        if old.store_uncompressed && !new.store_uncompressed {
+            self.add("compresses its events, so their stored size depends on their content");
+        }
         let [old, new] = [old, new].map(|bus| bus.dead_letter_config.as_ref().map_or("", |it| &it.arn));
         self.removed("dead-letter queue", old, new);
     }

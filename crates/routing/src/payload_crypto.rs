@@ -11,7 +11,7 @@ use bascule_keyring::context::{FrameContext, RecordKind};
 use bascule_keyring::data_keys::{DataKey, DataKeys};
 use bascule_keyring::encryptor::FrameEncryptor;
 use bascule_keyring::error::DecryptError;
-use bascule_keyring::frame;
+use bascule_keyring::frame::{self, Encoding};
 use bascule_keyring::key_store::KeyStores;
 use bascule_keyring::provider::{KeyContext, KeyProvider, KeyPurpose, WrappedKey};
 use bascule_keyring::secret::KeyId;
@@ -34,6 +34,8 @@ use crate::key_cache::KeyCache;
 
 // The state machine removes slots from frames, but cannot depend on the crate that defines them.
 const _: () = assert!(codec::frame::FORMAT == frame::FORMAT && codec::frame::SLOT_BYTES == frame::SLOT_BYTES);
+const _: () = assert!(codec::frame::SIZED_FORMAT == frame::SIZED_FORMAT);
+const _: () = assert!(codec::frame::SIZED_HEAD_BYTES == frame::SIZED_HEAD_BYTES);
 
 /// The associated data that binds an encrypted frame to its record, in addition to the cluster id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -215,7 +217,7 @@ impl PayloadCrypto {
         binding: FrameBinding,
         payload: &Payload,
     ) -> Result<Bytes, PayloadCryptoError> {
-        self.encrypt_bytes(view, key, binding, &codec::encode(payload)).await
+        self.encrypt_for(view, (key, &[]), binding, payload).await
     }
 
     /// Encrypts a payload once, with a slot for `key` and then one for each of `more`.
@@ -229,15 +231,13 @@ impl PayloadCrypto {
         binding: FrameBinding,
         payload: &Payload,
     ) -> Result<Bytes, PayloadCryptoError> {
-        if more.is_empty() {
-            return self.encrypt(view, key, binding, payload).await;
-        }
         let cluster = view.cluster.as_ref().ok_or(PayloadCryptoError::NoKey)?.id;
         let mut keys = vec![self.key(view, key).await?];
         for id in more {
             keys.push(self.key(view, *id).await?);
         }
-        let sealed = self.sealer.encrypt(&codec::encode(payload), &binding.context(cluster), &keys);
+        let (encoding, context) = (encoding_for(view, binding.bus), binding.context(cluster));
+        let sealed = self.sealer.encrypt_as(encoding, &codec::encode(payload), &context, &keys);
         sealed.map_err(|error| PayloadCryptoError::Encrypt(error.to_string()))
     }
 
@@ -342,6 +342,15 @@ impl PayloadCrypto {
             Ok(result) => result.map_err(|error| error.to_string()),
             Err(_) => Err("the key provider's thread exited unexpectedly".to_owned()),
         }
+    }
+}
+
+/// Only a bus can refuse compression, so the payloads of other owners are never compressed.
+fn encoding_for(view: &View, owner: Uid) -> Encoding {
+    match view.bus_by_uid(owner) {
+        _ if !view.has(Feature::SharedBodies) => Encoding::Compatible,
+        Some(bus) if !bus.store_uncompressed => Encoding::Compressed,
+        _ => Encoding::Uncompressed,
     }
 }
 

@@ -154,6 +154,8 @@ pub enum Feature {
     SegmentLog,
     /// Brokers and gRPC services as targets.
     ServiceDestinations,
+    /// Frames that can be compressed, a bus's setting against that, and bodies that several rows share.
+    SharedBodies,
     /// ARNs with fewer than six parts in policies, such as `arn:aws:sqs`.
     ShortArns,
     /// Tags on queues and policies.
@@ -249,7 +251,7 @@ impl Feature {
             | Self::WebhookSources => 2,
             Self::QueueAlarms | Self::ReusableRequestIds | Self::WebhookDeliveryIds => 3,
             Self::AutomaticLogGroups | Self::ClusterSettings => 3,
-            Self::EncryptedQuotations => 3,
+            Self::EncryptedQuotations | Self::SharedBodies => 3,
             Self::Unassigned => HIGHEST + 1,
         }
     }

@@ -26,6 +26,8 @@ pub const SETTLE_LIMIT_ROWS: usize = 1_024;
 pub const VISIBILITY_LIMIT_MS: u64 = VISIBILITY_LIMIT_SECONDS as u64 * 1_000;
 /// Maximum rows deleted per tombstone command.
 pub const TOMBSTONE_LIMIT_ROWS: usize = 10_000;
+/// Maximum bytes of frames that a tombstone command reads in a queue's messages. The last one may exceed it.
+pub const TOMBSTONE_READ_LIMIT_BYTES: usize = 32 * 1024 * 1024;
 /// Maximum messages counted per measure command. Each is read with its body.
 pub const MEASURE_LIMIT_ROWS: usize = SCAN_CHUNK_ROWS;
 /// Maximum messages or dead letters per expire command.

@@ -104,6 +104,10 @@ pub enum Table {
     ArchiveTotals = 79,
     /// Shard: (0, uid of a bus or queue) → the bytes that it stores; (1, account) → the number of its tokens.
     Usage = 80,
+    /// Shard: (number) → the encrypted payload of events, messages and dead letters. It never changes.
+    Bodies = 81,
+    /// Shard: (0, number), or an archived event's key → how many rows refer to that body.
+    BodyOwners = 82,
     /// Shard: (replay uid) → the replay's position, counts and share of its rate limit.
     Replays = 90,
     /// Shard: (both halves of a lane id) → the floor and last use of a lane in another region.
@@ -116,7 +120,7 @@ pub enum Table {
 
 impl Table {
     /// All tables, sorted by number.
-    pub const ALL: [Self; 51] = [
+    pub const ALL: [Self; 53] = [
         Self::Meta,
         Self::Buses,
         Self::Rules,
@@ -164,6 +168,8 @@ impl Table {
         Self::ArchiveMinutes,
         Self::ArchiveTotals,
         Self::Usage,
+        Self::Bodies,
+        Self::BodyOwners,
         Self::Replays,
         Self::TransferLanes,
         Self::TransferLaneAges,
@@ -198,6 +204,8 @@ impl Table {
                 | Self::ArchiveMinutes
                 | Self::ArchiveTotals
                 | Self::Usage
+                | Self::Bodies
+                | Self::BodyOwners
                 | Self::TransferLanes
                 | Self::TransferLaneAges
                 | Self::TransferArrivals

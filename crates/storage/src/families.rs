@@ -1,12 +1,13 @@
 //! The names and settings of the table database's column families.
 
 use bascule_model::uid::GroupId;
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::table_ids::Table;
 use rocksdb::{BlockBasedOptions, Cache, DBCompressionType, Options};
 
 use crate::limits::{
-    ARCHIVE_BLOCK_BYTES, ARCHIVE_DELETIONS_ROWS, TABLE_CACHE_BYTES, TABLE_MEMTABLE_BYTES, TABLE_SLOWDOWN_FILES,
-    TABLE_STOP_FILES,
+    ARCHIVE_BLOCK_BYTES, BODY_BLOCK_BYTES, BODY_FIRST_LEVEL_BYTES, DELETIONS_RUN_ROWS, FILTER_KEY_BITS,
+    TABLE_CACHE_BYTES, TABLE_MEMTABLE_BYTES, TABLE_SLOWDOWN_FILES, TABLE_STOP_FILES,
 };
 
 /// Whether SST files are compressed, with zstd in the last level of archives and lz4 elsewhere.
@@ -21,25 +22,47 @@ pub enum Compression {
 
 /// The column families of one generation of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Family {
+pub enum Family {
     /// The applied state and all other tables.
     Main,
     /// Archived events, which compactions of the other tables would otherwise rewrite. It is created with its first
     /// row, or by a flush from feature level 1 on, because a build of level 0 cannot open a database that has one.
     Archive,
+    /// Shared bodies. Their keys only grow, so a backlog's files move between levels without being rewritten. It is
+    /// created like the archive family, from feature level 3 on.
+    Bodies,
 }
 
 impl Family {
-    pub(crate) const ALL: [Self; 2] = [Self::Main, Self::Archive];
+    pub(crate) const ALL: [Self; 3] = [Self::Main, Self::Archive, Self::Bodies];
+    /// Those that a generation may lack.
+    pub const OPTIONAL: [Self; 2] = [Self::Archive, Self::Bodies];
 
-    pub(crate) fn of(table: Table) -> Self {
-        if table == Table::ArchiveEvents { Self::Archive } else { Self::Main }
+    /// Returns the family that holds a table.
+    #[must_use]
+    pub const fn of(table: Table) -> Self {
+        match table {
+            Table::ArchiveEvents => Self::Archive,
+            Table::Bodies => Self::Bodies,
+            _ => Self::Main,
+        }
+    }
+
+    /// The feature level from which every build that may run can open a database with this family.
+    #[must_use]
+    pub const fn level(self) -> u32 {
+        match self {
+            Self::Main => Feature::Base.level(),
+            Self::Archive => Feature::Archives.level(),
+            Self::Bodies => Feature::SharedBodies.level(),
+        }
     }
 
     const fn letter(self) -> char {
         match self {
             Self::Main => 'g',
             Self::Archive => 'a',
+            Self::Bodies => 'b',
         }
     }
 
@@ -74,10 +97,23 @@ impl FamilySettings {
         options.set_level_zero_slowdown_writes_trigger(TABLE_SLOWDOWN_FILES);
         options.set_level_zero_stop_writes_trigger(TABLE_STOP_FILES);
         blocks.set_block_cache(&self.cache);
-        if family == Family::Archive {
-            blocks.set_block_size(ARCHIVE_BLOCK_BYTES);
-            // Compact files with a run of deletions, or mostly deletions, so that expiry frees space on an idle node.
-            options.add_compact_on_deletion_collector_factory(2 * ARCHIVE_DELETIONS_ROWS, ARCHIVE_DELETIONS_ROWS, 0.9);
+        match family {
+            Family::Main => {
+                // A new token is looked up in every file. The last level has no filter, which saves most of the memory.
+                blocks.set_bloom_filter(FILTER_KEY_BITS, false);
+                options.set_optimize_filters_for_hits(true);
+            }
+            Family::Archive => blocks.set_block_size(ARCHIVE_BLOCK_BYTES),
+            Family::Bodies => {
+                blocks.set_block_size(BODY_BLOCK_BYTES);
+                options.set_max_bytes_for_level_base(BODY_FIRST_LEVEL_BYTES);
+            }
+        }
+        if family != Family::Main {
+            // Compact files with a run of deletions, so that they free space on an idle node. In an archive, which
+            // deletes seldom, a file of mostly deletions is compacted too.
+            let share = if family == Family::Archive { 0.9 } else { 0.0 };
+            options.add_compact_on_deletion_collector_factory(2 * DELETIONS_RUN_ROWS, DELETIONS_RUN_ROWS, share);
         }
         options.set_block_based_table_factory(&blocks);
         match self.compression {

@@ -1,11 +1,11 @@
-//! Flushes and compacts the table database, through the gate that keeps archived events with their applied state.
+//! Flushes and compacts the table database, through the gate that keeps all rows with their applied state.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use bascule_model::uid::GroupId;
 use bascule_statemachine::ports::tables::TableError;
-use rocksdb::FlushOptions;
 use rocksdb::properties::TOTAL_SST_FILES_SIZE;
+use rocksdb::{BottommostLevelCompaction, BoundColumnFamily, CompactOptions, FlushOptions};
 
 use crate::families::Family;
 use crate::flush_gate::{FamilyStore, FlushGate, Scope};
@@ -15,20 +15,20 @@ use crate::tables::Database;
 #[derive(Default)]
 pub(crate) struct Flushes {
     pub(crate) gate: FlushGate,
-    expects_archives: OnceLock<fn(&Database) -> bool>,
+    level: OnceLock<fn(&Database) -> u32>,
 }
 
 impl FamilyStore for Database {
-    fn has_archive(&self, group: GroupId, generation: u64) -> bool {
-        self.db.cf_handle(&Family::Archive.name(group, generation)).is_some()
+    fn has_family(&self, group: GroupId, generation: u64, family: Family) -> bool {
+        self.db.cf_handle(&family.name(group, generation)).is_some()
     }
 
-    fn allows_empty_archives(&self) -> bool {
-        self.flushes.expects_archives.get().is_some_and(|is_allowed| is_allowed(self))
+    fn allows_empty(&self, family: Family) -> bool {
+        self.flushes.level.get().is_some_and(|level| level(self) >= family.level())
     }
 
-    fn create_archive(&self, group: GroupId, generation: u64) -> Result<(), TableError> {
-        self.create_archive_family(group, generation)
+    fn create_family(&self, group: GroupId, generation: u64, family: Family) -> Result<(), TableError> {
+        self.create_optional(group, generation, family)
     }
 
     fn flush_families(&self, group: GroupId, generation: u64) -> Result<(), TableError> {
@@ -50,11 +50,10 @@ impl FamilyStore for Database {
 }
 
 impl Database {
-    /// Lets flushes create empty archive families whenever `is_allowed` returns true, which it must not while a build
-    /// without archives can be put back. Otherwise, a group's first archived event waits for running flushes. Only the
-    /// first call counts.
-    pub fn expect_archives_when(&self, is_allowed: fn(&Self) -> bool) {
-        let _ = self.flushes.expects_archives.set(is_allowed);
+    /// Tells how to read the stored feature level, so that flushes can create the empty families that it allows.
+    /// Otherwise, the first row of such a family waits for running flushes. Only the first call counts.
+    pub fn read_level_with(&self, level: fn(&Self) -> u32) {
+        let _ = self.flushes.level.set(level);
     }
 
     /// Flushes a generation's families together.
@@ -73,13 +72,27 @@ impl Database {
                 let sorted_bytes =
                     self.db.property_int_value_cf(&family, TOTAL_SST_FILES_SIZE).map_err(self.damage.read(group))?;
                 if (1..=spare_bytes).contains(&sorted_bytes.unwrap_or_default()) {
-                    // RocksDB first flushes the families of all groups.
-                    let generations = self.generations.read().clone().into_iter().collect();
-                    let _running = self.flushes.gate.begin(self, Scope::Database, generations)?;
-                    self.db.compact_range_cf::<&[u8], &[u8]>(&family, None, None);
+                    self.compact(&family, None, None)?;
                 }
             }
         }
+        Ok(())
+    }
+
+    /// Compacts the files of a family from the first key to the last, into the last level.
+    pub(crate) fn compact(
+        &self,
+        family: &Arc<BoundColumnFamily<'_>>,
+        first: Option<&[u8]>,
+        last: Option<&[u8]>,
+    ) -> Result<(), TableError> {
+        // RocksDB first flushes the families of all groups.
+        let generations = Vec::from_iter(self.generations.read().clone());
+        let _running = self.flushes.gate.begin(self, Scope::Database, &generations)?;
+        let mut options = CompactOptions::default();
+        options.set_exclusive_manual_compaction(false);
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        self.db.compact_range_cf_opt(family, first, last, &options);
         Ok(())
     }
 }

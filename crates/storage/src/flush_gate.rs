@@ -1,9 +1,9 @@
-//! Orders flushes and the creation of archive families, so that no applied state becomes durable without its archived
-//! events.
+//! Orders flushes and the creation of optional families, so that no applied state becomes durable without its archived
+//! events and bodies.
 //!
 //! A flush that we request, also the one at the start of a manual compaction, lists its column families first, may then
 //! wait for as long as a compaction takes, and finally flushes all that the listed families hold by then. A family
-//! created during the wait would be left out. So the creation of an archive family waits for such flushes, and they
+//! created during the wait would be left out. So the creation of such a family waits for such flushes, and they
 //! create it beforehand where that is allowed, so that writers need not wait. Only a generation that a snapshot
 //! starts during a manual compaction has to wait for its end.
 //!
@@ -13,19 +13,21 @@ use bascule_model::uid::GroupId;
 use bascule_statemachine::ports::tables::TableError;
 use parking_lot::{Condvar, Mutex};
 
+use crate::families::Family;
+
 /// A database with column families: RocksDB, or its model in the simulation.
 pub trait FamilyStore {
-    /// Whether a generation has its archive family.
-    fn has_archive(&self, group: GroupId, generation: u64) -> bool;
+    /// Whether a generation has an optional family.
+    fn has_family(&self, group: GroupId, generation: u64, family: Family) -> bool;
 
-    /// Whether an archive family may be created before it has rows.
-    fn allows_empty_archives(&self) -> bool;
+    /// Whether such a family may be created before it has rows.
+    fn allows_empty(&self, family: Family) -> bool;
 
-    /// Creates a generation's archive family unless it exists.
+    /// Creates an optional family unless it exists.
     ///
     /// # Errors
     /// Fails on a disk error.
-    fn create_archive(&self, group: GroupId, generation: u64) -> Result<(), TableError>;
+    fn create_family(&self, group: GroupId, generation: u64, family: Family) -> Result<(), TableError>;
 
     /// Lists a generation's families, waits for any length of time, and flushes those that it listed.
     ///
@@ -51,7 +53,7 @@ fn covers(running: &[Scope], group: GroupId, generation: u64) -> bool {
 /// The requested flushes that have not ended yet.
 #[derive(Default)]
 pub struct FlushGate {
-    /// Held while an archive family is created, but never while the store flushes.
+    /// Held while a family is created, but never while the store flushes.
     running: Mutex<Vec<Scope>>,
     ended: Condvar,
 }
@@ -75,20 +77,26 @@ impl FlushGate {
     /// # Errors
     /// Fails on a disk error.
     pub fn flush(&self, store: &dyn FamilyStore, group: GroupId, generation: u64) -> Result<(), TableError> {
-        let _running = self.begin(store, Scope::Generation(group, generation), vec![(group, generation)])?;
+        let _running = self.begin(store, Scope::Generation(group, generation), &[(group, generation)])?;
         store.flush_families(group, generation)
     }
 
-    /// Makes sure that a generation has its archive family, after waiting for the flushes that would leave it out.
+    /// Makes sure that a generation has an optional family, after waiting for the flushes that would leave it out.
     ///
     /// # Errors
     /// Fails on a disk error.
-    pub fn require_archive(&self, store: &dyn FamilyStore, group: GroupId, generation: u64) -> Result<(), TableError> {
-        while !store.has_archive(group, generation) {
+    pub fn require(
+        &self,
+        store: &dyn FamilyStore,
+        group: GroupId,
+        generation: u64,
+        family: Family,
+    ) -> Result<(), TableError> {
+        while !store.has_family(group, generation, family) {
             let running = self.running.lock();
             // INVARIANT ST-5
             if !covers(&running, group, generation) {
-                return store.create_archive(group, generation);
+                return store.create_family(group, generation, family);
             }
             drop(running);
             store.wait_for_flushes(group, generation);
@@ -106,17 +114,22 @@ impl FlushGate {
         &self,
         store: &dyn FamilyStore,
         scope: Scope,
-        mut generations: Vec<(GroupId, u64)>,
+        generations: &[(GroupId, u64)],
     ) -> Result<RunningFlush<'_>, TableError> {
-        generations.retain(|&(group, generation)| group != GroupId::CONTROL && !store.has_archive(group, generation));
-        if !generations.is_empty() && !store.allows_empty_archives() {
-            generations.clear();
+        let mut missing = Vec::new();
+        for family in Family::OPTIONAL {
+            let shards = generations.iter().copied().filter(|(group, _)| *group != GroupId::CONTROL);
+            let mut lacking =
+                shards.filter(|&(group, generation)| !store.has_family(group, generation, family)).peekable();
+            if lacking.peek().is_some() && store.allows_empty(family) {
+                missing.extend(lacking.map(|(group, generation)| (group, generation, family)));
+            }
         }
         let mut running = self.running.lock();
-        for (group, generation) in generations {
+        for (group, generation, family) in missing {
             // INVARIANT ST-5
             if !covers(&running, group, generation) {
-                store.create_archive(group, generation)?;
+                store.create_family(group, generation, family)?;
             }
         }
         running.push(scope);

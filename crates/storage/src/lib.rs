@@ -15,6 +15,7 @@ pub mod files;
 mod flush;
 pub mod flush_gate;
 pub mod keys;
+mod leftovers;
 pub mod limits;
 pub mod marker;
 pub mod raftlog;

@@ -52,8 +52,23 @@ pub const TABLE_STOP_FILES: i32 = 192;
 pub const TABLE_CACHE_BYTES: usize = 64 * 1024 * 1024;
 /// Block size for archived events. They are read in order, and large blocks keep the index in memory small.
 pub const ARCHIVE_BLOCK_BYTES: usize = 64 * 1024;
-/// A file of archived events with this many neighbouring deletions is compacted.
-pub const ARCHIVE_DELETIONS_ROWS: usize = 4_096;
+/// Block size for bodies. A retry reads a whole block for one body.
+pub const BODY_BLOCK_BYTES: usize = 16 * 1024;
+/// Size of the level of bodies that flushed files are merged into. A flush with both old deletions and new bodies spans
+/// all keys, and so rewrites that whole level.
+pub const BODY_FIRST_LEVEL_BYTES: u64 = 16 * 1024 * 1024;
+/// Size of a Bloom filter for each key. It lets about one search in a hundred through.
+pub const FILTER_KEY_BITS: f64 = 10.0;
+/// A file of archived events or bodies with this many neighbouring deletions is compacted.
+pub const DELETIONS_RUN_ROWS: usize = 4_096;
+/// A column family that is mostly deleted rows is compacted if at most this much of it remains.
+pub const LEFTOVER_KEPT_LIMIT_BYTES: usize = 32 * 1024 * 1024;
+/// A smaller column family is not compacted for its deleted rows.
+pub const LEFTOVER_SMALLEST_BYTES: usize = 64 * 1024;
+/// A table file counts as small below this size.
+pub const SMALL_FILE_BYTES: usize = 4 * 1024 * 1024;
+/// This many neighbouring small files of archived events or bodies are merged.
+pub const SMALL_FILES_COUNT: usize = 32;
 /// A background write starts when one group's rows exceed the memory limit divided by this.
 pub const GROUP_MEMORY_PART: usize = 8;
 /// A background write starts when the rows of all groups exceed the memory limit divided by this.

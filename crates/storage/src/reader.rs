@@ -30,18 +30,24 @@ pub(crate) struct GroupReader<'db> {
     pub(crate) damage: &'db DamageTracker,
     pub(crate) main: Arc<BoundColumnFamily<'db>>,
     pub(crate) archive: Option<Arc<BoundColumnFamily<'db>>>,
+    pub(crate) bodies: Option<Arc<BoundColumnFamily<'db>>>,
     pub(crate) view: SnapshotWithThreadMode<'db, Rocks>,
 }
 
 impl<'db> GroupReader<'db> {
-    /// Without an archive family, reads go to the main one, which has no such rows either.
+    /// Without an optional family, reads go to the main one, which has no such rows either.
     fn family(&self, table: Table) -> &Arc<BoundColumnFamily<'db>> {
-        self.archive.as_ref().filter(|_| Family::of(table) == Family::Archive).unwrap_or(&self.main)
+        let optional = match Family::of(table) {
+            Family::Main => None,
+            Family::Archive => self.archive.as_ref(),
+            Family::Bodies => self.bodies.as_ref(),
+        };
+        optional.unwrap_or(&self.main)
     }
 
     /// Calls `visit` for the raw rows of all families in key order, starting at `first`, until it returns `false`.
     pub(crate) fn visit(&self, first: &[u8], visit: &mut RowVisitor<'_>) -> Result<(), TableError> {
-        let families = std::iter::once(&self.main).chain(&self.archive);
+        let families = std::iter::once(&self.main).chain(&self.archive).chain(&self.bodies);
         let mut cursors: Vec<_> = families.map(|family| self.view.raw_iterator_cf(family)).collect();
         for cursor in &mut cursors {
             cursor.seek(first);

@@ -14,7 +14,7 @@ use rocksdb::{BoundColumnFamily, ColumnFamilyDescriptor, DBRecoveryMode, Options
 use crate::damage::{DamageTracker, open_error};
 use crate::encryption::StorageCipher;
 use crate::error::Error;
-use crate::families::{Family, FamilySettings};
+use crate::families::FamilySettings;
 use crate::flush::Flushes;
 use crate::limits::{TABLE_MEMTABLES_BYTES, TABLE_WRITE_BYTES};
 use crate::raftlog::{Disk, generation_key};
@@ -22,7 +22,7 @@ use crate::reader::{FIRST_ROW, GroupReader, Rocks};
 use crate::stamp::{self, OwnerStamp};
 use crate::{keys, record, row};
 
-pub use crate::families::Compression;
+pub use crate::families::{Compression, Family};
 
 /// The rows of every group on this node; implements the ports `Tables` and `Snapshots`.
 pub struct Database {
@@ -173,8 +173,8 @@ impl Database {
         let generation = generations.get(&group).copied().unwrap_or(created);
         let view = self.db.snapshot();
         let main = self.handle(group, generation)?;
-        let archive = self.db.cf_handle(&Family::Archive.name(group, generation));
-        Ok(GroupReader { group, cipher: &*self.cipher, damage: &self.damage, main, archive, view })
+        let [archive, bodies] = Family::OPTIONAL.map(|family| self.db.cf_handle(&family.name(group, generation)));
+        Ok(GroupReader { group, cipher: &*self.cipher, damage: &self.damage, main, archive, bodies, view })
     }
 
     /// Like [`Tables::view`], but records corruption in `damage`, so that the reader does not stop the node.
@@ -194,30 +194,31 @@ impl Database {
         self.db.create_cf(Family::Main.name(group, generation), &options).map_err(self.damage.written(group))
     }
 
-    /// Creates a generation's archive family unless it exists. No flush of the generation may be running.
-    pub(crate) fn create_archive_family(&self, group: GroupId, generation: u64) -> Result<(), TableError> {
-        let name = Family::Archive.name(group, generation);
+    /// Creates an optional family unless it exists. No flush of the generation may be running.
+    pub(crate) fn create_optional(&self, group: GroupId, generation: u64, family: Family) -> Result<(), TableError> {
+        let name = family.name(group, generation);
         if self.db.cf_handle(&name).is_some() {
             return Ok(());
         }
-        self.db.create_cf(&name, &self.settings.options(Family::Archive)).map_err(self.failed(group))
+        self.db.create_cf(&name, &self.settings.options(family)).map_err(self.failed(group))
     }
 
-    /// Returns the families to write a generation's rows to, indexed by [`Family`]. The archive family is created if
-    /// it is among the `needed` ones; otherwise the main family takes its place.
+    /// Returns the families to write a generation's rows to, indexed by [`Family`]. An optional family is created if it
+    /// is among the `needed` ones; otherwise the main family takes its place.
     pub(crate) fn writable(
         &self,
         group: GroupId,
         generation: u64,
-        mut needed: impl Iterator<Item = Family>,
-    ) -> Result<[Arc<BoundColumnFamily<'_>>; 2], TableError> {
+        needed: impl Iterator<Item = Family> + Clone,
+    ) -> Result<[Arc<BoundColumnFamily<'_>>; 3], TableError> {
         let main = self.handle(group, generation)?;
-        if !needed.any(|family| family == Family::Archive) {
-            return Ok([Arc::clone(&main), main]);
+        let mut families = Family::ALL.map(|_| Arc::clone(&main));
+        for family in Family::OPTIONAL.into_iter().filter(|family| needed.clone().any(|it| it == *family)) {
+            self.flushes.gate.require(self, group, generation, family)?;
+            let handle = self.db.cf_handle(&family.name(group, generation));
+            families[family as usize] = handle.ok_or_else(|| no_generation(group, generation))?;
         }
-        self.flushes.gate.require_archive(self, group, generation)?;
-        let name = Family::Archive.name(group, generation);
-        Ok([main, self.db.cf_handle(&name).ok_or_else(|| no_generation(group, generation))?])
+        Ok(families)
     }
 
     /// Returns the families that a generation has.
@@ -226,14 +227,14 @@ impl Database {
         group: GroupId,
         generation: u64,
     ) -> Result<Vec<Arc<BoundColumnFamily<'_>>>, TableError> {
-        let archive = self.db.cf_handle(&Family::Archive.name(group, generation));
-        Ok(std::iter::once(self.handle(group, generation)?).chain(archive).collect())
+        let optional = Family::OPTIONAL.map(|family| self.db.cf_handle(&family.name(group, generation)));
+        Ok(std::iter::once(self.handle(group, generation)?).chain(optional.into_iter().flatten()).collect())
     }
 
     pub(crate) fn drop_generation(&self, group: GroupId, generation: u64) -> Result<(), rocksdb::Error> {
         // The main family goes last: while it exists, the generation cannot be created again.
-        let names = [Family::Archive, Family::Main].map(|family| family.name(group, generation));
-        names.iter().filter(|name| self.db.cf_handle(name).is_some()).try_for_each(|name| self.db.drop_cf(name))
+        let names = Family::ALL.into_iter().rev().map(|family| family.name(group, generation));
+        names.filter(|name| self.db.cf_handle(name).is_some()).try_for_each(|name| self.db.drop_cf(&name))
     }
 
     /// Returns the error of the first failed write, which has stopped the affected group.

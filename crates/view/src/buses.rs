@@ -40,6 +40,8 @@ pub struct Bus {
     pub audit_full_events: bool,
     /// Whether its rules may deliver only within this region.
     pub region_only: bool,
+    /// Whether its events are stored without compression.
+    pub store_uncompressed: bool,
     /// Its delivery log.
     pub log: LogConfig,
     /// Its tags.
@@ -87,6 +89,7 @@ impl Bus {
             document: row.policy,
             audit_full_events: row.audit_full_events,
             region_only: row.region_only,
+            store_uncompressed: row.store_uncompressed,
             log: row.log.map(|log| log.to_model(&LogDestinations::default())).unwrap_or_default(),
             policy,
             is_audit_bus: row.is_audit_bus,

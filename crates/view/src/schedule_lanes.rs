@@ -136,6 +136,8 @@ impl View {
             settings: bus::Bus { name, description: String::new(), key_identifier: None, dead_letter: None },
             audit_full_events: false,
             region_only: false,
+            // It has no setting, and an input can hold a secret.
+            store_uncompressed: true,
             log: LogConfig::default(),
             tags: BTreeMap::new(),
             document: String::new(),

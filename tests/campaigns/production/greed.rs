@@ -91,7 +91,7 @@ async fn turn(takes: &'static str, work: impl Future<Output = Outcome>) -> Outco
     Ok(Turn { takes, during_ms })
 }
 
-/// An event that does not compress.
+/// An event that compression only halves.
 fn noise(random: &mut TestRng, bytes: usize) -> PutEventsRequestEntry {
     entry("greedy", "noise", &json!({"noise": hex::encode(random.bytes(bytes / 2))}).to_string())
 }

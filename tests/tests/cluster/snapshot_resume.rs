@@ -8,6 +8,7 @@ use bascule_tests::Outcome;
 use bascule_tests::client::entry;
 use bascule_tests::command;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
+use bascule_tests::orders;
 use bascule_tests::wait::{self, WAIT_TIMEOUT};
 
 use super::metrics::{samples, scrape};
@@ -45,7 +46,8 @@ async fn fill(nodes: &Nodes) -> Outcome<Option<String>> {
     for _ in 0..SMALL_PUTS {
         client.put_one(entry("test.small", "put", "{}")).await?;
     }
-    let detail = format!(r#"{{"filling":"{}"}}"#, "x".repeat(EVENT_BYTES));
+    // Compression takes the extra quarter away again.
+    let detail = format!(r#"{{"filling":"{}"}}"#, orders::padding(EVENT_BYTES / 4 * 5));
     let putting = (0..PUTTERS).map(|_| async {
         for _ in 0..EVENTS / PUTTERS {
             client.put_one(entry("test.copied", "put", &detail)).await?;

@@ -7,6 +7,7 @@ use anyhow::{Context as _, ensure};
 use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes};
+use bascule_tests::orders;
 use bascule_tests::wait::{LONG_PAUSE, WAIT_TIMEOUT, stays, until_every};
 use bascule_tests::{Outcome, command};
 
@@ -25,7 +26,7 @@ async fn put_until_purged(daemon: &Daemon) -> Outcome<usize> {
     let purged = || Ok::<_, anyhow::Error>(daemon.metrics()?["bascule_raft_purged_index{group=\"shard-1\"}"]);
     let last = daemon.metrics()?["bascule_raft_last_log_index{group=\"shard-1\"}"];
     let (client, mut count) = (Client::operator(daemon).await?, 0);
-    let detail = format!(r#"{{"padding":"{}"}}"#, "x".repeat(20_000));
+    let detail = format!(r#"{{"padding":"{}"}}"#, orders::padding(25_000));
     until_every(LONG_PAUSE, "the log is purged", WAIT_TIMEOUT, async || {
         for _ in 0..20 {
             client.put_one(entry(SOURCE, "put", &detail)).await?;

@@ -8,6 +8,7 @@ use bascule_tests::archives::everything;
 use bascule_tests::client::entry;
 use bascule_tests::load::Load;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
+use bascule_tests::orders;
 use bascule_tests::wait::{LONG_PAUSE, until, until_every};
 use bascule_tests::{Outcome, command, is_long};
 
@@ -164,7 +165,7 @@ async fn repair_from_snapshots_survives_a_kill_and_frees_its_space() -> Outcome 
     let (client, pattern) = (nodes.client(2).await?, r#"{"source":["test.damage"]}"#);
     client.archive("all", "default", pattern).await?;
     client.queued("kept", pattern).await?;
-    let (detail, mut events) = (format!(r#"{{"padding":"{}"}}"#, "x".repeat(40_000)), 0);
+    let (detail, mut events) = (format!(r#"{{"padding":"{}"}}"#, orders::padding(50_000)), 0);
     until_every(LONG_PAUSE, "nodes 2 and 3 have purged a log", FORM_LIMIT, async || {
         for _ in 0..EVENTS {
             client.put_one(entry("test.damage", "put", &detail)).await?;

@@ -27,6 +27,7 @@ use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::key::{Key, Range};
 use bascule_statemachine::overlay::{InMemory, Overlay};
 use bascule_statemachine::ports::log::Log;
+use bascule_statemachine::ports::tables::Batch;
 use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::shard::payload_rows::{self, StoredPayload};
 use bascule_statemachine::table_ids::Table;
@@ -169,8 +170,12 @@ impl DiskCopy {
     /// The labels of all events, messages and archived events that can be decrypted, with their data keys.
     pub fn readable(&self, files: &[LocalProvider]) -> Outcome<BTreeMap<String, BTreeSet<KeyId>>> {
         let (keys, mut found) = (self.data_keys(files)?, BTreeMap::<_, BTreeSet<_>>::new());
-        for (_, key, row) in self.rows.iter().filter(|(group, ..)| *group != GroupId::CONTROL) {
-            let Some(stored) = payload_rows::decode(key, row)? else { continue };
+        let mut groups = BTreeMap::<_, InMemory>::new();
+        for (group, key, row) in self.rows.iter().cloned() {
+            groups.entry(group).or_default().write(Batch { changes: vec![(key, Some(row))] });
+        }
+        for (group, key, row) in self.rows.iter().filter(|(group, ..)| *group != GroupId::CONTROL) {
+            let Some(stored) = payload_rows::decode(&groups[group], key, row)? else { continue };
             let (FrameBinding { bus, event, kind, stamp_hash }, encrypted) = match &stored {
                 StoredPayload::Event(event) => (FrameBinding::of_event(event), &event.frame),
                 StoredPayload::Archived(event) => (archiving::binding(event), &event.frame),

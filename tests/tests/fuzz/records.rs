@@ -71,7 +71,7 @@ fn shard_corpus() -> Vec<Vec<u8>> {
         shard::Kind::Tombstone(shard::Tombstone { uid: 5 }),
     ];
     let commands: Vec<_> = kinds.into_iter().map(|kind| shard::Command { kind: Some(kind) }).collect();
-    let row = shard::EventRow { event: Some(event()), accepted_ms: 1 << 41, owners: 2 };
+    let row = shard::EventRow { event: Some(event()), accepted_ms: 1 << 41, owners: 2, body: None };
     let message = shard::MessageRow {
         event_id: Bytes::from_static(&[7; 16]),
         enqueued_ms: 1 << 41,
@@ -156,6 +156,7 @@ fn shard_records_are_read_or_refused() {
         reads::<shard::Command>(&input);
         reads::<shard::EventRow>(&input);
         reads::<shard::MessageRow>(&input);
+        reads::<shard::BodyRow>(&input);
         reads::<shard::DeadLetterRow>(&input);
         reads::<shard::LaneRow>(&input);
         reads::<shard::RefRow>(&input);

@@ -10,6 +10,7 @@ use bascule_api::v1::{
 use bascule_tests::client::{Client, entry, target};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::nodes::{Nodes, Plan};
+use bascule_tests::orders;
 use bascule_tests::wait::{LONG_PAUSE, WAIT_TIMEOUT, until_every};
 use bascule_tests::{Outcome, command};
 
@@ -121,7 +122,7 @@ async fn a_small_history_says_how_far_it_reaches() -> Outcome {
     let client = Client::operator(&daemon).await?;
     let first = client.put_one(entry("shop", "First", "{}")).await?;
     let received = reaches(&client, &first, EventOutcome::Unmatched).await?.arrivals[0].received_time;
-    let (detail, mut ids) = (format!(r#"{{"text":"{}"}}"#, "x".repeat(100_000)), Vec::new());
+    let (detail, mut ids) = (format!(r#"{{"text":"{}"}}"#, orders::padding(125_000)), Vec::new());
     for _ in 0..20 {
         ids.push(client.put_one(entry("shop", "Large", &detail)).await?);
     }

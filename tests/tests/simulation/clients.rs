@@ -283,12 +283,9 @@ fn append(event: [u8; 16], rules: &[u64], queued: bool, keyed: bool, archived: b
         kept_ms: 3_600_000,
         ..Token::default()
     });
-    let event = Event {
-        event_id: id.clone(),
-        arrival_id: id,
-        bus: 5,
-        stamp: Some(stamp),
-        frame: Bytes::from_static(b"sealed"),
-    };
+    // Most frames become shared bodies. The others stay in their rows, like those from before an upgrade.
+    let is_old = event.iter().fold(0_u8, |sum, byte| sum ^ byte).is_multiple_of(4);
+    let frame = Bytes::from([&[if is_old { 1 } else { 2 }, 1, 0, 0, 0, 6, 0][..], &[0; 158]].concat());
+    let event = Event { event_id: id.clone(), arrival_id: id, bus: 5, stamp: Some(stamp), frame };
     shard::Command { kind: Some(shard::Kind::Append(Append { events: vec![event], token, origin: None })) }
 }

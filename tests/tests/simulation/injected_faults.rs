@@ -22,10 +22,14 @@ pub(crate) enum InjectedBug {
     UnsyncedAudit,
     /// The column family for archived events is created while a flush waits, which then leaves it out.
     UnflushedArchive,
+    /// The references to a body are not counted, so it is deleted with the first of them.
+    EarlyRelease,
+    /// A body stays after its last reference.
+    LeakedBody,
 }
 
 /// All injected faults.
-pub(crate) const INJECTED_BUGS: [InjectedBug; 8] = [
+pub(crate) const INJECTED_BUGS: [InjectedBug; 10] = [
     InjectedBug::AckBeforeSync,
     InjectedBug::AckBeforeQuorum,
     InjectedBug::LostVote,
@@ -34,6 +38,8 @@ pub(crate) const INJECTED_BUGS: [InjectedBug; 8] = [
     InjectedBug::DroppedException,
     InjectedBug::UnsyncedAudit,
     InjectedBug::UnflushedArchive,
+    InjectedBug::EarlyRelease,
+    InjectedBug::LeakedBody,
 ];
 
 impl InjectedBug {
@@ -49,6 +55,8 @@ impl InjectedBug {
             Self::DroppedException => "checkpoints forget their exceptions",
             Self::UnsyncedAudit => "rows are flushed before their audit records",
             Self::UnflushedArchive => "a flush leaves out the first archived events",
+            Self::EarlyRelease => "a body is deleted with its first reference",
+            Self::LeakedBody => "a body outlasts its references",
         }
     }
 }

@@ -6,6 +6,7 @@
 
 mod archived;
 mod audited;
+mod bodies;
 mod delivered;
 mod duplicates;
 mod fenced;
@@ -30,6 +31,11 @@ type Check = fn(&SimState) -> Vec<String>;
 
 /// Runs all checks and returns the violations.
 pub(crate) fn all(sim: &SimState) -> Vec<String> {
+    // The other checks cannot read rows whose bodies are missing.
+    let faults = bodies::check(sim);
+    if !faults.is_empty() {
+        return faults.into_iter().map(|fault| format!("bodies: {fault}")).collect();
+    }
     let checks: [(&str, Check); 11] = [
         ("I1", delivered::check),
         ("I2", no_spurious_delivery::check),

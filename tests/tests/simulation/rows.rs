@@ -2,7 +2,7 @@
 //! to the last flush.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -17,10 +17,12 @@ use bascule_statemachine::overlay::InMemory;
 use bascule_statemachine::ports::snapshots::{Chunk, Cursor, PinnedSnapshot, SnapshotSink, Snapshots};
 use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, TableError, Tables};
 use bascule_statemachine::shard::archive_check::check_all;
+use bascule_statemachine::shard::body_check;
 use bascule_statemachine::table_ids::Table;
 use bascule_storage::audited::AuditedTables;
 use bascule_storage::buffered::BufferedTables;
 use bascule_storage::flush_gate::{FamilyStore, FlushGate};
+use bascule_storage::tables::Family;
 
 use super::audit::SimAudit;
 use super::disk::NodeDisk;
@@ -33,6 +35,8 @@ const CHUNKS: u8 = 4;
 const ROW_MEMORY_BYTES: usize = 64 * 1024;
 /// Tables with more rows than this count as too large to list.
 const LISTED_LIMIT_ROWS: usize = 4;
+/// References and bodies are compared after this many commits that change events or messages.
+const BODY_CHECK_COMMITS: u64 = 16;
 /// A snapshot replaces a group's rows in one step here, so the number of its generation never matters.
 const GENERATION: u64 = 1;
 
@@ -46,12 +50,12 @@ struct Rows {
 struct Group {
     now: Rows,
     flushed: Rows,
-    /// Whether the column family for archived events exists.
-    has_archive: bool,
+    /// The optional column families that exist.
+    families: Vec<Family>,
 }
 
-fn archived_keys(rows: &InMemory) -> impl Iterator<Item = &Key> {
-    rows.rows().map(|(key, _)| key).filter(|key| key.table == Table::ArchiveEvents)
+fn keys_in(rows: &InMemory, family: Family) -> impl Iterator<Item = &Key> {
+    rows.rows().map(|(key, _)| key).filter(move |key| Family::of(key.table) == family)
 }
 
 /// The content of snapshots in transit, shared by all nodes.
@@ -77,6 +81,9 @@ pub(crate) struct NodeRows {
     pub(crate) lost_records: Vec<String>,
     /// The gaps that crashes left in archives. A later snapshot could hide them.
     pub(crate) archive_gaps: Vec<String>,
+    /// The first wrong reference, body or count that a commit left.
+    pub(crate) body_fault: Arc<OnceLock<String>>,
+    commits: Arc<AtomicU64>,
     pub(crate) stalls: Arc<Stalls>,
     database: Arc<SimDatabase>,
     bug: InjectedBug,
@@ -91,21 +98,32 @@ impl NodeRows {
             up,
             gate: FlushGate::default(),
             stalls: Arc::clone(&stalls),
-            allows_empty_archives: AtomicBool::new(false),
+            allows_empty_families: AtomicBool::new(false),
             log: OnceLock::new(),
             bug,
         });
         let synced: Arc<SimAudit> = if bug == InjectedBug::UnsyncedAudit { Arc::default() } else { Arc::clone(&audit) };
         let audited = AuditedTables { below: Arc::clone(&database), audit: synced };
         let buffered = Arc::new(BufferedTables::new(Arc::new(audited), ROW_MEMORY_BYTES, Arc::new(Inline)));
-        Self { buffered, audit, lost_records: Vec::new(), archive_gaps: Vec::new(), stalls, database, bug }
+        let (body_fault, commits) = (Arc::default(), Arc::default());
+        Self {
+            buffered,
+            audit,
+            lost_records: Vec::new(),
+            archive_gaps: Vec::new(),
+            body_fault,
+            commits,
+            stalls,
+            database,
+            bug,
+        }
     }
 
-    /// Connects the database to the disk of the log. Empty archive families are allowed on a node that has stored
-    /// feature level 1.
-    pub(crate) fn open(&self, log: NodeDisk, allows_empty_archives: bool) {
+    /// Connects the database to the disk of the log. Empty families are allowed on a node that has stored their
+    /// feature level.
+    pub(crate) fn open(&self, log: NodeDisk, allows_empty_families: bool) {
         let _ = self.database.log.set(log);
-        self.database.allows_empty_archives.store(allows_empty_archives, Ordering::Release);
+        self.database.allows_empty_families.store(allows_empty_families, Ordering::Release);
     }
 
     /// Returns the rows that survive a crash.
@@ -113,9 +131,10 @@ impl NodeRows {
         let mut left = Self::new(Arc::clone(&self.database.copies), up, self.bug, Arc::new(self.audit.crash()));
         left.lost_records.clone_from(&self.lost_records);
         left.archive_gaps.clone_from(&self.archive_gaps);
+        left.body_fault = Arc::clone(&self.body_fault);
         let flushed: Vec<_> =
-            self.database.groups.lock().iter().map(|(id, it)| (*id, it.flushed.clone(), it.has_archive)).collect();
-        for (id, mut kept, has_archive) in flushed {
+            self.database.groups.lock().iter().map(|(id, it)| (*id, it.flushed.clone(), it.families.clone())).collect();
+        for (id, mut kept, families) in flushed {
             if id != GroupId::CONTROL {
                 let gaps = check_all(&*kept.rows, &|| true).unwrap().gaps;
                 left.archive_gaps.extend(gaps.values().map(|gap| format!("{gap} in {id}")));
@@ -129,7 +148,7 @@ impl NodeRows {
                 // Injected fault: keep the newer rows with the older applied position.
                 kept.rows = self.rows(id);
             }
-            left.database.groups.lock().insert(id, Group { now: kept.clone(), flushed: kept, has_archive });
+            left.database.groups.lock().insert(id, Group { now: kept.clone(), flushed: kept, families });
         }
         left
     }
@@ -169,7 +188,22 @@ impl Tables for NodeRows {
         if self.bug == InjectedBug::DroppedException {
             batch.changes.retain(|(key, _)| key.table != Table::Exceptions);
         }
-        self.buffered.commit(group, batch, applied)
+        if self.bug == InjectedBug::LeakedBody {
+            batch.changes.retain(|(key, row)| key.table != Table::Bodies || row.is_some());
+        }
+        if self.bug == InjectedBug::EarlyRelease {
+            batch.changes.retain(|(key, _)| key.table != Table::BodyOwners);
+        }
+        let has_references = batch.changes.iter().any(|(key, _)| matches!(key.table, Table::Events | Table::Messages));
+        self.buffered.commit(group, batch, applied)?;
+        // A later entry or snapshot can hide a fault, so the first one is kept. A full check of each commit takes too long.
+        if has_references && self.commits.fetch_add(1, Ordering::Relaxed).is_multiple_of(BODY_CHECK_COMMITS) {
+            let faults = body_check::check(&*self.buffered.view(group)?).unwrap();
+            if let Some(fault) = faults.first() {
+                let _ = self.body_fault.set(format!("{fault:?} in {group}"));
+            }
+        }
+        Ok(())
     }
 }
 
@@ -222,34 +256,38 @@ struct SimDatabase {
     up: Arc<AtomicBool>,
     gate: FlushGate,
     stalls: Arc<Stalls>,
-    allows_empty_archives: AtomicBool,
+    allows_empty_families: AtomicBool,
     log: OnceLock<NodeDisk>,
     bug: InjectedBug,
 }
 
 impl FamilyStore for SimDatabase {
-    fn has_archive(&self, group: GroupId, _: u64) -> bool {
-        self.groups.lock().entry(group).or_default().has_archive
+    fn has_family(&self, group: GroupId, _: u64, family: Family) -> bool {
+        self.groups.lock().entry(group).or_default().families.contains(&family)
     }
 
-    fn allows_empty_archives(&self) -> bool {
-        self.allows_empty_archives.load(Ordering::Acquire) && self.bug != InjectedBug::UnflushedArchive
+    fn allows_empty(&self, _: Family) -> bool {
+        self.allows_empty_families.load(Ordering::Acquire) && self.bug != InjectedBug::UnflushedArchive
     }
 
-    fn create_archive(&self, group: GroupId, _: u64) -> Result<(), TableError> {
-        self.groups.lock().entry(group).or_default().has_archive = true;
+    fn create_family(&self, group: GroupId, generation: u64, family: Family) -> Result<(), TableError> {
+        if !self.has_family(group, generation, family) {
+            self.groups.lock().entry(group).or_default().families.push(family);
+        }
         Ok(())
     }
 
     fn flush_families(&self, group: GroupId, generation: u64) -> Result<(), TableError> {
-        let lists_archive = self.has_archive(group, generation);
+        let listed = Family::OPTIONAL.map(|family| (family, self.has_family(group, generation, family)));
         self.stalls.in_flush(group);
         self.healthy(group)?;
         let mut groups = self.groups.lock();
         let group = groups.entry(group).or_default();
         group.flushed = group.now.clone();
-        if !lists_archive && group.has_archive {
-            let changes = archived_keys(&group.now.rows).map(|key| (key.clone(), None)).collect();
+        for (family, _) in
+            listed.into_iter().filter(|(family, is_listed)| !is_listed && group.families.contains(family))
+        {
+            let changes = keys_in(&group.now.rows, family).map(|key| (key.clone(), None)).collect();
             Arc::make_mut(&mut group.flushed.rows).write(Batch { changes });
         }
         Ok(())
@@ -300,10 +338,11 @@ impl Tables for SimDatabase {
         if let Some(log) = self.log.get().filter(|_| group != GroupId::CONTROL) {
             log.synced(log.last_requested_sync());
         }
-        if batch.changes.iter().any(|(key, _)| key.table == Table::ArchiveEvents) {
-            match self.bug {
-                InjectedBug::UnflushedArchive => self.create_archive(group, GENERATION)?,
-                _ => self.gate.require_archive(self, group, GENERATION)?,
+        let is_needed = |family: &Family| batch.changes.iter().any(|(key, _)| Family::of(key.table) == *family);
+        for family in Family::OPTIONAL.into_iter().filter(is_needed) {
+            match (self.bug, family) {
+                (InjectedBug::UnflushedArchive, Family::Archive) => self.create_family(group, GENERATION, family)?,
+                _ => self.gate.require(self, group, GENERATION, family)?,
             }
         }
         let mut groups = self.groups.lock();
@@ -367,9 +406,10 @@ impl SnapshotSink for Installing {
     fn finish(self: Box<Self>, applied: AppliedState) -> Result<(), TableError> {
         self.rows.healthy(self.group)?;
         let rows = self.rows.copies.lock().get(self.number).cloned().ok_or_else(|| self.damaged("no copy came"))?;
-        let has_archive = archived_keys(&rows).next().is_some() || self.rows.allows_empty_archives();
+        let exists = |family: &Family| keys_in(&rows, *family).next().is_some() || self.rows.allows_empty(*family);
+        let families = Family::OPTIONAL.into_iter().filter(exists).collect();
         let whole = Rows { rows, applied };
-        self.rows.groups.lock().insert(self.group, Group { now: whole.clone(), flushed: whole, has_archive });
+        self.rows.groups.lock().insert(self.group, Group { now: whole.clone(), flushed: whole, families });
         Ok(())
     }
 }

@@ -361,7 +361,8 @@ fn unsettled(sim: &SimState) -> Option<String> {
                 "{group}: the watermark is at {at} of {next}, at {now} {owed:?} has references {refs:?}, lanes {lanes:?}"
             ));
         }
-        if let Some(message) = read::first_message(&*rows, bascule_model::uid::Uid(QUEUE)).unwrap() {
+        // If its body is missing, an invariant says so.
+        if let Some(message) = read::first_message(&*rows, bascule_model::uid::Uid(QUEUE)).ok()? {
             return Some(format!("{group}: a message lies in the queue since {}", message.enqueued().0));
         }
     }

@@ -134,3 +134,11 @@ fn outcomes_dropped_by_checkpoints_are_detected() {
 fn rows_flushed_before_their_audit_records_are_found() {
     found(InjectedBug::UnsyncedAudit, 40);
 }
+
+#[test]
+fn a_body_that_is_released_early_or_never_is_found() {
+    for (bug, fault) in [(InjectedBug::EarlyRelease, "Mis"), (InjectedBug::LeakedBody, "Leaked")] {
+        let is_found = |seed| simulate(seed, bug).wrong.iter().any(|it| it.starts_with("bodies") && it.contains(fault));
+        assert!((1..=3).any(is_found), "{bug:?} was not found");
+    }
+}

@@ -43,6 +43,7 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("time", Only(&["pki"]), "rcgen's dates; everybody else speaks model's times"),
     ("rocksdb", Only(&["storage"]), "disks are behind ports"),
     ("lz4_flex", Only(&["audit-store"]), "audit records repeat most of their text"),
+    ("zstd-safe", Only(&["keyring"]), "ciphertext does not compress, so events are compressed before it is made"),
     ("crc32c", Only(&["storage", "audit-store"]), "checksums of records at rest"),
     ("openraft", Only(&["replication"]), "an alpha release; confined to one crate so that it can be replaced"),
     ("rand", Only(&["replication"]), "openraft's runtime needs its trait; our own randomness comes from a port"),

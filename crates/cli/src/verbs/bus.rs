@@ -116,6 +116,9 @@ pub struct BusSettingsArgs {
     /// Let the bus's rules deliver only within this region; `--region-only=false` ends that
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     region_only: Option<bool>,
+    /// Store new events without compression, so that their size on disk does not depend on their content
+    #[arg(long, value_name = "BOOL")]
+    store_uncompressed: Option<bool>,
 }
 
 impl BusSettingsArgs {
@@ -170,7 +173,7 @@ pub struct Create {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true)
     .args(["description", "kms_key_identifier", "dead_letter_arn", "log_level", "log_detail", "log_to", "log_group"])
-    .args(["audit_full_events", "region_only"]))]
+    .args(["audit_full_events", "region_only", "store_uncompressed"]))]
 pub struct Update {
     /// Name or ARN
     name: String,
@@ -183,6 +186,7 @@ pub struct Update {
 async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let tags = parse_pairs("--tag", &create.tags)?;
     let client = ctx.connector.connect().await?;
+    let wanted = [create.settings.region_only, create.settings.store_uncompressed];
     let request = CreateEventBusRequest {
         name: create.name.clone(),
         event_source_name: create.event_source_name.unwrap_or_else(|| event_source_of(&create.name)),
@@ -190,6 +194,7 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         log_config: create.settings.log(),
         audit_full_events: create.settings.audit_full_events.unwrap_or_default(),
         region_only: create.settings.region_only.unwrap_or_default(),
+        store_uncompressed: create.settings.store_uncompressed.unwrap_or_default(),
         description: create.settings.description.unwrap_or_default(),
         kms_key_identifier: create.settings.kms_key_identifier.unwrap_or_default(),
         tags,
@@ -197,7 +202,7 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         validate_only: create.writing.validate_only,
     };
     let response = client.write(request).await?;
-    confirm_region_only(create.settings.region_only, &create.writing, response.event_bus.as_ref())?;
+    confirm_protections(wanted, &create.writing, response.event_bus.as_ref())?;
     let bus =
         written_resource(&create.writing, response.event_bus.as_ref().map(Record::of), "CreateEventBus", "event_bus")?;
     let text = change_message(&create.writing, "bus", &create.name, "created");
@@ -208,31 +213,46 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
 
 async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
+    let wanted = [update.settings.region_only, update.settings.store_uncompressed];
     let request = UpdateEventBusRequest {
         name: update.name.clone(),
         dead_letter_config: update.settings.dead_letters(),
         log_config: update.settings.log(),
         audit_full_events: update.settings.audit_full_events,
         region_only: update.settings.region_only,
+        store_uncompressed: update.settings.store_uncompressed,
         description: update.settings.description,
         kms_key_identifier: update.settings.kms_key_identifier,
         request_id: client.request_id(update.writing.request_id.as_ref())?,
         validate_only: update.writing.validate_only,
     };
     let response = client.write(request).await?;
-    confirm_region_only(update.settings.region_only, &update.writing, response.event_bus.as_ref())?;
+    confirm_protections(wanted, &update.writing, response.event_bus.as_ref())?;
     let bus =
         written_resource(&update.writing, response.event_bus.as_ref().map(Record::of), "UpdateEventBus", "event_bus")?;
     let text = change_message(&update.writing, "bus", &update.name, "changed");
     Ok(CliOutcome::changed(text, bus, response.control_index).with_warnings(&response.warnings))
 }
 
-/// A node with an older build ignores the setting, and the bus would seem to be protected.
-fn confirm_region_only(wanted: Option<bool>, writing: &WriteArgs, bus: Option<&EventBus>) -> Result<(), Error> {
-    if wanted != Some(true) || writing.validate_only || bus.is_some_and(|bus| bus.region_only) {
+/// A node with an older build ignores these settings, and the bus would seem to be protected.
+fn confirm_protections(
+    [region_only, uncompressed]: [Option<bool>; 2],
+    writing: &WriteArgs,
+    bus: Option<&EventBus>,
+) -> Result<(), Error> {
+    let lacks = |wanted: Option<bool>, has: fn(&EventBus) -> bool| {
+        wanted == Some(true) && !writing.validate_only && !bus.is_some_and(has)
+    };
+    let (flag, state, value) = if lacks(region_only, |bus| bus.region_only) {
+        ("--region-only", "is not region-only", "")
+    } else if lacks(uncompressed, |bus| bus.store_uncompressed) {
+        ("--store-uncompressed", "will compress its events", " true")
+    } else {
         return Ok(());
-    }
-    let problem = "the bus was written, but is not region-only, because the node runs a build without this setting; \
-                   upgrade the cluster, then run `bascule bus update NAME --region-only`";
-    Err(Error::Argument { flag: "--region-only", problem: problem.to_owned() })
+    };
+    let problem = format!(
+        "the bus was written, but {state}, because the node runs a build without this setting; upgrade the cluster, \
+         then run `bascule bus update NAME {flag}{value}`"
+    );
+    Err(Error::Argument { flag, problem })
 }

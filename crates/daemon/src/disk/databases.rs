@@ -36,9 +36,6 @@ use crate::disk::scrub::{Check, Part};
 use crate::limits::{CLOSE_POLL_LIMIT_COUNT, CLOSE_POLL_MS, DAMAGE_POLL_MS};
 use crate::process::error::Error;
 
-/// The first feature level at which events are archived.
-const ARCHIVES_LEVEL: u32 = 1;
-
 /// The names of the scrub's parts for the Raft log and the tables, which a repair replaces.
 pub const REPLICA_PARTS: [&str; 2] = ["log", "tables"];
 
@@ -128,9 +125,9 @@ impl Databases {
         let term_floors = term_floors::read(&*disk, identity.groups).map_err(refused)?;
         // An older build writes no checkpoint after a purge.
         disk.checkpoint().map_err(|error| Error::Disk { why: error.to_string() })?;
-        tables.expect_archives_when(|tables| {
-            tables.groups().contains(&GroupId::CONTROL)
-                && log_format::stored_level(tables).is_some_and(|level| level >= ARCHIVES_LEVEL)
+        tables.read_level_with(|tables| {
+            let has_control = tables.groups().contains(&GroupId::CONTROL);
+            has_control.then(|| log_format::stored_level(tables)).flatten().unwrap_or(0)
         });
         let damage = [log_damage, tables.damage().clone()];
         let held = Arc::downgrade(&disk);

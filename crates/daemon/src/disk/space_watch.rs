@@ -205,10 +205,12 @@ impl SpaceMonitor {
     }
 
     fn flush(&self) {
-        let buffered = Weak::clone(&self.buffered);
+        let (buffered, tables) = (Weak::clone(&self.buffered), Weak::clone(&self.tables));
         self.in_background(move || {
             if let Some(Err(error)) = buffered.upgrade().map(|buffered| buffered.flush_changed()) {
                 tracing::warn!(%error, "cannot flush the tables");
+            } else if let Some(Err(error)) = tables.upgrade().map(|tables| tables.compact_leftovers()) {
+                tracing::warn!(%error, "cannot free the space of deleted rows");
             }
         });
     }

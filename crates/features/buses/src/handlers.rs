@@ -72,6 +72,7 @@ fn check_create(_: &Authorized, request: CreateEventBusRequest) -> Result<BusCha
         tags: bascule_handlers::tags::pairs(request.tags)?,
         region_only: request.region_only,
         audit_full_events: request.audit_full_events,
+        store_uncompressed: request.store_uncompressed,
         log,
         consent: name.is_partner().then(Consent::default),
     };
@@ -103,6 +104,7 @@ fn check_update(_: &Authorized, request: UpdateEventBusRequest) -> Result<BusCha
         data_key: None,
         region_only: request.region_only,
         audit_full_events: request.audit_full_events,
+        store_uncompressed: request.store_uncompressed,
         log,
         is_source_active: None,
     };
@@ -147,6 +149,7 @@ fn to_api(view: &View, bus: &Bus) -> Result<EventBus, Refusal> {
         log_config: bus_log::to_api(&bus.log),
         audit_full_events: bus.audit_full_events,
         region_only: bus.region_only,
+        store_uncompressed: bus.store_uncompressed,
         policy: bus.document.clone(),
         creation_time: Some(timestamp(bus.created)),
         last_modified_time: Some(timestamp(bus.changed)),
@@ -204,9 +207,11 @@ impl Handlers {
         // Below feature level 1 the setting is always off, and commands cannot contain it.
         let has_setting = Services::cluster(&self.services.view_store.current())?.has(Feature::AuditRecords);
         kind.audit_full_events = kind.audit_full_events.filter(|on| *on || has_setting);
-        // The same holds for this one below level 2.
+        // The same holds for these below levels 2 and 3.
         let has_regions = Services::cluster(&self.services.view_store.current())?.has(Feature::Regions);
         kind.region_only = kind.region_only.filter(|on| *on || has_regions);
+        let has_compression = self.services.view_store.current().has(Feature::SharedBodies);
+        kind.store_uncompressed = kind.store_uncompressed.filter(|on| *on || has_compression);
         let is_region_only = kind.region_only == Some(true);
         let (name, dead_letter) = (kind.name.clone(), kind.dead_letter.clone().unwrap_or_default());
         reachability::check_dead_letters(&self.services.view_store.current(), &dead_letter)?;

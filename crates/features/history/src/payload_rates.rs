@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use bascule_model::uid::{GroupId, Uid};
+use bascule_statemachine::codec::frame::counted_bytes;
 
 use crate::block::Block;
 
@@ -72,7 +73,7 @@ impl PayloadRates {
         for arrivals in blocks.iter_mut().flat_map(|block| &mut block.arrivals).filter(|it| it.group != 0) {
             let burst = if followed.contains(&GroupId(arrivals.group)) { Burst::Short } else { Burst::Long };
             for event in arrivals.events.iter_mut().map(|kept| &mut kept.event) {
-                if !self.take(Uid(event.bus), event.frame.len(), burst, now_us) {
+                if !self.take(Uid(event.bus), counted_bytes(&event.frame), burst, now_us) {
                     event.frame = Bytes::new();
                 }
             }

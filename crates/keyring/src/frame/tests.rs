@@ -62,6 +62,61 @@ fn format_1_is_stable() {
 }
 
 #[test]
+fn format_2_is_stable() {
+    // Another version of zstd may compress to other bytes, so the compressed frame is only read.
+    let frame = encryptor(1).encrypt_as(Encoding::Uncompressed, b"payload", &context(), &[key(1)]).unwrap();
+    let print = hex::encode(crate::cipher::digest("print", &[&frame]));
+    assert_eq!(print, "9ec4c0edaa97cfb51143a7ecd86c409e20d0ac687b4473aefd7c266a399c74fc");
+    let compressed = hex::decode(concat!(
+        "02010000032001019121168aacf64e17130fb2ba6ea1cf3696e5359a00194009cd027d17b05d80e4143b70cf7e763a697565e08586e1",
+        "9f000000000000000013c2dae38f787e93631a6e5120e993bab18c5d8c8d5d53466bbdb765c0e30030dc84168ebacc861d975fdb6112",
+        "94c40429113a04f60b7aa561af64c7e3e29e4192c2a680c93efcbd17d2952dfeb3908fa2daecba18333a6417f706220e72f086311760",
+        "0276b2aa1197b461671ef87983b0dd7974618096c52c"
+    ))
+    .unwrap();
+    assert_eq!(*decrypt(&compressed, &context(), among(&[key(1)])).unwrap(), b"payload ".repeat(100));
+}
+
+#[test]
+fn only_a_frame_that_asks_for_it_is_compressed() {
+    let (keys, payload) = ([key(1), key(2)], b"payload ".repeat(100));
+    let plain_bytes = payload.len() + overhead_bytes(2);
+    for (encoding, lengths) in [
+        (Encoding::Compatible, plain_bytes..plain_bytes + 1),
+        (Encoding::Uncompressed, plain_bytes + 5..plain_bytes + 6),
+        (Encoding::Compressed, 0..plain_bytes / 2),
+    ] {
+        let frame = encryptor(1).encrypt_as(encoding, &payload, &context(), &keys).unwrap();
+        assert!(lengths.contains(&frame.len()), "{encoding:?}: {}", frame.len());
+        let copy = keep_slot(&frame, keys[1].id()).unwrap();
+        assert_eq!(*decrypt(&copy, &context(), among(&keys)).unwrap(), payload, "{encoding:?}");
+    }
+}
+
+#[test]
+fn length_and_codec_are_authenticated() {
+    let keys = [key(1)];
+    let frame = encryptor(1).encrypt_as(Encoding::Compressed, &[7; 1_000], &context(), &keys).unwrap();
+    for bit in 8..frame.len() * 8 {
+        let mut altered = frame.to_vec();
+        altered[bit / 8] ^= 1 << (bit % 8);
+        assert_eq!(decrypt(&altered, &context(), among(&keys)), Err(DecryptError::Unauthentic), "bit {bit}");
+    }
+    let as_format_1 = [&[FORMAT, 1], &frame[SIZED_HEAD_BYTES..]].concat();
+    for altered in (0..frame.len()).map(|length| &frame[..length]).chain([&as_format_1[..]]) {
+        assert_eq!(decrypt(altered, &context(), among(&keys)), Err(DecryptError::Unauthentic));
+    }
+}
+
+#[test]
+fn even_an_authentic_frame_cannot_expand_beyond_the_limit() {
+    for (bytes, is_accepted) in [(PAYLOAD_LIMIT_BYTES, true), (PAYLOAD_LIMIT_BYTES + 1, false)] {
+        let (head, compressed) = Head::of(&vec![0; bytes], Encoding::Compressed);
+        assert_eq!(head.decode(compressed.unwrap()).is_ok(), is_accepted);
+    }
+}
+
+#[test]
 fn frame_contains_no_plaintext_payload() {
     let canary = b"canary-canary-canary";
     let frame = encryptor(1).encrypt(canary, &context(), &[key(1)]).unwrap();
@@ -168,7 +223,7 @@ fn a_copy_keeps_one_slot() {
     let absent = key(4).id();
     assert!(matches!(keep_slot(&frame, absent), Err(Error::NoSuchSlot { key }) if key == absent));
     assert!(matches!(keep_slot(&frame[..50], absent), Err(Error::Decrypt(DecryptError::Unauthentic))));
-    assert!(matches!(keep_slot(&[2, 1], absent), Err(Error::Decrypt(DecryptError::UnknownVersion { version: 2 }))));
+    assert!(matches!(keep_slot(&[3, 1], absent), Err(Error::Decrypt(DecryptError::UnknownVersion { version: 3 }))));
 }
 
 #[test]
@@ -182,7 +237,7 @@ fn slot_commitment_must_match_the_key() {
     let foreign = other.subkey(&sealer).unwrap();
     for (commitment, expected) in [(subkey.commitment(), true), (foreign.commitment(), false), (&[0; 32], false)] {
         let slot = make_slot(&associated, &content, right.id(), (&sealer, 0), (&subkey, commitment)).unwrap();
-        let frame = assemble(b"payload", &associated, &content, &[slot]).unwrap();
+        let frame = assemble((Head::Compatible, b"payload"), &associated, &content, &[slot]).unwrap();
         let opened = decrypt(&frame, &context(), among(&[reloaded(&right)]));
         assert_eq!(opened.is_ok(), expected);
         if !expected {

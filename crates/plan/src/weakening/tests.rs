@@ -11,6 +11,7 @@ EventBus:
   KmsKeyIdentifier: bus-key
   AuditFullEvents: true
   RegionOnly: true
+  StoreUncompressed: true
   DeadLetterConfig: {Arn: 'SQS:bus-dead'}
   Policy:
     Statement:
@@ -78,6 +79,7 @@ fn only_steps_that_weaken_protection_are_marked() {
         ("ClientCertificate: own", "ClientCertificate: own, ServerName: other", "another name, `other`"),
         ("AuditFullEvents: true", "", "stops recording"),
         ("RegionOnly: true", "", "leave the region"),
+        ("StoreUncompressed: true", "", "compresses its events"),
         ("Description: one", "LogConfig: {Level: INFO, IncludeDetail: FULL}", "in plain text to a delivery log"),
         ("Description: one", "LogConfig: {Level: TRACE, Destinations: [OTLP]}", ""),
         ("DeadLetterConfig: {Arn: 'SQS:bus-dead'}", "", "removes its dead-letter queue"),

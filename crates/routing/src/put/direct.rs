@@ -6,6 +6,7 @@ use bascule_authz::permit::Permit;
 use bascule_keyring::context::RecordKind;
 use bascule_model::id::{ArrivalId, DeliveryId, EventId};
 use bascule_model::uid::{Sequence, Uid};
+use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::codec::shard::{Kind, NewMessage, Redeliver, SendMessages, Stamp};
 use bascule_statemachine::ports::query::StoredDeadLetter;
@@ -51,7 +52,7 @@ impl EventPublisher {
     pub async fn send(&self, permit: Permit, messages: Vec<NewMessage>) -> Result<bool, EntryError> {
         let bytes = messages.iter().map(|message| message.frame.len() + 256).sum();
         let view = self.view_store.current();
-        let stored = messages.iter().map(|message| message.frame.len() as u64).sum();
+        let stored = messages.iter().map(|message| counted_bytes(&message.frame) as u64).sum();
         self.quotas.store(&view, view.queue_by_uid(permit.destination()).map(|queue| (queue.account, stored)), None)?;
         let kind = Kind::SendMessages(SendMessages { queue: permit.destination().0, messages });
         Ok(first_sequence(self.propose_to_any_group(&kind, bytes, EventOrigin::Caller).await?)?.is_some())

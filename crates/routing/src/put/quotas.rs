@@ -1,6 +1,7 @@
 //! Decides which limits apply to a batch of events, by where it comes from.
 
 use bascule_model::uid::Uid;
+use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::codec::shard::{Origin, OriginKind, TokenShare};
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::limits::SHARED_TOKENS_LIMIT_ROWS;
@@ -36,7 +37,7 @@ impl EventPublisher {
             let archives = stamp.archives.as_ref();
             let copies = stamp.rules.len().min(1) + stamp.direct.len() + archives.map_or(0, |it| it.uids.len());
             let bus = view.bus_by_uid(admitted.bus).filter(|_| counts_for_account);
-            let account = bus.map(|bus| (bus.account, (event.frame.len() * copies.max(1)) as u64));
+            let account = bus.map(|bus| (bus.account, (counted_bytes(&event.frame) * copies.max(1)) as u64));
             admitted.exceeded = self.quotas.store(view, account, archives).err();
             if admitted.exceeded.is_some() {
                 (admitted.outcome, admitted.event, admitted.stamp) = (Transferred::Unmatched, None, None);

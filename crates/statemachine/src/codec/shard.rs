@@ -6,6 +6,7 @@
 
 mod archive;
 mod audit;
+mod body;
 mod history;
 mod meta;
 mod removal;
@@ -23,6 +24,7 @@ use prost::{Enumeration, Message, Oneof};
 pub use archive::{
     AppendLog, ArchiveEventRow, ArchiveMinuteRow, ArchiveStamp, ArchiveTotalsRow, ExpireArchive, NewLogEvent,
 };
+pub use body::{BodyOwnersRow, BodyRef, BodyRow};
 pub use history::{Attempt, AttemptResult, Attempts, Origin, OriginKind};
 pub use meta::MetaRow;
 pub use removal::{Expire, Item, Tombstone, TombstoneRow};
@@ -194,6 +196,9 @@ pub struct EventRow {
     /// The number of references that keep this row after the watermark has passed it.
     #[prost(uint32, tag = "3")]
     pub owners: u32,
+    /// If set, it holds the event's frame. Since feature level 3.
+    #[prost(message, optional, tag = "4")]
+    pub body: Option<BodyRef>,
 }
 
 /// The final status of a delivery.
@@ -473,6 +478,9 @@ pub struct MessageRow {
     /// How often it was received before it was moved to this dead-letter queue. Since feature level 2.
     #[prost(uint32, tag = "12")]
     pub received_before: u32,
+    /// If set, it holds the frame, the event's id and the stamp's hash. Since feature level 3.
+    #[prost(message, optional, tag = "13")]
+    pub body: Option<BodyRef>,
 }
 
 /// Row of `DeadLetters`.

@@ -37,6 +37,7 @@ pub(super) fn create(ctx: &mut CommandContext<'_, '_>, bus: &wire::Bus) -> Resul
         tags: bus.tags.clone(),
         audit_full_events: bus.audit_full_events,
         region_only: bus.region_only,
+        store_uncompressed: bus.store_uncompressed,
         log: bus.log.clone().filter(|log| !log.is_initial()),
         consent: bus.consent,
         policy: String::new(),
@@ -68,6 +69,7 @@ pub(super) fn update(
     }
     row.audit_full_events = update.audit_full_events.unwrap_or(row.audit_full_events);
     row.region_only = update.region_only.unwrap_or(row.region_only);
+    row.store_uncompressed = update.store_uncompressed.unwrap_or(row.store_uncompressed);
     if let Some(log) = &update.log {
         let destinations = log.destinations.clone().or_else(|| row.log.as_ref()?.destinations.clone());
         row.log = Some(wire::LogConfig { destinations, ..*log }).filter(|log| !log.is_initial());

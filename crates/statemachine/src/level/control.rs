@@ -29,11 +29,11 @@ levels! {
     struct ByName: Base { name };
     struct Bus: Base {
         name, description, key_identifier, dead_letter, data_key, tags, audit_full_events: AuditRecords,
-        region_only: Regions, log: DeliveryLog, consent: Partners,
+        region_only: Regions, log: DeliveryLog, consent: Partners, store_uncompressed: SharedBodies,
     };
     struct UpdateBus: Base {
         name, description, key_identifier, dead_letter, data_key, audit_full_events: AuditRecords, region_only: Regions,
-        log: DeliveryLog, is_source_active: Partners,
+        log: DeliveryLog, is_source_active: Partners, store_uncompressed: SharedBodies,
     };
     struct LogConfig: DeliveryLog { level as LogLevel, is_full, destinations, has_level, omits_detail };
     struct LogDestinations: DeliveryLog { log_group, file, otlp };

@@ -15,7 +15,7 @@ levels! {
     struct BusRow: Base {
         uid, account, name, description, key_identifier, dead_letter, key_id, rules, created_ms, changed_ms, changed_at,
         tags, policy, is_audit_bus: AuditRecords, audit_full_events: AuditRecords, region_only: Regions,
-        log: DeliveryLog, consent: Partners,
+        log: DeliveryLog, consent: Partners, store_uncompressed: SharedBodies,
     };
     struct RuleRow: Base { uid, bus_uid, account, rule, targets, created_ms, changed_at, anchored_ms, fired_ms, tags };
     struct TargetRow: Base {

@@ -1,5 +1,6 @@
 //! The feature of every command, row and reply of the shard groups.
 
+use crate::codec::frame::is_sized;
 use crate::codec::shard::*;
 use crate::level::Feature;
 use crate::level::table::levels;
@@ -20,8 +21,11 @@ levels! {
     struct ViolationStamp: EventValidation { message, is_quarantined, is_unlimited: DeadLettersUnlimited };
     struct DirectTarget: Base { target, queue, rule };
     struct Append: Base { events, token, origin: History };
-    struct Event: Base { event_id, arrival_id, bus, stamp, frame };
-    struct EventRow: Base { event, accepted_ms, owners };
+    struct Event: Base { event_id, arrival_id, bus, stamp, frame } and event_level;
+    struct EventRow: Base { event, accepted_ms, owners, body: SharedBodies };
+    struct BodyRef: SharedBodies { number, bytes, archive, minute };
+    struct BodyRow: SharedBodies { event_id, stamp_hash, frame };
+    struct BodyOwnersRow: SharedBodies { count, is_archived };
     enum FinalStatus: Base { Unspecified, Delivered, DeadLettered, Cancelled, Undecryptable, Expired };
     struct Outcome: Base { sequence, target, terminal as FinalStatus, reason };
     struct Checkpoint: Base { watermark, outcomes };
@@ -36,11 +40,13 @@ levels! {
         delivered, dead_lettered, cancelled, undecryptable, expired, held, due_from_ms, size: QueueSettings,
     };
     struct Attribute: Base { name, value };
-    struct DeadLetter: Base { sequence, target, queue, attributes, frame, undecryptable, is_unlimited: DeadLettersUnlimited };
-    struct Enqueue: Base { sequence, target, queue, frame, delay_s: QueueSettings };
+    struct DeadLetter: Base {
+        sequence, target, queue, attributes, frame, undecryptable, is_unlimited: DeadLettersUnlimited,
+    } and dead_letter_level;
+    struct Enqueue: Base { sequence, target, queue, frame, delay_s: QueueSettings } and enqueue_level;
     struct MessageRow: Base {
         event_id, delivery_id, bus, stamp_hash, frame, enqueued_ms, due_ms, received, attributes, kind,
-        first_received_ms, received_before: QueueAttributes,
+        first_received_ms, received_before: QueueAttributes, body: SharedBodies,
     };
     struct DeadLetterRow: Base { message, target };
     struct Receive: Base { queue, limit, visibility_ms, redrive } and receive_level;
@@ -51,14 +57,14 @@ levels! {
     struct OutcomeRow: Base { terminal as FinalStatus, reason, at_ms };
     struct MetaRow: Base {
         next_sequence, watermark, time_ms, lanes, outcomes, tokens, transfer_rows: Regions, run_floor: ScheduleRuns,
-        usage: AccountQuotas, tokens_from_ms: AccountQuotas,
+        usage: AccountQuotas, tokens_from_ms: AccountQuotas, bodies: SharedBodies,
     };
     struct CountUsage: AccountQuotas {};
     struct UsageCursor: AccountQuotas { stage, owner, sequence };
     struct ArchiveStamp: Archives { uids, time_ms, bytes, own_key };
     struct ExpireArchive: Archives { archive, kept_ms, first_minute: AccountQuotas };
     struct AppendLog: LogGroups { log_group, stream_tag, events };
-    struct NewLogEvent: LogGroups { id, time_ms, bytes, frame };
+    struct NewLogEvent: LogGroups { id, time_ms, bytes, frame } and log_event_level;
     struct ArchiveEventRow: Archives {
         event_id, arrival_id, bus, sequence, hops, time_ms, accepted_ms, bytes, stamp_hash, frame,
     };
@@ -95,7 +101,7 @@ levels! {
     enum reply::SettleResultCode: Base { Unspecified, Deleted, Moved, Stale, Gone };
     struct reply::TombstoneResult: Base { rows, more };
     struct SendMessages: DirectSends { queue, messages };
-    struct NewMessage: DirectSends { id, frame, delay_s, replaces: MoveTasks };
+    struct NewMessage: DirectSends { id, frame, delay_s, replaces: MoveTasks } and message_level;
     struct Redeliver: Redrive {
         sequence, target, event, skip, is_copy: TargetControls, is_release: EventValidation,
         queue: DeadLetterQueueRedrive,
@@ -126,4 +132,28 @@ levels! {
 fn receive_level(receive: &Receive) -> u32 {
     let is_large = receive.limit as usize > SMALL_RECEIVE_LIMIT_ROWS;
     if is_large { Feature::LargeReceives.level() } else { Feature::Base.level() }
+}
+
+fn frame_level(frame: &[u8]) -> u32 {
+    if is_sized(frame) { Feature::SharedBodies.level() } else { Feature::Base.level() }
+}
+
+fn event_level(event: &Event) -> u32 {
+    frame_level(&event.frame)
+}
+
+fn dead_letter_level(letter: &DeadLetter) -> u32 {
+    frame_level(&letter.frame)
+}
+
+fn enqueue_level(enqueue: &Enqueue) -> u32 {
+    frame_level(&enqueue.frame)
+}
+
+fn log_event_level(event: &NewLogEvent) -> u32 {
+    frame_level(&event.frame)
+}
+
+fn message_level(message: &NewMessage) -> u32 {
+    frame_level(&message.frame)
 }

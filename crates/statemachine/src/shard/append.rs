@@ -3,13 +3,15 @@
 
 use bascule_model::uid::{Sequence, Uid};
 
-use crate::codec::shard::{Append, DeadLetterRow, Event, EventRow, FinalStatus, MessageRow, Redeliver, RefRow, Stamp};
+use crate::codec::shard::{
+    Append, BodyRef, DeadLetterRow, DirectTarget, Event, FinalStatus, MessageRow, Redeliver, RefRow, Stamp,
+};
 use crate::key::Key;
 use crate::shard::apply_context::{ShardApplyContext, is_direct};
 use crate::shard::facts::StoredFact;
 use crate::shard::reply::{Effect, Reply};
 use crate::shard::usage::{self, Stored};
-use crate::shard::{Error, archive, event_rows, quarantine, queue, rows, size};
+use crate::shard::{Error, archive, bodies, event_rows, quarantine, queue, rows, size};
 use crate::table_ids::Table;
 
 /// Appends the events in order.
@@ -41,15 +43,24 @@ pub(super) fn append_event(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, s
     }
     let sequence = ctx.meta.next_sequence;
     ctx.meta.next_sequence += 1;
-    archive::store(ctx, sequence, event, stamp)?;
+    let archived = archive::store(ctx, sequence, event, stamp)?;
     let event = &*archive::without_archive_keys(event, stamp);
     ctx.facts.stored(ctx.meta.time_ms, StoredFact { sequence, event: event.clone(), skip: skip.to_vec() });
-    if !stamp.rules.is_empty() {
-        let owners = reference(ctx, sequence, stamp, skip)?;
-        let row = EventRow { event: Some(event.clone()), accepted_ms: ctx.meta.time_ms, owners };
-        event_rows::insert(ctx, sequence, row);
+    let owners = reference(ctx, sequence, stamp, skip)?;
+    let mut messages = 0;
+    for direct in &stamp.direct {
+        messages += u64::from(why_gone(ctx, event, direct)?.is_none());
     }
-    direct(ctx, sequence, event, stamp)?;
+    // An event that only waits for its first attempts is soon deleted, so a body would only add a row.
+    let has_row = !stamp.rules.is_empty();
+    let body = match (messages, owners) {
+        (0, 0) => None,
+        _ => bodies::add_for_event(ctx, event, archived, messages + u64::from(has_row)),
+    };
+    if has_row {
+        event_rows::insert(ctx, sequence, event, owners, body);
+    }
+    direct(ctx, sequence, (event, body), stamp)?;
     Ok(sequence)
 }
 
@@ -70,20 +81,29 @@ fn reference(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, stamp: &Stamp, 
     Ok(owners)
 }
 
-fn direct(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, event: &Event, stamp: &Stamp) -> Result<(), Error> {
+// INVARIANT SH-5: nothing is stored under a uid that has a tombstone.
+fn why_gone(
+    ctx: &mut ShardApplyContext<'_, '_>,
+    event: &Event,
+    direct: &DirectTarget,
+) -> Result<Option<&'static str>, Error> {
+    if ctx.has_tombstone(event.bus)? {
+        return Ok(Some("bus-gone"));
+    }
+    Ok(ctx.has_tombstone(direct.queue)?.then_some("queue-gone"))
+}
+
+fn direct(
+    ctx: &mut ShardApplyContext<'_, '_>,
+    sequence: u64,
+    (event, body): (&Event, Option<BodyRef>),
+    stamp: &Stamp,
+) -> Result<(), Error> {
     for direct in &stamp.direct {
-        // INVARIANT SH-5: nothing is stored under a uid that has a tombstone.
-        let gone = if ctx.has_tombstone(event.bus)? {
-            Some("bus-gone")
-        } else if ctx.has_tombstone(direct.queue)? {
-            Some("queue-gone")
-        } else {
-            None
-        };
-        let end = match gone {
+        let end = match why_gone(ctx, event, direct)? {
             Some(reason) => ctx.outcome(FinalStatus::Cancelled, reason),
             None => {
-                let message = ctx.message(event, direct.target)?;
+                let message = ctx.message(event, body, direct.target)?;
                 ctx.put_message(direct.queue, sequence, direct.target, &message);
                 size::message_added(ctx, (direct.queue, sequence, direct.target), &message)?;
                 ctx.outcome(FinalStatus::Delivered, "")
@@ -120,8 +140,9 @@ pub(super) fn redeliver(ctx: &mut ShardApplyContext<'_, '_>, redeliver: &Redeliv
 /// Deletes a dead letter of `bus`, and returns whether it existed.
 pub(super) fn take_dead_letter(ctx: &mut ShardApplyContext<'_, '_>, bus: u64, key: Key) -> Result<bool, Error> {
     let Some(row) = ctx.fetch::<DeadLetterRow>(&key)? else { return Ok(false) };
-    let bytes = row.message.map_or(0, |message| message.frame.len());
-    usage::removed(ctx, (Stored::DeadLetter, bus, rows::number(&key, 1)?), bytes);
+    let message = row.message.unwrap_or_default();
+    usage::removed(ctx, (Stored::DeadLetter, bus, rows::number(&key, 1)?), message.counted_bytes());
+    bodies::release(ctx, message.body)?;
     ctx.delete(key);
     // INVARIANT SH-6: the bus's count row holds the number of its dead letters.
     let held = &mut ctx.count(bus)?.held;

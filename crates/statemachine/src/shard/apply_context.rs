@@ -12,8 +12,8 @@ use bascule_model::uid::Uid;
 
 use crate::codec;
 use crate::codec::shard::{
-    CountRow, Event, EventRow, ExceptionRow, FinalStatus, LaneRow, MessageRow, MetaRow, OutcomeRow, RefRow, SizeRow,
-    Stamp, TombstoneRow, stamp_hash,
+    BodyRef, CountRow, Event, EventRow, ExceptionRow, FinalStatus, LaneRow, MessageRow, MetaRow, OutcomeRow, RefRow,
+    SizeRow, Stamp, TombstoneRow, stamp_hash,
 };
 use crate::key::{Key, Range};
 use crate::limits::{OUTCOME_KEPT_MS, OUTCOME_SWEEP_LIMIT_ROWS, OUTCOMES_LIMIT_ROWS};
@@ -258,7 +258,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
                 let owners = event.owners.checked_sub(1);
                 event.owners = owners.ok_or(Error::Inconsistent { table: Table::Events, invariant: "SH-2" })?;
                 if event.owners == 0 && sequence < self.meta.watermark {
-                    event_rows::delete(self, sequence, event_rows::footprint(sequence, &event));
+                    event_rows::delete(self, sequence, event_rows::footprint(sequence, &event))?;
                 } else {
                     self.put(rows::event(sequence), &event);
                 }
@@ -290,7 +290,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
         end: &OutcomeRow,
     ) -> Result<(), Error> {
         self.delete(rows::reference(target, sequence));
-        event_rows::delete(self, sequence, footprint);
+        event_rows::delete(self, sequence, footprint)?;
         self.count_outcome(sequence, target, end)
     }
 
@@ -320,25 +320,25 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
         OutcomeRow { terminal: terminal as i32, reason: reason.to_owned(), at_ms: self.meta.time_ms }
     }
 
-    /// Builds a message with the event's frame at the current group time.
-    pub(super) fn message(&self, event: &Event, target: u64) -> Result<MessageRow, Error> {
+    /// Builds a message at the current group time. It refers to `body`, or else holds the event's frame.
+    pub(super) fn message(&self, event: &Event, body: Option<BodyRef>, target: u64) -> Result<MessageRow, Error> {
         let inconsistent = Error::Inconsistent { table: Table::Events, invariant: "SH-7" };
         let arrival = ArrivalId::from_slice(&event.arrival_id).ok_or_else(|| inconsistent.clone())?;
         let stamp = event.stamp.as_ref().ok_or(inconsistent)?;
-        Ok(MessageRow {
-            event_id: event.event_id.clone(),
+        let mut row = MessageRow {
             delivery_id: Bytes::copy_from_slice(&DeliveryId::of(arrival, Uid(target)).0),
             bus: event.bus,
-            stamp_hash: Bytes::copy_from_slice(&stamp_hash(stamp)),
-            frame: event.frame.clone(),
             enqueued_ms: self.meta.time_ms,
             due_ms: self.meta.time_ms,
-            received: 0,
-            received_before: 0,
-            first_received_ms: 0,
-            attributes: Vec::new(),
             kind: codec::shard::KIND_EVENT,
-        })
+            body,
+            ..MessageRow::default()
+        };
+        if body.is_none() {
+            (row.event_id, row.frame) = (event.event_id.clone(), event.frame.clone());
+            row.stamp_hash = Bytes::copy_from_slice(&stamp_hash(stamp));
+        }
+        Ok(row)
     }
 
     /// Stores a message in a queue. The queue must not have a tombstone.

@@ -5,29 +5,31 @@ use std::borrow::Cow;
 use bytes::Bytes;
 
 use crate::codec;
-use crate::codec::frame::only_slot;
+use crate::codec::frame::{counted_bytes, only_slot};
 use crate::codec::shard::{
-    AppendLog, ArchiveEventRow, ArchiveMinuteRow, ArchiveTotalsRow, Event, ExpireArchive, Stamp, stamp_hash,
+    AppendLog, ArchiveEventRow, ArchiveMinuteRow, ArchiveTotalsRow, BodyRef, Event, ExpireArchive, Stamp, stamp_hash,
 };
 use crate::key::Range;
 use crate::limits::{ARCHIVE_EXPIRE_LIMIT_ROWS, ARCHIVE_MINUTES_CHUNK_ROWS};
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::archive_read::{MINUTE_MS, first_kept_minute};
 use crate::shard::reply::Reply;
-use crate::shard::{Error, rows};
+use crate::shard::{Error, bodies, rows};
 use crate::table_ids::Table;
 
 // INVARIANT SH-14: a minute's summary describes exactly its event rows, which are numbered from zero without gaps. An
 // archive's totals are the sum of its summaries.
 
-/// Adds an event to each archive in its stamp.
+/// Adds an event to each archive in its stamp. Returns the first of these rows that the bus's key opens, which can be
+/// the body of other rows.
 pub(super) fn store(
     ctx: &mut ShardApplyContext<'_, '_>,
     sequence: u64,
     event: &Event,
     stamp: &Stamp,
-) -> Result<(), Error> {
-    let Some(archives) = &stamp.archives else { return Ok(()) };
+) -> Result<Option<BodyRef>, Error> {
+    let Some(archives) = &stamp.archives else { return Ok(None) };
+    let mut shared = None;
     let stamp_hash = Bytes::copy_from_slice(&stamp_hash(stamp));
     for archive in archives.uids.iter().copied() {
         // INVARIANT SH-5: nothing is stored under a uid that has a tombstone.
@@ -47,9 +49,12 @@ pub(super) fn store(
             stamp_hash: stamp_hash.clone(),
             frame: only_slot(&event.frame, slot),
         };
-        add_event(ctx, archive, &row)?;
+        let (minute, number) = add_event(ctx, archive, &row)?;
+        if slot == 0 {
+            shared.get_or_insert(BodyRef { number, bytes: counted_bytes(&row.frame) as u64, archive, minute });
+        }
     }
-    Ok(())
+    Ok(shared)
 }
 
 /// Adds events to a log group. They are never delivered, so they use up no sequence numbers.
@@ -82,8 +87,8 @@ pub(super) fn without_archive_keys<'e>(event: &'e Event, stamp: &Stamp) -> Cow<'
     Cow::Owned(Event { frame: only_slot(&event.frame, 0), ..event.clone() })
 }
 
-/// Stores an event, and adds it to its minute's summary and to the totals.
-fn add_event(ctx: &mut ShardApplyContext<'_, '_>, archive: u64, row: &ArchiveEventRow) -> Result<(), Error> {
+/// Stores an event, and adds it to its minute's summary and to the totals. Returns the minute and its index there.
+fn add_event(ctx: &mut ShardApplyContext<'_, '_>, archive: u64, row: &ArchiveEventRow) -> Result<(u64, u64), Error> {
     let minute = row.accepted_ms / MINUTE_MS;
     let key = rows::archive_minute(archive, minute);
     let empty = ArchiveMinuteRow { earliest_ms: u64::MAX, ..ArchiveMinuteRow::default() };
@@ -102,7 +107,7 @@ fn add_event(ctx: &mut ShardApplyContext<'_, '_>, archive: u64, row: &ArchiveEve
     totals.bytes += u64::from(row.bytes);
     ctx.put(key, &totals);
     ctx.put(rows::archive_event(archive, minute, old.events), row);
-    Ok(())
+    Ok((minute, old.events))
 }
 
 /// Deletes minutes that have expired in group time. Replies with the number of deleted rows.
@@ -128,7 +133,7 @@ pub(super) fn delete_before(
     let Some(mut totals) = ctx.fetch::<ArchiveTotalsRow>(&totals_key)? else { return Ok(false) };
     let range = Range { from: Some(totals.expired_minute), ..Range::all(Table::ArchiveMinutes, [archive]) };
     let minutes = ctx.scan(&range, ARCHIVE_MINUTES_CHUNK_ROWS)?;
-    delete_expired_rows(ctx, archive, &mut totals, left);
+    delete_expired_rows(ctx, archive, &mut totals, left)?;
     for (key, bytes) in minutes {
         let minute = rows::number(&key, 1)?;
         if *left == 0 || minute >= end {
@@ -140,7 +145,7 @@ pub(super) fn delete_before(
         totals = ArchiveTotalsRow { events, bytes, expired_minute: minute, expired_rows: summary.events };
         ctx.delete(key);
         *left -= 1;
-        delete_expired_rows(ctx, archive, &mut totals, left);
+        delete_expired_rows(ctx, archive, &mut totals, left)?;
     }
     let has_rows = totals.events > 0 || totals.expired_rows > 0;
     if has_rows {
@@ -156,10 +161,9 @@ fn delete_expired_rows(
     archive: u64,
     totals: &mut ArchiveTotalsRow,
     left: &mut usize,
-) {
-    while totals.expired_rows > 0 && *left > 0 {
-        totals.expired_rows -= 1;
-        *left -= 1;
-        ctx.delete(rows::archive_event(archive, totals.expired_minute, totals.expired_rows));
-    }
+) -> Result<(), Error> {
+    let (end, count) = (totals.expired_rows, totals.expired_rows.min(*left as u64));
+    totals.expired_rows -= count;
+    *left -= count as usize;
+    bodies::release_archived(ctx, (archive, totals.expired_minute), totals.expired_rows..end)
 }

@@ -382,7 +382,7 @@ impl<'a> Scanner<'a> {
 
     fn examine(&mut self, event: ArchivedEvent) {
         self.examined_rows += 1;
-        self.examined_bytes += event.frame.len();
+        self.examined_bytes += codec::frame::counted_bytes(&event.frame);
         self.page.reached = event.accepted;
         if self.scan.window.contains(event.time.0) {
             self.page.count += 1;

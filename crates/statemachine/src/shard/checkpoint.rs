@@ -52,7 +52,7 @@ pub(super) fn checkpoint(ctx: &mut ShardApplyContext<'_, '_>, checkpoint: &Check
     }
     // INVARIANT SH-2: an event row is deleted only when it is below the watermark and has no references.
     for event in passed.into_iter().filter(|event| event.owners == 0) {
-        event_rows::delete(ctx, event.sequence, event.footprint);
+        event_rows::delete(ctx, event.sequence, event.footprint)?;
     }
     ctx.meta.watermark = reached;
     // Each such row belongs to an event that was just scanned, so this limit is sufficient.

@@ -2,33 +2,37 @@
 
 use bascule_model::uid::Uid;
 
-use crate::codec::shard::{DeadLetter, DeadLetterRow, Enqueue, Event, FinalStatus, KIND_BODY, MessageRow};
+use crate::codec::shard::{DeadLetter, DeadLetterRow, Enqueue, Event, EventRow, FinalStatus, KIND_BODY, MessageRow};
 use crate::limits::{BUS_DEAD_LETTERS_LIMIT_ROWS, REASON_LIMIT_BYTES};
 use crate::shard::apply_context::{ShardApplyContext, StoredDelivery};
 use crate::shard::facts::LetterFact;
 use crate::shard::reply::{Reply, StoredIn};
 use crate::shard::usage::{self, Stored};
-use crate::shard::{Error, rows, send, size};
+use crate::shard::{Error, bodies, rows, send, size};
 use crate::table_ids::Table;
 
 /// Stores a dead letter in its queue. Without a queue, or if it was deleted, uses the bus's dead-letter table.
 pub(super) fn dead_letter(ctx: &mut ShardApplyContext<'_, '_>, letter: &DeadLetter) -> Result<Reply, Error> {
-    let Some(event) = pending_event(ctx, letter.sequence, letter.target)? else {
+    let Some(row) = pending_event(ctx, letter.sequence, letter.target)? else {
         return Ok(Reply::Stored(StoredIn::Ended));
     };
-    let mut message = ctx.message(&event, letter.target)?;
-    message.attributes.clone_from(&letter.attributes);
-    if !letter.frame.is_empty() {
-        message.frame = letter.frame.clone();
-        message.kind = KIND_BODY;
+    let location = place_of(ctx, letter, event_of(&row)?.bus)?;
+    match location {
+        StoredIn::Queue(Uid(queue)) => {
+            let message = letter_message(ctx, letter, row)?;
+            ctx.put_message(queue, letter.sequence, letter.target, &message);
+            size::message_added(ctx, (queue, letter.sequence, letter.target), &message)?;
+        }
+        StoredIn::Bus(Uid(bus)) => {
+            let message = letter_message(ctx, letter, row)?;
+            // INVARIANT SH-6: the bus's count row matches the number of its dead letters.
+            ctx.count(bus)?.held += 1;
+            usage::added(ctx, (Stored::DeadLetter, bus, letter.sequence), message.counted_bytes());
+            let row = DeadLetterRow { message: Some(message), target: letter.target };
+            ctx.put(rows::dead_letter(bus, letter.sequence, letter.target), &row);
+        }
+        StoredIn::Full(_) | StoredIn::Gone | StoredIn::Ended => {}
     }
-    let location = if letter.queue != 0 && !ctx.has_tombstone(letter.queue)? {
-        ctx.put_message(letter.queue, letter.sequence, letter.target, &message);
-        size::message_added(ctx, (letter.queue, letter.sequence, letter.target), &message)?;
-        StoredIn::Queue(Uid(letter.queue))
-    } else {
-        store_in_bus_table(ctx, letter, event.bus, message)?
-    };
     let end = match location {
         StoredIn::Full(_) => ctx.outcome(FinalStatus::Expired, "table-full"),
         StoredIn::Gone | StoredIn::Ended => ctx.outcome(FinalStatus::Cancelled, "bus-gone"),
@@ -45,13 +49,13 @@ pub(super) fn dead_letter(ctx: &mut ShardApplyContext<'_, '_>, letter: &DeadLett
 
 /// Stores a message in its queue, or cancels the delivery if the queue was deleted.
 pub(super) fn enqueue(ctx: &mut ShardApplyContext<'_, '_>, enqueue: &Enqueue) -> Result<Reply, Error> {
-    let Some(event) = pending_event(ctx, enqueue.sequence, enqueue.target)? else {
+    let Some(row) = pending_event(ctx, enqueue.sequence, enqueue.target)? else {
         return Ok(Reply::Stored(StoredIn::Ended));
     };
     let (location, end) = if ctx.has_tombstone(enqueue.queue)? {
         (StoredIn::Gone, ctx.outcome(FinalStatus::Cancelled, "queue-gone"))
     } else {
-        let message = ctx.message(&event, enqueue.target)?;
+        let message = ctx.message(event_of(&row)?, None, enqueue.target)?;
         let message = MessageRow { frame: enqueue.frame.clone(), kind: KIND_BODY, ..message };
         send::store(ctx, (enqueue.queue, enqueue.sequence, enqueue.target), message, enqueue.delay_s)?;
         (StoredIn::Queue(Uid(enqueue.queue)), ctx.outcome(FinalStatus::Delivered, ""))
@@ -60,36 +64,50 @@ pub(super) fn enqueue(ctx: &mut ShardApplyContext<'_, '_>, enqueue: &Enqueue) ->
     Ok(Reply::Stored(location))
 }
 
-fn pending_event(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, target: u64) -> Result<Option<Event>, Error> {
-    match ctx.delivery_status(sequence, target)? {
-        StoredDelivery::Ended => Ok(None),
-        StoredDelivery::Open(row) | StoredDelivery::Referenced(row, _) => {
-            // INVARIANT SH-7: every event row contains its event.
-            row.event.map(Some).ok_or(Error::Inconsistent { table: Table::Events, invariant: "SH-7" })
-        }
-    }
+fn pending_event(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, target: u64) -> Result<Option<EventRow>, Error> {
+    Ok(match ctx.delivery_status(sequence, target)? {
+        StoredDelivery::Ended => None,
+        StoredDelivery::Open(row) | StoredDelivery::Referenced(row, _) => Some(row),
+    })
 }
 
-fn store_in_bus_table(
-    ctx: &mut ShardApplyContext<'_, '_>,
-    letter: &DeadLetter,
-    bus: u64,
-    message: MessageRow,
-) -> Result<StoredIn, Error> {
-    // INVARIANT SH-5: nothing is stored under a uid that has a tombstone.
+fn event_of(row: &EventRow) -> Result<&Event, Error> {
+    // INVARIANT SH-7: every event row contains its event.
+    row.event.as_ref().ok_or(Error::Inconsistent { table: Table::Events, invariant: "SH-7" })
+}
+
+// INVARIANT SH-5: nothing is stored under a uid that has a tombstone.
+fn place_of(ctx: &mut ShardApplyContext<'_, '_>, letter: &DeadLetter, bus: u64) -> Result<StoredIn, Error> {
+    if letter.queue != 0 && !ctx.has_tombstone(letter.queue)? {
+        return Ok(StoredIn::Queue(Uid(letter.queue)));
+    }
     if ctx.has_tombstone(bus)? {
         return Ok(StoredIn::Gone);
     }
-    let count = ctx.count(bus)?;
-    if !letter.is_unlimited && count.held >= BUS_DEAD_LETTERS_LIMIT_ROWS {
-        return Ok(StoredIn::Full(Uid(bus)));
+    let is_full = ctx.count(bus)?.held >= BUS_DEAD_LETTERS_LIMIT_ROWS && !letter.is_unlimited;
+    Ok(if is_full { StoredIn::Full(Uid(bus)) } else { StoredIn::Bus(Uid(bus)) })
+}
+
+/// Builds a dead letter's message, which the caller must store, because its reference to a body is already counted.
+fn letter_message(
+    ctx: &mut ShardApplyContext<'_, '_>,
+    letter: &DeadLetter,
+    mut row: EventRow,
+) -> Result<MessageRow, Error> {
+    let attributes = letter.attributes.clone();
+    if !letter.frame.is_empty() {
+        let of_event = ctx.message(event_of(&row)?, None, letter.target)?;
+        let mut message = MessageRow { frame: letter.frame.clone(), kind: KIND_BODY, attributes, ..of_event };
+        bodies::move_from_message(ctx, &mut message);
+        return Ok(message);
     }
-    // INVARIANT SH-6: the bus's count row matches the number of its dead letters.
-    count.held += 1;
-    usage::added(ctx, (Stored::DeadLetter, bus, letter.sequence), message.frame.len());
-    let row = DeadLetterRow { message: Some(message), target: letter.target };
-    ctx.put(rows::dead_letter(bus, letter.sequence, letter.target), &row);
-    Ok(StoredIn::Bus(Uid(bus)))
+    if bodies::move_from_event(ctx, &mut row) {
+        ctx.put(rows::event(letter.sequence), &row);
+    }
+    if let Some(body) = row.body {
+        bodies::share(ctx, body)?;
+    }
+    Ok(MessageRow { attributes, ..ctx.message(event_of(&row)?, row.body, letter.target)? })
 }
 
 /// Returns the dead letter's EventBridge error code, or a default if it is missing or too long.

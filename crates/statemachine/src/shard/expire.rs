@@ -3,7 +3,7 @@
 use crate::codec::shard::{DeadLetterRow, Expire, Item, MessageRow};
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::Reply;
-use crate::shard::{Error, append, rows, size};
+use crate::shard::{Error, append, queue, rows};
 
 /// Deletes the listed rows that are expired in group time. The leader's claim is not sufficient.
 pub(super) fn expire(ctx: &mut ShardApplyContext<'_, '_>, expire: &Expire) -> Result<Reply, Error> {
@@ -24,10 +24,7 @@ fn message(ctx: &mut ShardApplyContext<'_, '_>, expire: &Expire, item: Item) -> 
     let Some(row) = ctx.fetch::<MessageRow>(&key)?.filter(|row| is_old(ctx, expire, row.enqueued_ms)) else {
         return Ok(false);
     };
-    // INVARIANT SH-4: the `Visible` row is deleted with its message.
-    ctx.delete(rows::visible(expire.uid, row.due_ms, item.sequence, item.target));
-    size::message_removed(ctx, (expire.uid, item.sequence, item.target), &row)?;
-    ctx.delete(key);
+    queue::remove(ctx, (expire.uid, item.sequence, item.target), &row)?;
     Ok(true)
 }
 

@@ -9,7 +9,7 @@ use crate::key::Range;
 use crate::limits::{DETACH_REWRITE_LIMIT_BYTES, DETACH_SCAN_LIMIT_ROWS, SCAN_CHUNK_ROWS};
 use crate::shard::apply_context::{ShardApplyContext, StoredDelivery, stamp};
 use crate::shard::reply::{Effect, Reply};
-use crate::shard::{Error, rows};
+use crate::shard::{Error, bodies, rows};
 use crate::table_ids::Table;
 
 /// The bytes that a command may still rewrite, and the references written so far.
@@ -155,6 +155,8 @@ fn add(
     event.owners += 1;
     budget.bytes = budget.bytes.saturating_sub(event.encoded_len());
     budget.refs += 1;
+    // The event may now wait for long, and its row changes with each reference.
+    bodies::move_from_event(ctx, &mut event);
     ctx.put(rows::event(sequence), &event);
     ctx.put(rows::reference(target, sequence), row);
 }

@@ -10,6 +10,8 @@ mod archive;
 pub mod archive_check;
 pub mod archive_gap;
 pub mod archive_read;
+mod bodies;
+pub mod body_check;
 mod checkpoint;
 mod delivery_outcome;
 mod event_rows;

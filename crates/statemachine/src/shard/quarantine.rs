@@ -8,7 +8,7 @@ use crate::ports::query::StoredDeadLetter;
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::facts::StoredFact;
 use crate::shard::usage::{self, Stored};
-use crate::shard::{Error, rows};
+use crate::shard::{Error, bodies, rows};
 
 /// The `ERROR_CODE` of a quarantined event.
 pub const ERROR_CODE: &str = "QUARANTINED";
@@ -45,10 +45,12 @@ pub(super) fn store(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, hops: u3
         .map(|(name, value)| Attribute { name: name.to_owned(), value: value.to_owned() })
         .to_vec();
     // It has no delivery. With its arrival id, its release gets the delivery ids that it would have had.
-    let message = MessageRow { delivery_id: event.arrival_id.clone(), attributes, ..ctx.message(event, event.bus)? };
+    let mut message =
+        MessageRow { delivery_id: event.arrival_id.clone(), attributes, ..ctx.message(event, None, event.bus)? };
+    bodies::move_from_message(ctx, &mut message);
     // INVARIANT SH-6: the bus's count row matches the number of its dead letters.
     ctx.count(event.bus)?.held += 1;
-    usage::added(ctx, (Stored::DeadLetter, event.bus, sequence), message.frame.len());
+    usage::added(ctx, (Stored::DeadLetter, event.bus, sequence), message.counted_bytes());
     let row = DeadLetterRow { message: Some(message), target: event.bus };
     ctx.put(rows::dead_letter(event.bus, sequence, event.bus), &row);
     ctx.facts.stored(ctx.meta.time_ms, StoredFact { sequence, event: event.clone(), skip: Vec::new() });

@@ -7,7 +7,7 @@ use crate::limits::{RECEIVE_LIMIT_BYTES, VISIBILITY_LIMIT_MS};
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::{LeasedMessage, Reply, SettleResult};
 use crate::shard::stored::{REDRIVE_SOURCE, StoredMessage};
-use crate::shard::{Error, rows, size};
+use crate::shard::{Error, bodies, rows, size};
 use crate::table_ids::Table;
 
 /// Receives the messages that are visible at the current group time.
@@ -38,7 +38,7 @@ pub(super) fn receive(ctx: &mut ShardApplyContext<'_, '_>, receive: &Receive) ->
         let row: Option<MessageRow> = ctx.fetch(&rows::message(receive.queue, sequence, target))?;
         // INVARIANT SH-4: every row of `Visible` has its message.
         let mut row = row.ok_or(Error::Inconsistent { table: Table::Messages, invariant: "SH-4" })?;
-        bytes += row.frame.len();
+        bytes += row.counted_bytes();
         if bytes > RECEIVE_LIMIT_BYTES && !received.is_empty() {
             due_from_ms = row.due_ms;
             break;
@@ -53,7 +53,7 @@ pub(super) fn receive(ctx: &mut ShardApplyContext<'_, '_>, receive: &Receive) ->
         row.received = row.received.saturating_add(1);
         let receipt = Receipt { queue: receive.queue, sequence, target, received: row.received };
         set_due(ctx, receipt, &mut row, due_ms);
-        received.push(LeasedMessage { receipt, message: StoredMessage(row) });
+        received.push(LeasedMessage { receipt, message: StoredMessage(bodies::whole_message(ctx.rows(), row)?) });
     }
     ctx.count(receive.queue)?.due_from_ms = due_from_ms;
     Ok(Reply::Received(received))
@@ -66,7 +66,7 @@ fn redrive_message(
     row: MessageRow,
     to: &Redrive,
 ) -> Result<(), Error> {
-    remove(ctx, (queue, sequence, target), &row)?;
+    remove_rows(ctx, (queue, sequence, target), &row)?;
     let received_before = if to.keeps_count { row.received_before.saturating_add(row.received) } else { 0 };
     let mut row = MessageRow { received: 0, received_before, first_received_ms: 0, due_ms: ctx.meta.time_ms, ..row };
     row.attributes.retain(|attribute| attribute.name != REDRIVE_SOURCE);
@@ -119,6 +119,16 @@ const fn is_stale(receipt: Receipt, row: &MessageRow) -> bool {
 }
 
 pub(super) fn remove(
+    ctx: &mut ShardApplyContext<'_, '_>,
+    position: (u64, u64, u64),
+    row: &MessageRow,
+) -> Result<(), Error> {
+    remove_rows(ctx, position, row)?;
+    bodies::release(ctx, row.body)
+}
+
+/// Deletes a message from its queue, but keeps its body.
+fn remove_rows(
     ctx: &mut ShardApplyContext<'_, '_>,
     (queue, sequence, target): (u64, u64, u64),
     row: &MessageRow,

@@ -15,7 +15,7 @@ use crate::key::Range;
 use crate::limits::{EVENTS_SCAN_CHUNK_ROWS, EXPIRY_SCAN_CHUNK_ROWS};
 use crate::ports::tables::Read;
 use crate::shard::stored::{StoredEvent, StoredMessage};
-use crate::shard::{Error, event_scan, rows};
+use crate::shard::{Error, bodies, event_scan, rows};
 use crate::table_ids::Table;
 
 /// An event at or above the watermark.
@@ -49,14 +49,19 @@ pub fn pending_events(read: &dyn Read, from: Sequence, limit_rows: usize) -> Res
     let mut events = Vec::new();
     for (key, bytes) in read.scan(&range, limit_rows)? {
         let sequence = rows::number(&key, 0)?;
-        let stored = stored_event(codec::decode(&bytes)?)?;
+        let stored = stored_event(read, codec::decode(&bytes)?)?;
         let done = done(read, sequence, &stored)?;
         events.push(PendingEvent { sequence: Sequence(sequence), stored, done });
     }
     Ok(events)
 }
 
-fn stored_event(row: EventRow) -> Result<StoredEvent, Error> {
+pub(super) fn stored_message(read: &dyn Read, row: MessageRow) -> Result<StoredMessage, Error> {
+    bodies::whole_message(read, row).map(StoredMessage)
+}
+
+pub(super) fn stored_event(read: &dyn Read, row: EventRow) -> Result<StoredEvent, Error> {
+    let row = bodies::whole_event(read, row)?;
     // INVARIANT SH-7: append rejects an event without its ids or stamp.
     StoredEvent::from_row(row).ok_or(Error::Inconsistent { table: Table::Events, invariant: "SH-7" })
 }
@@ -108,7 +113,7 @@ pub fn pending_targets(
 /// # Errors
 /// Fails if a row is unreadable or corrupt.
 pub fn event(read: &dyn Read, sequence: Sequence) -> Result<Option<StoredEvent>, Error> {
-    rows::fetch(read, &rows::event(sequence.0))?.map(stored_event).transpose()
+    rows::fetch(read, &rows::event(sequence.0))?.map(|row| stored_event(read, row)).transpose()
 }
 
 /// Like [`event`], for many rising sequence numbers. Passes each stored event to `visit`, in order.
@@ -118,7 +123,7 @@ pub fn event(read: &dyn Read, sequence: Sequence) -> Result<Option<StoredEvent>,
 pub fn events(read: &dyn Read, sequences: &[u64], mut visit: impl FnMut(Sequence, StoredEvent)) -> Result<(), Error> {
     for run in event_scan::runs(sequences, EVENTS_SCAN_CHUNK_ROWS) {
         for (sequence, row) in event_scan::read(read, run)? {
-            visit(Sequence(sequence), stored_event(row)?);
+            visit(Sequence(sequence), stored_event(read, row)?);
         }
     }
     Ok(())
@@ -191,7 +196,7 @@ pub fn visible_from(
 /// Fails if a row is unreadable or corrupt.
 pub fn first_message(read: &dyn Read, queue: Uid) -> Result<Option<StoredMessage>, Error> {
     let found = read.scan(&Range::all(Table::Messages, [queue.0]), 1)?;
-    found.first().map(|(_, bytes)| Ok(StoredMessage(codec::decode(bytes)?))).transpose()
+    found.first().map(|(_, bytes)| stored_message(read, codec::decode(bytes)?)).transpose()
 }
 
 /// One message of a queue.
@@ -199,7 +204,7 @@ pub fn first_message(read: &dyn Read, queue: Uid) -> Result<Option<StoredMessage
 /// # Errors
 /// Fails if a row is unreadable or corrupt.
 pub fn message(read: &dyn Read, queue: Uid, sequence: Sequence, target: Uid) -> Result<Option<StoredMessage>, Error> {
-    Ok(rows::fetch(read, &rows::message(queue.0, sequence.0, target.0))?.map(StoredMessage))
+    rows::fetch(read, &rows::message(queue.0, sequence.0, target.0))?.map(|row| stored_message(read, row)).transpose()
 }
 
 /// Returns up to `limit_rows` rows of a bus's dead-letter table, or messages of a queue, that follow `after`, in order.
@@ -225,7 +230,7 @@ pub fn dead_letters(
         for (key, bytes) in rows {
             let position = (Sequence(rows::number(&key, 1)?), Uid(rows::number(&key, 2)?));
             if position > after && found.len() < limit_rows {
-                found.push((position.0, position.1, StoredMessage(message_in(table, &bytes)?)));
+                found.push((position.0, position.1, stored_message(read, message_in(table, &bytes)?)?));
             }
         }
         if all || found.len() == limit_rows {

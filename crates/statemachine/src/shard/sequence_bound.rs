@@ -6,28 +6,31 @@ use crate::ports::tables::Read;
 use crate::shard::rows;
 use crate::table_ids::Table;
 
-/// The next sequence number of a set of rows. The default excludes nothing.
+/// The next numbers of an event and of a body in a set of rows. The default excludes nothing.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct SequenceBound(Option<u64>);
+pub struct SequenceBound(Option<(u64, u64)>);
 
 impl SequenceBound {
     /// Reads the bound. Without a readable meta row it excludes nothing.
     #[must_use]
     pub fn of(read: &dyn Read) -> Self {
-        Self(rows::fetch::<MetaRow>(read, &rows::meta()).ok().flatten().map(|meta| meta.next_sequence))
+        Self(rows::fetch::<MetaRow>(read, &rows::meta()).ok().flatten().map(|meta| (meta.next_sequence, meta.bodies)))
     }
 
     /// Whether the rows can contain neither `key` nor, if it is the first key of a range, any key of that range.
-    // INVARIANT SH-20: every sequence number in a key is below the next sequence number.
+    // INVARIANT SH-20: every sequence number in a key is below the next sequence number. So it is with bodies.
     #[must_use]
     pub fn excludes(self, key: &Key) -> bool {
-        let position = match key.table {
-            Table::Events | Table::Exceptions | Table::Outcomes => 0,
-            Table::Refs | Table::Messages | Table::DeadLetters => 1,
-            Table::Visible => 2,
-            Table::EventIds => 3,
+        let Some((sequence, body)) = self.0 else { return false };
+        let (position, next) = match key.table {
+            Table::Events | Table::Exceptions | Table::Outcomes => (0, sequence),
+            Table::Refs | Table::Messages | Table::DeadLetters => (1, sequence),
+            Table::Visible => (2, sequence),
+            Table::EventIds => (3, sequence),
+            Table::Bodies => (0, body),
+            Table::BodyOwners if key.parts.first() == Some(&Part::Number(0)) => (1, body),
             _ => return false,
         };
-        matches!((key.parts.get(position), self.0), (Some(Part::Number(sequence)), Some(next)) if *sequence >= next)
+        matches!(key.parts.get(position), Some(Part::Number(number)) if *number >= next)
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn measure(ctx: &mut ShardApplyContext<'_, '_>, measure: Measure) -> 
             if position > (before.sequence, before.target) {
                 let row: MessageRow = codec::decode(&bytes)?;
                 size.messages += 1;
-                size.bytes += row.frame.len() as u64;
+                size.bytes += row.counted_bytes() as u64;
                 (size.sequence, size.target) = position;
             }
         }
@@ -59,10 +59,10 @@ pub(super) fn message_added(
     (queue, sequence, target): (u64, u64, u64),
     row: &MessageRow,
 ) -> Result<(), Error> {
-    usage::added(ctx, (Stored::Message, queue, sequence), row.frame.len());
+    usage::added(ctx, (Stored::Message, queue, sequence), row.counted_bytes());
     if let Some(size) = ctx.size(queue)?.filter(|size| is_counted(size, sequence, target)) {
         size.messages += 1;
-        size.bytes += row.frame.len() as u64;
+        size.bytes += row.counted_bytes() as u64;
     }
     Ok(())
 }
@@ -73,10 +73,10 @@ pub(super) fn message_removed(
     (queue, sequence, target): (u64, u64, u64),
     row: &MessageRow,
 ) -> Result<(), Error> {
-    usage::removed(ctx, (Stored::Message, queue, sequence), row.frame.len());
+    usage::removed(ctx, (Stored::Message, queue, sequence), row.counted_bytes());
     if let Some(size) = ctx.size(queue)?.filter(|size| is_counted(size, sequence, target)) {
         // INVARIANT SH-13: a queue's tracked size matches its stored messages.
-        let less = (size.messages.checked_sub(1), size.bytes.checked_sub(row.frame.len() as u64));
+        let less = (size.messages.checked_sub(1), size.bytes.checked_sub(row.counted_bytes() as u64));
         let (Some(messages), Some(bytes)) = less else {
             return Err(Error::Inconsistent { table: Table::Counts, invariant: "SH-13" });
         };

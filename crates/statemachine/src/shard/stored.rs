@@ -53,7 +53,7 @@ impl StoredEvent {
             stamp: Some(self.stamp.clone()),
             frame: self.frame.clone(),
         };
-        EventRow { event: Some(event), accepted_ms: self.accepted.0, owners: self.owners }
+        EventRow { event: Some(event), accepted_ms: self.accepted.0, owners: self.owners, body: None }
     }
 
     /// The index of the view that the event was matched against.
@@ -121,6 +121,12 @@ impl StoredMessage {
     #[must_use]
     pub const fn frame(&self) -> &Bytes {
         &self.0.frame
+    }
+
+    /// What its body counts for limits and quotas.
+    #[must_use]
+    pub fn counted_bytes(&self) -> usize {
+        self.0.counted_bytes()
     }
 
     /// When it was enqueued.

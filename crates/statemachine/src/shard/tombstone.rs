@@ -1,11 +1,12 @@
 //! Permanently marks a queue, bus or archive as deleted, and removes its rows in bounded steps.
 
-use crate::codec::shard::{Tombstone, TombstoneRow};
+use crate::codec;
+use crate::codec::shard::{DeadLetterRow, MessageRow, Tombstone, TombstoneRow};
 use crate::key::Range;
-use crate::limits::{SCAN_CHUNK_ROWS, TOMBSTONE_LIMIT_ROWS};
+use crate::limits::{SCAN_CHUNK_ROWS, TOMBSTONE_LIMIT_ROWS, TOMBSTONE_READ_LIMIT_BYTES};
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::Reply;
-use crate::shard::{Error, archive, rows, usage};
+use crate::shard::{Error, archive, bodies, rows, usage};
 use crate::table_ids::Table;
 
 /// Writes the tombstone first, so that nothing new is stored under the uid (SH-5), then deletes existing rows.
@@ -30,10 +31,22 @@ pub(super) fn add_tombstone(ctx: &mut ShardApplyContext<'_, '_>, tombstone: Tomb
 
 /// Deletes messages by scanning `Visible`, whose rows are small and list every message (SH-4).
 fn messages(ctx: &mut ShardApplyContext<'_, '_>, queue: u64, left: &mut usize) -> Result<(), Error> {
+    let mut read_bytes = 0;
     for (key, _) in ctx.scan(&Range::all(Table::Visible, [queue]), *left / 2)? {
-        ctx.delete(rows::message(queue, rows::number(&key, 2)?, rows::number(&key, 3)?));
+        let message = rows::message(queue, rows::number(&key, 2)?, rows::number(&key, 3)?);
+        // Without bodies, the step must delete as many messages as that of an older build, which reads none.
+        if ctx.meta.bodies > 0
+            && let Some(row) = ctx.fetch::<MessageRow>(&message)?
+        {
+            read_bytes += row.frame.len();
+            bodies::release(ctx, row.body)?;
+        }
+        ctx.delete(message);
         ctx.delete(key);
         *left -= 2;
+        if read_bytes >= TOMBSTONE_READ_LIMIT_BYTES {
+            break;
+        }
     }
     Ok(())
 }
@@ -46,7 +59,8 @@ fn dead_letters(ctx: &mut ShardApplyContext<'_, '_>, bus: u64, left: &mut usize)
         if letters.is_empty() {
             break;
         }
-        for (key, _) in letters {
+        for (key, row) in letters {
+            bodies::release(ctx, codec::decode::<DeadLetterRow>(&row)?.message.and_then(|message| message.body))?;
             // One event's dead letters can span two chunks, so start the next chunk at the same sequence number.
             from = rows::number(&key, 1)?;
             ctx.delete(key);

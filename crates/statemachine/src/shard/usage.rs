@@ -151,9 +151,12 @@ fn next_rows(
 
 pub(super) fn owner_and_bytes(key: &Key, row: &Bytes) -> Result<(u64, usize), Error> {
     Ok(match key.table {
-        Table::Events => codec::decode::<EventRow>(row)?.event.map_or((0, 0), |event| (event.bus, event.frame.len())),
-        Table::Messages => (rows::number(key, 0)?, codec::decode::<MessageRow>(row)?.frame.len()),
-        _ => (rows::number(key, 0)?, codec::decode::<DeadLetterRow>(row)?.message.map_or(0, |it| it.frame.len())),
+        Table::Events => {
+            let row: EventRow = codec::decode(row)?;
+            (row.event.as_ref().map_or(0, |event| event.bus), row.counted_bytes())
+        }
+        Table::Messages => (rows::number(key, 0)?, codec::decode::<MessageRow>(row)?.counted_bytes()),
+        _ => (rows::number(key, 0)?, codec::decode::<DeadLetterRow>(row)?.message.map_or(0, |it| it.counted_bytes())),
     })
 }
 

@@ -186,6 +186,42 @@ fn deleted_archive_rows_free_their_space_without_further_writes() {
     }
 }
 
+fn body_files(node: &TestNode) -> Vec<rocksdb::LiveFile> {
+    let files = node.disk.database.db.live_files().unwrap().into_iter();
+    files.filter(|file| file.column_family_name == Family::Bodies.name(GROUP, 1)).collect()
+}
+
+fn flush_bodies(node: &TestNode, numbers: std::ops::Range<u64>, is_kept: bool) {
+    let mut rng = crate::test_rng::TestRng(numbers.start + 1);
+    let mut row = || Bytes::from_iter((0..4_096).map(|_| rng.below(256) as u8));
+    let changes = numbers.map(|n| (key(Table::Bodies, &[n]), is_kept.then(&mut row))).collect();
+    node.tables.commit(GROUP, Batch { changes }, applied(1)).unwrap();
+    node.tables.flush_changed().unwrap();
+    node.disk.database.compact_leftovers().unwrap();
+}
+
+#[test]
+fn the_space_of_deleted_bodies_returns_without_further_writes() {
+    let node = TestNode::new(64 * MIB);
+    let bytes = || body_files(&node).iter().map(|file| file.size).sum::<usize>();
+    flush_bodies(&node, 0..400, true);
+    flush_bodies(&node, 0..300, false);
+    assert!((400_000..500_000).contains(&bytes()), "{}", bytes());
+    flush_bodies(&node, 300..400, false);
+    assert_eq!(bytes(), 0);
+}
+
+#[test]
+fn a_backlog_that_grows_slowly_does_not_keep_a_file_for_each_flush() {
+    let node = TestNode::new(64 * MIB);
+    for flush in 0..80 {
+        flush_bodies(&node, flush..flush + 1, true);
+    }
+    assert!(body_files(&node).len() < crate::limits::SMALL_FILES_COUNT, "{}", body_files(&node).len());
+    let node = node.crash();
+    assert_eq!(node.tables.view(GROUP).unwrap().scan(&Range::all(Table::Bodies, []), 99).unwrap().len(), 80);
+}
+
 #[test]
 fn torn_last_flush_of_one_or_both_families_is_undone_as_a_whole() {
     for table in [Table::Events, Table::ArchiveEvents] {

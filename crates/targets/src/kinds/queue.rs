@@ -20,6 +20,7 @@ use bascule_model::uid::Uid;
 use bascule_routing::error::EntryError;
 use bascule_routing::payload_crypto::FrameBinding;
 use bascule_routing::queue_space::{QueueReservation, ReserveError, SizeSources};
+use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::codec::shard::{Command, Enqueue, Kind};
 use bascule_statemachine::level::Feature;
@@ -141,7 +142,9 @@ impl QueueInvoker {
         let frame = frame.map_err(|error| AttemptOutcome::NoKey { message: error.to_string() })?;
         // Held until the message is stored.
         let _reserved = match limited(&invocation.view, queue) {
-            Some(settings) => Some(self.reserve(&invocation.view, (queue, settings), frame.len() as u64).await?),
+            Some(settings) => {
+                Some(self.reserve(&invocation.view, (queue, settings), counted_bytes(&frame) as u64).await?)
+            }
             None => None,
         };
         let (sequence, target) = (sequence.0, invocation.target.0);
@@ -174,7 +177,9 @@ impl QueueInvoker {
         };
         let message = put.new_message(view, queue, payload, queue.delay_s).await.map_err(failed)?;
         let _reserved = match limited(view, queue.uid) {
-            Some(settings) => Some(self.reserve(view, (queue.uid, settings), message.frame.len() as u64).await?),
+            Some(settings) => {
+                Some(self.reserve(view, (queue.uid, settings), counted_bytes(&message.frame) as u64).await?)
+            }
             None => None,
         };
         let is_stored = put.send(permit, vec![message]).await.map_err(failed)?;

@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 
 use bascule_model::uid::{Sequence, Uid};
-use bascule_statemachine::codec;
-use bascule_statemachine::codec::shard::DeadLetterRow;
 use bascule_statemachine::key::Range;
 use bascule_statemachine::ports::tables::Read;
+use bascule_statemachine::shard::payload_rows::{self, StoredPayload};
 use bascule_statemachine::shard::read;
 use bascule_statemachine::table_ids::Table;
 
@@ -24,10 +23,11 @@ pub(super) fn check(sim: &SimState) -> Vec<String> {
     let mut pending = BTreeSet::new();
     for group in &sim.env.shards {
         let Some(rows) = leaders_rows(sim, *group) else { return vec![format!("nobody has {group}")] };
-        for (_, row) in rows.scan(&Range::all(Table::DeadLetters, []), usize::MAX).unwrap() {
-            let letter: DeadLetterRow = codec::decode(&row).unwrap();
-            let event = letter.message.unwrap_or_default().event_id.as_ref().try_into().unwrap();
-            ended.insert((event, letter.target));
+        for (key, row) in rows.scan(&Range::all(Table::DeadLetters, []), usize::MAX).unwrap() {
+            let Ok(Some(StoredPayload::Message(letter))) = payload_rows::decode(&*rows, &key, &row) else {
+                return vec![format!("the dead letter {key:?} of {group} is unreadable")];
+            };
+            ended.insert((letter.event_id().unwrap().0, key.numbers().last().unwrap()));
         }
         let watermark = read::meta(&*rows).unwrap().watermark;
         for owed in read::pending_events(&*rows, Sequence(watermark), usize::MAX).unwrap() {

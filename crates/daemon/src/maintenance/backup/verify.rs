@@ -6,8 +6,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use bascule_api::admin::v1::{Backup, BackupReport};
 use bascule_keyring::root_keys::RootKeys;
 use bascule_keyring::secret::KeyId;
@@ -15,7 +13,6 @@ use bascule_model::uid::GroupId;
 use bascule_routing::archiving;
 use bascule_routing::error::PayloadCryptoError;
 use bascule_routing::payload_crypto::FrameBinding;
-use bascule_statemachine::key::Key;
 use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::shard::payload_rows::{self, StoredPayload};
 use bascule_view::View;
@@ -110,7 +107,11 @@ async fn read_back(
             if stored.get(key).map_err(|error| invalid(error.to_string()))?.as_ref() != Some(row) {
                 return Err(invalid("it differs after the restore".to_owned()));
             }
-            check.payload(key, row).await.map_err(invalid)?;
+            if let Some(payload) =
+                payload_rows::decode(&*stored, key, row).map_err(|error| invalid(error.to_string()))?
+            {
+                check.payload(payload).await.map_err(invalid)?;
+            }
         }
     }
     let (decrypted_payloads, payloads_without_key) = (Some(check.decrypted), Some(check.without_key));
@@ -131,8 +132,7 @@ struct PayloadCheck<'a> {
 }
 
 impl PayloadCheck<'_> {
-    async fn payload(&mut self, key: &Key, row: &Bytes) -> Result<(), String> {
-        let Some(payload) = payload_rows::decode(key, row).map_err(|error| error.to_string())? else { return Ok(()) };
+    async fn payload(&mut self, payload: StoredPayload) -> Result<(), String> {
         let (binding, frame) = match &payload {
             StoredPayload::Event(event) => (Some(FrameBinding::of_event(event)), &event.frame),
             StoredPayload::Archived(event) => (Some(archiving::binding(event)), &event.frame),

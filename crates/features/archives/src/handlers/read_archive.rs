@@ -21,6 +21,7 @@ use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
 use bascule_pattern::{Event, Pattern};
 use bascule_routing::archiving;
+use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::shard::archive_read::{ArchiveQuery, ArchiveScan, ArchivedEvent, Window};
 
 use crate::Handlers;
@@ -149,7 +150,7 @@ async fn fetch_archived(
     while events.len() + response.gaps.len() < input.page.size() && bytes < ARCHIVE_PAGE_LIMIT_BYTES {
         match merge.step() {
             Some(Step::Event(event)) => {
-                bytes += event.frame.len();
+                bytes += counted_bytes(&event.frame);
                 events.push(event);
             }
             Some(Step::Gap(gap)) => response.gaps.push(gap_to_api(gap)),

@@ -15,6 +15,7 @@ use bascule_model::id::DeliveryId;
 use bascule_model::limits::TRACE_HEADER_LIMIT_CHARS;
 use bascule_model::trace::TraceContext;
 use bascule_routing::queue_space::{ReserveError, SizeSources};
+use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::codec::payload::{self, Payload};
 use bascule_statemachine::codec::shard::NewMessage;
 use bascule_statemachine::level::Feature;
@@ -186,7 +187,7 @@ impl Handlers {
         let Services { put, leaders, propose, clock, .. } = &self.services;
         let _reservation = if queue.has_limit() {
             let sources = SizeSources { tables: None, leaders: &**leaders, propose: &**propose, clock: &**clock };
-            let bytes = messages.iter().map(|message| message.frame.len() as u64).sum();
+            let bytes = messages.iter().map(|message| counted_bytes(&message.frame) as u64).sum();
             let needed = QueueSize { messages: messages.len() as u64, bytes };
             let reserved = put.queue_spaces().reserve(&sources, (queue.uid, &queue.settings), view, needed).await;
             Some(reserved.map_err(|error| match error {

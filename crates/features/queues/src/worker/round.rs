@@ -16,6 +16,7 @@ use bascule_routing::move_tasks::{RATE_LIMIT_PER_SECOND, dead_letter_key};
 use bascule_routing::payload_crypto::FrameBinding;
 use bascule_routing::queue_space::SizeSources;
 use bascule_statemachine::codec::control::move_tasks::{MoveState, MoveTask};
+use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::codec::payload::{MessageAttribute, Payload};
 use bascule_statemachine::codec::shard::{Command, Kind, NewMessage, SendMessages, Settlement};
 use bascule_statemachine::limits::SMALL_RECEIVE_LIMIT_ROWS;
@@ -131,7 +132,7 @@ impl Round<'_> {
         // Held until the message is stored.
         let _reservation = if queue.has_limit() {
             let sources = SizeSources { tables: None, leaders: self.leaders, propose: &**propose, clock: &**clock };
-            let needed = QueueSize { messages: 1, bytes: message.frame.len() as u64 };
+            let needed = QueueSize { messages: 1, bytes: counted_bytes(&message.frame) as u64 };
             let spaces = put.queue_spaces();
             Some(spaces.reserve(&sources, (queue.uid, &queue.settings), self.view, needed).await.map_err(wait)?)
         } else {

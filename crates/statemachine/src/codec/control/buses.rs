@@ -40,6 +40,9 @@ pub struct Bus {
     /// Set if it accepts a partner event source. Since feature level 2.
     #[prost(message, optional, tag = "11")]
     pub consent: Option<Consent>,
+    /// Whether its events are stored without compression. Since feature level 3.
+    #[prost(bool, tag = "12")]
+    pub store_uncompressed: bool,
 }
 
 /// Updates a bus. Absent fields are left unchanged.
@@ -72,6 +75,9 @@ pub struct UpdateBus {
     /// Activates or deactivates its partner event source. Since feature level 2.
     #[prost(bool, optional, tag = "9")]
     pub is_source_active: Option<bool>,
+    /// Whether its events are stored without compression. Since feature level 3.
+    #[prost(bool, optional, tag = "10")]
+    pub store_uncompressed: Option<bool>,
 }
 
 /// The stored form of `model::delivery_log::LogConfig`.

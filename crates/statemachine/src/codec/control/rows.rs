@@ -160,6 +160,9 @@ pub struct BusRow {
     /// Set if it is a partner bus. Since feature level 2.
     #[prost(message, optional, tag = "18")]
     pub consent: Option<super::partners::Consent>,
+    /// Whether its events are stored without compression. Since feature level 3.
+    #[prost(bool, tag = "19")]
+    pub store_uncompressed: bool,
 }
 
 /// Row of `Rules`.

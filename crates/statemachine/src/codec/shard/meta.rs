@@ -35,4 +35,7 @@ pub struct MetaRow {
     /// If nonzero, no token expires earlier, so a scan need not step over deleted ones. Since feature level 3.
     #[prost(uint64, tag = "33")]
     pub tokens_from_ms: u64,
+    /// The number of bodies so far, and so the next one's number. Since feature level 3.
+    #[prost(uint64, tag = "34")]
+    pub bodies: u64,
 }

@@ -229,6 +229,7 @@ pub(crate) mod tests {
             bus: u64::MAX,
             stamp_hash: Bytes::from_static(&[3; 16]),
             frame: Bytes::from(vec![4; 300]),
+            body: None,
             enqueued_ms: u64::MAX,
             due_ms: u64::MAX,
             received: u32::MAX,

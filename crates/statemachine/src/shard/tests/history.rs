@@ -9,7 +9,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::naive::{Naive, State, created_at, rule_of};
-use super::{append, entry, event, run};
+use super::{append, entry, event, run, sized_frame};
 use crate::codec;
 use crate::codec::shard::{
     Attach, Checkpoint, DeadLetter, DeadLetterRow, Detach, DetachReason, Enqueue, Entry, Event, Expire, FinalStatus,
@@ -19,7 +19,7 @@ use crate::key::Range;
 use crate::overlay::{InMemory, Overlay};
 use crate::ports::tables::Read;
 use crate::shard::reply::{Reply, SettleResult, StoredIn};
-use crate::shard::{apply, read};
+use crate::shard::{apply, body_check, read};
 use crate::table_ids::Table;
 
 const TARGETS: [u64; 5] = [11, 12, 21, 31, 32];
@@ -86,6 +86,8 @@ fn resolve(naive: &mut Naive, op: &Op) -> (Kind, String) {
             let sequence = naive.append((*bus, *id), *control, &rules, &direct);
             let reply = Reply::Appended(vec![Sequence(sequence)]);
             let event = Event { event_id: id_of(*id).0.to_vec().into(), ..event(*bus, *control, &rules, &direct) };
+            // Rows with and without bodies are mixed, as after an upgrade.
+            let event = if *id == 0 { event } else { Event { frame: sized_frame(1, *id), ..event } };
             (append([event]), format!("{reply:?}"))
         }
         Op::Checkpoint { picks, advance, back } => {
@@ -112,7 +114,8 @@ fn resolve(naive: &mut Naive, op: &Op) -> (Kind, String) {
             let (sequence, target) = picked(naive, *at);
             let undecryptable = at % 2 == 1;
             let position = naive_dead_letter(naive, sequence, target, *queue, undecryptable);
-            let letter = DeadLetter { sequence, target, queue: *queue, undecryptable, ..DeadLetter::default() };
+            let frame = if at % 3 == 0 { sized_frame(1, 9) } else { Bytes::new() };
+            let letter = DeadLetter { sequence, target, queue: *queue, undecryptable, frame, ..DeadLetter::default() };
             (Kind::DeadLetter(letter), format!("{:?}", Reply::Stored(position)))
         }
         Op::Enqueue { pick: at, queue } => {
@@ -128,7 +131,8 @@ fn resolve(naive: &mut Naive, op: &Op) -> (Kind, String) {
                     StoredIn::Queue(Uid(*queue))
                 }
             };
-            let enqueue = Enqueue { sequence, target, queue: *queue, delay_s: 0, frame: Bytes::from_static(b"body") };
+            let frame = if at % 3 == 0 { Bytes::from_static(b"body") } else { sized_frame(1, 8) };
+            let enqueue = Enqueue { sequence, target, queue: *queue, delay_s: 0, frame };
             (Kind::Enqueue(enqueue), format!("{:?}", Reply::Stored(position)))
         }
         _ => resolve_queue(naive, op),
@@ -266,6 +270,8 @@ fn compare(rows: &InMemory, naive: &Naive) -> Result<(), TestCaseError> {
     prop_assert_eq!((meta.next_sequence, meta.watermark), (naive.next, naive.watermark));
     prop_assert_eq!(meta.time_ms, naive.time_ms);
 
+    prop_assert_eq!(body_check::check(rows), Ok(Vec::new()));
+
     let mut refs = BTreeMap::new();
     for target in TARGETS {
         for (sequence, row) in read::refs_of(rows, Uid(target), Sequence(0), usize::MAX).unwrap() {
@@ -328,7 +334,7 @@ fn compare(rows: &InMemory, naive: &Naive) -> Result<(), TestCaseError> {
 fn measured(rows: &InMemory, naive: &Naive) -> Result<(), TestCaseError> {
     for queue in [50, 51] {
         let lying = rows.scan(&Range::all(Table::Messages, [queue]), usize::MAX).unwrap();
-        let bytes = lying.iter().map(|(_, row)| codec::decode::<MessageRow>(row).unwrap().frame.len() as u64).sum();
+        let bytes = lying.iter().map(|(_, row)| codec::decode::<MessageRow>(row).unwrap().counted_bytes() as u64).sum();
         let expected = naive.measured.contains(&queue).then_some((lying.len() as u64, bytes, true));
         let size = read::counts(rows, Uid(queue)).unwrap().size;
         if !naive.tombstoned.contains(&queue) {

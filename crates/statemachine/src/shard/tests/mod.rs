@@ -1,6 +1,7 @@
 //! Tests the shard state machine with single commands, and with random histories against a reference model.
 
 mod archives;
+mod bodies;
 mod dead_letters;
 mod history;
 mod moves;
@@ -11,6 +12,7 @@ mod usage;
 
 use bytes::Bytes;
 
+use crate::codec::frame::{SIZED_FORMAT, SLOT_BYTES};
 use crate::codec::shard::{Append, Command, DirectTarget, Entry, Event, Kind, Stamp};
 use crate::overlay::{InMemory, Overlay};
 use crate::shard::{ApplyOutput, apply};
@@ -43,4 +45,10 @@ fn event(bus: u64, control_index: u64, rules: &[u64], direct: &[(u64, u64)]) -> 
 
 fn append(events: impl IntoIterator<Item = Event>) -> Kind {
     Kind::Append(Append { events: events.into_iter().collect(), token: None, origin: None })
+}
+
+/// A frame of feature level 3 with this many slots, whose payload had 1,000 bytes before it was compressed.
+fn sized_frame(slots: u8, content: u8) -> Bytes {
+    let slots = (0..slots).flat_map(|slot| [slot; SLOT_BYTES]).collect::<Vec<_>>();
+    [&[SIZED_FORMAT, (slots.len() / SLOT_BYTES) as u8, 0, 0, 3, 232, 1], &slots[..], &[content; 100]].concat().into()
 }

@@ -107,7 +107,7 @@ fn stalled_node() -> TestNode {
 fn first_archived_event_is_written_during_the_wait_and_flushed_with_its_applied_index() {
     for (cause, group) in CASES {
         let node = stalled_node();
-        node.disk.database.expect_archives_when(|_| true);
+        node.disk.database.read_level_with(|_| Family::Archive.level());
         let flush = start_waiting(&node, GROUP, cause);
         write_row(&node, group, archived(), 4).recv_timeout(LIMIT).expect("the write waits for the flush").unwrap();
         finish_waiting(&node, &flush);

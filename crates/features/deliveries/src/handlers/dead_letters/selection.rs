@@ -43,7 +43,7 @@ pub(super) struct Examined {
 impl Examined {
     pub(super) fn add(&mut self, letter: &StoredDeadLetter) {
         self.letters += 1;
-        self.bytes += letter.message.frame().len();
+        self.bytes += letter.message.counted_bytes();
     }
 
     pub(super) const fn is_at_limit(&self) -> bool {
@@ -132,7 +132,7 @@ impl Selection {
                     examined.add(&letter);
                     cursor.after = (letter.sequence, letter.target);
                     if self.selects(&letter.message) {
-                        bytes += letter.message.frame().len();
+                        bytes += letter.message.counted_bytes();
                         selected.push(letter);
                     }
                 }

@@ -1,0 +1,62 @@
+//! Tests a backlog that has rows from before, during and after a rolling upgrade: with their own payloads, and with
+//! shared, compressed bodies.
+
+use anyhow::ensure;
+use bascule_tests::Outcome;
+use bascule_tests::archives::everything;
+use bascule_tests::backup::TestBackup;
+use bascule_tests::binaries::Program;
+use bascule_tests::client::Client;
+use bascule_tests::nodes::{Nodes, Plan};
+use bascule_tests::released::{Release, ReleasedBinaries};
+use bascule_tests::table_size::{ORDERS, put_orders};
+
+use super::rolling::replace;
+use crate::providers::setup::cli;
+
+/// The last one's target is paused, so that its events wait as deliveries.
+const QUEUES: [&str; 3] = ["first", "second", "paused"];
+/// Ten by the old build, ten after each node's upgrade, and ten at the new level.
+const EVENTS: usize = 50;
+
+async fn ensure_complete(nodes: &Nodes, client: &Client) -> Outcome {
+    ensure!(client.archived(everything("orders")).await?.len() == EVENTS);
+    cli(nodes.node(1)?, "archive delete orders")?;
+    cli(nodes.node(1)?, "target resume --rule paused --id paused")?;
+    for queue in QUEUES {
+        let messages = client.drain_at_least(queue, EVENTS).await?;
+        ensure!(messages.iter().all(|message| message.body.contains("orderId")), "{queue}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backlog_from_both_builds_is_delivered_and_restored_whole() -> Outcome {
+    let name = "releases::mixed_rows::a_backlog_from_both_builds_is_delivered_and_restored_whole";
+    let Some(released) = ReleasedBinaries::of(Release::V0_3, name)? else { return Ok(()) };
+    let mut nodes = Nodes::form(&Plan { binary: Some(released.basculed.clone()), ..Plan::zones(3) }).await?;
+    let client = nodes.client(1).await?;
+    for queue in QUEUES {
+        client.queued(queue, ORDERS).await?;
+    }
+    client.archive("orders", "default", "").await?;
+    cli(nodes.node(1)?, "target pause --rule paused --id paused")?;
+    put_orders(&client, 10).await?;
+    for number in nodes.numbers() {
+        replace(&mut nodes, number, &Program::Daemon.find()?).await?;
+        put_orders(&nodes.client(1).await?, 10).await?;
+    }
+    let refused = cli(nodes.node(1)?, "bus update default --store-uncompressed true").err();
+    ensure!(format!("{refused:?}").contains("FEATURE_NOT_READY"), "{refused:?}");
+    cli(nodes.node(1)?, "bus update default --store-uncompressed false")?;
+    cli(nodes.node(1)?, "cluster upgrade finish")?;
+    let (client, folder) = (nodes.client(1).await?, tempfile::tempdir()?);
+    put_orders(&client, 10).await?;
+
+    let backup = TestBackup::create(nodes.node(1)?, &folder.path().join("backup"))?;
+    ensure_complete(&nodes, &client).await?;
+    nodes.stop_all()?;
+    let restored = Nodes::restore(&Plan { groups: 3, ..Plan::zones(1) }, &backup)?;
+    ensure_complete(&restored, &restored.client(1).await?).await?;
+    restored.end()
+}
