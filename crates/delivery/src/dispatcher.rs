@@ -20,6 +20,7 @@ use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, GroupId, Uid};
 use bascule_routing::put::DeliveryLag;
 use bascule_routing::steps::EventKey;
+use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::control;
 use bascule_statemachine::ports::propose::ProposeError;
 use bascule_statemachine::shard::read::{self, PendingEvent};
@@ -413,7 +414,7 @@ impl Dispatcher {
         {
             let found = recent.binary_search_by_key(&start.sequence, |event| event.sequence).ok();
             let known = found.map(|at| recent[at].stored.clone()).or_else(|| state.read_ahead.take(start.sequence));
-            inline_bytes += known.as_ref().map_or(0, |event| event.frame.len());
+            inline_bytes += known.as_ref().map_or(0, |event| counted_bytes(&event.frame));
             self.start(state, start, known.filter(|_| inline_bytes <= INLINE_LIMIT_BYTES), slot.take());
         }
     }

@@ -3,16 +3,24 @@
 use std::collections::BTreeMap;
 
 use bascule_statemachine::ports::tables::TableError;
+use parking_lot::Mutex;
 use rocksdb::LiveFile;
 
 use crate::families::Family;
-use crate::limits::{LEFTOVER_KEPT_LIMIT_BYTES, LEFTOVER_SMALLEST_BYTES, SMALL_FILE_BYTES, SMALL_FILES_COUNT};
+use crate::limits::{
+    LEFTOVER_KEPT_LIMIT_BYTES, LEFTOVER_LIMIT_BYTES, LEFTOVER_PAUSE_BYTES, LEFTOVER_PAUSE_CALLS,
+    LEFTOVER_SMALLEST_BYTES, SMALL_FILE_BYTES, SMALL_FILES_COUNT,
+};
 use crate::tables::Database;
+
+fn bytes_of(files: &[LiveFile]) -> usize {
+    files.iter().map(|file| file.size).sum()
+}
 
 /// Whether at least half of the rows are deleted, and the others are cheap to write again. Each deletion is taken to
 /// remove one row of average size.
 fn is_mostly_deleted(files: &[LiveFile]) -> bool {
-    let bytes: usize = files.iter().map(|file| file.size).sum();
+    let bytes = bytes_of(files);
     let deletions: u64 = files.iter().map(|file| file.num_deletions).sum();
     let rows = files.iter().map(|file| file.num_entries).sum::<u64>().saturating_sub(deletions);
     let kept_bytes = bytes as u128 * u128::from(rows.saturating_sub(deletions)) / u128::from(rows.max(1));
@@ -29,21 +37,36 @@ fn small_run(files: &mut [LiveFile]) -> Option<&[LiveFile]> {
     files.split(|file| file.size >= SMALL_FILE_BYTES).find_map(|run| run.get(..SMALL_FILES_COUNT))
 }
 
+/// The families whose last compaction freed little, each with the number of calls that still leave it alone. That
+/// happens while a backup or a snapshot needs the deleted rows, or if the deletions were of small rows.
+pub(crate) type Pauses = Mutex<BTreeMap<String, u32>>;
+
 impl Database {
-    /// Frees the space of deleted rows where that is cheap, and merges small files. Call it after flushes.
+    /// Frees the space of deleted rows where that is cheap, and merges small files. No compaction needs more than
+    /// `spare_bytes` of temporary space. Call it after flushes.
     ///
     /// # Errors
     /// Fails on a disk error.
-    pub fn compact_leftovers(&self) -> Result<(), TableError> {
+    pub fn compact_leftovers(&self, spare_bytes: u64) -> Result<(), TableError> {
         let mut families: BTreeMap<String, Vec<LiveFile>> = BTreeMap::new();
         for file in self.db.live_files().unwrap_or_default() {
             families.entry(file.column_family_name.clone()).or_default().push(file);
         }
+        let mut pauses = self.leftover_pauses.lock();
+        pauses.retain(|_, calls| {
+            *calls -= 1;
+            *calls > 0
+        });
+        let fits = |files: &[LiveFile]| bytes_of(files) as u64 <= spare_bytes.min(LEFTOVER_LIMIT_BYTES);
         for (name, mut files) in families {
             let Some(((family, ..), handle)) = Family::parse(&name).zip(self.db.cf_handle(&name)) else { continue };
-            if is_mostly_deleted(&files) {
+            if is_mostly_deleted(&files) && fits(&files) && !pauses.contains_key(&name) {
                 self.compact(&handle, None, None)?;
-            } else if let Some(run) = small_run(&mut files).filter(|_| family != Family::Main) {
+                let after = self.db.get_column_family_metadata_cf(&handle).size;
+                if after > (bytes_of(&files) as u64 / 4 * 3).max(LEFTOVER_PAUSE_BYTES) {
+                    pauses.insert(name, LEFTOVER_PAUSE_CALLS);
+                }
+            } else if let Some(run) = small_run(&mut files).filter(|run| family != Family::Main && fits(run)) {
                 // A file with deletions can reach far beyond the run, so the keys at which files start are the bounds.
                 let [first, last] = [run.first(), run.last()].map(|file| file?.start_key.as_deref());
                 self.compact(&handle, first, last)?;

@@ -65,6 +65,12 @@ pub const DELETIONS_RUN_ROWS: usize = 4_096;
 pub const LEFTOVER_KEPT_LIMIT_BYTES: usize = 32 * 1024 * 1024;
 /// A smaller column family is not compacted for its deleted rows.
 pub const LEFTOVER_SMALLEST_BYTES: usize = 64 * 1024;
+/// Nor is a larger one. RocksDB compacts those by itself.
+pub const LEFTOVER_LIMIT_BYTES: u64 = 512 * 1024 * 1024;
+/// If such a compaction frees less than a quarter, and leaves more than this, the next one waits.
+pub const LEFTOVER_PAUSE_BYTES: u64 = 1024 * 1024;
+/// How many periodic flushes it waits.
+pub const LEFTOVER_PAUSE_CALLS: u32 = 30;
 /// A table file counts as small below this size.
 pub const SMALL_FILE_BYTES: usize = 4 * 1024 * 1024;
 /// This many neighbouring small files of archived events or bodies are merged.

@@ -16,6 +16,7 @@ use crate::encryption::StorageCipher;
 use crate::error::Error;
 use crate::families::FamilySettings;
 use crate::flush::Flushes;
+use crate::leftovers::Pauses;
 use crate::limits::{TABLE_MEMTABLES_BYTES, TABLE_WRITE_BYTES};
 use crate::raftlog::{Disk, generation_key};
 use crate::reader::{FIRST_ROW, GroupReader, Rocks};
@@ -32,6 +33,7 @@ pub struct Database {
     pub(crate) generations: RwLock<BTreeMap<GroupId, u64>>,
     pub(crate) damage: DamageTracker,
     pub(crate) flushes: Flushes,
+    pub(crate) leftover_pauses: Pauses,
     settings: FamilySettings,
     /// The first write that failed.
     failure: OnceLock<String>,
@@ -106,7 +108,8 @@ impl Database {
         };
         let (db, generations) = (db.map_err(open_error("table database"))?, RwLock::new(current));
         let (damage, failure) = (DamageTracker::default(), OnceLock::new());
-        Ok(Self { db, cipher, switch, generations, damage, flushes: Flushes::default(), settings, failure, stale })
+        let (flushes, leftover_pauses) = (Flushes::default(), Pauses::default());
+        Ok(Self { db, cipher, switch, generations, damage, flushes, leftover_pauses, settings, failure, stale })
     }
 
     pub(crate) fn drop_stale(&mut self) -> Result<(), Error> {

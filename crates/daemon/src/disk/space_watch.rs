@@ -204,12 +204,18 @@ impl SpaceMonitor {
         self.spawn.block(TaskKind::Maintenance, Box::new(work));
     }
 
+    /// The temporary space that a compaction may take.
+    fn spare_bytes(&self) -> u64 {
+        self.latest.get().map_or(0, |space| space.free_bytes / RECLAIM_SPARE_PART)
+    }
+
     fn flush(&self) {
         let (buffered, tables) = (Weak::clone(&self.buffered), Weak::clone(&self.tables));
+        let spare_bytes = self.spare_bytes();
         self.in_background(move || {
             if let Some(Err(error)) = buffered.upgrade().map(|buffered| buffered.flush_changed()) {
                 tracing::warn!(%error, "cannot flush the tables");
-            } else if let Some(Err(error)) = tables.upgrade().map(|tables| tables.compact_leftovers()) {
+            } else if let Some(Err(error)) = tables.upgrade().map(|tables| tables.compact_leftovers(spare_bytes)) {
                 tracing::warn!(%error, "cannot free the space of deleted rows");
             }
         });
@@ -219,7 +225,7 @@ impl SpaceMonitor {
     fn reclaim(&self) {
         let buffered = Weak::clone(&self.buffered);
         let (log, tables) = (Weak::clone(&self.log), Weak::clone(&self.tables));
-        let spare_bytes = self.latest.get().map_or(0, |space| space.free_bytes / RECLAIM_SPARE_PART);
+        let spare_bytes = self.spare_bytes();
         let work = move || {
             if let Some(Err(error)) = log.upgrade().map(|log| log.reclaim(spare_bytes)) {
                 tracing::warn!(%error, "cannot reclaim disk space in the log database");

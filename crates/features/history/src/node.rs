@@ -17,6 +17,7 @@ use bascule_keyring::at_rest::AtRestCipher;
 use bascule_model::ambient::{Clock, Spawn, TaskKind};
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_routing::payload_crypto::PayloadCrypto;
+use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::ports::node_queries::ANSWER_LIMIT_BYTES;
 use bascule_statemachine::ports::propose::Propose;
@@ -149,7 +150,8 @@ impl Answer {
         let (mut bytes, mut count) = (0, 0);
         for record in records.iter_mut().take(limit) {
             record.shrink_to(RECORDS_LIMIT_BYTES / 2);
-            bytes += record.encoded_len() + 8;
+            // The node that asked may decrypt the whole page.
+            bytes += record.encoded_len() + counted_bytes(&record.frame).saturating_sub(record.frame.len()) + 8;
             if bytes > RECORDS_LIMIT_BYTES && count > 0 {
                 break;
             }
@@ -372,6 +374,7 @@ impl NodeHistory {
     ) -> Option<Position> {
         let view = self.ports.views.current();
         let (followed, mut unreadable, mut floor) = (self.followed_groups(), 0, None);
+        let (mut decrypted_bytes, mut last_decrypted) = (0, None);
         for mut record in std::mem::take(records) {
             if !search.outcomes.is_empty() && !search.outcomes.contains(&i32::from(record.outcome())) {
                 continue;
@@ -381,6 +384,12 @@ impl NodeHistory {
                 break;
             }
             if search.source.is_some() || search.detail_type.is_some() {
+                if decrypted_bytes >= SCAN_LIMIT_BYTES {
+                    floor = last_decrypted;
+                    break;
+                }
+                decrypted_bytes += counted_bytes(&record.frame) as u64;
+                last_decrypted = Some(record.position());
                 tokio::task::coop::consume_budget().await;
                 let payload = self.payload(&view, &record).await.ok();
                 let heading = payload.as_ref().and_then(|it| serde_json::from_slice::<Heading<'_>>(&it.body).ok());
@@ -409,5 +418,18 @@ impl NodeHistory {
             ));
         }
         floor
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_is_limited_by_the_size_of_its_events_without_compression() {
+        let frame = Bytes::from([&[2, 1, 0, 16, 0, 0, 1][..], &[0; 200]].concat());
+        let answer = Answer::of(vec![EventRecord { frame, ..EventRecord::default() }; 1_000], None, 1_000);
+        assert_eq!(answer.records.len(), RECORDS_LIMIT_BYTES >> 20);
+        assert!(!answer.floor.is_empty());
     }
 }

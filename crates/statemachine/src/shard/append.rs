@@ -51,12 +51,11 @@ pub(super) fn append_event(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, s
     for direct in &stamp.direct {
         messages += u64::from(why_gone(ctx, event, direct)?.is_none());
     }
-    // An event that only waits for its first attempts is soon deleted, so a body would only add a row.
     let has_row = !stamp.rules.is_empty();
-    let body = match (messages, owners) {
-        (0, 0) => None,
-        _ => bodies::add_for_event(ctx, event, archived, messages + u64::from(has_row)),
-    };
+    // Any other event is soon deleted, so a body would only add a row.
+    let needs_body = messages > 0 || owners > 0 || (has_row && archived.is_some());
+    let body =
+        if needs_body { bodies::add_for_event(ctx, event, archived, messages + u64::from(has_row)) } else { None };
     if has_row {
         event_rows::insert(ctx, sequence, event, owners, body);
     }

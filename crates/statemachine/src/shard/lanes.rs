@@ -155,7 +155,7 @@ fn add(
     event.owners += 1;
     budget.bytes = budget.bytes.saturating_sub(event.encoded_len());
     budget.refs += 1;
-    // The event may now wait for long, and its row changes with each reference.
+    // The event may now wait for a long time, and its row changes with each reference.
     bodies::move_from_event(ctx, &mut event);
     ctx.put(rows::event(sequence), &event);
     ctx.put(rows::reference(target, sequence), row);

@@ -18,7 +18,7 @@ impl SequenceBound {
     }
 
     /// Whether the rows can contain neither `key` nor, if it is the first key of a range, any key of that range.
-    // INVARIANT SH-20: every sequence number in a key is below the next sequence number. So it is with bodies.
+    // INVARIANT SH-20: every sequence number in a key is below the next sequence number. The same holds for body numbers.
     #[must_use]
     pub fn excludes(self, key: &Key) -> bool {
         let Some((sequence, body)) = self.0 else { return false };

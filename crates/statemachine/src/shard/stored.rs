@@ -123,7 +123,7 @@ impl StoredMessage {
         &self.0.frame
     }
 
-    /// What its body counts for limits and quotas.
+    /// Its size for limits and quotas.
     #[must_use]
     pub fn counted_bytes(&self) -> usize {
         self.0.counted_bytes()

@@ -197,7 +197,7 @@ fn flush_bodies(node: &TestNode, numbers: std::ops::Range<u64>, is_kept: bool) {
     let changes = numbers.map(|n| (key(Table::Bodies, &[n]), is_kept.then(&mut row))).collect();
     node.tables.commit(GROUP, Batch { changes }, applied(1)).unwrap();
     node.tables.flush_changed().unwrap();
-    node.disk.database.compact_leftovers().unwrap();
+    node.disk.database.compact_leftovers(u64::MAX).unwrap();
 }
 
 #[test]
@@ -209,6 +209,25 @@ fn the_space_of_deleted_bodies_returns_without_further_writes() {
     assert!((400_000..500_000).contains(&bytes()), "{}", bytes());
     flush_bodies(&node, 300..400, false);
     assert_eq!(bytes(), 0);
+}
+
+#[test]
+fn rows_that_a_snapshot_needs_are_not_compacted_again_and_again() {
+    let node = TestNode::new(64 * MIB);
+    let names = || Vec::from_iter(body_files(&node).into_iter().map(|file| file.name));
+    flush_bodies(&node, 0..400, true);
+    let snapshot = node.disk.database.db.snapshot();
+    flush_bodies(&node, 0..400, false);
+    let compacted = names();
+    for _ in 1..crate::limits::LEFTOVER_PAUSE_CALLS {
+        node.disk.database.compact_leftovers(u64::MAX).unwrap();
+    }
+    // Nor is there a compaction without room for it.
+    node.disk.database.compact_leftovers(1_000).unwrap();
+    assert!(!compacted.is_empty() && names() == compacted);
+    drop(snapshot);
+    node.disk.database.compact_leftovers(u64::MAX).unwrap();
+    assert!(names().is_empty());
 }
 
 #[test]

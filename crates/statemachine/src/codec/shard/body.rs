@@ -12,7 +12,7 @@ pub struct BodyRef {
     /// Its number in `Bodies`, or its index within an archive's minute.
     #[prost(uint64, tag = "1")]
     pub number: u64,
-    /// What its frame counts for limits and quotas.
+    /// Its size for limits and quotas.
     #[prost(uint64, tag = "2")]
     pub bytes: u64,
     /// The uid of the archive whose row holds it, or zero.
@@ -49,7 +49,7 @@ pub struct BodyOwnersRow {
 }
 
 impl EventRow {
-    /// What its frame counts for limits and quotas, wherever that is stored.
+    /// Its size for limits and quotas, wherever its frame is stored.
     #[must_use]
     pub fn counted_bytes(&self) -> usize {
         let own = || self.event.as_ref().map_or(0, |event| counted_bytes(&event.frame));
@@ -58,7 +58,7 @@ impl EventRow {
 }
 
 impl MessageRow {
-    /// What its frame counts for limits and quotas, wherever that is stored.
+    /// Its size for limits and quotas, wherever its frame is stored.
     #[must_use]
     pub fn counted_bytes(&self) -> usize {
         self.body.map_or_else(|| counted_bytes(&self.frame), |body| body.bytes as usize)

@@ -92,6 +92,14 @@ fn an_archive_keeps_no_count_once_the_other_rows_are_gone() {
 }
 
 #[test]
+fn a_dead_letter_of_an_archived_event_refers_to_the_archive() {
+    let mut rows = InMemory::default();
+    step(&mut rows, 1, append([order(&[10], &[], &[ARCHIVE])]));
+    step(&mut rows, 1, Kind::DeadLetter(DeadLetter { sequence: 1, target: 11, ..DeadLetter::default() }));
+    assert_eq!(copies(&rows), [Table::ArchiveEvents]);
+}
+
+#[test]
 fn an_archive_with_its_own_key_shares_nothing() {
     let (mut rows, mut put) = (InMemory::default(), order(&[], &[50], &[ARCHIVE]));
     put.frame = sized_frame(2, 5);
