@@ -11,7 +11,7 @@ use anyhow::ensure;
 use bascule_api::v1::{CreateWebhookSourceRequest, Target, WebhookPreset};
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, secret, target};
-use bascule_tests::https::Caller;
+use bascule_tests::https::{Caller, SignedBody};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
 use bascule_tests::orders::order;
 use bascule_tests::principals::{allow, trust};
@@ -21,7 +21,8 @@ use tokio::task::JoinSet;
 const ROUNDS: u64 = 5;
 const WEBHOOKS_TIME: Duration = Duration::from_secs(30);
 const PUTS_TIME: Duration = Duration::from_secs(5);
-const SENDERS: u64 = 300;
+/// They connect at once and from one address, for which a node allows 256 handshakes at a time.
+const SENDERS: u64 = 720;
 const SECRET: &str = "the secret of the benchmark";
 const PATH: &str = "/webhooks/000000000000/code";
 const BUSES: &str = "arn:aws:events:us-east-1:000000000000:event-bus";
@@ -32,14 +33,16 @@ fn body() -> String {
 
 async fn send_webhooks(name: String, [own, other]: [SocketAddr; 2]) -> Outcome<u64> {
     let caller = Caller::new(None, "http/1.1");
-    let (mut connection, body, began, mut count) = (caller.keep_alive(own).await?, body(), Instant::now(), 0);
+    // The senders share the processors with the nodes, so each signs only once.
+    let signed = SignedBody::new(SECRET, &body());
+    let (mut connection, began, mut count) = (caller.keep_alive(own).await?, Instant::now(), 0);
     let is_repeat = |reply: &[u8]| String::from_utf8_lossy(reply).contains(r#""repeat":true"#);
     while began.elapsed() < WEBHOOKS_TIME {
         count += 1;
-        ensure!(!is_repeat(&connection.send_webhook(PATH, SECRET, &format!("{name}-{count}"), &body).await?));
+        ensure!(!is_repeat(&connection.send_signed_webhook(PATH, &signed, &format!("{name}-{count}")).await?));
         if count % 100 == 0 {
             let earlier = format!("{name}-{}", count / 2);
-            ensure!(is_repeat(&caller.keep_alive(other).await?.send_webhook(PATH, SECRET, &earlier, &body).await?));
+            ensure!(is_repeat(&caller.keep_alive(other).await?.send_signed_webhook(PATH, &signed, &earlier).await?));
         }
     }
     Ok(count)

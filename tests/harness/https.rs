@@ -120,14 +120,38 @@ impl Connection {
     /// # Errors
     /// Fails unless the status is 200.
     pub async fn send_webhook(&mut self, path: &str, secret: &str, id: &str, body: &str) -> Outcome<Bytes> {
-        let signature = format!("sha256={}", hex::encode(hmac_sha256(secret.as_bytes(), body.as_bytes())));
+        self.send_signed_webhook(path, &SignedBody::new(secret, body), id).await
+    }
+
+    /// Like [`Self::send_webhook`], for a body that is already signed.
+    ///
+    /// # Errors
+    /// Fails in the same cases.
+    pub async fn send_signed_webhook(&mut self, path: &str, signed: &SignedBody, id: &str) -> Outcome<Bytes> {
+        let SignedBody { body, signature } = signed;
         let request = Request::post(path).header("x-hub-signature-256", signature).header("x-github-delivery", id);
         self.0.ready().await?;
-        let sent = self.0.send_request(request.body(Full::from(body.to_owned()))?);
+        let sent = self.0.send_request(request.body(Full::from(body.clone()))?);
         let (head, reply) = timeout(WAIT_TIMEOUT, sent).await.context("no response in time")??.into_parts();
         let reply = reply.collect().await?.to_bytes();
         anyhow::ensure!(head.status == 200, "{}: {reply:?}", head.status);
         Ok(reply)
+    }
+}
+
+/// A webhook's body with GitHub's signature, which does not cover the id.
+#[derive(Debug)]
+pub struct SignedBody {
+    body: Bytes,
+    signature: String,
+}
+
+impl SignedBody {
+    /// Signs `body`.
+    #[must_use]
+    pub fn new(secret: &str, body: &str) -> Self {
+        let signature = format!("sha256={}", hex::encode(hmac_sha256(secret.as_bytes(), body.as_bytes())));
+        Self { body: Bytes::copy_from_slice(body.as_bytes()), signature }
     }
 }
 
