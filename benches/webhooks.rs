@@ -21,8 +21,7 @@ use tokio::task::JoinSet;
 const ROUNDS: u64 = 5;
 const WEBHOOKS_TIME: Duration = Duration::from_secs(30);
 const PUTS_TIME: Duration = Duration::from_secs(5);
-/// They connect at once and from one address, for which a node allows 256 handshakes at a time.
-const SENDERS: u64 = 720;
+const SENDERS: u64 = 300;
 const SECRET: &str = "the secret of the benchmark";
 const PATH: &str = "/webhooks/000000000000/code";
 const BUSES: &str = "arn:aws:events:us-east-1:000000000000:event-bus";
