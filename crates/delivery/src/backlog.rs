@@ -166,7 +166,7 @@ fn sample(
         queues.sort_by_key(|queue| Reverse(queue.age_ms));
         let sample = GroupBacklog { group, rules: rules.finish()?, queues: queues.into() };
         // Without the lease, another node may already report this group.
-        leadership.set_backlog(group, term, Some(sample).filter(|_| context.propose.holds_lease(group, term)));
+        leadership.set_backlog(group, term, Some(sample).filter(|_| context.propose.is_confirmed_leader(group, term)));
         for bus in view.every_bus() {
             backlog.dead_letters += read::counts(&*rows, bus.uid)?.held;
         }

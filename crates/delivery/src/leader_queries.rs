@@ -59,7 +59,7 @@ impl LocalQueries {
         Arc::new(Self(ports, Arc::new(Semaphore::new(COUNT_LIMIT_QUERIES))))
     }
 
-    /// Returns a group's rows if this node holds its leader lease. Otherwise they could be stale.
+    /// Returns a group's rows if a majority has recently confirmed this node as its leader. Otherwise they could be stale.
     fn rows(&self, group: GroupId) -> Result<Box<dyn Read + '_>, LeaderQueryError> {
         Ok(self.rows_and_time(group)?.0)
     }
@@ -67,7 +67,7 @@ impl LocalQueries {
     /// Like `rows`, but also returns the group time, which determines message visibility.
     fn rows_and_time(&self, group: GroupId) -> Result<(Box<dyn Read + '_>, Millis), LeaderQueryError> {
         let term = self.0.leadership.term(group).ok_or(LeaderQueryError::NoLeader { group })?;
-        if !self.0.propose.holds_lease(group, term) {
+        if !self.0.propose.is_confirmed_leader(group, term) {
             return Err(LeaderQueryError::NoLeader { group });
         }
         Ok((self.0.tables.view(group)?, self.0.propose.time(group, term)))
@@ -230,6 +230,10 @@ impl LeaderQueries for LocalQueries {
         mark: Option<PurgeMark>,
     ) -> PortFuture<'_, Result<(u64, Option<PurgeMark>), LeaderQueryError>> {
         Box::pin(async move {
+            if mark.is_none() {
+                // A leader that has just been replaced would find no newer messages. It cannot commit this.
+                self.command(group, Kind::Expire(Expire { uid: queue.0, kept_ms: 0, items: Vec::new() })).await?;
+            }
             let (items, next) = {
                 let rows = self.rows(group)?;
                 let mark = match mark {

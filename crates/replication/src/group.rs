@@ -5,6 +5,7 @@
 //! Never: decides which nodes should be members.
 
 mod backup;
+mod early_election;
 mod inbound;
 mod members;
 mod stalls;
@@ -27,6 +28,7 @@ use bascule_statemachine::ports::shard_observer::ShardObserver;
 
 use crate::activity::GroupActivities;
 use crate::counters::{GroupCounters, GroupCounts};
+use crate::leases::Leases;
 use crate::limits::{PROPOSE_LIMIT_MS, SNAPSHOT_LIMIT_MS};
 use crate::logstore::LogStore;
 use crate::machine::{ApplyReply, EntryPosition, GroupMachine, Machine};
@@ -34,6 +36,7 @@ use crate::network::{RaftNetworkAdapter, Transfers};
 use crate::peers::Peers;
 use crate::raft::{LogId, Peer, Proposal, Types};
 use crate::row_digest::{DigestMismatch, RowDigest};
+use crate::runtime;
 use crate::snapshot::GroupSnapshots;
 use crate::stop_gate::StopGate;
 
@@ -87,6 +90,7 @@ pub struct Group<M: Machine> {
     timing: Timing,
     /// The last term in which this node started a leadership transfer, or zero.
     offered: Arc<AtomicU64>,
+    leases: Arc<Leases>,
     counters: Arc<GroupCounters>,
     backups: Arc<backup::BackupPins>,
     stop_gate: Arc<StopGate>,
@@ -104,6 +108,7 @@ impl<M: Machine> Clone for Group<M> {
             snapshots,
             timing: self.timing,
             offered,
+            leases: Arc::clone(&self.leases),
             counters,
             backups: Arc::clone(&self.backups),
             stop_gate: Arc::clone(&self.stop_gate),
@@ -130,6 +135,7 @@ impl<M: Machine> Group<M> {
         let network =
             RaftNetworkAdapter::new(peers, id, node, Duration::from_millis(timing.election_max_ms), machine.tally());
         let (snapshots, stop_gate, transfers) = (machine.snapshots(), network.stop_gate(), network.transfers());
+        let leases = network.leases();
         let started = Raft::new(node.0, Arc::new(config), network, log, machine).await;
         let raft = started.map_err(|fatal| stopped(id, &fatal))?;
         Ok(Self {
@@ -138,6 +144,7 @@ impl<M: Machine> Group<M> {
             snapshots,
             timing,
             offered: Arc::default(),
+            leases,
             counters: Arc::default(),
             backups: Arc::default(),
             stop_gate,
@@ -252,8 +259,8 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    /// Returns the current term if this node holds the leader lease, during which no other node can lead. A leader that
-    /// cannot commit gives it up. Every delivery attempt calls this, so it avoids copying.
+    /// Returns the current term if this node holds the leader lease, which no two nodes do at the same time. A leader
+    /// that cannot commit gives it up. Every delivery attempt calls this, so it avoids copying.
     #[must_use]
     pub fn lease_term(&self) -> Option<u64> {
         self.lease_term_within(self.lease())
@@ -262,6 +269,11 @@ impl<M: Machine> Group<M> {
     /// Like `lease_term`, but a majority must also have confirmed leadership within the last `limit`.
     #[must_use]
     pub(crate) fn lease_term_within(&self, limit: Duration) -> Option<u64> {
+        self.committing_term_within(limit).filter(|_| runtime::now() >= self.leases.own_from())
+    }
+
+    /// Like `lease_term_within`, but an earlier leader's lease may not have ended yet.
+    pub(crate) fn committing_term_within(&self, limit: Duration) -> Option<u64> {
         let metrics = self.raft.metrics();
         let now = metrics.borrow_watched();
         self.confirmed_within(&now, limit).filter(|_| !self.stalls.is_blocked(&now))

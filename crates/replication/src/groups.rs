@@ -1,4 +1,4 @@
-//! Starts, monitors and stops all Raft groups of a node, and implements the `Propose` port.
+//! Starts, monitors and stops all Raft groups of a node.
 //!
 //! In: local proposals, and proposals that peers forward for groups led by this node.
 //! Out: replies from the local or remote leader; peer RPCs dispatched to their group.
@@ -19,10 +19,12 @@ mod last_heard;
 mod leader_transfer;
 pub mod log_compaction;
 mod lost_entries;
+mod lost_leaders;
 pub mod metrics;
 mod node_queries;
 mod overview;
 mod progress_checks;
+mod propose;
 mod rebalancer;
 mod repair;
 mod states;
@@ -42,28 +44,23 @@ use tokio::sync::{Semaphore, watch};
 
 use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
 use bascule_model::id::ClusterId;
-use bascule_model::time::{BootMillis, Millis};
+use bascule_model::time::BootMillis;
 use bascule_model::uid::{ControlIndex, GroupId, NodeId};
 use bascule_statemachine::codec;
 use bascule_statemachine::codec::control::Entry;
-use bascule_statemachine::codec::shard::Command;
 use bascule_statemachine::control;
 use bascule_statemachine::control::reply::Reply as ControlReply;
-use bascule_statemachine::level::NeedsLevel;
-use bascule_statemachine::overlay::Overlay;
 use bascule_statemachine::ports::audit::EntryAudit;
 use bascule_statemachine::ports::cluster::StorageHealth;
-use bascule_statemachine::ports::disk_space::{DiskPressure, DiskShortage};
 use bascule_statemachine::ports::log::Log;
 use bascule_statemachine::ports::node_queries::TopicHandler;
-use bascule_statemachine::ports::propose::{ControlChange, LedGroup, Propose, ProposeError};
+use bascule_statemachine::ports::propose::{ControlChange, ProposeError};
 use bascule_statemachine::ports::query::LeaderQueries;
 use bascule_statemachine::ports::shard_observer::ShardObserver;
 use bascule_statemachine::ports::snapshots::Snapshots;
 use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::ports::views::Views;
 use bascule_statemachine::shard::archive_check::ArchiveReport;
-use bascule_statemachine::shard::reply::Reply as ShardReply;
 
 use crate::command_gate::CommandGate;
 use crate::counters::GroupCounters;
@@ -76,6 +73,7 @@ use crate::groups::hangs::OwnReadiness;
 use crate::groups::last_heard::LastHeard;
 use crate::groups::leader_transfer::TransferThrottle;
 use crate::groups::log_compaction::LogRetention;
+use crate::groups::lost_leaders::EndedStreams;
 use crate::groups::stop_cause::{GroupStopCause, StopCauseSlot};
 use crate::groups::suspend_detector::SuspendDetector;
 use crate::groups::unresponsive_peers::UnresponsivePeers;
@@ -208,6 +206,7 @@ pub struct Groups {
     peers: Arc<dyn Peers>,
     rounds: ReadIndexBatcher,
     unanswered: UnresponsivePeers,
+    ended_streams: Arc<EndedStreams>,
     offers: Mutex<TransferThrottle>,
     /// Handles peers' queries about groups led by this node; set once all services have started. Weak, because the
     /// handler owns the groups and a cycle would keep the databases open.
@@ -311,6 +310,7 @@ impl Groups {
             peers: ports.peers,
             rounds: ReadIndexBatcher::default(),
             unanswered: UnresponsivePeers::default(),
+            ended_streams: Arc::default(),
             offers: Mutex::default(),
             query_handler: OnceLock::new(),
             audit_log_handler: OnceLock::new(),
@@ -329,6 +329,7 @@ impl Groups {
     fn spawn_maintenance(self: &Arc<Self>, spawn: &dyn Spawn, retention: LogRetention, stopped: watch::Receiver<bool>) {
         spawn.spawn(TaskKind::Maintenance, Box::pin(log_compaction::run(Arc::clone(self), retention, stopped.clone())));
         spawn.spawn(TaskKind::Membership, Box::pin(heartbeat_loop::run(Arc::clone(self), stopped.clone())));
+        spawn.spawn(TaskKind::Membership, Box::pin(lost_leaders::run(Arc::clone(self), stopped.clone())));
         spawn.spawn(TaskKind::Maintenance, Box::pin(progress_checks::run(Arc::clone(self), stopped.clone())));
         spawn.spawn(TaskKind::Maintenance, Box::pin(hangs::run(Arc::clone(self), stopped.clone())));
         spawn.spawn(TaskKind::Maintenance, Box::pin(rebalancer::run(Arc::clone(self), stopped)));
@@ -449,98 +450,6 @@ impl Groups {
         match self.control.group.propose(proposal, change.only_in_term).await? {
             (_, ApplyReply::Control(reply)) => Ok(reply),
             _ => Err(ProposeError::Unknown { group, why: "the state machine returned no reply".to_owned() }),
-        }
-    }
-}
-
-impl Groups {
-    async fn apply_dry_run(&self, change: ControlChange) -> Result<ControlReply, ProposeError> {
-        let group = GroupId::CONTROL;
-        self.check_feature_level(group, change.needs_level()).await?;
-        let broken = |why: String| ProposeError::Unknown { group, why };
-        let index = self.barrier().await?;
-        let rows = self.tables.view(group).map_err(|error| broken(error.to_string()))?;
-        let place = control::ControlPosition { index: index + 1, term: self.control.group.term().unwrap_or_default() };
-        let time_ms = self.clock.wall().0;
-        let entry = Entry { time_ms, command: Some(change.command), ..Entry::default() };
-        // The overlay is discarded, so nothing is written.
-        let mut overlay = Overlay::over(&*rows);
-        let applied = control::apply(&mut overlay, place, &entry).map_err(|error| broken(error.to_string()))?;
-        Ok(applied.0)
-    }
-}
-
-impl Propose for Groups {
-    fn dry_run(&self, change: ControlChange) -> PortFuture<'_, Result<ControlReply, ProposeError>> {
-        Box::pin(self.apply_dry_run(change))
-    }
-
-    fn control(&self, change: ControlChange) -> PortFuture<'_, Result<ControlReply, ProposeError>> {
-        Box::pin(self.route_change(change))
-    }
-
-    fn shard(
-        &self,
-        group: GroupId,
-        only_in_term: Option<u64>,
-        commands: Vec<Command>,
-    ) -> PortFuture<'_, Result<Vec<ShardReply>, ProposeError>> {
-        Box::pin(self.route_commands(group, only_in_term, commands))
-    }
-
-    fn led_groups(&self) -> Vec<LedGroup> {
-        let led = self.shards.iter().filter_map(|(id, shard)| {
-            let waiting_bytes = shard.handle.waiting_bytes();
-            let term = shard.group.term()?;
-            let limit_bytes = if shard.handle.is_stalled() { 0 } else { GROUP_WAITING_LIMIT_BYTES };
-            Some(LedGroup { group: *id, term, waiting_bytes, limit_bytes })
-        });
-        led.collect()
-    }
-
-    fn control_term(&self) -> Option<u64> {
-        self.control.group.term()
-    }
-
-    fn control_barrier(&self) -> PortFuture<'_, Result<u64, ProposeError>> {
-        Box::pin(self.barrier())
-    }
-
-    fn remote_groups(&self) -> Vec<GroupId> {
-        let now = self.clock.boot();
-        let away = self.shards.iter().filter_map(|(id, shard)| {
-            let leader = self.live_leader(*id, &shard.group, &shard.heard).filter(|leader| *leader != self.node)?;
-            Some((self.unanswered.is_overdue(leader, now), *id))
-        });
-        let mut away: Vec<_> = away.collect();
-        away.sort_unstable();
-        away.into_iter().map(|(_, id)| id).collect()
-    }
-
-    fn holds_lease(&self, group: GroupId, term: u64) -> bool {
-        let awake = self.sleep.awake(self.clock.boot(), runtime::now());
-        self.shards.get(&group).and_then(|shard| shard.group.lease_term_within(awake)) == Some(term)
-    }
-
-    fn disk_shortage(&self, group: GroupId) -> Option<DiskShortage> {
-        self.disk_shortage(group)
-    }
-
-    fn is_storage_behind(&self) -> bool {
-        self.tables.is_behind()
-    }
-
-    fn is_paused(&self) -> bool {
-        self.stage() == DiskPressure::Paused
-    }
-
-    fn time(&self, group: GroupId, term: u64) -> Millis {
-        // Return zero for an unknown group, so that nothing becomes due.
-        let shard = |shard: &Shard| shard.handle.time(term);
-        if group == GroupId::CONTROL {
-            self.control.time.now(term)
-        } else {
-            self.shards.get(&group).map_or(Millis(0), shard)
         }
     }
 }

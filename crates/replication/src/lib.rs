@@ -15,6 +15,7 @@ mod entry_records;
 pub mod group;
 pub mod groups;
 pub mod leader_router;
+mod leases;
 pub mod limits;
 mod log_sync;
 pub mod logstore;

@@ -156,6 +156,12 @@ pub const FORMAT: u32 = 1;
 pub const TERM_FLOOR_POLL_MS: u64 = 100;
 /// Interval for polling a group that has no leader.
 pub const LEADER_POLL_MS: u64 = 25;
+/// The pause between the two attempts to reach a leader whose stream has ended. The first may meet the closing connection.
+pub const LOST_LEADER_PAUSE_MS: u64 = 50;
+/// The longest lease that a node can be configured with.
+pub const LEASE_LIMIT_MS: u64 = 240_000;
+/// How long one voter has to start an early election before the next one tries. It covers a round trip and a sync.
+pub const EARLY_ELECTION_TURN_MS: u64 = 80;
 
 const _: () = assert!(HEARTBEAT_LIMIT_MS < HEARTBEAT_INTERVAL_MS && HEARTBEAT_INTERVAL_MS < PEER_INFO_TTL_MS);
 const _: () = assert!(GATHER_LIMIT_MS < GATE_WAIT_LIMIT_MS && GATE_WAIT_LIMIT_MS < HEARTBEAT_LIMIT_MS);

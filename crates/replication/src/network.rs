@@ -35,9 +35,11 @@ use self::request_activity::RequestActivity;
 pub(crate) use self::transfers::Transfers;
 use crate::counters::GroupCounters;
 use crate::encode::{self, EncodeError};
+use crate::leases::Leases;
 use crate::limits::{APPEND_PAUSE_MS, SNAPSHOT_LIMIT_BREAKS, SNAPSHOT_PAUSE_MS};
 use crate::peers::{PeerError, PeerStream, Peers};
 use crate::raft::{Peer, Types, Vote};
+use crate::runtime;
 use crate::snapshot::{GroupSnapshot, PinnedRows, SnapshotRows};
 use crate::stop_gate::StopGate;
 use crate::wire::{self, VoteKind};
@@ -52,6 +54,7 @@ pub struct RaftNetworkAdapter {
     append_limit: Duration,
     /// Timeout for a vote request. Generous, because responses across zones can be slow.
     vote_limit: Duration,
+    leases: Arc<Leases>,
     counters: Arc<GroupCounters>,
     stop_gate: Arc<StopGate>,
     transfers: Arc<Transfers>,
@@ -74,6 +77,7 @@ impl RaftNetworkAdapter {
             node,
             append_limit: election_max,
             vote_limit: election_max / 2,
+            leases: Arc::new(Leases::new(election_max, runtime::now())),
             counters,
             stop_gate: Arc::default(),
             transfers: Arc::default(),
@@ -83,6 +87,11 @@ impl RaftNetworkAdapter {
     /// Returns the gate that the group must close before it stops its Raft core.
     pub(crate) fn stop_gate(&self) -> Arc<StopGate> {
         Arc::clone(&self.stop_gate)
+    }
+
+    /// Returns the record of leases, to which the network adds what voters say.
+    pub(crate) fn leases(&self) -> Arc<Leases> {
+        Arc::clone(&self.leases)
     }
 
     /// Returns the record of what the group is sending.
@@ -204,9 +213,12 @@ impl RaftConnection {
         request: &VoteRequest<Types>,
         campaign: VoteKind,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        let request = wire::campaign(self.network.group, request, campaign);
+        let (term, request) = (request.vote.leader_id.term, wire::campaign(self.network.group, request, campaign));
         let call = self.network.peers.vote(self.target, request);
         let answer = self.within(self.network.vote_limit, RPCTypes::Vote, call).await?;
+        if answer.granted && campaign == VoteKind::Vote {
+            self.network.leases.granted(term, Duration::from_millis(answer.lease_left_ms), runtime::now());
+        }
         wire::read_voted(answer).map_err(|error| invalid_response(&error))
     }
 }

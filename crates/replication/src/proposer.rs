@@ -200,7 +200,7 @@ impl ProposerHandle {
 
     /// Without a majority the cause is not the load, and another group may take the events.
     fn too_slow(&self) -> ProposeError {
-        match self.group.lease_term() {
+        match self.group.committing_term_within(Duration::MAX) {
             Some(_) => self.busy(),
             None => ProposeError::NotLeading { group: self.group.id(), leader: None },
         }

@@ -1,5 +1,7 @@
 //! Converts between openraft's RPC types and `bascule.peer.v1` messages, rejecting invalid ones.
 
+use std::time::Duration;
+
 use openraft::raft::{
     AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
@@ -117,11 +119,12 @@ pub(crate) fn read_campaign(wire: peer::VoteRequest) -> Result<(VoteRequest<Type
     Ok((request, campaign))
 }
 
-pub(crate) fn voted(response: &VoteResponse<Types>) -> peer::VoteAnswer {
+pub(crate) fn voted(response: &VoteResponse<Types>, lease_left: Duration) -> peer::VoteAnswer {
     peer::VoteAnswer {
         vote: Some(vote(&response.vote)),
         granted: response.vote_granted,
         last: response.last_log_id.as_ref().map(log_id),
+        lease_left_ms: lease_left.as_nanos().div_ceil(1_000_000) as u64,
     }
 }
 
@@ -205,7 +208,8 @@ mod tests {
         }
         assert!(read_appended(peer::AppendAnswer::default()).is_err());
         let granted = VoteResponse::<Types> { vote: Vote::new(4, 2), vote_granted: true, last_log_id: Some(id) };
-        assert_eq!(read_voted(voted(&granted)).unwrap(), granted);
+        let answer = voted(&granted, Duration::from_micros(1_001));
+        assert_eq!((read_voted(answer).unwrap(), answer.lease_left_ms), (granted, 2));
         for kind in [VoteKind::Vote, VoteKind::PreVote] {
             let asked =
                 VoteRequest::<Types> { vote: Vote::new(4, 2), last_log_id: Some(id), leadership_transfer: true };

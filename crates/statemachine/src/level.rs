@@ -74,6 +74,8 @@ pub enum Feature {
     DenyEverywhere,
     /// Messages that are sent directly to a queue.
     DirectSends,
+    /// Elections during a leader's lease. An older build that won one would not wait for the end of that lease.
+    EarlyElections,
     /// Error texts hold what they quote under the key of their event. Older builds would show the ciphertext.
     EncryptedQuotations,
     /// Customer-managed keys, key files, and the replacement of data keys.
@@ -251,7 +253,7 @@ impl Feature {
             | Self::WebhookSources => 2,
             Self::QueueAlarms | Self::ReusableRequestIds | Self::WebhookDeliveryIds => 3,
             Self::AutomaticLogGroups | Self::ClusterSettings => 3,
-            Self::EncryptedQuotations | Self::SharedBodies => 3,
+            Self::EarlyElections | Self::EncryptedQuotations | Self::SharedBodies => 3,
             Self::Unassigned => HIGHEST + 1,
         }
     }

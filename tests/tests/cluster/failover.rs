@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bascule_tests::client::target;
+use bascule_tests::client::{entry, target};
 use bascule_tests::ledger::{Ledger, ReceivedEvent, read_event};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::producers::{ProducerPlan, Producers, SentEvent};
@@ -75,4 +75,22 @@ async fn the_leader_of_the_control_group_is_killed() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn shard_group_leader_is_killed() -> Outcome {
     check(2).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dead_leader_is_replaced_without_an_election_timeout() -> Outcome {
+    // The usual election would begin only after the waits below have failed.
+    let plan = Plan::zones(3).set("raft.election_min_ms=120000").set("raft.election_max_ms=240000");
+    let mut nodes = Nodes::form(&plan).await?;
+    let victim = nodes.leader(0, &nodes.numbers()).await?;
+    nodes.node_mut(victim)?.kill9()?;
+    let others = nodes.others(victim);
+    for group in 0..=plan.groups {
+        nodes.leader(group, &others).await?;
+    }
+    let client = nodes.client(others[0]).await?;
+    client.queued("inbox", r#"{"source":["shop"]}"#).await?;
+    client.put_one(entry("shop", "t", "{}")).await?;
+    assert_eq!(client.drain_at_least("inbox", 1).await?.len(), 1);
+    Ok(())
 }

@@ -29,6 +29,7 @@ use bascule_targets::code::DeadLetterCode;
 use bascule_targets::outcome::AttemptOutcome;
 
 use super::clock::NodeClock;
+use super::injected_faults::InjectedBug;
 use super::rng::SimRng;
 use super::rows::NodeRows;
 
@@ -138,6 +139,16 @@ pub(crate) struct SimWorkerContext {
     pub(crate) rng: SimRng,
     pub(crate) receiver: Receiver,
     pub(crate) now: Arc<SimLeadership>,
+    pub(crate) bug: InjectedBug,
+}
+
+impl SimWorkerContext {
+    fn may_deliver(&self, group: GroupId, term: u64) -> bool {
+        match self.bug {
+            InjectedBug::EarlyDelivery => self.groups.is_confirmed_leader(group, term),
+            _ => self.groups.holds_lease(group, term),
+        }
+    }
 }
 
 type Answer = PortFuture<'static, Result<Vec<Reply>, ProposeError>>;
@@ -200,7 +211,7 @@ impl SimDeliveryWorker {
         let recent = self.begin.now.recent.lock().remove(&self.group).unwrap_or_default();
         loader::recent(recent, &Rules, &mut self.book).ok()?;
         self.read(now)?;
-        while self.begin.groups.holds_lease(self.group, self.term)
+        while self.begin.may_deliver(self.group, self.term)
             && let Some(start) = self.book.next(now, |_, _| Ok(()))
         {
             self.attempts.push(self.attempt(start));
@@ -241,7 +252,7 @@ impl SimDeliveryWorker {
             tokio::time::sleep(Duration::from_millis(takes_ms.min(20))).await;
             let row = begin.rows.view(group).ok().and_then(|rows| read::event(&*rows, start.sequence).ok().flatten());
             let Some(row) = row else { return (start, AttemptOutcome::Settled) };
-            if !begin.groups.holds_lease(group, term) {
+            if !begin.may_deliver(group, term) {
                 return (start, AttemptOutcome::postponed("no quorum confirms this lead"));
             }
             let event = row.id.0;

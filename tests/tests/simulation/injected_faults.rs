@@ -26,10 +26,12 @@ pub(crate) enum InjectedBug {
     EarlyRelease,
     /// A body stays after its last reference.
     LeakedBody,
+    /// The winner of an early election delivers without waiting for the end of the old lease.
+    EarlyDelivery,
 }
 
 /// All injected faults.
-pub(crate) const INJECTED_BUGS: [InjectedBug; 10] = [
+pub(crate) const INJECTED_BUGS: [InjectedBug; 11] = [
     InjectedBug::AckBeforeSync,
     InjectedBug::AckBeforeQuorum,
     InjectedBug::LostVote,
@@ -40,6 +42,7 @@ pub(crate) const INJECTED_BUGS: [InjectedBug; 10] = [
     InjectedBug::UnflushedArchive,
     InjectedBug::EarlyRelease,
     InjectedBug::LeakedBody,
+    InjectedBug::EarlyDelivery,
 ];
 
 impl InjectedBug {
@@ -57,6 +60,7 @@ impl InjectedBug {
             Self::UnflushedArchive => "a flush leaves out the first archived events",
             Self::EarlyRelease => "a body is deleted with its first reference",
             Self::LeakedBody => "a body outlasts its references",
+            Self::EarlyDelivery => "a new leader delivers during the old lease",
         }
     }
 }

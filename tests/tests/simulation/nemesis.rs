@@ -37,6 +37,8 @@ pub(crate) enum Fault {
     CrashAll,
     StopAndStart,
     Isolate,
+    /// A firewall rejects all connections of a node, so the others take it for dead while it still holds its leases.
+    Reject,
     OneWay,
     Flap,
     Reset,
@@ -58,7 +60,7 @@ const USUAL: [Fault; 16] = [
     Fault::CrashAll,
     Fault::StopAndStart,
     Fault::Isolate,
-    Fault::Isolate,
+    Fault::Reject,
     Fault::OneWay,
     Fault::Flap,
     Fault::Reset,
@@ -135,6 +137,7 @@ impl Nemesis {
                 self.wait(500, 5_000).await;
                 self.cut(&ids, victim, (false, false));
             }
+            Fault::Reject => self.reject(&ids, self.leader().unwrap_or(victim)).await,
             Fault::OneWay => {
                 let out = self.rng.per_mille(500);
                 self.cut(&ids, victim, (out, !out));
@@ -184,6 +187,15 @@ impl Nemesis {
             }
             Fault::Leave => self.leave(victim).await,
         }
+    }
+
+    async fn reject(&self, ids: &[NodeId], victim: NodeId) {
+        self.env.network.refuse(victim, true);
+        self.cut(ids, victim, (true, true));
+        ids.iter().for_each(|other| self.env.network.reset(victim, *other));
+        self.wait(200, 3_000).await;
+        self.env.network.refuse(victim, false);
+        self.cut(ids, victim, (false, false));
     }
 
     /// Arms a fault for the next append stream of a random group to `follower`.

@@ -2,7 +2,7 @@
 //!
 //! As with TLS over TCP, a stream never duplicates or reorders messages, and never resumes after it breaks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -95,6 +95,8 @@ pub(crate) type Votes = BTreeMap<(u32, u64, NodeId), u64>;
 
 struct State {
     up: BTreeMap<NodeId, Arc<Groups>>,
+    /// Nodes that run, but to which connections are refused.
+    refusing: BTreeSet<NodeId>,
     links: BTreeMap<(NodeId, NodeId), Arc<Link>>,
     conditions: NetworkConditions,
     votes: Votes,
@@ -113,9 +115,8 @@ pub(crate) struct Network {
 
 impl Network {
     pub(crate) fn new(rng: SimRng, conditions: NetworkConditions, bug: InjectedBug) -> Self {
-        let (votes, twice) = (Votes::new(), Vec::new());
-        let state =
-            State { up: BTreeMap::new(), links: BTreeMap::new(), conditions, votes, twice, has_old_reports: false };
+        let (up, refusing, links, votes, twice) = Default::default();
+        let state = State { up, refusing, links, conditions, votes, twice, has_old_reports: false };
         Self { state: Arc::new(Mutex::new(state)), rng, bug, stream_faults: StreamFaults::default() }
     }
 
@@ -144,6 +145,12 @@ impl Network {
         let link = self.link(from, to);
         *link.cut.lock() = cut;
         link.changed.notify_waiters();
+    }
+
+    /// Makes connections to a node fail as if its process had died, or ends that.
+    pub(crate) fn refuse(&self, node: NodeId, is_refusing: bool) {
+        let refusing = &mut self.state.lock().refusing;
+        _ = if is_refusing { refusing.insert(node) } else { refusing.remove(&node) };
     }
 
     /// Breaks the connections between two nodes.
@@ -190,7 +197,8 @@ impl Network {
     }
 
     fn find(&self, peer: NodeId) -> Result<Arc<Groups>, PeerError> {
-        let found = self.state.lock().up.get(&peer).cloned();
+        let state = self.state.lock();
+        let found = state.up.get(&peer).filter(|_| !state.refusing.contains(&peer)).cloned();
         found.ok_or_else(|| PeerError::Unreachable { peer, why: "nobody listens there".to_owned() })
     }
 

@@ -220,6 +220,7 @@ impl Node {
             rng: self.rng.fork(),
             receiver: self.env.receiver.clone(),
             now: Arc::clone(&now),
+            bug,
         };
         *follow.begin.lock() = Some(begin.clone());
         for (group, term) in now.all() {

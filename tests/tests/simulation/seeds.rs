@@ -111,6 +111,12 @@ fn archived_events_left_out_by_a_flush_are_found() {
 }
 
 #[test]
+fn deliveries_during_an_old_lease_are_found() {
+    let is_found = |seed| simulate(seed, InjectedBug::EarlyDelivery).wrong.iter().any(|it| it.starts_with("fencing"));
+    assert!((1..=40).any(is_found));
+}
+
+#[test]
 fn lost_vote_is_detected() {
     found(InjectedBug::LostVote, 40);
 }

@@ -194,6 +194,10 @@ mod skip_deletes {
             self.groups.holds_lease(group, term)
         }
 
+        fn is_confirmed_leader(&self, group: GroupId, term: u64) -> bool {
+            self.groups.is_confirmed_leader(group, term)
+        }
+
         fn disk_shortage(&self, group: GroupId) -> Option<DiskShortage> {
             self.groups.disk_shortage(group)
         }

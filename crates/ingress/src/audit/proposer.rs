@@ -120,6 +120,10 @@ impl Propose for RecordingProposer {
         self.0.holds_lease(group, term)
     }
 
+    fn is_confirmed_leader(&self, group: GroupId, term: u64) -> bool {
+        self.0.is_confirmed_leader(group, term)
+    }
+
     fn disk_shortage(&self, group: GroupId) -> Option<DiskShortage> {
         self.0.disk_shortage(group)
     }

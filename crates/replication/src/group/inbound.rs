@@ -1,6 +1,10 @@
 //! Handles incoming Raft RPCs for one group: decodes requests, passes them to openraft and encodes the responses.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use futures_util::{StreamExt, future, stream};
+use openraft::async_runtime::WatchReceiver;
 use openraft::storage::{Snapshot, SnapshotMeta};
 use tokio::sync::mpsc;
 
@@ -17,6 +21,7 @@ use crate::group::Group;
 use crate::machine::Machine;
 use crate::peers::{PeerError, PeerStream};
 use crate::raft::Vote;
+use crate::runtime;
 use crate::snapshot::{GroupSnapshot, ReceiveProgress, SnapshotOrigin, SnapshotRows};
 use crate::wire::{self, VoteKind};
 
@@ -52,6 +57,7 @@ impl<M: Machine> Group<M> {
         vote: Vote,
         snapshot: GroupSnapshot,
     ) -> Result<SnapshotAnswer, PeerError> {
+        self.leases.heard(vote.leader_id.term, runtime::now());
         let install = async { self.raft.install_full_snapshot(vote, snapshot).await.map_err(stopped(from)) };
         let installed = self.stop_gate.call(from, install).await?;
         Ok(SnapshotAnswer { vote: Some(wire::vote(&installed.vote)), missing: None })
@@ -60,7 +66,7 @@ impl<M: Machine> Group<M> {
 
 impl<M: Machine> Inbound for Group<M> {
     fn append(&self, from: NodeId, requests: PeerStream<AppendRequest>) -> PeerStream<Result<AppendAnswer, PeerError>> {
-        let group = self.id;
+        let (group, leases) = (self.id, Arc::clone(&self.leases));
         let (invalid, error_rx) = mpsc::channel(1);
         // The first invalid request ends the stream, because later requests depend on it.
         let requests = requests.map(move |request| {
@@ -68,7 +74,7 @@ impl<M: Machine> Inbound for Group<M> {
                 let why = format!("request for group {} in the append stream of {group}", request.group);
                 return Err(EncodeError::Invalid { what: "append", why });
             }
-            wire::read_append(request)
+            wire::read_append(request).inspect(|request| leases.heard(request.vote.leader_id.term, runtime::now()))
         });
         let requests = requests.scan((), move |(), read| {
             let kept = read.map_err(|error| drop(invalid.try_send(error))).ok();
@@ -90,11 +96,16 @@ impl<M: Machine> Inbound for Group<M> {
     fn vote(&self, from: NodeId, request: VoteRequest) -> PortFuture<'_, Result<VoteAnswer, PeerError>> {
         Box::pin(self.stop_gate.call(from, async move {
             let (request, campaign) = wire::read_campaign(request).map_err(refused(from))?;
-            let answer = match campaign {
-                VoteKind::Vote => self.raft.vote(request).await,
-                VoteKind::PreVote => self.raft.pre_vote(request).await,
-            };
-            answer.map(|answer| wire::voted(&answer)).map_err(stopped(from))
+            if campaign == VoteKind::PreVote {
+                let mut answer = self.raft.pre_vote(request.clone()).await.map_err(stopped(from))?;
+                answer.vote_granted |= self.supports_early(&request, &answer);
+                return Ok(wire::voted(&answer, Duration::ZERO));
+            }
+            // A leader can be the only one in a new majority that knows of its lease.
+            let own_left = self.confirmed_term().map_or(Duration::ZERO, |_| self.lease());
+            let term = request.vote.leader_id.term;
+            let answer = self.raft.vote(request).await.map_err(stopped(from))?;
+            Ok(wire::voted(&answer, own_left.max(self.leases.left_before(term, runtime::now()))))
         }))
     }
 
@@ -153,6 +164,9 @@ impl<M: Machine> Inbound for Group<M> {
     fn transfer(&self, from: NodeId, request: TransferRequest) -> PortFuture<'_, Result<TransferAnswer, PeerError>> {
         Box::pin(self.stop_gate.call(from, async move {
             let request = wire::read_transfer(request).map_err(refused(from))?;
+            if self.raft.metrics().borrow_watched().id == *request.to_node_id() {
+                self.leases.offered(request.from_leader().leader_id.term.saturating_add(1));
+            }
             let heard = self.raft.handle_transfer_leader(request).await.map_err(stopped(from))?;
             Ok(TransferAnswer { refused: heard.err().map(|error| error.to_string()).unwrap_or_default() })
         }))

@@ -14,7 +14,8 @@ use crate::group::Group;
 use crate::limits::CAUGHT_UP_LIMIT_ENTRIES;
 use crate::machine::Machine;
 use crate::progress::ReplicaHealth;
-use crate::raft::{LogId, Peer, Types, Vote};
+use crate::raft::{LogId, Peer, Vote};
+use crate::runtime;
 
 /// A group's members, as known to this node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -255,18 +256,25 @@ impl<M: Machine> Group<M> {
     }
 
     /// Transfers leadership to a voter, which takes over immediately if its log is complete. This node gives up its
-    /// lease for the term even if the transfer fails.
+    /// lease for the term even if the transfer fails. Does nothing unless it leads.
     ///
     /// # Errors
-    /// Fails if the group has stopped.
+    /// Fails if the group has stopped, or an earlier leader may still hold its lease, for which a successor does not wait.
     pub async fn hand_over(&self, to: NodeId) -> Result<(), ProposeError> {
-        let stopped =
-            |fatal: openraft::errors::Fatal<Types>| ProposeError::Unknown { group: self.id, why: fatal.to_string() };
-        if let Some(term) = self.term() {
-            // Void the lease first: once the transfer starts, recent confirmations no longer rule out another leader.
-            self.offered.store(term, Ordering::Release);
+        let failed = |why: String| ProposeError::Unknown { group: self.id, why };
+        let Some(term) = self.term() else { return Ok(()) };
+        if runtime::now() < self.leases.own_from() {
+            return Err(failed("the leader is new, and waits for the end of the earlier lease; try again".to_owned()));
         }
-        self.raft.trigger().transfer_leader(to.0).await.map_err(stopped)
+        // Void the lease first: once the transfer starts, recent confirmations no longer rule out another leader.
+        self.offered.store(term, Ordering::Release);
+        self.raft.trigger().transfer_leader(to.0).await.map_err(|fatal| failed(fatal.to_string()))
+    }
+
+    /// Like [`Self::hand_over`], but waits for the end of an earlier leader's lease.
+    pub(crate) async fn wait_and_hand_over(&self, to: NodeId) -> Result<(), ProposeError> {
+        tokio::time::sleep_until(self.leases.own_from()).await;
+        self.hand_over(to).await
     }
 
     async fn change_membership(&self, change: ChangeMembers<u64, Peer>) -> Result<(), ProposeError> {

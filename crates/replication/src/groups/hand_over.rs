@@ -14,9 +14,9 @@ impl Groups {
     /// Fails if the group is unknown or has stopped.
     pub async fn hand_over_here(&self, group: GroupId, to: NodeId) -> Result<(), ProposeError> {
         if group == GroupId::CONTROL {
-            self.control.group.hand_over(to).await
+            self.control.group.wait_and_hand_over(to).await
         } else {
-            self.shard_of(group)?.group.hand_over(to).await
+            self.shard_of(group)?.group.wait_and_hand_over(to).await
         }
     }
 

@@ -127,8 +127,10 @@ impl Groups {
                 self.successor(group, Self::should_not_lead).or_else(|| self.successor(group, Self::is_hung))
         {
             // A Raft core that waits for its disk takes no commands. It sends no heartbeats either, and is replaced.
-            let _ = tokio::time::timeout(Duration::from_millis(HUNG_HAND_OVER_INTERVAL_MS), group.hand_over(to)).await;
-            tracing::info!(group = %group.id(), to = to.0, "this node hangs; transferring leadership to another node");
+            let began = tokio::time::timeout(Duration::from_millis(HUNG_HAND_OVER_INTERVAL_MS), group.hand_over(to));
+            if let Ok(Ok(())) = began.await {
+                tracing::info!(group = %group.id(), to = to.0, "this node hangs; transferring leadership to another node");
+            }
         }
     }
 

@@ -48,7 +48,7 @@ impl Groups {
         all.filter(|node| *node != self.node).collect()
     }
 
-    fn heartbeat_request(&self) -> GreetRequest {
+    pub(super) fn heartbeat_request(&self) -> GreetRequest {
         let hold = self.upgrade.hold();
         GreetRequest {
             cluster: self.advertised.cluster.0.to_vec().into(),

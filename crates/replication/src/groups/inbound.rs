@@ -17,6 +17,7 @@ use bascule_statemachine::ports::query::forwarded::ForwardedQuery;
 use crate::group::Inbound;
 use crate::groups::Groups;
 use crate::groups::disk_space::disk_full;
+use crate::groups::lost_leaders::StreamGuard;
 use crate::leader_router;
 use crate::peers::{
     AskResult, AuditLogHandler, ControlResult, PeerError, PeerStream, Peers, ShardProposal, ShardResult,
@@ -64,7 +65,11 @@ impl Peers for Groups {
                 None => Arc::clone(&self.control.heard),
             };
             let (clock, first_group) = (Arc::clone(&self.clock), first.group);
-            let requests = stream::iter([first]).chain(requests).inspect(move |_| heard.record(clock.boot()));
+            let guard = StreamGuard(Arc::clone(&self.ended_streams), peer);
+            let requests = stream::iter([first]).chain(requests).inspect(move |_| {
+                let _kept_with_the_stream = &guard;
+                heard.record(clock.boot());
+            });
             let requests = self.gate.while_open(peer, Box::pin(requests));
             Ok(self.append_until_paused(peer, GroupId(first_group), requests, |requests| group.append(peer, requests)))
         })

@@ -74,7 +74,10 @@ impl Peers for MemoryEndpoint {
             let (node, wire) = (self.node, Arc::clone(&self.wire));
             let group = self.to(peer)?;
             // A partition also breaks open streams.
-            let answers = group.append(self.node, requests).map(move |answer| {
+            let sender = Arc::clone(&wire);
+            let requests =
+                requests.take_while(move |_| std::future::ready(sender.0.lock().unwrap().contains_key(&node)));
+            let answers = group.append(self.node, Box::pin(requests)).map(move |answer| {
                 let nodes = wire.0.lock().unwrap();
                 let joined = nodes.contains_key(&node) && nodes.contains_key(&peer);
                 if joined { answer } else { Err(PeerError::Broken { peer, why: "the wire was cut".to_owned() }) }
@@ -228,6 +231,39 @@ async fn three_node_group_survives_leader_failure() {
     until(|| next.group.replicas().iter().all(|replica| replica.caught_up)).await;
     next.group.hand_over(NodeId(1)).await.unwrap();
     until(|| nodes[0].group.lease_term().is_some()).await;
+    for node in nodes {
+        node.group.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn only_a_majority_that_lost_the_leader_elects_early_and_the_two_leases_do_not_overlap() {
+    let wire = Arc::new(MemoryNetwork::default());
+    let nodes = three(&wire).await;
+    let (place, _) = nodes[0].group.propose(proposal(1), None).await.unwrap();
+    for node in &nodes {
+        node.group.applied(place.index, LIMIT).await.unwrap();
+    }
+    let [old, second, third] = [0, 1, 2].map(|at| &nodes[at].group);
+    let endpoint = MemoryEndpoint { node: NodeId(2), wire: Arc::clone(&wire) };
+    // From here on, time passes only while nothing else can happen.
+    tokio::time::pause();
+    tokio::time::sleep(Duration::from_millis(TIMING.election_max_ms)).await;
+    let term = old.lease_term().unwrap();
+    cut(&wire, NodeId(1));
+    second.lose_leader(NodeId(1));
+    let alone = tokio::time::timeout(Duration::from_millis(100), second.elect_early(NodeId(2), &endpoint));
+    assert!(alone.await.is_err() && second.log_progress().term == term, "one follower began an election");
+    third.lose_leader(NodeId(1));
+    second.elect_early(NodeId(2), &endpoint).await;
+    until(|| second.committing_term_within(Duration::MAX).is_some()).await;
+    assert_eq!((old.lease_term(), second.lease_term()), (Some(term), None));
+    // A successor would not wait, so the hand-over must.
+    assert!(second.hand_over(NodeId(3)).await.is_err());
+    second.wait_and_hand_over(NodeId(3)).await.unwrap();
+    assert_eq!(old.lease_term(), None);
+    until(|| third.lease_term().is_some()).await;
+    tokio::time::resume();
     for node in nodes {
         node.group.stop().await;
     }

@@ -65,7 +65,7 @@ impl EventPublisher {
         let full = led.iter().find_map(|led| short(led.group));
         led.retain(|led| short(led.group).is_none());
         // Skip groups where this leader has lost its majority: a proposal there would hang with an unknown outcome.
-        led.retain(|led| !passed.contains(&led.group) && self.propose.holds_lease(led.group, led.term));
+        led.retain(|led| !passed.contains(&led.group) && self.propose.is_confirmed_leader(led.group, led.term));
         if let Some(group) = group_selector::pick(&led, bytes) {
             return Ok(group);
         }

@@ -89,6 +89,10 @@ impl Propose for Group {
         self.busy.lock().iter().copied().chain([GroupId(1)]).collect()
     }
 
+    fn is_confirmed_leader(&self, _: GroupId, _: u64) -> bool {
+        true
+    }
+
     fn holds_lease(&self, _: GroupId, _: u64) -> bool {
         false
     }

@@ -133,8 +133,12 @@ pub trait Propose: Send + Sync {
     /// Returns the shard groups led by other nodes, sorted by id. Groups with an unresponsive leader come last.
     fn remote_groups(&self) -> Vec<GroupId>;
 
-    /// Whether this node holds the group's leader lease for `term`, so that no other node can be its leader.
+    /// Whether this node holds the group's leader lease for `term`, so that no other node delivers its events.
     fn holds_lease(&self, group: GroupId, term: u64) -> bool;
+
+    /// Like [`Self::holds_lease`], but an earlier leader's lease may not have ended yet. That is enough for whatever
+    /// goes through the log.
+    fn is_confirmed_leader(&self, group: GroupId, term: u64) -> bool;
 
     /// Returns the disk shortage that prevents a group from accepting events, if any. It can be on the leader or on too
     /// many replicas. Other commands may still be proposed.

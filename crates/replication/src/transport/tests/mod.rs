@@ -178,7 +178,7 @@ impl Peers for Inner {
                     let _counted = Counted::new(&self.0, |memory| &memory.hanging);
                     future::pending().await
                 }
-                _ => Ok(VoteAnswer { vote: request.vote, granted: true, last: None }),
+                _ => Ok(VoteAnswer { vote: request.vote, granted: true, ..VoteAnswer::default() }),
             }
         })
     }
