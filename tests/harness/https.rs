@@ -46,6 +46,14 @@ impl Caller {
     }
 
     async fn connect(&self, address: SocketAddr) -> Outcome<TlsStream<TcpStream>> {
+        self.handshake(TcpStream::connect(address).await?).await
+    }
+
+    /// Starts TLS on a connection.
+    ///
+    /// # Errors
+    /// Fails if the handshake fails.
+    pub async fn handshake(&self, tcp: TcpStream) -> Outcome<TlsStream<TcpStream>> {
         let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()));
         let builder = builder.with_protocol_versions(&[&rustls::version::TLS13])?;
         let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(AnyServer));
@@ -57,7 +65,7 @@ impl Caller {
             None => builder.with_no_client_auth(),
         };
         config.alpn_protocols = vec![self.protocol.as_bytes().to_vec()];
-        let (name, tcp) = (ServerName::try_from(self.server_name.clone())?, TcpStream::connect(address).await?);
+        let name = ServerName::try_from(self.server_name.clone())?;
         tcp.set_nodelay(true)?;
         Ok(timeout(WAIT_TIMEOUT, TlsConnector::from(Arc::new(config)).connect(name, tcp)).await??)
     }

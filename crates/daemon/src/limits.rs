@@ -7,6 +7,8 @@ pub const CONNECTIONS_DEFAULT_COUNT: &str = "4096";
 pub const PRINCIPAL_CALLS_DEFAULT_PER_SECOND: &str = "10000";
 /// Default of `limits.bus_events_per_second`.
 pub const BUS_EVENTS_DEFAULT_PER_SECOND: &str = "100000";
+/// Default of `limits.deduplication_ids`. Half of it holds a day of 2,000 webhooks per second.
+pub const DEDUPLICATION_IDS_DEFAULT_COUNT: &str = "360000000";
 /// Default of `limits.address_connections`.
 pub const ADDRESS_CONNECTIONS_DEFAULT_COUNT: &str = "1024";
 /// Default of `limits.connection_age_ms`.

@@ -30,8 +30,6 @@ pub const INLINE_VALIDATION_LIMIT_STEPS: u64 = 25_000;
 pub const VALIDATION_LIMIT_THREADS: usize = 4;
 /// How many of them one account can use, so that its costly schemas leave some to the others.
 pub const ACCOUNT_VALIDATION_LIMIT_THREADS: usize = 2;
-/// Maximum memory of the compiled schemas that a node keeps for the validators of all accounts.
-pub const COMPILED_SCHEMAS_LIMIT_KIB: usize = 1_024 * 1_024;
 
 const _: () = assert!(FRESHNESS_INTERVAL_MS * 5 <= STALENESS_LIMIT_MS);
 // Every accepted event must be matchable, and the envelope adds one nesting level.

@@ -46,7 +46,6 @@ use bascule_view::{Bus, View};
 use crate::envelope::Envelope;
 use crate::error::{EntryError, Error};
 use crate::event_tail::TailRegistry;
-use crate::limits::COMPILED_SCHEMAS_LIMIT_KIB;
 use crate::payload_crypto::PayloadCrypto;
 use crate::queue_space::QueueSpaces;
 use crate::quotas::QuotaGate;
@@ -83,6 +82,15 @@ pub struct PutOutcome {
     pub warnings: Vec<(usize, Invalid)>,
 }
 
+/// The sizes of what the accounts share on the way of a put.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SharedCapacities {
+    /// The memory for compiled schemas on this node.
+    pub compiled_schemas_kib: u64,
+    /// The tokens of events from outside senders, in all groups together.
+    pub deduplication_ids: u32,
+}
+
 /// Publishes events on one node.
 pub struct EventPublisher {
     view_store: Arc<ViewStore>,
@@ -100,6 +108,7 @@ pub struct EventPublisher {
     queue_spaces: QueueSpaces,
     quotas: Arc<QuotaGate>,
     validation: Validation,
+    deduplication_ids: u32,
     lagging_dispatchers: Arc<AtomicUsize>,
 }
 
@@ -112,6 +121,7 @@ impl EventPublisher {
         propose: Arc<dyn Propose>,
         (clock, entropy, spawn): (Arc<dyn Clock>, Arc<dyn Entropy>, Arc<dyn Spawn>),
         steps: Arc<Steps>,
+        capacities: SharedCapacities,
         meter: &Meter,
     ) -> Self {
         let entries = meter
@@ -137,7 +147,8 @@ impl EventPublisher {
             queue_spaces: QueueSpaces::default(),
             authz_cache: AuthzCache::default(),
             scratches: ScratchPool::default(),
-            validation: Validation::new(spawn, COMPILED_SCHEMAS_LIMIT_KIB),
+            validation: Validation::new(spawn, capacities.compiled_schemas_kib, meter),
+            deduplication_ids: capacities.deduplication_ids,
             lagging_dispatchers: Arc::default(),
         }
     }

@@ -54,7 +54,8 @@ pub enum Exceeded {
     ArchiveBytes(String, u64),
     /// The account's share of the tokens.
     #[error(
-        "the account has used up its share of the ids kept for deduplication (`DeduplicationIds`); keep them for less time"
+        "the account has used up its share of the ids kept for deduplication (`DeduplicationIds`); keep them for less \
+         time, or ask an operator to raise `limits.deduplication_ids`"
     )]
     DeduplicationIds,
     /// The account's quota, with its value and the time until the put fits.

@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 
+use opentelemetry::metrics::{Counter, Meter};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -99,18 +100,23 @@ pub(crate) struct Validation {
     spawn: Arc<dyn Spawn>,
     threads: Arc<Semaphore>,
     memory_kib: Pool,
+    not_kept: Counter<u64>,
     account_threads: Mutex<BTreeMap<AccountId, Arc<Semaphore>>>,
     /// The versions that validators keep in memory, so that those of one account can share them.
     compiled: Mutex<BTreeMap<(AccountId, Uid), Weak<CompiledVersion>>>,
 }
 
 impl Validation {
-    pub(crate) fn new(spawn: Arc<dyn Spawn>, memory_kib: usize) -> Self {
+    pub(crate) fn new(spawn: Arc<dyn Spawn>, memory_kib: u64, meter: &Meter) -> Self {
+        let meaning = "Schemas that were compiled for one event, because their account's share of the memory was full.";
+        let not_kept = meter.u64_counter("bascule.schemas.not_kept").with_description(meaning).build();
+        not_kept.add(0, &[]);
         let threads = Arc::new(Semaphore::new(VALIDATION_LIMIT_THREADS));
         Self {
             spawn,
             threads,
-            memory_kib: Pool::new(memory_kib as u64),
+            memory_kib: Pool::new(memory_kib),
+            not_kept,
             account_threads: Mutex::default(),
             compiled: Mutex::default(),
         }
@@ -185,13 +191,15 @@ impl Validation {
         let stopped = || EntryError::Internal("its validation stopped unexpectedly".to_owned());
         let new = || Arc::new(Semaphore::new(ACCOUNT_VALIDATION_LIMIT_THREADS));
         let threads = Arc::clone(self.account_threads.lock().entry(account).or_insert_with(new));
-        let (memory_kib, accounts) = (self.memory_kib.clone(), view.sharing_accounts());
+        let (memory_kib, not_kept, accounts) =
+            (self.memory_kib.clone(), self.not_kept.clone(), view.sharing_accounts());
         let permits = (threads.acquire_owned().await, Arc::clone(&self.threads).acquire_owned().await);
         let version = view.schema_version(schema, Some(number)).ok_or_else(stopped)?;
         let (text, (send, done)) = (event.text(version.describes).into_owned(), oneshot::channel());
         // The thread holds the permits, so cancelling calls cannot exceed the limits.
         let work = move || {
-            drop(send.send(compiled.validate(&version, &|kib| memory_kib.take(account, kib, accounts).ok(), &text)));
+            let take_kib = |kib| memory_kib.take(account, kib, accounts).inspect_err(|_| not_kept.add(1, &[])).ok();
+            drop(send.send(compiled.validate(&version, &take_kib, &text)));
             drop(permits);
         };
         self.spawn.block(TaskKind::Call, Box::new(work));

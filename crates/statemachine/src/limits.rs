@@ -57,9 +57,6 @@ pub const TOKEN_LIMIT_MS: u64 = 24 * 60 * 60 * 1_000;
 pub const TOKENS_LIMIT_ROWS: u64 = 1_000_000;
 /// The same for events from outside senders, below feature level 3. The rest is kept for schedules, alarms and forwarded events.
 pub const OUTSIDE_TOKENS_LIMIT_ROWS: u64 = 750_000;
-/// The tokens of events from outside senders in all groups together, which the accounts share. Half of it holds a day
-/// of 2,000 webhooks per second.
-pub const SHARED_TOKENS_LIMIT_ROWS: u32 = 360_000_000;
 /// About what the two rows of a token take on disk.
 pub const TOKEN_BYTES: u64 = 128;
 /// About what a log event takes on disk besides its message.

@@ -13,6 +13,7 @@ use bascule_api::client::endpoints::Endpoints;
 use bascule_api::v1::ListRulesRequest;
 use bascule_tests::chance::SystemAmbient;
 use bascule_tests::client::Client;
+use bascule_tests::daemon::Daemon;
 use bascule_tests::hung_disk::{self, Hang};
 use bascule_tests::nodes::{Nodes, Plan, Ways};
 use bascule_tests::principals::{TestPrincipals, allow};
@@ -95,9 +96,10 @@ fn endpoints(contexts: &[Context]) -> Outcome<Endpoints> {
 pub struct Cluster {
     /// The number of shard groups.
     pub groups: u32,
+    /// A folder for files that the nodes use.
+    pub folder: TempDir,
     operator: Login,
     state: Mutex<ClusterState>,
-    _library: TempDir,
 }
 
 struct ClusterState {
@@ -110,17 +112,17 @@ struct ClusterState {
 impl Cluster {
     /// Starts the nodes, and a webhook receiver that they trust.
     pub async fn form(arguments: &Arguments) -> Outcome<(Self, Receiver)> {
-        let library = tempfile::Builder::new().prefix("bascule-production-").tempdir()?;
+        let folder = tempfile::Builder::new().prefix("bascule-production-").tempdir()?;
         let mut plan = Plan { ways: Ways::Straight, binary: arguments.daemon.clone(), ..Plan::zones(3) };
-        plan.environment.push(hung_disk::environment(library.path())?);
+        plan.environment.push(hung_disk::environment(folder.path())?);
         if !arguments.is_short {
             plan.groups = GROUPS;
-            plan = super::greed::settings()?.iter().map(String::as_str).fold(plan, Plan::set);
+            plan = super::greed::settings(folder.path())?.iter().map(String::as_str).fold(plan, Plan::set);
         }
         let nodes = Nodes::form(&plan).await?;
         let (receiver, operator) = (nodes.receiver()?, Login::write(&nodes, "operator", &nodes.context(1)?)?);
         let state = Mutex::new(ClusterState { members: nodes.numbers(), nodes, hang: None });
-        Ok((Self { groups: plan.groups, operator, state, _library: library }, receiver))
+        Ok((Self { groups: plan.groups, folder, operator, state }, receiver))
     }
 
     /// Creates the accounts, and returns a user of each.
@@ -146,6 +148,12 @@ impl Cluster {
     /// Runs the CLI as the operator.
     pub fn operate(&self, words: &[&str]) -> Outcome {
         block_in_place(|| self.operator.run(words)).map(drop)
+    }
+
+    /// Reads something from the node at the first address of each [`Login`].
+    pub async fn of_first_node<T>(&self, read: impl FnOnce(&Daemon) -> Outcome<T>) -> Outcome<T> {
+        let state = self.state.lock().await;
+        block_in_place(|| read(state.nodes.node(state.members[0])?))
     }
 
     /// Waits until every node knows all changes so far, which a read makes it do.

@@ -4,12 +4,18 @@
 //! Out: the time of each turn; an error if the account met no limit, or another account met one.
 //! Never: a fault of a node.
 
+mod bodies;
+mod delivery_log;
 mod disk;
+mod ids;
+mod links;
 mod refusals;
+mod schemas;
 mod slots;
 mod waiting;
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
@@ -27,11 +33,33 @@ use super::world::World;
 use crate::say;
 
 /// The names by which turns can be selected.
-pub const TURNS: [&str; 6] = ["logs", "waiting", "refusals", "slots", "quotas", "disk"];
+pub const TURNS: [&str; 12] = [
+    "logs",
+    "delivery-log",
+    "waiting",
+    "refusals",
+    "slots",
+    "bodies",
+    "links",
+    "ids",
+    "schemas",
+    "quotas",
+    "management-log",
+    "disk",
+];
 const GREEDY: &str = "333333333333";
+/// The account that shows in each turn that its own share is still there.
+const OTHER: &str = ACCOUNTS[1];
 /// Reaching the default sizes would take too long or all of the processors, and all connections come from one address.
-const SETTINGS: [&str; 4] =
-    ["audit.data_max_mib=16", "history.max_mib=16", "limits.connections=512", "limits.calls=256"];
+const SETTINGS: [&str; 6] = [
+    "audit.data_max_mib=16",
+    "history.max_mib=16",
+    "limits.connections=512",
+    "limits.calls=256",
+    "limits.deduplication_ids=10000",
+    "limits.compiled_schemas_mib=8",
+];
+const LISTENERS: [&str; 2] = ["listen.aws=127.0.0.1:0", "listen.console=127.0.0.1:0"];
 /// An empty queue, in the greedy account and in another.
 const QUEUE: &str = "held";
 /// The shortest turn, which gives the p99 about a thousand events of the others.
@@ -44,18 +72,24 @@ struct Greedy<'a> {
     login: Login,
     /// One for each node.
     clients: Vec<Client>,
+    /// A user of another account, and its client on the first node.
+    other_login: &'a Login,
+    other: Client,
 }
 
-/// The settings that the nodes need for the turns.
-pub fn settings() -> Outcome<Vec<String>> {
-    Ok(SETTINGS.map(str::to_owned).into_iter().chain(disk::settings()?).collect())
+/// The settings that the nodes need for the turns. They refer to files that this creates in `folder`.
+pub fn settings(folder: &Path) -> Outcome<Vec<String>> {
+    let fixed = SETTINGS.into_iter().chain(LISTENERS).map(str::to_owned);
+    Ok(fixed.chain(disk::settings()?).chain([delivery_log::setting(folder)?]).collect())
 }
 
 /// Plays the selected turns, or all. In the first, the account does nothing.
 pub async fn play(world: &World, selected: Option<&[String]>) -> Outcome<Vec<Turn>> {
     let login = world.cluster.create_accounts(&[GREEDY]).await?.remove(0);
     world.cluster.await_views().await?;
-    let mut greedy = Greedy { world, login, clients: Vec::new() };
+    let other_login = &world.lane("invoices")?.login;
+    let other = Client::connect(&other_login.contexts[0]).await?;
+    let mut greedy = Greedy { world, login, clients: Vec::new(), other_login, other };
     for context in &greedy.login.contexts {
         greedy.clients.push(Client::connect(context).await?);
     }
@@ -63,8 +97,8 @@ pub async fn play(world: &World, selected: Option<&[String]>) -> Outcome<Vec<Tur
         wait::let_pass(TURN, "the other turns are compared with this one").await;
         Ok(())
     };
-    for context in [&greedy.login.contexts[0], &world.lane("invoices")?.login.contexts[0]] {
-        Client::connect(context).await?.queue(QUEUE).await?;
+    for client in greedy.both() {
+        client.queue(QUEUE).await?;
     }
     let mut turns = vec![turn("nothing", calm).await?];
     for name in TURNS.into_iter().filter(|name| selected.is_none_or(|all| all.iter().any(|it| it == name))) {
@@ -73,6 +107,12 @@ pub async fn play(world: &World, selected: Option<&[String]>) -> Outcome<Vec<Tur
             "waiting" => Box::pin(waiting::play(&greedy)).await?,
             "refusals" => vec![Box::pin(refusals::play(&greedy)).await?],
             "slots" => Box::pin(slots::play(&greedy)).await?,
+            "delivery-log" => vec![Box::pin(delivery_log::play(&greedy)).await?],
+            "bodies" => vec![Box::pin(bodies::play(&greedy)).await?],
+            "links" => vec![Box::pin(links::play(&greedy)).await?],
+            "ids" => vec![Box::pin(ids::play(&greedy)).await?],
+            "schemas" => vec![Box::pin(schemas::play(&greedy)).await?],
+            "management-log" => vec![Box::pin(disk::fill_management_log(&greedy)).await?],
             "quotas" => Box::pin(greedy.exceed_quotas()).await?,
             _ => vec![Box::pin(disk::play(&greedy)).await?],
         });
@@ -96,7 +136,17 @@ fn noise(random: &mut TestRng, bytes: usize) -> PutEventsRequestEntry {
     entry("greedy", "noise", &json!({"noise": hex::encode(random.bytes(bytes / 2))}).to_string())
 }
 
+/// Returns the ARN of a bus.
+fn bus_arn(account: &str, name: &str) -> String {
+    format!("arn:aws:events:us-east-1:{account}:event-bus/{name}")
+}
+
 impl Greedy<'_> {
+    /// The clients of the greedy and the other account on the first node.
+    fn both(&self) -> [&Client; 2] {
+        [&self.clients[0], &self.other]
+    }
+
     /// Returns the audit records of these accounts' puts.
     async fn records(&self, accounts: &[&str]) -> Outcome<BTreeSet<String>> {
         let reader = Client::connect(&self.world.lane("orders")?.login.contexts[0]).await?;

@@ -1,5 +1,7 @@
 //! Defines every configuration key. The parser, the JSON Schema and the reference page all use this table.
 
+use bascule_replication::limits::LEASE_LIMIT_MS;
+
 use crate::config::keys::ConfigKey;
 use crate::config::keys::KeyDefault::{Required, Unset, Value};
 use crate::config::keys::TakesEffect::{Issue, Never, Reload};
@@ -7,8 +9,8 @@ use crate::config::keys::ValueType::{Address, Count, Flag, OneOf, Path, Paths, T
 use crate::config::otel_variables::LONGEST_TIMEOUT_MS;
 use crate::limits::{
     ADDRESS_CONNECTIONS_DEFAULT_COUNT, BUS_EVENTS_DEFAULT_PER_SECOND, CALLS_DEFAULT_COUNT, CONNECTION_AGE_DEFAULT_MS,
-    CONNECTION_AGE_LIMIT_MS, CONNECTIONS_DEFAULT_COUNT, GROUPS_LIMIT_COUNT, PRINCIPAL_CALLS_DEFAULT_PER_SECOND,
-    STOP_DEFAULT_MS, UNCONFIRMED_LIMIT_DELIVERIES,
+    CONNECTION_AGE_LIMIT_MS, CONNECTIONS_DEFAULT_COUNT, DEDUPLICATION_IDS_DEFAULT_COUNT, GROUPS_LIMIT_COUNT,
+    PRINCIPAL_CALLS_DEFAULT_PER_SECOND, STOP_DEFAULT_MS, UNCONFIRMED_LIMIT_DELIVERIES,
 };
 
 /// The sections and their descriptions, in the order of the example file.
@@ -285,6 +287,15 @@ pub const KEYS: &[ConfigKey] = &[
     ConfigKey::new("limits.bus_events_per_second", Count(1, 10_000_000), Value(BUS_EVENTS_DEFAULT_PER_SECOND))
         .unit("events per second")
         .about("The rate limit for events put on one bus, on each node. Further events are throttled."),
+    ConfigKey::new("limits.deduplication_ids", Count(10_000, 4_000_000_000), Value(DEDUPLICATION_IDS_DEFAULT_COUNT))
+        .unit("ids")
+        .about(
+            "How many ids of webhooks, partners' events and imported findings the cluster keeps to recognize repeats. \
+             Each takes about 100 bytes on each replica's disk. Use the same value on all nodes.",
+        ),
+    ConfigKey::new("limits.compiled_schemas_mib", Count(1, 1_048_576), Value("1024"))
+        .unit("MiB")
+        .about("The memory for compiled schemas. A schema that does not fit is compiled for each event."),
     ConfigKey::new("limits.stop_ms", Count(1_000, 600_000), Value(STOP_DEFAULT_MS)).unit("milliseconds").about(
         "The timeout for a graceful shutdown. Open calls get 5/8 of it (a queue receive can wait for 20 s), \
          deliveries 2/8, and Raft groups 1/8.",
@@ -373,7 +384,7 @@ pub const KEYS: &[ConfigKey] = &[
         "The minimum time without a leader before a node starts an election. Must be less than \
              `raft.election_max_ms`.",
     ),
-    ConfigKey::new("raft.election_max_ms", Count(30, 240_000), Value("900")).unit("milliseconds").about(
+    ConfigKey::new("raft.election_max_ms", Count(30, LEASE_LIMIT_MS), Value("900")).unit("milliseconds").about(
         "The maximum time without a leader before a node starts an election. Also the length of the leader lease.",
     ),
     ConfigKey::new("raft.start_limit_ms", Count(1_000, 3_600_000), Value("60000"))

@@ -18,6 +18,7 @@ use bascule_model::name::AccountId;
 use bascule_model::uid::NodeId;
 use bascule_pki::token;
 use bascule_replication::group::Timing;
+use bascule_routing::put::SharedCapacities;
 use bascule_storage::tables::Compression;
 use bascule_targets::role_tokens::documents::check_url;
 
@@ -175,6 +176,8 @@ pub struct LimitsConfig {
     pub principal_calls_per_second: u32,
     /// Rate limit for events per bus.
     pub bus_events_per_second: u32,
+    /// The sizes of what the accounts share on the way of a put.
+    pub shared: SharedCapacities,
     /// Timeout for a graceful shutdown.
     pub stop: Duration,
 }
@@ -343,6 +346,10 @@ impl SettingsReader {
             calls: self.size("limits.calls"),
             principal_calls_per_second: self.rate("limits.principal_calls_per_second"),
             bus_events_per_second: self.rate("limits.bus_events_per_second"),
+            shared: SharedCapacities {
+                compiled_schemas_kib: self.count("limits.compiled_schemas_mib") * 1_024,
+                deduplication_ids: self.rate("limits.deduplication_ids"),
+            },
             stop: Duration::from_millis(self.count("limits.stop_ms")),
         }
     }

@@ -20,7 +20,7 @@ use bascule_replication::groups::{self, AdvertisedIdentity, Formation, Groups};
 use bascule_replication::leader_router::LeaderRouter;
 use bascule_replication::raft::Peer;
 use bascule_replication::survivor::StoredReplicas;
-use bascule_routing::put::EventPublisher;
+use bascule_routing::put::{EventPublisher, SharedCapacities};
 use bascule_routing::steps::{CommitReporter, Steps};
 use bascule_statemachine::ports::propose::Propose;
 use bascule_statemachine::ports::query::LeaderQueries;
@@ -133,8 +133,8 @@ impl BaseServices {
         let leaders: Arc<dyn LeaderQueries> = LeaderRouter::new(leader_queries, Arc::clone(&groups));
         bootstrap.key_providers.connect(&mut peer_setup, &view_store, &leaders);
         serve_peers(&mut peer_setup, settings, bootstrap, (&groups, &view_store, &auditor), air, runtimes);
-        let put =
-            put_service(&view_store, bootstrap, auditor.wrap(Arc::clone(&groups) as _), steps, air, meter, runtimes);
+        let propose = auditor.wrap(Arc::clone(&groups) as _);
+        let put = put_service(&view_store, bootstrap, propose, (steps, settings.limits.shared), air, meter, runtimes);
         Ok(Self {
             token_issuer: crate::services::token_issuer::new(settings, bootstrap, (&groups, &view_store), air),
             regions: Regions::connect(settings, bootstrap, (&groups, &view_store, &auditor), &leaders, air, meter),
@@ -200,14 +200,14 @@ fn put_service(
     view_store: &Arc<ViewStore>,
     bootstrap: &Bootstrap,
     propose: Arc<dyn Propose>,
-    steps: Arc<Steps>,
+    (steps, capacities): (Arc<Steps>, SharedCapacities),
     env: &Env,
     meter: &Meter,
     runtimes: &Runtimes,
 ) -> EventPublisher {
     let (view_store, payload_crypto) = (Arc::clone(view_store), Arc::clone(&bootstrap.payload_crypto));
     let ambient = (Arc::clone(&env.clock), Arc::clone(&env.entropy), runtimes.tasks());
-    EventPublisher::new(view_store, payload_crypto, propose, ambient, steps, meter)
+    EventPublisher::new(view_store, payload_crypto, propose, ambient, steps, capacities, meter)
 }
 
 /// Starts reloading the peer certificates whenever their files change.

@@ -4,7 +4,6 @@ use bascule_model::uid::Uid;
 use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::codec::shard::{Origin, OriginKind, TokenShare};
 use bascule_statemachine::level::Feature;
-use bascule_statemachine::limits::SHARED_TOKENS_LIMIT_ROWS;
 use bascule_view::{Lane, View};
 
 use super::EventPublisher;
@@ -27,7 +26,7 @@ impl EventPublisher {
             // The invoker has already checked the receiving account's quota.
             Placement::AnyGroup(EventOrigin::Delivery) => false,
             Placement::OnceFromOutside(_, token) => {
-                token.share = token_share(view, Uid(token.bus));
+                token.share = token_share(view, Uid(token.bus), self.deduplication_ids);
                 true
             }
             Placement::AnyGroup(EventOrigin::Caller) | Placement::Once(..) | Placement::Lane(..) => true,
@@ -55,11 +54,11 @@ impl EventPublisher {
     }
 }
 
-fn token_share(view: &View, bus: Uid) -> Option<TokenShare> {
+fn token_share(view: &View, bus: Uid, capacity: u32) -> Option<TokenShare> {
     let cluster = view.cluster.as_ref().filter(|cluster| cluster.has(Feature::AccountQuotas))?;
     Some(TokenShare {
         account: view.bus_by_uid(bus)?.account.number(),
         accounts: view.iam.account_count() as u32,
-        capacity: SHARED_TOKENS_LIMIT_ROWS / cluster.groups.len().max(1) as u32,
+        capacity: capacity / cluster.groups.len().max(1) as u32,
     })
 }

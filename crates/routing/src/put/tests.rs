@@ -153,6 +153,7 @@ impl Fixture {
             propose,
             (Arc::new(FixedClock), entropy, Arc::clone(&threads) as _),
             Arc::default(),
+            super::SharedCapacities { compiled_schemas_kib: 1 << 20, deduplication_ids: 360_000_000 },
             &meter,
         );
         let tail = publisher.tails().open(BUS);

@@ -1,21 +1,32 @@
-//! The greedy account stores events on a low disk until it is refused.
+//! The greedy account stores events, or causes records in the management log, on a low disk until it is refused.
 //!
 //! The nodes share the machine's disk. Their thresholds lie an eighth below its free space, and a file takes that eighth.
 
 use std::fs::File;
 use std::sync::LazyLock;
+use std::time::Instant;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
+use bascule_api::iam::v1::SimulatePrincipalPolicyRequest;
 use bascule_tests::Outcome;
+use bascule_tests::chance::TestRng;
+use bascule_tests::client::Client;
+use bascule_tests::principals::document;
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use tokio::task::block_in_place;
+use tonic::Status;
 
-use super::{Greedy, PAUSE, Turn, turn};
+use super::{GREEDY, Greedy, OTHER, PAUSE, TURN, Turn, turn};
 
 /// What is kept free above `storage.refuse_free`.
 const ROOM_BYTES: u64 = 96 << 20;
 /// Each stores the event again, so that the share is reached within a turn.
 const ARCHIVES: usize = 3;
+/// The random text in one record of the management log, and the calls after each pause.
+const RECORD_BYTES: usize = 20_000;
+const CALLS: usize = 4;
+/// The most that one simulation takes.
+const POLICIES: usize = 8;
 
 static REFUSE_BELOW_BYTES: LazyLock<u64> = LazyLock::new(|| free_bytes().unwrap_or_default() / 8 * 7);
 
@@ -46,13 +57,57 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
     for number in 0..ARCHIVES {
         greedy.clients[0].archive(&format!("all-{number}"), "default", "").await?;
     }
-    let work = async {
-        // It must go as soon as nothing adjusts it, because the nodes still compact what they have stored.
-        let filler = tempfile::tempfile()?;
-        tokio::select! {
-            failed = keep_low(&filler) => failed,
-            played = greedy.exceed("DiskShare", 4_000) => played,
+    turn("the disk", Box::pin(on_low_disk(greedy.exceed("DiskShare", 4_000)))).await
+}
+
+async fn on_low_disk(work: impl Future<Output = Outcome>) -> Outcome {
+    // It must go as soon as nothing adjusts it, because the nodes still compact what they have stored.
+    let filler = tempfile::tempfile()?;
+    tokio::select! {
+        failed = keep_low(&filler) => failed,
+        played = work => played,
+    }
+}
+
+/// An account's share is at least a thousandth of the whole disk, so this takes longer on a larger one.
+pub(super) async fn fill_management_log(greedy: &Greedy<'_>) -> Outcome<Turn> {
+    let seen = statvfs(std::env::temp_dir())?;
+    let most_calls = 2 * (seen.f_blocks * seen.f_frsize / 1_000 + ROOM_BYTES) / RECORD_BYTES as u64;
+    let take_all = async {
+        let (began, mut random, mut ticks) = (Instant::now(), TestRng::from_env("greed"), tokio::time::interval(PAUSE));
+        let (mut calls, mut is_refused) = (0, false);
+        while !is_refused || began.elapsed() < TURN {
+            ensure!(is_refused || calls < most_calls, "{calls} calls did not use up the share");
+            for _ in 0..CALLS {
+                match simulate(&greedy.clients[0], large_read(&mut random, GREEDY)).await {
+                    Err(refusal) if refusal.message().contains("`AuditLogShare`") => is_refused = true,
+                    result => result?,
+                }
+            }
+            calls += CALLS as u64;
+            ticks.tick().await;
         }
+        // An account beyond its share could make only two of these.
+        for _ in 0..20 {
+            simulate(&greedy.other, large_read(&mut random, OTHER)).await.context("another account was refused")?;
+        }
+        Ok(())
     };
-    turn("the disk", Box::pin(work)).await
+    turn("the audit log of management calls", Box::pin(on_low_disk(take_all))).await
+}
+
+/// A request that its audit record quotes, and that does not compress.
+fn large_read(random: &mut TestRng, account: &str) -> SimulatePrincipalPolicyRequest {
+    let mut queue = || format!("arn:aws:sqs:*:*:{}", hex::encode(random.bytes(RECORD_BYTES / POLICIES / 4)));
+    let policy = |_| document(&[("Allow", "sqs:SendMessage", &queue()), ("Allow", "sqs:SendMessage", &queue())]);
+    SimulatePrincipalPolicyRequest {
+        policy_source_arn: format!("arn:aws:iam::{account}:user/app-{account}"),
+        action_names: vec!["events:PutEvents".to_owned()],
+        policy_input_list: (0..POLICIES).map(policy).collect(),
+        ..Default::default()
+    }
+}
+
+async fn simulate(client: &Client, request: SimulatePrincipalPolicyRequest) -> Result<(), Status> {
+    client.session().authorization().simulate_principal_policy(request).await.map(drop)
 }

@@ -8,7 +8,7 @@ use bascule_tests::client::{Client, reason};
 use bascule_tests::{Outcome, audit};
 use futures_util::future::try_join_all;
 
-use super::{ACCOUNTS, GREEDY, Greedy, PAUSE, TURN, Turn, turn};
+use super::{GREEDY, Greedy, OTHER, PAUSE, TURN, Turn, turn};
 
 /// Each has a limit of its own. Together they can exceed their account's share.
 const USERS: [&str; 3] = ["denied-1", "denied-2", "denied-3"];
@@ -24,13 +24,15 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
         greedy.world.cluster.await_views().await?;
         users.push(Client::connect(&login.contexts[0]).await?);
     }
-    let lane = greedy.world.lane("invoices")?;
-    let (other, mut pauses) = (Client::connect(&lane.login.contexts[0]).await?, 0_usize);
+    let mut pauses = 0_usize;
     let flood = async {
         let (began, mut ticks) = (Instant::now(), tokio::time::interval(PAUSE));
         while began.elapsed() < TURN {
             let callers = users.iter().flat_map(|user| [user; CALLS]);
-            try_join_all(callers.chain((pauses % OTHER_INTERVAL == 0).then_some(&other)).map(denied_call)).await?;
+            try_join_all(
+                callers.chain(pauses.is_multiple_of(OTHER_INTERVAL).then_some(&greedy.other)).map(denied_call),
+            )
+            .await?;
             pauses += 1;
             ticks.tick().await;
         }
@@ -42,8 +44,7 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
         let attributes = [("Username", user), ("EventName", "UpdateAccountQuotas")];
         Outcome::Ok(audit::records(reader.session(), &attributes).await?.len())
     };
-    let (own, others) =
-        (recorded(USERS[0]).await?, recorded(&format!("app-{}", ACCOUNTS[lane.workload.account])).await?);
+    let (own, others) = (recorded(USERS[0]).await?, recorded(&format!("app-{OTHER}")).await?);
     ensure!(own < pauses * CALLS, "all {own} refusals of a greedy user were recorded");
     ensure!(others == pauses.div_ceil(OTHER_INTERVAL), "another account has {others} records after {pauses} pauses");
     Ok(played)

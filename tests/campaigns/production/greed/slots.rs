@@ -36,7 +36,7 @@ const SLOTS: [(Slot, &str); 5] = [
 ];
 
 pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
-    let (own, other) = (&greedy.login.contexts[0], &greedy.world.lane("invoices")?.login.contexts[0]);
+    let (own, other) = (&greedy.login.contexts[0], &greedy.other_login.contexts[0]);
     let mut turns = Vec::new();
     for (slot, name) in SLOTS {
         let mut held = Vec::new();

@@ -25,7 +25,6 @@ enum Call {
 const CALLS: [(Call, &str, usize); 2] = [(Call::Receive, "receives", 10), (Call::Put, "calls in progress", 1)];
 
 pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
-    let other = Client::connect(&greedy.world.lane("invoices")?.login.contexts[0]).await?;
     let mut turns = Vec::new();
     for (call, name, step) in CALLS {
         let mut callers = JoinSet::new();
@@ -45,7 +44,7 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
                 }
             };
             ensure!(refusal.contains(name) && refusal.contains("account"), "after {} {name}: {refusal}", callers.len());
-            Box::pin(make(call, &other, false)).await.context("another account was refused")?;
+            Box::pin(make(call, &greedy.other, false)).await.context("another account was refused")?;
             tokio::time::sleep_until((began + TURN).into()).await;
             Ok(())
         };

@@ -192,7 +192,8 @@ async fn only_compiling_and_costly_events_take_a_thread() {
 async fn a_schema_without_room_in_memory_is_compiled_for_each_event() {
     let mut bus = Fixture::new().await;
     let one_kib = Schema::compile(Format::Draft4, HAS_ID).unwrap().memory_bytes().div_ceil(1_024);
-    bus.publisher.validation = Validation::new(Arc::clone(&bus.threads) as _, one_kib);
+    let meter = NoopMeterProvider::new().meter("test");
+    bus.publisher.validation = Validation::new(Arc::clone(&bus.threads) as _, one_kib as u64, &meter);
     for (number, source) in [(1, "first"), (2, "second")] {
         bus.version(number, HAS_ID);
         bus.validator(30 + u64::from(number), (source, "*"), Some(number), Mode::Reject);

@@ -1,0 +1,35 @@
+//! Users of the greedy account create links to one node's console until they are refused.
+
+use anyhow::{Context as _, ensure};
+use bascule_tests::browser::{Browser, link_for};
+use bascule_tests::client::Client;
+use bascule_tests::principals::allow;
+use bascule_tests::{Outcome, wait};
+
+use super::{Greedy, PAUSE, TURN, Turn, turn};
+
+/// A user's further links replace its oldest.
+const LINKS_PER_USER: usize = 16;
+/// Their links are more than an account's share.
+const USERS: usize = 170;
+
+pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
+    let (cluster, mut users) = (&greedy.world.cluster, Vec::new());
+    for number in 0..USERS {
+        users.push(cluster.create_user(&greedy.clients[0], &format!("viewer-{number}"), &allow("*", "*")).await?);
+    }
+    let take_all = async {
+        let mut refusal = String::new();
+        for user in &users {
+            let client = Client::connect(&user.contexts[0]).await?;
+            for _ in 0..LINKS_PER_USER {
+                refusal = link_for(&client).await.err().map(|it| it.to_string()).unwrap_or_default();
+                tokio::time::sleep(PAUSE / 3).await;
+            }
+        }
+        ensure!(refusal.contains("its share"), "the last link was not refused for its account: {refusal}");
+        Browser::of(&greedy.other).await.context("another account was refused").map(drop)
+    };
+    let work = async { tokio::join!(take_all, wait::let_pass(TURN, "the others are measured meanwhile")).0 };
+    turn("links to the console", Box::pin(work)).await
+}
