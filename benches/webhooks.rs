@@ -8,13 +8,13 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use bascule_api::v1::{CreateWebhookSourceRequest, Target, WebhookPreset};
+use bascule_api::v1::Target;
 use bascule_tests::Outcome;
-use bascule_tests::client::{Client, entry, secret, target};
+use bascule_tests::client::{Client, entry, target};
 use bascule_tests::https::{Caller, SignedBody};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
 use bascule_tests::orders::order;
-use bascule_tests::principals::{allow, trust};
+use bascule_tests::principals::{ACCOUNT, allow, trust};
 use bascule_tests::table_size::table_bytes;
 use tokio::task::JoinSet;
 
@@ -67,17 +67,7 @@ async fn create_source(client: &Client) -> Outcome {
     client.rule("", "all", r#"{"source":["github"]}"#).await?;
     let role_arn = client.role("all", &trust(r#"{"Service":"events.amazonaws.com"}"#), &allow("*", "*")).await?;
     client.targets("", "all", vec![Target { role_arn, ..target("sink", &format!("{BUSES}/sink")) }]).await?;
-    let request = CreateWebhookSourceRequest {
-        name: "code".to_owned(),
-        event_bus_arn: format!("{BUSES}/default"),
-        source: "github".to_owned(),
-        preset: WebhookPreset::Github.into(),
-        secret: secret(SECRET),
-        max_requests_per_second: 10_000,
-        ..Default::default()
-    };
-    client.session().webhook_sources().create_webhook_source(request).await?;
-    Ok(())
+    client.github_source(ACCOUNT, SECRET).await
 }
 
 #[tokio::main]

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bascule_api::client::Context;
+use bascule_api::v1::{CreateWebhookSourceRequest, WebhookPreset};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use hyper::client::conn::{http1, http2};
@@ -24,6 +25,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use crate::Outcome;
+use crate::client::{Client, secret};
 use crate::signature::hmac_sha256;
 use crate::wait::WAIT_TIMEOUT;
 
@@ -144,6 +146,26 @@ impl Connection {
         let reply = reply.collect().await?.to_bytes();
         anyhow::ensure!(head.status == 200, "{}: {reply:?}", head.status);
         Ok(reply)
+    }
+}
+
+impl Client {
+    /// Creates the source `code` of GitHub's webhooks, for the default bus of this caller's `account`.
+    ///
+    /// # Errors
+    /// Fails if the call is rejected.
+    pub async fn github_source(&self, account: &str, signing_secret: &str) -> Outcome {
+        let request = CreateWebhookSourceRequest {
+            name: "code".to_owned(),
+            event_bus_arn: format!("arn:aws:events:us-east-1:{account}:event-bus/default"),
+            source: "github".to_owned(),
+            preset: WebhookPreset::Github.into(),
+            secret: secret(signing_secret),
+            max_requests_per_second: 10_000,
+            ..Default::default()
+        };
+        self.session().webhook_sources().create_webhook_source(request).await?;
+        Ok(())
     }
 }
 

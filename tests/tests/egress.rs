@@ -16,6 +16,7 @@ use bascule_egress::{Address, Egress, Failure, Outbound, Resolve, Security, TlsS
 use bascule_model::ambient::{Clock, PortFuture};
 use bascule_model::connection::Secret;
 use bascule_model::limits::CONCURRENT_LIMIT_CALLS;
+use bascule_model::name::AccountId;
 use bascule_model::time::{BootMillis, Millis};
 use bascule_pki::TlsSource;
 use bascule_pki::authority::{Authority, IssuedCert, Leaf, Validity};
@@ -56,7 +57,7 @@ const PROTOCOLS: [Protocol; 3] = [Protocol::Tcp, Protocol::Http1, Protocol::Http
 struct Answers(Mutex<std::vec::IntoIter<Vec<IpAddr>>>);
 
 impl Resolve for Answers {
-    fn resolve<'a>(&'a self, _: &'a str) -> PortFuture<'a, io::Result<Vec<IpAddr>>> {
+    fn resolve<'a>(&'a self, _: &'a str, _: Option<AccountId>) -> PortFuture<'a, io::Result<Vec<IpAddr>>> {
         let answer = self.0.lock().next().ok_or_else(|| io::Error::other("one lookup too many"));
         Box::pin(future::ready(answer))
     }

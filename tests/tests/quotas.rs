@@ -6,6 +6,7 @@
 
 mod accounts;
 mod archives;
+mod deliveries;
 mod shares;
 
 use anyhow::{Context as _, ensure};

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tokio::sync::{OwnedSemaphorePermit, SemaphorePermit};
+use tokio::sync::SemaphorePermit;
 
-use bascule_authz::target_authz::{DeliveryPermit, EventAttributes, rule_arn};
+use bascule_authz::target_authz::{DeliveryPermit, EventAttributes, acting_account, rule_arn};
 use bascule_model::id::DeliveryId;
 use bascule_model::target::{HttpParameters, Route};
 use bascule_model::time::Millis;
@@ -28,7 +28,8 @@ use bascule_view::{Lane, View};
 
 use crate::context::DeliveryContext;
 use crate::delivery_state::AttemptStart;
-use crate::limits::{TARGET_PAYLOADS_LIMIT_BYTES, VIEW_LIMIT_MS};
+use crate::limits::{SHARING_LIMIT_ACCOUNTS, TARGET_PAYLOADS_LIMIT_BYTES, VIEW_LIMIT_MS};
+use crate::payload_shares::{Claim, HeldMemory};
 use crate::step_reporter::AttemptDetails;
 
 /// Makes one attempt, and records its metrics. The event is read from the rows unless it is `known`.
@@ -56,8 +57,7 @@ async fn deliver(
     may_send: &MaySend,
     details: &mut AttemptDetails,
 ) -> (&'static str, AttemptOutcome) {
-    let link = link_of(&context.view_store.current(), start.target);
-    let (event, loading, _share) = match load_within_share(context, group, start, link, known).await {
+    let (event, _memory) = match load_within_share(context, group, start, known).await {
         Ok(loaded) => loaded,
         Err(outcome) => return ("none", outcome),
     };
@@ -79,12 +79,6 @@ async fn deliver(
             return (kind, AttemptOutcome::Forbidden { scope: DeliveryScope::Lane, index: view.index, message });
         }
     };
-    // A link has only its share, so that links that hang take no memory from other targets.
-    let bytes = if link.is_some() { 0 } else { payload_bytes(&event) };
-    let Ok(_payload) = context.payloads.acquire_many(bytes).await else {
-        return (kind, AttemptOutcome::internal("the node is shutting down"));
-    };
-    drop(loading);
     let binding = FrameBinding::of_event(&event);
     let mut payload = match context.crypto.decrypt(&view, binding, &event.frame).await {
         Ok(payload) => payload,
@@ -241,36 +235,37 @@ fn transformed(view: &View, lane: &Lane, event: &str, accepted_ms: u64) -> Resul
     lane.transform.apply(event, about)
 }
 
-/// Returns the memory that an attempt takes for its event, encrypted and decrypted.
-fn payload_bytes(event: &StoredEvent) -> u32 {
-    u32::try_from((counted_bytes(&event.frame) * 2).min(TARGET_PAYLOADS_LIMIT_BYTES)).unwrap_or(u32::MAX)
+/// Returns the memory that an attempt takes for its event, encrypted and decrypted, and for whom that counts.
+fn claim(view: &View, target: Uid, event: &StoredEvent) -> Claim {
+    let bytes = u32::try_from((counted_bytes(&event.frame) * 2).min(TARGET_PAYLOADS_LIMIT_BYTES)).unwrap_or(u32::MAX);
+    let lane = view.lane(target);
+    let forwarder = lane.filter(|lane| lane.target.route == Route::Region);
+    if let Some(link) = forwarder.and_then(|lane| view.link(lane.target.arn.region())) {
+        return Claim { holder: link.uid, owner: None, bytes };
+    }
+    let mut accounts = view.sharing_accounts();
+    accounts.count = accounts.count.min(SHARING_LIMIT_ACCOUNTS);
+    let account = lane.map_or(accounts.management, |lane| acting_account(view, lane));
+    Claim { holder: target, owner: Some((account, accounts)), bytes }
 }
 
-/// Returns the link of a target that is a forwarder.
-fn link_of(view: &View, target: Uid) -> Option<Uid> {
-    let target = view.lane(target).map(|lane| &lane.target).filter(|target| target.route == Route::Region)?;
-    Some(view.link(target.arn.region())?.uid)
-}
-
-/// Like [`load`], and also takes the event's part of its target's share of memory. The forwarders of a `link` have one
-/// share together.
+/// Like [`load`], and also takes the memory for the event.
 async fn load_within_share(
     context: &DeliveryContext,
     group: GroupId,
     start: AttemptStart,
-    link: Option<Uid>,
     known: Option<StoredEvent>,
-) -> Result<(StoredEvent, SemaphorePermit<'_>, OwnedSemaphorePermit), AttemptOutcome> {
+) -> Result<(StoredEvent, HeldMemory<'_>), AttemptOutcome> {
     let (event, loading) = load(context, group, start, known).await?;
-    let (share, bytes) = (context.shares.of(link.unwrap_or(start.target)), payload_bytes(&event));
-    if let Ok(taken) = Arc::clone(&share).try_acquire_many_owned(bytes) {
-        return Ok((event, loading, taken));
+    let claim = claim(&context.view_store.current(), start.target, &event);
+    if let Some(memory) = context.shares.try_take(claim) {
+        return Ok((event, memory));
     }
-    // The wait lasts as long as the target's calls, so it must hold nothing that other targets need.
+    // The wait lasts as long as the calls of slow targets, so it must hold nothing that other targets need.
     drop((event, loading));
-    let taken = share.acquire_many_owned(bytes).await.map_err(AttemptOutcome::internal)?;
-    let (event, loading) = load(context, group, start, None).await?;
-    Ok((event, loading, taken))
+    let memory =
+        context.shares.take(claim).await.ok_or_else(|| AttemptOutcome::internal("the node is shutting down"))?;
+    Ok((load(context, group, start, None).await?.0, memory))
 }
 
 /// Returns the event with a permit, which limits the events in memory that do not count as payloads yet.

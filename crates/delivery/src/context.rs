@@ -58,7 +58,6 @@ pub struct DeliveryContext {
     /// Limits concurrent reads of event rows.
     pub(crate) loading: Semaphore,
     /// Limits the payload bytes in memory.
-    pub(crate) payloads: Semaphore,
     pub(crate) shares: PayloadShares,
     /// Targets already logged as denied, so that each change is logged once across all groups.
     pub(crate) forbidden: Mutex<BTreeSet<Uid>>,

@@ -19,6 +19,9 @@ pub const LANE_BEHIND_LIMIT_MS: u64 = 5_000;
 pub const LANE_OPEN_LIMIT_ATTEMPTS: usize = 256;
 /// Maximum concurrent attempts per lane once half of the group's unconfirmed limit is in flight.
 pub const LANE_SHARE_ATTEMPTS: usize = 16;
+/// With more accounts, attempts and their memory are reserved as for this many. A smaller part would hold neither a
+/// batch nor a large event.
+pub const SHARING_LIMIT_ACCOUNTS: usize = 16;
 /// Maximum deliveries in memory per lane: a full window plus as many references.
 pub const LANE_HELD_LIMIT_DELIVERIES: usize = 2 * WINDOW_LIMIT_EVENTS;
 /// How many more references a lane may hold because they have failed.

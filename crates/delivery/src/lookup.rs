@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bascule_authz::target_authz::acting_account;
 use bascule_model::target::Route;
 use bascule_model::uid::{ControlIndex, Uid};
 use bascule_targets::kind::CallLimits;
@@ -9,7 +10,7 @@ use bascule_targets::{forwarders, kinds};
 use bascule_view::{Lane, View};
 
 use crate::delivery_state::LaneTarget;
-use crate::limits::{LANE_HELD_LIMIT_DELIVERIES, LANE_OPEN_LIMIT_ATTEMPTS};
+use crate::limits::{LANE_HELD_LIMIT_DELIVERIES, LANE_OPEN_LIMIT_ATTEMPTS, SHARING_LIMIT_ACCOUNTS};
 use crate::loader::Lookup;
 use crate::pacing::LaneLimits;
 
@@ -33,7 +34,9 @@ impl Lookup for TargetLookup {
 
 impl TargetLookup {
     fn of(&self, lane: &Lane) -> LaneTarget {
+        let accounts = self.0.sharing_accounts().count.min(SHARING_LIMIT_ACCOUNTS);
         let limits = LaneLimits {
+            owner: (accounts > 1).then(|| (acting_account(&self.0, lane), accounts)),
             paused: lane.paused,
             resumed: lane.resumed,
             retry_asked: lane.retry_asked,

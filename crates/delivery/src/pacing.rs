@@ -19,6 +19,7 @@ mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bascule_model::name::AccountId;
 use bascule_model::rate::Bucket;
 use bascule_model::time::Millis;
 use bascule_model::uid::Sequence;
@@ -72,6 +73,8 @@ pub struct LaneLimits {
     pub retry_asked: Millis,
     /// Whether the target is a bus in a linked region.
     pub is_forwarder: bool,
+    /// The account for which its attempts count, and the number of accounts. `None` if there is only one.
+    pub owner: Option<(AccountId, usize)>,
 }
 
 impl LaneLimits {
@@ -90,6 +93,7 @@ impl LaneLimits {
             resumed,
             retry_asked: resumed,
             is_forwarder: false,
+            owner: None,
         }
     }
 

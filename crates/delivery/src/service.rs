@@ -30,7 +30,7 @@ use crate::backlog::BacklogGauges;
 use crate::context::DeliveryContext;
 use crate::dispatcher::Dispatcher;
 use crate::leadership::{GroupLeadership, Leadership};
-use crate::limits::{LOADING_LIMIT_ATTEMPTS, PAYLOADS_LIMIT_BYTES, RATES_LIMIT_TARGETS};
+use crate::limits::{LOADING_LIMIT_ATTEMPTS, RATES_LIMIT_TARGETS};
 use crate::link_rates::{self, LinkRates};
 use crate::metrics::DeliveryMetrics;
 use crate::payload_shares::PayloadShares;
@@ -136,7 +136,6 @@ impl Service {
             attempts: Arc::clone(&ports.leadership.attempts),
             unconfirmed_limit: settings.unconfirmed_limit_deliveries,
             loading: Semaphore::new(LOADING_LIMIT_ATTEMPTS),
-            payloads: Semaphore::new(PAYLOADS_LIMIT_BYTES),
             shares: PayloadShares::default(),
             forbidden: Mutex::default(),
         });

@@ -72,8 +72,7 @@ pub struct Http {
     protocol: Protocol,
     /// The pool for new calls, and when it was created.
     pool: Arc<Mutex<Option<(BootMillis, Pool)>>>,
-    /// The clients of the accounts that the rules name.
-    of_accounts: Arc<Mutex<BTreeMap<Option<AccountId>, Self>>>,
+    of_accounts: Arc<Mutex<BTreeMap<AccountId, Self>>>,
 }
 
 impl Http {
@@ -86,22 +85,21 @@ impl Http {
         }
     }
 
-    /// Like [`Outbound::for_account`]. Only new connections are checked, so an account with its own rules has its own pool.
+    /// Like [`Outbound::for_account`]. Only new connections are checked, so each account has its own pool.
     #[must_use]
     pub fn for_account(&self, account: AccountId) -> Self {
         let (outbound, security) = &*self.connector.0;
-        let named = outbound.named(account);
-        if named == outbound.account {
+        if outbound.account == Some(account) {
             return self.clone();
         }
         let new = || Self::new(&outbound.for_account(account), security.clone(), self.protocol);
-        self.of_accounts.lock().entry(named).or_insert_with(new).clone()
+        self.of_accounts.lock().entry(account).or_insert_with(new).clone()
     }
 
     /// The account whose own rules it follows.
     #[must_use]
     pub fn account(&self) -> Option<AccountId> {
-        self.outbound().account
+        self.outbound().account.and_then(|account| self.outbound().named(account))
     }
 
     /// What opens its connections.

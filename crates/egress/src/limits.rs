@@ -34,7 +34,7 @@ pub const ROLE_DEFAULT_MS: u64 = 900_000;
 pub const ROLE_RETRY_MS: u64 = 10_000;
 /// Maximum size of a response with a role's credentials, and of the token that is exchanged for them.
 pub const ROLE_DOCUMENT_LIMIT_BYTES: usize = 64 * 1_024;
-/// Maximum concurrent DNS lookups.
-pub const LOOKUPS_LIMIT_COUNT: usize = 16;
+/// Maximum concurrent DNS lookups. One account can have half of them.
+pub const LOOKUPS_LIMIT_COUNT: usize = 32;
 /// Maximum concurrent DNS lookups of the same name.
 pub const LOOKUPS_OF_NAME_LIMIT_COUNT: usize = 4;

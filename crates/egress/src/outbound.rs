@@ -42,7 +42,7 @@ pub enum Security {
 pub struct Outbound {
     roots: OutboundConfig,
     rules: Arc<Egress>,
-    /// The account that the connections are for, if the rules name it.
+    /// The account that the connections are for.
     pub(crate) account: Option<AccountId>,
     resolver: Arc<dyn Resolve>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -78,10 +78,10 @@ impl Outbound {
         Self { rules: Arc::new(rules), ..self }
     }
 
-    /// Also allows the ranges that the rules reserve for `account`.
+    /// Also allows the ranges that the rules reserve for `account`, and counts lookups of names for it.
     #[must_use]
     pub fn for_account(&self, account: AccountId) -> Self {
-        Self { account: self.named(account), ..self.clone() }
+        Self { account: Some(account), ..self.clone() }
     }
 
     pub(crate) fn named(&self, account: AccountId) -> Option<AccountId> {
@@ -176,7 +176,7 @@ impl Outbound {
             return Ok(vec![SocketAddr::new(literal, to.port)]);
         }
         // The system also reads `0x7f.1` as an address. Such spellings take this path, and their result is checked.
-        let found = timeout(CONNECT_LIMIT, self.resolver.resolve(&to.host)).await;
+        let found = timeout(CONNECT_LIMIT, self.resolver.resolve(&to.host, self.account)).await;
         let found = found.unwrap_or_else(|_| Err(io::Error::other("the DNS lookup timed out")))?;
         for address in &found {
             check(*address).map_err(|forbidden| Failure::Forbidden(forbidden.to_string()))?;

@@ -1,21 +1,24 @@
 //! Runs the analysis of policies and schemas outside the async runtime, on a bounded number of threads.
 
-use tokio::sync::{Semaphore, oneshot};
+use std::sync::LazyLock;
+
+use tokio::sync::oneshot;
 
 use bascule_api::status::Refusal;
 use bascule_model::ambient::{Spawn, TaskKind};
 
 use crate::errors;
+use crate::fair_slots::FairSlots;
 
-/// A limit on the analyses that run at once in this process. Others wait in order.
-pub struct AnalysisThreads(Semaphore);
+/// A limit on the analyses that run at once in this process. The accounts take turns.
+pub struct AnalysisThreads(LazyLock<FairSlots>);
 
 /// For questions about an account.
-pub static QUERIES: AnalysisThreads = AnalysisThreads(Semaphore::const_new(1));
+pub static QUERIES: AnalysisThreads = AnalysisThreads(LazyLock::new(|| FairSlots::new(1)));
 /// For policies that are being stored, so that they never wait for queries.
-pub(crate) static WRITES: AnalysisThreads = AnalysisThreads(Semaphore::const_new(2));
+pub(crate) static WRITES: AnalysisThreads = AnalysisThreads(LazyLock::new(|| FairSlots::new(2)));
 /// For compiling, comparing and searching schemas.
-pub static SCHEMAS: AnalysisThreads = AnalysisThreads(Semaphore::const_new(2));
+pub static SCHEMAS: AnalysisThreads = AnalysisThreads(LazyLock::new(|| FairSlots::new(2)));
 
 impl AnalysisThreads {
     /// Runs `work` on one of these threads.

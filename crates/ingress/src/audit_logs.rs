@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 
 use bascule_api::peer::v1::{AuditLogAction, AuditLogAnswer, AuditLogRequest};
 use bascule_audit::proof::tree::Tree;
@@ -23,6 +23,8 @@ use bascule_audit::reader::{Batch, Filter, LogHead, Page, ReadError, SortKey};
 use bascule_audit::record::Log;
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_model::uid::NodeId;
+
+use crate::fair_slots::FairSlots;
 
 pub use merge::{MergedPage, MergedRecord};
 pub use wire::{answer, encode_head};
@@ -79,14 +81,14 @@ pub trait AuditNodes: Send + Sync {
 pub struct AuditLogs {
     nodes: Arc<dyn AuditNodes>,
     spawn: Arc<dyn Spawn>,
-    lookups: Semaphore,
+    lookups: FairSlots,
 }
 
 impl AuditLogs {
     /// Contacts no node yet.
     #[must_use]
     pub fn new(nodes: Arc<dyn AuditNodes>, spawn: Arc<dyn Spawn>) -> Arc<Self> {
-        Arc::new(Self { nodes, spawn, lookups: Semaphore::new(LOOKUPS_LIMIT_COUNT) })
+        Arc::new(Self { nodes, spawn, lookups: FairSlots::new(LOOKUPS_LIMIT_COUNT) })
     }
 
     /// The cluster's members in ascending order, including this node.

@@ -11,6 +11,7 @@ pub mod audit;
 pub mod audit_logs;
 pub mod cert_expiry;
 pub mod errors;
+pub mod fair_slots;
 pub mod key_status;
 pub mod limits;
 pub mod listener;

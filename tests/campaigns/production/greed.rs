@@ -5,6 +5,7 @@
 //! Never: a fault of a node.
 
 mod bodies;
+mod deliveries;
 mod delivery_log;
 mod disk;
 mod ids;
@@ -33,7 +34,7 @@ use super::world::World;
 use crate::say;
 
 /// The names by which turns can be selected.
-pub const TURNS: [&str; 12] = [
+pub const TURNS: [&str; 13] = [
     "logs",
     "delivery-log",
     "waiting",
@@ -41,6 +42,7 @@ pub const TURNS: [&str; 12] = [
     "slots",
     "bodies",
     "links",
+    "deliveries",
     "ids",
     "schemas",
     "quotas",
@@ -51,7 +53,8 @@ const GREEDY: &str = "333333333333";
 /// The account that shows in each turn that its own share is still there.
 const OTHER: &str = ACCOUNTS[1];
 /// Reaching the default sizes would take too long or all of the processors, and all connections come from one address.
-const SETTINGS: [&str; 6] = [
+const SETTINGS: [&str; 7] = [
+    "delivery.max_unconfirmed_deliveries=128",
     "audit.data_max_mib=16",
     "history.max_mib=16",
     "limits.connections=512",
@@ -108,6 +111,7 @@ pub async fn play(world: &World, selected: Option<&[String]>) -> Outcome<Vec<Tur
             "refusals" => vec![Box::pin(refusals::play(&greedy)).await?],
             "slots" => Box::pin(slots::play(&greedy)).await?,
             "delivery-log" => vec![Box::pin(delivery_log::play(&greedy)).await?],
+            "deliveries" => Box::pin(deliveries::play(&greedy)).await?,
             "bodies" => vec![Box::pin(bodies::play(&greedy)).await?],
             "links" => vec![Box::pin(links::play(&greedy)).await?],
             "ids" => vec![Box::pin(ids::play(&greedy)).await?],
@@ -134,11 +138,6 @@ async fn turn(takes: &'static str, work: impl Future<Output = Outcome>) -> Outco
 /// An event that compression only halves.
 fn noise(random: &mut TestRng, bytes: usize) -> PutEventsRequestEntry {
     entry("greedy", "noise", &json!({"noise": hex::encode(random.bytes(bytes / 2))}).to_string())
-}
-
-/// Returns the ARN of a bus.
-fn bus_arn(account: &str, name: &str) -> String {
-    format!("arn:aws:events:us-east-1:{account}:event-bus/{name}")
 }
 
 impl Greedy<'_> {

@@ -11,6 +11,7 @@ use bascule_tests::{Outcome, another_day};
 use tonic::Status;
 
 use super::{SHOP, ensure_refused, order, usage};
+use crate::operator::shell::sh;
 use crate::providers::setup::cli;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -20,7 +21,10 @@ async fn a_full_archive_refuses_only_the_events_that_it_would_keep() -> Outcome 
     client.queued("inbox", r#"{"source":["shop","other"]}"#).await?;
     cli(&daemon, &format!("archive create orders --pattern {SHOP} --max-bytes 2KiB"))?;
     client.put_one(order(3_000)).await?;
-    usage(&client).await?;
+    let limited = usage(&client).await?.limited_archives;
+    ensure!(matches!(&limited[..], [it] if it.name == "orders" && it.size_bytes > 3_000 && it.max_bytes == 2_048));
+    let shown = sh(&daemon, "bascule quota usage --output table", 0)?;
+    ensure!(shown.lines().any(|line| line.contains("orders") && line.ends_with("of 2.0 KiB")), "{shown}");
     ensure_refused(&client, "LIMIT_EXCEEDED", "MaxBytes").await?;
     let results = client.try_put(vec![order(1), entry("other", "t", "{}"), order(1)]).await?.entries;
     ensure!(results.iter().map(|it| it.error_code.is_empty()).eq([false, true, false]), "{results:?}");

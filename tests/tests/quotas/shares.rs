@@ -6,7 +6,8 @@ use bascule_api::v1::{ExplainEventRequest, ListRulesRequest, UpdateEventBusReque
 use bascule_tests::chance::TestRng;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::principals::{TestPrincipals, allow};
+use bascule_tests::https::Caller;
+use bascule_tests::principals::{ACCOUNT, TestPrincipals, allow};
 use bascule_tests::wait::{self, WAIT_TIMEOUT};
 use bascule_tests::{Outcome, audit, skip, small_disk};
 use serde_json::json;
@@ -82,6 +83,30 @@ async fn a_low_disk_refuses_only_the_account_that_fills_it() -> Outcome {
     .await?;
     small_disk::free(&daemon)?;
     wait::until("the share ends", WAIT_TIMEOUT, async || Ok(busy.put_one(order(1)).await.ok())).await?;
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_account_cannot_take_all_ids_of_webhooks() -> Outcome {
+    let options = Options::small().set("node.groups=1").set("listen.aws=127.0.0.1:0");
+    let daemon = Daemon::start(&options.set("limits.deduplication_ids=1000"))?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    for (client, account) in [(principals.operator(), ACCOUNT), (&principals.account(MEMBER, "").await?, MEMBER)] {
+        client.queued("hooks", r#"{"source":["github"]}"#).await?;
+        client.github_source(account, "the secret of this test").await?;
+    }
+    let mut connection = Caller::new(None, "http/1.1").keep_alive(daemon.aws()?).await?;
+    let mut send = async |account: &str, id: usize| {
+        let path = format!("/webhooks/{account}/code");
+        connection.send_webhook(&path, "the secret of this test", &id.to_string(), "{}").await
+    };
+    for id in 0..750 {
+        send(MEMBER, id).await?;
+    }
+    let refusal = format!("{:?}", send(MEMBER, 750).await);
+    ensure!(refusal.contains("429") && refusal.contains("`DeduplicationIds`"), "{refusal}");
+    ensure!(String::from_utf8_lossy(&send(MEMBER, 1).await?).contains(r#""repeat":true"#));
+    send(ACCOUNT, 750).await?;
     daemon.end()
 }
 

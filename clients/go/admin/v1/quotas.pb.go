@@ -659,8 +659,10 @@ type AccountUsage struct {
 	EventsPerSecond uint64 `protobuf:"varint,9,opt,name=events_per_second,json=eventsPerSecond,proto3" json:"events_per_second,omitempty"`
 	// What it may store while disk space is low. Absent at other times.
 	DiskShareBytes *uint64 `protobuf:"varint,10,opt,name=disk_share_bytes,json=diskShareBytes,proto3,oneof" json:"disk_share_bytes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Its archives that have a size limit, in order of name.
+	LimitedArchives []*LimitedArchive `protobuf:"bytes,11,rep,name=limited_archives,json=limitedArchives,proto3" json:"limited_archives,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *AccountUsage) Reset() {
@@ -763,6 +765,77 @@ func (x *AccountUsage) GetDiskShareBytes() uint64 {
 	return 0
 }
 
+func (x *AccountUsage) GetLimitedArchives() []*LimitedArchive {
+	if x != nil {
+		return x.LimitedArchives
+	}
+	return nil
+}
+
+// What an archive with a size limit uses.
+type LimitedArchive struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Its size.
+	SizeBytes uint64 `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	// Its limit.
+	MaxBytes      uint64 `protobuf:"varint,3,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LimitedArchive) Reset() {
+	*x = LimitedArchive{}
+	mi := &file_bascule_admin_v1_quotas_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LimitedArchive) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LimitedArchive) ProtoMessage() {}
+
+func (x *LimitedArchive) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_quotas_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LimitedArchive.ProtoReflect.Descriptor instead.
+func (*LimitedArchive) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_quotas_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *LimitedArchive) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *LimitedArchive) GetSizeBytes() uint64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
+}
+
+func (x *LimitedArchive) GetMaxBytes() uint64 {
+	if x != nil {
+		return x.MaxBytes
+	}
+	return 0
+}
+
 // The measured usage.
 type DescribeQuotaUsageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -776,7 +849,7 @@ type DescribeQuotaUsageResponse struct {
 
 func (x *DescribeQuotaUsageResponse) Reset() {
 	*x = DescribeQuotaUsageResponse{}
-	mi := &file_bascule_admin_v1_quotas_proto_msgTypes[10]
+	mi := &file_bascule_admin_v1_quotas_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -788,7 +861,7 @@ func (x *DescribeQuotaUsageResponse) String() string {
 func (*DescribeQuotaUsageResponse) ProtoMessage() {}
 
 func (x *DescribeQuotaUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_quotas_proto_msgTypes[10]
+	mi := &file_bascule_admin_v1_quotas_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -801,7 +874,7 @@ func (x *DescribeQuotaUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeQuotaUsageResponse.ProtoReflect.Descriptor instead.
 func (*DescribeQuotaUsageResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_quotas_proto_rawDescGZIP(), []int{10}
+	return file_bascule_admin_v1_quotas_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DescribeQuotaUsageResponse) GetAccounts() []*AccountUsage {
@@ -875,7 +948,7 @@ const file_bascule_admin_v1_quotas_proto_rawDesc = "" +
 	"\x06quotas\x18\x01 \x01(\v2\x1f.bascule.admin.v1.AccountQuotasR\x06quotas\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\">\n" +
 	"\x19DescribeQuotaUsageRequest\x12!\n" +
-	"\fall_accounts\x18\x01 \x01(\bR\vallAccounts\"\xc0\x03\n" +
+	"\fall_accounts\x18\x01 \x01(\bR\vallAccounts\"\x8d\x04\n" +
 	"\fAccountUsage\x12\x1d\n" +
 	"\n" +
 	"account_id\x18\x01 \x01(\tR\taccountId\x127\n" +
@@ -889,8 +962,14 @@ const file_bascule_admin_v1_quotas_proto_rawDesc = "" +
 	"\x13deduplication_bytes\x18\b \x01(\x04R\x12deduplicationBytes\x12*\n" +
 	"\x11events_per_second\x18\t \x01(\x04R\x0feventsPerSecond\x12-\n" +
 	"\x10disk_share_bytes\x18\n" +
-	" \x01(\x04H\x00R\x0ediskShareBytes\x88\x01\x01B\x13\n" +
-	"\x11_disk_share_bytes\"\x8e\x01\n" +
+	" \x01(\x04H\x00R\x0ediskShareBytes\x88\x01\x01\x12K\n" +
+	"\x10limited_archives\x18\v \x03(\v2 .bascule.admin.v1.LimitedArchiveR\x0flimitedArchivesB\x13\n" +
+	"\x11_disk_share_bytes\"`\n" +
+	"\x0eLimitedArchive\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\x02 \x01(\x04R\tsizeBytes\x12\x1b\n" +
+	"\tmax_bytes\x18\x03 \x01(\x04R\bmaxBytes\"\x8e\x01\n" +
 	"\x1aDescribeQuotaUsageResponse\x12:\n" +
 	"\baccounts\x18\x01 \x03(\v2\x1e.bascule.admin.v1.AccountUsageR\baccounts\x124\n" +
 	"\x16incomplete_group_count\x18\x02 \x01(\rR\x14incompleteGroupCount2\xb1\x03\n" +
@@ -912,7 +991,7 @@ func file_bascule_admin_v1_quotas_proto_rawDescGZIP() []byte {
 	return file_bascule_admin_v1_quotas_proto_rawDescData
 }
 
-var file_bascule_admin_v1_quotas_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_bascule_admin_v1_quotas_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_bascule_admin_v1_quotas_proto_goTypes = []any{
 	(*QuotaValues)(nil),                 // 0: bascule.admin.v1.QuotaValues
 	(*DescribeQuotasRequest)(nil),       // 1: bascule.admin.v1.DescribeQuotasRequest
@@ -924,7 +1003,8 @@ var file_bascule_admin_v1_quotas_proto_goTypes = []any{
 	(*UpdateAccountQuotasResponse)(nil), // 7: bascule.admin.v1.UpdateAccountQuotasResponse
 	(*DescribeQuotaUsageRequest)(nil),   // 8: bascule.admin.v1.DescribeQuotaUsageRequest
 	(*AccountUsage)(nil),                // 9: bascule.admin.v1.AccountUsage
-	(*DescribeQuotaUsageResponse)(nil),  // 10: bascule.admin.v1.DescribeQuotaUsageResponse
+	(*LimitedArchive)(nil),              // 10: bascule.admin.v1.LimitedArchive
+	(*DescribeQuotaUsageResponse)(nil),  // 11: bascule.admin.v1.DescribeQuotaUsageResponse
 }
 var file_bascule_admin_v1_quotas_proto_depIdxs = []int32{
 	0,  // 0: bascule.admin.v1.DescribeQuotasResponse.quotas:type_name -> bascule.admin.v1.QuotaValues
@@ -932,20 +1012,21 @@ var file_bascule_admin_v1_quotas_proto_depIdxs = []int32{
 	0,  // 2: bascule.admin.v1.UpdateQuotasResponse.quotas:type_name -> bascule.admin.v1.QuotaValues
 	5,  // 3: bascule.admin.v1.UpdateAccountQuotasResponse.quotas:type_name -> bascule.admin.v1.AccountQuotas
 	5,  // 4: bascule.admin.v1.AccountUsage.quotas:type_name -> bascule.admin.v1.AccountQuotas
-	9,  // 5: bascule.admin.v1.DescribeQuotaUsageResponse.accounts:type_name -> bascule.admin.v1.AccountUsage
-	1,  // 6: bascule.admin.v1.Quotas.DescribeQuotas:input_type -> bascule.admin.v1.DescribeQuotasRequest
-	3,  // 7: bascule.admin.v1.Quotas.UpdateQuotas:input_type -> bascule.admin.v1.UpdateQuotasRequest
-	6,  // 8: bascule.admin.v1.Quotas.UpdateAccountQuotas:input_type -> bascule.admin.v1.UpdateAccountQuotasRequest
-	8,  // 9: bascule.admin.v1.Quotas.DescribeQuotaUsage:input_type -> bascule.admin.v1.DescribeQuotaUsageRequest
-	2,  // 10: bascule.admin.v1.Quotas.DescribeQuotas:output_type -> bascule.admin.v1.DescribeQuotasResponse
-	4,  // 11: bascule.admin.v1.Quotas.UpdateQuotas:output_type -> bascule.admin.v1.UpdateQuotasResponse
-	7,  // 12: bascule.admin.v1.Quotas.UpdateAccountQuotas:output_type -> bascule.admin.v1.UpdateAccountQuotasResponse
-	10, // 13: bascule.admin.v1.Quotas.DescribeQuotaUsage:output_type -> bascule.admin.v1.DescribeQuotaUsageResponse
-	10, // [10:14] is the sub-list for method output_type
-	6,  // [6:10] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	10, // 5: bascule.admin.v1.AccountUsage.limited_archives:type_name -> bascule.admin.v1.LimitedArchive
+	9,  // 6: bascule.admin.v1.DescribeQuotaUsageResponse.accounts:type_name -> bascule.admin.v1.AccountUsage
+	1,  // 7: bascule.admin.v1.Quotas.DescribeQuotas:input_type -> bascule.admin.v1.DescribeQuotasRequest
+	3,  // 8: bascule.admin.v1.Quotas.UpdateQuotas:input_type -> bascule.admin.v1.UpdateQuotasRequest
+	6,  // 9: bascule.admin.v1.Quotas.UpdateAccountQuotas:input_type -> bascule.admin.v1.UpdateAccountQuotasRequest
+	8,  // 10: bascule.admin.v1.Quotas.DescribeQuotaUsage:input_type -> bascule.admin.v1.DescribeQuotaUsageRequest
+	2,  // 11: bascule.admin.v1.Quotas.DescribeQuotas:output_type -> bascule.admin.v1.DescribeQuotasResponse
+	4,  // 12: bascule.admin.v1.Quotas.UpdateQuotas:output_type -> bascule.admin.v1.UpdateQuotasResponse
+	7,  // 13: bascule.admin.v1.Quotas.UpdateAccountQuotas:output_type -> bascule.admin.v1.UpdateAccountQuotasResponse
+	11, // 14: bascule.admin.v1.Quotas.DescribeQuotaUsage:output_type -> bascule.admin.v1.DescribeQuotaUsageResponse
+	11, // [11:15] is the sub-list for method output_type
+	7,  // [7:11] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_bascule_admin_v1_quotas_proto_init() }
@@ -962,7 +1043,7 @@ func file_bascule_admin_v1_quotas_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_bascule_admin_v1_quotas_proto_rawDesc), len(file_bascule_admin_v1_quotas_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -287,7 +287,7 @@ pub const KEYS: &[ConfigKey] = &[
     ConfigKey::new("limits.bus_events_per_second", Count(1, 10_000_000), Value(BUS_EVENTS_DEFAULT_PER_SECOND))
         .unit("events per second")
         .about("The rate limit for events put on one bus, on each node. Further events are throttled."),
-    ConfigKey::new("limits.deduplication_ids", Count(10_000, 4_000_000_000), Value(DEDUPLICATION_IDS_DEFAULT_COUNT))
+    ConfigKey::new("limits.deduplication_ids", Count(1_000, 4_000_000_000), Value(DEDUPLICATION_IDS_DEFAULT_COUNT))
         .unit("ids")
         .about(
             "How many ids of webhooks, partners' events and imported findings the cluster keeps to recognize repeats. \

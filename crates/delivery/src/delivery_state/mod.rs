@@ -29,7 +29,7 @@ use bascule_targets::outcome::{AttemptOutcome, DeliveryScope};
 use crate::delivery_state::in_flight::InFlightCommand;
 use crate::delivery_state::lane_state::{AttachState, DeliverySource, LaneState};
 use crate::delivery_state::lanes::Lanes;
-use crate::delivery_state::unconfirmed::Forwarded;
+use crate::delivery_state::unconfirmed::{Forwarded, OpenByAccount};
 use crate::limits::{LANE_BEHIND_LIMIT_MS, PERMISSION_CHECK_MS, WINDOW_LIMIT_DELIVERIES, WINDOW_LIMIT_EVENTS};
 use crate::pacing::{
     AttemptReport, ExhaustedLimit, LONGEST_BACKOFF_MS, LaneFull, PendingDelivery, Priority, RetryDecision,
@@ -67,6 +67,7 @@ pub struct GroupDeliveryState {
     sent: Vec<InFlightCommand>,
     /// Attempts in flight, without those of forwarders.
     open: usize,
+    open_by_account: OpenByAccount,
     forwarded: Forwarded,
     /// The lane whose turn is next.
     turn: Uid,
@@ -95,6 +96,7 @@ impl GroupDeliveryState {
             dead: VecDeque::new(),
             sent: Vec::new(),
             open: 0,
+            open_by_account: OpenByAccount::new(unconfirmed_limit),
             forwarded: Forwarded::default(),
             turn: Uid(0),
         }
@@ -315,12 +317,16 @@ impl GroupDeliveryState {
                 continue;
             }
             let pending = lane_state.lane.next(now)?;
+            let start = AttemptStart { target: uid, sequence: pending.sequence, attempt: pending.attempts };
             if lane_state.target.limits.is_forwarder {
                 self.forwarded.open.insert((uid, pending.sequence));
             } else {
                 self.open += 1;
+                if let Some((account, _)) = lane_state.target.limits.owner {
+                    self.open_by_account.add(start, account);
+                }
             }
-            return Some(AttemptStart { target: uid, sequence: pending.sequence, attempt: pending.attempts });
+            return Some(start);
         }
     }
 

@@ -10,6 +10,7 @@ mod world;
 
 use proptest::prelude::*;
 
+use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, Sequence, Uid};
 use bascule_targets::outcome::AttemptOutcome;
@@ -141,6 +142,26 @@ fn only_in_flight_attempts_limit_the_share_of_a_lane() {
     let open = starts(&mut delivery_state);
     assert_eq!((open.len(), of(&open, 11)), (128, 43));
     assert_eq!(delivery_state.unconfirmed(), 256);
+}
+
+#[test]
+fn many_slow_targets_hold_only_the_share_of_their_account() {
+    let lane = |uid, account| {
+        let limits = LaneLimits { owner: AccountId::from_number(account).zip(Some(4)), ..LaneLimits::new(4_096, 64) };
+        LaneTarget { uid: Uid(uid), rule: Uid(1), created_at: ControlIndex(1), limits }
+    };
+    let slow: Vec<_> = (100..200).map(|uid| lane(uid, 1)).collect();
+    let mut delivery_state = GroupDeliveryState::new(256, Sequence(1), Millis(0));
+    let starts = |delivery_state: &mut GroupDeliveryState| -> Vec<AttemptStart> {
+        std::iter::from_fn(|| delivery_state.next(Millis(1), |_, _| Ok(()))).collect()
+    };
+    (1..=20).for_each(|number| delivery_state.event(Sequence(number), Millis(0), &slow).unwrap());
+    let open = starts(&mut delivery_state);
+    assert_eq!(open.len(), 32 + 128);
+    (21..=30).for_each(|number| delivery_state.event(Sequence(number), Millis(0), &[lane(11, 2)]).unwrap());
+    assert_eq!(Vec::from_iter(starts(&mut delivery_state).iter().map(|start| start.target.0)), [11; 10]);
+    delivery_state.report(open[0], AttemptOutcome::Accepted, Millis(1), 0);
+    assert_eq!(starts(&mut delivery_state).len(), 1);
 }
 
 #[test]

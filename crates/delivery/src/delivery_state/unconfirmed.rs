@@ -2,8 +2,10 @@
 //!
 //! Forwarders have a limit of their own. They need far more in flight, and the other region drops their repeats.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use bascule_model::name::AccountId;
+use bascule_model::shares::Shares;
 use bascule_model::uid::{Sequence, Uid};
 
 use crate::delivery_state::in_flight::InFlightCommand;
@@ -17,6 +19,48 @@ pub(super) struct Forwarded {
     pub(super) open: BTreeSet<(Uid, Sequence)>,
     /// Those whose outcome or dead letter is not committed.
     pub(super) ended: BTreeSet<(Uid, Sequence)>,
+}
+
+/// The attempts in flight of each account, without those of forwarders.
+#[derive(Debug)]
+pub(super) struct OpenByAccount {
+    capacity: usize,
+    counts: BTreeMap<AccountId, u64>,
+    /// A target can get another owner while it has attempts in flight.
+    owners: BTreeMap<(Uid, Sequence), AccountId>,
+    /// `None` below half of the capacity, where no account can touch another's part.
+    shares: Option<Shares>,
+}
+
+impl OpenByAccount {
+    pub(super) const fn new(capacity: usize) -> Self {
+        Self { capacity, counts: BTreeMap::new(), owners: BTreeMap::new(), shares: None }
+    }
+
+    pub(super) fn add(&mut self, start: AttemptStart, account: AccountId) {
+        self.remove(start);
+        self.owners.insert((start.target, start.sequence), account);
+        *self.counts.entry(account).or_default() += 1;
+        self.update_shares();
+    }
+
+    fn remove(&mut self, start: AttemptStart) {
+        let Some(account) = self.owners.remove(&(start.target, start.sequence)) else { return };
+        if let Some(count) = self.counts.remove(&account).filter(|count| *count > 1) {
+            self.counts.insert(account, count - 1);
+        }
+        self.update_shares();
+    }
+
+    fn update_shares(&mut self) {
+        let is_busy = self.owners.len() >= self.capacity / 2;
+        self.shares = is_busy.then(|| Shares::holding(self.capacity as u64, self.counts.clone()));
+    }
+
+    fn has_room(&self, (account, accounts): (AccountId, usize)) -> bool {
+        let held = self.counts.get(&account).copied().unwrap_or_default();
+        self.shares.as_ref().is_none_or(|shares| held < shares.limit_of(account, accounts))
+    }
 }
 
 /// How many more deliveries may become unconfirmed.
@@ -55,7 +99,8 @@ impl GroupDeliveryState {
     }
 
     /// Whether the lane may have one more attempt in flight. Slow lanes share half of the capacity, which leaves the
-    /// rest for other lanes. Uncommitted outcomes clear with the next commit, so they do not count here.
+    /// rest for other lanes, and many of them only their account's share. Uncommitted outcomes clear with the next
+    /// commit, so they do not count here.
     pub(super) fn is_within_share(&self, lane_state: &LaneState) -> bool {
         let (open, limit, share) = if lane_state.target.limits.is_forwarder {
             (self.forwarded.open.len(), FORWARDERS_UNCONFIRMED_LIMIT_DELIVERIES, FORWARDER_SHARE_ATTEMPTS)
@@ -65,13 +110,17 @@ impl GroupDeliveryState {
         } else {
             (self.open, self.unconfirmed_limit, LANE_SHARE_ATTEMPTS)
         };
-        open < limit / 2 || lane_state.lane.open() < share
+        let limits = &lane_state.target.limits;
+        let owner = limits.owner.filter(|_| !limits.is_forwarder);
+        let has_room = |owner| self.open_by_account.has_room(owner);
+        open < limit / 2 || (lane_state.lane.open() < share && owner.is_none_or(has_room))
     }
 
     /// Records that an attempt is no longer in flight.
     pub(super) fn close(&mut self, start: AttemptStart) {
         if !self.forwarded.open.remove(&(start.target, start.sequence)) {
             self.open = self.open.saturating_sub(1);
+            self.open_by_account.remove(start);
         }
     }
 }

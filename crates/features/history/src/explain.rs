@@ -21,13 +21,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::ExplainEventResponse;
 use bascule_authz::target_authz::EventAttributes;
+use bascule_ingress::fair_slots::FairSlots;
 use bascule_ingress::ports::history::{EventHistory, ExplainQuery, SearchPage, SearchQuery};
 use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
 use bascule_model::uid::{GroupId, Uid};
@@ -54,7 +55,7 @@ pub struct Explainer {
     leaders: Arc<dyn LeaderQueries>,
     clock: Arc<dyn Clock>,
     spawn: Arc<dyn Spawn>,
-    slots: Arc<Semaphore>,
+    slots: FairSlots,
 }
 
 impl Explainer {
@@ -66,7 +67,7 @@ impl Explainer {
         clock: Arc<dyn Clock>,
         spawn: Arc<dyn Spawn>,
     ) -> Self {
-        Self { history, leaders, clock, spawn, slots: Arc::new(Semaphore::new(ANSWERS_LIMIT_COUNT)) }
+        Self { history, leaders, clock, spawn, slots: FairSlots::new(ANSWERS_LIMIT_COUNT) }
     }
 
     async fn gather(&self, query: ExplainQuery) -> Facts {
@@ -170,7 +171,7 @@ impl Explainer {
 
     async fn explain_event(&self, query: ExplainQuery) -> Result<ExplainEventResponse, Refusal> {
         let facts = self.gather(query).await;
-        let slot = Arc::clone(&self.slots).acquire_owned().await;
+        let slot = self.slots.acquire().await;
         let (send, done) = oneshot::channel();
         // The thread holds the slot, so cancelling calls cannot exceed the limit.
         let work = move || {

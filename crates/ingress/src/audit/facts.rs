@@ -86,6 +86,10 @@ impl Facts {
         self.text.get(start as usize..end as usize).unwrap_or_default()
     }
 
+    pub(crate) fn caller_account(&self) -> Option<AccountId> {
+        self.who.account.and_then(AccountId::from_number)
+    }
+
     /// Starts the facts of another call by the same caller.
     pub(super) fn of_same_caller(&self) -> Self {
         Self { text: self.text.clone(), who: self.who, account: self.account, ..Self::default() }

@@ -38,7 +38,7 @@ use std::time::Duration;
 
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter, UpDownCounter};
-use tokio::sync::{AcquireError, Semaphore, SemaphorePermit, watch};
+use tokio::sync::{Semaphore, watch};
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
@@ -52,6 +52,7 @@ use bascule_statemachine::ports::cluster::Cluster;
 use bascule_view::store::ViewStore;
 
 use crate::audit::Auditor;
+use crate::fair_slots::{FairSlots, Slot};
 use crate::limits::SIMULATIONS_LIMIT_COUNT;
 use crate::ports::metrics::MetricSource;
 use crate::stack::account_slots::AccountSlots;
@@ -100,7 +101,7 @@ pub struct Stack {
     tls: Arc<ServerTls>,
     sessions: Arc<SessionKeys>,
     clock: Arc<dyn Clock>,
-    simulations: Semaphore,
+    simulations: FairSlots,
     callers: KeyedRateLimiter<String>,
     buses: Arc<BusRates>,
     open: Semaphore,
@@ -160,7 +161,7 @@ impl Stack {
             admission: Admission::new(settings.calls_limit, Arc::clone(&clock), meter),
             clock,
             account_slots: AccountSlots::new(settings.calls_limit),
-            simulations: Semaphore::new(SIMULATIONS_LIMIT_COUNT),
+            simulations: FairSlots::new(SIMULATIONS_LIMIT_COUNT),
             callers: KeyedRateLimiter::new(settings.principal_calls_per_second),
             buses: Arc::clone(&settings.bus_rates),
             open,
@@ -182,7 +183,7 @@ impl Stack {
     }
 
     /// Waits for a simulation slot. Simulations use more CPU than any other call.
-    pub async fn simulation_slot(&self) -> Result<SemaphorePermit<'_>, AcquireError> {
+    pub async fn simulation_slot(&self) -> Slot {
         self.simulations.acquire().await
     }
 

@@ -3,7 +3,6 @@
 //! The file is a pipe that the campaign reads slowly. Outrunning a real disk would take all of the processors.
 
 use std::path::Path;
-use std::time::Instant;
 
 use anyhow::ensure;
 use bascule_api::v1::{LogConfig, LogDestination, LogDetail, LogLevel, PutEventsRequestEntry, UpdateEventBusRequest};
@@ -13,7 +12,7 @@ use bascule_tests::client::Client;
 use rustix::fs::{CWD, Mode, mkfifoat};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::unix::pipe;
-use tokio::time::{Duration, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use super::{GREEDY, Greedy, OTHER, PATIENCE, PAUSE, TURN, Turn, noise, turn};
 
@@ -21,8 +20,8 @@ const PIPE: &str = "delivery.log";
 /// Without the account's share, they would leave little of the memory to other buses.
 const BUSES: usize = 8;
 const EVENT_BYTES: usize = 50_000;
-/// A fifth of what the greedy account puts.
-const READ_BYTES_PER_MS: usize = 200;
+/// One record is read after this many pauses.
+const READ_INTERVAL: usize = 5;
 /// The other account puts one event after this many pauses.
 const OTHER_INTERVAL: usize = 20;
 
@@ -43,29 +42,24 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
     // Only the other account's records and the gaps matter.
     let is_kept = |line: &str| line.contains(OTHER) || line.contains("LOG_RECORDS_DROPPED");
     let flood = async {
-        let (began, mut random) = (Instant::now(), TestRng::from_env("greed"));
+        let mut random = TestRng::from_env("greed");
         let mut event =
             |bus| PutEventsRequestEntry { event_bus_name: bus_name(bus), ..noise(&mut random, EVENT_BYTES) };
-        for pauses in (0..).take_while(|_| began.elapsed() < TURN) {
+        for pauses in 0..(TURN.as_millis() / PAUSE.as_millis()) as usize {
             let (put, ()) = tokio::join!(greedy.clients[0].put_one(event(pauses % BUSES)), sleep(PAUSE));
             put?;
             if pauses % OTHER_INTERVAL == 0 {
                 expected.push(greedy.other.put_one(event(0)).await?);
             }
+            if pauses % READ_INTERVAL == 0
+                && let Ok(line) = timeout(PAUSE, lines.next_line()).await
+            {
+                kept.extend(line?.filter(|line| is_kept(line)).map(|line| line + "\n"));
+            }
         }
         Ok(())
     };
-    let read_slowly = async {
-        while let Some(line) = lines.next_line().await? {
-            kept.extend(is_kept(&line).then(|| line.clone() + "\n"));
-            sleep(Duration::from_millis((line.len() / READ_BYTES_PER_MS) as u64)).await;
-        }
-        Ok(())
-    };
-    let work = async {
-        tokio::select! { played = flood => played, failed = read_slowly => failed }
-    };
-    let played = turn("the memory of the delivery log", Box::pin(work)).await?;
+    let played = turn("the memory of the delivery log", Box::pin(flood)).await?;
     // The node has written everything when the pipe stays empty.
     while let Ok(line) = timeout(PATIENCE / 20, lines.next_line()).await {
         kept.extend(line?.filter(|line| is_kept(line)).map(|line| line + "\n"));

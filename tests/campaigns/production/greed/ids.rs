@@ -3,14 +3,12 @@
 use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
-use bascule_api::v1::{CreateWebhookSourceRequest, WebhookPreset};
 use bascule_tests::Outcome;
-use bascule_tests::client::secret;
 use bascule_tests::daemon::Daemon;
 use bascule_tests::https::{Caller, Connection, SignedBody};
 use futures_util::future::join_all;
 
-use super::{GREEDY, Greedy, OTHER, PATIENCE, PAUSE, TURN, Turn, bus_arn, turn};
+use super::{GREEDY, Greedy, OTHER, PATIENCE, PAUSE, TURN, Turn, turn};
 
 const SECRET: &str = "the secret of the campaign";
 /// Each sends one webhook after a pause.
@@ -21,16 +19,7 @@ const IDS_FOR_ALL_GROUPS: usize = 100;
 pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
     for (client, account) in greedy.both().into_iter().zip([GREEDY, OTHER]) {
         client.queued("hooks", r#"{"source":["github"]}"#).await?;
-        let request = CreateWebhookSourceRequest {
-            name: "code".to_owned(),
-            event_bus_arn: bus_arn(account, "default"),
-            source: "github".to_owned(),
-            preset: WebhookPreset::Github.into(),
-            secret: secret(SECRET),
-            max_requests_per_second: 10_000,
-            ..Default::default()
-        };
-        client.session().webhook_sources().create_webhook_source(request).await?;
+        client.github_source(account, SECRET).await?;
     }
     greedy.world.cluster.await_views().await?;
     let (address, caller) = (greedy.world.cluster.of_first_node(Daemon::aws).await?, Caller::new(None, "http/1.1"));

@@ -9,7 +9,7 @@ use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::Daemon;
 use serde_json::json;
 
-use super::{GREEDY, Greedy, OTHER, PAUSE, TURN, Turn, bus_arn, turn};
+use super::{GREEDY, Greedy, OTHER, PAUSE, TURN, Turn, turn};
 
 /// Together they need more than the node's whole memory for schemas.
 const SCHEMAS: usize = 200;
@@ -57,7 +57,7 @@ async fn enforce(client: &Client, account: &str, number: usize) -> Outcome {
     let schema = client.session().schemas().create_schema(schema).await?.into_inner().schema.unwrap_or_default();
     let validator = CreateValidatorRequest {
         name: name.clone(),
-        event_bus_arn: bus_arn(account, "default"),
+        event_bus_arn: format!("arn:aws:events:us-east-1:{account}:event-bus/default"),
         source: name,
         schema_arn: schema.arn,
         mode: ValidationMode::Reject.into(),

@@ -13,6 +13,8 @@ use super::{Greedy, PATIENCE, PAUSE, QUEUE, TURN, Turn, turn};
 
 /// Below the limit of one connection.
 const CALLS_PER_CONNECTION: usize = 100;
+/// More empty queues than a node watches for all accounts together.
+const QUEUES: usize = 1_100;
 
 #[derive(Clone, Copy)]
 enum Call {
@@ -26,6 +28,9 @@ const CALLS: [(Call, &str, usize); 2] = [(Call::Receive, "receives", 10), (Call:
 
 pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
     let mut turns = Vec::new();
+    for number in 0..QUEUES {
+        greedy.clients[0].queue(&format!("{QUEUE}-{number}")).await?;
+    }
     for (call, name, step) in CALLS {
         let mut callers = JoinSet::new();
         let take_all = async {
@@ -36,7 +41,7 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
                     if callers.len() % CALLS_PER_CONNECTION == 0 {
                         client = Client::connect(&greedy.login.contexts[0]).await?;
                     }
-                    callers.spawn(repeat(call, client.clone()));
+                    callers.spawn(repeat(call, client.clone(), format!("{QUEUE}-{}", callers.len() % QUEUES)));
                 }
                 tokio::time::sleep(PAUSE).await;
                 if let Some(refusal) = callers.try_join_next() {
@@ -44,7 +49,7 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
                 }
             };
             ensure!(refusal.contains(name) && refusal.contains("account"), "after {} {name}: {refusal}", callers.len());
-            Box::pin(make(call, &greedy.other, false)).await.context("another account was refused")?;
+            Box::pin(make(call, &greedy.other, QUEUE, false)).await.context("another account was refused")?;
             tokio::time::sleep_until((began + TURN).into()).await;
             Ok(())
         };
@@ -54,20 +59,20 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
 }
 
 /// Returns the first refusal for lack of room.
-async fn repeat(call: Call, client: Client) -> Status {
+async fn repeat(call: Call, client: Client, queue: String) -> Status {
     loop {
-        match Box::pin(make(call, &client, true)).await {
+        match Box::pin(make(call, &client, &queue, true)).await {
             Err(refusal) if reason(&refusal) == "OVERLOADED" => return refusal,
             _ => tokio::time::sleep(PAUSE).await,
         }
     }
 }
 
-async fn make(call: Call, client: &Client, waits: bool) -> Result<(), Status> {
+async fn make(call: Call, client: &Client, queue: &str, waits: bool) -> Result<(), Status> {
     match call {
         Call::Receive => {
             let wait_seconds = if waits { 20 } else { 0 };
-            let request = ReceiveMessageRequest { queue_name: QUEUE.to_owned(), wait_seconds, ..Default::default() };
+            let request = ReceiveMessageRequest { queue_name: queue.to_owned(), wait_seconds, ..Default::default() };
             let mut request = tonic::Request::new(request);
             request.set_timeout(TURN);
             client.session().queues().receive_message(request).await.map(drop)

@@ -22,6 +22,8 @@ const COLUMNS: [Column; 8] = [
     ("DEDUPLICATION", "Deduplication"),
 ];
 
+const ARCHIVE_COLUMNS: [Column; 3] = [("ACCOUNT", "Account"), ("ARCHIVE", "Archive"), ("STORED", "Stored")];
+
 /// The quotas to set.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args(["stored_bytes", "events_per_second"]))]
@@ -64,6 +66,10 @@ impl Usage {
     pub(super) async fn run(self, client: &ApiClient) -> Result<CliOutcome, Error> {
         let response = client.read(DescribeQuotaUsageRequest { all_accounts: self.all_accounts }).await?;
         let mut parts = vec![output::whole_rows(&Vec::from_iter(response.accounts.iter().map(row)), &COLUMNS)];
+        let archives = Vec::from_iter(response.accounts.iter().flat_map(archive_rows));
+        if !archives.is_empty() {
+            parts.push(output::whole_rows(&archives, &ARCHIVE_COLUMNS));
+        }
         if response.incomplete_group_count > 0 {
             parts.push(OutputBlock::Line(format!(
                 "The sizes may be wrong: {} of the shard groups did not answer or are still being counted.",
@@ -72,6 +78,13 @@ impl Usage {
         }
         Ok(CliOutcome::done(CommandOutput::new(parts, Record::of(&response))))
     }
+}
+
+fn archive_rows(usage: &AccountUsage) -> impl Iterator<Item = Record> {
+    usage.limited_archives.iter().map(|archive| {
+        let stored = format!("{} of {}", size::format(archive.size_bytes), size::format(archive.max_bytes));
+        Record::new().text("Account", &usage.account_id).text("Archive", &archive.name).text("Stored", &stored)
+    })
 }
 
 fn row(usage: &AccountUsage) -> Record {

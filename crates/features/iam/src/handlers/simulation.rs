@@ -11,7 +11,7 @@ use bascule_api::iam::v1::{
 use bascule_api::status::Refusal;
 use bascule_authz::cross_account::{ClaimedAttributes, ForeignPrincipal, SIMULATED_SESSION};
 use bascule_authz::{AuthzDenial, Caller};
-use bascule_ingress::stack::{Authorized, PolicySimulation, SimulatedPrincipal, Validated, shutting_down};
+use bascule_ingress::stack::{Authorized, PolicySimulation, SimulatedPrincipal, Validated};
 use bascule_ingress::{errors, handlers};
 use bascule_model::arn::Arn;
 use bascule_model::fault::{Fault, Kind as Noun};
@@ -230,7 +230,7 @@ impl Handlers {
         };
         let simulated = PolicySimulation { view: &view, who, account: permit.account(), now, keys: &wanted.keys };
         // A decision can take milliseconds, so limit concurrent simulations and yield after each decision.
-        let Ok(_turn) = self.stack.simulation_slot().await else { return Err(shutting_down()) };
+        let _turn = self.stack.simulation_slot().await;
         let mut results = Vec::with_capacity(wanted.actions.len() * wanted.resources.len());
         let mut room = SIMULATION_LIMIT_STATEMENTS;
         for action in &wanted.actions {

@@ -1,5 +1,7 @@
 //! Sets the quotas of an account, and shows what accounts use.
 
+use std::collections::BTreeMap;
+
 use bascule_api::admin::v1::{
     self as admin, DescribeQuotaUsageRequest, DescribeQuotaUsageResponse, UpdateAccountQuotasRequest,
     UpdateAccountQuotasResponse,
@@ -13,6 +15,7 @@ use bascule_model::name::AccountId;
 use bascule_routing::quotas::Usage;
 use bascule_statemachine::codec::control::{AccountQuotas, Kind, UpdateAccountQuotas};
 use bascule_statemachine::level::Feature;
+use bascule_view::View;
 
 use crate::Handlers;
 use crate::limits::RATE_LIMIT_EVENTS;
@@ -37,7 +40,26 @@ const fn quotas_to_api(AccountQuotas { stored_bytes, events_per_second }: Accoun
     admin::AccountQuotas { stored_bytes, events_per_second }
 }
 
-fn usage_to_api(usage: &Usage, account: AccountId, quotas: AccountQuotas) -> admin::AccountUsage {
+type ArchivesByAccount = BTreeMap<AccountId, Vec<admin::LimitedArchive>>;
+
+fn limited_archives(view: &View, usage: &Usage) -> ArchivesByAccount {
+    let mut all = ArchivesByAccount::new();
+    for (uid, size) in &usage.archives {
+        let Some(archive) = view.archive_resource(*uid) else { continue };
+        let one =
+            admin::LimitedArchive { name: archive.name.clone(), size_bytes: size.bytes, max_bytes: size.max_bytes };
+        let own = all.entry(archive.account).or_default();
+        own.insert(own.partition_point(|other| other.name < one.name), one);
+    }
+    all
+}
+
+fn usage_to_api(
+    usage: &Usage,
+    account: AccountId,
+    quotas: AccountQuotas,
+    archives: &mut ArchivesByAccount,
+) -> admin::AccountUsage {
     let own = usage.accounts.get(&account).cloned().unwrap_or_default();
     let [event_bus_bytes, queue_bytes, archive_bytes, log_group_bytes, deduplication_bytes] = own.bytes;
     admin::AccountUsage {
@@ -51,6 +73,7 @@ fn usage_to_api(usage: &Usage, account: AccountId, quotas: AccountQuotas) -> adm
         deduplication_bytes,
         events_per_second: own.events_per_second,
         disk_share_bytes: own.disk_share,
+        limited_archives: archives.remove(&account).unwrap_or_default(),
     }
 }
 
@@ -73,8 +96,9 @@ impl Handlers {
         Services::require_feature(&view, Feature::AccountQuotas)?;
         let usage = self.services.put.quotas().fresh_usage().await;
         let wanted = view.iam.accounts().filter(|account| all_accounts || account.id == permit.caller_account());
+        let mut archives = limited_archives(&view, &usage);
         Ok(DescribeQuotaUsageResponse {
-            accounts: wanted.map(|account| usage_to_api(&usage, account.id, account.quotas)).collect(),
+            accounts: wanted.map(|account| usage_to_api(&usage, account.id, account.quotas, &mut archives)).collect(),
             incomplete_group_count: usage.incomplete_groups as u32,
         })
     }

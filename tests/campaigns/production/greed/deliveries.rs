@@ -1,0 +1,54 @@
+//! Targets of the greedy account never answer, and hold all the attempts, or all the memory, that one node gives them.
+
+use std::time::{Duration, Instant};
+
+use anyhow::ensure;
+use bascule_api::v1::{DeleteRuleRequest, PutEventsRequestEntry, RemoveTargetsRequest};
+use bascule_tests::chance::TestRng;
+use bascule_tests::client::{signing, target_with_longest_timeout};
+use bascule_tests::receiver::Receiver;
+use bascule_tests::{Outcome, wait};
+use tokio::task::block_in_place;
+
+use super::{Greedy, TURN, Turn, noise, turn};
+
+/// Rules of five targets each, the size and number of their events, and the pause after each. Without the account's
+/// share, either would leave nothing to the other accounts.
+const LOADS: [(&str, usize, usize, usize, Duration); 2] = [
+    ("the attempts in flight", 4, 100, 40, Duration::from_millis(250)),
+    ("the memory of deliveries", 1, 450_000, 36, Duration::from_millis(500)),
+];
+const TARGETS: [&str; 5] = ["a", "b", "c", "d", "e"];
+
+pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
+    let (client, mut random, mut turns) = (&greedy.clients[0], TestRng::from_env("greed"), Vec::new());
+    for (number, (name, rules, bytes, events, pause)) in LOADS.into_iter().enumerate() {
+        let (receiver, source) = (greedy.world.cluster.of_first_node(Receiver::start).await?, format!("hung-{number}"));
+        let arn = client.destination(&source, &receiver.url("/hang"), signing()).await?;
+        let rules: Vec<_> = (0..rules).map(|rule| format!("{source}-{rule}")).collect();
+        for rule in &rules {
+            client.rule("", rule, &format!(r#"{{"source":["{source}"]}}"#)).await?;
+            client.targets("", rule, TARGETS.map(|id| target_with_longest_timeout(id, &arn)).into()).await?;
+        }
+        let take_all = async {
+            let began = Instant::now();
+            for _ in 0..events {
+                client.put_one(PutEventsRequestEntry { source: source.clone(), ..noise(&mut random, bytes) }).await?;
+                tokio::time::sleep(pause).await;
+            }
+            // The first calls time out after a whole turn, and others then take their place.
+            wait::let_pass((TURN * 9 / 10).saturating_sub(began.elapsed()), "the others are measured meanwhile").await;
+            Ok(())
+        };
+        turns.push(turn(name, Box::pin(take_all)).await?);
+        let (begun, all) = (block_in_place(|| receiver.records())?.len(), rules.len() * TARGETS.len() * events);
+        ensure!(begun > all / 10 && begun < all, "{name}: {begun} of {all} calls began");
+        for rule in rules {
+            let ids = TARGETS.map(str::to_owned).into();
+            let request = RemoveTargetsRequest { rule: rule.clone(), ids, ..Default::default() };
+            client.session().targets().remove_targets(request).await?;
+            client.session().rules().delete_rule(DeleteRuleRequest { name: rule, ..Default::default() }).await?;
+        }
+    }
+    Ok(turns)
+}
