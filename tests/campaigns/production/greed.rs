@@ -35,18 +35,18 @@ use crate::say;
 
 /// The names by which turns can be selected.
 pub const TURNS: [&str; 13] = [
+    "management-log",
     "logs",
     "delivery-log",
+    "bodies",
+    "links",
+    "schemas",
+    "ids",
+    "deliveries",
     "waiting",
     "refusals",
     "slots",
-    "bodies",
-    "links",
-    "deliveries",
-    "ids",
-    "schemas",
     "quotas",
-    "management-log",
     "disk",
 ];
 const GREEDY: &str = "333333333333";
@@ -105,21 +105,7 @@ pub async fn play(world: &World, selected: Option<&[String]>) -> Outcome<Vec<Tur
     }
     let mut turns = vec![turn("nothing", calm).await?];
     for name in TURNS.into_iter().filter(|name| selected.is_none_or(|all| all.iter().any(|it| it == name))) {
-        turns.extend(match name {
-            "logs" => vec![Box::pin(greedy.fill_logs()).await?],
-            "waiting" => Box::pin(waiting::play(&greedy)).await?,
-            "refusals" => vec![Box::pin(refusals::play(&greedy)).await?],
-            "slots" => Box::pin(slots::play(&greedy)).await?,
-            "delivery-log" => vec![Box::pin(delivery_log::play(&greedy)).await?],
-            "deliveries" => Box::pin(deliveries::play(&greedy)).await?,
-            "bodies" => vec![Box::pin(bodies::play(&greedy)).await?],
-            "links" => vec![Box::pin(links::play(&greedy)).await?],
-            "ids" => vec![Box::pin(ids::play(&greedy)).await?],
-            "schemas" => vec![Box::pin(schemas::play(&greedy)).await?],
-            "management-log" => vec![Box::pin(disk::fill_management_log(&greedy)).await?],
-            "quotas" => Box::pin(greedy.exceed_quotas()).await?,
-            _ => vec![Box::pin(disk::play(&greedy)).await?],
-        });
+        turns.extend(world.note(&format!("the turn `{name}`"), Box::pin(greedy.play(name)).await).unwrap_or_default());
     }
     Ok(turns)
 }
@@ -141,6 +127,24 @@ fn noise(random: &mut TestRng, bytes: usize) -> PutEventsRequestEntry {
 }
 
 impl Greedy<'_> {
+    async fn play(&self, name: &str) -> Outcome<Vec<Turn>> {
+        Ok(match name {
+            "management-log" => vec![Box::pin(disk::fill_management_log(self)).await?],
+            "logs" => vec![Box::pin(self.fill_logs()).await?],
+            "delivery-log" => vec![Box::pin(delivery_log::play(self)).await?],
+            "bodies" => vec![Box::pin(bodies::play(self)).await?],
+            "links" => vec![Box::pin(links::play(self)).await?],
+            "schemas" => vec![Box::pin(schemas::play(self)).await?],
+            "ids" => vec![Box::pin(ids::play(self)).await?],
+            "deliveries" => Box::pin(deliveries::play(self)).await?,
+            "waiting" => Box::pin(waiting::play(self)).await?,
+            "refusals" => vec![Box::pin(refusals::play(self)).await?],
+            "slots" => Box::pin(slots::play(self)).await?,
+            "quotas" => Box::pin(self.exceed_quotas()).await?,
+            _ => vec![Box::pin(disk::play(self)).await?],
+        })
+    }
+
     /// The clients of the greedy and the other account on the first node.
     fn both(&self) -> [&Client; 2] {
         [&self.clients[0], &self.other]

@@ -7,12 +7,14 @@ use bascule_api::v1::{CreateRegistryRequest, CreateSchemaRequest, CreateValidato
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::Daemon;
-use serde_json::json;
+use serde_json::{Map, json};
 
 use super::{GREEDY, Greedy, OTHER, PAUSE, TURN, Turn, turn};
 
 /// Together they need more than the node's whole memory for schemas.
 const SCHEMAS: usize = 200;
+/// Each counts as at least 2 KiB.
+const PROPERTIES: usize = 30;
 
 pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
     for (client, (account, count)) in greedy.both().into_iter().zip([(GREEDY, SCHEMAS), (OTHER, 1)]) {
@@ -23,7 +25,7 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
         }
     }
     greedy.world.cluster.await_views().await?;
-    let event = |number| entry(&format!("shop-{number}"), "order", r#"{"id":"ab-12"}"#);
+    let event = |number| entry(&format!("shop-{number}"), "order", r#"{"p0":"a"}"#);
     let take_all = async {
         let began = Instant::now();
         for number in (0..).take_while(|number| *number < SCHEMAS || began.elapsed() < TURN) {
@@ -46,12 +48,12 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
 
 async fn enforce(client: &Client, account: &str, number: usize) -> Outcome {
     let name = format!("shop-{number}");
-    let text = |letters| json!({"type": "string", "pattern": format!("^[a-z]{{2,{letters}}}-[0-9]+$")});
+    let properties: Map<_, _> = (0..PROPERTIES).map(|nth| (format!("p{nth}"), json!({"type": "string"}))).collect();
     let schema = CreateSchemaRequest {
         registry_name: "shops".to_owned(),
         name: name.clone(),
         r#type: SchemaType::JsonSchema202012.into(),
-        content: json!({"properties": {"id": text(8), "customer": text(9)}}).to_string(),
+        content: json!({"properties": properties}).to_string(),
         ..Default::default()
     };
     let schema = client.session().schemas().create_schema(schema).await?.into_inner().schema.unwrap_or_default();
