@@ -16,8 +16,10 @@ use super::{Greedy, TURN, Turn, noise, turn};
 /// share, either would leave nothing to the other accounts.
 const LOADS: [(&str, usize, usize, usize, Duration); 2] = [
     ("the attempts in flight", 4, 100, 40, Duration::from_millis(250)),
-    ("the memory of deliveries", 1, 450_000, 36, Duration::from_millis(500)),
+    ("the memory of deliveries", 1, 700_000, 24, Duration::from_millis(1_500)),
 ];
+/// Both shares hold more calls than this, even if all events are in one shard group.
+const LEAST_CALLS: usize = 50;
 const TARGETS: [&str; 5] = ["a", "b", "c", "d", "e"];
 
 pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
@@ -42,7 +44,7 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
         };
         turns.push(turn(name, Box::pin(take_all)).await?);
         let (begun, all) = (block_in_place(|| receiver.records())?.len(), rules.len() * TARGETS.len() * events);
-        ensure!(begun > all / 10 && begun < all, "{name}: {begun} of {all} calls began");
+        ensure!((LEAST_CALLS..all).contains(&begun), "{name}: {begun} of {all} calls began");
         for rule in rules {
             let ids = TARGETS.map(str::to_owned).into();
             let request = RemoveTargetsRequest { rule: rule.clone(), ids, ..Default::default() };
