@@ -6,6 +6,7 @@
 
 mod accounts;
 mod archives;
+mod changes;
 mod deliveries;
 mod shares;
 

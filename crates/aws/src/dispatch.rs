@@ -294,7 +294,8 @@ impl Endpoint {
             None => self.api.authenticate(client, key_id, session_token, verify).await?,
         };
         if let Some(attempt) = Attempt::of(request, &signature) {
-            let recorded = self.replays.lock().record(attempt, (caller.scope().account(), caller.origin()), now);
+            let owner = self.owner(caller.scope().account());
+            let recorded = self.replays.lock().record(attempt, owner, caller.origin(), now);
             if let Err(error) = recorded {
                 // After this delay, a legitimate client's retry has a new time and so a new signature.
                 tokio::time::sleep(Duration::from_secs(1)).await;

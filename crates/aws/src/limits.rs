@@ -19,11 +19,9 @@ pub(crate) const CLOCK_SKEW_LIMIT_MS: u64 = 300_000;
 /// Length of an access key id.
 pub(crate) const KEY_ID_LIMIT_BYTES: usize = 128;
 /// Attempts that a node remembers for replay protection.
-pub(crate) const REPLAY_LIMIT_ATTEMPTS: usize = 500_000;
-/// The same for one account.
-pub(crate) const REPLAY_ACCOUNT_LIMIT_ATTEMPTS: usize = 150_000;
+pub(crate) const REPLAY_LIMIT_ATTEMPTS: u64 = 500_000;
 /// The same for one user or web identity, including its sessions.
-pub(crate) const REPLAY_ORIGIN_LIMIT_ATTEMPTS: usize = 50_000;
+pub(crate) const REPLAY_ORIGIN_LIMIT_ATTEMPTS: u64 = 50_000;
 
 /// Most JSON values in an EventBridge request. A parsed value takes far more memory than its text.
 pub(crate) const EVENTS_REQUEST_LIMIT_VALUES: usize = 20_000;

@@ -5,18 +5,17 @@
 //! gives each attempt tells a copy from such a call.
 
 use std::collections::{BTreeMap, HashMap};
-use std::hash::Hash;
 use std::sync::Arc;
 
 use bascule_ingress::limits::HTTP_REQUEST_LIMIT_MS;
 use bascule_model::id;
 use bascule_model::name::AccountId;
+use bascule_model::shares::Shares;
 use bascule_model::time::Millis;
 
 use crate::errors::AwsError;
-use crate::limits::{
-    CLOCK_SKEW_LIMIT_MS, REPLAY_ACCOUNT_LIMIT_ATTEMPTS, REPLAY_LIMIT_ATTEMPTS, REPLAY_ORIGIN_LIMIT_ATTEMPTS,
-};
+use crate::limits::{CLOCK_SKEW_LIMIT_MS, REPLAY_LIMIT_ATTEMPTS, REPLAY_ORIGIN_LIMIT_ATTEMPTS};
+use crate::memory::Owner;
 use crate::service::Request;
 use crate::sigv4::Signature;
 
@@ -73,12 +72,17 @@ impl Attempt {
     }
 }
 
-#[derive(Default)]
 pub(crate) struct ReplayCache {
     /// Ordered by signing time, which is the order in which they expire.
     attempts: BTreeMap<(Millis, [u8; 16]), (AccountId, Arc<str>)>,
-    counts: HashMap<Arc<str>, usize>,
-    account_counts: HashMap<AccountId, usize>,
+    counts: HashMap<Arc<str>, u64>,
+    shares: Shares,
+}
+
+impl Default for ReplayCache {
+    fn default() -> Self {
+        Self { attempts: BTreeMap::new(), counts: HashMap::new(), shares: Shares::new(REPLAY_LIMIT_ATTEMPTS) }
+    }
 }
 
 impl ReplayCache {
@@ -86,7 +90,8 @@ impl ReplayCache {
     pub(crate) fn record(
         &mut self,
         attempt: Attempt,
-        (account, origin): (AccountId, &str),
+        (account, accounts): Owner,
+        origin: &str,
         now: Millis,
     ) -> Result<(), AwsError> {
         self.expire(now);
@@ -98,23 +103,21 @@ impl ReplayCache {
         }
         let known = self.counts.get_key_value(origin).map(|(origin, count)| (Arc::clone(origin), *count));
         let (origin, count) = known.unwrap_or_else(|| (origin.into(), 0));
-        let account_count = self.account_counts.get(&account).copied().unwrap_or_default();
-        let uses = [
-            (count, REPLAY_ORIGIN_LIMIT_ATTEMPTS),
-            (account_count, REPLAY_ACCOUNT_LIMIT_ATTEMPTS),
-            (self.attempts.len(), REPLAY_LIMIT_ATTEMPTS),
-        ];
         // One captured request yields any number of unsigned IDs. They must not use up the room of the signed ones.
-        if !attempt.is_signed && uses.iter().any(|(used, limit)| *used >= limit / 2) {
+        let is_half_full = || {
+            count >= REPLAY_ORIGIN_LIMIT_ATTEMPTS / 2
+                || self.attempts.len() as u64 >= REPLAY_LIMIT_ATTEMPTS / 2
+                || self.shares.held_by(account) >= self.shares.limit_of(account, accounts.count) / 2
+        };
+        if !attempt.is_signed && is_half_full() {
             return Ok(());
         }
-        if uses.iter().any(|(used, limit)| used >= limit) {
+        if count >= REPLAY_ORIGIN_LIMIT_ATTEMPTS || self.shares.take(account, 1, accounts).is_err() {
             let message =
                 "Rate exceeded: this node received too many changes in the last few minutes. Try again later.";
             return Err(AwsError::new(400, "ThrottlingException", message).with_query_code("Throttling"));
         }
         self.counts.insert(Arc::clone(&origin), count + 1);
-        self.account_counts.insert(account, account_count + 1);
         self.attempts.insert(key, (account, origin));
         Ok(())
     }
@@ -125,25 +128,27 @@ impl ReplayCache {
             && oldest.key().0.plus(CLOCK_SKEW_LIMIT_MS + HTTP_REQUEST_LIMIT_MS) < now
         {
             let (account, origin) = oldest.remove();
-            decrement(&mut self.account_counts, &account);
-            decrement(&mut self.counts, &origin);
+            self.shares.release(account, 1);
+            match self.counts.get_mut(&origin) {
+                Some(count) if *count > 1 => *count -= 1,
+                _ => _ = self.counts.remove(&origin),
+            }
         }
-    }
-}
-
-fn decrement<K: Hash + Eq>(counts: &mut HashMap<K, usize>, key: &K) {
-    match counts.get_mut(key) {
-        Some(count) if *count > 1 => *count -= 1,
-        _ => _ = counts.remove(key),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use bascule_model::shares::Accounts;
+
     use super::*;
 
-    fn attempt(signed_at: u64, number: usize, is_signed: bool) -> Attempt {
-        Attempt { signed_at: Millis(signed_at), digest: (number as u128).to_be_bytes(), is_signed }
+    fn owner(account: u64) -> Owner {
+        (AccountId::from_number(account).unwrap(), Accounts { count: 2, management: AccountId::default() })
+    }
+
+    fn attempt(signed_at: u64, number: u64, is_signed: bool) -> Attempt {
+        Attempt { signed_at: Millis(signed_at), digest: u128::from(number).to_be_bytes(), is_signed }
     }
 
     #[test]
@@ -152,7 +157,7 @@ mod tests {
         for (now, number, accepted) in
             [(0, 1, true), (1, 1, false), (1, 2, true), (CLOCK_SKEW_LIMIT_MS, 3, true), (CLOCK_SKEW_LIMIT_MS, 2, false)]
         {
-            let result = cache.record(attempt(0, number, false), (AccountId::default(), "alice"), Millis(now));
+            let result = cache.record(attempt(0, number, false), owner(0), "alice", Millis(now));
             assert_eq!(result.is_ok(), accepted, "{now} {number}");
         }
     }
@@ -160,26 +165,24 @@ mod tests {
     #[test]
     fn unsigned_ids_are_never_throttled_and_leave_room_for_signed_ones() {
         let mut cache = ReplayCache::default();
-        let mut record = |attempt| cache.record(attempt, (AccountId::default(), "alice"), Millis(0)).is_ok();
+        let mut record = |attempt| cache.record(attempt, owner(0), "alice", Millis(0)).is_ok();
         assert!((0..=REPLAY_ORIGIN_LIMIT_ATTEMPTS).all(|number| record(attempt(0, number, false))));
         assert_eq!([record(attempt(1, 0, true)), record(attempt(1, 0, true))], [true, false]);
     }
 
     #[test]
     fn no_user_or_account_can_fill_the_cache_and_entries_expire() {
-        let (mut cache, mut number) = (ReplayCache::default(), 0);
+        let mut cache = ReplayCache { shares: Shares::new(2 * REPLAY_ORIGIN_LIMIT_ATTEMPTS), ..ReplayCache::default() };
+        let mut number = 0;
         let mut record = |account, user, now| {
             number += 1;
-            let owner = (AccountId::from_number(account).unwrap(), user);
-            cache.record(attempt(now, number, true), owner, Millis(now)).is_ok()
+            cache.record(attempt(now, number, true), owner(account), user, Millis(now)).is_ok()
         };
-        for user in ["alice", "bob", "carol"] {
-            assert!((0..REPLAY_ORIGIN_LIMIT_ATTEMPTS).all(|_| record(1, user, 0)));
-            assert!(!record(1, user, 0));
+        // Of two accounts, one can have three quarters.
+        for (account, user, expected) in [(1, "alice", 50_000), (1, "bob", 25_000), (0, "carol", 25_000)] {
+            assert_eq!((0..).take_while(|_| record(account, user, 0)).count(), expected, "{user}");
         }
-        assert!(!record(1, "dave", 0));
-        assert!(record(2, "erin", 0));
         assert!(record(1, "alice", 900_000));
-        assert_eq!((cache.attempts.len(), cache.counts.len(), cache.account_counts.len()), (1, 1, 1));
+        assert_eq!((cache.attempts.len(), cache.counts.len(), cache.shares.held_by(owner(1).0)), (1, 1, 1));
     }
 }

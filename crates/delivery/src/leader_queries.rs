@@ -9,12 +9,14 @@ mod event;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 
 use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
 use bascule_model::id::EventId;
+use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
+use bascule_slots::FairSlots;
 use bascule_statemachine::codec::shard::{Command, Expire, Item, Kind, Receive, Redrive, Settle, Settlement};
 use bascule_statemachine::control;
 use bascule_statemachine::level::Feature;
@@ -49,14 +51,14 @@ pub struct QueryPorts {
     pub spawn: Arc<dyn Spawn>,
 }
 
-/// Handles queries about groups that this node leads. The semaphore limits the threads that count.
-pub struct LocalQueries(QueryPorts, Arc<Semaphore>);
+/// Handles queries about groups that this node leads. The slots limit the threads that count.
+pub struct LocalQueries(QueryPorts, FairSlots);
 
 impl LocalQueries {
     /// Creates the handler.
     #[must_use]
     pub fn new(ports: QueryPorts) -> Arc<Self> {
-        Arc::new(Self(ports, Arc::new(Semaphore::new(COUNT_LIMIT_QUERIES))))
+        Arc::new(Self(ports, FairSlots::new(COUNT_LIMIT_QUERIES)))
     }
 
     /// Returns a group's rows if a majority has recently confirmed this node as its leader. Otherwise they could be stale.
@@ -100,18 +102,19 @@ impl LocalQueries {
     async fn count<T: Send + 'static>(
         &self,
         group: GroupId,
+        owner: Option<AccountId>,
         count: impl FnOnce(&RowCounts, CountSource<'_>, HasTime<'_>) -> Result<T, shard::Error> + Send + 'static,
     ) -> Result<Option<T>, LeaderQueryError> {
         let term = self.0.leadership.term(group).ok_or(LeaderQueryError::NoLeader { group })?;
         let (counts, tables) = (Arc::clone(&self.0.leadership.counts), Arc::clone(&self.0.tables));
         let (clock, now) = (Arc::clone(&self.0.clock), self.0.clock.boot());
         let counting = async move {
-            let permit = Arc::clone(&self.1).acquire_owned().await.ok()?;
+            let slot = self.1.acquire(owner).await;
             let (done, counted) = oneshot::channel();
             let work = move || {
                 let has_time = || clock.boot().since(now) < COUNT_QUERY_LIMIT_MS;
                 let result = count(&counts, CountSource { tables: &*tables, group, term, now }, &has_time);
-                drop(permit);
+                drop(slot);
                 drop(done.send(result));
             };
             self.0.spawn.block(TaskKind::Call, Box::new(work));
@@ -271,7 +274,9 @@ impl LeaderQueries for LocalQueries {
             if !quick.more {
                 return Ok(quick);
             }
-            let exact = self.count(group, move |counts, source, has_time| counts.depth(source, (queue, now), has_time));
+            let owner = self.0.view_store.current().queue_by_uid(queue).map(|queue| queue.account);
+            let exact =
+                self.count(group, owner, move |counts, source, has_time| counts.depth(source, (queue, now), has_time));
             Ok(exact.await?.unwrap_or(quick))
         })
     }
@@ -308,8 +313,10 @@ impl LeaderQueries for LocalQueries {
             let counted = CountedTarget { target, rule, created_at };
             let mut stored = quick_backlog(&*self.rows(group)?, counted).map_err(corrupt_row(group))?;
             if stored.more {
+                let view = self.0.view_store.current();
+                let owner = view.lane(target).and_then(|lane| view.bus_by_uid(lane.bus)).map(|bus| bus.account);
                 let exact =
-                    self.count(group, move |counts, source, has_time| counts.backlog(source, counted, has_time));
+                    self.count(group, owner, move |counts, source, has_time| counts.backlog(source, counted, has_time));
                 stored = exact.await?.unwrap_or(stored);
             }
             // Older nodes reject a response with a field that they do not know.

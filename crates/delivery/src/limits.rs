@@ -102,9 +102,7 @@ pub const STOP_LIMIT_MS: u64 = 7_000;
 /// How long an attempt waits for the view to reach its event's match stamp.
 pub const VIEW_LIMIT_MS: u64 = 5_000;
 /// Maximum tests and health checks that a node runs at once.
-pub const PROBES_LIMIT_COUNT: usize = 32;
-/// Maximum of those for one account, so that it cannot keep the others from theirs.
-pub const ACCOUNT_PROBES_LIMIT_COUNT: usize = 8;
+pub const PROBES_LIMIT_COUNT: u64 = 32;
 /// Time for a test or health check, including the wait for a call slot. Clients wait at most a minute.
 pub const PROBE_LIMIT_MS: u64 = 55_000;
 /// Initial pause before a failed dispatcher restarts. It doubles after each failure.

@@ -5,13 +5,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use bascule_authz::target_authz::{DeliveryPermit, EventAttributes, acting_account};
 use bascule_model::ambient::{PortFuture, TaskKind};
 use bascule_model::id::{DeliveryId, EventId};
 use bascule_model::name::AccountId;
+use bascule_model::shares::{Accounts, Exhausted, Lease, Pool};
 use bascule_model::target::HttpParameters;
 use bascule_model::uid::GroupId;
 use bascule_routing::payload_crypto::FrameBinding;
@@ -27,52 +27,30 @@ use bascule_view::{Lane, View};
 use crate::attempt::build_request;
 use crate::context::DeliveryContext;
 use crate::dispatcher::CancelAttempts;
-use crate::limits::{ACCOUNT_PROBES_LIMIT_COUNT, PROBE_LIMIT_MS, PROBES_LIMIT_COUNT};
+use crate::limits::{PROBE_LIMIT_MS, PROBES_LIMIT_COUNT};
 use crate::pacing::Priority;
 
-/// The account of each test or check that is running.
-#[derive(Clone, Default)]
-struct Running(Arc<Mutex<Vec<AccountId>>>);
-
-/// An entry of [`Running`], removed when dropped.
-struct Slot(Running, AccountId);
-
-impl Running {
-    fn enter(&self, account: AccountId) -> Result<Slot, ProbeError> {
-        let mut running = self.0.lock();
-        if running.iter().filter(|other| **other == account).count() >= ACCOUNT_PROBES_LIMIT_COUNT {
-            return Err(ProbeError::Busy { limit: ACCOUNT_PROBES_LIMIT_COUNT, of: " for this account" });
-        }
-        if running.len() >= PROBES_LIMIT_COUNT {
-            return Err(ProbeError::Busy { limit: PROBES_LIMIT_COUNT, of: "" });
-        }
-        running.push(account);
-        Ok(Slot(self.clone(), account))
-    }
-}
-
-impl Drop for Slot {
-    fn drop(&mut self) {
-        let mut running = self.0.0.lock();
-        if let Some(at) = running.iter().position(|account| *account == self.1) {
-            running.swap_remove(at);
-        }
-    }
+/// Counts a test or check as running, if its account's share has room.
+fn enter(running: &Pool, account: AccountId, accounts: Accounts) -> Result<Lease, ProbeError> {
+    running.take(account, 1, accounts).map_err(|why| match why {
+        Exhausted::Capacity => ProbeError::Busy { limit: PROBES_LIMIT_COUNT, of: "" },
+        Exhausted::Share { held } => ProbeError::Busy { limit: held, of: " for this account" },
+    })
 }
 
 /// The node's [`TargetProbe`].
 pub(crate) struct Probe {
     context: Arc<DeliveryContext>,
-    running: Running,
+    running: Pool,
 }
 
 impl Probe {
     pub(crate) fn new(context: Arc<DeliveryContext>) -> Self {
-        Self { context, running: Running::default() }
+        Self { context, running: Pool::new(PROBES_LIMIT_COUNT) }
     }
 
-    fn enter(&self, view: &View, lane: &Lane) -> Result<Slot, ProbeError> {
-        self.running.enter(acting_account(view, lane))
+    fn enter(&self, view: &View, lane: &Lane) -> Result<Lease, ProbeError> {
+        enter(&self.running, acting_account(view, lane), view.sharing_accounts())
     }
 
     /// Authorizes and transforms the event, as an attempt does.
@@ -95,7 +73,7 @@ impl Probe {
     }
 
     /// Runs `work` in a task that outlives an impatient caller, because its call may carry other events too.
-    async fn run<T: Send + 'static>(&self, slot: Slot, work: PortFuture<'static, T>) -> Result<T, AttemptOutcome> {
+    async fn run<T: Send + 'static>(&self, slot: Lease, work: PortFuture<'static, T>) -> Result<T, AttemptOutcome> {
         let (done, ended) = oneshot::channel();
         let task = async move {
             let result = work.await;
@@ -190,16 +168,15 @@ mod tests {
 
     #[test]
     fn probes_are_limited_per_account_and_per_node() {
-        let running = Running::default();
-        let enter = |number: u64| running.enter(AccountId::from_number(number).unwrap());
-        let limit = |number| enter(number).err().map(|error| error.to_string());
-        let mut slots: Vec<Slot> = std::iter::from_fn(|| enter(1).ok()).collect();
-        assert_eq!(slots.len(), ACCOUNT_PROBES_LIMIT_COUNT);
-        assert!(limit(1).is_some_and(|text| text.contains("8 tests and health checks for this account")));
-        slots.extend((2..).map_while(|number| enter(number).ok()));
-        assert_eq!(slots.len(), PROBES_LIMIT_COUNT);
-        assert!(limit(99).is_some_and(|text| text.contains("32 tests")));
-        slots.remove(0);
-        assert_eq!(limit(1), None);
+        let running = Pool::new(PROBES_LIMIT_COUNT);
+        let accounts = Accounts { count: 8, management: AccountId::default() };
+        let start = |number: u64| enter(&running, AccountId::from_number(number).unwrap(), accounts);
+        let limit = |number| start(number).err().map(|error| error.to_string());
+        let mut leases: Vec<Lease> = std::iter::from_fn(|| start(0).ok()).collect();
+        assert!(limit(0).is_some_and(|text| text.contains("18 tests and health checks for this account")));
+        leases.extend((1..8).flat_map(|number| [start(number).unwrap(), start(number).unwrap()]));
+        assert!(limit(7).is_some_and(|text| text.contains("32 tests")));
+        leases.pop();
+        assert_eq!(limit(7), None);
     }
 }

@@ -6,9 +6,10 @@ use tokio::sync::oneshot;
 
 use bascule_api::status::Refusal;
 use bascule_model::ambient::{Spawn, TaskKind};
+use bascule_slots::FairSlots;
 
+use crate::audit::caller_account;
 use crate::errors;
-use crate::fair_slots::FairSlots;
 
 /// A limit on the analyses that run at once in this process. The accounts take turns.
 pub struct AnalysisThreads(LazyLock<FairSlots>);
@@ -27,7 +28,7 @@ impl AnalysisThreads {
         spawn: &dyn Spawn,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Refusal> {
-        let slot = self.0.acquire().await;
+        let slot = self.0.acquire(caller_account()).await;
         let (send, done) = oneshot::channel();
         // The thread holds the slot, so cancelling calls cannot exceed the limit.
         spawn.block(

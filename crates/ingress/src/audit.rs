@@ -24,6 +24,7 @@ mod summaries;
 pub use auditor::Auditor;
 pub use call::CallAudit;
 pub(crate) use call::begin;
+pub use call::caller_account;
 pub use call::note;
 pub use call::note_decision;
 pub use call::required;

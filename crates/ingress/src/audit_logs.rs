@@ -23,8 +23,9 @@ use bascule_audit::reader::{Batch, Filter, LogHead, Page, ReadError, SortKey};
 use bascule_audit::record::Log;
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_model::uid::NodeId;
+use bascule_slots::FairSlots;
 
-use crate::fair_slots::FairSlots;
+use crate::audit::caller_account;
 
 pub use merge::{MergedPage, MergedRecord};
 pub use wire::{answer, encode_head};
@@ -143,7 +144,7 @@ impl AuditLogs {
 
     /// Finds the newest `limit` matches in the logs of all present and former nodes whose keys are less than `before`.
     pub async fn lookup(&self, logs: &[Log], filter: &Filter, before: Option<SortKey>, limit: usize) -> MergedPage {
-        let _turn = self.lookups.acquire().await;
+        let _turn = self.lookups.acquire(caller_account()).await;
         // Members come first, so that a node that is removed meanwhile is in both lists and not in neither.
         let mut searched: BTreeSet<_> = self.nodes().into_iter().flat_map(|it| Log::ALL.map(|log| (it, log))).collect();
         let ended = self.ended().await;

@@ -11,7 +11,6 @@ pub mod audit;
 pub mod audit_logs;
 pub mod cert_expiry;
 pub mod errors;
-pub mod fair_slots;
 pub mod key_status;
 pub mod limits;
 pub mod listener;

@@ -191,3 +191,7 @@ pub const CONSOLE_SESSION_LIMIT_SECONDS: u32 = 8 * 3_600;
 pub(crate) const REFUSED_LIMIT_CONNECTIONS: usize = 16;
 /// What an account beyond its share of the management audit log may add each minute, for calls and again for refusals.
 pub(crate) const BEYOND_SHARE_LIMIT_KIB: u32 = 60;
+/// Changes of settings that a node proposes at a time for its callers: a quarter of what the leader takes from all nodes.
+pub(crate) const OPEN_LIMIT_CHANGES: usize = 64;
+/// How long a further change waits for its account's turn. It is then refused as overload.
+pub(crate) const CHANGE_WAIT_LIMIT_MS: u64 = 5_000;

@@ -98,7 +98,9 @@ impl Shares {
         each + unreserved.saturating_sub(others.map(|(_, held)| held.saturating_sub(each)).sum())
     }
 
-    fn held_by(&self, account: AccountId) -> u64 {
+    /// Returns what an account holds.
+    #[must_use]
+    pub fn held_by(&self, account: AccountId) -> u64 {
         self.held.get(&account).copied().unwrap_or_default()
     }
 }

@@ -2,19 +2,23 @@
 //!
 //! A key's reference is `ACCOUNT/IDENTIFIER`, where the identifier is the provider's.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter};
-use tokio::sync::Semaphore;
 
 use bascule_keyring::key_store::{Destruction, KeyFiles, KeyStore, KeyStores, LOCAL_PROVIDER, StoreError, StoreFuture};
 use bascule_keyring::provider::{KeyContext, WrappedKey};
 use bascule_keyring::secret::{KeyId, Secret};
 use bascule_model::ambient::Clock;
 use bascule_model::id::ClusterId;
+use bascule_model::name::AccountId;
+use bascule_slots::FairSlots;
 
 use crate::aws_kms::AwsKms;
 use crate::backend::{Backend, malformed_response, refused, unavailable};
@@ -25,6 +29,7 @@ use crate::limits::{
 };
 use crate::local::Local;
 use crate::pkcs11::Hsm;
+use crate::retry::ACCOUNT;
 use crate::vault::Vault;
 
 /// The providers of a node.
@@ -35,7 +40,7 @@ struct Provider {
     accounts: Option<BTreeSet<u64>>,
     backend: Arc<dyn Backend>,
     /// Limits the local provider's operations. An external provider limits its attempts instead.
-    slots: Option<Semaphore>,
+    slots: Option<FairSlots>,
     limit_ms: u64,
     cluster: ClusterId,
     clock: Arc<dyn Clock>,
@@ -56,7 +61,7 @@ impl Registry {
         let mut providers = BTreeMap::new();
         let mut add = |name: String, accounts, backend: Arc<dyn Backend>| {
             let (slots, limit_ms) = match name.as_str() {
-                LOCAL_PROVIDER => (Some(Semaphore::new(PROVIDER_LIMIT_CALLS)), LOCAL_CALL_LIMIT_MS),
+                LOCAL_PROVIDER => (Some(FairSlots::new(PROVIDER_LIMIT_CALLS)), LOCAL_CALL_LIMIT_MS),
                 _ => (None, CALL_LIMIT_MS),
             };
             let clock = Arc::clone(&env.clock);
@@ -110,7 +115,8 @@ impl KeyStores for Registry {
         let is_allowed =
             |provider: &&Arc<Provider>| provider.accounts.as_ref().is_none_or(|accounts| accounts.contains(&account));
         if let Some(provider) = self.0.get(name).filter(is_allowed) {
-            return Ok(Arc::new(AccountStore { provider: Arc::clone(provider), account: format!("{account:012}") }));
+            let (provider, owner) = (Arc::clone(provider), AccountId::from_number(account));
+            return Ok(Arc::new(AccountStore { provider, account: format!("{account:012}"), owner }));
         }
         let allowed: Vec<&str> = self.0.values().filter(is_allowed).map(|provider| provider.name.as_str()).collect();
         Err(StoreError::NotConfigured(format!(
@@ -121,14 +127,19 @@ impl KeyStores for Registry {
 }
 
 impl Provider {
-    async fn call<T>(&self, operation: &'static str, work: StoreFuture<'_, T>) -> Result<T, StoreError> {
+    async fn call<T>(
+        &self,
+        owner: Option<AccountId>,
+        operation: &'static str,
+        work: StoreFuture<'_, T>,
+    ) -> Result<T, StoreError> {
         let (name, began) = (&self.name, self.clock.boot());
         let limited = async {
             let _slot = match &self.slots {
-                Some(slots) => slots.acquire().await.ok(),
+                Some(slots) => Some(slots.acquire(owner).await),
                 None => None,
             };
-            work.await
+            ACCOUNT.scope(owner, work).await
         };
         let result = tokio::time::timeout(Duration::from_millis(self.limit_ms), limited).await;
         let (outcome, result) = match result.unwrap_or_else(|_| Err(unavailable("it did not respond in time"))) {
@@ -152,6 +163,7 @@ impl Provider {
 struct AccountStore {
     provider: Arc<Provider>,
     account: String,
+    owner: Option<AccountId>,
 }
 
 impl AccountStore {
@@ -167,7 +179,7 @@ impl KeyStore for AccountStore {
     fn create(&self, id: KeyId) -> StoreFuture<'_, String> {
         Box::pin(async move {
             let name = format!("bascule-{}-{}-{id}", hex::encode(self.provider.cluster.0), self.account);
-            let identifier = self.provider.call("create", self.provider.backend.create(&name)).await?;
+            let identifier = self.provider.call(self.owner, "create", self.provider.backend.create(&name)).await?;
             if identifier.len() > IDENTIFIER_LIMIT_BYTES {
                 return Err(malformed_response());
             }
@@ -183,7 +195,7 @@ impl KeyStore for AccountStore {
     ) -> StoreFuture<'a, WrappedKey> {
         Box::pin(async move {
             let key = self.identifier(reference)?;
-            self.provider.call("wrap", self.provider.backend.wrap(key, context, secret)).await
+            self.provider.call(self.owner, "wrap", self.provider.backend.wrap(key, context, secret)).await
         })
     }
 
@@ -195,21 +207,21 @@ impl KeyStore for AccountStore {
     ) -> StoreFuture<'a, Secret> {
         Box::pin(async move {
             let key = self.identifier(reference)?;
-            self.provider.call("unwrap", self.provider.backend.unwrap(key, context, wrapped)).await
+            self.provider.call(self.owner, "unwrap", self.provider.backend.unwrap(key, context, wrapped)).await
         })
     }
 
     fn destroy<'a>(&'a self, reference: &'a str) -> StoreFuture<'a, Destruction> {
         Box::pin(async move {
             let key = self.identifier(reference)?;
-            self.provider.call("destroy", self.provider.backend.destroy(key)).await
+            self.provider.call(self.owner, "destroy", self.provider.backend.destroy(key)).await
         })
     }
 
     fn remove_marker<'a>(&'a self, reference: &'a str) -> StoreFuture<'a, ()> {
         Box::pin(async move {
             let key = self.identifier(reference)?;
-            self.provider.call("remove_marker", self.provider.backend.remove_marker(key)).await
+            self.provider.call(self.owner, "remove_marker", self.provider.backend.remove_marker(key)).await
         })
     }
 }

@@ -3,9 +3,9 @@
 use std::future::Future;
 use std::time::Duration;
 
-use tokio::sync::Semaphore;
-
 use bascule_keyring::key_store::StoreError;
+use bascule_model::name::AccountId;
+use bascule_slots::FairSlots;
 
 use crate::backend::refused;
 use crate::env::ProviderEnv;
@@ -13,6 +13,11 @@ use crate::limits::{
     DENIED_LIMIT_ATTEMPTS, FIRST_PAUSE_MS, LAG_LIMIT_MS, OUTAGE_LIMIT_ATTEMPTS, PAUSE_LIMIT_MS, PROVIDER_LIMIT_CALLS,
     UNCERTAIN_LIMIT_ATTEMPTS,
 };
+
+tokio::task_local! {
+    /// The account whose turn the attempts use. The registry sets it; the node's seal has none.
+    pub(crate) static ACCOUNT: Option<AccountId>;
+}
 
 /// Why an attempt failed, which decides how often it is repeated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,13 +53,13 @@ impl From<StoreError> for Failure {
 /// Makes the attempts of one provider. The registry limits their total time.
 pub(crate) struct Retry {
     /// A pause holds no slot, so calls for a missing key do not delay those for other keys.
-    slots: Semaphore,
+    slots: FairSlots,
     env: ProviderEnv,
 }
 
 impl Retry {
     pub(crate) fn new(env: &ProviderEnv) -> Self {
-        Self { slots: Semaphore::new(PROVIDER_LIMIT_CALLS), env: env.clone() }
+        Self { slots: FairSlots::new(PROVIDER_LIMIT_CALLS), env: env.clone() }
     }
 
     /// Returns the result of the first attempt that succeeds, or the error of the last one.
@@ -63,8 +68,9 @@ impl Retry {
         F: Future<Output = Result<T, Failure>>,
     {
         let (began, mut causes) = (self.env.clock.boot(), Vec::new());
+        let account = ACCOUNT.try_with(|account| *account).ok().flatten();
         loop {
-            let slot = self.slots.acquire().await;
+            let slot = self.slots.acquire(account).await;
             let Failure(cause, error) = match Box::pin(attempt()).await {
                 Ok(value) => return Ok(value),
                 Err(failure) => failure,

@@ -90,6 +90,7 @@ use crate::proposer::ProposerHandle;
 use crate::raft::{Peer, Proposal};
 use crate::read_index_batch::ReadIndexBatcher;
 use crate::runtime;
+use crate::slot_wait::wait_for_slot;
 use crate::time::{GroupTime, PeerTime, TimeSources};
 use crate::upgrade::HoldFile;
 
@@ -427,7 +428,7 @@ impl Groups {
     /// Proposes a change to the control group, which this node must lead.
     async fn change_locally(&self, change: ControlChange) -> Result<ControlReply, ProposeError> {
         let group = GroupId::CONTROL;
-        let Ok(_permit) = self.control.open.try_acquire() else {
+        let Some(_permit) = wait_for_slot(&self.control.open).await else {
             return Err(ProposeError::Busy { group, waiting_bytes: 0, limit_bytes: GROUP_WAITING_LIMIT_BYTES });
         };
         let _open = self.control.gate.enter().await;

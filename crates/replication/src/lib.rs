@@ -35,6 +35,7 @@ pub mod repair;
 pub mod restore;
 pub mod row_digest;
 pub mod runtime;
+mod slot_wait;
 pub mod snapshot;
 mod stop_gate;
 pub mod survivor;

@@ -36,6 +36,9 @@ pub const COMMIT_DELAY_MS: u64 = 10;
 pub const APPEND_PAUSE_MS: u64 = 50;
 /// How long a stopping group waits for interrupted peer RPCs to release its Raft core.
 pub const STOP_GATE_LIMIT_MS: u64 = 100;
+/// How long a proposal waits while too many are in flight. It is then refused, with nothing written, while a put
+/// still has time to try another group.
+pub const SLOT_WAIT_LIMIT_MS: u64 = 400;
 /// Maximum control commands in flight.
 pub const CONTROL_OPEN_LIMIT_COMMANDS: usize = 256;
 /// With this many control commands in flight, further ones wait to enter the log together.

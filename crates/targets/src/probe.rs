@@ -43,7 +43,7 @@ pub enum ProbeError {
     #[error("this node already runs {limit} tests and health checks{of}; try again when one has finished")]
     Busy {
         /// The limit that was reached.
-        limit: usize,
+        limit: u64,
         /// Whose limit it is, as the end of a phrase.
         of: &'static str,
     },

@@ -103,6 +103,7 @@ pub async fn play(world: &World, selected: Option<&[String]>) -> Outcome<Vec<Tur
     for client in greedy.both() {
         client.queue(QUEUE).await?;
     }
+    wait::let_pass(TURN, "slow first calls of the clients would make the comparison too easy").await;
     let mut turns = vec![turn("nothing", calm).await?];
     for name in TURNS.into_iter().filter(|name| selected.is_none_or(|all| all.iter().any(|it| it == name))) {
         turns.extend(world.note(&format!("the turn `{name}`"), Box::pin(greedy.play(name)).await).unwrap_or_default());

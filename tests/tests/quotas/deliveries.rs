@@ -9,7 +9,7 @@ use bascule_tests::wait::{self, WAIT_TIMEOUT};
 
 use super::{MEMBER, SHOP, order};
 
-/// Five targets hang on 20 events each, for longer than the test waits. `held` attempts are their account's share.
+/// Five targets hang on 20 events each. `held` attempts are their account's share.
 async fn check(options: Options, event_bytes: usize, held: usize) -> Outcome {
     let mut daemon = Daemon::start(&options.set("node.groups=1"))?;
     let (principals, receiver) = (TestPrincipals::of(&daemon).await?, Receiver::start(&daemon)?);
@@ -28,7 +28,10 @@ async fn check(options: Options, event_bytes: usize, held: usize) -> Outcome {
     arrived("/hang", held).await?;
     quiet.put_one(order(event_bytes)).await?;
     arrived("/ok", 1).await?;
-    assert_eq!(arrived("/hang", held).await?, held);
+    // Calls time out after a minute, and others then take their place.
+    let times: Vec<u64> = receiver.at("/hang")?.iter().map(|call| call.time_ms).collect();
+    let at_once = times.iter().filter(|time_ms| **time_ms < times[0] + 30_000).count();
+    assert!(at_once <= held, "{at_once} calls were in flight");
     daemon.kill9()
 }
 

@@ -7,6 +7,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("model", ""),
     ("pattern", ""),
     ("schema", "pattern"),
+    ("slots", "model"),
     ("policy", "model"),
     ("keyring", "model"),
     ("pki", "keyring model"),
@@ -17,15 +18,15 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("storage", "statemachine keyring model"),
     ("replication", "statemachine pki api model"),
     ("audit-store", "audit storage keyring model"),
-    ("providers", "egress api keyring pki model"),
+    ("providers", "egress api keyring pki slots model"),
     ("view", "statemachine keyring policy schema pattern model"),
     ("authz", "view statemachine keyring policy model"),
     ("routing", "authz view statemachine keyring schema pattern model"),
     ("targets", "routing authz view statemachine egress api keyring model"),
     ("adapters", "targets routing egress api keyring model"),
-    ("delivery", "targets routing authz view statemachine egress keyring model"),
+    ("delivery", "targets routing authz view statemachine egress keyring slots model"),
     ("permissions", "targets routing authz view statemachine api policy pattern model"),
-    ("ingress", "permissions targets routing authz view statemachine api audit pki keyring policy pattern model"),
+    ("ingress", "permissions targets routing authz view statemachine api audit pki keyring policy pattern slots model"),
     ("handlers", "ingress permissions targets routing authz view statemachine api keyring policy pattern model"),
     ("oidc", "authz view egress api keyring model"),
     ("aws", "webhooks oidc ingress routing view egress api pki keyring schema model"),
@@ -37,7 +38,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
 
 /// What every feature may use.
 const BELOW_FEATURES: &str = "handlers ingress permissions targets egress routing authz view statemachine api \
-                              audit pki keyring policy schema pattern model";
+                              audit pki keyring policy schema pattern slots model";
 
 /// The features, each with what it may use besides [`BELOW_FEATURES`].
 const FEATURES: &[(&str, &str)] = &[

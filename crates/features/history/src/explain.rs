@@ -28,10 +28,10 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::ExplainEventResponse;
 use bascule_authz::target_authz::EventAttributes;
-use bascule_ingress::fair_slots::FairSlots;
 use bascule_ingress::ports::history::{EventHistory, ExplainQuery, SearchPage, SearchQuery};
 use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
 use bascule_model::uid::{GroupId, Uid};
+use bascule_slots::FairSlots;
 use bascule_statemachine::ports::query::{DeliveryProgress, LeaderQueries, TrackedEvent};
 use bascule_view::{Lane, View};
 
@@ -171,7 +171,7 @@ impl Explainer {
 
     async fn explain_event(&self, query: ExplainQuery) -> Result<ExplainEventResponse, Refusal> {
         let facts = self.gather(query).await;
-        let slot = self.slots.acquire().await;
+        let slot = self.slots.acquire(Some(facts.query.bus.account)).await;
         let (send, done) = oneshot::channel();
         // The thread holds the slot, so cancelling calls cannot exceed the limit.
         let work = move || {

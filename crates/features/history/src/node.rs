@@ -11,12 +11,14 @@ use opentelemetry::metrics::{AsyncInstrument, Meter};
 use parking_lot::Mutex;
 use prost::{Message, Oneof};
 use serde::Deserialize;
-use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 
 use bascule_keyring::at_rest::AtRestCipher;
 use bascule_model::ambient::{Clock, Spawn, TaskKind};
-use bascule_model::uid::{GroupId, NodeId};
+use bascule_model::name::AccountId;
+use bascule_model::uid::{GroupId, NodeId, Uid};
 use bascule_routing::payload_crypto::PayloadCrypto;
+use bascule_slots::FairSlots;
 use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::ports::node_queries::ANSWER_LIMIT_BYTES;
@@ -125,7 +127,7 @@ pub(crate) struct Search {
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Places {
-    /// Records that have only the fields of their position.
+    /// Records that have only their bus and the fields of their position.
     #[prost(message, repeated, tag = "1")]
     pub(crate) records: Vec<EventRecord>,
 }
@@ -189,7 +191,7 @@ pub(crate) struct NodeHistory {
     /// Weak, so that the history does not keep the databases open.
     pub(crate) groups: OnceLock<Weak<dyn Propose>>,
     folder: Arc<Folder>,
-    queries: Arc<Semaphore>,
+    queries: FairSlots,
 }
 
 impl NodeHistory {
@@ -215,7 +217,7 @@ impl NodeHistory {
             store: Mutex::new(store),
             groups: OnceLock::new(),
             folder,
-            queries: Arc::new(Semaphore::new(QUERIES_LIMIT_COUNT)),
+            queries: FairSlots::new(QUERIES_LIMIT_COUNT),
         });
         if config.max_bytes > 0 {
             node.ports.spawn.spawn(TaskKind::Maintenance, Box::pin(writer::run(Arc::downgrade(&node))));
@@ -286,6 +288,16 @@ impl NodeHistory {
         })
     }
 
+    /// Returns the account whose turn a question uses: that of its bus.
+    pub(crate) fn account_of(&self, asked: &Asked) -> Option<AccountId> {
+        let bus = match asked {
+            Asked::Find(find) => find.bus,
+            Asked::Search(search) => search.bus,
+            Asked::Progress(places) => places.records.first()?.bus,
+        };
+        self.ports.views.current().bus_by_uid(Uid(bus)).map(|bus| bus.account)
+    }
+
     /// Answers an encoded [`Question`] with an encoded [`Answer`].
     pub(crate) async fn answer(self: Arc<Self>, body: Bytes) -> Result<Bytes, String> {
         let asked = Question::decode(body).ok().and_then(|question| question.asked);
@@ -308,9 +320,9 @@ impl NodeHistory {
 
     async fn look_up(self: &Arc<Self>, asked: Asked) -> Option<Answer> {
         let search = if let Asked::Search(search) = &asked { Some(search.clone()) } else { None };
-        let permit = Arc::clone(&self.queries).acquire_owned().await.ok()?;
+        let slot = self.queries.acquire(self.account_of(&asked)).await;
         let read = move |node: &Self| {
-            let _permit = permit;
+            let _slot = slot;
             node.read(asked)
         };
         let (mut records, mut floor, mut about) = self.blocking(read).await?;

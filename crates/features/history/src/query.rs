@@ -14,8 +14,9 @@ use bascule_model::id::EventId;
 use bascule_model::uid::Uid;
 use bascule_routing::event_text::{TextPermit, TextReader};
 use bascule_routing::steps::Reader;
+use bascule_slots::FairSlots;
 use bascule_statemachine::codec::payload::Payload;
-use bascule_statemachine::ports::node_queries::{NodeQueries, Topic};
+use bascule_statemachine::ports::node_queries::{NodeQueries, TOPIC_LIMIT_QUESTIONS, Topic};
 use bascule_statemachine::ports::propose::Propose;
 use bascule_view::View;
 
@@ -52,6 +53,7 @@ pub struct History {
     node: Arc<NodeHistory>,
     /// Weak, so that a holder of the history does not keep the databases open.
     peers: OnceLock<Weak<dyn NodeQueries>>,
+    questions: FairSlots,
 }
 
 impl History {
@@ -60,7 +62,7 @@ impl History {
     pub fn start(config: HistoryConfig, ports: HistoryPorts, meter: &Meter) -> Arc<Self> {
         let node = NodeHistory::start(config, ports);
         node.register_metrics(meter);
-        Arc::new(Self { node, peers: OnceLock::new() })
+        Arc::new(Self { node, peers: OnceLock::new(), questions: FairSlots::new(TOPIC_LIMIT_QUESTIONS) })
     }
 
     /// Returns the reader that records steps, unless the history is off.
@@ -113,6 +115,7 @@ impl History {
 
     /// Returns up to `limit` merged records, newest first, and their floor if there may be more.
     async fn gather(&self, asked: Asked, limit: usize) -> (Vec<EventRecord>, Option<Position>, Coverage) {
+        let _slot = self.questions.acquire(self.node.account_of(&asked)).await;
         let mut coverage = Coverage::default();
         let answers = self.ask(asked, &mut coverage).await;
         coverage.notes = answers.iter().flat_map(|answer| answer.notes.clone()).collect();

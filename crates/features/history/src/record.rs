@@ -207,10 +207,10 @@ impl EventRecord {
         Position::new(self.received_ms, self.group, self.sequence, &self.arrival_id)
     }
 
-    /// Returns a record that has only this one's position.
+    /// Returns a record that has only this one's bus and position.
     pub(crate) fn place(&self) -> Self {
-        let Self { received_ms, group, sequence, .. } = *self;
-        Self { received_ms, group, sequence, arrival_id: self.arrival_id.clone(), ..Self::default() }
+        let Self { bus, received_ms, group, sequence, .. } = *self;
+        Self { bus, received_ms, group, sequence, arrival_id: self.arrival_id.clone(), ..Self::default() }
     }
 
     /// Whether every target has an end.

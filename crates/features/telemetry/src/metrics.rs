@@ -24,11 +24,13 @@ use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 use tokio::sync::oneshot;
 
+use bascule_ingress::audit::caller_account;
 use bascule_ingress::ports::metrics::{MetricData, MetricQuery, MetricSource, PutCall};
 use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
 use bascule_routing::steps::{Reader, Step};
+use bascule_slots::FairSlots;
 use bascule_statemachine::ports::backlogs::{Backlogs, GroupBacklog};
-use bascule_statemachine::ports::node_queries::{NodeQueries, Topic};
+use bascule_statemachine::ports::node_queries::{NodeQueries, TOPIC_LIMIT_QUESTIONS, Topic};
 use bascule_view::View;
 use bascule_view::store::ViewStore;
 
@@ -58,6 +60,8 @@ pub struct Metrics {
     /// Weak, because the groups own their readers.
     nodes: OnceLock<Weak<dyn NodeQueries>>,
     backlogs: OnceLock<Arc<dyn Backlogs>>,
+    /// Alarms are evaluated outside of calls, so they have a turn of their own.
+    questions: FairSlots,
 }
 
 impl Metrics {
@@ -67,7 +71,8 @@ impl Metrics {
         let now_s = clock.wall().0 / 1_000;
         let tiers = file.read().and_then(|content| tiers::decode(&content, now_s)).unwrap_or_default();
         let (store, file) = (Mutex::new(Store::new(tiers, now_s)), Mutex::new(Some(file)));
-        Self { store, file, views, clock, spawn, nodes: OnceLock::new(), backlogs: OnceLock::new() }
+        let questions = FairSlots::new(TOPIC_LIMIT_QUESTIONS);
+        Self { store, file, views, clock, spawn, nodes: OnceLock::new(), backlogs: OnceLock::new(), questions }
     }
 
     /// Answers other nodes, and starts to close periods and to sample backlogs. Call it once the view is loaded.
@@ -161,6 +166,7 @@ impl Reader for Metrics {
 impl MetricSource for Metrics {
     fn read<'a>(&'a self, queries: &'a [MetricQuery]) -> PortFuture<'a, Vec<MetricData>> {
         Box::pin(async move {
+            let _slot = self.questions.acquire(caller_account()).await;
             let plan = Plan::of(&self.views.current(), queries);
             let answers = match self.nodes.get().and_then(Weak::upgrade) {
                 Some(nodes) => nodes.ask_all(Topic::Metrics, plan.question().encode_to_vec().into()).await,

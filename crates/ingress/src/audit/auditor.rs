@@ -18,6 +18,7 @@ use bascule_model::name::AccountId;
 use bascule_model::shares::{Accounts, BytesByAccount};
 use bascule_model::uid::NodeId;
 use bascule_routing::steps::EntranceCounts;
+use bascule_slots::FairSlots;
 use bascule_statemachine::ports::disk_space::DataDisk;
 use bascule_view::View;
 use bascule_view::store::ViewStore;
@@ -26,6 +27,7 @@ use crate::audit::disk_shares::{DiskShares, RecordKind};
 use crate::audit::entrances::{self, EntranceSummaries};
 use crate::audit::operations::OWN_SOURCE;
 use crate::audit::summaries::{RefusalLimit, Summaries};
+use crate::limits::OPEN_LIMIT_CHANGES;
 use crate::suspension::{SuspendableRecorder, Suspension};
 
 /// How long calls are counted before their summaries are written.
@@ -38,6 +40,8 @@ const ENTRANCE_PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_s
 /// Writes the records of one node.
 pub struct Auditor {
     pub(super) recorder: Arc<dyn Recorder>,
+    /// The changes of settings that calls are proposing.
+    pub(super) changes: FairSlots,
     suspension: Suspension,
     pub(super) view_store: Arc<ViewStore>,
     node: NodeId,
@@ -79,6 +83,7 @@ impl Auditor {
         let suspension = Suspension::default();
         Ok(Arc::new(Self {
             recorder: Arc::new(SuspendableRecorder { inner: recorder, suspension: suspension.clone() }),
+            changes: FairSlots::new(OPEN_LIMIT_CHANGES),
             suspension,
             view_store,
             node,

@@ -44,6 +44,12 @@ pub fn required() -> Result<Arc<CallAudit>, Refusal> {
     current().ok_or_else(|| crate::errors::internal("the request has no audit state"))
 }
 
+/// Returns the account of the current call's caller, once it is authenticated.
+#[must_use]
+pub fn caller_account() -> Option<AccountId> {
+    CURRENT.try_with(|call| call.state.lock().facts.caller_account()).ok().flatten()
+}
+
 /// Assigns the operation to the current call; see [`CallAudit::begin`].
 pub(crate) fn begin(operation: Operation) -> Result<Arc<CallAudit>, Refusal> {
     Ok(required()?.begin(operation))

@@ -1,8 +1,10 @@
 //! Attaches the current call's record to every command that the call proposes.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use tokio::time::timeout;
 
 use bascule_audit::json::{array, string};
 use bascule_audit::record::Record;
@@ -21,10 +23,12 @@ use bascule_statemachine::shard::reply::Reply as ShardReply;
 
 use crate::audit::attached::Attached;
 use crate::audit::auditor::Auditor;
-use crate::audit::call::{CallAudit, current};
+use crate::audit::call::{CallAudit, caller_account, current};
 use crate::audit::puts;
+use crate::limits::CHANGE_WAIT_LIMIT_MS;
 
-/// Adds audit records to proposals. Proposals of background tasks pass unchanged.
+/// Adds audit records to proposals, and lets the callers' accounts take turns at changes. Proposals of background tasks
+/// pass unchanged.
 pub struct RecordingProposer(Arc<dyn Propose>);
 
 impl Auditor {
@@ -68,6 +72,10 @@ impl Propose for RecordingProposer {
     fn control(&self, change: ControlChange) -> PortFuture<'_, Result<ControlReply, ProposeError>> {
         let Some(call) = current() else { return self.0.control(change) };
         Box::pin(async move {
+            let turn = call.auditor.changes.acquire(caller_account());
+            // Any limit but zero, which reports a full disk.
+            let busy = ProposeError::Busy { group: GroupId::CONTROL, waiting_bytes: 0, limit_bytes: 1 };
+            let _slot = timeout(Duration::from_millis(CHANGE_WAIT_LIMIT_MS), turn).await.map_err(|_| busy)?;
             let Some(record) = call.before_proposal(GroupId::CONTROL, false).await? else {
                 return self.0.control(change).await;
             };

@@ -48,11 +48,11 @@ use bascule_model::arn::Scope;
 use bascule_permissions::operation::Operation;
 use bascule_pki::server::ServerTls;
 use bascule_routing::put::EventPublisher;
+use bascule_slots::{FairSlots, Slot};
 use bascule_statemachine::ports::cluster::Cluster;
 use bascule_view::store::ViewStore;
 
 use crate::audit::Auditor;
-use crate::fair_slots::{FairSlots, Slot};
 use crate::limits::SIMULATIONS_LIMIT_COUNT;
 use crate::ports::metrics::MetricSource;
 use crate::stack::account_slots::AccountSlots;
@@ -184,7 +184,7 @@ impl Stack {
 
     /// Waits for a simulation slot. Simulations use more CPU than any other call.
     pub async fn simulation_slot(&self) -> Slot {
-        self.simulations.acquire().await
+        self.simulations.acquire(crate::audit::caller_account()).await
     }
 
     /// Starts shutdown: all new calls are rejected.

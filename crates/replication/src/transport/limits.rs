@@ -1,5 +1,7 @@
 //! Limits and timeouts of the transport between nodes.
 
+use bascule_statemachine::ports::node_queries::TOPIC_LIMIT_QUESTIONS;
+
 /// Maximum message size: the API limit plus encoding overhead.
 pub const MESSAGE_LIMIT_BYTES: usize = 8 * 1_048_576 + 65_536;
 /// Maximum size of a join request.
@@ -88,6 +90,8 @@ const _: () = assert!(LISTENER_LIMIT_HANDSHAKES < LISTENER_LIMIT_CONNECTIONS);
 const _: () = assert!(ADDRESS_LIMIT_HANDSHAKES < LISTENER_LIMIT_HANDSHAKES);
 // The rest is for the append streams of 257 groups.
 const _: () = assert!(2 * LINK_LIMIT_CALLS + 3 * LINK_LIMIT_QUERIES + 2 * 257 <= CONNECTION_LIMIT_STREAMS as usize);
+// Callers ask about the history and the metrics. The rest is for the counts of quotas.
+const _: () = assert!(2 * TOPIC_LIMIT_QUESTIONS < LINK_LIMIT_QUERIES);
 // Sixteen stalled groups use at most half of a connection's window.
 const _: () = assert!(32 * STREAM_WINDOW_BYTES <= CONNECTION_WINDOW_BYTES);
 const _: () = assert!(BACKOFF_FIRST_MS <= BACKOFF_LIMIT_MS && JOIN_CALL_LIMIT_MS < JOIN_AGE_LIMIT_MS);

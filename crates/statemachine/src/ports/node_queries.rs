@@ -11,6 +11,9 @@ use bascule_model::uid::NodeId;
 pub const ANSWER_LIMIT_MS: u64 = 5_000;
 /// Maximum size of one node's answer.
 pub const ANSWER_LIMIT_BYTES: usize = 4 * 1_048_576;
+/// The most questions about one topic that a node asks at a time for its callers. All topics share a limited number of
+/// requests to each peer, and those of the node itself must not be refused.
+pub const TOPIC_LIMIT_QUESTIONS: usize = 64;
 
 /// What a question is about. Each topic defines its own bodies. The numbers are sent between nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

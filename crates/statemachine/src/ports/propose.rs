@@ -182,6 +182,7 @@ pub struct ControlChange {
 fn busy_reason(waiting_bytes: usize, limit_bytes: usize) -> String {
     match limit_bytes {
         0 => "is not accepting writes: its leader's disk is nearly full. Free some space on that node".to_owned(),
+        _ if waiting_bytes == 0 => "is overloaded: too many writes are in progress".to_owned(),
         _ => format!("is overloaded: {waiting_bytes} bytes are pending and the limit is {limit_bytes}"),
     }
 }

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Meter};
-use tokio::sync::Semaphore;
 
 use bascule_delivery::context::DeliveryContext;
 use bascule_model::uid::{GroupId, Sequence, Uid};
+use bascule_slots::FairSlots;
 use bascule_statemachine::codec::shard::replay::{AdvanceReplay, GroupReplay, ReplayProgress};
 use bascule_statemachine::codec::shard::{Command, DetachReason, Kind};
 use bascule_statemachine::ports::tables::Read;
@@ -33,14 +33,14 @@ const TARGET_WAIT_MS: u64 = 5_000;
 
 /// What the workers of a node share.
 pub(super) struct WorkerPool {
-    steps: Semaphore,
+    steps: FairSlots,
     events: Counter<u64>,
 }
 
 impl WorkerPool {
     pub(super) fn new(meter: &Meter) -> Self {
         let events = meter.u64_counter("bascule.replay.events").with_description("Events of replays, by outcome.");
-        let pool = Self { steps: Semaphore::new(CONCURRENT_LIMIT_STEPS), events: events.with_unit("{event}").build() };
+        let pool = Self { steps: FairSlots::new(CONCURRENT_LIMIT_STEPS), events: events.with_unit("{event}").build() };
         pool.count(0, 0);
         pool
     }
@@ -138,7 +138,7 @@ impl Worker {
         if self.is_log_busy() || (allowance == 0 && !self.replay.record.dry_run) {
             return Ok(IDLE_PAUSE);
         }
-        let _permit = pool.steps.acquire().await;
+        let _slot = pool.steps.acquire(Some(self.replay.resource.account)).await;
         let view = context.view_store.current();
         let bus = view.bus_by_uid(Uid(self.replay.record.bus)).filter(|_| self.replay.failure(&view).is_none());
         let Some(bus) = bus else { return Ok(IDLE_PAUSE) };

@@ -2,17 +2,20 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::FutureExt;
+
 use bascule_ingress::ports::metrics::{Level, Metric, Statistic};
 use bascule_keyring::secret::KeyId;
 use bascule_model::id::EventId;
 use bascule_model::name::AccountId;
-use bascule_model::time::Millis;
+use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::{ControlIndex, GroupId, NodeId, Uid};
 use bascule_routing::steps::{Arrival, ArrivalResult, Attempted, EventKey, GaveUp, LetterPlace};
 use bascule_statemachine::codec::control::{Queue, Rule, Target, rows};
 use bascule_statemachine::codec::shard::{Attempt, AttemptResult, DirectTarget, Origin, OriginKind, Stamp};
 use bascule_statemachine::control::state::State;
 use bascule_statemachine::ports::backlogs::{QueueBacklog, RuleBacklog};
+use bascule_statemachine::ports::node_queries::TopicHandler;
 use bascule_view::Lane;
 
 use super::export::Scrape;
@@ -408,4 +411,54 @@ fn a_scrape_is_limited_to_the_queues_with_the_oldest_messages() {
         let line = format!(r#"bascule_queue_{name}{{account="000000000001",queue="q{queue}"}} {value}"#);
         assert!(text.lines().any(|found| found == line), "no `{line}`");
     }
+}
+
+/// Stands for a node's file, clock and threads, and for peers that never answer. It counts the questions to them.
+#[derive(Default)]
+struct Silent(Mutex<usize>);
+
+impl MetricFile for Silent {
+    fn read(&self) -> Option<Vec<u8>> {
+        None
+    }
+
+    fn write(&self, _: &[u8]) {}
+}
+
+impl Clock for Silent {
+    fn wall(&self) -> Millis {
+        Millis(START_S * 1_000)
+    }
+
+    fn boot(&self) -> BootMillis {
+        BootMillis(0)
+    }
+}
+
+impl Spawn for Silent {
+    fn spawn(&self, _: TaskKind, _: PortFuture<'static, ()>) {}
+
+    fn block(&self, _: TaskKind, _: Box<dyn FnOnce() + Send>) {}
+}
+
+impl NodeQueries for Silent {
+    fn ask_all(&self, _: Topic, _: Bytes) -> PortFuture<'_, Vec<(NodeId, Result<Bytes, String>)>> {
+        *self.0.lock() += 1;
+        Box::pin(std::future::pending())
+    }
+
+    fn serve(&self, _: Topic, _: TopicHandler) {}
+}
+
+#[test]
+fn reads_leave_requests_to_other_nodes_for_other_topics() {
+    let silent = Arc::new(Silent::default());
+    let (views, nodes) = (ViewStore::start(Arc::clone(&silent) as _), Arc::clone(&silent) as Arc<dyn NodeQueries>);
+    let metrics = Metrics::new(Box::new(Silent::default()), views, Arc::clone(&silent) as _, Arc::clone(&silent) as _);
+    metrics.nodes.get_or_init(|| Arc::downgrade(&nodes));
+    let mut reads: Vec<_> = (0..200).map(|_| MetricSource::read(&metrics, &[])).collect();
+    for read in &mut reads {
+        assert!(read.now_or_never().is_none());
+    }
+    assert_eq!(*silent.0.lock(), TOPIC_LIMIT_QUESTIONS);
 }

@@ -1,5 +1,9 @@
 //! Limits short pieces of work, and lets the accounts take turns, so that one account's many calls delay another's by
 //! only one of them.
+//!
+//! In: the account for which work is about to start.
+//! Out: a slot, once it is that account's turn.
+//! Never: refuses, or keeps a slot free while work waits.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,8 +11,6 @@ use std::sync::Arc;
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 
 use bascule_model::name::AccountId;
-
-use crate::audit::note;
 
 /// A number of slots. One account can use all of them while no other waits.
 #[derive(Debug)]
@@ -31,14 +33,8 @@ impl FairSlots {
         Self { slots: Arc::new(Semaphore::new(count)), waiting: parking_lot::Mutex::default() }
     }
 
-    /// Waits for a slot, in the turn of the current call's account. All work outside of calls shares one turn.
-    pub async fn acquire(&self) -> Slot {
-        let mut account = None;
-        note(|facts| account = facts.caller_account());
-        self.acquire_for(account).await
-    }
-
-    async fn acquire_for(&self, account: Option<AccountId>) -> Slot {
+    /// Waits for a slot, in the turn of `account`. All work of no account shares one turn.
+    pub async fn acquire(&self, account: Option<AccountId>) -> Slot {
         let own = {
             let mut waiting = self.waiting.lock();
             waiting.retain(|_, lock| Arc::strong_count(lock) > 1);
@@ -52,6 +48,7 @@ impl FairSlots {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt;
     use futures_util::future::join_all;
 
     use super::*;
@@ -60,11 +57,20 @@ mod tests {
     async fn a_later_account_does_not_wait_for_all_calls_of_an_earlier_one() {
         let (slots, order) = (FairSlots::new(1), parking_lot::Mutex::new(Vec::new()));
         let call = async |account: u64| {
-            let _slot = slots.acquire_for(AccountId::from_number(account)).await;
+            let _slot = slots.acquire(AccountId::from_number(account)).await;
             order.lock().push(account);
             tokio::task::yield_now().await;
         };
         join_all([1, 1, 1, 1, 1, 2, 2].map(call)).await;
         assert_eq!(*order.lock(), [1, 1, 2, 1, 2, 1, 1]);
+    }
+
+    #[tokio::test]
+    async fn a_cancelled_wait_holds_up_nobody() {
+        let (slots, account) = (FairSlots::new(1), AccountId::from_number(1));
+        let held = slots.acquire(account).await;
+        assert!(slots.acquire(account).now_or_never().is_none());
+        drop(held);
+        assert!(slots.acquire(account).now_or_never().is_some());
     }
 }
