@@ -88,23 +88,21 @@ impl Spawn for Threads {
 struct Recorder;
 
 impl Machine for Recorder {
-    type Effects = ();
-
     fn apply(
-        &self,
+        &mut self,
         rows: &mut Overlay<'_>,
         place: EntryPosition,
         command: &Bytes,
-    ) -> Result<(ApplyReply, ()), ApplyError> {
+    ) -> Result<ApplyReply, ApplyError> {
         rows.put(Key::new(Table::Deleted, [Part::Number(place.index)]), command.clone());
-        Ok((ApplyReply::Nothing, ()))
+        Ok(ApplyReply::Nothing)
     }
 
-    fn installed(&self, _: &dyn Read, _: EntryPosition) -> Result<(), ApplyError> {
+    fn installed(&mut self, _: &dyn Read, _: EntryPosition) -> Result<(), ApplyError> {
         Ok(())
     }
 
-    fn written(&self, _: EntryPosition, _: Vec<()>) {}
+    fn written(&mut self, _: EntryPosition) {}
 }
 
 struct Disks {
@@ -149,15 +147,15 @@ fn open(folder: &Path, run: u64) -> Disks {
     Disks { log: Arc::new(Logs::open(options, &Threads).unwrap()), tables: Arc::new(tables), disk: released }
 }
 
-fn machine(disks: &Disks) -> GroupMachine<Recorder> {
+fn machine(disks: &Disks) -> GroupMachine {
     let (tables, snapshots) = (Arc::clone(&disks.tables), Arc::clone(&disks.tables));
-    GroupMachine::new(tables, snapshots, Arc::new(Threads), GROUP, Recorder)
+    GroupMachine::new(tables, snapshots, Arc::new(Threads), GROUP, Box::new(Recorder))
 }
 
 struct Builder;
 
-impl StoreBuilder<Types, LogStore, GroupMachine<Recorder>, TempDir> for Builder {
-    async fn build(&self) -> Result<(TempDir, LogStore, GroupMachine<Recorder>), StorageError<Types>> {
+impl StoreBuilder<Types, LogStore, GroupMachine, TempDir> for Builder {
+    async fn build(&self) -> Result<(TempDir, LogStore, GroupMachine), StorageError<Types>> {
         let folder = tempfile::tempdir().unwrap();
         let disks = open(folder.path(), 0);
         let machine = machine(&disks);
@@ -170,7 +168,7 @@ async fn openraft_storage_suite_passes_on_real_files() {
     Suite::test_all(Builder).await.unwrap();
 }
 
-async fn start(disks: &Disks) -> Group<Recorder> {
+async fn start(disks: &Disks) -> Group {
     let timing = Timing { heartbeat_ms: 20, election_min_ms: 60, election_max_ms: 120 };
     let log = LogStore::new(Arc::clone(&disks.log) as Arc<dyn Log>, GROUP);
     let group = Group::start(GROUP, NODE, timing, log, machine(disks), Arc::new(NoPeers)).await.unwrap();

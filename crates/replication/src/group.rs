@@ -31,7 +31,7 @@ use crate::counters::{GroupCounters, GroupCounts};
 use crate::leases::Leases;
 use crate::limits::{PROPOSE_LIMIT_MS, SNAPSHOT_LIMIT_MS};
 use crate::logstore::LogStore;
-use crate::machine::{ApplyReply, EntryPosition, GroupMachine, Machine};
+use crate::machine::{ApplyReply, EntryPosition, GroupMachine};
 use crate::network::{RaftNetworkAdapter, Transfers};
 use crate::peers::Peers;
 use crate::raft::{LogId, Peer, Proposal, Types};
@@ -40,7 +40,6 @@ use crate::runtime;
 use crate::snapshot::GroupSnapshots;
 use crate::stop_gate::StopGate;
 
-pub(crate) use inbound::Inbound;
 pub use members::{LogProgress, Members, RaftRole, ReplicaProgress};
 pub(crate) use stalls::CheckContext;
 
@@ -83,9 +82,10 @@ pub enum StartError {
 }
 
 /// A running group. Cheap to clone.
-pub struct Group<M: Machine> {
+#[derive(Clone)]
+pub struct Group {
     id: GroupId,
-    raft: Raft<Types, GroupMachine<M>>,
+    raft: Raft<Types, GroupMachine>,
     snapshots: GroupSnapshots,
     timing: Timing,
     /// The last term in which this node started a leadership transfer, or zero.
@@ -98,27 +98,7 @@ pub struct Group<M: Machine> {
     stalls: Arc<stalls::StallState>,
 }
 
-impl<M: Machine> Clone for Group<M> {
-    fn clone(&self) -> Self {
-        let (offered, counters) = (Arc::clone(&self.offered), Arc::clone(&self.counters));
-        let (raft, snapshots) = (self.raft.clone(), self.snapshots.clone());
-        Self {
-            id: self.id,
-            raft,
-            snapshots,
-            timing: self.timing,
-            offered,
-            leases: Arc::clone(&self.leases),
-            counters,
-            backups: Arc::clone(&self.backups),
-            stop_gate: Arc::clone(&self.stop_gate),
-            transfers: Arc::clone(&self.transfers),
-            stalls: Arc::clone(&self.stalls),
-        }
-    }
-}
-
-impl<M: Machine> Group<M> {
+impl Group {
     /// Starts group `id` on this node, after recovering its log and rows.
     ///
     /// # Errors
@@ -128,7 +108,7 @@ impl<M: Machine> Group<M> {
         node: NodeId,
         timing: Timing,
         log: LogStore,
-        machine: GroupMachine<M>,
+        machine: GroupMachine,
         peers: Arc<dyn Peers>,
     ) -> Result<Self, StartError> {
         let config = openraft::Config { enable_elect: log.has_reached_term_floor(), ..config(id, timing)? };

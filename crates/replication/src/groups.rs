@@ -165,13 +165,13 @@ pub struct GroupsPorts {
 }
 
 struct Shard {
-    group: Group<ShardMachine>,
+    group: Group,
     handle: ProposerHandle,
     heard: Arc<LastHeard>,
 }
 
 struct Control {
-    group: Group<ControlMachine>,
+    group: Group,
     time: Arc<GroupTime>,
     heard: Arc<LastHeard>,
     open: Semaphore,
@@ -180,7 +180,7 @@ struct Control {
 }
 
 impl Control {
-    fn new(group: Group<ControlMachine>, time: Arc<GroupTime>, audit: Arc<dyn EntryAudit>) -> Self {
+    fn new(group: Group, time: Arc<GroupTime>, audit: Arc<dyn EntryAudit>) -> Self {
         let open = Semaphore::new(CONTROL_OPEN_LIMIT_COMMANDS);
         Self { group, time, heard: Arc::default(), open, gate: CommandGate::default(), audit }
     }
@@ -264,11 +264,11 @@ impl Groups {
         let at = rebuild(&ports)?;
         let times = TimeSources::new(Arc::clone(&ports.clock), Arc::clone(&ports.tables));
         let (gate, ports) = gated(ports, settings);
-        let machine = ControlMachine::new(Arc::clone(&ports.views), at);
+        let machine = Box::new(ControlMachine::new(Arc::clone(&ports.views), at));
         let control = start(settings, &ports, GroupId::CONTROL, machine).await?;
         let (node_waiting, mut shards) = (Arc::new(AtomicUsize::new(0)), BTreeMap::new());
         for id in &settings.shards {
-            let machine = ShardMachine::new(*id, Arc::clone(&ports.observer));
+            let machine = Box::new(ShardMachine::new(*id, Arc::clone(&ports.observer)));
             let group = start(settings, &ports, *id, machine).await?;
             let time = GroupTime::new(*id, Arc::clone(&times));
             let (handle, proposer) =
@@ -337,18 +337,18 @@ impl Groups {
     }
 
     /// Flushes all rows and stops all groups. Committed entries stay in their logs.
-    pub async fn stop(&self) {
-        let _ = self.stop.send(true);
-        self.topic_handlers.lock().clear();
-        // Flushing speeds up the next start. If it fails, the log still has the data.
-        let _ = self.control.group.snapshot().await;
-        for shard in self.shards.values() {
-            let _ = shard.group.snapshot().await;
-        }
-        self.control.group.stop().await;
-        for shard in self.shards.values() {
-            shard.group.stop().await;
-        }
+    pub fn stop(&self) -> PortFuture<'_, ()> {
+        Box::pin(async move {
+            let _ = self.stop.send(true);
+            self.topic_handlers.lock().clear();
+            // Flushing speeds up the next start. If it fails, the log still has the data.
+            for group in self.all() {
+                let _ = group.snapshot().await;
+            }
+            for group in self.all() {
+                group.stop().await;
+            }
+        })
     }
 
     fn shard_of(&self, group: GroupId) -> Result<&Shard, ProposeError> {
@@ -377,6 +377,15 @@ impl Groups {
     #[must_use]
     pub fn control_leader(&self) -> Option<NodeId> {
         self.control.group.leader()
+    }
+
+    /// Returns the control group, then the shard groups.
+    fn all(&self) -> impl Iterator<Item = &Group> + Send {
+        std::iter::once(&self.control.group).chain(self.shards.values().map(|shard| &shard.group))
+    }
+
+    fn group(&self, id: GroupId) -> Result<&Group, ProposeError> {
+        Ok(if id == GroupId::CONTROL { &self.control.group } else { &self.shard_of(id)?.group })
     }
 
     /// Returns the transport to other nodes.
@@ -410,7 +419,7 @@ impl Groups {
 
     /// Returns the group's leader if it is this node or was heard from recently. A request sent to a partitioned or
     /// paused leader would have an unknown outcome.
-    fn live_leader<M: Machine>(&self, id: GroupId, group: &Group<M>, heard: &LastHeard) -> Option<NodeId> {
+    fn live_leader(&self, id: GroupId, group: &Group, heard: &LastHeard) -> Option<NodeId> {
         let now = self.clock.boot();
         let is_here = |leader: &NodeId| *leader == self.node || heard.within(now, self.silence_limit_ms);
         if let Some(leader) = group.leader().filter(is_here) {
@@ -456,7 +465,7 @@ impl Groups {
 }
 
 /// Runs `work`, which ends when the group stops, then records the group's failure, if any.
-async fn record_failure<M: Machine>(work: impl Future<Output = ()>, group: Group<M>, ending: StopCauseSlot) {
+async fn record_failure(work: impl Future<Output = ()>, group: Group, ending: StopCauseSlot) {
     work.await;
     if let Some(why) = group.failure() {
         ending.record(GroupStopCause::Stopped { group: group.id(), why });
@@ -464,11 +473,7 @@ async fn record_failure<M: Machine>(work: impl Future<Output = ()>, group: Group
 }
 
 /// If this node is the group's only voter, waits until it is the leader and returns true.
-async fn wait_if_only_voter<M: Machine>(
-    group: &Group<M>,
-    settings: &GroupsSettings,
-    log: &Arc<dyn Log>,
-) -> Result<bool, StartError> {
+async fn wait_if_only_voter(group: &Group, settings: &GroupsSettings, log: &Arc<dyn Log>) -> Result<bool, StartError> {
     // During a repair, the log may end at a time when the cluster had only this node.
     let alone = group.members().is_only_voter(settings.node)
         && repair::log_of(group.id(), log, settings).has_reached_term_floor();
@@ -478,12 +483,12 @@ async fn wait_if_only_voter<M: Machine>(
     Ok(alone)
 }
 
-async fn start<M: Machine>(
+async fn start(
     settings: &GroupsSettings,
     ports: &GroupsPorts,
     id: GroupId,
-    machine: M,
-) -> Result<Group<M>, StartError> {
+    machine: Box<dyn Machine>,
+) -> Result<Group, StartError> {
     let counters = Arc::new(GroupCounters::default());
     let log = repair::log_of(id, &ports.log, settings).with_counters(settings.node, Arc::clone(&counters));
     let repaired = (!log.has_reached_term_floor()).then(|| log.clone());

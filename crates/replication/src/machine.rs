@@ -91,42 +91,41 @@ pub enum ApplyError {
 
 /// The interface through which a group runs the control or shard state machine.
 pub trait Machine: Send + Sync + 'static {
-    /// Effects to publish after the rows are written.
-    type Effects: Send;
-
     /// Applies one command to the rows. Must be deterministic: no clocks, no randomness, no input but the arguments.
+    /// It keeps the effects for [`Machine::written`].
     ///
     /// # Errors
     /// [`ApplyError`]; the group then stops.
     fn apply(
-        &self,
+        &mut self,
         rows: &mut Overlay<'_>,
         position: EntryPosition,
         command: &Bytes,
-    ) -> Result<(ApplyReply, Self::Effects), ApplyError>;
+    ) -> Result<ApplyReply, ApplyError>;
 
     /// Called after a snapshot has replaced all rows, with the position of its last applied entry.
     ///
     /// # Errors
     /// [`ApplyError`]; the group then stops.
-    fn installed(&self, rows: &dyn Read, position: EntryPosition) -> Result<(), ApplyError>;
+    fn installed(&mut self, rows: &dyn Read, position: EntryPosition) -> Result<(), ApplyError>;
 
-    /// Called once the rows up to and including the given position are readable, before any reply is sent.
-    fn written(&self, position: EntryPosition, effects: Vec<Self::Effects>);
+    /// Publishes and forgets the kept effects. Called once the rows up to and including the given position are readable,
+    /// before any reply is sent.
+    fn written(&mut self, position: EntryPosition);
 }
 
 /// A group's tables and state machine.
-pub struct GroupMachine<M: Machine> {
+pub struct GroupMachine {
     tables: Arc<dyn Tables>,
     snapshots: GroupSnapshots,
     group: GroupId,
-    machine: M,
+    machine: Box<dyn Machine>,
     counters: Arc<GroupCounters>,
     audit: Option<Arc<dyn EntryAudit>>,
     log_sync: Option<LogSync>,
 }
 
-impl<M: Machine> GroupMachine<M> {
+impl GroupMachine {
     /// Creates the state machine adapter for `group`.
     #[must_use]
     pub fn new(
@@ -134,7 +133,7 @@ impl<M: Machine> GroupMachine<M> {
         snapshots: Arc<dyn Snapshots>,
         spawn: Arc<dyn Spawn>,
         group: GroupId,
-        machine: M,
+        machine: Box<dyn Machine>,
     ) -> Self {
         let snapshots = GroupSnapshots::new(snapshots, spawn, group);
         Self { tables, snapshots, group, machine, counters: Arc::default(), audit: None, log_sync: None }
@@ -170,7 +169,7 @@ impl<M: Machine> GroupMachine<M> {
     }
 
     /// Applies consecutive entries, writes them as one batch, then sends the replies.
-    async fn apply_batch(&self, stretch: Vec<EntryResponder<Types>>) -> io::Result<()> {
+    async fn apply_batch(&mut self, stretch: Vec<EntryResponder<Types>>) -> io::Result<()> {
         let Some((last, _)) = stretch.last() else {
             return Ok(());
         };
@@ -179,7 +178,7 @@ impl<M: Machine> GroupMachine<M> {
         let mut applied = self.tables.applied(self.group).map_err(io::Error::other)?;
         applied.log_id = encode::log_id(&last.log_id);
         let mut answers: Vec<(Option<ApplyResponder<Types>>, ApplyReply)> = Vec::with_capacity(stretch.len());
-        let (mut effects, mut has_records) = (Vec::new(), false);
+        let mut has_records = false;
         let batch = {
             let below = self.tables.view(self.group).map_err(io::Error::other)?;
             let mut rows = Overlay::over(&*below);
@@ -197,8 +196,7 @@ impl<M: Machine> GroupMachine<M> {
                         // Use a separate layer, so that this entry's changes can be hashed independently of the batch.
                         let mut layer = Overlay::over(&rows);
                         let done = self.machine.apply(&mut layer, self::entry_position(&entry), &proposal.bytes);
-                        let (answer, effect) = done.map_err(io::Error::other)?;
-                        effects.push(effect);
+                        let answer = done.map_err(io::Error::other)?;
                         if !proposal.records.is_empty() {
                             self.append_records(entry.log_id.index(), &proposal.records, &answer)?;
                             has_records = true;
@@ -222,7 +220,7 @@ impl<M: Machine> GroupMachine<M> {
             log_sync.wait().await?;
         }
         self.commit(batch, applied)?;
-        self.machine.written(position, effects);
+        self.machine.written(position);
         for (responder, answer) in answers {
             if let Some(responder) = responder {
                 responder.send(answer);
@@ -258,7 +256,7 @@ fn entry_position(entry: &Entry) -> EntryPosition {
     EntryPosition { index: entry.log_id.index(), term: entry.log_id.committed_leader_id().term }
 }
 
-impl<M: Machine> RaftStateMachine<Types> for GroupMachine<M> {
+impl RaftStateMachine<Types> for GroupMachine {
     type SnapshotData = SnapshotRows;
     type SnapshotBuilder = GroupSnapshots;
 

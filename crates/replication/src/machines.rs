@@ -1,7 +1,6 @@
 //! Runs the control and shard state machines: decodes entries, applies them and passes their effects to the ports.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, Ordering};
 
 use bytes::Bytes;
 
@@ -19,26 +18,25 @@ use crate::machine::{ApplyError, ApplyReply, EntryPosition, Machine};
 pub struct ControlMachine {
     views: Arc<dyn Views>,
     /// The current incarnation, used for the control index of entries without a command.
-    incarnation: AtomicU16,
+    incarnation: u16,
+    effects: Vec<control::state::Effect>,
 }
 
 impl ControlMachine {
     /// Creates a state machine that reports all changes after `at` to `views`.
     #[must_use]
     pub fn new(views: Arc<dyn Views>, at: ControlIndex) -> Self {
-        Self { views, incarnation: AtomicU16::new(at.incarnation()) }
+        Self { views, incarnation: at.incarnation(), effects: Vec::new() }
     }
 }
 
 impl Machine for ControlMachine {
-    type Effects = (ControlIndex, Vec<control::state::Effect>);
-
     fn apply(
-        &self,
+        &mut self,
         rows: &mut Overlay<'_>,
         position: EntryPosition,
         command: &Bytes,
-    ) -> Result<(ApplyReply, Self::Effects), ApplyError> {
+    ) -> Result<ApplyReply, ApplyError> {
         let index = position.index;
         let entry =
             codec::decode(command).map_err(|source| ApplyError::Codec { group: GroupId::CONTROL, index, source })?;
@@ -47,27 +45,26 @@ impl Machine for ControlMachine {
             control::apply(rows, at, &entry).map_err(|source| ApplyError::Control { index, source })?;
         // Use this entry's index: the reply to a repeated request carries the original entry's index.
         let here = control::index_of(rows, index).map_err(|source| ApplyError::Control { index, source })?;
-        Ok((ApplyReply::Control(reply), (here, effects)))
+        self.incarnation = here.incarnation();
+        self.effects.extend(effects);
+        Ok(ApplyReply::Control(reply))
     }
 
-    fn installed(&self, rows: &dyn Read, position: EntryPosition) -> Result<(), ApplyError> {
+    fn installed(&mut self, rows: &dyn Read, position: EntryPosition) -> Result<(), ApplyError> {
         let failed = |source| ApplyError::Control { index: position.index, source };
         let state = control::state::all(rows).map_err(failed)?;
         let at = control::index_of(rows, position.index).map_err(failed)?;
-        self.incarnation.store(at.incarnation(), Ordering::Release);
+        self.incarnation = at.incarnation();
         self.views.rebuild(at, state);
         Ok(())
     }
 
-    fn written(&self, position: EntryPosition, effects: Vec<Self::Effects>) {
-        if let Some((last, _)) = effects.last() {
-            self.incarnation.store(last.incarnation(), Ordering::Release);
-        }
+    fn written(&mut self, position: EntryPosition) {
+        let effects = std::mem::take(&mut self.effects);
         // Report blank entries too, because readers may be waiting for the group's last index.
-        let Some(index) = ControlIndex::new(self.incarnation.load(Ordering::Acquire), position.index) else {
-            return;
-        };
-        self.views.applied(index, effects.into_iter().flat_map(|(_, effects)| effects).collect());
+        if let Some(index) = ControlIndex::new(self.incarnation, position.index) {
+            self.views.applied(index, effects);
+        }
     }
 }
 
@@ -75,48 +72,42 @@ impl Machine for ControlMachine {
 pub struct ShardMachine {
     group: GroupId,
     observer: Arc<dyn ShardObserver>,
+    applied: AppliedEntries,
 }
 
 impl ShardMachine {
     /// The machine of `group`.
     #[must_use]
     pub fn new(group: GroupId, observer: Arc<dyn ShardObserver>) -> Self {
-        Self { group, observer }
+        Self { group, observer, applied: AppliedEntries::default() }
     }
 }
 
 impl Machine for ShardMachine {
-    type Effects = AppliedEntries;
-
     fn apply(
-        &self,
+        &mut self,
         rows: &mut Overlay<'_>,
         position: EntryPosition,
         command: &Bytes,
-    ) -> Result<(ApplyReply, Self::Effects), ApplyError> {
+    ) -> Result<ApplyReply, ApplyError> {
         let (group, index) = (self.group, position.index);
         let entry = codec::decode(command).map_err(|source| ApplyError::Codec { group, index, source })?;
         // A failure can leave a partial change in `rows`, which is this entry's own layer.
         let applied =
             shard::apply(rows, position.term, &entry).map_err(|source| ApplyError::Shard { group, index, source })?;
-        let (effects, events, facts) = (applied.effects, vec![applied.events], applied.facts);
-        let entries = AppliedEntries { effects, events, facts, bytes: command.len() };
-        Ok((ApplyReply::Shard(applied.replies), entries))
+        self.applied.effects.extend(applied.effects);
+        self.applied.events.push(applied.events);
+        self.applied.facts.extend(applied.facts);
+        self.applied.bytes += command.len();
+        Ok(ApplyReply::Shard(applied.replies))
     }
 
     // Nothing to do: only leaders act on effects, and a leader never receives a snapshot.
-    fn installed(&self, _: &dyn Read, _: EntryPosition) -> Result<(), ApplyError> {
+    fn installed(&mut self, _: &dyn Read, _: EntryPosition) -> Result<(), ApplyError> {
         Ok(())
     }
 
-    fn written(&self, position: EntryPosition, effects: Vec<Self::Effects>) {
-        let all = effects.into_iter().reduce(|mut all, next| {
-            all.effects.extend(next.effects);
-            all.events.extend(next.events);
-            all.facts.extend(next.facts);
-            all.bytes += next.bytes;
-            all
-        });
-        self.observer.applied(self.group, position.index, all.unwrap_or_default());
+    fn written(&mut self, position: EntryPosition) {
+        self.observer.applied(self.group, position.index, std::mem::take(&mut self.applied));
     }
 }

@@ -30,7 +30,6 @@ use crate::limits::{
     GROUP_WAITING_LIMIT_BYTES, GROUP_WAITING_LIMIT_CALLS, NODE_WAITING_LIMIT_BYTES, QUEUED_LIMIT_MS,
 };
 use crate::machine::ApplyReply;
-use crate::machines::ShardMachine;
 use crate::raft::Proposal;
 use crate::runtime;
 use crate::time::GroupTime;
@@ -114,7 +113,7 @@ impl PendingBytes {
 /// Submits commands to a proposer. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct ProposerHandle {
-    group: Group<ShardMachine>,
+    group: Group,
     calls: mpsc::Sender<ProposalCall>,
     waiting: Arc<PendingBytes>,
     time: Arc<GroupTime>,
@@ -123,7 +122,7 @@ pub(crate) struct ProposerHandle {
 impl ProposerHandle {
     /// A handle and the proposer that serves it.
     pub(crate) fn new(
-        group: Group<ShardMachine>,
+        group: Group,
         id: GroupId,
         node: Arc<AtomicUsize>,
         time: Arc<GroupTime>,
@@ -210,7 +209,7 @@ impl ProposerHandle {
 /// Batches calls into entries. If it stops, waiting callers get an unknown-outcome error.
 pub(crate) struct Proposer {
     id: GroupId,
-    group: Group<ShardMachine>,
+    group: Group,
     calls: mpsc::Receiver<ProposalCall>,
     /// A call that did not fit into the previous entry.
     held: Option<ProposalCall>,

@@ -120,7 +120,7 @@ impl StoredReplicas {
 
     fn replay(&self, group: GroupId, applied: &AppliedState, rows: &mut Overlay<'_>) -> io::Result<()> {
         let (mut unapplied, mut bytes) = (self.unapplied(group, applied_state(applied)?.0)?, 0);
-        let (control, shard) = (control_machine(), shard_machine(group));
+        let mut machine = unobserved_machine(group);
         while !unapplied.is_empty() {
             for Entry { log_id, payload } in self.next_entries(group, &mut unapplied)? {
                 let Payload::Normal(proposal) = payload else { continue };
@@ -131,12 +131,9 @@ impl StoredReplicas {
                     )));
                 }
                 let position = EntryPosition { index: log_id.index(), term: log_id.committed_leader_id().term };
-                let done = if group == GroupId::CONTROL {
-                    control.apply(rows, position, &proposal.bytes).map(drop)
-                } else {
-                    shard.apply(rows, position, &proposal.bytes).map(drop)
-                };
-                done.map_err(io::Error::other)?;
+                machine.apply(rows, position, &proposal.bytes).map_err(io::Error::other)?;
+                // This frees the effects.
+                machine.written(position);
             }
         }
         Ok(())
@@ -181,12 +178,11 @@ fn last_write(group: GroupId, rows: &dyn Read, command: Option<&bytes::Bytes>) -
     Ok(Millis(applied_ms.max(stored_ms)))
 }
 
-fn control_machine() -> ControlMachine {
-    ControlMachine::new(Arc::new(Unobserved), ControlIndex::default())
-}
-
-fn shard_machine(group: GroupId) -> ShardMachine {
-    ShardMachine::new(group, Arc::new(Unobserved))
+fn unobserved_machine(group: GroupId) -> Box<dyn Machine> {
+    match group {
+        GroupId::CONTROL => Box::new(ControlMachine::new(Arc::new(Unobserved), ControlIndex::default())),
+        _ => Box::new(ShardMachine::new(group, Arc::new(Unobserved))),
+    }
 }
 
 /// Ignores the effects of entries, since no view or dispatcher may act on them.

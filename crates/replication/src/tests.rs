@@ -214,26 +214,26 @@ impl Spawn for Threads {
 #[derive(Default)]
 struct Recorder {
     told: Arc<Mutex<Vec<(u64, usize)>>>,
+    unwritten: usize,
 }
 
 impl Machine for Recorder {
-    type Effects = ();
-
     fn apply(
-        &self,
+        &mut self,
         rows: &mut Overlay<'_>,
         place: EntryPosition,
         command: &Bytes,
-    ) -> Result<(ApplyReply, ()), ApplyError> {
+    ) -> Result<ApplyReply, ApplyError> {
         rows.put(row(place.index), command.clone());
-        Ok((echo(command), ()))
+        self.unwritten += 1;
+        Ok(echo(command))
     }
 
-    fn written(&self, place: EntryPosition, effects: Vec<()>) {
-        self.told.lock().unwrap().push((place.index, effects.len()));
+    fn written(&mut self, place: EntryPosition) {
+        self.told.lock().unwrap().push((place.index, std::mem::take(&mut self.unwritten)));
     }
 
-    fn installed(&self, _: &dyn Read, _: EntryPosition) -> Result<(), ApplyError> {
+    fn installed(&mut self, _: &dyn Read, _: EntryPosition) -> Result<(), ApplyError> {
         Ok(())
     }
 }
@@ -248,16 +248,16 @@ fn row(index: u64) -> Key {
     Key::new(Table::Events, [Part::Number(index)])
 }
 
-fn machine(tables: &MemoryTables, recorder: Recorder) -> GroupMachine<Recorder> {
-    GroupMachine::new(Arc::new(tables.clone()), Arc::new(tables.clone()), Arc::new(Threads), GROUP, recorder)
+fn machine(tables: &MemoryTables, recorder: Recorder) -> GroupMachine {
+    GroupMachine::new(Arc::new(tables.clone()), Arc::new(tables.clone()), Arc::new(Threads), GROUP, Box::new(recorder))
 }
 
 struct Builder {
     copies: Arc<Mutex<Vec<InMemory>>>,
 }
 
-impl StoreBuilder<Types, LogStore, GroupMachine<Recorder>, ()> for Builder {
-    async fn build(&self) -> Result<((), LogStore, GroupMachine<Recorder>), StorageError<Types>> {
+impl StoreBuilder<Types, LogStore, GroupMachine, ()> for Builder {
+    async fn build(&self) -> Result<((), LogStore, GroupMachine), StorageError<Types>> {
         let tables = MemoryTables { copies: Arc::clone(&self.copies), ..MemoryTables::default() };
         let log = LogStore::new(Arc::new(MemoryLog::default()), GROUP);
         Ok(((), log, machine(&tables, Recorder::default())))
@@ -330,7 +330,7 @@ async fn a_snapshot_holds_the_rows_of_its_applied_id_and_none_later() {
 const NODE: NodeId = NodeId(1);
 const LIMIT: Duration = Duration::from_secs(20);
 
-async fn group_over(log: &Arc<MemoryLog>, tables: &MemoryTables) -> Group<Recorder> {
+async fn group_over(log: &Arc<MemoryLog>, tables: &MemoryTables) -> Group {
     let store = LogStore::new(Arc::clone(log) as Arc<dyn Log>, GROUP);
     let timing = Timing { heartbeat_ms: 20, election_min_ms: 60, election_max_ms: 120 };
     let peers = Arc::new(NoPeers);

@@ -11,7 +11,6 @@ use tokio::time::{Instant, timeout, timeout_at};
 use bascule_api::peer::v1::{BackupAnswer, BackupRequest, BackupStep};
 
 use crate::group::Group;
-use crate::machine::Machine;
 use crate::runtime;
 use crate::snapshot::{PinnedRows, SnapshotRows};
 
@@ -80,7 +79,7 @@ impl BackupPins {
     }
 }
 
-impl<M: Machine> Group<M> {
+impl Group {
     /// Takes one step of a backup. An error is the reason for the failure.
     pub(crate) async fn backup_step(&self, request: BackupRequest) -> Result<BackupAnswer, String> {
         let attempt = request.attempt;

@@ -15,13 +15,12 @@ use bascule_model::uid::NodeId;
 
 use crate::group::Group;
 use crate::limits::EARLY_ELECTION_TURN_MS;
-use crate::machine::Machine;
 use crate::peers::Peers;
 use crate::raft::{Types, Vote};
 use crate::runtime;
 use crate::wire::{self, VoteKind};
 
-impl<M: Machine> Group<M> {
+impl Group {
     /// Records that `leader` cannot be reached, if it leads this group. From now on this node supports an early election.
     pub(crate) fn lose_leader(&self, leader: NodeId) {
         if self.leader() == Some(leader) {

@@ -18,29 +18,11 @@ use bascule_statemachine::ports::tables::{AppliedState, TableError};
 
 use crate::encode::{self, EncodeError};
 use crate::group::Group;
-use crate::machine::Machine;
 use crate::peers::{PeerError, PeerStream};
 use crate::raft::Vote;
 use crate::runtime;
 use crate::snapshot::{GroupSnapshot, ReceiveProgress, SnapshotOrigin, SnapshotRows};
 use crate::wire::{self, VoteKind};
-
-/// The Raft RPCs of a group, independent of its state machine type.
-pub(crate) trait Inbound: Send + Sync {
-    /// Appends the leader's entries in order.
-    fn append(&self, from: NodeId, requests: PeerStream<AppendRequest>) -> PeerStream<Result<AppendAnswer, PeerError>>;
-    /// Handles a vote or pre-vote request.
-    fn vote(&self, from: NodeId, request: VoteRequest) -> PortFuture<'_, Result<VoteAnswer, PeerError>>;
-    /// Installs a snapshot from the leader.
-    fn install(
-        &self,
-        from: NodeId,
-        head: SnapshotHead,
-        parts: PeerStream<Result<SnapshotPart, PeerError>>,
-    ) -> PortFuture<'_, Result<SnapshotAnswer, PeerError>>;
-    /// Handles a leadership transfer by starting an election immediately.
-    fn transfer(&self, from: NodeId, request: TransferRequest) -> PortFuture<'_, Result<TransferAnswer, PeerError>>;
-}
 
 fn refused(peer: NodeId) -> impl Fn(EncodeError) -> PeerError {
     move |error| PeerError::Refused { peer, why: error.to_string() }
@@ -50,7 +32,7 @@ fn stopped<E: ToString>(peer: NodeId) -> impl Fn(E) -> PeerError {
     move |error| PeerError::Broken { peer, why: error.to_string() }
 }
 
-impl<M: Machine> Group<M> {
+impl Group {
     async fn install_snapshot(
         &self,
         from: NodeId,
@@ -62,10 +44,13 @@ impl<M: Machine> Group<M> {
         let installed = self.stop_gate.call(from, install).await?;
         Ok(SnapshotAnswer { vote: Some(wire::vote(&installed.vote)), missing: None })
     }
-}
 
-impl<M: Machine> Inbound for Group<M> {
-    fn append(&self, from: NodeId, requests: PeerStream<AppendRequest>) -> PeerStream<Result<AppendAnswer, PeerError>> {
+    /// Appends the leader's entries in order.
+    pub(crate) fn append(
+        &self,
+        from: NodeId,
+        requests: PeerStream<AppendRequest>,
+    ) -> PeerStream<Result<AppendAnswer, PeerError>> {
         let (group, leases) = (self.id, Arc::clone(&self.leases));
         let (invalid, error_rx) = mpsc::channel(1);
         // The first invalid request ends the stream, because later requests depend on it.
@@ -93,7 +78,8 @@ impl<M: Machine> Inbound for Group<M> {
         Box::pin(answers.chain(refusal))
     }
 
-    fn vote(&self, from: NodeId, request: VoteRequest) -> PortFuture<'_, Result<VoteAnswer, PeerError>> {
+    /// Handles a vote or pre-vote request.
+    pub(crate) fn vote(&self, from: NodeId, request: VoteRequest) -> PortFuture<'_, Result<VoteAnswer, PeerError>> {
         Box::pin(self.stop_gate.call(from, async move {
             let (request, campaign) = wire::read_campaign(request).map_err(refused(from))?;
             if campaign == VoteKind::PreVote {
@@ -109,7 +95,8 @@ impl<M: Machine> Inbound for Group<M> {
         }))
     }
 
-    fn install(
+    /// Installs a snapshot from the leader.
+    pub(crate) fn install(
         &self,
         from: NodeId,
         head: SnapshotHead,
@@ -161,7 +148,12 @@ impl<M: Machine> Inbound for Group<M> {
         })
     }
 
-    fn transfer(&self, from: NodeId, request: TransferRequest) -> PortFuture<'_, Result<TransferAnswer, PeerError>> {
+    /// Handles a leadership transfer by starting an election immediately.
+    pub(crate) fn transfer(
+        &self,
+        from: NodeId,
+        request: TransferRequest,
+    ) -> PortFuture<'_, Result<TransferAnswer, PeerError>> {
         Box::pin(self.stop_gate.call(from, async move {
             let request = wire::read_transfer(request).map_err(refused(from))?;
             if self.raft.metrics().borrow_watched().id == *request.to_node_id() {

@@ -12,7 +12,6 @@ use bascule_statemachine::ports::propose::ProposeError;
 
 use crate::group::Group;
 use crate::limits::CAUGHT_UP_LIMIT_ENTRIES;
-use crate::machine::Machine;
 use crate::progress::ReplicaHealth;
 use crate::raft::{LogId, Peer, Vote};
 use crate::runtime;
@@ -114,7 +113,7 @@ impl RaftRole {
     }
 }
 
-impl<M: Machine> Group<M> {
+impl Group {
     /// Returns the members according to the latest membership entry in this node's log.
     #[must_use]
     pub fn members(&self) -> Members {

@@ -13,7 +13,6 @@ use bascule_statemachine::ports::propose::ProposeError;
 
 use crate::group::{Group, ReplicaProgress};
 use crate::limits::PROGRESS_INTERVAL_MS;
-use crate::machine::Machine;
 use crate::progress::LaggingReplica;
 use crate::progress::watchdog::{LeaderState, Remedy, Watchdog};
 use crate::raft::{LogId, Types, Vote};
@@ -49,7 +48,7 @@ pub(crate) struct CheckContext<'a> {
     pub(crate) is_hung: &'a (dyn Fn(NodeId) -> bool + Sync),
 }
 
-impl<M: Machine> Group<M> {
+impl Group {
     /// The interval between checks. It grows with the election timeout, which is raised for slow disks and links.
     pub(crate) fn check_interval(&self) -> Duration {
         Duration::from_millis(PROGRESS_INTERVAL_MS).max(self.lease() / 2)

@@ -15,7 +15,7 @@ use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use bascule_api::peer::v1::{BackupAnswer, BackupRequest, BackupStep};
-use bascule_model::ambient::{Spawn, TaskKind};
+use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::ports::snapshots::{Chunk, Cursor};
 
@@ -180,11 +180,7 @@ impl Groups {
         loop {
             let confirmed = |group: GroupId| {
                 let elsewhere = || self.known.leader(group, self.clock.boot(), LEADER_INFO_TTL_MS).is_some();
-                let here = match self.shards.get(&group) {
-                    Some(shard) => shard.group.lease_term(),
-                    None => self.control.group.lease_term(),
-                };
-                here.is_some() || elsewhere()
+                self.group(group).is_ok_and(|here| here.lease_term().is_some()) || elsewhere()
             };
             let leaderless = self.leaders_by_group().filter(|(group, leader)| leader.is_none() || !confirmed(*group));
             let leaderless: BTreeSet<GroupId> = leaderless.map(|(group, _)| group).collect();
@@ -196,10 +192,9 @@ impl Groups {
     }
 
     /// Takes one step of a backup in a group on this node.
-    pub(super) async fn backup_step(&self, request: BackupRequest) -> Result<BackupAnswer, String> {
-        match GroupId(request.group) {
-            GroupId::CONTROL => self.control.group.backup_step(request).await,
-            group => self.shard_of(group).map_err(|error| error.to_string())?.group.backup_step(request).await,
-        }
+    pub(super) fn backup_step(&self, request: BackupRequest) -> PortFuture<'_, Result<BackupAnswer, String>> {
+        Box::pin(async move {
+            self.group(GroupId(request.group)).map_err(|error| error.to_string())?.backup_step(request).await
+        })
     }
 }

@@ -15,7 +15,6 @@ use bascule_statemachine::ports::propose::ProposeError;
 use crate::group::Group;
 use crate::groups::Groups;
 use crate::limits::PEER_INFO_TTL_MS;
-use crate::machine::Machine;
 use crate::peers::{PeerError, PeerStream};
 
 /// A follower's responses to append requests.
@@ -158,7 +157,7 @@ impl Groups {
 
     /// Picks a new leader if the local disk is nearly full. Returns `None` if it is not, or if no suitable voter has
     /// space.
-    pub(super) fn leader_with_space<M: Machine>(&self, group: &Group<M>) -> Option<NodeId> {
+    pub(super) fn leader_with_space(&self, group: &Group) -> Option<NodeId> {
         if self.stage() < DiskPressure::Refusing {
             return None;
         }
@@ -166,7 +165,7 @@ impl Groups {
     }
 
     /// Returns a group's voters from the local log, or from the leader's heartbeat if this node has no replica.
-    fn voters<M: Machine>(&self, id: GroupId, group: &Group<M>) -> BTreeSet<NodeId> {
+    fn voters(&self, id: GroupId, group: &Group) -> BTreeSet<NodeId> {
         match group.members().voters.pop() {
             Some(voters) if !voters.is_empty() => voters,
             _ => self.known.voters(id),

@@ -5,7 +5,6 @@ use bascule_statemachine::ports::propose::ProposeError;
 
 use crate::group::Group;
 use crate::groups::Groups;
-use crate::machine::Machine;
 
 impl Groups {
     /// Starts transferring a group's leadership from this node to `to`. Does not wait for the election.
@@ -13,24 +12,19 @@ impl Groups {
     /// # Errors
     /// Fails if the group is unknown or has stopped.
     pub async fn hand_over_here(&self, group: GroupId, to: NodeId) -> Result<(), ProposeError> {
-        if group == GroupId::CONTROL {
-            self.control.group.wait_and_hand_over(to).await
-        } else {
-            self.shard_of(group)?.group.wait_and_hand_over(to).await
-        }
+        self.group(group)?.wait_and_hand_over(to).await
     }
 
     /// Transfers leadership of every group to its most up-to-date other voter, where possible.
     pub async fn step_down_all(&self) {
-        self.step_down(&self.control.group).await;
-        for shard in self.shards.values() {
-            self.step_down(&shard.group).await;
+        for group in self.all() {
+            self.step_down(group).await;
         }
     }
 
     /// If this node leads the group, transfers leadership to the most up-to-date other voter that is caught up and
     /// does not hang.
-    async fn step_down<M: Machine>(&self, group: &Group<M>) {
+    async fn step_down(&self, group: &Group) {
         if let Some(next) = self.successor(group, Self::is_hung) {
             // If the transfer fails, the next round retries it.
             let _ = group.hand_over(next).await;
@@ -38,18 +32,14 @@ impl Groups {
     }
 
     /// Chooses another voter for a group that this node must give up, if possible one that has applied the log.
-    pub(super) fn successor<M: Machine>(
-        &self,
-        group: &Group<M>,
-        is_unfit: fn(&Self, NodeId) -> bool,
-    ) -> Option<NodeId> {
+    pub(super) fn successor(&self, group: &Group, is_unfit: fn(&Self, NodeId) -> bool) -> Option<NodeId> {
         let may_lead = |node| node != self.node && !is_unfit(self, node);
         group.successor(|node| may_lead(node) && self.has_applied(group, node)).or_else(|| group.successor(may_lead))
     }
 
     /// Whether a node could answer at once as the group's leader. A new or restarted replica stores the log much faster
     /// than it applies it, and as the leader it would answer nothing until it is done.
-    pub(super) fn has_applied<M: Machine>(&self, group: &Group<M>, node: NodeId) -> bool {
+    pub(super) fn has_applied(&self, group: &Group, node: NodeId) -> bool {
         group.term().is_some_and(|term| self.known.has_applied(node, group.id(), term))
     }
 }

@@ -16,7 +16,6 @@ use crate::activity::GroupActivities;
 use crate::group::Group;
 use crate::groups::Groups;
 use crate::limits::{HUNG_ANSWER_LIMIT_MS, HUNG_HAND_OVER_INTERVAL_MS, PEER_INFO_TTL_MS};
-use crate::machine::Machine;
 
 /// What this node last reported about itself.
 #[derive(Default)]
@@ -72,8 +71,7 @@ impl Groups {
     /// Returns the work of each group that can hang.
     #[must_use]
     pub fn activities(&self) -> Vec<(GroupId, GroupActivities)> {
-        let shards = self.shards.iter().map(|(id, shard)| (*id, shard.group.activities()));
-        [(GroupId::CONTROL, self.control.group.activities())].into_iter().chain(shards).collect()
+        self.all().map(|group| (group.id(), group.activities())).collect()
     }
 
     /// Why a peer gets no answer.
@@ -120,7 +118,7 @@ impl Groups {
     }
 
     /// Without a healthy successor the node keeps the group, because an election would only add to the outage.
-    async fn hand_over_to_healthy<M: Machine>(&self, group: &Group<M>) {
+    async fn hand_over_to_healthy(&self, group: &Group) {
         // No term is confirmed once a transfer has begun.
         if group.confirmed_term().is_some()
             && let Some(to) =

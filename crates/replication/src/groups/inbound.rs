@@ -14,7 +14,7 @@ use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::ports::propose::{ControlChange, ProposeError};
 use bascule_statemachine::ports::query::forwarded::ForwardedQuery;
 
-use crate::group::Inbound;
+use crate::group::Group;
 use crate::groups::Groups;
 use crate::groups::disk_space::disk_full;
 use crate::groups::lost_leaders::StreamGuard;
@@ -37,12 +37,9 @@ impl Groups {
         self.peers.read_audit_log(peer, request).await
     }
 
-    fn inbound(&self, peer: NodeId, group: u32) -> Result<&dyn Inbound, PeerError> {
-        if GroupId(group) == GroupId::CONTROL {
-            return Ok(&self.control.group);
-        }
-        let missing = || PeerError::Refused { peer, why: format!("{} does not exist", GroupId(group)) };
-        self.shards.get(&GroupId(group)).map(|shard| &shard.group as &dyn Inbound).ok_or_else(missing)
+    fn inbound(&self, peer: NodeId, group: u32) -> Result<&Group, PeerError> {
+        let group = GroupId(group);
+        self.group(group).map_err(|_| PeerError::Refused { peer, why: format!("{group} does not exist") })
     }
 }
 

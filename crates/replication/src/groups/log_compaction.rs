@@ -18,7 +18,6 @@ use crate::limits::{
     COMPACTION_INTERVAL_MS, KEPT_AT_START_LIMIT_ENTRIES, LOW_DISK_ABSENT_BYTES, LOW_DISK_NEAR_ENTRIES,
     LOW_DISK_PRESENT_BYTES, LOW_DISK_UNFLUSHED_BYTES, LOW_DISK_UNFLUSHED_PART,
 };
-use crate::machine::Machine;
 
 /// How much log a node keeps per group. Byte counts cover writes since the node started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -162,8 +161,8 @@ pub(super) async fn run(groups: Arc<Groups>, retention: LogRetention, mut stoppe
 }
 
 /// Returns whether it has flushed the group.
-async fn compact<M: Machine>(
-    group: &Group<M>,
+async fn compact(
+    group: &Group,
     compaction: &mut CompactionState,
     (retention, stage): (LogRetention, DiskPressure),
     may_flush: bool,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use futures_util::future::{join, join_all};
+use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -58,8 +58,7 @@ pub(super) async fn run(groups: Arc<Groups>, mut stopped: watch::Receiver<bool>)
 impl Groups {
     /// Returns `peer`.
     async fn replace_if_lost(&self, peer: NodeId) -> NodeId {
-        let shards = || self.shards.values().map(|shard| &shard.group);
-        let leads = self.control.group.leader() == Some(peer) || shards().any(|group| group.leader() == Some(peer));
+        let leads = self.all().any(|group| group.leader() == Some(peer));
         if !leads || !self.feature_level().is_ok_and(|(level, _)| Feature::EarlyElections.is_enabled_at(level)) {
             return peer;
         }
@@ -69,11 +68,9 @@ impl Groups {
         if !failed_once || !self.cannot_reach(peer).await {
             return peer;
         }
-        self.control.group.lose_leader(peer);
-        shards().for_each(|group| group.lose_leader(peer));
+        self.all().for_each(|group| group.lose_leader(peer));
         if !self.should_not_lead(self.node) {
-            let shards = join_all(shards().map(|group| group.elect_early(self.node, &*self.peers)));
-            join(self.control.group.elect_early(self.node, &*self.peers), shards).await;
+            join_all(self.all().map(|group| group.elect_early(self.node, &*self.peers))).await;
         }
         peer
     }

@@ -5,7 +5,6 @@ use bascule_model::uid::{GroupId, NodeId};
 use crate::counters::GroupCounts;
 use crate::group::{Group, LogProgress, RaftRole, ReplicaProgress};
 use crate::groups::Groups;
-use crate::machine::Machine;
 
 /// The metrics of one group on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,7 +23,7 @@ pub struct GroupMetrics {
     pub counts: GroupCounts,
 }
 
-fn metrics<M: Machine>(id: GroupId, group: &Group<M>, node: NodeId) -> GroupMetrics {
+fn metrics(id: GroupId, group: &Group, node: NodeId) -> GroupMetrics {
     let mut followers = group.replicas();
     followers.retain(|replica| replica.node != node);
     GroupMetrics {
@@ -41,8 +40,6 @@ impl Groups {
     /// Returns the metrics of all groups, starting with the control group.
     #[must_use]
     pub fn metrics(&self) -> Vec<GroupMetrics> {
-        let control = metrics(GroupId::CONTROL, &self.control.group, self.node);
-        let shards = self.shards.iter().map(|(id, shard)| metrics(*id, &shard.group, self.node));
-        [control].into_iter().chain(shards).collect()
+        self.all().map(|group| metrics(group.id(), group, self.node)).collect()
     }
 }

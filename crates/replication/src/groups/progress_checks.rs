@@ -18,14 +18,12 @@ impl Groups {
     }
 
     async fn check_led_groups(&self) {
-        let shard_chunks: u64 = self.shards.values().map(|shard| shard.group.snapshot_chunks()).sum();
-        let snapshot_chunks = shard_chunks + self.control.group.snapshot_chunks();
+        let snapshot_chunks = self.all().map(|group| group.snapshot_chunks()).sum();
         let is_paused = |group: GroupId, node: NodeId| self.has_paused(group, node);
         let is_hung = |node: NodeId| self.is_hung(node);
         let context = CheckContext { node: self.node, snapshot_chunks, is_paused: &is_paused, is_hung: &is_hung };
-        self.control.group.check_progress(context).await;
-        for shard in self.shards.values() {
-            shard.group.check_progress(context).await;
+        for group in self.all() {
+            group.check_progress(context).await;
         }
     }
 

@@ -20,7 +20,6 @@ use bascule_statemachine::ports::propose::{ControlChange, ProposeError};
 use crate::group::Group;
 use crate::groups::Groups;
 use crate::limits::{REBALANCE_INTERVAL_MS, REPLICAS_COUNT, STEP_LIMIT_MS};
-use crate::machine::Machine;
 use crate::placement::{self, CurrentMembership, PlacementNode};
 use crate::raft::Peer;
 
@@ -88,9 +87,8 @@ impl Groups {
         if self.control.group.lease_term().is_some() {
             self.replan(&topology).await;
         }
-        self.step(GroupId::CONTROL, &self.control.group, &topology).await;
-        for (id, shard) in &self.shards {
-            self.step(*id, &shard.group, &topology).await;
+        for group in self.all() {
+            self.step(group.id(), group, &topology).await;
         }
     }
 
@@ -168,7 +166,7 @@ impl Groups {
     }
 
     /// Executes the group's next rebalancing step, if this node is its leader.
-    async fn step<M: Machine>(&self, id: GroupId, group: &Group<M>, topology: &Topology) {
+    async fn step(&self, id: GroupId, group: &Group, topology: &Topology) {
         let holds = group.lease_term().is_some();
         let leader = if holds { Some(self.node) } else { group.leader().filter(|leader| *leader != self.node) };
         self.offers.lock().observe(id, leader, self.clock.boot());
@@ -210,12 +208,7 @@ impl Groups {
         }
     }
 
-    async fn act<M: Machine>(
-        &self,
-        group: &Group<M>,
-        action: &MembershipAction,
-        topology: &Topology,
-    ) -> Result<(), ProposeError> {
+    async fn act(&self, group: &Group, action: &MembershipAction, topology: &Topology) -> Result<(), ProposeError> {
         match action {
             MembershipAction::AddLearner(node) => {
                 group.add_learner(*node, topology.peer(*node).unwrap_or_default()).await

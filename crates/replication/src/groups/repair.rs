@@ -11,7 +11,6 @@ use crate::group::{Group, RaftRole};
 use crate::groups::{Groups, GroupsSettings};
 use crate::limits::TERM_FLOOR_POLL_MS;
 use crate::logstore::LogStore;
-use crate::machine::Machine;
 
 impl Groups {
     /// Sets what heartbeats and the cluster's status say about this node's files.
@@ -32,7 +31,7 @@ pub(super) fn log_of(group: GroupId, log: &Arc<dyn Log>, settings: &GroupsSettin
 
 /// Allows elections once the log has reached its term floor. Blocking vote requests is not enough: the first node of a
 /// cluster is the only voter in the first entries that it receives, and would elect itself without asking anyone.
-pub(super) async fn allow_elections_at_floor<M: Machine>(group: Group<M>, log: LogStore) {
+pub(super) async fn allow_elections_at_floor(group: Group, log: LogStore) {
     while group.role() != RaftRole::Stopped {
         if log.has_reached_term_floor() {
             return group.allow_elections();

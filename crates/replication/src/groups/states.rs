@@ -5,10 +5,9 @@ use bascule_model::uid::{GroupId, NodeId};
 
 use crate::group::{Group, ReplicaProgress};
 use crate::groups::Groups;
-use crate::machine::Machine;
 use crate::row_digest::{DigestMismatch, RowDigest};
 
-fn state<M: Machine>(id: GroupId, group: &Group<M>, node: NodeId) -> GroupState {
+fn state(id: GroupId, group: &Group, node: NodeId) -> GroupState {
     let standing = group.log_progress();
     let leader = group.leader();
     // A partitioned node may still think that it leads, so a majority must confirm it. A leader that cannot commit
@@ -40,7 +39,7 @@ fn state<M: Machine>(id: GroupId, group: &Group<M>, node: NodeId) -> GroupState 
 
 /// Returns what a peer has acknowledged to this leader. No lease is needed, because acknowledged entries stay on the
 /// peer's disk. Only a later leader can truncate them, and then the peer has a higher term.
-pub(super) fn matching<M: Machine>(id: GroupId, group: &Group<M>, of: NodeId) -> Option<Matching> {
+pub(super) fn matching(id: GroupId, group: &Group, of: NodeId) -> Option<Matching> {
     let term = group.term()?;
     let known = group.replicas().into_iter().find(|replica| replica.node == of)?;
     // A peer that acknowledged any entry has also stored this leader's term.
@@ -49,7 +48,7 @@ pub(super) fn matching<M: Machine>(id: GroupId, group: &Group<M>, of: NodeId) ->
 }
 
 /// Compares a peer's latest row digest with the local one, and logs mismatches.
-fn compare<M: Machine>(group: &Group<M>, node: NodeId, theirs: &GroupState) {
+fn compare(group: &Group, node: NodeId, theirs: &GroupState) {
     if theirs.digest_index == 0 {
         return;
     }
@@ -68,10 +67,8 @@ impl Groups {
     /// Compares the rows of every group with another node's.
     pub(super) fn compare_rows(&self, node: NodeId, theirs: &[GroupState]) {
         for state in theirs {
-            if state.group == GroupId::CONTROL.0 {
-                compare(&self.control.group, node, state);
-            } else if let Some(shard) = self.shards.get(&GroupId(state.group)) {
-                compare(&shard.group, node, state);
+            if let Ok(group) = self.group(GroupId(state.group)) {
+                compare(group, node, state);
             }
         }
     }

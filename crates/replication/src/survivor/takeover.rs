@@ -13,7 +13,7 @@ use openraft::RaftLogReader;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use tokio::sync::oneshot;
 
-use bascule_model::ambient::Spawn;
+use bascule_model::ambient::{PortFuture, Spawn};
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::overlay::Overlay;
 use bascule_statemachine::ports::audit::EntryAudit;
@@ -21,10 +21,10 @@ use bascule_statemachine::ports::log::LogError;
 use bascule_statemachine::ports::snapshots::Snapshots;
 
 use crate::logstore::{self, LogStore};
-use crate::machine::{GroupMachine, Machine};
+use crate::machine::GroupMachine;
 use crate::raft::{Entry, LogId, Membership, Payload, Peer, Vote};
 use crate::snapshot::applied_state;
-use crate::survivor::{StoredReplicas, control_machine, shard_machine};
+use crate::survivor::{StoredReplicas, unobserved_machine};
 
 /// Changes a group's rows. It gets the index of the group's last entry.
 pub type Rewrite<'a> = &'a mut dyn FnMut(&mut Overlay<'_>, u64) -> io::Result<()>;
@@ -66,11 +66,7 @@ impl Takeover {
         let vote = Vote::new(term, self.node.0);
         log.save_vote(&vote).await?;
         let id = self.append_membership(group, term, last).await?;
-        if group == GroupId::CONTROL {
-            Box::pin(self.apply_log(group, control_machine())).await?;
-        } else {
-            Box::pin(self.apply_log(group, shard_machine(group))).await?;
-        }
+        self.apply_log(group).await?;
         self.rewrite(group, id.index(), rewrite)?;
         self.snapshots.flush(group).map_err(io::Error::other)?;
         log.save_committed(Some(id)).await?;
@@ -98,17 +94,20 @@ impl Takeover {
         Ok(log_id)
     }
 
-    async fn apply_log<M: Machine>(&self, group: GroupId, machine: M) -> io::Result<()> {
-        let (tables, snapshots) = (Arc::clone(&self.replicas.tables), Arc::clone(&self.snapshots));
-        let machine = GroupMachine::new(tables, snapshots, Arc::clone(&self.spawn), group, machine);
-        let mut machine = machine.with_audit(Arc::clone(&self.audit));
-        let mut unapplied = self.replicas.unapplied(group, self.applied(group)?)?;
-        while !unapplied.is_empty() {
-            let entries = self.replicas.next_entries(group, &mut unapplied)?;
-            let entries: Vec<_> = entries.into_iter().map(|entry| Ok((entry, None))).collect();
-            machine.apply(stream::iter(entries)).await?;
-        }
-        Ok(())
+    fn apply_log(&self, group: GroupId) -> PortFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            let (tables, snapshots) = (Arc::clone(&self.replicas.tables), Arc::clone(&self.snapshots));
+            let machine =
+                GroupMachine::new(tables, snapshots, Arc::clone(&self.spawn), group, unobserved_machine(group));
+            let mut machine = machine.with_audit(Arc::clone(&self.audit));
+            let mut unapplied = self.replicas.unapplied(group, self.applied(group)?)?;
+            while !unapplied.is_empty() {
+                let entries = self.replicas.next_entries(group, &mut unapplied)?;
+                let entries: Vec<_> = entries.into_iter().map(|entry| Ok((entry, None))).collect();
+                machine.apply(stream::iter(entries)).await?;
+            }
+            Ok(())
+        })
     }
 
     fn rewrite(&self, group: GroupId, index: u64, rewrite: Rewrite<'_>) -> io::Result<()> {

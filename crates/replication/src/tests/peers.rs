@@ -23,7 +23,7 @@ use futures_util::{StreamExt, stream};
 use super::stop::ErrorLog;
 use super::{CHUNKS, GROUP, LIMIT, MemoryLog, MemoryTables, Recorder, Threads, echo, machine, proposal, row};
 use crate::encode;
-use crate::group::{Group, Inbound, RaftRole, Timing};
+use crate::group::{Group, RaftRole, Timing};
 use crate::limits::PARTIAL_SNAPSHOT_LIMIT_TIMES;
 use crate::logstore::LogStore;
 use crate::peers::{AskResult, ControlResult, PeerError, PeerStream, Peers, ShardProposal, ShardResult};
@@ -34,7 +34,7 @@ const TIMING: Timing = Timing { heartbeat_ms: 50, election_min_ms: 200, election
 
 /// The reachable nodes, the number of snapshot transfers to interrupt after two chunks, and a hook that delays responses.
 #[derive(Default)]
-struct MemoryNetwork(Mutex<BTreeMap<NodeId, Group<Recorder>>>, AtomicUsize, ResponseHold);
+struct MemoryNetwork(Mutex<BTreeMap<NodeId, Group>>, AtomicUsize, ResponseHold);
 
 /// Holds back append responses while a test has the write lock.
 #[derive(Default)]
@@ -50,7 +50,7 @@ struct MemoryEndpoint {
 }
 
 impl MemoryEndpoint {
-    fn to(&self, peer: NodeId) -> Result<Group<Recorder>, PeerError> {
+    fn to(&self, peer: NodeId) -> Result<Group, PeerError> {
         let nodes = self.wire.0.lock().unwrap();
         let cut = || PeerError::Unreachable { peer, why: "it is not on the wire".to_owned() };
         if !nodes.contains_key(&self.node) {
@@ -152,7 +152,7 @@ impl Peers for MemoryEndpoint {
 
 struct Node {
     id: NodeId,
-    group: Group<Recorder>,
+    group: Group,
     tables: MemoryTables,
 }
 

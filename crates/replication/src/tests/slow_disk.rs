@@ -63,7 +63,7 @@ impl EntryAudit for Unused {
 
 async fn leader(log: &Arc<MemoryLog>) -> ProposerHandle {
     let (store, tables) = (LogStore::new(Arc::clone(log) as _, GROUP), Arc::new(MemoryTables::default()));
-    let shard = ShardMachine::new(GROUP, Arc::new(Unused));
+    let shard = Box::new(ShardMachine::new(GROUP, Arc::new(Unused)));
     let machine =
         GroupMachine::new(Arc::clone(&tables) as _, Arc::clone(&tables) as _, Arc::new(Threads), GROUP, shard);
     let timing = Timing { heartbeat_ms: 150, election_min_ms: 500, election_max_ms: 900 };

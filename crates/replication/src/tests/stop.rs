@@ -12,7 +12,6 @@ use tracing::{Event, Level, Metadata, Subscriber};
 use bascule_model::uid::NodeId;
 
 use super::{GROUP, MemoryTables, group_over};
-use crate::group::Inbound;
 use crate::peers::PeerError;
 use crate::raft::Vote;
 use crate::wire;

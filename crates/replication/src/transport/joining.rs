@@ -7,7 +7,7 @@ use tokio::net::TcpStream;
 use tonic::Code;
 
 use bascule_api::peer::v1::{JoinAnswer, JoinRequest};
-use bascule_model::ambient::{Spawn, TaskKind};
+use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_pki::joining::JoinTls;
 
 use crate::transport::limits::{CONNECT_LIMIT_MS, HANDSHAKE_LIMIT_MS, JOIN_CALL_LIMIT_MS};
@@ -47,42 +47,44 @@ pub enum Error {
 ///
 /// # Errors
 /// Fails if the member is unreachable, does not respond or rejects the request.
-pub async fn join(
-    address: &str,
-    tls: &JoinTls,
+pub fn join<'a>(
+    address: &'a str,
+    tls: &'a JoinTls,
     request: JoinRequest,
     spawn: Arc<dyn Spawn>,
-) -> Result<JoinAnswer, Error> {
-    let elsewhere = |why: String| Error::TryAnother { address: address.to_owned(), why };
-    let limit = Duration::from_millis(CONNECT_LIMIT_MS);
-    let tcp = match tokio::time::timeout(limit, TcpStream::connect(address)).await {
-        Ok(Ok(tcp)) => tcp,
-        Ok(Err(error)) => return Err(elsewhere(error.to_string())),
-        Err(_) => return Err(elsewhere(format!("the connection attempt timed out after {CONNECT_LIMIT_MS} ms"))),
-    };
-    let handshake = tls.connect(tcp, Duration::from_millis(HANDSHAKE_LIMIT_MS)).await;
-    let stream = handshake.map_err(|error| elsewhere(chain(&error)))?;
-    let made = PeerChannel::over(stream, Arc::clone(&spawn)).await;
-    let (wire, drive, cut) = made.map_err(|error| elsewhere(chain(&error)))?;
-    spawn.spawn(TaskKind::Call, Box::pin(async move { drop(drive.await) }));
-    let mut client = wire.join();
-    let limit = Duration::from_millis(JOIN_CALL_LIMIT_MS);
-    let answered = tokio::time::timeout(limit, client.join(request)).await;
-    cut.abort();
-    let unknown = |why: String| Error::Unknown { address: address.to_owned(), why };
-    match answered {
-        Ok(Ok(answer)) => Ok(answer.into_inner()),
-        Ok(Err(status)) => {
-            let own = std::error::Error::source(&status).map(chain);
-            Err(match (own, status.code()) {
-                (Some(why), _) => unknown(why),
-                (None, Code::Unavailable) => elsewhere(status.message().to_owned()),
-                (None, Code::PermissionDenied | Code::InvalidArgument) => {
-                    Error::Refused { address: address.to_owned(), why: status.message().to_owned() }
-                }
-                (None, _) => unknown(status.message().to_owned()),
-            })
+) -> PortFuture<'a, Result<JoinAnswer, Error>> {
+    Box::pin(async move {
+        let elsewhere = |why: String| Error::TryAnother { address: address.to_owned(), why };
+        let limit = Duration::from_millis(CONNECT_LIMIT_MS);
+        let tcp = match tokio::time::timeout(limit, TcpStream::connect(address)).await {
+            Ok(Ok(tcp)) => tcp,
+            Ok(Err(error)) => return Err(elsewhere(error.to_string())),
+            Err(_) => return Err(elsewhere(format!("the connection attempt timed out after {CONNECT_LIMIT_MS} ms"))),
+        };
+        let handshake = tls.connect(tcp, Duration::from_millis(HANDSHAKE_LIMIT_MS)).await;
+        let stream = handshake.map_err(|error| elsewhere(chain(&error)))?;
+        let made = PeerChannel::over(stream, Arc::clone(&spawn)).await;
+        let (wire, drive, cut) = made.map_err(|error| elsewhere(chain(&error)))?;
+        spawn.spawn(TaskKind::Call, Box::pin(async move { drop(drive.await) }));
+        let mut client = wire.join();
+        let limit = Duration::from_millis(JOIN_CALL_LIMIT_MS);
+        let answered = tokio::time::timeout(limit, client.join(request)).await;
+        cut.abort();
+        let unknown = |why: String| Error::Unknown { address: address.to_owned(), why };
+        match answered {
+            Ok(Ok(answer)) => Ok(answer.into_inner()),
+            Ok(Err(status)) => {
+                let own = std::error::Error::source(&status).map(chain);
+                Err(match (own, status.code()) {
+                    (Some(why), _) => unknown(why),
+                    (None, Code::Unavailable) => elsewhere(status.message().to_owned()),
+                    (None, Code::PermissionDenied | Code::InvalidArgument) => {
+                        Error::Refused { address: address.to_owned(), why: status.message().to_owned() }
+                    }
+                    (None, _) => unknown(status.message().to_owned()),
+                })
+            }
+            Err(_) => Err(unknown(format!("timed out after {JOIN_CALL_LIMIT_MS} ms"))),
         }
-        Err(_) => Err(unknown(format!("timed out after {JOIN_CALL_LIMIT_MS} ms"))),
-    }
+    })
 }
