@@ -11,6 +11,7 @@ use bascule_api::fields;
 use bascule_api::v1::{CreateDiscovererRequest, DiscovererState};
 use bascule_model::arn::Arn;
 use bascule_model::name::AccountId;
+use bascule_model::shares::{Accounts, Shares};
 use bascule_model::uid::Uid;
 use bascule_routing::steps::{ArrivalResult, Reader, Step};
 use bascule_statemachine::codec::shard::{Origin, OriginKind};
@@ -24,11 +25,16 @@ pub struct Sampler {
     skipped: Counter<u64>,
 }
 
-#[derive(Default)]
 struct Round {
     /// By the uid of the bus.
     samples: BTreeMap<Uid, Samples>,
-    bytes: usize,
+    bytes: Shares,
+}
+
+impl Default for Round {
+    fn default() -> Self {
+        Self { samples: BTreeMap::new(), bytes: Shares::new(NODE_SAMPLES_LIMIT_BYTES) }
+    }
 }
 
 /// One bus's events, and the settings of its discoverer, which are decoded once per round and change.
@@ -36,37 +42,52 @@ struct Round {
 struct Samples {
     events: Vec<Bytes>,
     bytes: usize,
+    /// Whether the bus has reached its limit, or its account its share.
+    is_full: bool,
     changed_at: u64,
     is_started: bool,
     skips_other_accounts: bool,
 }
 
-impl Round {
-    /// Returns the samples of a started discoverer, and whether there is room for another.
-    fn of(&mut self, bus: Uid, discoverer: &Resource) -> Option<(&mut Samples, bool)> {
-        let samples = self.samples.entry(bus).or_default();
-        if samples.changed_at != discoverer.changed_at {
+impl Samples {
+    /// Updates the settings, and returns the samples if the discoverer is started.
+    fn if_started(&mut self, discoverer: &Resource) -> Option<&mut Self> {
+        if self.changed_at != discoverer.changed_at {
             let settings: CreateDiscovererRequest = fields::decode(&discoverer.spec).ok()?;
-            samples.changed_at = discoverer.changed_at;
-            samples.is_started = settings.state() == DiscovererState::Started;
-            samples.skips_other_accounts = settings.skip_other_accounts;
+            self.changed_at = discoverer.changed_at;
+            self.is_started = settings.state() == DiscovererState::Started;
+            self.skips_other_accounts = settings.skip_other_accounts;
         }
-        let has_room = samples.events.len() < BUS_SAMPLES_LIMIT_COUNT
-            && samples.bytes < BUS_SAMPLES_LIMIT_BYTES
-            && self.bytes < NODE_SAMPLES_LIMIT_BYTES;
-        samples.is_started.then_some((samples, has_room))
+        self.is_started.then_some(self)
+    }
+}
+
+impl Round {
+    fn has_room(&mut self, bus: Uid, discoverer: &Resource) -> bool {
+        self.samples.entry(bus).or_default().if_started(discoverer).is_some_and(|samples| !samples.is_full)
     }
 
     /// Returns false if the event was wanted, but not kept.
-    fn offer(&mut self, bus: Uid, discoverer: &Resource, origin: &Origin, event: Option<&Bytes>) -> bool {
-        let Some((samples, has_room)) = self.of(bus, discoverer) else { return true };
+    fn offer(
+        &mut self,
+        bus: Uid,
+        discoverer: &Resource,
+        origin: &Origin,
+        event: Option<&Bytes>,
+        accounts: Accounts,
+    ) -> bool {
+        let Some(samples) = self.samples.entry(bus).or_default().if_started(discoverer) else { return true };
         if samples.skips_other_accounts && is_from_outside(origin, discoverer.account) {
             return true;
         }
-        let Some(event) = event.filter(|_| has_room) else { return false };
+        let Some(event) = event.filter(|_| !samples.is_full) else { return false };
+        if self.bytes.take(discoverer.account, event.len() as u64, accounts).is_err() {
+            samples.is_full = true;
+            return false;
+        }
         samples.events.push(event.clone());
         samples.bytes += event.len();
-        self.bytes += event.len();
+        samples.is_full = samples.events.len() >= BUS_SAMPLES_LIMIT_COUNT || samples.bytes >= BUS_SAMPLES_LIMIT_BYTES;
         true
     }
 }
@@ -106,15 +127,14 @@ impl Reader for Sampler {
         let Step::Arrived(arrival) = step else { return };
         let Some(discoverer) = view.discoverer(arrival.bus.uid) else { return };
         let is_accepted = matches!(arrival.result, ArrivalResult::Stored(_) | ArrivalResult::Unmatched);
-        let event = arrival.payload.map(|payload| &payload.body);
-        if is_accepted && !self.round.lock().offer(arrival.bus.uid, discoverer, arrival.origin, event) {
+        let (event, accounts) = (arrival.payload.map(|payload| &payload.body), view.sharing_accounts());
+        if is_accepted && !self.round.lock().offer(arrival.bus.uid, discoverer, arrival.origin, event, accounts) {
             self.count_skipped(1, "rate");
         }
     }
 
     fn wants_dropped_payload(&self, view: &View, bus: &Bus) -> bool {
-        view.discoverer(bus.uid)
-            .is_some_and(|it| self.round.lock().of(bus.uid, it).is_some_and(|(_, has_room)| has_room))
+        view.discoverer(bus.uid).is_some_and(|it| self.round.lock().has_room(bus.uid, it))
     }
 }
 
@@ -144,13 +164,30 @@ mod tests {
         }
     }
 
+    fn accounts(count: usize) -> Accounts {
+        Accounts { count, management: AccountId::default() }
+    }
+
+    #[test]
+    fn many_buses_of_one_account_leave_room_for_another() {
+        let (mut round, event, origin) = (Round::default(), Bytes::from(vec![0; 1 << 20]), Origin::default());
+        let busy = discoverer(DiscovererState::Started, false);
+        let quiet =
+            Resource { account: AccountId::from_number(8).unwrap(), ..discoverer(DiscovererState::Started, false) };
+        let kept = (0..20).filter(|bus| round.offer(Uid(*bus), &busy, &origin, Some(&event), accounts(4))).count();
+        assert_eq!((kept, round.has_room(Uid(19), &busy)), (5, false));
+        assert!(round.offer(Uid(20), &quiet, &origin, Some(&event), accounts(4)));
+    }
+
     #[test]
     fn samples_are_bounded_per_bus_and_per_node() {
         for (buses, event_bytes, expected) in [(2, 10, 200), (1, 300_000, 4), (20, 1 << 20, 8)] {
             let (mut round, event, mut kept) = (Round::default(), Bytes::from(vec![0; event_bytes]), 0);
             let discoverer = discoverer(DiscovererState::Started, false);
             for bus in (0..buses).map(Uid) {
-                kept += (0..200).filter(|_| round.offer(bus, &discoverer, &Origin::default(), Some(&event))).count();
+                kept += (0..200)
+                    .filter(|_| round.offer(bus, &discoverer, &Origin::default(), Some(&event), accounts(1)))
+                    .count();
             }
             assert_eq!(kept, expected, "{buses} buses with events of {event_bytes} bytes");
         }
@@ -169,8 +206,8 @@ mod tests {
             (DiscovererState::Started, true, rule(7), 1),
         ] {
             let mut round = Round::default();
-            round.offer(Uid(1), &discoverer(state, skips), &origin, Some(&Bytes::from("x")));
-            assert_eq!(round.bytes, expected, "{state:?} {skips} {origin:?}");
+            round.offer(Uid(1), &discoverer(state, skips), &origin, Some(&Bytes::from("x")), accounts(1));
+            assert_eq!(round.samples[&Uid(1)].bytes, expected, "{state:?} {skips} {origin:?}");
         }
     }
 }
