@@ -36,6 +36,8 @@ pub struct LayeredValues {
     values: BTreeMap<&'static str, (ConfigValue, ValueSource)>,
     omitted: Vec<&'static str>,
     problems: Vec<ConfigError>,
+    /// The keys whose values were refused.
+    invalid: Vec<&'static str>,
     /// Some of these variables have no setting.
     pub(super) otel: OtelVariables,
 }
@@ -148,7 +150,7 @@ impl LayeredValues {
             KeyDefault::Unset => None,
             KeyDefault::Required => {
                 // A key with an invalid value already has an error; do not also report it as missing.
-                if !self.problems.iter().any(|problem| problem.text.starts_with(&format!("`{name}` "))) {
+                if !self.invalid.contains(&name) {
                     self.problem(ValueSource::Default, format!("`{name}` must be set"));
                 }
                 None
@@ -171,8 +173,13 @@ impl LayeredValues {
         // An environment file with Windows line endings leaves a carriage return in each value.
         match parse(key.kind, text.trim_end_matches('\r')) {
             Ok(value) => drop(self.values.insert(name, (value, source))),
-            Err(why) => self.problem(source, format!("`{name}` {why}")),
+            Err(why) => self.refuse(name, source, &why),
         }
+    }
+
+    fn refuse(&mut self, name: &'static str, source: ValueSource, why: &str) {
+        self.invalid.push(name);
+        self.problem(source, format!("`{name}` {why}"));
     }
 
     fn toml(&mut self, key: &'static ConfigKey, value: &DeValue<'_>, source: ValueSource, folder: &Path) {
@@ -202,7 +209,7 @@ impl LayeredValues {
         };
         match parsed {
             Ok(value) => drop(self.values.insert(key.name, (resolve_paths(value, folder), source))),
-            Err(why) => self.problem(source, format!("`{}` {why}", key.name)),
+            Err(why) => self.refuse(key.name, source, &why),
         }
     }
 }
