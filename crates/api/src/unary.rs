@@ -6,7 +6,8 @@
 use std::any::Any;
 use std::sync::Arc;
 
-use prost::{DecodeError, EncodeError, Message};
+use prost::bytes::{Buf, BufMut};
+use prost::{DecodeError, Message};
 use tonic::client::{Grpc, GrpcService};
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::codegen::http::uri::PathAndQuery;
@@ -73,24 +74,25 @@ struct Method {
     service: &'static str,
     name: &'static str,
     path: &'static str,
-    decode: fn(&mut DecodeBuf<'_>) -> Result<AnyResponse, DecodeError>,
+    decode: fn(&[u8]) -> Result<AnyResponse, DecodeError>,
 }
 
-fn decode<A: Message + Default + Send + Sync + 'static>(from: &mut DecodeBuf<'_>) -> Result<AnyResponse, DecodeError> {
+fn decode<A: Message + Default + Send + Sync + 'static>(from: &[u8]) -> Result<AnyResponse, DecodeError> {
     Ok(AnyResponse(Box::new(A::decode(from)?)))
 }
 
 /// The part of [`Message`] that a request needs, in a form that can be a trait object.
 trait Encode: Send + Sync {
-    fn encode_to(&self, to: &mut EncodeBuf<'_>) -> Result<(), EncodeError>;
+    fn to_bytes(&self) -> Vec<u8>;
 }
 
 impl<Q: UnaryRequest> Encode for Q {
-    fn encode_to(&self, to: &mut EncodeBuf<'_>) -> Result<(), EncodeError> {
-        self.encode(to)
+    fn to_bytes(&self) -> Vec<u8> {
+        self.encode_to_vec()
     }
 }
 
+/// It passes plain bytes, because each type of buffer would need its own copy of every message's code.
 #[derive(Clone, Copy)]
 struct AnyCodec(&'static Method);
 
@@ -114,7 +116,8 @@ impl Encoder for AnyCodec {
     type Error = Status;
 
     fn encode(&mut self, request: AnyRequest, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        request.message.encode_to(to).map_err(|error| Status::internal(error.to_string()))
+        to.put_slice(&request.message.to_bytes());
+        Ok(())
     }
 }
 
@@ -123,7 +126,8 @@ impl Decoder for AnyCodec {
     type Error = Status;
 
     fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<AnyResponse>, Status> {
-        (self.0.decode)(from).map(Some).map_err(|error| Status::internal(error.to_string()))
+        let bytes = from.copy_to_bytes(from.remaining());
+        (self.0.decode)(&bytes).map(Some).map_err(|error| Status::internal(error.to_string()))
     }
 }
 

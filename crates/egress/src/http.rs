@@ -144,26 +144,29 @@ impl Http {
     ///
     /// # Errors
     /// Fails if the address is forbidden, the connection fails or the request times out.
-    pub async fn call_within(
+    pub fn call_within(
         &self,
         mut request: Request<Full<Bytes>>,
         limit_bytes: usize,
         timeout: Duration,
-    ) -> Result<HttpResponse, Failure> {
-        if self.protocol == Protocol::Http1 && self.outbound().kept.available_permits() == 0 {
-            request.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-        }
-        let pool = self.pool();
-        let response = tokio::time::timeout(timeout, pool.request(request)).await;
-        let (head, body) = response.map_err(|_| Failure::Timeout)?.map_err(|error| Failure::of(&error))?.into_parts();
-        let body_limit = match self.protocol {
-            Protocol::Http1 => Duration::from_millis(HTTP_BODY_LIMIT_MS),
-            Protocol::Http2 => timeout,
-        };
-        let content = tokio::time::timeout(body_limit, read(body, limit_bytes)).await.ok().flatten();
-        let is_complete = content.is_some();
-        let (body, trailers) = content.unwrap_or_default();
-        Ok(HttpResponse { status: head.status.as_u16(), headers: head.headers, trailers, body, is_complete })
+    ) -> PortFuture<'_, Result<HttpResponse, Failure>> {
+        Box::pin(async move {
+            if self.protocol == Protocol::Http1 && self.outbound().kept.available_permits() == 0 {
+                request.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+            }
+            let pool = self.pool();
+            let response = tokio::time::timeout(timeout, pool.request(request)).await;
+            let (head, body) =
+                response.map_err(|_| Failure::Timeout)?.map_err(|error| Failure::of(&error))?.into_parts();
+            let body_limit = match self.protocol {
+                Protocol::Http1 => Duration::from_millis(HTTP_BODY_LIMIT_MS),
+                Protocol::Http2 => timeout,
+            };
+            let content = tokio::time::timeout(body_limit, read(body, limit_bytes)).await.ok().flatten();
+            let is_complete = content.is_some();
+            let (body, trailers) = content.unwrap_or_default();
+            Ok(HttpResponse { status: head.status.as_u16(), headers: head.headers, trailers, body, is_complete })
+        })
     }
 }
 

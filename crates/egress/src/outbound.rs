@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tower::{Service, service_fn};
 
-use bascule_model::ambient::{Clock, Spawn};
+use bascule_model::ambient::{Clock, PortFuture, Spawn};
 use bascule_model::name::AccountId;
 use bascule_pki::client::OutboundConfig;
 use bascule_pki::external::{Tls, TlsSettings};
@@ -128,16 +128,18 @@ impl Outbound {
     ///
     /// # Errors
     /// Fails if any address of the host is forbidden, none can be reached, or the TLS handshake fails.
-    pub async fn connect(&self, to: &Address, security: &Security) -> Result<Stream, Failure> {
-        if let Security::Tls(tls) = security {
-            let stream = self.connect_before_tls(to).await?;
-            return self.start_tls(stream, to, tls).await;
-        }
-        let addresses = self.checked_addresses(to).await?;
-        if !addresses.iter().all(|address| self.rules.allows_plaintext(*address, self.account)) {
-            return Err(Failure::PlaintextForbidden);
-        }
-        Ok(Stream::new(Transport::Tcp(dial(addresses).await?)))
+    pub fn connect<'a>(&'a self, to: &'a Address, security: &'a Security) -> PortFuture<'a, Result<Stream, Failure>> {
+        Box::pin(async move {
+            if let Security::Tls(tls) = security {
+                let stream = self.connect_before_tls(to).await?;
+                return self.start_tls(stream, to, tls).await;
+            }
+            let addresses = self.checked_addresses(to).await?;
+            if !addresses.iter().all(|address| self.rules.allows_plaintext(*address, self.account)) {
+                return Err(Failure::PlaintextForbidden);
+            }
+            Ok(Stream::new(Transport::Tcp(dial(addresses).await?)))
+        })
     }
 
     /// Opens a connection for a protocol that greets in plain text. Write nothing to it before [`Self::start_tls`].

@@ -58,10 +58,13 @@ macro_rules! feature {
                 let api = $crate::ApiService { stack: std::sync::Arc::clone(stack), services: services.clone() };
                 std::sync::Arc::new(Handlers { api, state: Default::default() })
             },
-            routes: &[
-                $(bascule_ingress::routes::Route::of::<Handlers, bascule_permissions::operation::requests::$operation>()),+
-            ],
+            routes: ROUTES,
         };
+
+        // The functions in a static are compiled with this crate. Those in a constant would be compiled with the daemon.
+        static ROUTES: &[bascule_ingress::routes::Route] = &[
+            $(bascule_ingress::routes::Route::of::<Handlers, bascule_permissions::operation::requests::$operation>()),+
+        ];
     };
     ($($operation:ident)+) => {
         $crate::feature! { state: (); $($operation)+ }

@@ -117,7 +117,7 @@ fn misrouted() -> Refusal {
     errors::internal("a request was routed to the handler of another operation")
 }
 
-fn refused(refusal: Refusal) -> AnyAnswer<'static> {
+pub(crate) fn refused(refusal: Refusal) -> AnyAnswer<'static> {
     Box::pin(std::future::ready(Err(refusal)))
 }
 
@@ -192,7 +192,7 @@ impl Routes {
         Answer::new(self.call_any(Q::OPERATION, incoming, Box::new(request)))
     }
 
-    fn call_any(&self, operation: Operation, incoming: Incoming<()>, request: AnyRequest) -> AnyAnswer<'_> {
+    pub(crate) fn call_any(&self, operation: Operation, incoming: Incoming<()>, request: AnyRequest) -> AnyAnswer<'_> {
         match self.get(operation) {
             Some((handlers, Calls::Unary { run, .. })) => run(&**handlers, incoming, request),
             _ => refused(misrouted()),

@@ -19,10 +19,10 @@ use bascule_permissions::operation::{Operation, OperationRequest, Unary};
 use bascule_routing::access_keys;
 use bascule_view::View;
 
-use crate::routes::Routes;
+use crate::routes::{AnyRequest, Routes, refused};
 use crate::services::Services;
 use crate::stack::{
-    Answer, AuthenticatedPrincipal, AwsOperation, Claims, ClientInfo, Incoming, Signer, Stack, Subject,
+    Answer, AnyAnswer, AuthenticatedPrincipal, AwsOperation, Claims, ClientInfo, Incoming, Signer, Stack, Subject,
 };
 use crate::{audit, errors, sessions};
 
@@ -213,9 +213,13 @@ impl SignedCaller {
 
     /// Authorizes, validates and runs a request. It fails as it would over gRPC.
     pub fn call<Q: ApiRequest>(&self, request: Q, deadline: Duration) -> Answer<'_, Q> {
-        match self.admit(Q::OPERATION, deadline) {
-            Ok(incoming) => self.api.routes.call(incoming.carrying(request)),
-            Err(refusal) => Answer::refused(refusal),
+        Answer::new(self.call_any(Q::OPERATION, Box::new(request), deadline))
+    }
+
+    fn call_any(&self, operation: Operation, request: AnyRequest, deadline: Duration) -> AnyAnswer<'_> {
+        match self.admit(operation, deadline) {
+            Ok(incoming) => self.api.routes.call_any(operation, incoming, request),
+            Err(refusal) => refused(refusal),
         }
     }
 

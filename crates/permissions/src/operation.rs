@@ -66,9 +66,11 @@ pub trait AnyMessage: Any + Send + Sync {
     fn size_bytes(&self) -> usize;
     /// Its protobuf encoding.
     fn to_bytes(&self) -> Vec<u8>;
+}
 
+impl dyn AnyMessage {
     /// Its fields by name.
-    fn to_fields(&self) -> Fields {
+    pub fn to_fields(&self) -> Fields {
         Fields::of_encoded(&self.message_name(), &self.to_bytes())
     }
 }

@@ -116,26 +116,29 @@ impl KeyTransfer {
     }
 
     /// Keeps fetching the files that this node lacks, and erasing those that were destroyed while it was away.
-    pub async fn run(self: Arc<Self>, meter: Meter) {
-        let pending = Arc::clone(&self.pending);
-        let _gauge = meter
-            .u64_observable_gauge("bascule.key_files.pending")
-            .with_description("Key files that this node has yet to fetch or erase.")
-            .with_callback(move |gauge| gauge.observe(pending.load(Ordering::Relaxed), &[]))
-            .build();
-        loop {
-            if let Err(error) = self.sync().await {
-                tracing::debug!(%error, "cannot synchronize the key files");
+    pub fn run(self: Arc<Self>, meter: Meter) -> PortFuture<'static, ()> {
+        Box::pin(async move {
+            let pending = Arc::clone(&self.pending);
+            let _gauge = meter
+                .u64_observable_gauge("bascule.key_files.pending")
+                .with_description("Key files that this node has yet to fetch or erase.")
+                .with_callback(move |gauge| gauge.observe(pending.load(Ordering::Relaxed), &[]))
+                .build();
+            loop {
+                if let Err(error) = self.sync().await {
+                    tracing::debug!(%error, "cannot synchronize the key files");
+                }
+                let files = self.pending.load(Ordering::Relaxed);
+                if files > 0 {
+                    tracing::warn!(
+                        files,
+                        "this node's key files are out of date; check `keys.folder`, and wipe no other node"
+                    );
+                }
+                tokio::time::sleep(Duration::from_millis(if files > 0 { SYNC_RETRY_MS } else { SYNC_INTERVAL_MS }))
+                    .await;
             }
-            let files = self.pending.load(Ordering::Relaxed);
-            if files > 0 {
-                tracing::warn!(
-                    files,
-                    "this node's key files are out of date; check `keys.folder`, and wipe no other node"
-                );
-            }
-            tokio::time::sleep(Duration::from_millis(if files > 0 { SYNC_RETRY_MS } else { SYNC_INTERVAL_MS })).await;
-        }
+        })
     }
 
     async fn sync(&self) -> Result<(), StoreError> {

@@ -15,7 +15,7 @@ use bascule_keyring::frame::{self, Encoding};
 use bascule_keyring::key_store::KeyStores;
 use bascule_keyring::provider::{KeyContext, KeyProvider, KeyPurpose, WrappedKey};
 use bascule_keyring::secret::KeyId;
-use bascule_model::ambient::{Clock, Entropy, Spawn, TaskKind};
+use bascule_model::ambient::{Clock, Entropy, PortFuture, Spawn, TaskKind};
 use bascule_model::id::{self, ClusterId, EventId};
 use bascule_model::name::AccountId;
 use bascule_model::uid::Uid;
@@ -173,7 +173,7 @@ impl PayloadCrypto {
         if let Some(key) = self.keys.get(id) {
             return Ok(key);
         }
-        Box::pin(self.unwrap_key(view, id)).await
+        self.unwrap_key(view, id).await
     }
 
     /// Returns the latest view, because the caller's may predate the disabling of a key. Waits briefly for the data
@@ -189,21 +189,27 @@ impl PayloadCrypto {
         Some(views.current())
     }
 
-    async fn unwrap_key(self: &Arc<Self>, view: &View, id: KeyId) -> Result<Arc<DataKey>, PayloadCryptoError> {
-        let latest = self.view_with(id).await;
-        let view = latest.as_deref().unwrap_or(view);
-        let cluster = view.cluster.as_ref().ok_or(PayloadCryptoError::NoKey)?.id;
-        let unknown = || PayloadCryptoError::Key { key: id, why: "this node does not know it yet".to_owned() };
-        let stored = view.keys.data_key(id).ok_or_else(unknown)?;
-        if stored.wrapped_by.is_some() {
-            return self.customer_keys.data_key(view, id).await;
-        }
-        let wrapped = WrappedKey::new(stored.wrapped.to_vec()).ok_or(PayloadCryptoError::NoKey)?;
-        let context = key_context(cluster, id);
-        let crypto = Arc::clone(self);
-        let opened =
-            self.run_blocking(move || crypto.keys.insert(&*crypto.provider, &context, &wrapped, crypto.clock.boot()));
-        opened.await.map_err(|why| PayloadCryptoError::Key { key: id, why })
+    fn unwrap_key<'a>(
+        self: &'a Arc<Self>,
+        view: &'a View,
+        id: KeyId,
+    ) -> PortFuture<'a, Result<Arc<DataKey>, PayloadCryptoError>> {
+        Box::pin(async move {
+            let latest = self.view_with(id).await;
+            let view = latest.as_deref().unwrap_or(view);
+            let cluster = view.cluster.as_ref().ok_or(PayloadCryptoError::NoKey)?.id;
+            let unknown = || PayloadCryptoError::Key { key: id, why: "this node does not know it yet".to_owned() };
+            let stored = view.keys.data_key(id).ok_or_else(unknown)?;
+            if stored.wrapped_by.is_some() {
+                return self.customer_keys.data_key(view, id).await;
+            }
+            let wrapped = WrappedKey::new(stored.wrapped.to_vec()).ok_or(PayloadCryptoError::NoKey)?;
+            let context = key_context(cluster, id);
+            let crypto = Arc::clone(self);
+            let opened = self
+                .run_blocking(move || crypto.keys.insert(&*crypto.provider, &context, &wrapped, crypto.clock.boot()));
+            opened.await.map_err(|why| PayloadCryptoError::Key { key: id, why })
+        })
     }
 
     /// Encrypts a payload with `key`, bound to its record.

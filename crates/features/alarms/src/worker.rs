@@ -120,12 +120,14 @@ impl Evaluator {
     }
 
     /// Runs until `stop` is set.
-    pub async fn run(self, mut stop: watch::Receiver<bool>) {
-        // A pass can end at any point, as it does when the leader fails.
-        tokio::select! {
-            () = Box::pin(self.evaluate_forever()) => {}
-            _ = stop.wait_for(|stop| *stop) => {}
-        }
+    pub fn run(self, mut stop: watch::Receiver<bool>) -> PortFuture<'static, ()> {
+        Box::pin(async move {
+            // A pass can end at any point, as it does when the leader fails.
+            tokio::select! {
+                () = Box::pin(self.evaluate_forever()) => {}
+                _ = stop.wait_for(|stop| *stop) => {}
+            }
+        })
     }
 
     async fn evaluate_forever(&self) {

@@ -16,7 +16,7 @@ use bascule_api::v1::CreateDetectorRequest;
 use bascule_authz::analysis::AccountAnalysis;
 use bascule_ingress::audit_logs::AuditLogs;
 use bascule_ingress::cert_expiry::ExpiryTracker;
-use bascule_model::ambient::{Clock, Spawn, TaskKind};
+use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
 use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use bascule_model::uid::ControlIndex;
@@ -133,13 +133,15 @@ impl FindingService {
     }
 
     /// Runs until `stop` is set.
-    pub async fn run(self, mut stop: watch::Receiver<bool>) {
-        // A pass can end at any point, as it does when the leader fails.
-        tokio::select! {
-            () = Box::pin(self.detect_forever()) => {}
-            () = Box::pin(self.watch_certificates()) => {}
-            _ = stop.wait_for(|stop| *stop) => {}
-        }
+    pub fn run(self, mut stop: watch::Receiver<bool>) -> PortFuture<'static, ()> {
+        Box::pin(async move {
+            // A pass can end at any point, as it does when the leader fails.
+            tokio::select! {
+                () = Box::pin(self.detect_forever()) => {}
+                () = Box::pin(self.watch_certificates()) => {}
+                _ = stop.wait_for(|stop| *stop) => {}
+            }
+        })
     }
 
     fn failed(&self, why: &str) {

@@ -82,24 +82,26 @@ impl Worker {
     }
 
     /// Measures whenever that is needed or asked for, until `stop` is set.
-    pub async fn run(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
-        let (mut totals, mut is_wanted, gate) = (Totals::default(), false, &self.ports.gate);
-        let rounds = async {
-            loop {
-                let view = self.ports.views.current();
-                if is_wanted || is_needed(&view) || gate.usage().incomplete_groups > 0 {
-                    gate.measure(self.measure(&view, &mut totals)).await;
-                    sleep(SHORTEST_INTERVAL).await;
+    pub fn run(self: Arc<Self>, mut stop: watch::Receiver<bool>) -> PortFuture<'static, ()> {
+        Box::pin(async move {
+            let (mut totals, mut is_wanted, gate) = (Totals::default(), false, &self.ports.gate);
+            let rounds = async {
+                loop {
+                    let view = self.ports.views.current();
+                    if is_wanted || is_needed(&view) || gate.usage().incomplete_groups > 0 {
+                        gate.measure(self.measure(&view, &mut totals)).await;
+                        sleep(SHORTEST_INTERVAL).await;
+                    }
+                    let pause = INTERVAL * members(&view).count().div_ceil(NODES_PER_INTERVAL).max(1) as u32;
+                    drop(view);
+                    is_wanted = timeout(pause, gate.wanted()).await.is_ok();
                 }
-                let pause = INTERVAL * members(&view).count().div_ceil(NODES_PER_INTERVAL).max(1) as u32;
-                drop(view);
-                is_wanted = timeout(pause, gate.wanted()).await.is_ok();
+            };
+            tokio::select! {
+                _ = rounds => {}
+                _ = stop.wait_for(|stop| *stop) => {}
             }
-        };
-        tokio::select! {
-            _ = rounds => {}
-            _ = stop.wait_for(|stop| *stop) => {}
-        }
+        })
     }
 
     async fn measure(&self, view: &View, totals: &mut Totals) -> Usage {

@@ -39,37 +39,39 @@ pub struct Monitor {
 
 impl Monitor {
     /// Runs until `stop` is set.
-    pub async fn run(self, meter: Meter, mut stop: watch::Receiver<bool>) {
-        let (gauges, clock) = (Gauges::register(&meter), &self.status.clock);
-        // When each check is due, unless it is running, and the version of the pairing that it last saw.
-        let mut schedule: BTreeMap<Key, (Option<BootMillis>, u64)> = BTreeMap::new();
-        let mut running: FuturesUnordered<PortFuture<'_, (Key, RegionLinkStatus)>> = FuturesUnordered::new();
-        let mut ticks = tokio::time::interval(Duration::from_millis(CHECK_INTERVAL_MS));
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            tokio::select! {
-                _ = ticks.tick() => {}
-                Some((key, status)) = running.next() => {
-                    if let Some((due, _)) = schedule.get_mut(&key) {
-                        *due = Some(BootMillis(clock.boot().0 + HELLO_INTERVAL_MS));
+    pub fn run(self, meter: Meter, mut stop: watch::Receiver<bool>) -> PortFuture<'static, ()> {
+        Box::pin(async move {
+            let (gauges, clock) = (Gauges::register(&meter), &self.status.clock);
+            // When each check is due, unless it is running, and the version of the pairing that it last saw.
+            let mut schedule: BTreeMap<Key, (Option<BootMillis>, u64)> = BTreeMap::new();
+            let mut running: FuturesUnordered<PortFuture<'_, (Key, RegionLinkStatus)>> = FuturesUnordered::new();
+            let mut ticks = tokio::time::interval(Duration::from_millis(CHECK_INTERVAL_MS));
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            loop {
+                tokio::select! {
+                    _ = ticks.tick() => {}
+                    Some((key, status)) = running.next() => {
+                        if let Some((due, _)) = schedule.get_mut(&key) {
+                            *due = Some(BootMillis(clock.boot().0 + HELLO_INTERVAL_MS));
+                        }
+                        gauges.set(key, status);
                     }
-                    gauges.set(key, status);
+                    _ = stop.changed() => return,
                 }
-                _ = stop.changed() => return,
-            }
-            self.client.prune();
-            self.status.contacts.prune();
-            let (watched, now) = (self.watched(), clock.boot());
-            gauges.retain(|key| watched.contains_key(key));
-            schedule.retain(|key, (due, _)| due.is_none() || watched.contains_key(key));
-            for (key, version) in watched {
-                let (due, seen) = schedule.entry(key.clone()).or_insert((Some(now), version));
-                if due.take_if(|due| *due <= now || *seen != version).is_some() {
-                    *seen = version;
-                    running.push(Box::pin(self.check(key)));
+                self.client.prune();
+                self.status.contacts.prune();
+                let (watched, now) = (self.watched(), clock.boot());
+                gauges.retain(|key| watched.contains_key(key));
+                schedule.retain(|key, (due, _)| due.is_none() || watched.contains_key(key));
+                for (key, version) in watched {
+                    let (due, seen) = schedule.entry(key.clone()).or_insert((Some(now), version));
+                    if due.take_if(|due| *due <= now || *seen != version).is_some() {
+                        *seen = version;
+                        running.push(Box::pin(self.check(key)));
+                    }
                 }
             }
-        }
+        })
     }
 
     /// Returns what this node has to check, with the version of each pairing.

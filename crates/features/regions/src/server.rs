@@ -17,7 +17,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
 
 use bascule_ingress::listener::accept::{self, AcceptOptions, Established, Handshake};
-use bascule_model::ambient::{Clock, Spawn};
+use bascule_model::ambient::{Clock, PortFuture, Spawn};
 use bascule_model::id::ClusterId;
 use bascule_model::time::BootMillis;
 use bascule_pki::link::{LinkStream, LinkTls};
@@ -100,12 +100,14 @@ type Memories = Mutex<BTreeMap<String, Arc<Semaphore>>>;
 
 impl Server {
     /// Serves until `stop` is set, then returns when the last connection has closed.
-    pub async fn serve(self, options: AcceptOptions, stop: watch::Receiver<bool>) {
-        let (server, memories) = (Arc::new(self), Arc::<Memories>::default());
-        let handshake: Handshake = Box::new(move |tcp, address, limit| {
-            Box::pin(Arc::clone(&server).handshake(Arc::clone(&memories), tcp, address, limit))
-        });
-        accept::serve(options, handshake, stop).await;
+    pub fn serve(self, options: AcceptOptions, stop: watch::Receiver<bool>) -> PortFuture<'static, ()> {
+        Box::pin(async move {
+            let (server, memories) = (Arc::new(self), Arc::<Memories>::default());
+            let handshake: Handshake = Box::new(move |tcp, address, limit| {
+                Box::pin(Arc::clone(&server).handshake(Arc::clone(&memories), tcp, address, limit))
+            });
+            accept::serve(options, handshake, stop).await;
+        })
     }
 
     async fn handshake(

@@ -37,11 +37,6 @@ impl<'a, Q> Answer<'a, Q> {
         Self { response, request_type: PhantomData }
     }
 
-    /// A call that was refused before it reached the stack.
-    pub(crate) fn refused(refusal: Refusal) -> Self {
-        Self::new(Box::pin(std::future::ready(Err(refusal))))
-    }
-
     /// For a transport that only encodes the response.
     pub(crate) fn into_any(self) -> AnyAnswer<'a> {
         self.response

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use bascule_authz::permit::PermittedBus;
+use bascule_model::ambient::PortFuture;
 use bascule_model::event::Entry;
 use bascule_model::id::{ArrivalId, EventId};
 use bascule_model::trace::{Span, TraceContext};
@@ -306,24 +307,26 @@ impl EventPublisher {
 
     /// Appends the events that matched in one command and sets their outcomes. Reports the accepted ones as steps, and
     /// shows them to tails.
-    pub(super) async fn store(
-        &self,
-        view: &View,
-        origin: &Origin,
-        batch: &mut [Admitted],
+    pub(super) fn store<'a>(
+        &'a self,
+        view: &'a View,
+        origin: &'a Origin,
+        batch: &'a mut [Admitted],
         placement: Placement,
-    ) -> Result<(), EntryError> {
-        // A transfer fails as a whole. A put's unmatched entries succeed even if the others fail.
-        let fails_whole = matches!(placement, Placement::Lane(..));
-        let placement = self.apply_quotas(view, origin, batch, placement);
-        let written = self.append(batch, placement, has(view, Feature::History).then_some(origin)).await;
-        let finished = batch.iter().filter(|admitted| match admitted.outcome {
-            Transferred::Stored => written.is_ok(),
-            Transferred::Unmatched => admitted.exceeded.is_none() && (written.is_ok() || !fails_whole),
-            Transferred::Repeated | Transferred::BelowFloor => false,
-        });
-        self.report(view, origin, finished);
-        written
+    ) -> PortFuture<'a, Result<(), EntryError>> {
+        Box::pin(async move {
+            // A transfer fails as a whole. A put's unmatched entries succeed even if the others fail.
+            let fails_whole = matches!(placement, Placement::Lane(..));
+            let placement = self.apply_quotas(view, origin, batch, placement);
+            let written = self.append(batch, placement, has(view, Feature::History).then_some(origin)).await;
+            let finished = batch.iter().filter(|admitted| match admitted.outcome {
+                Transferred::Stored => written.is_ok(),
+                Transferred::Unmatched => admitted.exceeded.is_none() && (written.is_ok() || !fails_whole),
+                Transferred::Repeated | Transferred::BelowFloor => false,
+            });
+            self.report(view, origin, finished);
+            written
+        })
     }
 
     /// Stores a call's events in one command, so that they cost one append. Each event's number is its position in

@@ -8,7 +8,7 @@ use tokio::sync::{oneshot, watch};
 
 use bascule_audit::record::{Decision, Identity, Log, Record};
 use bascule_ingress::audit::Auditor;
-use bascule_model::ambient::{Spawn, TaskKind};
+use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_schema::Shape;
 use bascule_statemachine::codec::control::{Command, Kind, PutResource};
 use bascule_statemachine::control::reply::Outcome;
@@ -39,11 +39,13 @@ pub struct Writer {
 
 impl Writer {
     /// Runs until `stop` is set.
-    pub async fn run(self, mut stop: watch::Receiver<bool>) {
-        tokio::select! {
-            () = Box::pin(self.write_forever()) => {}
-            _ = stop.wait_for(|stop| *stop) => {}
-        }
+    pub fn run(self, mut stop: watch::Receiver<bool>) -> PortFuture<'static, ()> {
+        Box::pin(async move {
+            tokio::select! {
+                () = Box::pin(self.write_forever()) => {}
+                _ = stop.wait_for(|stop| *stop) => {}
+            }
+        })
     }
 
     async fn write_forever(&self) {
