@@ -2,6 +2,7 @@
 
 import contextlib
 import http.client
+import json
 import os
 import socket
 import ssl
@@ -58,6 +59,29 @@ def test_the_aws_endpoint_has_its_own_certificate_and_reloads_it(tmp_path):
         assert get(address, "/", first)
         second = certify(tmp_path, "public", "second")
         eventually(lambda: get(address, "/", second))
+
+
+def test_the_console_has_its_own_certificate_and_reloads_it(tmp_path):
+    first, config, ready = certify(tmp_path, "public", "first"), tmp_path / "basculed.toml", tmp_path / "ready"
+    # The console uses TLS on every address but 127.0.0.0/8 and ::1, so also on the IPv6 form of 127.0.0.1.
+    config.write_text("""
+        node = { data = "data", zone = "a", region = "us-east-1", account = "000000000000", groups = 3 }
+        keys.root = "keys/root.key"
+        tls = { folder = "pki", console_certificate = "public.pem", console_key = "public.key" }
+        listen = { grpc = "127.0.0.1:0", admin = "127.0.0.1:0", peer = "127.0.0.1:0", console = "[::ffff:127.0.0.1]:0" }
+    """)
+    basculed("init", "--config", config)
+    command = [os.environ["BASCULED"], "--config", config]
+    with ready.open("w") as output, subprocess.Popen(command, stdout=output, env={}) as daemon:
+        try:
+            eventually(lambda: ready.read_text().endswith("\n"))
+            address = "127.0.0.1:" + json.loads(ready.read_text())["console"].rpartition(":")[2]
+            assert get(address, "/", first)
+            assert not get(address, "/", tmp_path / "pki/authority.pem") and not get(address, "/")
+            second = certify(tmp_path, "public", "second")
+            eventually(lambda: get(address, "/", second))
+        finally:
+            daemon.kill()
 
 
 def test_clients_get_working_certificates_with_a_public_server_certificate(tmp_path):
