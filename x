@@ -96,6 +96,10 @@ build_env() {
     [ -n "${BASCULE_TARGET_DIR:-}" ] || pwd -P >"$CARGO_TARGET_DIR/clone"
 }
 
+# Runs cargo with huge pages for the allocator of rustc, which makes it about a tenth faster. The daemon reads the same
+# variable, so this is not for commands that run it.
+compile() { MALLOC_CONF=thp:always,metadata_thp:always cargo "$@"; }
+
 # Writes the settings of `build_env` to the file that .cargo/config.toml includes.
 write_cargo_config() {
     python3 -B - >.cargo/local.toml.new <<'PYTHON'
@@ -115,7 +119,7 @@ checksum() { sha256sum | cut -c "1-$1"; }
 
 build_rocksdb() {
     [ ! -d "$ROCKSDB_LIB_DIR" ] || return 0
-    say "compiling RocksDB, once for this machine (about 8 processor minutes)"
+    say "compiling RocksDB, once for this machine (3 to 5 processor minutes)"
     scripts/build-rocksdb "$ROCKSDB_LIB_DIR"
 }
 
@@ -212,7 +216,7 @@ install_programs() {
         exit 1
     }
     say "building the programs"
-    cargo build $flags --locked --bin basculed --bin bascule $PROGRAM_PACKAGES
+    compile build $flags --locked --bin basculed --bin bascule $PROGRAM_PACKAGES
     # Without their symbols the programs are a fifth smaller. Panics still name their file and line.
     install -s -m 755 "$CARGO_TARGET_DIR/$profile/basculed" "$CARGO_TARGET_DIR/$profile/bascule" "$folder"
     say "installed basculed and bascule in $folder"
@@ -325,7 +329,7 @@ check_rust() {
         }
     done
     say "lints"
-    cargo clippy --workspace --all-targets --locked -- -D warnings
+    compile clippy --workspace --all-targets --locked -- -D warnings
     say "one crypto library"
     one_crypto_library
 }
@@ -398,16 +402,16 @@ programs() {
     say "building the programs"
     [ "${1:-}" != planted ] || planted_daemon
     if [ "${1:-}" = release ]; then
-        cargo build --release --locked --bins $PROGRAM_PACKAGES
+        compile build --release --locked --bins $PROGRAM_PACKAGES
         link_programs release
     else
-        cargo build --locked --bins $PROGRAM_PACKAGES
+        compile build --locked --bins $PROGRAM_PACKAGES
         link_programs debug
     fi
 }
 
 planted_daemon() {
-    cargo build --locked --bin basculed $PROGRAM_PACKAGES --features bascule-daemon/planted
+    compile build --locked --bin basculed $PROGRAM_PACKAGES --features bascule-daemon/planted
     mkdir "$run/planted"
     ln "$CARGO_TARGET_DIR/debug/basculed" "$run/planted/basculed"
     export BASCULED_PLANTED="$run/planted/basculed"
@@ -558,7 +562,7 @@ bench() {
         return
     fi
     say "building for release (the first build takes minutes)"
-    cargo build --release --locked --bins $PROGRAM_PACKAGES
+    compile build --release --locked --bins $PROGRAM_PACKAGES
     if [ "${1:-}" = batches ]; then
         python_env
         real_peers
@@ -585,7 +589,7 @@ bench_cluster() {
         say "WARNING: cannot download NATS; the results will have no ratios"
     fi
     say "building for release (the first build takes minutes)"
-    cargo build --profile dist --locked --bin basculed -p bascule-daemon -p bascule-cli
+    compile build --profile dist --locked --bin basculed -p bascule-daemon -p bascule-cli
     export BASCULED="$CARGO_TARGET_DIR/dist/basculed"
     cargo bench --manifest-path benches/cluster/Cargo.toml --locked --bench "$name" -- --evidence "$CARGO_TARGET_DIR/reports" "$@"
 }
@@ -607,6 +611,7 @@ real_peers() {
     for script in tests/peers/install-*; do
         locked peers "$script" "$BASCULE_PEERS/${script##*/install-}" || say "$script FAILED: the tests of that peer will be skipped"
     done
+    [ ! -x "$BASCULE_PEERS/vault/bin/vault" ] || export BASCULE_VAULT="${BASCULE_VAULT:-$BASCULE_PEERS/vault/bin/vault}"
 }
 
 # Installs the tools of tests/deployment, and sets BASCULE_DEPLOYMENT_TOOLS to their folder.
@@ -669,7 +674,7 @@ build_tests() {
     fi
     targets=--tests
     [ "$crates" != --workspace ] || targets="--tests --bins"
-    cargo build --locked $crates $targets --message-format json-render-diagnostics >"$run/build.json"
+    compile build --locked $crates $targets --message-format json-render-diagnostics >"$run/build.json"
     [ "$crates" != --workspace ] || link_programs debug
 }
 
@@ -728,7 +733,7 @@ client_programs() {
 }
 
 rust_driver() {
-    cargo build --locked $PROGRAM_PACKAGES -p bascule-api --features bascule-api/client --example conformance_driver
+    compile build --locked $PROGRAM_PACKAGES -p bascule-api --features bascule-api/client --example conformance_driver
     ln "$CARGO_TARGET_DIR/debug/examples/conformance_driver" "$run/conformance_driver"
     export BASCULE_RUST_DRIVER="$run/conformance_driver"
 }
@@ -795,7 +800,7 @@ deployment)
 fix)
     setup
     build_env
-    cargo clippy --workspace --all-targets --locked --fix --allow-dirty --allow-staged
+    compile clippy --workspace --all-targets --locked --fix --allow-dirty --allow-staged
     cargo fmt --all
     ruff format
     ruff check --fix
