@@ -10,6 +10,9 @@ use zstd_safe::{CCtx, DCtx};
 
 /// The fastest level that also codes single bytes by their frequency, which digits and ids need.
 const LEVEL: i32 = 1;
+/// Only finds repeats. For a small payload, the table of frequencies takes more time than all the rest.
+const SMALL_LEVEL: i32 = -1;
+const SMALL_BYTES: usize = 2_048;
 /// Smaller payloads save too few bytes to be worth the time.
 const SMALLEST_BYTES: usize = 384;
 /// A result must be smaller than its payload by at least one part in this many.
@@ -26,9 +29,10 @@ pub(crate) fn compress(payload: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     if payload.len() < SMALLEST_BYTES {
         return None;
     }
+    let level = if payload.len() < SMALL_BYTES { SMALL_LEVEL } else { LEVEL };
     // zstd fails if the result does not fit.
     let mut compressed = Zeroizing::new(Vec::with_capacity(payload.len() - payload.len() / SAVED_PART));
-    COMPRESSOR.with_borrow_mut(|context| context.compress(&mut *compressed, payload, LEVEL)).ok()?;
+    COMPRESSOR.with_borrow_mut(|context| context.compress(&mut *compressed, payload, level)).ok()?;
     Some(compressed)
 }
 
@@ -66,7 +70,8 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_result_depends_only_on_its_own_payload(payload in vec(0_u8..4, 400..3_000), other in vec(0_u8..4, 400..3_000)) {
+        fn a_result_depends_only_on_its_own_payload(payload in vec(0_u8..4, 100..750), other in vec(0_u8..4, 100..750)) {
+            let [payload, other] = [payload, other].map(|part| part.repeat(4));
             let first = compress(&payload).unwrap();
             compress(&other).unwrap();
             prop_assert_eq!(&*compress(&payload).unwrap(), &*first);

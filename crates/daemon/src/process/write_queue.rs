@@ -65,6 +65,9 @@ impl WriteQueue {
             state.is_running = !state.writes.is_empty();
             state.writes.pop_front()
         };
-        self.spawn.block(TaskKind::Call, Box::new(move || std::iter::from_fn(next).for_each(|write| write())));
+        let write_all = Box::new(move || std::iter::from_fn(next).for_each(|write| write()));
+        // The caller usually has more writes. A thread that is woken at once would sleep again after each of them.
+        let spawn = Arc::clone(&self.spawn);
+        self.spawn.spawn(TaskKind::Call, Box::pin(async move { spawn.block(TaskKind::Call, write_all) }));
     }
 }

@@ -252,7 +252,9 @@ mod tests {
     struct Jobs(Mutex<Vec<Box<dyn FnOnce() + Send>>>);
 
     impl Spawn for Jobs {
-        fn spawn(&self, _: TaskKind, _: PortFuture<'static, ()>) {}
+        fn spawn(&self, _: TaskKind, mut work: PortFuture<'static, ()>) {
+            assert!(work.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready());
+        }
 
         fn block(&self, kind: TaskKind, work: Box<dyn FnOnce() + Send>) {
             if kind == TaskKind::Call { work() } else { self.0.lock().unwrap().push(work) }
