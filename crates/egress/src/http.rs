@@ -151,7 +151,7 @@ impl Http {
         timeout: Duration,
     ) -> PortFuture<'_, Result<HttpResponse, Failure>> {
         Box::pin(async move {
-            if self.protocol == Protocol::Http1 && self.outbound().kept.available_permits() == 0 {
+            if self.protocol == Protocol::Http1 && !self.outbound().kept.has_room(self.outbound().account) {
                 request.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }
             let pool = self.pool();
@@ -202,8 +202,8 @@ impl Service<Uri> for Connector {
         Box::pin(async move {
             let (outbound, security) = &*shared;
             let address = address_of(&url, security)?;
-            let permit = Arc::clone(&outbound.kept).try_acquire_owned().ok();
-            Ok(TokioIo::new(Stream { _permit: permit, ..outbound.connect(&address, security).await? }))
+            let counted = Some(outbound.kept.count(outbound.account));
+            Ok(TokioIo::new(Stream { _counted: counted, ..outbound.connect(&address, security).await? }))
         })
     }
 }

@@ -9,6 +9,7 @@ mod allowed_range;
 pub mod aws;
 pub mod failure;
 pub mod http;
+mod kept_connections;
 pub mod limits;
 pub mod outbound;
 pub mod resolver;

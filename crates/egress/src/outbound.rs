@@ -9,7 +9,6 @@ use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::dns::Name;
 use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tower::{Service, service_fn};
 
@@ -21,6 +20,7 @@ use bascule_pki::external::{Tls, TlsSettings};
 use crate::address::Address;
 use crate::failure::Failure;
 use crate::http::{Http, Protocol};
+use crate::kept_connections::KeptConnections;
 use crate::limits::{CONNECT_LIMIT_MS, HTTP_KEPT_LIMIT_CONNECTIONS};
 use crate::resolver::{Resolve, SystemResolver};
 use crate::rules::Egress;
@@ -47,8 +47,7 @@ pub struct Outbound {
     resolver: Arc<dyn Resolve>,
     pub(crate) clock: Arc<dyn Clock>,
     spawn: Arc<dyn Spawn>,
-    /// One permit for each further HTTP connection that may stay open, to all hosts together.
-    pub(crate) kept: Arc<Semaphore>,
+    pub(crate) kept: Arc<KeptConnections>,
 }
 
 impl Outbound {
@@ -56,14 +55,14 @@ impl Outbound {
     #[must_use]
     pub fn new(roots: OutboundConfig, rules: Egress, clock: Arc<dyn Clock>, spawn: Arc<dyn Spawn>) -> Self {
         let resolver = Arc::new(SystemResolver::new(Arc::clone(&spawn)));
-        let kept = Arc::new(Semaphore::new(HTTP_KEPT_LIMIT_CONNECTIONS));
+        let kept = KeptConnections::new(HTTP_KEPT_LIMIT_CONNECTIONS);
         Self { roots, rules: Arc::new(rules), account: None, resolver, clock, spawn, kept }
     }
 
     /// Replaces the limit on the HTTP connections that stay open between calls.
     #[must_use]
     pub fn with_kept_connections(self, limit: usize) -> Self {
-        Self { kept: Arc::new(Semaphore::new(limit)), ..self }
+        Self { kept: KeptConnections::new(limit), ..self }
     }
 
     /// Replaces the resolver.

@@ -7,16 +7,17 @@ use std::task::{Context, Poll};
 use hyper_util::client::legacy::connect::{Connected, Connection};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::sync::OwnedSemaphorePermit;
 
 use bascule_pki::stream::TlsStream;
+
+use crate::kept_connections::Counted;
 
 /// A connection to a checked address. Flush it after writing, because TLS buffers.
 #[derive(Debug)]
 pub struct Stream {
     pub(crate) transport: Transport,
     /// Counts a connection that an HTTP client may keep, for as long as it is open.
-    pub(crate) _permit: Option<OwnedSemaphorePermit>,
+    pub(crate) _counted: Option<Counted>,
 }
 
 #[derive(Debug)]
@@ -31,7 +32,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Duplex for T {}
 
 impl Stream {
     pub(crate) const fn new(transport: Transport) -> Self {
-        Self { transport, _permit: None }
+        Self { transport, _counted: None }
     }
 
     fn inner(&mut self) -> Pin<&mut dyn Duplex> {

@@ -140,6 +140,32 @@ impl Drop for Lease {
     }
 }
 
+/// For a full cache: returns the key of the oldest entry of the owner that has the most. So an account keeps at least its
+/// reserved part. Each entry has its owner, the time of its last use, and its key.
+#[must_use]
+pub fn to_evict<O: Ord, T: Ord, K>(entries: impl Iterator<Item = (O, T, K)> + Clone) -> Option<K> {
+    let mut held: BTreeMap<O, usize> = BTreeMap::new();
+    entries.clone().for_each(|(owner, ..)| *held.entry(owner).or_default() += 1);
+    let most = held.values().max();
+    let of_largest = entries.filter(|(owner, ..)| held.get(owner) == most);
+    of_largest.min_by(|one, other| one.1.cmp(&other.1)).map(|(.., key)| key)
+}
+
+/// Returns the first item of each account, then the second of each, and so on. Otherwise the order stays.
+#[must_use]
+pub fn in_turns<T>(items: impl IntoIterator<Item = T>, account_of: impl Fn(&T) -> AccountId) -> Vec<T> {
+    let (mut counts, mut rounds) = (BTreeMap::<AccountId, usize>::new(), Vec::<Vec<T>>::new());
+    for item in items {
+        let count = counts.entry(account_of(&item)).or_default();
+        match rounds.get_mut(*count) {
+            Some(round) => round.push(item),
+            None => rounds.push(vec![item]),
+        }
+        *count += 1;
+    }
+    rounds.into_iter().flatten().collect()
+}
+
 /// Sizes by account number.
 pub type BytesByAccount = BTreeMap<u64, u64>;
 
@@ -194,6 +220,17 @@ mod tests {
     }
 
     #[test]
+    fn a_full_cache_drops_the_oldest_entry_of_its_largest_owner() {
+        for (entries, expected) in [
+            (&[][..], None),
+            (&[('a', 1, "quiet"), ('b', 3, "newer"), ('b', 2, "older")], Some("older")),
+            (&[('a', 2, "newer"), ('b', 1, "older")], Some("older")),
+        ] {
+            assert_eq!(to_evict(entries.iter().copied()), expected);
+        }
+    }
+
+    #[test]
     fn a_lease_holds_its_amount_until_it_is_dropped() {
         let (pool, accounts) = (Pool::new(100), Accounts { count: 2, management: account(0) });
         let lease = pool.take(account(1), 70, accounts).unwrap();
@@ -227,5 +264,10 @@ mod tests {
                 (0..released).for_each(|_| shares.release(account(number), 1));
             }
         }
+    }
+
+    #[test]
+    fn accounts_take_turns_and_keep_their_order() {
+        assert_eq!(in_turns([23, 21, 22, 11, 31, 12], |item| account(item / 10)), [23, 11, 31, 21, 12, 22]);
     }
 }

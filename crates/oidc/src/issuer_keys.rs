@@ -9,6 +9,7 @@ use tokio::sync::Mutex;
 use bascule_egress::Http;
 use bascule_model::ambient::{Clock, Spawn, TaskKind};
 use bascule_model::name::AccountId;
+use bascule_model::shares;
 use bascule_model::time::BootMillis;
 
 use crate::jwt::{KeySet, WebToken};
@@ -57,11 +58,29 @@ struct IssuerEntry {
 /// With the account, if that has its own rules for addresses: another account's failed download must not count for it.
 type IssuerName = (Option<AccountId>, String);
 
+/// The cached issuers, each with the account that uses it, or `None` if several do.
+#[derive(Default)]
+struct Issuers(HashMap<IssuerName, (Option<AccountId>, Arc<IssuerEntry>)>);
+
+impl Issuers {
+    fn entry(&mut self, account: AccountId, issuer: IssuerName) -> Arc<IssuerEntry> {
+        if self.0.len() >= ISSUERS_LIMIT_COUNT && !self.0.contains_key(&issuer) {
+            let uses = self.0.iter().map(|(name, (user, entry))| (*user, entry.cached.lock().last_attempt, name));
+            if let Some(oldest) = shares::to_evict(uses).cloned() {
+                self.0.remove(&oldest);
+            }
+        }
+        let (user, entry) = self.0.entry(issuer).or_insert_with(|| (Some(account), Arc::default()));
+        user.take_if(|user| *user != account);
+        Arc::clone(entry)
+    }
+}
+
 pub(crate) struct IssuerKeys {
     http: Arc<Http>,
     clock: Arc<dyn Clock>,
     spawn: Arc<dyn Spawn>,
-    issuers: parking_lot::Mutex<HashMap<IssuerName, Arc<IssuerEntry>>>,
+    issuers: parking_lot::Mutex<Issuers>,
 }
 
 impl IssuerKeys {
@@ -73,7 +92,7 @@ impl IssuerKeys {
     /// kept if that fails.
     pub(crate) async fn get(&self, account: AccountId, provider: &str, token: &WebToken<'_>) -> Option<Arc<KeySet>> {
         let http = self.http.for_account(account);
-        let entry = self.entry((http.account(), provider.to_owned()));
+        let entry = self.issuers.lock().entry(account, (http.account(), provider.to_owned()));
         let wait = entry.cached.lock().wait(token, self.clock.boot());
         if let Some(wait) = wait {
             // The download goes on after the wait.
@@ -104,17 +123,6 @@ impl IssuerKeys {
         self.spawn.spawn(TaskKind::Call, Box::pin(download));
         drop(entry.download.lock().await);
     }
-
-    fn entry(&self, issuer: IssuerName) -> Arc<IssuerEntry> {
-        let mut issuers = self.issuers.lock();
-        if issuers.len() >= ISSUERS_LIMIT_COUNT && !issuers.contains_key(&issuer) {
-            let oldest = issuers.iter().min_by_key(|(_, entry)| entry.cached.lock().last_attempt);
-            if let Some(name) = oldest.map(|(name, _)| name.clone()) {
-                issuers.remove(&name);
-            }
-        }
-        Arc::clone(issuers.entry(issuer).or_default())
-    }
 }
 
 #[cfg(test)]
@@ -124,6 +132,20 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn many_issuers_of_one_account_evict_none_that_another_uses() {
+        let mut issuers = Issuers::default();
+        let mut entry =
+            |account, name: &str| issuers.entry(AccountId::from_number(account).unwrap(), (None, name.to_owned()));
+        entry(1, "common");
+        let kept = ["own", "common"].map(|name| (name, entry(2, name)));
+        for number in 0..2 * ISSUERS_LIMIT_COUNT {
+            entry(1, &number.to_string()).cached.lock().last_attempt = Some(BootMillis(1));
+        }
+        assert!(kept.iter().all(|(name, before)| Arc::ptr_eq(before, &entry(2, name))));
+        assert_eq!(issuers.0.len(), ISSUERS_LIMIT_COUNT);
+    }
 
     #[test]
     fn old_keys_are_used_without_waiting_while_the_issuer_is_down() {

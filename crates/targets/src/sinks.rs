@@ -12,6 +12,7 @@ use bascule_authz::epochs;
 use bascule_egress::{Outbound, Security, TlsSettings};
 use bascule_model::arn::Arn;
 use bascule_model::connection::{Auth, Connection};
+use bascule_model::shares;
 use bascule_model::time::BootMillis;
 use bascule_model::uid::{ControlIndex, Uid};
 use bascule_routing::credentials::{self, OpenError};
@@ -141,8 +142,9 @@ impl Sinks {
                 Arc::new(self.create(kind, &sources, connection, shared)?)
             }
         };
+        let uses = open.iter().map(|(uid, sink)| (sink.sources.connection.account, sink.checked.1, *uid));
         if open.len() >= SINKS_LIMIT_COUNT
-            && let Some(oldest) = open.iter().min_by_key(|(_, sink)| sink.checked.1).map(|(uid, _)| *uid)
+            && let Some(oldest) = shares::to_evict(uses)
         {
             open.remove(&oldest);
         }

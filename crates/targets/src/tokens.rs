@@ -88,7 +88,7 @@ impl Tokens for TargetTokens {
             let TargetPorts { oauth, http, clock, .. } = &*self.ports;
             Ok(match &self.auth {
                 Auth::Oauth { .. } => Some(Secret::new(
-                    oauth.token(&http.for_account(self.account), &**clock, self.key, &self.auth).await?,
+                    oauth.token(&http.for_account(self.account), &**clock, self.account, self.key, &self.auth).await?,
                 )),
                 Auth::RoleToken { audience } => Some(self.role_bearer(audience).await?),
                 Auth::Token { token } => Some(token.clone()),

@@ -6,6 +6,9 @@ use parking_lot::Mutex;
 
 use bascule_egress::Http;
 use bascule_model::connection::Connection;
+use bascule_model::name::AccountId;
+use bascule_model::shares;
+use bascule_model::time::BootMillis;
 use bascule_model::uid::{ControlIndex, Uid};
 use bascule_view::View;
 
@@ -16,7 +19,13 @@ use crate::sinks;
 
 /// The clients, by the uid and the last change of their connection.
 #[derive(Default)]
-pub(super) struct Clients(Mutex<HashMap<(Uid, ControlIndex), Http>>);
+pub(super) struct Clients(Mutex<HashMap<(Uid, ControlIndex), Client>>);
+
+struct Client {
+    http: Http,
+    account: AccountId,
+    used: BootMillis,
+}
 
 impl Clients {
     /// Returns the connection's own client, or the node's if it has no TLS settings.
@@ -30,14 +39,18 @@ impl Clients {
             return Ok(ports.http.for_account(stored.account));
         }
         let (key, mut clients) = ((stored.uid, stored.changed_at), self.0.lock());
-        if let Some(http) = clients.get(&key) {
-            return Ok(http.clone());
+        let now = ports.clock.boot();
+        if let Some(client) = clients.get_mut(&key) {
+            client.used = now;
+            return Ok(client.http.clone());
         }
         let http = ports.outbound.for_account(stored.account).http(&sinks::tls(&ports.outbound, connection)?);
-        if clients.len() >= SINKS_LIMIT_COUNT {
-            clients.clear();
+        if clients.len() >= SINKS_LIMIT_COUNT
+            && let Some(oldest) = shares::to_evict(clients.iter().map(|(key, it)| (it.account, it.used, *key)))
+        {
+            clients.remove(&oldest);
         }
-        clients.insert(key, http.clone());
+        clients.insert(key, Client { http: http.clone(), account: stored.account, used: now });
         Ok(http)
     }
 

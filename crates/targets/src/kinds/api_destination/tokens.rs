@@ -15,6 +15,8 @@ use tokio::sync::OnceCell;
 use bascule_egress::Http;
 use bascule_model::ambient::Clock;
 use bascule_model::connection::{Auth, Parameter, ParameterLocation};
+use bascule_model::name::AccountId;
+use bascule_model::shares;
 use bascule_model::time::BootMillis;
 use bascule_model::uid::Uid;
 
@@ -30,6 +32,7 @@ pub(super) struct OAuthToken {
 }
 
 struct CachedToken {
+    account: AccountId,
     text: String,
     until: BootMillis,
 }
@@ -53,6 +56,7 @@ impl TokenCache {
         &self,
         http: &Http,
         clock: &dyn Clock,
+        account: AccountId,
         connection: TokenKey,
         auth: &Auth,
     ) -> Result<String, AttemptOutcome> {
@@ -68,7 +72,7 @@ impl TokenCache {
             let token = read(&answer.body);
             let token =
                 token.ok_or_else(|| refused("the OAuth authorization endpoint returned no bearer token".to_owned()))?;
-            self.keep(connection, &token, clock.boot());
+            self.keep(account, connection, &token, clock.boot());
             Ok(token.text)
         };
         self.fetch_once(connection, ask).await
@@ -95,14 +99,17 @@ impl TokenCache {
         tokens.get(&connection).filter(|kept| kept.until > now).map(|kept| kept.text.clone())
     }
 
-    pub(super) fn keep(&self, connection: TokenKey, token: &OAuthToken, now: BootMillis) {
+    pub(super) fn keep(&self, account: AccountId, connection: TokenKey, token: &OAuthToken, now: BootMillis) {
         let mut tokens = self.kept.lock();
         tokens.retain(|(uid, _), kept| kept.until > now && *uid != connection.0);
-        if tokens.len() < TOKENS_LIMIT_COUNT {
-            let until =
-                BootMillis(now.0.saturating_add(token.lives_ms.saturating_sub(TOKEN_EARLY_MS.min(token.lives_ms / 2))));
-            tokens.insert(connection, CachedToken { text: token.text.clone(), until });
+        if tokens.len() >= TOKENS_LIMIT_COUNT
+            && let Some(first_to_end) = shares::to_evict(tokens.iter().map(|(key, it)| (it.account, it.until, *key)))
+        {
+            tokens.remove(&first_to_end);
         }
+        let until =
+            BootMillis(now.0.saturating_add(token.lives_ms.saturating_sub(TOKEN_EARLY_MS.min(token.lives_ms / 2))));
+        tokens.insert(connection, CachedToken { account, text: token.text.clone(), until });
     }
 
     pub(crate) fn forget(&self, connection: TokenKey) {
@@ -171,11 +178,11 @@ mod tests {
         }
         let tokens = TokenCache::default();
         let (of, at) = ((Uid(1), 7), BootMillis(1_000));
-        tokens.keep(of, &good, at);
+        tokens.keep(AccountId::default(), of, &good, at);
         assert_eq!(tokens.get(of, BootMillis(1_000 + 3_539_999)).as_deref(), Some("t"));
         assert_eq!(tokens.get(of, BootMillis(1_000 + 3_540_000)), None, "a minute before its end");
         let short = OAuthToken { text: "s".to_owned(), lives_ms: 60_000 };
-        tokens.keep((Uid(2), 1), &short, at);
+        tokens.keep(AccountId::default(), (Uid(2), 1), &short, at);
         assert!(
             tokens.get((Uid(2), 1), BootMillis(30_999)).is_some(),
             "one that lives shortly is used for half of that"
@@ -228,5 +235,17 @@ mod tests {
         assert_eq!(made.headers()["x-h"], "v");
         let refused = request(&auth(vec![parameter(ParameterLocation::Header, "x", "s3cret\r\n")])).unwrap_err();
         assert!(!refused.0.contains("s3cret"));
+    }
+
+    #[test]
+    fn many_tokens_of_one_account_leave_room_for_another() {
+        let (tokens, now, last) = (TokenCache::default(), BootMillis(0), TOKENS_LIMIT_COUNT as u64 + 9);
+        let quiet = [0, last - 1];
+        for uid in 0..=last {
+            let account = AccountId::from_number(quiet.contains(&uid).into()).unwrap();
+            tokens.keep(account, (Uid(uid), 1), &OAuthToken { text: "t".to_owned(), lives_ms: 60_000 + uid }, now);
+        }
+        assert!(quiet.iter().all(|uid| tokens.get((Uid(*uid), 1), now).is_some()));
+        assert_eq!(tokens.kept.lock().len(), TOKENS_LIMIT_COUNT);
     }
 }
