@@ -168,6 +168,29 @@ impl Browser {
         self.get(next.to_str()?.strip_prefix(&self.session_path).context("the redirect leaves the session")?).await
     }
 
+    /// Opens a connection, and asks it for a page that does not exist. The connection stays open with the result.
+    ///
+    /// # Errors
+    /// Fails if the console refuses the connection.
+    pub async fn hold_connection(&self) -> Outcome<http1::SendRequest<Full<Bytes>>> {
+        let request = Request::get(format!("{}/absent", self.session_path));
+        let request = request.header("host", "localhost").header("cookie", &self.cookie).body(Full::default())?;
+        let (mut sender, connection) = http1::handshake(TokioIo::new(self.connect().await?)).await?;
+        tokio::spawn(connection);
+        let (head, body) = timeout(WAIT_TIMEOUT, sender.send_request(request)).await??.into_parts();
+        let html = String::from_utf8(body.collect().await?.to_bytes().into())?;
+        ensure!(head.status == 404, "{}", without_tags(&html));
+        Ok(sender)
+    }
+
+    /// Opens a connection, and sends nothing.
+    ///
+    /// # Errors
+    /// Fails if the console does not listen.
+    pub async fn connect(&self) -> Outcome<TcpStream> {
+        Ok(TcpStream::connect(self.address).await?)
+    }
+
     /// Sends one request on a new connection: a POST if there is a form.
     ///
     /// # Errors

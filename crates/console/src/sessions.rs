@@ -52,6 +52,7 @@ impl Cookie {
 /// A browser that has logged in.
 pub(crate) struct Session {
     pub(crate) login: Login,
+    pub(crate) account: AccountId,
     pub(crate) identity: GetCallerIdentityResponse,
     /// Every form carries it. Other sites cannot read it, so they cannot send forms.
     pub(crate) form_token: Secret,
@@ -84,6 +85,7 @@ impl Sessions {
         let (origin, form_token) = (login.origin().to_owned(), random_token(&*self.entropy)?);
         let session = Arc::new(Session {
             login,
+            account: owner.0,
             identity,
             form_token,
             path,

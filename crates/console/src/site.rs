@@ -7,6 +7,7 @@ use http::{HeaderMap, Method, Request, StatusCode};
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
+use bascule_ingress::listener::anonymous::Authentication;
 use bascule_ingress::listener::browsers::Site;
 use bascule_ingress::listener::grpc::ListenerOptions;
 use bascule_ingress::logins::ConsoleLinks;
@@ -46,9 +47,14 @@ pub(crate) struct Parsed<'a> {
 }
 
 impl Site for Console {
-    fn respond<'a>(&'a self, client: &'a ClientInfo, request: Request<Bytes>) -> PortFuture<'a, Response> {
+    fn respond<'a>(
+        &'a self,
+        client: &'a ClientInfo,
+        authentication: &'a Authentication,
+        request: Request<Bytes>,
+    ) -> PortFuture<'a, Response> {
         Box::pin(async move {
-            let answered = async { self.route(&parse(client, &request, self.links.url())?).await };
+            let answered = async { self.route(&parse(client, &request, self.links.url())?, authentication).await };
             answered.await.unwrap_or_else(|refusal| self.login_page(Some(&refusal)))
         })
     }
@@ -95,7 +101,7 @@ impl Console {
         }
     }
 
-    async fn route(&self, request: &Parsed<'_>) -> Result<Response, Refusal> {
+    async fn route(&self, request: &Parsed<'_>, authentication: &Authentication) -> Result<Response, Refusal> {
         if let Some(asset) = responses::asset(request.path) {
             return Ok(asset);
         }
@@ -108,6 +114,8 @@ impl Console {
             }
             _ => match self.sessions.find(request.headers) {
                 Some(session) if session.path.is(request.session_path) => {
+                    let accounts = self.api.sharing_accounts();
+                    authentication.set_caller(request.browser.client, session.account, accounts)?;
                     Ok(Box::pin(self.visit(request, &session)).await)
                 }
                 Some(_) if request.form.is_some() => Err(foreign_form()),

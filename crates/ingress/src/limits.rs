@@ -101,7 +101,7 @@ pub const PUT_STREAM_CHECK_INTERVAL_MS: u64 = 1_000;
 pub const STREAM_RETRY_MS: u64 = 1_000;
 /// Maximum event tails per node, and as many audit tails.
 pub const NODE_LIMIT_TAILS: usize = 16;
-/// Unauthenticated connections to the HTTPS listener get this part of its limit: a quarter.
+/// Unauthenticated connections to the HTTPS listener or the console get this part of its limit: a quarter.
 pub const ANONYMOUS_CONNECTIONS_PART: usize = 4;
 /// They get at least this many.
 pub const ANONYMOUS_MIN_CONNECTIONS: usize = 16;

@@ -76,6 +76,12 @@ impl SignedApi {
         Ok(store.current())
     }
 
+    /// The accounts that share the node. Unlike [`Self::view`], this also works without a majority.
+    #[must_use]
+    pub fn sharing_accounts(&self) -> bascule_model::shares::Accounts {
+        self.services.view_store.current().sharing_accounts()
+    }
+
     /// Whether some signature could be valid for these credentials. The caller must not learn the answer.
     #[must_use]
     pub fn knows(&self, key_id: &str, session_token: Option<&str>) -> bool {

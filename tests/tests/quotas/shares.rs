@@ -3,6 +3,7 @@
 use anyhow::ensure;
 use bascule_api::iam::v1::{CreateUserRequest, SetUserIdentitiesRequest};
 use bascule_api::v1::{ExplainEventRequest, ListRulesRequest, UpdateEventBusRequest};
+use bascule_tests::browser::Browser;
 use bascule_tests::chance::TestRng;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::{Daemon, Options};
@@ -182,5 +183,27 @@ async fn a_control_policy_gives_each_account_its_own_identities() -> Outcome {
         "{answers:?}"
     );
     users.set_user_identities(set(Vec::new())).await?;
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn neither_one_account_nor_strangers_can_take_all_connections_of_the_console() -> Outcome {
+    let daemon = Daemon::start(&Options::small().set("limits.connections=64"))?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    let (busy, mut held) = (Browser::of(&principals.account(MEMBER, "").await?).await?, Vec::new());
+    let refusal = loop {
+        ensure!(held.len() < 64, "the account was not refused");
+        match busy.hold_connection().await {
+            Ok(connection) => held.push(connection),
+            Err(refusal) => break refusal.to_string(),
+        }
+    };
+    ensure!(refusal.contains("its share"), "{refusal}");
+    let _silent = futures_util::future::try_join_all((0..100).map(|_| busy.connect())).await?;
+    Browser::of(principals.operator()).await?.hold_connection().await?;
+    wait::until("the closed connections are recorded", 3 * WAIT_TIMEOUT, async || {
+        Ok(audit::lookup(principals.operator().session(), &[("EventName", "Connect")]).await?.pop())
+    })
+    .await?;
     daemon.end()
 }

@@ -76,7 +76,9 @@ impl Summaries {
         Record { source, name, data_event, read_only, identity, address, account, ..general.clone() }.encode(&mut key);
         if self.0.len() >= LIMITS[class(record)].summaries && !self.0.contains_key(&key) {
             key.clear();
-            general.encode(&mut key);
+            // The caller's account stays, so that another account's refusals cannot hide whose these are.
+            let account = identity.account;
+            Record { identity: Identity { account, ..Identity::default() }, account, ..general }.encode(&mut key);
         }
         *self.0.entry(key).or_default() += 1;
     }
@@ -137,5 +139,17 @@ mod tests {
         assert_eq!(summaries.records().count(), 52);
         assert_eq!(summaries.records().map(|record| record.count).sum::<u64>(), 1_001);
         assert!(summaries.records().any(|record| record.identity.origin == "a"));
+    }
+
+    #[test]
+    fn a_summary_beyond_the_limit_keeps_its_account() {
+        let mut summaries = Summaries::default();
+        for (address, account) in (0..600).map(|address| (address, 1)).chain([(0, 2)]) {
+            let mut record = refusal("a", address);
+            record.identity.account = Some(account);
+            summaries.add(&record);
+        }
+        let general = summaries.records().filter(|it| it.name == "Other").map(|it| (it.account, it.count));
+        assert_eq!(general.collect::<Vec<_>>(), [(Some(1), 100), (Some(2), 1)]);
     }
 }

@@ -109,8 +109,15 @@ impl Authentication {
         self.account.get().copied()
     }
 
-    /// Resolves when the connection must be closed.
-    pub(super) async fn evicted(&self) {
+    /// Runs `work` on the connection, unless that must be closed first.
+    pub(super) async fn unless_evicted<T>(&self, work: impl Future<Output = T>) -> Result<T, &'static str> {
+        tokio::select! {
+            done = work => Ok(done),
+            () = self.evicted() => Err("too many connections have not authenticated"),
+        }
+    }
+
+    async fn evicted(&self) {
         self.evicted.notified().await;
         if self.is_done.load(Ordering::Relaxed) {
             std::future::pending::<()>().await;

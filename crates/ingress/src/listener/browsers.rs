@@ -18,6 +18,7 @@ use bascule_model::ambient::PortFuture;
 use crate::audit::Auditor;
 use crate::limits::{BROWSERS_LIMIT_CONNECTIONS, FORM_LIMIT_BYTES, FORM_LIMIT_MS};
 use crate::listener::accept::{self, AcceptOptions, Established, Handshake};
+use crate::listener::anonymous::{AnonymousConnections, Authentication};
 use crate::listener::grpc::ListenerOptions;
 use crate::listener::http1;
 use crate::stack::ClientInfo;
@@ -27,8 +28,13 @@ const LISTENER: &str = "console";
 
 /// Answers the requests of browsers.
 pub trait Site: Send + Sync {
-    /// Answers one request.
-    fn respond<'a>(&'a self, client: &'a ClientInfo, request: Request<Bytes>) -> PortFuture<'a, Response<Bytes>>;
+    /// Answers one request. It tells `authentication` if the request has a session.
+    fn respond<'a>(
+        &'a self,
+        client: &'a ClientInfo,
+        authentication: &'a Authentication,
+        request: Request<Bytes>,
+    ) -> PortFuture<'a, Response<Bytes>>;
 }
 
 /// Serves until `stop` is set, then returns when the last connection has closed.
@@ -48,19 +54,24 @@ pub async fn serve(options: ListenerOptions, site: Arc<dyn Site>, stop: watch::R
         spawn,
         meter,
     };
+    let anonymous = AnonymousConnections::new(options.connections_limit);
     let shared = (tls, site, auditor);
     let handshake: Handshake = Box::new(move |tcp, address, limit| {
         let (tls, site, auditor) = shared.clone();
+        let authentication = anonymous.add(address.ip());
         Box::pin(async move {
             if is_loopback {
-                return Ok(Established::without_tls(move |client| Box::pin(connection(tcp, client, site, auditor))));
+                return Ok(Established::without_tls(move |client| {
+                    Box::pin(connection(tcp, client, authentication, site, auditor))
+                }));
             }
-            let stream = tls.accept_browser(tcp, limit).await.map_err(|error| {
+            let accepted = authentication.unless_evicted(Box::pin(tls.accept_browser(tcp, limit))).await?;
+            let stream = accepted.map_err(|error| {
                 auditor.summarize(LISTENER, "TlsHandshake", Some(address.ip()), Reason::Unauthenticated.name());
                 error.to_string()
             })?;
             Ok(Established::new(stream, None, move |stream, client| {
-                Box::pin(connection(stream, client, site, auditor))
+                Box::pin(connection(stream, client, authentication, site, auditor))
             }))
         })
     });
@@ -70,13 +81,24 @@ pub async fn serve(options: ListenerOptions, site: Arc<dyn Site>, stop: watch::R
 async fn connection(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send,
     client: ClientInfo,
+    authentication: Authentication,
     site: Arc<dyn Site>,
     auditor: Arc<Auditor>,
 ) {
-    http1::serve(stream, &client, &auditor, |request| Box::pin(exchange(&*site, &client, request))).await;
+    let serving = http1::serve(stream, &client, &auditor, |request| {
+        Box::pin(exchange(&*site, &client, &authentication, request))
+    });
+    if authentication.unless_evicted(Box::pin(serving)).await.is_err() {
+        auditor.summarize(LISTENER, "Connect", client.address(), Reason::Throttled.name());
+    }
 }
 
-async fn exchange(site: &dyn Site, client: &ClientInfo, request: Request<Incoming>) -> Response<Bytes> {
+async fn exchange(
+    site: &dyn Site,
+    client: &ClientInfo,
+    authentication: &Authentication,
+    request: Request<Incoming>,
+) -> Response<Bytes> {
     let (head, body) = request.into_parts();
     let read = timeout(Duration::from_millis(FORM_LIMIT_MS), Limited::new(body, FORM_LIMIT_BYTES).collect());
     let body = match read.await {
@@ -90,7 +112,7 @@ async fn exchange(site: &dyn Site, client: &ClientInfo, request: Request<Incomin
             return last_response(StatusCode::BAD_REQUEST, message);
         }
     };
-    site.respond(client, Request::from_parts(head, body)).await
+    site.respond(client, authentication, Request::from_parts(head, body)).await
 }
 
 fn last_response(status: StatusCode, message: String) -> Response<Bytes> {

@@ -37,10 +37,7 @@ pub async fn serve(options: ListenerOptions, handler: HttpHandler, stop: watch::
         let (tls, key_status, expiring_certs, handler, auditor) = shared.clone();
         let authentication = Arc::new(anonymous.add(address.ip()));
         Box::pin(async move {
-            let accepted = tokio::select! {
-                accepted = tls.accept_https(tcp, limit) => accepted,
-                () = authentication.evicted() => return Err("too many connections have not authenticated".to_owned()),
-            };
+            let accepted = authentication.unless_evicted(Box::pin(tls.accept_https(tcp, limit))).await?;
             let (stream, caller) = accepted.map_err(|error| {
                 auditor.summarize("https", "TlsHandshake", Some(address.ip()), Reason::Unauthenticated.name());
                 error.to_string()
@@ -52,11 +49,9 @@ pub async fn serve(options: ListenerOptions, handler: HttpHandler, stop: watch::
             }
             Ok(Established::new(stream, caller, move |stream, client| {
                 Box::pin(async move {
-                    tokio::select! {
-                        () = handler(stream, client, Arc::clone(&authentication)) => {}
-                        () = authentication.evicted() => {
-                            auditor.summarize("https", "Connect", Some(address.ip()), Reason::Throttled.name());
-                        }
+                    let serving = handler(stream, client, Arc::clone(&authentication));
+                    if authentication.unless_evicted(serving).await.is_err() {
+                        auditor.summarize("https", "Connect", Some(address.ip()), Reason::Throttled.name());
                     }
                 })
             }))
