@@ -12,6 +12,8 @@ pub const TRANSFER_COMMAND_LIMIT_BYTES: usize = 1_024 * 1_024;
 /// How long, in group time, a scheduled event's deduplication token is kept. Longer than a leader needs to record that
 /// the schedule fired.
 pub const SCHEDULE_TOKEN_KEPT_MS: u64 = 24 * 60 * 60 * 1_000;
+/// Maximum tokens of schedules, alarms, findings and the audit bus in the cluster: about 4,000 a second for a day.
+pub const OWN_TOKENS_LIMIT_COUNT: u32 = 360_000_000;
 /// How often a view's freshness is confirmed.
 pub const FRESHNESS_INTERVAL_MS: u64 = 1_000;
 /// How long a put searches for a group with a leader. This is below the common client deadline of one second, so that

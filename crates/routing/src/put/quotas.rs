@@ -9,6 +9,7 @@ use bascule_view::{Lane, View};
 use super::EventPublisher;
 use super::entrance::{Admitted, Placement, Transferred};
 use super::proposal::EventOrigin;
+use crate::limits::OWN_TOKENS_LIMIT_COUNT;
 
 impl EventPublisher {
     /// Withholds the events that have no room, and gives a token its share.
@@ -19,6 +20,11 @@ impl EventPublisher {
         batch: &mut [Admitted],
         mut placement: Placement,
     ) -> Placement {
+        if let Placement::Once(_, token) = &mut placement {
+            // The token of a schedule's run names no bus.
+            let share = batch.first().and_then(|event| token_share(view, event.bus, OWN_TOKENS_LIMIT_COUNT));
+            token.share = share.map(|share| TokenShare { is_own: true, ..share });
+        }
         let counts_for_account = match &mut placement {
             // Bascule's own events, such as alarms and audit records, must reach a full account too.
             _ if origin.kind() == OriginKind::Audit => return placement,
@@ -60,5 +66,6 @@ fn token_share(view: &View, bus: Uid, capacity: u32) -> Option<TokenShare> {
         account: view.bus_by_uid(bus)?.account.number(),
         accounts: view.iam.account_count() as u32,
         capacity: capacity / cluster.groups.len().max(1) as u32,
+        is_own: false,
     })
 }

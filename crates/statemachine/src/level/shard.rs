@@ -109,7 +109,7 @@ levels! {
     struct Measure: QueueSettings { queue };
     struct SizeRow: QueueSettings { messages, bytes, whole, sequence, target };
     struct Token: Base { bus, mac, content, event_id, kept_ms, replaces, run_floor: ScheduleRuns, share: AccountQuotas };
-    struct TokenShare: AccountQuotas { account, accounts, capacity };
+    struct TokenShare: AccountQuotas { account, accounts, capacity, is_own };
     struct TokenRow: Base { event_id, content, until_ms };
     struct AppendTransfer: Regions { lane, floor, rewind, events, sequences, origin: History };
     struct Origin: History { kind as OriginKind, name, account, request_id };

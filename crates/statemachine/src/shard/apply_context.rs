@@ -111,7 +111,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
 
     /// Writes the cached rows and returns the effects.
     pub(super) fn close(mut self) -> Result<Vec<Effect>, Error> {
-        if self.sweeps {
+        if self.sweeps && self.meta.outcomes > 0 {
             self.sweep()?;
         }
         usage::write(&mut self)?;
@@ -294,7 +294,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
         self.count_outcome(sequence, target, end)
     }
 
-    /// Counts an outcome, and stores it as a row unless the delivery succeeded.
+    /// Counts an outcome, and reports it to the history.
     pub(super) fn count_outcome(&mut self, sequence: u64, target: u64, end: &OutcomeRow) -> Result<(), Error> {
         let count = self.count(target)?;
         match end.terminal() {
@@ -306,7 +306,9 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             FinalStatus::Unspecified => return Err(Error::NewerBuild),
         }
         self.facts.ended(sequence, target, end);
-        if end.terminal() != FinalStatus::Delivered {
+        // Nothing reads these rows. They are written only while older builds may be replicas, whose rows must be equal.
+        let has_rows_of_level_3 = self.meta.usage.is_some() || self.meta.bodies > 0;
+        if end.terminal() != FinalStatus::Delivered && !has_rows_of_level_3 {
             self.put(rows::outcome(sequence, target), end);
             // INVARIANT SH-6: by SH-1 this row is new, so the count grows by one.
             self.meta.outcomes += 1;

@@ -3,7 +3,7 @@
 use bascule_model::uid::Sequence;
 
 use crate::codec;
-use crate::codec::shard::{Append, MetaRow, OriginKind, Token, TokenRow};
+use crate::codec::shard::{Append, MetaRow, OriginKind, Token, TokenRow, TokenShare};
 use crate::key::{Part, Range};
 use crate::limits::{OUTSIDE_TOKENS_LIMIT_ROWS, TOKEN_SWEEP_AHEAD_MS, TOKEN_SWEEP_LIMIT_ROWS, TOKENS_LIMIT_ROWS};
 use crate::shard::apply_context::ShardApplyContext;
@@ -67,8 +67,8 @@ pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, append: &Append, token
     ctx.put(key, &TokenRow { event_id: token.event_id.clone(), content: token.content.clone(), until_ms });
     let age = rows::token_age(until_ms, token.bus, mac);
     if let Some(share) = token.share {
-        ctx.put(age, &share.account);
-        usage::count_token(ctx, share.account, 1);
+        ctx.put(age, &TokenShare { accounts: 0, capacity: 0, ..share });
+        usage::count_token(ctx, share, 1);
     } else {
         ctx.mark(age);
         ctx.meta.tokens += 1;
@@ -111,7 +111,7 @@ pub(super) fn sweep_expired(ctx: &mut ShardApplyContext<'_, '_>, limit_rows: usi
 fn remove(ctx: &mut ShardApplyContext<'_, '_>, bus: u64, mac: [u8; 16], until_ms: u64) -> Result<(), Error> {
     let age = rows::token_age(until_ms, bus, mac);
     match ctx.rows().get(&age)?.filter(|row| !row.is_empty()) {
-        Some(account) => usage::count_token(ctx, codec::decode(&account)?, -1),
+        Some(share) => usage::count_token(ctx, codec::decode(&share)?, -1),
         None => ctx.meta.tokens = ctx.meta.tokens.saturating_sub(1),
     }
     ctx.delete(rows::token(bus, mac));

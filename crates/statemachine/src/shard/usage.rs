@@ -25,6 +25,7 @@ use crate::table_ids::Table;
 /// The first part of a key in [`Table::Usage`].
 const BYTES: u64 = 0;
 const TOKENS: u64 = 1;
+const OWN_TOKENS: u64 = 2;
 /// The tables in the order of [`Stored`].
 const COUNTED: [Table; 3] = [Table::Events, Table::Messages, Table::DeadLetters];
 
@@ -67,20 +68,24 @@ pub(super) fn forget(ctx: &mut ShardApplyContext<'_, '_>, uid: u64) {
     }
 }
 
-pub(super) fn count_token(ctx: &mut ShardApplyContext<'_, '_>, account: u64, change: i64) {
-    *ctx.usage.entry([TOKENS, account]).or_default() += change;
+const fn token_row(share: TokenShare) -> [u64; 2] {
+    [if share.is_own { OWN_TOKENS } else { TOKENS }, share.account]
+}
+
+pub(super) fn count_token(ctx: &mut ShardApplyContext<'_, '_>, share: TokenShare, change: i64) {
+    *ctx.usage.entry(token_row(share)).or_default() += change;
 }
 
 /// Whether an account has used up its share of the tokens.
 pub(super) fn has_all_its_tokens(ctx: &mut ShardApplyContext<'_, '_>, share: TokenShare) -> Result<bool, Error> {
-    let (capacity, count, own) = (u64::from(share.capacity), share.accounts as usize, [TOKENS, share.account]);
+    let (capacity, count, own) = (u64::from(share.capacity), share.accounts as usize, token_row(share));
     let held = changed(ctx, own, ctx.usage.get(&own).copied().unwrap_or_default())?;
     if held < shares::reserved(capacity, count) {
         return Ok(false);
     }
     write(ctx)?;
     let account = AccountId::from_number(share.account).unwrap_or_default();
-    Ok(held >= Shares::holding(capacity, tokens(ctx.rows())?).limit_of(account, count))
+    Ok(held >= Shares::holding(capacity, by_account(ctx.rows(), own[0])?).limit_of(account, count))
 }
 
 /// The rows of a deleted bus are still removed after its count is gone, so the sum stops at zero.
@@ -195,11 +200,15 @@ pub fn stored_bytes(read: &dyn Read) -> Result<Vec<(Uid, u64)>, Error> {
     Ok(all)
 }
 
-/// Returns the number of tokens of each account that has any.
+/// Returns the number of tokens from outside senders, for each account that has any.
 ///
 /// # Errors
 /// Fails if a row is unreadable.
 pub fn tokens(read: &dyn Read) -> Result<BTreeMap<AccountId, u64>, Error> {
-    let all = sums(read, TOKENS)?.into_iter();
+    by_account(read, TOKENS)
+}
+
+fn by_account(read: &dyn Read, kind: u64) -> Result<BTreeMap<AccountId, u64>, Error> {
+    let all = sums(read, kind)?.into_iter();
     Ok(all.filter_map(|(account, count)| Some((AccountId::from_number(account)?, count))).collect())
 }

@@ -28,7 +28,7 @@ pub struct Token {
     /// then refuses runs that were matched before that index, because their tokens may be gone. Since feature level 2.
     #[prost(uint64, optional, tag = "7")]
     pub run_floor: Option<u64>,
-    /// Set for an event from outside. Since feature level 3.
+    /// Whom it counts for. Since feature level 3.
     #[prost(message, optional, tag = "8")]
     pub share: Option<TokenShare>,
 }
@@ -45,6 +45,9 @@ pub struct TokenShare {
     /// How many tokens the group keeps for all of them.
     #[prost(uint32, tag = "3")]
     pub capacity: u32,
+    /// Whether the event is Bascule's own, such as an alarm's. These are counted apart from those of outside senders.
+    #[prost(bool, tag = "4")]
+    pub is_own: bool,
 }
 
 /// Row of `Tokens`.

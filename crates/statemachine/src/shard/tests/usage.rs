@@ -7,7 +7,7 @@ use bytes::Bytes;
 use bascule_model::time::Millis;
 
 use super::{append, entry, event, run};
-use crate::codec::shard::{Append, CountUsage, Entry, Event, Expire, Item, Kind, Token, TokenShare};
+use crate::codec::shard::{Append, CountUsage, Entry, Event, Expire, Item, Kind, Token, TokenShare, Tombstone};
 use crate::overlay::InMemory;
 use crate::ports::tables::Read as _;
 use crate::shard::reply::Reply;
@@ -64,7 +64,8 @@ fn rows_that_come_and_go_during_the_count_are_counted_once() {
 fn a_token_that_expires_before_all_earlier_ones_is_still_deleted_in_time() {
     let mut rows = InMemory::default();
     let mut put = |time_ms: u64, number: u8, kept_ms: u64| {
-        let (mac, share) = (Bytes::from(vec![number; 16]), Some(TokenShare { account: 1, accounts: 1, capacity: 99 }));
+        let (mac, share) =
+            (Bytes::from(vec![number; 16]), Some(TokenShare { account: 1, accounts: 1, capacity: 99, is_own: false }));
         let token =
             Token { bus: 1, content: mac.clone(), event_id: mac.clone(), mac, kept_ms, share, ..Token::default() };
         run(&mut rows, 7, &entry(time_ms, [Kind::Append(Append { token: Some(token), ..Append::default() })]));
@@ -78,13 +79,16 @@ fn a_token_that_expires_before_all_earlier_ones_is_still_deleted_in_time() {
 fn an_account_gets_only_its_share_of_the_tokens_on_any_bus() {
     let mut rows = InMemory::default();
     let put = |account: u64, number: u8| {
-        let (mac, share) = (Bytes::from(vec![number; 16]), Some(TokenShare { account, accounts: 2, capacity: 8 }));
+        let (mac, share) = (
+            Bytes::from(vec![number; 16]),
+            Some(TokenShare { account, accounts: 2, capacity: 8, is_own: number > 10 }),
+        );
         let (bus, content, event_id) = (100 * account + u64::from(number), mac.clone(), mac.clone());
         let token = Token { bus, mac, content, event_id, kept_ms: 100, share, ..Token::default() };
         Kind::Append(Append { token: Some(token), ..Append::default() })
     };
-    for (account, expected) in [(1, 6), (0, 2)] {
-        let replies = run(&mut rows, 7, &entry(1_000, (1..10).map(|number| put(account, number)))).replies;
+    for (account, numbers, expected) in [(1, 1..10, 6), (0, 1..10, 2), (1, 11..20, 6), (0, 11..20, 2)] {
+        let replies = run(&mut rows, 7, &entry(1_000, numbers.map(|number| put(account, number)))).replies;
         assert_eq!(replies.iter().filter(|reply| **reply != Reply::TokensFull).count(), expected);
     }
     assert_eq!(run(&mut rows, 7, &entry(1_000, [put(1, 1)])).replies, [Reply::Repeated([1; 16])]);
@@ -94,4 +98,15 @@ fn an_account_gets_only_its_share_of_the_tokens_on_any_bus() {
     assert_eq!([1_100, 70_000].map(|now| usage::has_work(&rows, Millis(now)).unwrap()), [false, true]);
     count(&mut rows, 70_000);
     assert!(rows.rows().all(|(key, _)| key.table == Table::Meta));
+}
+
+#[test]
+fn a_group_that_counts_usage_stores_no_outcomes() {
+    for (counts_usage, expected) in [(false, 1), (true, 0)] {
+        let mut rows = InMemory::default();
+        while counts_usage && count(&mut rows, 1) {}
+        run(&mut rows, 7, &entry(1, [Kind::Tombstone(Tombstone { uid: 50 }), append([event(1, 1, &[], &[(20, 50)])])]));
+        assert_eq!(rows.rows().filter(|(key, _)| key.table == Table::Outcomes).count(), expected);
+        assert_eq!(read::counts(&rows, bascule_model::uid::Uid(20)).unwrap().cancelled, 1);
+    }
 }
