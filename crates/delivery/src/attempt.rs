@@ -239,14 +239,14 @@ fn transformed(view: &View, lane: &Lane, event: &str, accepted_ms: u64) -> Resul
 fn claim(view: &View, target: Uid, event: &StoredEvent) -> Claim {
     let bytes = u32::try_from((counted_bytes(&event.frame) * 2).min(TARGET_PAYLOADS_LIMIT_BYTES)).unwrap_or(u32::MAX);
     let lane = view.lane(target);
-    let forwarder = lane.filter(|lane| lane.target.route == Route::Region);
-    if let Some(link) = forwarder.and_then(|lane| view.link(lane.target.arn.region())) {
-        return Claim { holder: link.uid, owner: None, bytes };
-    }
     let mut accounts = view.sharing_accounts();
     accounts.count = accounts.count.min(SHARING_LIMIT_ACCOUNTS);
     let account = lane.map_or(accounts.management, |lane| acting_account(view, lane));
-    Claim { holder: target, owner: Some((account, accounts)), bytes }
+    let forwarder = lane.filter(|lane| lane.target.route == Route::Region);
+    if let Some(link) = forwarder.and_then(|lane| view.link(lane.target.arn.region())) {
+        return Claim { holder: link.uid, account, accounts: None, bytes };
+    }
+    Claim { holder: target, account, accounts: Some(accounts), bytes }
 }
 
 /// Like [`load`], and also takes the memory for the event.

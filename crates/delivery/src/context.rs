@@ -6,8 +6,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
+use bascule_authz::target_authz::acting_account;
 use bascule_model::ambient::{Clock, Entropy, Spawn};
-use bascule_model::rate::Buckets;
 use bascule_model::target::Route;
 use bascule_model::time::BootMillis;
 use bascule_model::uid::{GroupId, Uid};
@@ -22,10 +22,12 @@ use bascule_view::store::ViewStore;
 
 use crate::allowed_targets::AllowedTargets;
 use crate::last_attempts::AttemptTracker;
+use crate::limits::SHARING_LIMIT_ACCOUNTS;
 use crate::link_rates::LinkRates;
 use crate::metrics::DeliveryMetrics;
 use crate::pacing::Priority;
 use crate::payload_shares::PayloadShares;
+use crate::rates::Rates;
 use crate::retry_slots::RetrySlots;
 
 /// The shared delivery context of a node.
@@ -47,7 +49,7 @@ pub struct DeliveryContext {
     pub spawn: Arc<dyn Spawn>,
     pub(crate) invokers: Invokers,
     /// Rate limits of targets, shared by all lanes and groups on this node.
-    pub(crate) rates: Mutex<Buckets<Uid>>,
+    pub(crate) rates: Mutex<Rates>,
     pub(crate) retry_slots: RetrySlots,
     pub(crate) link_rates: LinkRates,
     pub(crate) allowed: AllowedTargets,
@@ -71,21 +73,18 @@ impl DeliveryContext {
             && self.view_store.freshness().check(self.clock.boot()).is_ok()
     }
 
-    /// Takes one token from the target's rate limit, if it has one. A low priority leaves half of the tokens to others.
+    /// Takes one token from the target's rate limit, if it has one.
     ///
     /// # Errors
     /// Fails with the milliseconds until a token is available.
     pub(crate) fn take_rate(&self, view: &View, target: Uid, priority: Priority, now: BootMillis) -> Result<(), u64> {
-        let Some(target) = view.lane(target).map(|lane| &lane.target) else { return Ok(()) };
-        let Some(rate) = kinds::of(target).and_then(|kind| kind.rate(view, &target.arn)) else { return Ok(()) };
-        let per_second = match target.route {
-            Route::Region => self.link_rates.of_node(rate, view, &*self.propose),
-            _ => rate.per_second,
-        };
-        let mut rates = self.rates.lock();
-        let wait_us =
-            if priority == Priority::Low { rates.wait_us(&rate.of, per_second, per_second / 2 + 1, now.0) } else { 0 };
-        let taken = if wait_us > 0 { Err(wait_us) } else { rates.take(rate.of, per_second, 1, now.0) };
-        taken.map_err(|wait_us| wait_us.div_ceil(1_000))
+        let Some((lane, target)) = view.lane(target).map(|lane| (lane, &lane.target)) else { return Ok(()) };
+        let Some(mut rate) = kinds::of(target).and_then(|kind| kind.rate(view, &target.arn)) else { return Ok(()) };
+        let (mut sharer, accounts) = (None, view.sharing_accounts().count.min(SHARING_LIMIT_ACCOUNTS));
+        if target.route == Route::Region {
+            rate.per_second = self.link_rates.of_node(rate, view, &*self.propose);
+            sharer = (accounts > 1).then(|| (acting_account(view, lane), accounts));
+        }
+        self.rates.lock().take(rate, sharer, priority, now)
     }
 }

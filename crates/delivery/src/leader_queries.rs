@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
 use bascule_model::id::EventId;
 use bascule_model::name::AccountId;
+use bascule_model::shares::Pool;
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
 use bascule_slots::FairSlots;
@@ -31,7 +32,7 @@ use bascule_statemachine::shard::{self, read};
 use bascule_view::store::ViewStore;
 
 use crate::leadership::Leadership;
-use crate::limits::{COUNT_LIMIT_QUERIES, COUNT_QUERY_LIMIT_MS, PURGE_CHUNK_ROWS};
+use crate::limits::{COUNT_LIMIT_QUERIES, COUNT_QUERY_LIMIT_MS, COUNT_WAITING_LIMIT_QUERIES, PURGE_CHUNK_ROWS};
 use crate::row_counts::backlog::{CountedTarget, HasTime, quick_backlog, quick_depth};
 use crate::row_counts::{CountSource, RowCounts};
 
@@ -51,14 +52,15 @@ pub struct QueryPorts {
     pub spawn: Arc<dyn Spawn>,
 }
 
-/// Handles queries about groups that this node leads. The slots limit the threads that count.
-pub struct LocalQueries(QueryPorts, FairSlots);
+/// Handles queries about groups that this node leads. The slots limit the threads that count, and the pool the
+/// counts that wait for one.
+pub struct LocalQueries(QueryPorts, FairSlots, Pool);
 
 impl LocalQueries {
     /// Creates the handler.
     #[must_use]
     pub fn new(ports: QueryPorts) -> Arc<Self> {
-        Arc::new(Self(ports, FairSlots::new(COUNT_LIMIT_QUERIES)))
+        Arc::new(Self(ports, FairSlots::new(COUNT_LIMIT_QUERIES), Pool::new(COUNT_WAITING_LIMIT_QUERIES)))
     }
 
     /// Returns a group's rows if a majority has recently confirmed this node as its leader. Otherwise they could be stale.
@@ -106,6 +108,8 @@ impl LocalQueries {
         count: impl FnOnce(&RowCounts, CountSource<'_>, HasTime<'_>) -> Result<T, shard::Error> + Send + 'static,
     ) -> Result<Option<T>, LeaderQueryError> {
         let term = self.0.leadership.term(group).ok_or(LeaderQueryError::NoLeader { group })?;
+        let accounts = self.0.view_store.current().sharing_accounts();
+        let Ok(_waiting) = self.2.take(owner.unwrap_or(accounts.management), 1, accounts) else { return Ok(None) };
         let (counts, tables) = (Arc::clone(&self.0.leadership.counts), Arc::clone(&self.0.tables));
         let (clock, now) = (Arc::clone(&self.0.clock), self.0.clock.boot());
         let counting = async move {

@@ -25,6 +25,7 @@ pub mod pacing;
 mod payload_shares;
 mod permissions;
 mod probe;
+mod rates;
 pub mod read_ahead;
 pub mod recent_events;
 mod retention;

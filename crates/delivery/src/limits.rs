@@ -15,6 +15,8 @@ pub const UNREAD_LIMIT_MS: u64 = 2 * LANE_BEHIND_LIMIT_MS;
 pub const LANE_BEHIND_LIMIT_EVENTS: usize = 1_000;
 /// A lane is detached when it lags by more than this time.
 pub const LANE_BEHIND_LIMIT_MS: u64 = 5_000;
+/// The same while its account has used up its share of the window.
+pub const LANE_BEYOND_SHARE_LIMIT_MS: u64 = 200;
 /// Maximum concurrent attempts per lane, a quarter of the default unconfirmed limit. Only batches reach it.
 pub const LANE_OPEN_LIMIT_ATTEMPTS: usize = 256;
 /// Maximum concurrent attempts per lane once half of the group's unconfirmed limit is in flight.
@@ -121,6 +123,8 @@ pub const COUNT_CHANGE_BLOCK_POSITIONS: u64 = 256;
 pub const COUNT_QUERY_LIMIT_MS: u64 = 1_500;
 /// Maximum queries that count rows at the same time, each on a thread.
 pub const COUNT_LIMIT_QUERIES: usize = 2;
+/// Maximum counts that run or wait. They must not hold all of the 168 queries that another node can have open here.
+pub const COUNT_WAITING_LIMIT_QUERIES: u64 = 128;
 /// How long the backlog's sampler counts before it lets queries of the same group go first.
 pub const COUNT_SLICE_MS: u64 = 100;
 /// Maximum slices per queue or target in one sample.

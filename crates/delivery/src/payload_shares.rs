@@ -17,17 +17,22 @@ use crate::limits::{PAYLOADS_LIMIT_BYTES, TARGET_PAYLOADS_LIMIT_BYTES};
 pub(crate) struct Claim {
     /// The target, or the link of a forwarder.
     pub(crate) holder: Uid,
+    pub(crate) account: AccountId,
     /// `None` for a link, which has only its own memory, so that links that hang take none from other targets.
-    pub(crate) owner: Option<(AccountId, Accounts)>,
+    pub(crate) accounts: Option<Accounts>,
     pub(crate) bytes: u32,
 }
+
+type Locks<K> = Mutex<BTreeMap<K, Arc<tokio::sync::Mutex<()>>>>;
 
 /// The memory of the attempts in all groups together.
 pub(crate) struct PayloadShares {
     by_holder: Mutex<BTreeMap<Uid, Arc<Semaphore>>>,
     by_account: Pool,
     /// The accounts with attempts that wait. Only the one that holds the lock tries again after a release.
-    waiting: Mutex<BTreeMap<AccountId, Arc<tokio::sync::Mutex<()>>>>,
+    waiting: Locks<AccountId>,
+    /// Likewise for the memory of one holder, so that the accounts on a link take turns.
+    waiting_for_holder: Locks<(Uid, AccountId)>,
     released: Notify,
 }
 
@@ -48,27 +53,32 @@ impl Drop for HeldMemory<'_> {
 impl Default for PayloadShares {
     fn default() -> Self {
         let by_account = Pool::new(PAYLOADS_LIMIT_BYTES as u64);
-        Self { by_holder: Mutex::default(), by_account, waiting: Mutex::default(), released: Notify::new() }
+        let (by_holder, waiting, waiting_for_holder, released) = Default::default();
+        Self { by_holder, by_account, waiting, waiting_for_holder, released }
     }
 }
 
 impl PayloadShares {
     /// Takes the memory if it is free, and no attempt of the same account waits for it.
-    pub(crate) fn try_take(&self, Claim { holder, owner, bytes }: Claim) -> Option<HeldMemory<'_>> {
+    pub(crate) fn try_take(&self, Claim { holder, account, accounts, bytes }: Claim) -> Option<HeldMemory<'_>> {
         let of_holder = self.of(holder).try_acquire_many_owned(bytes).ok()?;
-        let of_account = match owner {
-            Some((account, _)) if self.waiting.lock().get(&account).is_some_and(is_in_use) => return None,
-            Some((account, accounts)) => Some(self.by_account.take(account, bytes.into(), accounts).ok()?),
+        let of_account = match accounts {
+            Some(_) if self.waiting.lock().get(&account).is_some_and(is_in_use) => return None,
+            Some(accounts) => Some(self.by_account.take(account, bytes.into(), accounts).ok()?),
             None => None,
         };
         Some(HeldMemory { _of_holder: of_holder, of_account, released: &self.released })
     }
 
     /// Waits for the memory, behind the earlier attempts of the same account.
-    pub(crate) async fn take(&self, Claim { holder, owner, bytes }: Claim) -> Option<HeldMemory<'_>> {
-        let of_holder = self.of(holder).acquire_many_owned(bytes).await.ok()?;
+    pub(crate) async fn take(&self, Claim { holder, account, accounts, bytes }: Claim) -> Option<HeldMemory<'_>> {
+        let of_holder = {
+            let own = Arc::clone(self.waiting_for_holder.lock().entry((holder, account)).or_default());
+            let _first_of_account = own.lock().await;
+            self.of(holder).acquire_many_owned(bytes).await.ok()?
+        };
         let mut held = HeldMemory { _of_holder: of_holder, of_account: None, released: &self.released };
-        let Some((account, accounts)) = owner else { return Some(held) };
+        let Some(accounts) = accounts else { return Some(held) };
         let own = Arc::clone(self.waiting.lock().entry(account).or_default());
         let _first_of_account = own.lock().await;
         loop {
@@ -90,6 +100,7 @@ impl PayloadShares {
     pub(crate) fn forget_unused(&self) {
         self.by_holder.lock().retain(|_, share| is_in_use(share));
         self.waiting.lock().retain(|_, lock| is_in_use(lock));
+        self.waiting_for_holder.lock().retain(|_, lock| is_in_use(lock));
     }
 }
 
@@ -105,8 +116,8 @@ mod tests {
     use crate::limits::SHARING_LIMIT_ACCOUNTS;
 
     fn claim(account: u64, count: usize, target: u64, mib: u32) -> Claim {
-        let owner = AccountId::from_number(account).zip(Some(Accounts { count, management: AccountId::default() }));
-        Claim { holder: Uid(target), owner, bytes: mib << 20 }
+        let accounts = Some(Accounts { count, management: AccountId::default() });
+        Claim { holder: Uid(target), account: AccountId::from_number(account).unwrap(), accounts, bytes: mib << 20 }
     }
 
     #[test]
@@ -132,5 +143,17 @@ mod tests {
         assert!((&mut large).now_or_never().is_none() && shares.try_take(claim(1, 4, 98, 1)).is_none());
         held.pop();
         assert!(large.now_or_never().flatten().is_some());
+    }
+
+    #[test]
+    fn the_accounts_on_a_link_take_turns() {
+        let (shares, on_link) =
+            (PayloadShares::default(), |account| Claim { accounts: None, ..claim(account, 2, 7, 1) });
+        let mut held = Vec::from_iter(std::iter::from_fn(|| shares.try_take(on_link(1))));
+        let mut waiting = [1, 1, 1, 2].map(|account| Box::pin(shares.take(on_link(account))));
+        assert!(waiting.iter_mut().all(|it| it.now_or_never().is_none()));
+        held.truncate(held.len() - 2);
+        let taken = waiting.each_mut().map(|it| it.now_or_never().flatten());
+        assert_eq!(taken.map(|it| it.is_some()), [true, false, false, true]);
     }
 }

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bascule_authz::target_authz::acting_account;
+use bascule_model::shares::Shares;
 use bascule_model::time::Millis;
 use bascule_model::uid::{Sequence, Uid};
 use bascule_statemachine::ports::backlogs::RuleBacklog;
@@ -19,15 +21,17 @@ pub(crate) struct RuleBacklogs<'a> {
     now: Millis,
     /// By bus and rule.
     found: BTreeMap<(Uid, Option<Uid>), RuleBacklog>,
+    listed_rules: Shares,
 }
 
 impl<'a> RuleBacklogs<'a> {
     pub(crate) fn new(rows: &'a dyn Read, view: &'a View, now: Millis) -> Self {
-        Self { rows, view, now, found: BTreeMap::new() }
+        Self { rows, view, now, found: BTreeMap::new(), listed_rules: Shares::new(BACKLOG_LIMIT_RULES as u64) }
     }
 
     fn add(&mut self, lane: &Lane, pending: u64, oldest: Millis) {
-        let has_room = self.found.len() < BACKLOG_LIMIT_RULES || self.found.contains_key(&(lane.bus, Some(lane.rule)));
+        let has_room = self.found.contains_key(&(lane.bus, Some(lane.rule)))
+            || self.listed_rules.take(acting_account(self.view, lane), 1, self.view.sharing_accounts()).is_ok();
         let (bus, rule) = (lane.bus, has_room.then_some(lane.rule));
         let backlog = self.found.entry((bus, rule)).or_insert(RuleBacklog { bus, rule, pending: 0, age_ms: 0 });
         backlog.pending += pending;

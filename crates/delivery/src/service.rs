@@ -9,7 +9,6 @@ use tokio::sync::{Semaphore, oneshot, watch};
 
 use bascule_egress::Outbound;
 use bascule_model::ambient::{Clock, Entropy, Spawn, TaskKind};
-use bascule_model::rate::Buckets;
 use bascule_model::uid::GroupId;
 use bascule_routing::payload_crypto::PayloadCrypto;
 use bascule_routing::put::EventPublisher;
@@ -30,7 +29,7 @@ use crate::backlog::BacklogGauges;
 use crate::context::DeliveryContext;
 use crate::dispatcher::Dispatcher;
 use crate::leadership::{GroupLeadership, Leadership};
-use crate::limits::{LOADING_LIMIT_ATTEMPTS, RATES_LIMIT_TARGETS};
+use crate::limits::LOADING_LIMIT_ATTEMPTS;
 use crate::link_rates::{self, LinkRates};
 use crate::metrics::DeliveryMetrics;
 use crate::payload_shares::PayloadShares;
@@ -128,7 +127,7 @@ impl Service {
             entropy: ports.entropy,
             spawn: ports.spawn,
             invokers,
-            rates: Mutex::new(Buckets::new(RATES_LIMIT_TARGETS)),
+            rates: Mutex::default(),
             retry_slots: RetrySlots::default(),
             link_rates: LinkRates::default(),
             allowed: AllowedTargets::default(),

@@ -6,7 +6,9 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
+use bascule_authz::target_authz::acting_account;
 use bascule_model::id::{self, DeliveryId};
+use bascule_model::shares::Shares;
 use bascule_model::time::Millis;
 use bascule_model::trace::Span;
 use bascule_model::uid::Uid;
@@ -85,12 +87,19 @@ impl AttemptDetails {
     }
 }
 
+/// A field's tag and length take up to three bytes.
+fn size(attempt: &Attempt) -> usize {
+    codec::size(attempt) + 3
+}
+
 /// The steps of one dispatcher run.
 pub(crate) struct StepReporter {
     steps: Arc<Steps>,
     /// The attempts for the next proposal, and their encoded size.
     attempts: Vec<Attempt>,
     attempt_bytes: usize,
+    /// What each account has added since the last proposal.
+    shares: Shares,
     /// The number of attempts that did not fit.
     dropped: u64,
     /// The attempts in the proposal in flight.
@@ -109,6 +118,7 @@ impl StepReporter {
             steps,
             attempts: Vec::new(),
             attempt_bytes: 0,
+            shares: Shares::new(ATTEMPTS_LIMIT_BYTES as u64),
             dropped: 0,
             sent_attempts: Vec::new(),
             letters: BTreeMap::new(),
@@ -118,7 +128,8 @@ impl StepReporter {
     }
 
     pub(crate) fn attempted(&mut self, view: &View, attempt: Attempt, details: &AttemptDetails) {
-        if let (Some(lane), Some(event)) = (view.lane(Uid(attempt.target)), details.event) {
+        let lane = view.lane(Uid(attempt.target));
+        if let (Some(lane), Some(event)) = (lane, details.event) {
             let (input, span) = (details.input.as_ref(), details.span.as_ref());
             self.steps.observe(
                 view,
@@ -133,14 +144,18 @@ impl StepReporter {
             );
         }
         if view.cluster.as_ref().is_some_and(|cluster| cluster.has(Feature::History)) {
-            self.keep(attempt);
+            let accounts = view.sharing_accounts();
+            let account = lane.filter(|_| accounts.count > 1).map(|lane| acting_account(view, lane));
+            match account.map(|account| self.shares.take(account, size(&attempt) as u64, accounts)) {
+                Some(Err(_)) => self.dropped += 1,
+                _ => self.keep(attempt),
+            }
         }
     }
 
     fn keep(&mut self, attempt: Attempt) {
         if self.attempt_bytes < ATTEMPTS_LIMIT_BYTES {
-            // A field's tag and length take up to three bytes.
-            self.attempt_bytes += codec::size(&attempt) + 3;
+            self.attempt_bytes += size(&attempt);
             self.attempts.push(attempt);
         } else {
             self.dropped += 1;
@@ -180,6 +195,7 @@ impl StepReporter {
         };
         self.sent_letters = commands.iter().enumerate().filter_map(letter).collect();
         (self.sent_attempts, self.attempt_bytes) = (std::mem::take(&mut self.attempts), 0);
+        self.shares = Shares::new(ATTEMPTS_LIMIT_BYTES as u64);
         if !self.sent_attempts.is_empty() {
             commands.push(Command { kind: Some(Kind::Attempts(Attempts { attempts: self.sent_attempts.clone() })) });
         }

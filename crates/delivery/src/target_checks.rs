@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
+use bascule_authz::target_authz::acting_account;
 use bascule_model::ambient::TaskKind;
+use bascule_model::shares::Pool;
 use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
 use bascule_targets::code::DeadLetterCode;
@@ -16,14 +18,22 @@ use crate::context::DeliveryContext;
 use crate::delivery_state::GroupDeliveryState;
 use crate::limits::{CHECKS_LIMIT_COUNT, PROBE_LIMIT_MS};
 
-/// The checks in flight, by target.
-#[derive(Default)]
-pub(crate) struct TargetChecks(BTreeMap<Uid, oneshot::Receiver<Option<DeadLetterCode>>>);
+/// The checks in flight.
+pub(crate) struct TargetChecks {
+    by_target: BTreeMap<Uid, oneshot::Receiver<Option<DeadLetterCode>>>,
+    slots: Pool,
+}
+
+impl Default for TargetChecks {
+    fn default() -> Self {
+        Self { by_target: BTreeMap::new(), slots: Pool::new(CHECKS_LIMIT_COUNT as u64) }
+    }
+}
 
 impl TargetChecks {
     /// Reports the checks that have ended, and starts those that are due.
     pub(crate) fn advance(&mut self, context: &Arc<DeliveryContext>, state: &mut GroupDeliveryState, now: Millis) {
-        self.0.retain(|target, running| match running.try_recv() {
+        self.by_target.retain(|target, running| match running.try_recv() {
             Err(TryRecvError::Empty) => true,
             ended => {
                 state.checked(*target, ended.ok().flatten(), now);
@@ -31,12 +41,13 @@ impl TargetChecks {
             }
         });
         for target in state.wants_checks(now) {
-            if self.0.len() >= CHECKS_LIMIT_COUNT {
-                break;
-            }
-            self.0.entry(target).or_insert_with(|| {
+            let view = context.view_store.current();
+            let take = |lane| self.slots.take(acting_account(&view, lane), 1, view.sharing_accounts()).ok();
+            let Some(slot) = view.lane(target).map(Arc::as_ref).and_then(take) else { continue };
+            self.by_target.entry(target).or_insert_with(|| {
                 let ((done, running), shared) = (oneshot::channel(), Arc::clone(context));
                 let work = async move {
+                    let _slot = slot;
                     // The term may have ended by now.
                     let _ = done.send(check(&shared, target).await);
                 };

@@ -9,6 +9,7 @@ mod checks;
 mod commands;
 mod in_flight;
 mod items;
+mod lagging;
 mod lane_state;
 mod lanes;
 mod newest;
@@ -30,7 +31,9 @@ use crate::delivery_state::in_flight::InFlightCommand;
 use crate::delivery_state::lane_state::{AttachState, DeliverySource, LaneState};
 use crate::delivery_state::lanes::Lanes;
 use crate::delivery_state::unconfirmed::{Forwarded, OpenByAccount};
-use crate::limits::{LANE_BEHIND_LIMIT_MS, PERMISSION_CHECK_MS, WINDOW_LIMIT_DELIVERIES, WINDOW_LIMIT_EVENTS};
+use crate::limits::{
+    FORWARDERS_UNCONFIRMED_LIMIT_DELIVERIES, PERMISSION_CHECK_MS, WINDOW_LIMIT_DELIVERIES, WINDOW_LIMIT_EVENTS,
+};
 use crate::pacing::{
     AttemptReport, ExhaustedLimit, LONGEST_BACKOFF_MS, LaneFull, PendingDelivery, Priority, RetryDecision,
 };
@@ -69,6 +72,7 @@ pub struct GroupDeliveryState {
     open: usize,
     open_by_account: OpenByAccount,
     forwarded: Forwarded,
+    forwarded_by_account: OpenByAccount,
     /// The lane whose turn is next.
     turn: Uid,
     /// The start of the term.
@@ -98,6 +102,7 @@ impl GroupDeliveryState {
             open: 0,
             open_by_account: OpenByAccount::new(unconfirmed_limit),
             forwarded: Forwarded::default(),
+            forwarded_by_account: OpenByAccount::new(FORWARDERS_UNCONFIRMED_LIMIT_DELIVERIES),
             turn: Uid(0),
         }
     }
@@ -318,13 +323,15 @@ impl GroupDeliveryState {
             }
             let pending = lane_state.lane.next(now)?;
             let start = AttemptStart { target: uid, sequence: pending.sequence, attempt: pending.attempts };
-            if lane_state.target.limits.is_forwarder {
+            let by_account = if lane_state.target.limits.is_forwarder {
                 self.forwarded.open.insert((uid, pending.sequence));
+                &mut self.forwarded_by_account
             } else {
                 self.open += 1;
-                if let Some((account, _)) = lane_state.target.limits.owner {
-                    self.open_by_account.add(start, account);
-                }
+                &mut self.open_by_account
+            };
+            if let Some((account, _)) = lane_state.target.limits.owner {
+                by_account.add(start, account);
             }
             return Some(start);
         }
@@ -525,13 +532,6 @@ impl GroupDeliveryState {
         let first = self.window.first_key_value().map(|(first, _)| *first);
         let watermark = first.unwrap_or(Sequence(self.followed.0 + 1));
         (watermark > self.watermark).then_some(watermark)
-    }
-
-    /// Returns the targets that have held back the watermark for too long.
-    fn lagging_targets(&self, now: Millis) -> BTreeSet<Uid> {
-        let behind_ms = |above: &&WindowEvent| now.since(above.since);
-        let old = self.window.values().take_while(|above| behind_ms(above) > LANE_BEHIND_LIMIT_MS);
-        old.flat_map(|above| above.outstanding.iter().copied()).collect()
     }
 }
 

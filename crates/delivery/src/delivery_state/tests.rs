@@ -6,6 +6,7 @@ mod far_behind;
 mod forwarders;
 mod pauses;
 mod permissions;
+mod shares;
 mod world;
 
 use proptest::prelude::*;

@@ -21,7 +21,7 @@ pub(super) struct Forwarded {
     pub(super) ended: BTreeSet<(Uid, Sequence)>,
 }
 
-/// The attempts in flight of each account, without those of forwarders.
+/// The attempts in flight of each account.
 #[derive(Debug)]
 pub(super) struct OpenByAccount {
     capacity: usize,
@@ -111,14 +111,16 @@ impl GroupDeliveryState {
             (self.open, self.unconfirmed_limit, LANE_SHARE_ATTEMPTS)
         };
         let limits = &lane_state.target.limits;
-        let owner = limits.owner.filter(|_| !limits.is_forwarder);
-        let has_room = |owner| self.open_by_account.has_room(owner);
-        open < limit / 2 || (lane_state.lane.open() < share && owner.is_none_or(has_room))
+        let by_account = if limits.is_forwarder { &self.forwarded_by_account } else { &self.open_by_account };
+        let has_room = |owner| by_account.has_room(owner);
+        open < limit / 2 || (lane_state.lane.open() < share && limits.owner.is_none_or(has_room))
     }
 
     /// Records that an attempt is no longer in flight.
     pub(super) fn close(&mut self, start: AttemptStart) {
-        if !self.forwarded.open.remove(&(start.target, start.sequence)) {
+        if self.forwarded.open.remove(&(start.target, start.sequence)) {
+            self.forwarded_by_account.remove(start);
+        } else {
             self.open = self.open.saturating_sub(1);
             self.open_by_account.remove(start);
         }
