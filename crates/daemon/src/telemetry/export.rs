@@ -38,13 +38,9 @@ impl<S: Subscriber> Layer<S> for ExportLayer {
         let text = |value: Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         let mut attributes: Vec<_> = fields.others.into_iter().map(|(name, value)| (name, text(value))).collect();
         attributes.push(("target", target.to_owned()));
-        exporter.log(LogRecord {
-            time: self.0.wall(),
-            level,
-            event_name: "",
-            body: fields.message,
-            attributes,
-            trace: None,
-        });
+        exporter.log(
+            None,
+            LogRecord { time: self.0.wall(), level, event_name: "", body: fields.message, attributes, trace: None },
+        );
     }
 }

@@ -14,6 +14,8 @@ use tokio::sync::watch;
 
 use bascule_egress::{Egress, Outbound};
 use bascule_model::ambient::{Clock, Entropy, TaskKind};
+use bascule_model::name::AccountId;
+use bascule_model::shares::Accounts;
 use bascule_model::time::Millis;
 use bascule_model::trace::Sampler;
 
@@ -129,11 +131,11 @@ impl Exporter {
         self.logs.is_some()
     }
 
-    /// Queues a record. It never blocks: a record that does not fit is dropped and counted.
-    pub fn log(&self, record: LogRecord) {
+    /// Queues a record, within the share of its owner. It never blocks: one that does not fit is dropped and counted.
+    pub fn log(&self, owner: Option<(AccountId, Accounts)>, record: LogRecord) {
         let Some(queue) = &self.logs else { return };
         let attribute_bytes: usize = record.attributes.iter().map(|(key, value)| key.len() + value.len()).sum();
-        queue.push(record.body.len() + attribute_bytes, Box::new(move || messages::log(record)));
+        queue.push(owner, record.body.len() + attribute_bytes, Box::new(move || messages::log(record)));
     }
 
     /// Tries once to send what is queued, for at most a second.

@@ -34,10 +34,12 @@ impl Reader for Spans {
         let Some(queue) = &self.0.spans else { return };
         match step {
             Step::Arrived(arrival @ Arrival { span: Some(span), .. }) => {
-                queue.push(span.context.state.len(), Box::new(send(arrival, span)));
+                let owner = Some((arrival.bus.account, view.sharing_accounts()));
+                queue.push(owner, span.context.state.len(), Box::new(send(arrival, span)));
             }
             Step::Attempted(attempted @ Attempted { span: Some(span), .. }) => {
-                queue.push(span.context.state.len(), Box::new(process(view, attempted, span)));
+                let owner = view.bus_by_uid(attempted.lane.bus).map(|bus| (bus.account, view.sharing_accounts()));
+                queue.push(owner, span.context.state.len(), Box::new(process(view, attempted, span)));
             }
             _ => {}
         }

@@ -159,14 +159,18 @@ impl NodeOutputs {
             LogLevel::Info => tracing::Level::INFO,
             LogLevel::Trace => tracing::Level::TRACE,
         };
-        self.exporter.log(LogRecord {
-            time: record.time,
-            level,
-            event_name: record.message_type,
-            body: record.text.clone(),
-            attributes: vec![("cloud.resource_id", bus.to_string())],
-            trace: record.trace,
-        });
+        let owner = bus.account().map(|account| (account, self.views.current().sharing_accounts()));
+        self.exporter.log(
+            owner,
+            LogRecord {
+                time: record.time,
+                level,
+                event_name: record.message_type,
+                body: record.text.clone(),
+                attributes: vec![("cloud.resource_id", bus.to_string())],
+                trace: record.trace,
+            },
+        );
     }
 }
 

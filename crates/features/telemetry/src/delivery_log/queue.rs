@@ -1,9 +1,9 @@
 //! Holds the steps of each bus until they are written, and shares the memory and the writer between the buses.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Bound;
 use std::sync::Arc;
 
+use bascule_model::name::AccountId;
 use bascule_model::shares::{Accounts, Shares};
 use bascule_model::uid::Uid;
 use bascule_view::Bus;
@@ -20,7 +20,8 @@ pub(super) struct Queue {
     shares: Shares,
     /// Only the buses that have steps or gaps.
     buses: BTreeMap<Uid, BusQueue>,
-    last_served: Uid,
+    /// The order in which the accounts take turns, and the buses within each.
+    turns: VecDeque<(AccountId, VecDeque<Uid>)>,
 }
 
 struct BusQueue {
@@ -46,7 +47,7 @@ impl Queue {
             free_bytes: limit_bytes,
             shares: Shares::new(limit_bytes as u64),
             buses: BTreeMap::new(),
-            last_served: Uid(0),
+            turns: VecDeque::new(),
         }
     }
 
@@ -59,6 +60,12 @@ impl Queue {
     pub(super) fn push(&mut self, bus: &Arc<Bus>, step: LoggedStep, accounts: Accounts) -> bool {
         if self.is_closed {
             return false;
+        }
+        if !self.buses.contains_key(&bus.uid) {
+            match self.turns.iter_mut().find(|(account, _)| *account == bus.account) {
+                Some((_, buses)) => buses.push_back(bus.uid),
+                None => self.turns.push_back((bus.account, VecDeque::from([bus.uid]))),
+            }
         }
         let empty = || BusQueue { bus: Arc::clone(bus), steps: VecDeque::new(), bytes: 0, dropped: 0 };
         let (own, size) = (self.buses.entry(bus.uid).or_insert_with(empty), step.size_bytes());
@@ -77,9 +84,9 @@ impl Queue {
 
     /// Takes a batch from the bus whose turn it is.
     pub(super) fn take(&mut self) -> Option<Batch> {
-        let later = self.buses.range((Bound::Excluded(self.last_served), Bound::Unbounded)).next();
-        self.last_served = *later.or_else(|| self.buses.first_key_value())?.0;
-        let own = self.buses.get_mut(&self.last_served)?;
+        let (account, mut buses) = self.turns.pop_front()?;
+        let uid = buses.pop_front()?;
+        let own = self.buses.get_mut(&uid)?;
         let (mut steps, mut bytes) = (Vec::new(), 0);
         while bytes < BATCH_LIMIT_BYTES
             && let Some(step) = own.steps.pop_front()
@@ -92,7 +99,12 @@ impl Queue {
         self.shares.release(own.bus.account, bytes as u64);
         let batch = Batch { bus: Arc::clone(&own.bus), steps, dropped: std::mem::take(&mut own.dropped) };
         if own.steps.is_empty() {
-            self.buses.remove(&self.last_served);
+            self.buses.remove(&uid);
+        } else {
+            buses.push_back(uid);
+        }
+        if !buses.is_empty() {
+            self.turns.push_back((account, buses));
         }
         Some(batch)
     }

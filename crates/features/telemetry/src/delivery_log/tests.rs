@@ -331,6 +331,8 @@ fn an_account_with_many_buses_leaves_room_for_another() {
     let (mut queue, accounts) = (Queue::new(100 * step().size_bytes()), Accounts { count: 2, management: busy });
     assert_eq!((0..200).filter(|uid| queue.push(&bus(*uid, busy), step(), accounts)).count(), 75);
     assert!(queue.push(&bus(200, quiet), step(), accounts));
+    let served = std::iter::from_fn(|| queue.take()).map(|batch| batch.bus.uid.0);
+    assert!(served.eq([0, 200].into_iter().chain(1..200)));
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bascule_authz::plain_text::{PlainOutput, PlainPermit};
 use bascule_model::arn::{Arn, Scope};
 use bascule_model::id::DeliveryId;
+use bascule_model::name::AccountId;
 use bascule_model::uid::Uid;
 use bascule_permissions::bus_log_deliveries;
 use bascule_routing::event_text::{EventText, TextPermit};
@@ -19,7 +20,7 @@ use super::queue::Batch;
 use super::records::{Formatter, Record};
 use super::{DeliveryLog, groups};
 
-/// The size of each of the two generations of [`LastAttempts`].
+/// The size of the newer [`LastAttempts`] of all accounts. The older ones may have twice as much.
 const LAST_ATTEMPTS_LIMIT_BYTES: usize = 4 << 20;
 
 /// Where records go.
@@ -63,7 +64,7 @@ pub trait Outputs {
 /// Writes the delivery logs of a node.
 #[derive(Default)]
 pub struct Writer {
-    last_attempts: LastAttempts,
+    last_attempts: BTreeMap<AccountId, LastAttempts>,
     /// The steps that a destination of a bus has missed since its last successful write. The text is a log group's name.
     missed: BTreeMap<(Uid, &'static str, String), u64>,
 }
@@ -76,7 +77,9 @@ impl Writer {
         // Newer settings apply at once. A log that has ended meanwhile still gets its last steps.
         let bus = view.bus_by_uid(bus.uid).filter(|now| now.log.is_on()).unwrap_or(&bus);
         let (scope, now, count) = (cluster.scope.of_account(bus.account), log.clock.wall(), steps.len() as u64);
-        steps.iter_mut().for_each(|step| self.last_attempts.join(step));
+        let last = self.last_attempts.entry(bus.account).or_default();
+        steps.iter_mut().for_each(|step| last.join(step));
+        forget_oldest(&mut self.last_attempts);
         steps.extend((dropped > 0).then(|| LoggedStep::gap(dropped, "QUEUE_FULL", now)));
 
         read_errors(bus, &mut steps, outputs);
@@ -186,6 +189,24 @@ struct LastAttempts {
     newer: BTreeMap<DeliveryId, Attempted>,
     older: BTreeMap<DeliveryId, Attempted>,
     newer_bytes: usize,
+    older_bytes: usize,
+}
+
+/// Keeps both generations within their limits, at the cost of the account that has the most.
+fn forget_oldest(all: &mut BTreeMap<AccountId, LastAttempts>) {
+    let (newer, older) = (|it: &LastAttempts| it.newer_bytes, |it: &LastAttempts| it.older_bytes);
+    while all.values().map(newer).sum::<usize>() > LAST_ATTEMPTS_LIMIT_BYTES
+        && let Some(largest) = all.values_mut().max_by_key(|it| newer(it))
+    {
+        (largest.older, largest.older_bytes) =
+            (std::mem::take(&mut largest.newer), std::mem::take(&mut largest.newer_bytes));
+    }
+    while all.values().map(older).sum::<usize>() > 2 * LAST_ATTEMPTS_LIMIT_BYTES
+        && let Some(largest) = all.values_mut().max_by_key(|it| older(it))
+    {
+        (largest.older, largest.older_bytes) = Default::default();
+    }
+    all.retain(|_, it| it.newer.len() + it.older.len() > 0);
 }
 
 impl LastAttempts {
@@ -193,9 +214,6 @@ impl LastAttempts {
     fn join(&mut self, step: &mut LoggedStep) {
         match &mut step.kind {
             StepKind::Attempted(it) if is_last(it) => {
-                if self.newer_bytes > LAST_ATTEMPTS_LIMIT_BYTES {
-                    (self.older, self.newer_bytes) = (std::mem::take(&mut self.newer), 0);
-                }
                 self.newer_bytes += it.size_bytes();
                 self.newer.insert(DeliveryId::of(it.event.arrival, it.target.lane.uid), it.clone());
             }

@@ -271,5 +271,9 @@ fn no_room(level: Level) -> String {
             format!("{on_node} queues, at most {in_account} per account, and needs time to count a large one")
         }
     };
-    format!("this {} may not have been counted in some periods, because a node keeps metrics for {limit}", level.word())
+    format!(
+        "this {} may not have been counted in some periods, because a node keeps metrics for {limit}. \
+         Older periods are also dropped if the account exceeds its share of their memory",
+        level.word()
+    )
 }

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use bascule_ingress::ports::metrics::{Level, Metric};
+use bascule_model::shares::in_turns;
 use bascule_model::uid::Uid;
 use bascule_statemachine::ports::backlogs::{GroupBacklog, QueueBacklog};
 use bascule_view::{Queue, View};
@@ -36,8 +37,8 @@ pub(super) fn count(store: &mut Store, view: &View, GroupBacklog { group, queues
     }
 }
 
-/// Returns the queues to export, each with a measurement per sampled group. Those with the oldest messages are chosen,
-/// so that the limit does not hide a stalled one. Without a sample nothing is known, so there are none.
+/// Returns the queues to export, each with a measurement per sampled group. Each account's queues with the oldest
+/// messages are chosen, so that the limit does not hide a stalled one. Without a sample there are none.
 pub(super) fn exported<'a>(view: &'a View, backlogs: &[GroupBacklog]) -> Vec<(&'a Queue, Row)> {
     if backlogs.is_empty() {
         return Vec::new();
@@ -52,6 +53,9 @@ pub(super) fn exported<'a>(view: &'a View, backlogs: &[GroupBacklog]) -> Vec<(&'
     }
     let age = Slot::of(Metric::ApproximateAgeOfOldestMessage);
     all.sort_by_key(|(_, row)| (Reverse(row.get(age).max), row.tallies().is_empty()));
+    let (mut all, empty): (Vec<_>, Vec<_>) =
+        in_turns(all, |it| it.0.account).into_iter().partition(|(_, row)| !row.tallies().is_empty());
+    all.extend(empty);
     all.truncate(EXPORT_LIMIT_QUEUES);
     all
 }

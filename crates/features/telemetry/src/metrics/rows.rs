@@ -158,6 +158,13 @@ impl PackedRows {
         packed
     }
 
+    /// Returns each key with the bytes that its row takes.
+    pub(super) fn sizes(&self) -> impl Iterator<Item = (u64, u64)> {
+        let lengths =
+            self.ends.iter().zip([&0].into_iter().chain(&self.ends)).map(|(end, start)| end.saturating_sub(*start));
+        self.keys.iter().copied().zip(lengths.map(|length| 12 + u64::from(length)))
+    }
+
     pub(super) fn keys(&self) -> &[u64] {
         &self.keys
     }

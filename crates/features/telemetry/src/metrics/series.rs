@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bascule_ingress::ports::metrics::{Level, Metric};
 use bascule_model::name::AccountId;
+use bascule_model::shares;
 use bascule_model::uid::Uid;
 use bascule_view::View;
 
@@ -44,6 +45,17 @@ impl Subject {
         (self.id << 2) | self.level as u64
     }
 
+    /// Returns the account of the subject with this key, if that still exists.
+    pub(super) fn account_of(key: u64, view: &View) -> Option<AccountId> {
+        let id = key >> 2;
+        match Level::ALL[(key & 3) as usize] {
+            Level::Account => AccountId::from_number(id),
+            Level::Bus => view.bus_by_uid(Uid(id)).map(|bus| bus.account),
+            Level::Rule => view.rule(Uid(id)).map(|rule| rule.account),
+            Level::Queue => view.queue_by_uid(Uid(id)).map(|queue| queue.account),
+        }
+    }
+
     pub(super) fn exists(self, view: &View) -> bool {
         match self.level {
             Level::Account => true,
@@ -72,22 +84,29 @@ impl Subject {
 /// Counts the series per level, on the node and in each account.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Places {
+    /// The number of accounts in the cluster.
+    pub(super) accounts: usize,
     on_node: [usize; Level::ALL.len()],
     in_account: BTreeMap<(AccountId, Level), usize>,
 }
 
 impl Places {
-    /// Takes a place for a new series, if there is room.
+    /// Takes a place for a new series, if there is room. An account gets its reserved part even beyond the node's limit.
     pub(super) fn take(&mut self, Subject { level, account, .. }: Subject) -> bool {
-        let (node_limit, account_limit) = series_limits(level);
-        if self.used(level) >= node_limit {
-            return false;
+        let ((node_limit, account_limit), used) = (series_limits(level), self.used(level));
+        let held = self.in_account.get(&(account, level)).copied().unwrap_or_default();
+        let is_reserved = self.accounts > 1 && (held as u64) < shares::reserved(node_limit as u64, self.accounts);
+        let has_room = held < account_limit && used < node_limit + if is_reserved { node_limit / 2 } else { 0 };
+        if has_room {
+            self.in_account.insert((account, level), held + 1);
+            self.on_node[level as usize] += 1;
         }
-        let in_account = self.in_account.entry((account, level)).or_default();
-        let has_room = *in_account < account_limit;
-        *in_account += usize::from(has_room);
-        self.on_node[level as usize] += usize::from(has_room);
         has_room
+    }
+
+    pub(super) fn release(&mut self, Subject { level, account, .. }: Subject) {
+        self.in_account.entry((account, level)).and_modify(|held| *held -= 1);
+        self.on_node[level as usize] -= 1;
     }
 
     pub(super) const fn used(&self, level: Level) -> usize {

@@ -104,6 +104,7 @@ impl Store {
 
     /// Closes the steps that have ended, and frees the places of deleted buses and rules.
     pub(super) fn advance(&mut self, now_s: u64, view: &View) {
+        self.places.accounts = view.iam.account_count();
         let open_s = self.open_s;
         let ended = RESOLUTIONS.iter().take_while(|it| now_s / it.step_s != open_s / it.step_s);
         for (tier, resolution) in ended.enumerate() {
@@ -111,6 +112,7 @@ impl Store {
                 self.retain(&|series| view.index < series.seen_at || series.subject.exists(view));
             }
             let frame = self.open_frame(tier, &|_| true);
+            self.tiers[tier].make_room(&frame, resolution, self.places.accounts, &|key| Subject::account_of(key, view));
             self.tiers[tier].push(frame, resolution, now_s);
             // Otherwise the first rules to match would keep their places forever. Their past stays in the frames.
             if tier + 1 == RESOLUTIONS.len() && std::mem::take(&mut self.is_crowded) {
@@ -127,9 +129,7 @@ impl Store {
     }
 
     fn retain(&mut self, is_kept: &dyn Fn(&Series) -> bool) {
-        let mut places = Places::default();
-        self.series.retain(|_, series| is_kept(series) && places.take(series.subject));
-        self.places = places;
+        self.series.extract_if(.., |_, series| !is_kept(series)).for_each(|(_, it)| self.places.release(it.subject));
     }
 
     fn open_frame(&self, tier: usize, is_wanted: &dyn Fn(u64) -> bool) -> Frame {

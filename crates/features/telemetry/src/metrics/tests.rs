@@ -462,3 +462,34 @@ fn reads_leave_requests_to_other_nodes_for_other_topics() {
     }
     assert_eq!(*silent.0.lock(), TOPIC_LIMIT_QUESTIONS);
 }
+
+#[test]
+fn busy_accounts_leave_places_for_another() {
+    let mut places = series::Places::default();
+    places.accounts = 4;
+    let rule = |account| series::Subject::rule(AccountId::from_number(account).unwrap(), Uid(1));
+    assert_eq!([1, 2, 3, 4].map(|it| (0..600).filter(|_| places.take(rule(it))).count()), [500, 500, 125, 125]);
+}
+
+#[test]
+fn a_busy_account_shortens_only_its_own_past() {
+    let mut node = Node::with_rules(500);
+    for rule in 0..500 {
+        node.lane.rule = Uid(RULE + rule);
+        node.attempt(1, 200, AttemptResult::Delivered);
+    }
+    node.arrive(2, OriginKind::Put, ArrivalResult::Unmatched);
+    let (frame, mut tier) = (Arc::clone(&node.store.lock().snapshot(&|_| true)[0].frames[0]), tiers::Tier::default());
+    let resolution = limits::Resolution { step_s: 10, age_limit_s: 1_000, limit_bytes: 10 * frame.rows.size_bytes() };
+    for time_s in (0..200).map(|step| step * 10) {
+        tier.make_room(&frame, &resolution, 2, &|key| series::Subject::account_of(key, &node.view));
+        tier.push(tiers::Frame { time_s, rows: frame.rows.clone() }, &resolution, time_s);
+    }
+    assert!(tier.frames.len() == 101 && tier.size_bytes <= resolution.limit_bytes);
+    for (nth, bus, is_kept) in [(0, 1, false), (0, 2, true), (100, 1, true)] {
+        let (rows, bus) =
+            (&tier.frames[nth].rows, series::Subject::bus(AccountId::from_number(bus).unwrap(), Uid(bus)));
+        let is_complete = bus.is_complete(&|key, slot| rows.get(key).map(|row| row.has(slot)));
+        assert_eq!((rows.get(bus.key()).is_some(), is_complete), (is_kept, is_kept), "{nth} {bus:?}");
+    }
+}

@@ -6,6 +6,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use bascule_model::name::AccountId;
+use bascule_model::shares::{Accounts, Lease, Pool};
+
 use super::counts::Counts;
 use super::destination::Batching;
 use super::limits::{BATCH_BYTES, ITEM_LIMIT_BYTES, ITEM_OVERHEAD_BYTES, QUEUE_LIMIT_BYTES};
@@ -15,13 +18,14 @@ pub(crate) type Encode = Box<dyn FnOnce() -> Vec<u8> + Send>;
 
 #[derive(Default)]
 struct Waiting {
-    items: VecDeque<(usize, Encode)>,
+    items: VecDeque<(usize, Encode, Option<Lease>)>,
     bytes: usize,
 }
 
 /// The queue of one signal.
 pub(crate) struct Queue {
     waiting: Mutex<Waiting>,
+    shares: Pool,
     batching: Batching,
     counts: Arc<Counts>,
     /// Signalled when a batch becomes full.
@@ -30,19 +34,24 @@ pub(crate) struct Queue {
 
 impl Queue {
     pub(super) fn new(batching: Batching, counts: Arc<Counts>) -> Self {
-        Self { waiting: Mutex::default(), batching, counts, filled: Notify::new() }
+        let shares = Pool::new(QUEUE_LIMIT_BYTES as u64);
+        Self { waiting: Mutex::default(), shares, batching, counts, filled: Notify::new() }
     }
 
-    /// Adds an item whose long texts have this size, or drops and counts it.
-    pub(crate) fn push(&self, text_bytes: usize, encode: Encode) {
+    /// Adds an item whose long texts have this size, or drops and counts it. The node's own items have no `owner`.
+    pub(crate) fn push(&self, owner: Option<(AccountId, Accounts)>, text_bytes: usize, encode: Encode) {
         let (bytes, mut waiting) = (text_bytes + ITEM_OVERHEAD_BYTES, self.waiting.lock());
         let has_room = waiting.items.len() < self.batching.queue_items && waiting.bytes + bytes <= QUEUE_LIMIT_BYTES;
-        if !has_room || bytes > ITEM_LIMIT_BYTES {
+        // An item counts for whichever limit it uses more of.
+        let weight = bytes.max(QUEUE_LIMIT_BYTES / self.batching.queue_items.max(1)) as u64;
+        let owner = owner.filter(|(_, accounts)| accounts.count > 1);
+        let lease = owner.map(|(account, accounts)| self.shares.take(account, weight, accounts)).transpose();
+        let Some(lease) = lease.ok().filter(|_| has_room && bytes <= ITEM_LIMIT_BYTES) else {
             self.counts.queue_full.add(1);
             return;
-        }
+        };
         let was_full = self.is_batch(waiting.items.len(), waiting.bytes);
-        waiting.items.push_back((bytes, encode));
+        waiting.items.push_back((bytes, encode, lease));
         waiting.bytes += bytes;
         if !was_full && self.is_batch(waiting.items.len(), waiting.bytes) {
             self.filled.notify_one();
@@ -62,7 +71,7 @@ impl Queue {
     pub(super) fn take(&self) -> Vec<Vec<u8>> {
         let (mut batch, mut batch_bytes, mut waiting) = (Vec::new(), 0, self.waiting.lock());
         while !self.is_batch(batch.len(), batch_bytes)
-            && let Some((bytes, encode)) = waiting.items.pop_front()
+            && let Some((bytes, encode, _)) = waiting.items.pop_front()
         {
             batch.push(encode);
             batch_bytes += bytes;
@@ -91,7 +100,7 @@ mod tests {
         ] {
             let batching = Batching { delay_ms: 1, retry_limit_ms: 1, queue_items, batch_items };
             let queue = Queue::new(batching, Arc::default());
-            (0..pushed).for_each(|nth| queue.push(text_bytes, Box::new(move || vec![nth])));
+            (0..pushed).for_each(|nth| queue.push(None, text_bytes, Box::new(move || vec![nth])));
             assert_eq!(queue.filled.notified().now_or_never().is_some(), wakes, "{batching:?}");
             let taken: Vec<_> = std::iter::repeat_with(|| queue.take()).take_while(|it| !it.is_empty()).collect();
             assert_eq!(taken.iter().map(Vec::len).collect::<Vec<_>>(), batches, "{batching:?}");
@@ -99,6 +108,19 @@ mod tests {
             assert!(kept.iter().copied().eq((0..pushed).take(kept.len())), "the oldest items are kept: {kept:?}");
             assert_eq!(queue.counts.queue_full.get(), u64::from(pushed) - kept.len() as u64);
             assert_eq!(queue.waiting.lock().bytes, 0);
+        }
+    }
+
+    #[test]
+    fn a_busy_account_leaves_room_for_another() {
+        let queue =
+            Queue::new(Batching { delay_ms: 1, retry_limit_ms: 1, queue_items: 8, batch_items: 8 }, Arc::default());
+        let accounts = Some(Accounts { count: 2, management: AccountId::default() });
+        for [busy, quiet] in [[1_u8, 0], [0, 1]] {
+            for account in [[busy; 9], [quiet; 9]].concat() {
+                queue.push(AccountId::from_number(account.into()).zip(accounts), 0, Box::new(move || vec![account]));
+            }
+            assert_eq!(queue.take().concat(), [&[busy; 6][..], &[quiet; 2]].concat());
         }
     }
 }
