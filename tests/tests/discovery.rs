@@ -159,3 +159,27 @@ async fn a_rule_is_checked_against_the_schemas_that_its_author_may_read() -> Out
     check_command(&daemon, &format!("rule put r --pattern {misspelt}"), true, "NO_SCHEMA_MATCHES")?;
     daemon.end()
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_account_does_not_wait_for_the_many_schemas_of_another() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    let (busy, quiet) = (principals.operator(), &principals.account("222222222222", "").await?);
+    let discover = async |client: &Client, event_bus_arn| {
+        let request = CreateDiscovererRequest { event_bus_arn, ..Default::default() };
+        client.session().discoverers().create_discoverer(request).await
+    };
+    discover(busy, BUS.to_owned()).await?;
+    discover(quiet, BUS.replace("000000000000", "222222222222")).await?;
+    for tens in 0..10 {
+        busy.try_put((0..10).map(|ones| entry("shop", &format!("Kind{tens}{ones}"), "{}")).collect()).await?;
+    }
+    // This one is in the round that has most of them.
+    discovered(busy, "shop@Kind20", &[]).await?;
+    quiet.put_one(entry("shop", "Order", "{}")).await?;
+    let order = discovered(quiet, "shop@Order", &[]).await?;
+    let last = discovered(busy, "shop@Kind99", &[]).await?;
+    let [order, last] = [order, last].map(|schema| schema.last_modified_time.map(|time| (time.seconds, time.nanos)));
+    ensure!(order < last, "{order:?} {last:?}");
+    daemon.end()
+}

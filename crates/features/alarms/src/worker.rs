@@ -27,6 +27,7 @@ use bascule_ingress::ports::metrics::{MetricSource, READ_LIMIT_QUERIES};
 use bascule_model::ambient::{Clock, PortFuture};
 use bascule_model::limits::ACCOUNT_ALARMS_LIMIT_COUNT;
 use bascule_model::name::AccountId;
+use bascule_model::shares::in_turns;
 use bascule_model::time::Millis;
 use bascule_routing::error::EntryError;
 use bascule_routing::put::EventPublisher;
@@ -204,7 +205,7 @@ impl Pass<'_> {
                 });
             }
         }
-        (jobs, orphans)
+        (in_turns(jobs, |job| job.alarm.account), orphans)
     }
 
     async fn evaluate(&self, jobs: &[Job]) -> Vec<Done> {

@@ -12,8 +12,6 @@ use bascule_policy::analysis::{self, Budget, Document};
 use crate::finding::{Finding, Severity};
 
 const PUBLIC_ACCESS: &str = "PublicAccess";
-/// Bounds the work for one account in one pass. The rest follows in the next.
-const PASS_LIMIT_POLICIES: usize = 50;
 /// `bascule analyze statements` lists the rest.
 const EVIDENCE_LIMIT_STATEMENTS: usize = 5;
 
@@ -22,13 +20,18 @@ const EVIDENCE_LIMIT_STATEMENTS: usize = 5;
 pub(crate) struct Analyzed(BTreeMap<[u8; 16], Option<Finding>>);
 
 impl Analyzed {
-    /// Analyzes the policies that are new. Returns all findings, or `None` if some are still to be analyzed.
-    pub(crate) fn update(&mut self, account: &AccountAnalysis) -> Option<Vec<([u8; 16], Finding)>> {
-        let (mut before, mut new) = (std::mem::take(&mut self.0), 0);
+    /// Analyzes the policies that are new. Returns all findings, or `None` if the time ran out.
+    pub(crate) fn update(
+        &mut self,
+        account: &AccountAnalysis,
+        has_time: &dyn Fn() -> bool,
+    ) -> Option<Vec<([u8; 16], Finding)>> {
+        let (mut before, mut is_complete) = (std::mem::take(&mut self.0), true);
         let mut add = |key: [u8; 16], analyze: &dyn Fn() -> Option<Finding>| {
             let known = before.remove(&key);
-            new += usize::from(known.is_none());
-            self.0.extend(known.or_else(|| (new <= PASS_LIMIT_POLICIES).then(analyze)).map(|found| (key, found)));
+            let found = known.or_else(|| has_time().then(analyze));
+            is_complete &= found.is_some();
+            self.0.extend(found.map(|found| (key, found)));
         };
         let log_policies = account.log_policies();
         for subject in account.subjects_with(&log_policies) {
@@ -46,7 +49,7 @@ impl Analyzed {
         let mut all: Vec<_> = self.0.iter().filter_map(|(key, finding)| Some((*key, finding.clone()?))).collect();
         // Only the first are reported if there are very many.
         all.sort_by_key(|(_, finding)| finding.kind != PUBLIC_ACCESS);
-        (new <= PASS_LIMIT_POLICIES).then_some(all)
+        is_complete.then_some(all)
     }
 }
 

@@ -4,7 +4,7 @@
 //! audit logs again. The record hides what was published, and the bus recognizes what was published after it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -46,8 +46,9 @@ const LOOKBACK_MS: u64 = 60 * 60 * 1_000;
 const RETRY_MS: u64 = 5_000;
 /// Further findings of an account that wait to be published are dropped.
 const PENDING_LIMIT_COUNT: usize = 2_000;
-/// So that one account's findings do not delay those of the others for long.
-const PASS_LIMIT_FINDINGS: usize = 50;
+/// How long a pass analyzes one account's policies, and again publishes its findings. The rest follows in the next, so
+/// that the other accounts do not wait for it.
+const ACCOUNT_LIMIT_MS: u64 = 200;
 
 /// What the service uses.
 pub struct Ports {
@@ -229,14 +230,21 @@ impl FindingService {
         }
     }
 
+    /// Returns a function that says whether [`ACCOUNT_LIMIT_MS`] have not yet passed since its first call.
+    fn time_limit(&self) -> impl Fn() -> bool + use<> {
+        let (clock, began) = (Arc::clone(&self.ports.clock), OnceLock::new());
+        move || clock.boot().since(*began.get_or_init(|| clock.boot())) < ACCOUNT_LIMIT_MS
+    }
+
     /// Analyzes the account's policies, if they have changed.
     async fn analyze(&self, view: &Arc<View>, id: AccountId, account: &mut Account) {
         let (epoch, now) = (Some(bascule_authz::epochs(&view.iam, [id])), self.ports.clock.wall());
         let Some(cluster) = view.cluster.as_ref().filter(|_| account.analyzed_epoch != epoch) else { return };
         let analysis = AccountAnalysis { view: Arc::clone(view), scope: cluster.scope.of_account(id), now };
         let (mut analyzed, (done, result)) = (std::mem::take(&mut account.analyzed), oneshot::channel());
+        let has_time = self.time_limit();
         let work = move || {
-            let public = analyzed.update(&analysis);
+            let public = analyzed.update(&analysis, &has_time);
             drop(done.send((analyzed, public)));
         };
         self.ports.spawn.block(TaskKind::Maintenance, Box::new(work));
@@ -251,7 +259,8 @@ impl FindingService {
     /// Publishes the pending findings. Once all are published, stores the record if it has changed.
     async fn store(&self, term: u64, detector: &Resource, account: &mut Account) -> Result<(), String> {
         let view = self.ports.views.current();
-        for _ in 0..PASS_LIMIT_FINDINGS {
+        let has_time = self.time_limit();
+        while has_time() {
             let Some(found) = account.pending.front() else { break };
             let published = self.publish(&view, detector, found).await;
             published.map_err(|error| format!("a finding of account {} was not stored: {error}", detector.account))?;

@@ -6,15 +6,18 @@
 
 mod round;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{StreamExt, stream};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use tokio::sync::watch;
 
 use bascule_delivery::context::DeliveryContext;
 use bascule_delivery::limits::VIEW_LIMIT_MS;
 use bascule_model::ambient::TaskKind;
+use bascule_model::shares::in_turns;
 use bascule_model::uid::{GroupId, Uid};
 use bascule_routing::move_tasks::QueueTasks;
 use bascule_statemachine::codec::control::move_tasks::{MoveState, MoveTask};
@@ -46,7 +49,7 @@ async fn run(context: Arc<DeliveryContext>, leaders: Arc<dyn LeaderQueries>, mut
 }
 
 async fn lead(context: &DeliveryContext, leaders: &dyn LeaderQueries) {
-    let mut idle_at = None;
+    let (mut idle_at, mut last_rounds) = (None, BTreeMap::new());
     let mut pause_ms = ROUND_MS;
     loop {
         tokio::time::sleep(Duration::from_millis(std::mem::replace(&mut pause_ms, ROUND_MS))).await;
@@ -59,11 +62,34 @@ async fn lead(context: &DeliveryContext, leaders: &dyn LeaderQueries) {
         // An earlier leader may have finished a task that this view still shows as running.
         let Ok(index) = leaders.barrier().await else { continue };
         let Some(view) = context.view_store.reached_within(index, VIEW_LIMIT_MS).await else { continue };
-        let rounds: Vec<_> =
-            with_work(&view).into_iter().map(|tasks| Box::pin(advance(context, leaders, term, tasks))).collect();
-        stream::iter(rounds).buffer_unordered(CONCURRENT_LIMIT_ROUNDS).count().await;
+        pass(context, leaders, term, with_work(&view), &mut last_rounds).await;
         pause_ms = ROUND_MS.saturating_sub(context.clock.boot().since(began));
     }
+}
+
+/// Starts rounds for a second. The accounts take turns, and the tasks that have waited longest come first.
+/// `last_rounds` has the time of each queue's last round.
+async fn pass(
+    context: &DeliveryContext,
+    leaders: &dyn LeaderQueries,
+    term: u64,
+    mut work: Vec<QueueTasks>,
+    last_rounds: &mut BTreeMap<u64, u64>,
+) {
+    *last_rounds = work.iter().filter_map(|it| last_rounds.remove_entry(&it.record.source)).collect();
+    work.sort_by_key(|it| last_rounds.get(&it.record.source).copied());
+    let (began, mut rounds) = (context.clock.boot(), FuturesUnordered::new());
+    for tasks in in_turns(work, |it| it.account) {
+        if rounds.len() == CONCURRENT_LIMIT_ROUNDS {
+            rounds.next().await;
+            if context.clock.boot().since(began) >= ROUND_MS {
+                break;
+            }
+        }
+        last_rounds.insert(tasks.record.source, began.0);
+        rounds.push(Box::pin(advance(context, leaders, term, tasks)));
+    }
+    rounds.count().await;
 }
 
 /// Returns the queues that have an unfinished task, or were deleted.

@@ -18,6 +18,7 @@ use tokio::sync::watch;
 
 use bascule_delivery::context::DeliveryContext;
 use bascule_delivery::limits::VIEW_LIMIT_MS;
+use bascule_model::shares::in_turns;
 use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::{ControlIndex, GroupId};
 use bascule_statemachine::codec::control::{self, Fired, RuleName};
@@ -49,7 +50,8 @@ struct CachedSchedule {
 pub(crate) struct ScheduleCache(BTreeMap<u64, CachedSchedule>);
 
 impl ScheduleCache {
-    /// Returns each rule's latest due time up to `now` that is not yet recorded as fired.
+    /// Returns each rule's latest due time up to `now` that is not yet recorded as fired. The accounts take turns,
+    /// and the rules that have not fired for longest come first, unless they keep failing.
     fn due(&mut self, view: &View, now: Millis, boot: BootMillis) -> Vec<DueRule> {
         let mut due = Vec::new();
         let mut seen = BTreeSet::new();
@@ -79,7 +81,8 @@ impl ScheduleCache {
             }
         }
         self.0.retain(|uid, _| seen.contains(uid));
-        due
+        due.sort_by_key(|due| (self.0.get(&due.rule.uid.0).map(|it| it.failures), due.rule.fired));
+        in_turns(due, |due| due.bus.account)
     }
 
     /// Backs off after a rule failed to fire: one second, doubling up to one minute.
@@ -115,7 +118,9 @@ pub(crate) async fn run(context: &DeliveryContext, mut stop: watch::Receiver<boo
         let boot = context.clock.boot();
         // Use group time, so that a briefly wrong clock cannot fire rules far in advance.
         let now = context.propose.time(GroupId::CONTROL, term);
-        let due = calendar.due(&view, now, boot);
+        let (due, began) = (calendar.due(&view, now, boot), context.clock.boot());
+        // The rest waits for the next pass, which also has the rules of other accounts that became due meanwhile.
+        let due = due.into_iter().take_while(|_| context.clock.boot().since(began) < SCHEDULER_INTERVAL_MS);
         let firing = stream::iter(due).map(|due| {
             let view = &view;
             async move {
@@ -131,7 +136,7 @@ pub(crate) async fn run(context: &DeliveryContext, mut stop: watch::Receiver<boo
             };
             let Some((due, fired)) = fired else { break };
             if let Err(why) = fired {
-                calendar.failed(due.rule.uid.0, boot);
+                calendar.failed(due.rule.uid.0, context.clock.boot());
                 tracing::warn!(rule = due.rule.uid.0, due = %due.at, why, "a scheduled rule failed to fire; will retry");
             }
         }

@@ -1,6 +1,6 @@
 //! The background work for keys. Every node expires its cache; the control leader also rotates and destroys keys.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use tokio::time::sleep;
 use bascule_model::ambient::Clock;
 use bascule_model::fault::Fault;
 use bascule_model::name::AccountId;
+use bascule_model::shares::in_turns;
 use bascule_model::time::Millis;
 use bascule_statemachine::codec::control::keys::{ChangeKey, KeyChange, KeyState};
 use bascule_statemachine::codec::control::{Command, Kind};
@@ -32,6 +33,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// The pause after an automatic rotation failed. It is long, because each attempt can leave a key at the provider.
 const VERSION_RETRY_PAUSE: Duration = Duration::from_secs(600);
+/// The most keys of one account that a round destroys, so that the next round soon finds those of other accounts.
+const DESTRUCTION_LIMIT_STEPS: usize = 32;
 /// How often the ages of data keys are checked: every six hours.
 const AGE_CHECK_INTERVAL_MS: u64 = 6 * 3_600_000;
 
@@ -97,10 +100,10 @@ impl KeyMaintenance {
                 let command = rotation::new_cluster_key(crypto, &view).await.map(Kind::SetDataKey);
                 succeeded &= self.commit(management, command).await;
             }
-            for (user, key) in rotation::due_secrets(&view) {
+            for (user, key) in in_turns(rotation::due_secrets(&view), |(user, _)| user.account) {
                 succeeded &= self.commit(user.account, rotation::reencrypt(crypto, &view, user, key).await).await;
             }
-            let mut owners = rotation::due_owners(&view, now);
+            let mut owners = in_turns(rotation::due_owners(&view, now), |owner| owner.account());
             // Those that need no provider come first.
             owners.sort_by_key(|owner| view.keys.own_key(owner.uid()).is_some());
             for owner in owners {
@@ -128,7 +131,7 @@ impl KeyMaintenance {
             let now = self.clock.wall();
             let due: Vec<_> = view.keys.all().filter(|key| key.spec.is_rotation_due(now.0)).collect();
             let mut succeeded = true;
-            for key in due {
+            for key in in_turns(due, |key| key.account) {
                 succeeded &= self.add_version(key).await;
             }
             if !succeeded {
@@ -166,13 +169,19 @@ impl KeyMaintenance {
             let (view, _) = self.next_round().await;
             let keys: Vec<_> = view.keys.all().filter(|key| key.spec.deletion_ms != 0).collect();
             let (mut succeeded, mut outages) = (true, destruction::Outages::new());
-            for key in keys {
+            let mut steps: BTreeMap<AccountId, usize> = BTreeMap::new();
+            for key in in_turns(keys, |key| key.account) {
+                let steps = steps.entry(key.account).or_default();
+                if *steps >= DESTRUCTION_LIMIT_STEPS {
+                    continue;
+                }
                 let providers = self.crypto.customer_keys();
                 let Some(change) = destruction::advance(providers, key, self.clock.wall(), &mut outages).await else {
                     continue;
                 };
                 let command = Kind::ChangeKey(ChangeKey { name: key.name.clone(), change: Some(change.clone()) });
                 if self.commit(key.account, Ok(command)).await {
+                    *steps += 1;
                     destruction::remove_markers(providers, key, &change).await;
                 } else {
                     succeeded = false;

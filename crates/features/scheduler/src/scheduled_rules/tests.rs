@@ -156,6 +156,19 @@ fn random(seed: &mut u64) -> u64 {
 }
 
 #[test]
+fn a_rule_that_a_pass_left_out_comes_first_in_the_next() {
+    let mut world = World::at("2026-01-01T00:00:10Z");
+    let [first, second] = ["a", "b"].map(|name| world.rule(name, "cron(* * * * ? *)", RuleState::Enabled));
+    world.now = world.now.plus(MINUTE_MS);
+    world.tick(Some(1));
+    world.now = world.now.plus(MINUTE_MS);
+    let due = world.calendar.due(&world.view, world.now, BootMillis(0));
+    assert_eq!(Vec::from_iter(due.iter().map(|due| due.rule.uid.0)), [second, first]);
+    world.calendar.failed(second, BootMillis(0));
+    assert_eq!(world.calendar.due(&world.view, world.now, BootMillis(MINUTE_MS))[0].rule.uid.0, first);
+}
+
+#[test]
 fn every_due_time_fires_despite_leader_failures() {
     let seeds: u64 = if std::env::var_os("BASCULE_LONG").is_some() { 39 } else { 2 };
     for seed in 1..=seeds {

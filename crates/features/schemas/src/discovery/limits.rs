@@ -6,7 +6,7 @@ pub const ROUND_MS: u64 = 1_000;
 pub const BUS_SAMPLES_LIMIT_COUNT: usize = 100;
 /// A bus is not sampled further in a round once its samples have this size.
 pub const BUS_SAMPLES_LIMIT_BYTES: usize = 1 << 20;
-/// Size of all samples of a round, which the accounts share.
+/// Size of all samples whose schemas are not written yet, which the accounts share.
 pub const NODE_SAMPLES_LIMIT_BYTES: u64 = 8 << 20;
 /// The pause after each write, which limits the load on the control group.
 pub const WRITE_PAUSE_MS: u64 = 100;

@@ -1,6 +1,6 @@
 //! Keeps a bounded sample of the accepted events of each bus that has a discoverer.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use opentelemetry::KeyValue;
@@ -11,7 +11,7 @@ use bascule_api::fields;
 use bascule_api::v1::{CreateDiscovererRequest, DiscovererState};
 use bascule_model::arn::Arn;
 use bascule_model::name::AccountId;
-use bascule_model::shares::{Accounts, Shares};
+use bascule_model::shares::{Accounts, Lease, Pool};
 use bascule_model::uid::Uid;
 use bascule_routing::steps::{ArrivalResult, Reader, Step};
 use bascule_statemachine::codec::shard::{Origin, OriginKind};
@@ -28,19 +28,22 @@ pub struct Sampler {
 struct Round {
     /// By the uid of the bus.
     samples: BTreeMap<Uid, Samples>,
-    bytes: Shares,
+    bytes: Pool,
 }
 
 impl Default for Round {
     fn default() -> Self {
-        Self { samples: BTreeMap::new(), bytes: Shares::new(NODE_SAMPLES_LIMIT_BYTES) }
+        Self { samples: BTreeMap::new(), bytes: Pool::new(NODE_SAMPLES_LIMIT_BYTES) }
     }
 }
 
 /// One bus's events, and the settings of its discoverer, which are decoded once per round and change.
 #[derive(Default)]
-struct Samples {
-    events: Vec<Bytes>,
+pub(crate) struct Samples {
+    account: AccountId,
+    pub(crate) events: Vec<Bytes>,
+    /// The events count for their account until their schemas are written.
+    leases: Vec<Lease>,
     bytes: usize,
     /// Whether the bus has reached its limit, or its account its share.
     is_full: bool,
@@ -50,11 +53,15 @@ struct Samples {
 }
 
 impl Samples {
+    const fn check_limits(&mut self) {
+        self.is_full = self.events.len() >= BUS_SAMPLES_LIMIT_COUNT || self.bytes >= BUS_SAMPLES_LIMIT_BYTES;
+    }
+
     /// Updates the settings, and returns the samples if the discoverer is started.
     fn if_started(&mut self, discoverer: &Resource) -> Option<&mut Self> {
         if self.changed_at != discoverer.changed_at {
             let settings: CreateDiscovererRequest = fields::decode(&discoverer.spec).ok()?;
-            self.changed_at = discoverer.changed_at;
+            (self.account, self.changed_at) = (discoverer.account, discoverer.changed_at);
             self.is_started = settings.state() == DiscovererState::Started;
             self.skips_other_accounts = settings.skip_other_accounts;
         }
@@ -81,13 +88,14 @@ impl Round {
             return true;
         }
         let Some(event) = event.filter(|_| !samples.is_full) else { return false };
-        if self.bytes.take(discoverer.account, event.len() as u64, accounts).is_err() {
+        let Ok(lease) = self.bytes.take(discoverer.account, event.len() as u64, accounts) else {
             samples.is_full = true;
             return false;
-        }
+        };
+        samples.leases.push(lease);
         samples.events.push(event.clone());
         samples.bytes += event.len();
-        samples.is_full = samples.events.len() >= BUS_SAMPLES_LIMIT_COUNT || samples.bytes >= BUS_SAMPLES_LIMIT_BYTES;
+        samples.check_limits();
         true
     }
 }
@@ -115,10 +123,16 @@ impl Sampler {
         self.skipped.add(events, &[KeyValue::new("reason", reason)]);
     }
 
-    /// Ends the round, and returns the events of each bus.
-    pub(crate) fn take(&self) -> Vec<(Uid, Vec<Bytes>)> {
-        let round = std::mem::take(&mut *self.round.lock());
-        round.samples.into_iter().map(|(uid, it)| (uid, it.events)).filter(|(_, events)| !events.is_empty()).collect()
+    /// Ends the round of each account that is not `busy`, and returns the samples of its buses.
+    pub(crate) fn take(&self, busy: &BTreeSet<AccountId>) -> BTreeMap<AccountId, Vec<(Uid, Samples)>> {
+        let (mut round, mut taken) = (self.round.lock(), BTreeMap::<_, Vec<_>>::new());
+        let ended = round.samples.extract_if(.., |_, samples| !busy.contains(&samples.account));
+        for (bus, samples) in ended.filter(|(_, samples)| !samples.events.is_empty()) {
+            taken.entry(samples.account).or_default().push((bus, samples));
+        }
+        // The share of a busy account may have room again.
+        round.samples.values_mut().for_each(Samples::check_limits);
+        taken
     }
 }
 

@@ -1,14 +1,19 @@
 //! Turns each round's samples into versions of schemas, and records each write in the audit log.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::{oneshot, watch};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use tokio::sync::{Mutex, oneshot, watch};
+use tokio::time::MissedTickBehavior;
 
 use bascule_audit::record::{Decision, Identity, Log, Record};
 use bascule_ingress::audit::Auditor;
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
+use bascule_model::uid::Uid;
 use bascule_schema::Shape;
 use bascule_statemachine::codec::control::{Command, Kind, PutResource};
 use bascule_statemachine::control::reply::Outcome;
@@ -17,9 +22,9 @@ use bascule_statemachine::ports::propose::{ControlChange, Propose};
 use bascule_view::Resource;
 use bascule_view::store::ViewStore;
 
-use crate::discovery::Sampler;
 use crate::discovery::limits::{ROUND_MS, WRITE_LIMIT_ATTEMPTS, WRITE_PAUSE_MS};
 use crate::discovery::plan::{self, Plan};
+use crate::discovery::sampler::{Sampler, Samples};
 
 const SERVICE: &str = "schemas.amazonaws.com";
 
@@ -48,22 +53,40 @@ impl Writer {
         })
     }
 
+    /// Each account has its own rounds. The accounts take turns at each step, so none waits for another's whole round.
     async fn write_forever(&self) {
+        let turn = Mutex::new(());
+        let (mut busy, mut rounds) = (BTreeSet::new(), FuturesUnordered::new());
+        let mut ticks = tokio::time::interval(Duration::from_millis(ROUND_MS));
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            tokio::time::sleep(Duration::from_millis(ROUND_MS)).await;
-            for (bus, events) in self.sampler.take() {
-                let Some(discoverer) = self.views.current().discoverer(bus).cloned() else { continue };
-                self.discover(&discoverer, events).await;
+            tokio::select! {
+                Some(account) = rounds.next() => drop(busy.remove(&account)),
+                _ = ticks.tick() => for (account, buses) in self.sampler.take(&busy) {
+                    busy.insert(account);
+                    rounds.push(self.write_round(buses, &turn).map(move |()| account));
+                },
             }
         }
     }
 
-    async fn discover(&self, discoverer: &Resource, events: Vec<Bytes>) {
+    async fn write_round(&self, buses: Vec<(Uid, Samples)>, turn: &Mutex<()>) {
+        for (bus, mut samples) in buses {
+            let Some(discoverer) = self.views.current().discoverer(bus).cloned() else { continue };
+            self.discover(&discoverer, std::mem::take(&mut samples.events), turn).await;
+        }
+    }
+
+    async fn discover(&self, discoverer: &Resource, events: Vec<Bytes>, turn: &Mutex<()>) {
         let (sampler, sampled) = (&self.sampler, events.len() as u64);
-        let shapes = self.blocking(move || plan::shapes(&events)).await.unwrap_or_default();
+        let shapes = {
+            let _turn = turn.lock().await;
+            self.blocking(move || plan::shapes(&events)).await.unwrap_or_default()
+        };
         let mut left: u64 = shapes.iter().map(|(_, events)| events).sum();
         sampler.count_skipped(sampled - left, "invalid");
         for (shape, events) in shapes {
+            let _turn = turn.lock().await;
             match self.cover(discoverer, Arc::new(shape)).await {
                 Ok(None) => {}
                 Ok(Some(reason)) => sampler.count_skipped(events, reason),
