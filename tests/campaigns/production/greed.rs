@@ -7,6 +7,7 @@
 mod bodies;
 mod deliveries;
 mod delivery_log;
+mod discovery;
 mod disk;
 mod ids;
 mod links;
@@ -34,13 +35,14 @@ use super::world::World;
 use crate::say;
 
 /// The names by which turns can be selected.
-pub const TURNS: [&str; 13] = [
+pub const TURNS: [&str; 14] = [
     "management-log",
     "logs",
     "delivery-log",
     "bodies",
     "links",
     "schemas",
+    "discovery",
     "ids",
     "deliveries",
     "waiting",
@@ -136,6 +138,7 @@ impl Greedy<'_> {
             "bodies" => vec![Box::pin(bodies::play(self)).await?],
             "links" => vec![Box::pin(links::play(self)).await?],
             "schemas" => vec![Box::pin(schemas::play(self)).await?],
+            "discovery" => vec![Box::pin(discovery::play(self)).await?],
             "ids" => vec![Box::pin(ids::play(self)).await?],
             "deliveries" => Box::pin(deliveries::play(self)).await?,
             "waiting" => Box::pin(waiting::play(self)).await?,

@@ -11,6 +11,7 @@ use bascule_tests::producers::SentEvent;
 
 use super::record::{Arrival, Episode, LaneRecord, Run, Turn, Victim};
 use super::workloads::BAD;
+use super::workloads::WORKLOADS;
 
 /// The time from put to arrival of an event that no fault touches.
 pub const ARRIVAL_LIMIT_MS: u64 = 2_000;
@@ -50,6 +51,8 @@ impl Exposure {
 /// The figures of one workload.
 #[derive(Debug)]
 pub struct Figures {
+    /// Whether its events are put, and not scheduled.
+    pub is_put: bool,
     /// Its puts, reconciled with its arrivals.
     pub account: LedgerReport,
     /// For each event, the time to its first arrival and when it was put, fastest first.
@@ -69,7 +72,8 @@ pub struct Verdict {
 pub fn judge(run: &Run, is_timed: bool) -> Verdict {
     let mut verdict = Verdict { findings: run.errors.clone(), figures: Vec::new() };
     for lane in &run.lanes {
-        let figures = Figures { account: account(lane), delays: delays(run, lane) };
+        let is_put = WORKLOADS.iter().all(|it| it.name != lane.name || it.uses_bus());
+        let figures = Figures { is_put, account: account(lane), delays: delays(run, lane) };
         let mut found = losses(lane, &figures.account);
         if is_timed {
             found.extend(late_events(run, &figures));
@@ -96,9 +100,10 @@ pub fn judge(run: &Run, is_timed: bool) -> Verdict {
     verdict
 }
 
-/// A percentile of the time from put to arrival, over all events that were put during a turn.
+/// A percentile of the time from put to arrival, over all events that were put during a turn. The runs of
+/// schedules are left out: they wait for the Scheduler's next tick, which would decide the p99 by chance.
 pub fn percentile_ms(figures: &[Figures], turn: &Turn, percent: usize) -> Option<u64> {
-    let all = figures.iter().flat_map(|figures| figures.delays.values().flatten());
+    let all = figures.iter().filter(|it| it.is_put).flat_map(|figures| figures.delays.values().flatten());
     let mut delays: Vec<u64> = all.filter(|(_, put_ms)| turn.during_ms.contains(put_ms)).map(|(ms, _)| *ms).collect();
     delays.sort_unstable();
     delays.get((delays.len() * percent).div_ceil(100).checked_sub(1)?).copied()

@@ -1,4 +1,4 @@
-//! Users of the greedy account create links to one node's console until they are refused.
+//! Users of the greedy account take connections and links of one node's console until they are refused.
 
 use anyhow::{Context as _, ensure};
 use bascule_tests::browser::{Browser, link_for};
@@ -18,6 +18,7 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
     for number in 0..USERS {
         users.push(cluster.create_user(&greedy.clients[0], &format!("viewer-{number}"), &allow("*", "*")).await?);
     }
+    let browser = Browser::of(&greedy.clients[0]).await?;
     let take_all = async {
         let mut refusal = String::new();
         for user in &users {
@@ -28,8 +29,15 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
             }
         }
         ensure!(refusal.contains("its share"), "the last link was not refused for its account: {refusal}");
-        Browser::of(&greedy.other).await.context("another account was refused").map(drop)
+        let mut held = Vec::new();
+        while let Ok(connection) = browser.hold_connection().await.map_err(|error| refusal = error.to_string()) {
+            held.push(connection);
+            tokio::time::sleep(PAUSE / 3).await;
+        }
+        ensure!(refusal.contains("its share"), "after {} connections: {refusal}", held.len());
+        let other = async { Browser::of(&greedy.other).await?.hold_connection().await };
+        other.await.context("another account was refused").map(drop)
     };
     let work = async { tokio::join!(take_all, wait::let_pass(TURN, "the others are measured meanwhile")).0 };
-    turn("links to the console", Box::pin(work)).await
+    turn("links and connections of the console", Box::pin(work)).await
 }
