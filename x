@@ -24,6 +24,7 @@ help() {
 ./x check            check formatting, lints, types, lock files, licenses and, if their database is downloaded, advisories; changes no file
 ./x advisories       download or update the RustSec advisory database, and check the dependencies against it
 ./x sbom             print the programs' bill of materials as CycloneDX JSON
+./x dist             build basculed and bascule for a release, in dist/ of the build folder; see scripts/build-dist
 ./x release [--programs DIR] [--out DIR]
                      build the Debian package, tar archive, container image, Helm chart, bill of materials and checksums
 ./x browser          check every screen of the console in Chromium; needs Node.js for axe
@@ -309,7 +310,7 @@ check_other_languages() {
         say "the workflows are NOT checked: they need actionlint"
     fi
     say "release and deployment files"
-    shellcheck --external-sources deploy/deb/* deploy/release/build deploy/release/version deploy/helm/bascule/scripts/* \
+    shellcheck --external-sources scripts/build-dist deploy/deb/* deploy/release/build deploy/release/version deploy/helm/bascule/scripts/* \
         tests/deployment/run tests/deployment/install-tools tests/browser/install
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" deploy/release tests/deployment
     deploy/release/version >/dev/null
@@ -588,9 +589,10 @@ bench_cluster() {
         unset BASCULE_BENCH_NATS
         say "WARNING: cannot download NATS; the results will have no ratios"
     fi
-    say "building for release (the first build takes minutes)"
-    compile build --profile dist --locked --bin basculed -p bascule-daemon -p bascule-cli
-    export BASCULED="$CARGO_TARGET_DIR/dist/basculed"
+    if [ -z "${BASCULED:-}" ]; then
+        scripts/build-dist
+        export BASCULED="$CARGO_TARGET_DIR/dist/basculed"
+    fi
     cargo bench --manifest-path benches/cluster/Cargo.toml --locked --bench "$name" -- --evidence "$CARGO_TARGET_DIR/reports" "$@"
 }
 
@@ -846,6 +848,11 @@ campaign)
     setup
     build_env
     campaign "$@"
+    ;;
+dist)
+    setup
+    build_env
+    exec scripts/build-dist
     ;;
 bench)
     setup
