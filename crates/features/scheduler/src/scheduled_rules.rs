@@ -51,7 +51,7 @@ pub(crate) struct ScheduleCache(BTreeMap<u64, CachedSchedule>);
 
 impl ScheduleCache {
     /// Returns each rule's latest due time up to `now` that is not yet recorded as fired. The accounts take turns,
-    /// and the rules that have not fired for longest come first, unless they keep failing.
+    /// and the rules that have been due for longest come first, unless they keep failing.
     fn due(&mut self, view: &View, now: Millis, boot: BootMillis) -> Vec<DueRule> {
         let mut due = Vec::new();
         let mut seen = BTreeSet::new();
@@ -81,7 +81,7 @@ impl ScheduleCache {
             }
         }
         self.0.retain(|uid, _| seen.contains(uid));
-        due.sort_by_key(|due| (self.0.get(&due.rule.uid.0).map(|it| it.failures), due.rule.fired));
+        due.sort_by_key(|due| self.0.get(&due.rule.uid.0).map(|it| (it.failures, it.next)));
         in_turns(due, |due| due.bus.account)
     }
 
