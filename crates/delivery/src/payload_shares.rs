@@ -61,6 +61,9 @@ impl Default for PayloadShares {
 impl PayloadShares {
     /// Takes the memory if it is free, and no attempt of the same account waits for it.
     pub(crate) fn try_take(&self, Claim { holder, account, accounts, bytes }: Claim) -> Option<HeldMemory<'_>> {
+        if self.waiting_for_holder.lock().get(&(holder, account)).is_some_and(is_in_use) {
+            return None;
+        }
         let of_holder = self.of(holder).try_acquire_many_owned(bytes).ok()?;
         let of_account = match accounts {
             Some(_) if self.waiting.lock().get(&account).is_some_and(is_in_use) => return None,
@@ -155,5 +158,17 @@ mod tests {
         held.truncate(held.len() - 2);
         let taken = waiting.each_mut().map(|it| it.now_or_never().flatten());
         assert_eq!(taken.map(|it| it.is_some()), [true, false, false, true]);
+    }
+
+    #[test]
+    fn a_new_attempt_does_not_overtake_those_that_wait_for_its_target() {
+        let (shares, claim) = (PayloadShares::default(), claim(1, 1, 7, 1));
+        let held = Vec::from_iter(std::iter::from_fn(|| shares.try_take(claim)));
+        let mut waiting = [claim; 2].map(|claim| Box::pin(shares.take(claim)));
+        assert!(waiting.iter_mut().all(|it| it.now_or_never().is_none()));
+        drop(held);
+        assert!(shares.try_take(claim).is_none());
+        assert!(waiting.into_iter().all(|it| it.now_or_never().flatten().is_some()));
+        assert!(shares.try_take(claim).is_some());
     }
 }
