@@ -7,6 +7,8 @@
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
+use protox::prost_reflect::prost::Message as _;
+use protox::prost_reflect::{DescriptorPool, DynamicMessage, Value};
 use tonic_prost_build::Config;
 
 #[path = "build/client.rs"]
@@ -70,7 +72,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     // Keep source information, so that reflection includes comments and a test can require one on every field. Encoding
     // directly also keeps the `json.proto` options, which prost's types would drop.
     let descriptors = compiler.encode_file_descriptor_set();
-    std::fs::write(out.join("bascule.bin"), &descriptors)?;
+    std::fs::write(out.join("bascule.bin"), without_bare_locations(&descriptors)?)?;
     methods::generate(&out, &descriptors)?;
     // Each run of the CLI decodes the descriptors, and source information is most of their size.
     let mut bare = protox::Compiler::new([&root])?;
@@ -90,6 +92,22 @@ fn main() -> Result<(), Box<dyn Error>> {
     let messages = tonic_prost_build::configure().build_client(false).build_server(false).out_dir(out.join("receiver"));
     messages.bytes(".").skip_debug([".bascule.v1.ReceiverEvent"]).compile_fds(protox::compile([RECEIVER], [&root])?)?;
     Ok(())
+}
+
+/// Drops the source locations that have no comment, which are over a quarter of the descriptors.
+fn without_bare_locations(descriptors: &[u8]) -> Result<Vec<u8>, Box<dyn Error>> {
+    let kind = DescriptorPool::global().get_message_by_name("google.protobuf.FileDescriptorSet");
+    let mut set = DynamicMessage::decode(kind.ok_or("`FileDescriptorSet` is unknown")?, descriptors)?;
+    let has_comment =
+        |location: &DynamicMessage| location.fields().any(|(field, _)| field.name().ends_with("comments"));
+    for file in set.get_field_by_name_mut("file").and_then(Value::as_list_mut).into_iter().flatten() {
+        let mut path = ["source_code_info", "location"].into_iter();
+        let locations = path.try_fold(file, |value, name| value.as_message_mut()?.get_field_by_name_mut(name));
+        if let Some(Value::List(locations)) = locations {
+            locations.retain(|location| location.as_message().is_some_and(has_comment));
+        }
+    }
+    Ok(set.encode_to_vec())
 }
 
 /// Lists the `.proto` files in sorted order, so that the descriptors are reproducible.
