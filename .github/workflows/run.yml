@@ -28,6 +28,7 @@ jobs:
         with:
           go-version-file: clients/go/go.mod
           cache: false
+      - run: go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.7
       - uses: actions/setup-node@v4
         with:
           node-version: 20
