@@ -171,14 +171,21 @@ async fn an_account_does_not_wait_for_the_many_schemas_of_another() -> Outcome {
     };
     discover(busy, BUS.to_owned()).await?;
     discover(quiet, BUS.replace("000000000000", "222222222222")).await?;
-    for tens in 0..10 {
-        busy.try_put((0..10).map(|ones| entry("shop", &format!("Kind{tens}{ones}"), "{}")).collect()).await?;
-    }
-    // This one is in the round that has most of them.
-    discovered(busy, "shop@Kind20", &[]).await?;
-    quiet.put_one(entry("shop", "Order", "{}")).await?;
-    let order = discovered(quiet, "shop@Order", &[]).await?;
-    let last = discovered(busy, "shop@Kind99", &[]).await?;
+    let mut tries = 0;
+    let source = wait::until("an event is put while many schemas wait", 4 * WAIT_TIMEOUT, async || {
+        tries += 1;
+        let source = format!("shop{tries}");
+        for tens in 0..10 {
+            busy.try_put((0..10).map(|ones| entry(&source, &format!("Kind{tens}{ones}"), "{}")).collect()).await?;
+        }
+        // This one is in the round that has most of them.
+        discovered(busy, &format!("{source}@Kind20"), &[]).await?;
+        quiet.put_one(entry(&source, "Order", "{}")).await?;
+        Ok(describe(busy, &format!("{source}@Kind60")).await.is_none().then_some(source))
+    });
+    let source = Box::pin(source).await?;
+    let order = discovered(quiet, &format!("{source}@Order"), &[]).await?;
+    let last = discovered(busy, &format!("{source}@Kind99"), &[]).await?;
     let [order, last] = [order, last].map(|schema| schema.last_modified_time.map(|time| (time.seconds, time.nanos)));
     ensure!(order < last, "{order:?} {last:?}");
     daemon.end()
