@@ -28,8 +28,9 @@ use bascule_view::{Lane, View};
 
 use crate::context::DeliveryContext;
 use crate::delivery_state::AttemptStart;
-use crate::limits::{SHARING_LIMIT_ACCOUNTS, TARGET_PAYLOADS_LIMIT_BYTES, VIEW_LIMIT_MS};
+use crate::limits::{TARGET_PAYLOADS_LIMIT_BYTES, VIEW_LIMIT_MS};
 use crate::payload_shares::{Claim, HeldMemory};
+use crate::sharing;
 use crate::step_reporter::AttemptDetails;
 
 /// Makes one attempt, and records its metrics. The event is read from the rows unless it is `known`.
@@ -239,8 +240,7 @@ fn transformed(view: &View, lane: &Lane, event: &str, accepted_ms: u64) -> Resul
 fn claim(view: &View, target: Uid, event: &StoredEvent) -> Claim {
     let bytes = u32::try_from((counted_bytes(&event.frame) * 2).min(TARGET_PAYLOADS_LIMIT_BYTES)).unwrap_or(u32::MAX);
     let lane = view.lane(target);
-    let mut accounts = view.sharing_accounts();
-    accounts.count = accounts.count.min(SHARING_LIMIT_ACCOUNTS);
+    let accounts = sharing::accounts(view);
     let account = lane.map_or(accounts.management, |lane| acting_account(view, lane));
     let forwarder = lane.filter(|lane| lane.target.route == Route::Region);
     if let Some(link) = forwarder.and_then(|lane| view.link(lane.target.arn.region())) {

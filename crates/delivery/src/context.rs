@@ -22,13 +22,13 @@ use bascule_view::store::ViewStore;
 
 use crate::allowed_targets::AllowedTargets;
 use crate::last_attempts::AttemptTracker;
-use crate::limits::SHARING_LIMIT_ACCOUNTS;
 use crate::link_rates::LinkRates;
 use crate::metrics::DeliveryMetrics;
 use crate::pacing::Priority;
 use crate::payload_shares::PayloadShares;
 use crate::rates::Rates;
 use crate::retry_slots::RetrySlots;
+use crate::sharing;
 
 /// The shared delivery context of a node.
 pub struct DeliveryContext {
@@ -80,7 +80,7 @@ impl DeliveryContext {
     pub(crate) fn take_rate(&self, view: &View, target: Uid, priority: Priority, now: BootMillis) -> Result<(), u64> {
         let Some((lane, target)) = view.lane(target).map(|lane| (lane, &lane.target)) else { return Ok(()) };
         let Some(mut rate) = kinds::of(target).and_then(|kind| kind.rate(view, &target.arn)) else { return Ok(()) };
-        let (mut sharer, accounts) = (None, view.sharing_accounts().count.min(SHARING_LIMIT_ACCOUNTS));
+        let (mut sharer, accounts) = (None, sharing::accounts(view).count);
         if target.route == Route::Region {
             rate.per_second = self.link_rates.of_node(rate, view, &*self.propose);
             sharer = (accounts > 1).then(|| (acting_account(view, lane), accounts));

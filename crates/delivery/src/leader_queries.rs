@@ -4,6 +4,7 @@
 //! Out: results from a consistent read of the rows, or the reply to the proposed command.
 //! Never: reads a group that another node leads.
 
+mod count_slots;
 mod event;
 
 use std::sync::Arc;
@@ -14,10 +15,8 @@ use tokio::sync::oneshot;
 use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
 use bascule_model::id::EventId;
 use bascule_model::name::AccountId;
-use bascule_model::shares::Pool;
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
-use bascule_slots::FairSlots;
 use bascule_statemachine::codec::shard::{Command, Expire, Item, Kind, Receive, Redrive, Settle, Settlement};
 use bascule_statemachine::control;
 use bascule_statemachine::level::Feature;
@@ -31,8 +30,9 @@ use bascule_statemachine::shard::reply::{LeasedMessage, Reply, SettleResult};
 use bascule_statemachine::shard::{self, read};
 use bascule_view::store::ViewStore;
 
+use self::count_slots::CountSlots;
 use crate::leadership::Leadership;
-use crate::limits::{COUNT_LIMIT_QUERIES, COUNT_QUERY_LIMIT_MS, COUNT_WAITING_LIMIT_QUERIES, PURGE_CHUNK_ROWS};
+use crate::limits::{COUNT_QUERY_LIMIT_MS, PURGE_CHUNK_ROWS};
 use crate::row_counts::backlog::{CountedTarget, HasTime, quick_backlog, quick_depth};
 use crate::row_counts::{CountSource, RowCounts};
 
@@ -52,15 +52,14 @@ pub struct QueryPorts {
     pub spawn: Arc<dyn Spawn>,
 }
 
-/// Handles queries about groups that this node leads. The slots limit the threads that count, and the pool the
-/// counts that wait for one.
-pub struct LocalQueries(QueryPorts, FairSlots, Pool);
+/// Handles queries about groups that this node leads.
+pub struct LocalQueries(QueryPorts, CountSlots);
 
 impl LocalQueries {
     /// Creates the handler.
     #[must_use]
     pub fn new(ports: QueryPorts) -> Arc<Self> {
-        Arc::new(Self(ports, FairSlots::new(COUNT_LIMIT_QUERIES), Pool::new(COUNT_WAITING_LIMIT_QUERIES)))
+        Arc::new(Self(ports, CountSlots::new()))
     }
 
     /// Returns a group's rows if a majority has recently confirmed this node as its leader. Otherwise they could be stale.
@@ -109,11 +108,10 @@ impl LocalQueries {
     ) -> Result<Option<T>, LeaderQueryError> {
         let term = self.0.leadership.term(group).ok_or(LeaderQueryError::NoLeader { group })?;
         let accounts = self.0.view_store.current().sharing_accounts();
-        let Ok(_waiting) = self.2.take(owner.unwrap_or(accounts.management), 1, accounts) else { return Ok(None) };
         let (counts, tables) = (Arc::clone(&self.0.leadership.counts), Arc::clone(&self.0.tables));
         let (clock, now) = (Arc::clone(&self.0.clock), self.0.clock.boot());
         let counting = async move {
-            let slot = self.1.acquire(owner).await;
+            let slot = self.1.take(owner, accounts).await?;
             let (done, counted) = oneshot::channel();
             let work = move || {
                 let has_time = || clock.boot().since(now) < COUNT_QUERY_LIMIT_MS;

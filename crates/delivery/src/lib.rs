@@ -33,6 +33,7 @@ mod retry_slots;
 mod row_counts;
 mod rule_backlogs;
 pub mod service;
+mod sharing;
 mod step_reporter;
 mod target_checks;
 mod tombstone_sync;

@@ -10,9 +10,10 @@ use bascule_targets::{forwarders, kinds};
 use bascule_view::{Lane, View};
 
 use crate::delivery_state::LaneTarget;
-use crate::limits::{LANE_HELD_LIMIT_DELIVERIES, LANE_OPEN_LIMIT_ATTEMPTS, SHARING_LIMIT_ACCOUNTS};
+use crate::limits::{LANE_HELD_LIMIT_DELIVERIES, LANE_OPEN_LIMIT_ATTEMPTS};
 use crate::loader::Lookup;
 use crate::pacing::LaneLimits;
+use crate::sharing;
 
 /// Target lookups in one view.
 pub(crate) struct TargetLookup(pub(crate) Arc<View>);
@@ -34,7 +35,7 @@ impl Lookup for TargetLookup {
 
 impl TargetLookup {
     fn of(&self, lane: &Lane) -> LaneTarget {
-        let accounts = self.0.sharing_accounts().count.min(SHARING_LIMIT_ACCOUNTS);
+        let accounts = sharing::accounts(&self.0).count;
         let limits = LaneLimits {
             owner: (accounts > 1).then(|| (acting_account(&self.0, lane), accounts)),
             paused: lane.paused,

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bascule_authz::target_authz::acting_account;
-use bascule_model::shares::Shares;
+use bascule_model::name::AccountId;
+use bascule_model::shares::in_turns;
 use bascule_model::time::Millis;
 use bascule_model::uid::{Sequence, Uid};
 use bascule_statemachine::ports::backlogs::RuleBacklog;
@@ -19,21 +20,18 @@ pub(crate) struct RuleBacklogs<'a> {
     rows: &'a dyn Read,
     view: &'a View,
     now: Millis,
-    /// By bus and rule.
-    found: BTreeMap<(Uid, Option<Uid>), RuleBacklog>,
-    listed_rules: Shares,
+    /// By rule.
+    found: BTreeMap<Uid, (AccountId, RuleBacklog)>,
 }
 
 impl<'a> RuleBacklogs<'a> {
     pub(crate) fn new(rows: &'a dyn Read, view: &'a View, now: Millis) -> Self {
-        Self { rows, view, now, found: BTreeMap::new(), listed_rules: Shares::new(BACKLOG_LIMIT_RULES as u64) }
+        Self { rows, view, now, found: BTreeMap::new() }
     }
 
     fn add(&mut self, lane: &Lane, pending: u64, oldest: Millis) {
-        let has_room = self.found.contains_key(&(lane.bus, Some(lane.rule)))
-            || self.listed_rules.take(acting_account(self.view, lane), 1, self.view.sharing_accounts()).is_ok();
-        let (bus, rule) = (lane.bus, has_room.then_some(lane.rule));
-        let backlog = self.found.entry((bus, rule)).or_insert(RuleBacklog { bus, rule, pending: 0, age_ms: 0 });
+        let empty = RuleBacklog { bus: lane.bus, rule: Some(lane.rule), pending: 0, age_ms: 0 };
+        let (_, backlog) = self.found.entry(lane.rule).or_insert_with(|| (acting_account(self.view, lane), empty));
         backlog.pending += pending;
         backlog.age_ms = backlog.age_ms.max(self.now.since(oldest));
     }
@@ -68,6 +66,35 @@ impl<'a> RuleBacklogs<'a> {
             let Some(last) = events.get(EVENTS_CHUNK_ROWS - 1) else { break };
             from = Sequence(last.sequence.0 + 1);
         }
-        Ok(self.found.into_values().collect())
+        Ok(self.within_limit())
+    }
+
+    /// Lists rules of each account in turn. The rules beyond the limit are added up for their bus.
+    fn within_limit(self) -> Arc<[RuleBacklog]> {
+        let mut sums = BTreeMap::new();
+        for (position, (_, backlog)) in in_turns(self.found.into_values(), |it| it.0).into_iter().enumerate() {
+            let (bus, rule) = (backlog.bus, backlog.rule.filter(|_| position < BACKLOG_LIMIT_RULES));
+            let sum = sums.entry((bus, rule)).or_insert(RuleBacklog { bus, rule, pending: 0, age_ms: 0 });
+            (sum.pending, sum.age_ms) = (sum.pending + backlog.pending, sum.age_ms.max(backlog.age_ms));
+        }
+        sums.into_values().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bascule_statemachine::overlay::InMemory;
+
+    use super::*;
+    use crate::sharing::tests::busy_and_quiet;
+
+    #[test]
+    fn an_account_lists_as_many_rules_as_the_others_leave() {
+        let (rows, (view, targets)) = (InMemory::default(), busy_and_quiet(3, BACKLOG_LIMIT_RULES + 9));
+        let mut backlogs = RuleBacklogs::new(&rows, &view, Millis(0));
+        targets.into_iter().for_each(|target| backlogs.add_references(target, 2).unwrap());
+        let sample = backlogs.finish().unwrap();
+        let unlisted = sample.iter().filter(|it| it.rule.is_none()).map(|it| (it.bus, it.pending));
+        assert_eq!((sample.len(), Vec::from_iter(unlisted)), (BACKLOG_LIMIT_RULES + 1, vec![(Uid(1), 20)]));
     }
 }

@@ -24,6 +24,7 @@ use bascule_view::View;
 
 use crate::delivery_state::{AttemptStart, DeadDelivery};
 use crate::limits::{ATTEMPTS_LIMIT_BYTES, THROTTLE_REPORT_INTERVAL_MS};
+use crate::sharing;
 
 /// What is known of an attempt besides its outcome.
 #[derive(Default)]
@@ -144,7 +145,7 @@ impl StepReporter {
             );
         }
         if view.cluster.as_ref().is_some_and(|cluster| cluster.has(Feature::History)) {
-            let accounts = view.sharing_accounts();
+            let accounts = sharing::accounts(view);
             let account = lane.filter(|_| accounts.count > 1).map(|lane| acting_account(view, lane));
             match account.map(|account| self.shares.take(account, size(&attempt) as u64, accounts)) {
                 Some(Err(_)) => self.dropped += 1,
@@ -263,5 +264,18 @@ mod tests {
         let kept = sent(&mut reporter).len();
         assert!((500..=ATTEMPTS_LIMIT_BYTES / 1_000).contains(&kept));
         assert_eq!(kept as u64 + reporter.take_dropped(), 10_000);
+    }
+
+    #[test]
+    fn one_accounts_attempts_leave_room_for_that_of_another() {
+        for accounts in [3, 1_000] {
+            let (view, targets) = sharing::tests::busy_and_quiet(accounts, 1_000);
+            let mut reporter = StepReporter::new(Arc::default());
+            for (sequence, Uid(target)) in (0..).zip(targets) {
+                let attempt = Attempt { sequence, target, message: "x".repeat(1_000), ..Attempt::default() };
+                reporter.attempted(&view, attempt, &AttemptDetails::default());
+            }
+            assert!(sent(&mut reporter).ends_with(&[1_000]) && reporter.take_dropped() > 0, "{accounts} accounts");
+        }
     }
 }

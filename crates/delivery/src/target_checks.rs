@@ -8,11 +8,12 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use bascule_authz::target_authz::acting_account;
 use bascule_model::ambient::TaskKind;
-use bascule_model::shares::Pool;
+use bascule_model::shares::{Lease, Pool};
 use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
 use bascule_targets::code::DeadLetterCode;
 use bascule_targets::outcome::AttemptOutcome;
+use bascule_view::View;
 
 use crate::context::DeliveryContext;
 use crate::delivery_state::GroupDeliveryState;
@@ -31,6 +32,10 @@ impl Default for TargetChecks {
 }
 
 impl TargetChecks {
+    fn take_slot(&self, view: &View, target: Uid) -> Option<Lease> {
+        self.slots.take(acting_account(view, view.lane(target)?), 1, view.sharing_accounts()).ok()
+    }
+
     /// Reports the checks that have ended, and starts those that are due.
     pub(crate) fn advance(&mut self, context: &Arc<DeliveryContext>, state: &mut GroupDeliveryState, now: Millis) {
         self.by_target.retain(|target, running| match running.try_recv() {
@@ -41,9 +46,7 @@ impl TargetChecks {
             }
         });
         for target in state.wants_checks(now) {
-            let view = context.view_store.current();
-            let take = |lane| self.slots.take(acting_account(&view, lane), 1, view.sharing_accounts()).ok();
-            let Some(slot) = view.lane(target).map(Arc::as_ref).and_then(take) else { continue };
+            let Some(slot) = self.take_slot(&context.view_store.current(), target) else { continue };
             self.by_target.entry(target).or_insert_with(|| {
                 let ((done, running), shared) = (oneshot::channel(), Arc::clone(context));
                 let work = async move {
@@ -66,5 +69,20 @@ async fn check(context: &DeliveryContext, target: Uid) -> Option<DeadLetterCode>
     match checked.await.ok()?.err()? {
         AttemptOutcome::Failed { code, .. } | AttemptOutcome::Refused { code, .. } => Some(code),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sharing::tests::busy_and_quiet;
+
+    #[test]
+    fn one_accounts_checks_leave_room_for_that_of_another() {
+        for accounts in [3, 1_000] {
+            let (checks, (view, targets)) = (TargetChecks::default(), busy_and_quiet(accounts, CHECKS_LIMIT_COUNT));
+            let slots: Vec<_> = targets.into_iter().map(|target| checks.take_slot(&view, target)).collect();
+            assert!(matches!(slots[..], [Some(_), .., None, Some(_)]), "{accounts} accounts");
+        }
     }
 }

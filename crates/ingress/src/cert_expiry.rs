@@ -11,6 +11,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use bascule_model::ambient::Clock;
+use bascule_model::name::AccountId;
+use bascule_model::shares::{Accounts, Lease, Pool};
 use bascule_model::time::Millis;
 use bascule_pki::peer::TlsPeer;
 
@@ -49,6 +51,7 @@ pub struct ExpiringCert {
 pub struct ExpiryTracker {
     clock: Arc<dyn Clock>,
     known: Mutex<ExpiryEntries>,
+    shares: Pool,
 }
 
 #[derive(Default)]
@@ -65,6 +68,7 @@ struct ClientCertEntry {
     /// Whether the client has since presented a newer certificate. The entry stays, so that a client that uses both is
     /// not logged repeatedly.
     is_renewed: bool,
+    share: Lease,
 }
 
 /// Whether a certificate is overdue for renewal. The threshold is shorter for short-lived certificates.
@@ -84,11 +88,11 @@ impl ExpiryTracker {
     /// Creates an empty tracker.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Arc<Self> {
-        Arc::new(Self { clock, known: Mutex::default() })
+        Arc::new(Self { clock, known: Mutex::default(), shares: Pool::new(EXPIRING_CERTS_LIMIT_COUNT as u64) })
     }
 
     /// Records a client's certificate, and logs a warning if it expires soon.
-    pub fn observe_client(&self, peer: &TlsPeer) {
+    pub fn observe_client(&self, peer: &TlsPeer, owner: (AccountId, Accounts)) {
         let Ok(identity) = peer.identities() else { return };
         let ending = ExpiringCert {
             whose: CertHolder::Caller,
@@ -97,7 +101,7 @@ impl ExpiryTracker {
             until_unix_s: peer.not_after_unix_s,
             why: String::new(),
         };
-        if self.record(ending, peer.not_before_unix_s) {
+        if self.record(ending, peer.not_before_unix_s, owner) {
             tracing::warn!(
                 caller = identity.as_str(),
                 until = %Millis(peer.not_after_unix_s.unsigned_abs().saturating_mul(1_000)),
@@ -109,7 +113,7 @@ impl ExpiryTracker {
 
     /// Records a client certificate that expires soon; otherwise marks the client's earlier entry as renewed. Returns
     /// whether to log a warning.
-    fn record(&self, ending: ExpiringCert, not_before_unix_s: i64) -> bool {
+    fn record(&self, ending: ExpiringCert, not_before_unix_s: i64, (account, accounts): (AccountId, Accounts)) -> bool {
         let now = self.now_unix_s();
         let callers = &mut self.known.lock().callers;
         if !expires_soon(not_before_unix_s, ending.until_unix_s, now) {
@@ -118,16 +122,16 @@ impl ExpiryTracker {
             }
             return false;
         }
-        let before = callers.get(&ending.identity).map(|before| before.logged_unix_s);
-        if before.is_none() && callers.len() >= EXPIRING_CERTS_LIMIT_COUNT {
+        let (before, share) = callers.remove(&ending.identity).map(|it| (it.logged_unix_s, it.share)).unzip();
+        let take = || self.shares.take(account, 1, accounts).ok();
+        let share = share.or_else(take).or_else(|| {
             callers.retain(|_, noted| !is_long_expired(&noted.ending, now));
-            if callers.len() >= EXPIRING_CERTS_LIMIT_COUNT {
-                return false;
-            }
-        }
+            take()
+        });
+        let Some(share) = share else { return false };
         let is_news = before.is_none_or(|logged| logged.saturating_add(EXPIRY_REPEAT_SECONDS) <= now);
         let logged_unix_s = before.filter(|_| !is_news).unwrap_or(now);
-        callers.insert(ending.identity.clone(), ClientCertEntry { ending, logged_unix_s, is_renewed: false });
+        callers.insert(ending.identity.clone(), ClientCertEntry { ending, logged_unix_s, is_renewed: false, share });
         is_news
     }
 
@@ -154,7 +158,7 @@ impl ExpiryTracker {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use bascule_model::time::BootMillis;
@@ -164,7 +168,8 @@ mod tests {
     const DAY: i64 = 86_400;
     const YEAR: i64 = 365 * DAY;
 
-    struct ManualClock(AtomicU64);
+    #[derive(Default)]
+    pub(crate) struct ManualClock(AtomicU64);
 
     impl Clock for ManualClock {
         fn wall(&self) -> Millis {
@@ -173,6 +178,10 @@ mod tests {
         fn boot(&self) -> BootMillis {
             BootMillis(0)
         }
+    }
+
+    pub(crate) fn one_of(count: usize, account: u64) -> (AccountId, Accounts) {
+        (AccountId::from_number(account).unwrap(), Accounts { count, management: AccountId::default() })
     }
 
     fn caller(identity: &str, until_unix_s: i64) -> ExpiringCert {
@@ -204,16 +213,25 @@ mod tests {
         let at = |days: i64| clock.0.store((days * DAY) as u64, Ordering::SeqCst);
         let names = || expiring_certs.all().into_iter().map(|ending| ending.identity).collect::<Vec<_>>();
         at(300);
-        assert!(!expiring_certs.record(caller("a", YEAR), 0) && names().is_empty());
+        assert!(!expiring_certs.record(caller("a", YEAR), 0, one_of(1, 0)) && names().is_empty());
         at(340);
-        assert!(expiring_certs.record(caller("b", YEAR - DAY), -DAY) && expiring_certs.record(caller("a", YEAR), 0));
-        assert!(!expiring_certs.record(caller("a", YEAR), 0), "it was logged today");
+        assert!(
+            expiring_certs.record(caller("b", YEAR - DAY), -DAY, one_of(1, 0))
+                && expiring_certs.record(caller("a", YEAR), 0, one_of(1, 0))
+        );
+        assert!(!expiring_certs.record(caller("a", YEAR), 0, one_of(1, 0)), "it was logged today");
         assert_eq!(names(), ["b", "a"]);
         at(341);
-        assert!(expiring_certs.record(caller("a", YEAR), 0), "it was logged yesterday");
-        assert!(!expiring_certs.record(caller("a", 2 * YEAR), 340 * DAY) && names() == ["b"], "it has another");
-        assert!(!expiring_certs.record(caller("a", YEAR), 0) && names() == ["b", "a"], "and uses the old one too");
-        assert!(!expiring_certs.record(caller("a", 2 * YEAR), 340 * DAY) && names() == ["b"]);
+        assert!(expiring_certs.record(caller("a", YEAR), 0, one_of(1, 0)), "it was logged yesterday");
+        assert!(
+            !expiring_certs.record(caller("a", 2 * YEAR), 340 * DAY, one_of(1, 0)) && names() == ["b"],
+            "it has another"
+        );
+        assert!(
+            !expiring_certs.record(caller("a", YEAR), 0, one_of(1, 0)) && names() == ["b", "a"],
+            "and uses the old one too"
+        );
+        assert!(!expiring_certs.record(caller("a", 2 * YEAR), 340 * DAY, one_of(1, 0)) && names() == ["b"]);
         expiring_certs.set_own(vec![ExpiringCert { whose: CertHolder::Authority, ..caller("ca", 400 * DAY) }]);
         assert_eq!(names(), ["b", "ca"]);
         at(364 + EXPIRED_RETENTION_SECONDS / DAY);
@@ -225,11 +243,20 @@ mod tests {
         let clock = Arc::new(ManualClock(AtomicU64::new(YEAR as u64)));
         let expiring_certs = ExpiryTracker::new(Arc::clone(&clock) as _);
         for number in 0..=EXPIRING_CERTS_LIMIT_COUNT {
-            let is_noted = expiring_certs.record(caller(&number.to_string(), YEAR + DAY), DAY);
+            let is_noted = expiring_certs.record(caller(&number.to_string(), YEAR + DAY), DAY, one_of(1, 0));
             assert_eq!(is_noted, number < EXPIRING_CERTS_LIMIT_COUNT, "{number}");
         }
         clock.0.store((YEAR + DAY + EXPIRED_RETENTION_SECONDS) as u64, Ordering::SeqCst);
-        assert!(expiring_certs.record(caller("next", YEAR), 0));
+        assert!(expiring_certs.record(caller("next", YEAR), 0, one_of(1, 0)));
         assert_eq!(expiring_certs.known.lock().callers.len(), 1);
+    }
+
+    #[test]
+    fn one_accounts_many_certificates_do_not_hide_that_of_another() {
+        let tracker = ExpiryTracker::new(Arc::new(ManualClock::default()));
+        for number in 0..EXPIRING_CERTS_LIMIT_COUNT {
+            tracker.record(caller(&number.to_string(), DAY), -YEAR, one_of(3, 1));
+        }
+        assert!(tracker.record(caller("quiet", DAY), -YEAR, one_of(3, 2)));
     }
 }

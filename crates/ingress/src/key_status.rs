@@ -7,13 +7,15 @@ use parking_lot::Mutex;
 
 use bascule_api::admin::v1::ClusterAuthority;
 use bascule_model::ambient::Clock;
+use bascule_model::name::AccountId;
+use bascule_model::shares::{Accounts, Lease, Pool};
 use bascule_model::time::BootMillis;
 use bascule_pki::peer::TlsPeer;
 
 /// How long a client is remembered after it connected.
 const REMEMBERED_MS: u64 = 24 * 3_600_000;
 /// Maximum number of remembered clients.
-const CLIENTS_LIMIT_COUNT: usize = 10_000;
+const CLIENTS_LIMIT_COUNT: u64 = 10_000;
 /// Maximum number of clients that a node reports.
 const REPORTED_LIMIT_COUNT: usize = 10;
 /// Longer identities are cut.
@@ -51,14 +53,26 @@ impl KeySummary {
 pub struct KeyStatus {
     clock: Arc<dyn Clock>,
     summary: Mutex<Arc<KeySummary>>,
-    clients: Mutex<BTreeMap<String, (Vec<u8>, BootMillis)>>,
+    clients: Mutex<BTreeMap<String, SeenClient>>,
+    shares: Pool,
+}
+
+struct SeenClient {
+    issuer: Vec<u8>,
+    at: BootMillis,
+    share: Lease,
 }
 
 impl KeyStatus {
     /// Creates a status with an empty summary.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Arc<Self> {
-        Arc::new(Self { clock, summary: Mutex::default(), clients: Mutex::default() })
+        Arc::new(Self {
+            clock,
+            summary: Mutex::default(),
+            clients: Mutex::default(),
+            shares: Pool::new(CLIENTS_LIMIT_COUNT),
+        })
     }
 
     /// Returns the current summary.
@@ -72,12 +86,16 @@ impl KeyStatus {
         *self.summary.lock() = Arc::new(summary);
     }
 
-    pub(crate) fn observe_client(&self, peer: &TlsPeer) {
+    pub(crate) fn observe_client(&self, peer: &TlsPeer, owner: (AccountId, Accounts)) {
         let Ok(identity) = peer.identities() else { return };
-        let identity: String = identity.as_str().chars().take(IDENTITY_LIMIT_CHARS).collect();
+        self.record(identity.as_str().chars().take(IDENTITY_LIMIT_CHARS).collect(), peer.issuer(), owner);
+    }
+
+    fn record(&self, identity: String, issuer: &[u8], (account, accounts): (AccountId, Accounts)) {
         let mut clients = self.clients.lock();
-        if clients.len() < CLIENTS_LIMIT_COUNT || clients.contains_key(&identity) {
-            clients.insert(identity, (peer.issuer().to_vec(), self.clock.boot()));
+        let known = clients.remove(&identity).map(|known| known.share);
+        if let Some(share) = known.or_else(|| self.shares.take(account, 1, accounts).ok()) {
+            clients.insert(identity, SeenClient { issuer: issuer.to_vec(), at: self.clock.boot(), share });
         }
     }
 
@@ -87,8 +105,23 @@ impl KeyStatus {
         let summary = self.summary();
         let mut clients = self.clients.lock();
         let now = self.clock.boot();
-        clients.retain(|_, (_, seen)| now.since(*seen) < REMEMBERED_MS);
-        let old = clients.iter().filter(|(_, (issuer, _))| summary.is_old(issuer));
+        clients.retain(|_, seen| now.since(seen.at) < REMEMBERED_MS);
+        let old = clients.iter().filter(|(_, seen)| summary.is_old(&seen.issuer));
         old.map(|(identity, _)| identity.clone()).take(REPORTED_LIMIT_COUNT).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cert_expiry::tests::{ManualClock, one_of};
+
+    #[test]
+    fn one_accounts_many_clients_do_not_hide_an_old_client_of_another() {
+        let status = KeyStatus::new(Arc::new(ManualClock::default()));
+        status.set_summary(KeySummary { old_issuers: vec![b"old".into()], ..KeySummary::default() });
+        (0..CLIENTS_LIMIT_COUNT).for_each(|number| status.record(number.to_string(), b"new", one_of(3, 1)));
+        status.record("quiet".to_owned(), b"old", one_of(3, 2));
+        assert_eq!(status.old_clients(), ["quiet"]);
     }
 }

@@ -46,7 +46,7 @@ pub async fn send_commands<F>(
 where
     F: Future<Output = Result<ProposeAnswer, PeerError>>,
 {
-    let ShardProposal { group, only_in_term, commands } = proposal;
+    let ShardProposal { group, only_in_term, commands, .. } = proposal;
     let count = commands.len() - usize::from(commands.last().is_some_and(Command::is_audit_record));
     let commands = forward::write_commands(commands);
     let response = call(ProposeRequest { group: group.0, only_in_term: only_in_term.unwrap_or(0), commands }).await?;
@@ -106,7 +106,7 @@ pub async fn serve_proposal(
     } else {
         match forward::read_commands(&request.commands) {
             Ok(commands) => {
-                let proposal = ShardProposal { group, only_in_term, commands };
+                let proposal = ShardProposal { group, only_in_term, commands, account: None };
                 local.propose_shard(peer, proposal).await?.map(|replies| forward::write_replies(&replies))
             }
             Err(error) => Err(reject(error)),

@@ -14,6 +14,7 @@ use bascule_api::peer::v1::{
     VoteRequest,
 };
 use bascule_model::ambient::PortFuture;
+use bascule_model::name::AccountId;
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::codec::shard::Command;
 use bascule_statemachine::control::reply::Reply as ControlReply;
@@ -34,6 +35,8 @@ pub struct ShardProposal {
     pub only_in_term: Option<u64>,
     /// The commands, in order.
     pub commands: Vec<Command>,
+    /// The account in whose turn it waits to be sent. The peer does not get this.
+    pub account: Option<AccountId>,
 }
 
 /// The leader's response to a change of the control group.

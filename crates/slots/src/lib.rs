@@ -38,6 +38,11 @@ impl FairSlots {
         let own = {
             let mut waiting = self.waiting.lock();
             waiting.retain(|_, lock| Arc::strong_count(lock) > 1);
+            if waiting.is_empty()
+                && let Ok(permit) = Arc::clone(&self.slots).try_acquire_owned()
+            {
+                return Slot { _permit: Some(permit) };
+            }
             Arc::clone(waiting.entry(account).or_default())
         };
         let _first_of_account = own.lock().await;

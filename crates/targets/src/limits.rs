@@ -14,8 +14,8 @@ pub const TOKEN_DEFAULT_MS: u64 = 300_000;
 pub const RECORDED_LIMIT_DELIVERIES: usize = 10_000;
 /// Maximum size of those deliveries.
 pub const RECORDED_LIMIT_BYTES: usize = 32 * 1_024 * 1_024;
-/// Maximum cached tokens.
-pub const TOKENS_LIMIT_COUNT: usize = 3_000;
+/// Maximum cached tokens. It is more than one account has connections by default.
+pub const TOKENS_LIMIT_COUNT: usize = 4_096;
 /// How long a role token is valid.
 pub const ROLE_TOKEN_LIFETIME_SECONDS: u64 = 300;
 /// How long a sink uses the same role token.

@@ -13,6 +13,7 @@ use bascule_authz::target_authz::DeliveryPermission;
 use bascule_model::ambient::PortFuture;
 use bascule_model::arn::Arn;
 use bascule_model::id::DeliveryId;
+use bascule_model::name::AccountId;
 use bascule_model::target::Route;
 use bascule_model::time::Millis;
 use bascule_model::trace::TraceContext;
@@ -25,6 +26,8 @@ use crate::authorization;
 pub struct Line<'a> {
     /// Allows it to be plain text.
     pub permit: PlainPermit,
+    /// The account of the event's bus.
+    pub account: AccountId,
     /// The log group's name. This is untrusted user input.
     pub group: &'a str,
     /// The event as JSON text.

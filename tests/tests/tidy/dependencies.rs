@@ -16,7 +16,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("egress", "keyring pki model"),
     ("statemachine", "model"),
     ("storage", "statemachine keyring model"),
-    ("replication", "statemachine pki api model"),
+    ("replication", "statemachine pki api slots model"),
     ("audit-store", "audit storage keyring model"),
     ("providers", "egress api keyring pki slots model"),
     ("view", "statemachine keyring policy schema pattern model"),

@@ -653,7 +653,7 @@ type AccountUsage struct {
 	ArchiveBytes uint64 `protobuf:"varint,6,opt,name=archive_bytes,json=archiveBytes,proto3" json:"archive_bytes,omitempty"`
 	// Events in log groups.
 	LogGroupBytes uint64 `protobuf:"varint,7,opt,name=log_group_bytes,json=logGroupBytes,proto3" json:"log_group_bytes,omitempty"`
-	// The ids by which repeated webhooks, partners' events and findings are recognized.
+	// The ids by which repeats are recognized, such as those of webhooks, findings and scheduled events.
 	DeduplicationBytes uint64 `protobuf:"varint,8,opt,name=deduplication_bytes,json=deduplicationBytes,proto3" json:"deduplication_bytes,omitempty"`
 	// The events and messages that it sent in the last second, including refused ones.
 	EventsPerSecond uint64 `protobuf:"varint,9,opt,name=events_per_second,json=eventsPerSecond,proto3" json:"events_per_second,omitempty"`

@@ -17,6 +17,8 @@ use serde_json::value::RawValue;
 use bascule_authz::plain_text::PlainOutput;
 use bascule_model::ambient::{Clock, PortFuture, Spawn};
 use bascule_model::id;
+use bascule_model::name::AccountId;
+use bascule_model::shares;
 use bascule_targets::log::{Line, Sink};
 
 use crate::config::Settings;
@@ -48,10 +50,10 @@ pub struct FileSink {
     syncer: Arc<FolderSyncer>,
 }
 
-/// The open files by name, each with the sequence number of its last write for LRU eviction.
+/// The open files by name, each with the sequence number of its last write and the account that opened it.
 #[derive(Default)]
 struct OpenLogFiles {
-    files: BTreeMap<String, (Arc<LogFile>, u64)>,
+    files: BTreeMap<String, (Arc<LogFile>, u64, AccountId)>,
     writes: u64,
 }
 
@@ -87,25 +89,32 @@ impl FileSink {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn append_unsynced(&self, group: &str, lines: &str) -> io::Result<()> {
-        Self::append(&self.folder, &self.open, file_name(group), lines.as_bytes()).map(drop)
+    pub fn append_unsynced(&self, account: AccountId, group: &str, lines: &str) -> io::Result<()> {
+        Self::append(&self.folder, &self.open, account, file_name(group), lines.as_bytes()).map(drop)
     }
 
     /// Appends a line, and returns the file that must be synced for it.
-    fn append(folder: &Path, open: &Mutex<OpenLogFiles>, name: String, line: &[u8]) -> io::Result<Arc<LogFile>> {
+    fn append(
+        folder: &Path,
+        open: &Mutex<OpenLogFiles>,
+        account: AccountId,
+        name: String,
+        line: &[u8],
+    ) -> io::Result<Arc<LogFile>> {
         let mut open = open.lock().unwrap_or_else(PoisonError::into_inner);
         open.writes += 1;
         let now = open.writes;
-        if open.files.get(&name).is_none_or(|(file, _)| file.has_failed()) {
+        if open.files.get(&name).is_none_or(|(file, ..)| file.has_failed()) {
             open.files.remove(&name);
             let file = open_file(&folder.join(&name))?;
             if open.files.len() >= LOG_TARGET_LIMIT_FILES {
-                let idle = open.files.iter().min_by_key(|(_, (_, last))| *last).map(|(name, _)| name.clone());
+                let uses = open.files.iter().map(|(name, (_, last, account))| (account, last, name));
+                let idle = shares::to_evict(uses).cloned();
                 idle.map(|idle| open.files.remove(&idle));
             }
-            open.files.insert(name.clone(), (Arc::new(LogFile::new(file)), now));
+            open.files.insert(name.clone(), (Arc::new(LogFile::new(file)), now, account));
         }
-        let Some((file, last)) = open.files.get_mut(&name) else {
+        let Some((file, last, _)) = open.files.get_mut(&name) else {
             return Err(io::Error::other("the file is not open"));
         };
         *last = now;
@@ -147,8 +156,9 @@ impl Sink for FileSink {
         Box::pin(async move {
             self.syncer.wait_for_room().await;
             let (name, text) = (file_name(line.group), render(&line, &stamp(self.clock.wall()), None));
-            let (folder, open) = (self.folder.clone(), Arc::clone(&self.open));
-            let file = self.writes.run(move || Self::append(&folder, &open, name, text.as_bytes())).await?;
+            let (folder, open, account) = (self.folder.clone(), Arc::clone(&self.open), line.account);
+            let file =
+                self.writes.run(account, move || Self::append(&folder, &open, account, name, text.as_bytes())).await?;
             self.syncer.sync(file).await
         })
     }
@@ -176,7 +186,7 @@ impl Sink for StderrSink {
 
     fn write<'a>(&'a self, line: Line<'a>) -> PortFuture<'a, io::Result<()>> {
         let text = render(&line, &stamp(self.clock.wall()), Some("log target"));
-        Box::pin(self.writes.run(move || io::stderr().lock().write_all(text.as_bytes())))
+        Box::pin(self.writes.run(line.account, move || io::stderr().lock().write_all(text.as_bytes())))
     }
 }
 
@@ -244,7 +254,7 @@ mod tests {
 
     fn line<'a>(group: &'a str, event: &'a str) -> Line<'a> {
         let permit = PlainOutput::Files.permit(&bascule_view::View::default(), false).unwrap();
-        Line { permit, group, event, delivery_id: DeliveryId([5; 16]), trace: None }
+        Line { permit, account: AccountId::default(), group, event, delivery_id: DeliveryId([5; 16]), trace: None }
     }
 
     /// Runs writes at once, and syncs when the test says so.
@@ -434,5 +444,13 @@ mod tests {
             let made = FileSink::new(&folder, &data, Arc::new(System), Arc::new(Jobs::default()));
             assert!(matches!(made, Err(Error::LogFolderInside { .. })), "{}", folder.display());
         }
+    }
+
+    #[test]
+    fn one_accounts_many_files_do_not_close_that_of_another() {
+        let sink = Fixture::new();
+        sink.files.append_unsynced(AccountId::from_number(2).unwrap(), "quiet", "{}\n").unwrap();
+        (0..2 * LOG_TARGET_LIMIT_FILES).for_each(|group| sink.deliver(&format!("g{group}")));
+        assert!(sink.files.open.lock().unwrap().files.contains_key("quiet.jsonl"));
     }
 }

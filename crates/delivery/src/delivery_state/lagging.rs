@@ -1,7 +1,6 @@
 //! Finds the lanes that have held back the watermark for too long.
 //!
-//! A full window stops the deliveries of all accounts. So while events wait for it, an account that has used up its
-//! share gets less time.
+//! A full window stops the deliveries of all accounts. So an account that has used up its share gets less time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,11 +19,9 @@ impl GroupDeliveryState {
             old.flat_map(|event| event.outstanding.iter().copied())
         };
         let mut lagging: BTreeSet<Uid> = behind(LANE_BEHIND_LIMIT_MS).collect();
-        let is_nearly_full =
-            self.window.len() > WINDOW_LIMIT_EVENTS / 8 * 7 || self.outstanding > WINDOW_LIMIT_DELIVERIES / 8 * 7;
-        if is_nearly_full
-            && self.unread() > 0
-            && behind(LANE_BEYOND_SHARE_LIMIT_MS).next().is_some_and(|target| self.owner(target).is_some())
+        let is_half_full =
+            self.window.len() > WINDOW_LIMIT_EVENTS / 2 || self.outstanding > WINDOW_LIMIT_DELIVERIES / 2;
+        if is_half_full && behind(LANE_BEYOND_SHARE_LIMIT_MS).next().is_some_and(|target| self.owner(target).is_some())
         {
             let shares = self.window_shares();
             let is_used_up =

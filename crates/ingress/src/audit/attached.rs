@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bascule_audit::record::{Log, Record};
 use bascule_audit::recorder::{Priority, Unwritable};
+use bascule_model::name::AccountId;
 use bascule_model::uid::GroupId;
 use bascule_statemachine::codec::shard::Command;
 use bascule_statemachine::ports::propose::{Propose, ProposeError};
@@ -31,7 +32,7 @@ impl Attached {
     pub(super) async fn propose(
         &self,
         inner: &dyn Propose,
-        (group, only_in_term): (GroupId, Option<u64>),
+        (account, group, only_in_term): (Option<AccountId>, GroupId, Option<u64>),
         mut commands: Vec<Command>,
     ) -> Result<Vec<Reply>, ProposeError> {
         // A limit of zero reports that nothing can be written.
@@ -40,7 +41,7 @@ impl Attached {
         let mut bytes = Vec::with_capacity(self.record.len() + 16);
         self.auditor.complete(Record::decode(&self.record).map_err(unrecorded)?).encode(&mut bytes);
         commands.push(Command::audit_record(bytes.into()));
-        let replies = inner.shard(group, only_in_term, commands).await?;
+        let replies = inner.shard_for(account, group, only_in_term, commands).await?;
         self.replicated.fetch_or(replies.iter().any(|reply| !matches!(reply, Reply::Deposed)), Ordering::Relaxed);
         Ok(replies)
     }

@@ -17,6 +17,7 @@ use bascule_model::id::EventId;
 use bascule_model::name::AccountId;
 use bascule_model::shares::{Accounts, BytesByAccount};
 use bascule_model::uid::NodeId;
+use bascule_pki::peer::TlsPeer;
 use bascule_routing::steps::EntranceCounts;
 use bascule_slots::FairSlots;
 use bascule_statemachine::ports::disk_space::DataDisk;
@@ -28,6 +29,7 @@ use crate::audit::entrances::{self, EntranceSummaries};
 use crate::audit::operations::OWN_SOURCE;
 use crate::audit::summaries::{RefusalLimit, Summaries};
 use crate::limits::OPEN_LIMIT_CHANGES;
+use crate::stack::authenticated::peer_identity;
 use crate::suspension::{SuspendableRecorder, Suspension};
 
 /// How long calls are counted before their summaries are written.
@@ -114,6 +116,14 @@ impl Auditor {
     #[must_use]
     pub fn sharing_accounts(&self) -> Accounts {
         self.view().sharing_accounts()
+    }
+
+    /// The account for whose share a certificate counts. Without a user, that is the management account.
+    pub(crate) fn owner_of(&self, peer: &TlsPeer) -> (AccountId, Accounts) {
+        let view = self.view();
+        let user = peer_identity(peer).ok().and_then(|identity| view.iam.user_of(&identity));
+        let accounts = view.sharing_accounts();
+        (user.map_or(accounts.management, |user| user.account), accounts)
     }
 
     /// Sets the accounts' shares of the management log, from its size and the space into which it can grow.

@@ -11,6 +11,7 @@ use bascule_audit::record::Record;
 use bascule_audit::short_text::ShortText;
 use bascule_model::ambient::PortFuture;
 use bascule_model::id::EventId;
+use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use bascule_model::uid::GroupId;
 use bascule_permissions::operation::Operation;
@@ -85,16 +86,28 @@ impl Propose for RecordingProposer {
         })
     }
 
-    /// Without commands, this replicates only a pending record.
     fn shard(
         &self,
+        group: GroupId,
+        only_in_term: Option<u64>,
+        commands: Vec<Command>,
+    ) -> PortFuture<'_, Result<Vec<ShardReply>, ProposeError>> {
+        self.shard_for(None, group, only_in_term, commands)
+    }
+
+    /// Without commands, this replicates only a pending record.
+    fn shard_for(
+        &self,
+        account: Option<AccountId>,
         group: GroupId,
         only_in_term: Option<u64>,
         mut commands: Vec<Command>,
     ) -> PortFuture<'_, Result<Vec<ShardReply>, ProposeError>> {
         let Some(call) = current() else {
-            let Some(attached) = Attached::current() else { return self.0.shard(group, only_in_term, commands) };
-            return Box::pin(async move { attached.propose(&*self.0, (group, only_in_term), commands).await });
+            let Some(attached) = Attached::current() else {
+                return self.0.shard_for(account, group, only_in_term, commands);
+            };
+            return Box::pin(async move { attached.propose(&*self.0, (account, group, only_in_term), commands).await });
         };
         Box::pin(async move {
             call.note_event_ids(&commands);
@@ -105,7 +118,7 @@ impl Propose for RecordingProposer {
             if commands.is_empty() {
                 return Ok(Vec::new());
             }
-            let replies = self.0.shard(group, only_in_term, commands).await?;
+            let replies = self.0.shard_for(caller_account().or(account), group, only_in_term, commands).await?;
             call.state.lock().replicated |=
                 attached && replies.iter().any(|reply| !matches!(reply, ShardReply::Deposed));
             Ok(replies)

@@ -211,8 +211,9 @@ impl ClientAcceptor {
         };
         match handshake {
             Ok((stream, peer)) => {
-                self.expiring_certs.observe_client(&peer);
-                self.key_status.observe_client(&peer);
+                let owner = self.auditor.owner_of(&peer);
+                self.expiring_certs.observe_client(&peer, owner);
+                self.key_status.observe_client(&peer, owner);
                 let connections = Arc::clone(&self.connections);
                 let (secured, gone) = ClientTlsConnection::new(stream, from, Arc::new(peer), slot, connections);
                 secured.connect_info().count_for_certificate(&self.auditor);

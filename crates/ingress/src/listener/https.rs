@@ -44,8 +44,9 @@ pub async fn serve(options: ListenerOptions, handler: HttpHandler, stop: watch::
             })?;
             if let Some(caller) = &caller {
                 authentication.set_done();
-                key_status.observe_client(caller);
-                expiring_certs.observe_client(caller);
+                let owner = auditor.owner_of(caller);
+                key_status.observe_client(caller, owner);
+                expiring_certs.observe_client(caller, owner);
             }
             Ok(Established::new(stream, caller, move |stream, client| {
                 Box::pin(async move {

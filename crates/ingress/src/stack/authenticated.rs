@@ -13,6 +13,7 @@ use bascule_model::identity::{Identity, IdentityKind};
 use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use bascule_pki::identity::PeerIdentity;
+use bascule_pki::peer::TlsPeer;
 use bascule_pki::server::ServerTls;
 use bascule_view::iam_index::IamIndex;
 
@@ -174,7 +175,11 @@ fn recheck_client(call: &Call, tls: &ServerTls, now: Millis) -> Result<(), Refus
 }
 
 fn certificate_identity(client: &ClientInfo) -> Result<Identity, String> {
-    let named = client.peer.as_ref().ok_or("no client certificate")?.identities().map_err(|why| why.to_string())?;
+    peer_identity(client.peer.as_ref().ok_or("no client certificate")?)
+}
+
+pub(crate) fn peer_identity(peer: &TlsPeer) -> Result<Identity, String> {
+    let named = peer.identities().map_err(|why| why.to_string())?;
     let kind = match &named {
         PeerIdentity::Spiffe(_) => IdentityKind::Spiffe,
         PeerIdentity::Dns(_) => IdentityKind::Dns,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bascule_api::peer::v1::ReadIndexRequest;
 use bascule_model::ambient::PortFuture;
+use bascule_model::name::AccountId;
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::codec::shard::Command;
 use bascule_statemachine::control::reply::Reply as ControlReply;
@@ -47,6 +48,7 @@ impl Groups {
     /// Proposes commands to a shard group's leader, local or remote.
     pub(super) async fn route_commands(
         &self,
+        account: Option<AccountId>,
         group: GroupId,
         only_in_term: Option<u64>,
         commands: Vec<Command>,
@@ -56,7 +58,7 @@ impl Groups {
         match self.live_leader(group, &shard.group, &shard.heard) {
             // Commands tied to a term are never forwarded.
             Some(leader) if leader != self.node && only_in_term.is_none() => {
-                let proposal = ShardProposal { group, only_in_term, commands };
+                let proposal = ShardProposal { group, only_in_term, commands, account };
                 self.send(leader, group, self.peers.propose_shard(leader, proposal)).await
             }
             Some(_) => {

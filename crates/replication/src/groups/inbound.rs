@@ -118,7 +118,7 @@ impl Peers for Groups {
     }
 
     fn propose_shard(&self, _: NodeId, proposal: ShardProposal) -> PortFuture<'_, Result<ShardResult, PeerError>> {
-        let ShardProposal { group, only_in_term, commands } = proposal;
+        let ShardProposal { group, only_in_term, commands, .. } = proposal;
         let result = async move {
             self.check_not_paused(group)?;
             self.shard_of(group)?.handle.propose(only_in_term, commands).await

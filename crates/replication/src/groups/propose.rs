@@ -1,6 +1,7 @@
 //! Implements the `Propose` port.
 
 use bascule_model::ambient::PortFuture;
+use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use bascule_model::uid::GroupId;
 use bascule_statemachine::codec::control::Entry;
@@ -49,7 +50,17 @@ impl Propose for Groups {
         only_in_term: Option<u64>,
         commands: Vec<Command>,
     ) -> PortFuture<'_, Result<Vec<ShardReply>, ProposeError>> {
-        Box::pin(self.route_commands(group, only_in_term, commands))
+        self.shard_for(None, group, only_in_term, commands)
+    }
+
+    fn shard_for(
+        &self,
+        account: Option<AccountId>,
+        group: GroupId,
+        only_in_term: Option<u64>,
+        commands: Vec<Command>,
+    ) -> PortFuture<'_, Result<Vec<ShardReply>, ProposeError>> {
+        Box::pin(self.route_commands(account, group, only_in_term, commands))
     }
 
     fn led_groups(&self) -> Vec<LedGroup> {

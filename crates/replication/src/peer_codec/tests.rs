@@ -27,7 +27,7 @@ fn change() -> ControlChange {
 
 fn proposal() -> ShardProposal {
     let command = shard::Command { kind: Some(shard::Kind::Checkpoint(shard::Checkpoint::default())) };
-    ShardProposal { group: SHARD, only_in_term: Some(7), commands: vec![command] }
+    ShardProposal { group: SHARD, only_in_term: Some(7), commands: vec![command], account: None }
 }
 
 fn append(payload: &Bytes, suffix: &[u8]) -> Bytes {

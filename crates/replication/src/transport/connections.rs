@@ -19,6 +19,7 @@ use bascule_api::peer::v1::{
     TransferRequest, VoteAnswer, VoteRequest,
 };
 use bascule_model::ambient::{Clock, Entropy, PortFuture, Spawn};
+use bascule_model::name::AccountId;
 use bascule_model::uid::NodeId;
 use bascule_pki::peering::PeerTls;
 use bascule_statemachine::ports::propose::ControlChange;
@@ -238,18 +239,16 @@ impl Peers for PeerConnections {
     }
 
     fn propose_control(&self, peer: NodeId, change: ControlChange) -> PortFuture<'_, Result<ControlResult, PeerError>> {
+        let kind = CallKind::Proposal(AccountId::from_number(change.command.account));
         Box::pin(peer_codec::send_change(change, move |request| {
-            self.unary_call(peer, CallKind::Proposal, request, |wire, request| async move {
-                wire.backbone().propose(request).await
-            })
+            self.unary_call(peer, kind, request, |wire, request| async move { wire.backbone().propose(request).await })
         }))
     }
 
     fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> PortFuture<'_, Result<ShardResult, PeerError>> {
+        let kind = CallKind::Proposal(proposal.account);
         Box::pin(peer_codec::send_commands(proposal, move |request| {
-            self.unary_call(peer, CallKind::Proposal, request, |wire, request| async move {
-                wire.backbone().propose(request).await
-            })
+            self.unary_call(peer, kind, request, |wire, request| async move { wire.backbone().propose(request).await })
         }))
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bascule_model::uid::GroupId;
+use bascule_model::uid::{GroupId, Uid};
 use bascule_statemachine::codec::shard::{Command, Kind};
 use bascule_statemachine::ports::propose::ProposeError;
 use bascule_statemachine::shard::reply::Reply;
@@ -83,7 +83,14 @@ impl EventPublisher {
 
     /// Proposes one command and returns its reply.
     pub(super) async fn propose(&self, group: GroupId, kind: Kind) -> Result<Reply, EntryError> {
-        let replies = self.propose.shard(group, None, vec![Command { kind: Some(kind) }]).await;
+        let event = match &kind {
+            Kind::Append(append) => append.events.first(),
+            Kind::AppendTransfer(transfer) => transfer.events.first(),
+            _ => None,
+        };
+        // Webhooks, schedules and deliveries have no caller for whose account they could wait.
+        let account = event.and_then(|event| Some(self.view_store.current().bus_by_uid(Uid(event.bus))?.account));
+        let replies = self.propose.shard_for(account, group, None, vec![Command { kind: Some(kind) }]).await;
         match <[Reply; 1]>::try_from(replies.map_err(|error| entry_error(&error))?) {
             // A later term dropped the command, so nothing was written.
             Ok([Reply::Deposed]) => Err(EntryError::NoLeader),

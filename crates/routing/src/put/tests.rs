@@ -135,7 +135,12 @@ struct Fixture {
 
 impl Fixture {
     async fn new() -> Self {
+        Self::at_level(0).await
+    }
+
+    async fn at_level(level: u32) -> Self {
         let KeyFixture { crypto, entropy, mut state } = KeyFixture::begun().await;
+        state.cluster.as_mut().unwrap().level = level;
         state.cluster.as_mut().unwrap().groups = vec![1];
         let (name, pattern) = ("ship".to_owned(), r#"{"source":["shop"]}"#.to_owned());
         let rule =
@@ -245,4 +250,14 @@ async fn a_transfer_that_is_too_large_for_one_entry_is_split() {
     let expected = [Stored, Stored, Repeated, Stored, Stored].map(Some).to_vec();
     assert_eq!(bus.send(1, &events, true).await, Ok(expected));
     assert_eq!(bus.seen(), (5, vec![3, 1, 2, 4, 5]));
+}
+
+#[tokio::test]
+async fn the_id_of_an_own_event_counts_for_its_account() {
+    let Fixture { publisher, view, group, .. } = Fixture::at_level(3).await;
+    let account = view.bus_by_uid(BUS).unwrap().account;
+    let (source, detail_type, detail) = ("shop".to_owned(), "alarm".to_owned(), "{}".to_owned());
+    let entry = Entry { source, detail_type, detail, ..Entry::default() };
+    publisher.announce(&view, account, &Default::default(), &entry, [1; 16]).await.unwrap();
+    assert_eq!(Vec::from_iter(shard::usage::tokens(&*group.rows.lock()).unwrap()), [(account, 1)]);
 }

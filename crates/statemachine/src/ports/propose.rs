@@ -7,6 +7,7 @@
 pub(crate) mod wire;
 
 use bascule_model::ambient::PortFuture;
+use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, NodeId};
 
@@ -126,6 +127,17 @@ pub trait Propose: Send + Sync {
         only_in_term: Option<u64>,
         commands: Vec<shard::Command>,
     ) -> PortFuture<'_, Result<Vec<ShardReply>, ProposeError>>;
+
+    /// The same for an account. While too many proposals to another node are open, the accounts take turns.
+    fn shard_for(
+        &self,
+        _: Option<AccountId>,
+        group: GroupId,
+        only_in_term: Option<u64>,
+        commands: Vec<shard::Command>,
+    ) -> PortFuture<'_, Result<Vec<ShardReply>, ProposeError>> {
+        self.shard(group, only_in_term, commands)
+    }
 
     /// The shard groups that this node leads now, ascending.
     fn led_groups(&self) -> Vec<LedGroup>;

@@ -200,12 +200,16 @@ pub fn stored_bytes(read: &dyn Read) -> Result<Vec<(Uid, u64)>, Error> {
     Ok(all)
 }
 
-/// Returns the number of tokens from outside senders, for each account that has any.
+/// Returns the number of tokens of each account that has any.
 ///
 /// # Errors
 /// Fails if a row is unreadable.
 pub fn tokens(read: &dyn Read) -> Result<BTreeMap<AccountId, u64>, Error> {
-    by_account(read, TOKENS)
+    let mut all = by_account(read, TOKENS)?;
+    for (account, count) in by_account(read, OWN_TOKENS)? {
+        *all.entry(account).or_default() += count;
+    }
+    Ok(all)
 }
 
 fn by_account(read: &dyn Read, kind: u64) -> Result<BTreeMap<AccountId, u64>, Error> {

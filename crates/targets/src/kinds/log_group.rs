@@ -119,6 +119,7 @@ impl Invoker for LogInvoker {
             let trace = invocation.payload.trace();
             let line = Line {
                 permit,
+                account: view.bus_by_uid(lane.bus).map(|bus| bus.account).unwrap_or_default(),
                 group: group_name(&target.arn),
                 event,
                 delivery_id: invocation.delivery,

@@ -16,6 +16,7 @@ use bascule_model::ambient::{Clock, Spawn, TaskKind};
 use bascule_model::arn::Arn;
 use bascule_model::delivery_log::LogLevel;
 use bascule_model::id::{DeliveryId, EventId};
+use bascule_model::name::AccountId;
 use bascule_routing::event_text::TextPermit;
 use bascule_routing::put::{EventPublisher, LogEntry};
 use bascule_targets::log::Line;
@@ -141,14 +142,18 @@ impl NodeOutputs {
     }
 
     /// Writes lines like those of log targets, but does not sync them.
-    fn write_group(&self, permit: PlainPermit, group: &str, records: &[Record]) -> io::Result<()> {
+    fn write_group(&self, permit: PlainPermit, account: AccountId, group: &str, records: &[Record]) -> io::Result<()> {
         let (now, message) = (stamp(self.clock.wall()), self.groups.is_none().then_some("delivery log"));
         let mut lines = records.iter().map(|record| {
             let delivery_id = DeliveryId(record.id);
-            log_target::render(&Line { permit, group, event: &record.text, delivery_id, trace: None }, &now, message)
+            log_target::render(
+                &Line { permit, account, group, event: &record.text, delivery_id, trace: None },
+                &now,
+                message,
+            )
         });
         match &self.groups {
-            Some(files) => files.append_unsynced(group, &lines.collect::<String>()),
+            Some(files) => files.append_unsynced(account, group, &lines.collect::<String>()),
             None => lines.try_for_each(|line| io::stderr().lock().write_all(line.as_bytes())),
         }
     }
@@ -196,7 +201,7 @@ impl Outputs for NodeOutputs {
                 self.store(bus, group.ok_or("its name is not valid")?, records)
             }
             Destination::Lines(name, permit) => {
-                self.write_group(permit, name, records).map_err(|error| error.to_string())
+                self.write_group(permit, bus.account, name, records).map_err(|error| error.to_string())
             }
             Destination::File(_) => {
                 let file = self.file.as_mut().ok_or("`delivery.log_file` is not set on this node")?;

@@ -11,7 +11,7 @@ fn lane(uid: u64, account: u64, limits: LaneLimits) -> LaneTarget {
 #[test]
 fn only_an_account_beyond_its_share_of_the_window_is_detached_early() {
     for (lanes, lanes_per_event, events, detached) in
-        [(5, 1, 3_000, 0), (5, 1, 4_000, 5), (100, 100, 500, 0), (100, 100, 650, 100)]
+        [(5, 1, 2_500, 0), (5, 1, 2_600, 5), (100, 100, 400, 0), (100, 100, 420, 100)]
     {
         let (mut state, limits) = (GroupDeliveryState::new(256, Sequence(1), Millis(0)), LaneLimits::new(4_096, 64));
         state.event(Sequence(1), Millis(0), &[lane(1, 2, limits)]).unwrap();
@@ -19,8 +19,6 @@ fn only_an_account_beyond_its_share_of_the_window_is_detached_early() {
         for (number, targets) in (2..events).zip(slow.chunks(lanes_per_event).cycle()) {
             state.event(Sequence(number), Millis(0), targets).unwrap();
         }
-        assert!(state.lagging_targets(Millis(1_000)).is_empty(), "no event waits");
-        state.appended(Sequence(events));
         assert!(state.lagging_targets(Millis(LANE_BEYOND_SHARE_LIMIT_MS)).is_empty());
         let lagging = state.lagging_targets(Millis(LANE_BEYOND_SHARE_LIMIT_MS + 1));
         assert!(lagging.iter().map(|uid| uid.0).eq(100..100 + detached), "{events} events: {lagging:?}");

@@ -7,10 +7,11 @@ use bascule_keyring::secret::KeyId;
 use bascule_model::schedule::Schedule;
 use bascule_model::uid::Uid;
 use bascule_routing::limits::SCHEDULE_TOKEN_KEPT_MS;
+use bascule_statemachine::codec::control::rows::BusRow;
 use bascule_statemachine::codec::control::{Command, DataKey, Entry, Init, Kind, Rule as Put, RuleState};
 use bascule_statemachine::codec::shard;
 use bascule_statemachine::control::reply::Outcome;
-use bascule_statemachine::control::{ControlPosition, apply};
+use bascule_statemachine::control::{ControlPosition, apply, state};
 use bascule_statemachine::overlay::{InMemory, Overlay};
 
 use bascule_statemachine::shard::read;
@@ -283,4 +284,17 @@ fn failed_rule_backs_off() {
         waits.push((boot.0 - began.0) / 1_000);
     }
     assert_eq!(waits, [1, 2, 4, 8, 16, 32, 60, 60, 60]);
+}
+
+#[test]
+fn a_rule_does_not_wait_for_all_those_of_another_account() {
+    let mut world = World::at("2026-01-01T00:00:10Z");
+    let [.., last] = ["a", "b", "c", "d"].map(|name| world.rule(name, "cron(* * * * ? *)", RuleState::Enabled));
+    let mut state = state::all(&world.rows).unwrap();
+    let rule = state.rules.get_mut(&Uid(last)).unwrap();
+    let bus = BusRow { uid: last + 1, account: 13, ..state.buses[&Uid(rule.bus_uid)].clone() };
+    (rule.bus_uid, rule.account) = (bus.uid, bus.account);
+    state.buses.insert(Uid(bus.uid), bus);
+    let due = world.calendar.due(&View::of(world.view.index, state), world.now.plus(MINUTE_MS), BootMillis(0));
+    assert_eq!(Vec::from_iter(due.iter().map(|due| due.bus.account.number())), [ACCOUNT, 13, ACCOUNT, ACCOUNT]);
 }

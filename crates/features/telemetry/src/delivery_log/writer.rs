@@ -206,7 +206,7 @@ fn forget_oldest(all: &mut BTreeMap<AccountId, LastAttempts>) {
     {
         (largest.older, largest.older_bytes) = Default::default();
     }
-    all.retain(|_, it| it.newer.len() + it.older.len() > 0);
+    all.retain(|_, it| it.newer_bytes + it.older_bytes > 0);
 }
 
 impl LastAttempts {
@@ -229,4 +229,23 @@ impl LastAttempts {
 
 fn is_last(Attempted { attempt, .. }: &Attempted) -> bool {
     attempt.next_ms == 0 && matches!(attempt.result(), AttemptResult::Failed | AttemptResult::Refused)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn last_attempts_are_forgotten_at_the_cost_of_the_largest_account() {
+        let [quiet, busy] = [1, 2].map(|number| AccountId::from_number(number).unwrap());
+        let mut all = BTreeMap::from([(quiet, LastAttempts { newer_bytes: 9, older_bytes: 9, ..Default::default() })]);
+        for bytes in [1, 1, 3, 1].map(|times| times * LAST_ATTEMPTS_LIMIT_BYTES) {
+            all.entry(busy).or_default().newer_bytes += bytes;
+            forget_oldest(&mut all);
+            assert_eq!((all[&quiet].newer_bytes, all[&quiet].older_bytes), (9, 9));
+            assert!(
+                all.values().map(|it| it.newer_bytes + it.older_bytes).sum::<usize>() < 2 * LAST_ATTEMPTS_LIMIT_BYTES
+            );
+        }
+    }
 }

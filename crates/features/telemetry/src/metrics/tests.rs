@@ -493,3 +493,18 @@ fn a_busy_account_shortens_only_its_own_past() {
         assert_eq!((rows.get(bus.key()).is_some(), is_complete), (is_kept, is_kept), "{nth} {bus:?}");
     }
 }
+
+#[test]
+fn one_accounts_older_queues_do_not_keep_that_of_another_out_of_a_scrape() {
+    let last = EXPORT_LIMIT_QUEUES as u64;
+    let mut state = State::default();
+    for number in 0..=last {
+        let queue = Some(Queue { name: format!("q{number}"), retention_ms: 60_000, ..Queue::default() });
+        let (uid, account) = (QUEUE + number, 1 + number / last);
+        state.queues.insert(Uid(uid), rows::QueueRow { uid, account, queue, ..Default::default() });
+    }
+    let samples: Vec<_> = (0..=last).map(|number| queue_sample(1, number, 1, (last - number) * 1_000)).collect();
+    let view = View::of(ControlIndex(1), state);
+    let exported = queues::exported(&view, &samples);
+    assert!(exported.len() == EXPORT_LIMIT_QUEUES && exported.iter().any(|(queue, _)| queue.account.number() == 2));
+}

@@ -30,7 +30,7 @@ async fn calls_are_attributed_to_the_node_in_the_certificate() {
     let asked = two.ask(ONE, ForwardedQuery::Hinted { queue: Uid(5) }).await.unwrap();
     assert_eq!(asked, Ok(QueryResponse::Groups(vec![GroupId(3)])));
     let command = shard::Command { kind: Some(shard::Kind::Checkpoint(shard::Checkpoint::default())) };
-    let proposal = ShardProposal { group: GroupId(3), only_in_term: None, commands: vec![command; 5] };
+    let proposal = ShardProposal { group: GroupId(3), only_in_term: None, commands: vec![command; 5], account: None };
     assert_eq!(two.propose_shard(ONE, proposal).await.unwrap(), Ok(vec![Reply::Deposed; 5]));
     let changed = two.propose_control(ONE, change(4)).await.unwrap();
     assert_eq!(changed, Err(ProposeError::NotLeading { group: GroupId::CONTROL, leader: Some(TWO) }));

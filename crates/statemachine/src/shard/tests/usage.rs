@@ -93,6 +93,7 @@ fn an_account_gets_only_its_share_of_the_tokens_on_any_bus() {
     }
     assert_eq!(run(&mut rows, 7, &entry(1_000, [put(1, 1)])).replies, [Reply::Repeated([1; 16])]);
     assert_eq!(read::meta(&rows).unwrap().tokens, 0, "the tokens of schedules keep all their room");
+    assert_eq!(Vec::from_iter(usage::tokens(&rows).unwrap().into_values()), [4, 12]);
 
     count(&mut rows, 1_000);
     assert_eq!([1_100, 70_000].map(|now| usage::has_work(&rows, Millis(now)).unwrap()), [false, true]);

@@ -19,10 +19,12 @@ use crate::sinks;
 
 /// The clients, by the uid and the last change of their connection.
 #[derive(Default)]
-pub(super) struct Clients(Mutex<HashMap<(Uid, ControlIndex), Client>>);
+pub(super) struct Clients(Mutex<HashMap<Key, Client<Http>>>);
 
-struct Client {
-    http: Http,
+type Key = (Uid, ControlIndex);
+
+struct Client<H> {
+    http: H,
     account: AccountId,
     used: BootMillis,
 }
@@ -45,12 +47,7 @@ impl Clients {
             return Ok(client.http.clone());
         }
         let http = ports.outbound.for_account(stored.account).http(&sinks::tls(&ports.outbound, connection)?);
-        if clients.len() >= SINKS_LIMIT_COUNT
-            && let Some(oldest) = shares::to_evict(clients.iter().map(|(key, it)| (it.account, it.used, *key)))
-        {
-            clients.remove(&oldest);
-        }
-        clients.insert(key, Client { http: http.clone(), account: stored.account, used: now });
+        keep(&mut clients, key, Client { http: http.clone(), account: stored.account, used: now });
         Ok(http)
     }
 
@@ -60,5 +57,29 @@ impl Clients {
             let is_readable = view.keys.key_of(*uid).is_none_or(|key| key.check_enabled().is_ok());
             is_readable && view.connection_by_uid(*uid).is_some_and(|stored| stored.changed_at == *changed_at)
         });
+    }
+}
+
+fn keep<H>(clients: &mut HashMap<Key, Client<H>>, key: Key, client: Client<H>) {
+    if clients.len() >= SINKS_LIMIT_COUNT
+        && let Some(oldest) = shares::to_evict(clients.iter().map(|(key, it)| (it.account, it.used, *key)))
+    {
+        clients.remove(&oldest);
+    }
+    clients.insert(key, client);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_clients_of_one_account_do_not_evict_the_older_one_of_another() {
+        let (mut clients, key) = (HashMap::new(), |number| (Uid(number), ControlIndex(1)));
+        for number in 0..=SINKS_LIMIT_COUNT as u64 {
+            let account = AccountId::from_number(number.min(1)).unwrap();
+            keep(&mut clients, key(number), Client { http: (), account, used: BootMillis(number) });
+        }
+        assert_eq!([0, 1, 2].map(|number| clients.contains_key(&key(number))), [true, false, true]);
     }
 }
