@@ -140,8 +140,16 @@ impl Connection {
     pub async fn send_signed_webhook(&mut self, path: &str, signed: &SignedBody, id: &str) -> Outcome<Bytes> {
         let SignedBody { body, signature } = signed;
         let request = Request::post(path).header("x-hub-signature-256", signature).header("x-github-delivery", id);
+        self.send(request.body(body.clone())?).await
+    }
+
+    /// Sends a request, and returns the reply.
+    ///
+    /// # Errors
+    /// Fails unless the status is 200.
+    pub async fn send(&mut self, request: Request<Bytes>) -> Outcome<Bytes> {
         self.0.ready().await?;
-        let sent = self.0.send_request(request.body(Full::from(body.clone()))?);
+        let sent = self.0.send_request(request.map(Full::from));
         let (head, reply) = timeout(WAIT_TIMEOUT, sent).await.context("no response in time")??.into_parts();
         let reply = reply.collect().await?.to_bytes();
         anyhow::ensure!(head.status == 200, "{}: {reply:?}", head.status);

@@ -13,9 +13,11 @@ use bascule_api::client::endpoints::Endpoints;
 use bascule_api::v1::ListRulesRequest;
 use bascule_tests::chance::SystemAmbient;
 use bascule_tests::client::Client;
+use bascule_tests::collector::{Collector as _, Fake, PROTOCOLS};
 use bascule_tests::daemon::Daemon;
 use bascule_tests::hung_disk::{self, Hang};
 use bascule_tests::nodes::{Nodes, Plan, Ways};
+use bascule_tests::peers::proxy::Proxy;
 use bascule_tests::principals::{TestPrincipals, allow};
 use bascule_tests::receiver::Receiver;
 use bascule_tests::{Outcome, command};
@@ -98,6 +100,8 @@ pub struct Cluster {
     pub groups: u32,
     /// A folder for files that the nodes use.
     pub folder: TempDir,
+    /// The OTLP collector, behind the proxy to which the nodes send.
+    pub collector: (Proxy, Fake),
     operator: Login,
     state: Mutex<ClusterState>,
 }
@@ -115,14 +119,19 @@ impl Cluster {
         let folder = tempfile::Builder::new().prefix("bascule-production-").tempdir()?;
         let mut plan = Plan { ways: Ways::Straight, binary: arguments.daemon.clone(), ..Plan::zones(3) };
         plan.environment.push(hung_disk::environment(folder.path())?);
+        let (proxy, collector) = (Proxy::start()?, Fake::start()?);
+        proxy.forward_to(collector.address(PROTOCOLS[0]));
         if !arguments.is_short {
             plan.groups = GROUPS;
-            plan = super::greed::settings(folder.path())?.iter().map(String::as_str).fold(plan, Plan::set);
+            plan = super::greed::settings(folder.path(), proxy.address())?
+                .iter()
+                .map(String::as_str)
+                .fold(plan, Plan::set);
         }
         let nodes = Nodes::form(&plan).await?;
         let (receiver, operator) = (nodes.receiver()?, Login::write(&nodes, "operator", &nodes.context(1)?)?);
         let state = Mutex::new(ClusterState { members: nodes.numbers(), nodes, hang: None });
-        Ok((Self { groups: plan.groups, folder, operator, state }, receiver))
+        Ok((Self { groups: plan.groups, folder, collector: (proxy, collector), operator, state }, receiver))
     }
 
     /// Creates the accounts, and returns a user of each.

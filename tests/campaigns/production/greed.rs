@@ -5,18 +5,31 @@
 //! Never: a fault of a node.
 
 mod bodies;
+mod collector;
 mod deliveries;
 mod delivery_log;
 mod discovery;
 mod disk;
+mod failing;
 mod ids;
 mod links;
+mod log_files;
+mod probes;
 mod refusals;
+mod region;
+mod resources;
+mod responses;
 mod schemas;
+mod short_work;
+mod signatures;
 mod slots;
+mod tasks;
+mod timers;
 mod waiting;
+mod window;
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -27,6 +40,7 @@ use bascule_tests::client::{Client, entry};
 use bascule_tests::{Outcome, audit, wait};
 use serde_json::json;
 
+use self::resources::Rules;
 use super::PATIENCE;
 use super::cluster::Login;
 use super::record::Turn;
@@ -35,16 +49,27 @@ use super::world::World;
 use crate::say;
 
 /// The names by which turns can be selected.
-pub const TURNS: [&str; 14] = [
+pub const TURNS: [&str; 25] = [
     "management-log",
+    "short-work",
     "logs",
     "delivery-log",
+    "collector",
+    "log-files",
     "bodies",
+    "responses",
+    "signatures",
     "links",
     "schemas",
     "discovery",
     "ids",
     "deliveries",
+    "window",
+    "probes",
+    "failing",
+    "region",
+    "timers",
+    "tasks",
     "waiting",
     "refusals",
     "slots",
@@ -71,6 +96,8 @@ const QUEUE: &str = "held";
 const TURN: Duration = Duration::from_secs(60);
 /// The pause between two of its calls. The nodes and all clients share two cores, which no quota can divide.
 const PAUSE: Duration = Duration::from_millis(50);
+/// The most that another account's event may take.
+const DELIVERY_TIME: Duration = Duration::from_secs(2);
 
 struct Greedy<'a> {
     world: &'a World,
@@ -83,9 +110,14 @@ struct Greedy<'a> {
 }
 
 /// The settings that the nodes need for the turns. They refer to files that this creates in `folder`.
-pub fn settings(folder: &Path) -> Outcome<Vec<String>> {
+pub fn settings(folder: &Path, collector: SocketAddr) -> Outcome<Vec<String>> {
     let fixed = SETTINGS.into_iter().chain(LISTENERS).map(str::to_owned);
-    Ok(fixed.chain(disk::settings()?).chain([delivery_log::setting(folder)?]).collect())
+    let otlp = [format!("otlp.endpoint=http://{collector}"), "otlp.signals=logs".to_owned()];
+    Ok(fixed
+        .chain(otlp)
+        .chain(disk::settings()?)
+        .chain([delivery_log::setting(folder)?, log_files::setting(folder)])
+        .collect())
 }
 
 /// Plays the selected turns, or all. In the first, the account does nothing.
@@ -108,7 +140,10 @@ pub async fn play(world: &World, selected: Option<&[String]>) -> Outcome<Vec<Tur
     wait::let_pass(TURN, "slow first calls of the clients would make the comparison too easy").await;
     let mut turns = vec![turn("nothing", calm).await?];
     for name in TURNS.into_iter().filter(|name| selected.is_none_or(|all| all.iter().any(|it| it == name))) {
-        turns.extend(world.note(&format!("the turn `{name}`"), Box::pin(greedy.play(name)).await).unwrap_or_default());
+        let mut rules = Rules::default();
+        let played = Box::pin(greedy.play(name, &mut rules)).await;
+        turns.extend(world.note(&format!("the turn `{name}`"), played).unwrap_or_default());
+        rules.delete().await?;
     }
     Ok(turns)
 }
@@ -124,19 +159,40 @@ async fn turn(takes: &'static str, work: impl Future<Output = Outcome>) -> Outco
     Ok(Turn { takes, during_ms })
 }
 
+/// Calls `step` with 0, 1 and so on for one turn, at most once in each `interval`.
+async fn repeat(interval: Duration, mut step: impl AsyncFnMut(usize) -> Outcome) -> Outcome {
+    let began = Instant::now();
+    for number in (0..).take_while(|_| began.elapsed() < TURN) {
+        tokio::join!(Box::pin(step(number)), tokio::time::sleep(interval)).0?;
+    }
+    Ok(())
+}
+
 /// An event that compression only halves.
 fn noise(random: &mut TestRng, bytes: usize) -> PutEventsRequestEntry {
     entry("greedy", "noise", &json!({"noise": hex::encode(random.bytes(bytes / 2))}).to_string())
 }
 
 impl Greedy<'_> {
-    async fn play(&self, name: &str) -> Outcome<Vec<Turn>> {
+    async fn play(&self, name: &str, rules: &mut Rules) -> Outcome<Vec<Turn>> {
         Ok(match name {
             "management-log" => vec![Box::pin(disk::fill_management_log(self)).await?],
             "logs" => vec![Box::pin(self.fill_logs()).await?],
             "delivery-log" => vec![Box::pin(delivery_log::play(self)).await?],
             "bodies" => vec![Box::pin(bodies::play(self)).await?],
-            "links" => vec![Box::pin(links::play(self)).await?],
+            "links" => Box::pin(links::play(self)).await?,
+            "short-work" => vec![Box::pin(short_work::play(self)).await?],
+            "collector" => vec![Box::pin(collector::play(self)).await?],
+            "responses" => vec![Box::pin(responses::play(self)).await?],
+            "signatures" => vec![Box::pin(signatures::play(self)).await?],
+            "region" => vec![Box::pin(region::play(self)).await?],
+            "timers" => vec![Box::pin(timers::play(self)).await?],
+            "tasks" => vec![Box::pin(tasks::play(self)).await?],
+            "log-files" => vec![Box::pin(log_files::play(self, rules)).await?],
+            "window" => vec![Box::pin(window::play(self, rules)).await?],
+            "probes" => vec![Box::pin(probes::play(self, rules)).await?],
+            "failing" => vec![Box::pin(failing::play(self, rules)).await?],
+
             "schemas" => vec![Box::pin(schemas::play(self)).await?],
             "discovery" => vec![Box::pin(discovery::play(self)).await?],
             "ids" => vec![Box::pin(ids::play(self)).await?],
@@ -154,9 +210,14 @@ impl Greedy<'_> {
         [&self.clients[0], &self.other]
     }
 
+    /// A client of the management account on the first node.
+    async fn management(&self) -> Outcome<Client> {
+        Client::connect(&self.world.lane("orders")?.login.contexts[0]).await
+    }
+
     /// Returns the audit records of these accounts' puts.
     async fn records(&self, accounts: &[&str]) -> Outcome<BTreeSet<String>> {
-        let reader = Client::connect(&self.world.lane("orders")?.login.contexts[0]).await?;
+        let reader = self.management().await?;
         let mut ids = BTreeSet::new();
         for account in accounts {
             let attributes = [("Username", &*format!("app-{account}")), ("EventName", "PutEvents")];
@@ -183,7 +244,7 @@ impl Greedy<'_> {
         let played = turn("the audit log and the history", flood).await?;
         let request = UpdateEventBusRequest { audit_full_events: Some(false), ..request };
         self.clients[0].session().event_buses().update_event_bus(request).await?;
-        let reader = Client::connect(&self.world.lane("orders")?.login.contexts[0]).await?;
+        let reader = self.management().await?;
         ensure!(own.len() == self.clients.len() && !others.is_empty(), "there were no records to lose");
         for id in &own {
             let left = audit::records(reader.session(), &[("EventId", id.trim_matches('"'))]).await?;

@@ -56,10 +56,10 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
         ensure!(refused.contains(&true), "no large request was refused");
         Ok(())
     };
-    turn("the memory of the AWS endpoint", Box::pin(take_all)).await
+    turn("the requests of the AWS endpoint", Box::pin(take_all)).await
 }
 
-async fn connect(caller: &Caller, host: u8, to: SocketAddr) -> Outcome<TlsStream<TcpStream>> {
+pub(super) async fn connect(caller: &Caller, host: u8, to: SocketAddr) -> Outcome<TlsStream<TcpStream>> {
     let socket = TcpSocket::new_v4()?;
     socket.bind((Ipv4Addr::new(127, 0, 0, host), 0).into())?;
     Box::pin(caller.handshake(socket.connect(to).await?)).await

@@ -3,13 +3,14 @@
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use bascule_api::v1::{DeleteRuleRequest, PutEventsRequestEntry, RemoveTargetsRequest};
+use bascule_api::v1::PutEventsRequestEntry;
 use bascule_tests::chance::TestRng;
 use bascule_tests::client::{signing, target_with_longest_timeout};
 use bascule_tests::receiver::Receiver;
 use bascule_tests::{Outcome, wait};
 use tokio::task::block_in_place;
 
+use super::resources::{Rules, copies};
 use super::{Greedy, TURN, Turn, noise, turn};
 
 /// Rules of five targets each, the size and number of their events, and the pause after each. Without the account's
@@ -20,17 +21,16 @@ const LOADS: [(&str, usize, usize, usize, Duration); 2] = [
 ];
 /// Both shares hold more calls than this, even if all events are in one shard group.
 const LEAST_CALLS: usize = 50;
-const TARGETS: [&str; 5] = ["a", "b", "c", "d", "e"];
+const TARGETS: usize = 5;
 
 pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
     let (client, mut random, mut turns) = (&greedy.clients[0], TestRng::from_env("greed"), Vec::new());
-    for (number, (name, rules, bytes, events, pause)) in LOADS.into_iter().enumerate() {
+    for (number, (name, count, bytes, events, pause)) in LOADS.into_iter().enumerate() {
         let (receiver, source) = (greedy.world.cluster.of_first_node(Receiver::start).await?, format!("hung-{number}"));
         let arn = client.destination(&source, &receiver.url("/hang"), signing()).await?;
-        let rules: Vec<_> = (0..rules).map(|rule| format!("{source}-{rule}")).collect();
-        for rule in &rules {
-            client.rule("", rule, &format!(r#"{{"source":["{source}"]}}"#)).await?;
-            client.targets("", rule, TARGETS.map(|id| target_with_longest_timeout(id, &arn)).into()).await?;
+        let mut rules = Rules::default();
+        for _ in 0..count {
+            rules.add(client, "", &source, copies(&target_with_longest_timeout("t", &arn), TARGETS)).await?;
         }
         let take_all = async {
             let began = Instant::now();
@@ -43,14 +43,9 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
             Ok(())
         };
         turns.push(turn(name, Box::pin(take_all)).await?);
-        let (begun, all) = (block_in_place(|| receiver.records())?.len(), rules.len() * TARGETS.len() * events);
+        let (begun, all) = (block_in_place(|| receiver.records())?.len(), count * TARGETS * events);
         ensure!((LEAST_CALLS..all).contains(&begun), "{name}: {begun} of {all} calls began");
-        for rule in rules {
-            let ids = TARGETS.map(str::to_owned).into();
-            let request = RemoveTargetsRequest { rule: rule.clone(), ids, ..Default::default() };
-            client.session().targets().remove_targets(request).await?;
-            client.session().rules().delete_rule(DeleteRuleRequest { name: rule, ..Default::default() }).await?;
-        }
+        rules.delete().await?;
     }
     Ok(turns)
 }

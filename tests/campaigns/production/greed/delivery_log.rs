@@ -36,7 +36,7 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
     let (mut lines, mut kept, mut expected) = (BufReader::new(pipe).lines(), String::new(), Vec::new());
     for (client, buses) in greedy.both().into_iter().zip([BUSES, 1]) {
         for number in 0..buses {
-            create_logged_bus(client, number).await?;
+            create_logged_bus(client, &bus_name(number), LogDestination::File).await?;
         }
     }
     // Only the other account's records and the gaps matter.
@@ -75,15 +75,15 @@ fn bus_name(number: usize) -> String {
     format!("logged-{number}")
 }
 
-async fn create_logged_bus(client: &Client, number: usize) -> Outcome {
-    client.bus(&bus_name(number)).await?;
+pub(super) async fn create_logged_bus(client: &Client, name: &str, to: LogDestination) -> Outcome {
+    client.bus(name).await?;
     let log = LogConfig {
         level: LogLevel::Trace.into(),
         include_detail: LogDetail::Full.into(),
-        destinations: vec![LogDestination::File.into()],
+        destinations: vec![to.into()],
         ..Default::default()
     };
-    let request = UpdateEventBusRequest { name: bus_name(number), log_config: Some(log), ..Default::default() };
+    let request = UpdateEventBusRequest { name: name.to_owned(), log_config: Some(log), ..Default::default() };
     client.session().event_buses().update_event_bus(request).await?;
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Users of the greedy account take connections and links of one node's console until they are refused.
+//! Users of the greedy account take sessions, links and connections of one node's console until they are refused.
 
 use anyhow::{Context as _, ensure};
 use bascule_tests::browser::{Browser, link_for};
@@ -6,30 +6,28 @@ use bascule_tests::client::Client;
 use bascule_tests::principals::allow;
 use bascule_tests::{Outcome, wait};
 
-use super::{Greedy, PAUSE, TURN, Turn, turn};
+use super::{Greedy, Login, PAUSE, TURN, Turn, turn};
 
-/// A user's further links replace its oldest.
+/// A user's further links or sessions replace its oldest.
 const LINKS_PER_USER: usize = 16;
 /// Their links are more than an account's share.
 const USERS: usize = 170;
 
-pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
+pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
     let (cluster, mut users) = (&greedy.world.cluster, Vec::new());
     for number in 0..USERS {
         users.push(cluster.create_user(&greedy.clients[0], &format!("viewer-{number}"), &allow("*", "*")).await?);
     }
     let browser = Browser::of(&greedy.clients[0]).await?;
     let take_all = async {
-        let mut refusal = String::new();
-        for user in &users {
-            let client = Client::connect(&user.contexts[0]).await?;
-            for _ in 0..LINKS_PER_USER {
-                refusal = link_for(&client).await.err().map(|it| it.to_string()).unwrap_or_default();
-                tokio::time::sleep(PAUSE / 3).await;
-            }
-        }
-        ensure!(refusal.contains("its share"), "the last link was not refused for its account: {refusal}");
-        let mut held = Vec::new();
+        exhaust(&users, async |client| Browser::of(client).await.map(drop)).await?;
+        Browser::of(&greedy.other).await.context("another account was refused").map(drop)
+    };
+    let work = async { tokio::join!(take_all, wait::let_pass(TURN, "the others are measured meanwhile")).0 };
+    let sessions = turn("sessions of the console", Box::pin(work)).await?;
+    let take_all = async {
+        exhaust(&users, async |client| link_for(client).await.map(drop)).await?;
+        let (mut held, mut refusal) = (Vec::new(), String::new());
         while let Ok(connection) = browser.hold_connection().await.map_err(|error| refusal = error.to_string()) {
             held.push(connection);
             tokio::time::sleep(PAUSE / 3).await;
@@ -39,5 +37,18 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
         other.await.context("another account was refused").map(drop)
     };
     let work = async { tokio::join!(take_all, wait::let_pass(TURN, "the others are measured meanwhile")).0 };
-    turn("links and connections of the console", Box::pin(work)).await
+    Ok(vec![sessions, turn("links and connections of the console", Box::pin(work)).await?])
+}
+
+async fn exhaust(users: &[Login], take: impl AsyncFn(&Client) -> Outcome) -> Outcome {
+    let mut refusal = String::new();
+    for user in users {
+        let client = Client::connect(&user.contexts[0]).await?;
+        for _ in 0..LINKS_PER_USER {
+            refusal = take(&client).await.err().map(|it| it.to_string()).unwrap_or_default();
+            tokio::time::sleep(PAUSE / 3).await;
+        }
+    }
+    ensure!(refusal.contains("its share"), "the last was not refused for its account: {refusal}");
+    Ok(())
 }

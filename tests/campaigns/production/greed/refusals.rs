@@ -39,7 +39,7 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
         Ok(())
     };
     let played = turn("the records of refusals", Box::pin(flood)).await?;
-    let reader = Client::connect(&greedy.world.lane("orders")?.login.contexts[0]).await?;
+    let reader = greedy.management().await?;
     let recorded = async |user: &str| {
         let attributes = [("Username", user), ("EventName", "UpdateAccountQuotas")];
         Outcome::Ok(audit::records(reader.session(), &attributes).await?.len())
