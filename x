@@ -49,6 +49,8 @@ help() {
                      crash, power-cut, queue or rotation: inject faults into one node under load
 ./x campaign failover [--kills N] [--cuts N] [--power N] [--seed N] [--minutes M] [--planted]
                      the same for three nodes; power cuts need root
+./x campaign order [--minutes M | --rounds N]
+                     a million puts through 100 leader kills: each event is stored once, and each key arrives in order
 ./x campaign production [--minutes M | --rounds N] [--seed N] [--short] [--daemon PATH] [--turns LIST]
                      20 minutes of many workloads and partial faults on three nodes; --daemon runs another basculed
 ./x campaign simulation [--seed N] [--minutes M | --seeds N] [--jobs N]
@@ -451,7 +453,7 @@ campaign() {
     fi
     build=""
     # Failover times and latencies are only meaningful in a release build.
-    case "$* " in *" --short "*) ;; "failover "* | "production "*) build=release ;; esac
+    case "$* " in *" --short "*) ;; "failover "* | "order "* | "production "*) build=release ;; esac
     for word in "$@"; do
         [ "$word" != --planted ] || build=planted
     done
@@ -460,6 +462,7 @@ campaign() {
     case "$* " in
     *" --short "*) ;;
     "production "*) production_peers ;;
+    "order "*) drivers python ;;
     esac
     run_and_exit "$run/campaign" "$@"
 }
@@ -468,9 +471,13 @@ campaign() {
 production_peers() {
     export BASCULE_PEERS="$cache/peers"
     locked peers tests/peers/install-nats "$BASCULE_PEERS/nats"
+    drivers python go java typescript
+}
+
+drivers() {
     [ -z "${BASCULE_DRIVERS:-}" ] || return 0
     export BASCULE_DRIVERS="$run/drivers"
-    for language in python go java typescript; do
+    for language in "$@"; do
         say "building the $language client"
         mkdir -p "$BASCULE_DRIVERS/$language"
         # 77 means that the toolchain is missing.

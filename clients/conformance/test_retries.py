@@ -6,7 +6,7 @@ from grpc import StatusCode
 
 from drivers import codes, entry, failure
 from nodes import Json
-from scripted import Crash, Silence, Status, Step
+from scripted import Crash, Servers, Silence, Status, Step
 
 ACCEPTED: Json = {"entries": [{"event_id": "id"}]}
 DESCRIBED: Json = {"queue": {"arn": "arn"}}
@@ -21,22 +21,51 @@ UNKNOWN: dict[str, tuple[Step, str, str]] = {
     "server stops": (Crash(), "transport", ""),
     "no response": (Silence(), "deadline", ""),
 }
+# A put also goes on after the codes with which proxies and HTTP/2 reset a stream.
+UNKNOWN_PUT: dict[str, tuple[Step, str, str]] = {
+    **UNKNOWN,
+    "reset as internal": (Status(StatusCode.INTERNAL), "transport", ""),
+    "reset as unknown": (Status(StatusCode.UNKNOWN), "transport", ""),
+}
 
 
 def results(*error_codes: str) -> Json:
     return {"entries": [{"error_code": code} if code else {"event_id": "id"} for code in error_codes]}
 
 
+def sent(servers: Servers) -> list[str]:
+    """The sources in each put, with a question mark if it only asks what an earlier one has stored."""
+    puts = [request.fields for request in servers.requests]
+    assert all(put.get("resolve") == put.get("validate_only") for put in puts)
+    return ["".join(it["source"] for it in put["entries"]) + "?" * ("resolve" in put) for put in puts]
+
+
 def messages(body: str) -> Json:
     return {"messages": {"messages": [{"body": body, "receipt_handle": body}]}}
 
 
-@pytest.mark.parametrize("case", UNKNOWN)
-def test_a_put_with_an_unknown_outcome_is_not_repeated(start: Starter, case: str) -> None:
-    step, kind, reason = UNKNOWN[case]
-    context, servers = start.scripted(step, ACCEPTED)
+@pytest.mark.parametrize("case", UNKNOWN_PUT)
+def test_a_put_stays_unknown_if_the_node_cannot_resolve_it(start: Starter, case: str) -> None:
+    step, kind, reason = UNKNOWN_PUT[case]
+    context, servers = start.scripted(step, {"entries": [{}]})
     assert failure(start.connected(context, attempt_ms=3_000).put(entry("a"))) == (kind, reason, True)
-    assert len(servers.requests) == 1
+    assert sent(servers) == ["a", "a?"]
+
+
+@pytest.mark.parametrize("case", UNKNOWN_PUT)
+def test_a_put_with_an_unknown_outcome_is_resolved_and_completed(start: Starter, case: str) -> None:
+    resolved: Json = {"resolved": True, "entries": [{"event_id": "id"}, {}]}
+    context, servers = start.scripted(UNKNOWN_PUT[case][0], NO_LEADER, resolved, ACCEPTED)
+    assert codes(start.connected(context, attempt_ms=3_000).put(entry("a"), entry("b"))) == ["", ""]
+    assert sent(servers) == ["ab", "ab?", "ab?", "b"]
+    first, asked, asked_again, last = (request.fields["attempt_id"] for request in servers.requests)
+    assert first == asked == asked_again != last
+
+
+def test_a_put_in_doubt_gets_seven_rounds_and_is_never_called_refused(start: Starter) -> None:
+    context, servers = start.scripted(UNKNOWN["said so"][0], NO_LEADER)
+    assert failure(start.connected(context).put(entry("a"))) == ("refused", "OUTCOME_UNKNOWN", True)
+    assert sent(servers) == ["a", *["a?"] * 13]
 
 
 @pytest.mark.parametrize("case", UNKNOWN)
@@ -93,13 +122,12 @@ def test_final_errors_are_not_retried(start: Starter, step: Status) -> None:
 @pytest.mark.parametrize(
     ("last", "code"), [(results(""), ""), (Status(StatusCode.UNAVAILABLE), "OUTCOME_UNKNOWN")], ids=["accepted", "lost"]
 )
-def test_only_unwritten_entries_are_sent_again(start: Starter, last: Step, code: str) -> None:
-    first = results("", "NO_LEADER", "OUTCOME_UNKNOWN", "OVERLOADED", "ENTRY_INVALID")
-    context, servers = start.scripted(first, NO_LEADER, results("", "STALE_VIEW"), last)
-    answer = start.connected(context).put(*map(entry, "abcde"))
-    assert codes(answer) == ["", "", "OUTCOME_UNKNOWN", code, "ENTRY_INVALID"]
-    sent = ["".join(it["source"] for it in request.fields["entries"]) for request in servers.requests]
-    assert sent == ["abcde", "bd", "bd", "d"]
+def test_only_unwritten_entries_before_an_unknown_one_are_sent_again(start: Starter, last: Step, code: str) -> None:
+    first = results("", "NO_LEADER", "ENTRY_INVALID", "OVERLOADED", "OUTCOME_UNKNOWN", "NO_LEADER")
+    context, servers = start.scripted(first, {}, NO_LEADER, results("", "STALE_VIEW"), last, {})
+    answer = start.connected(context).put(*map(entry, "abcdef"))
+    assert codes(answer) == ["", "", "ENTRY_INVALID", code, "OUTCOME_UNKNOWN", "NO_LEADER"]
+    assert sent(servers) == ["abcdef", "abcdef?", "bd", "bd", "d", *["d?"] * bool(code)]
 
 
 def test_a_subscription_reopens_more_often_than_a_call_is_retried(start: Starter) -> None:

@@ -33,6 +33,8 @@ const (
 type plan struct {
 	repeat Repeat
 	rounds int
+	// If set, it says whether the call gets resolveRounds more.
+	extended *bool
 	// Whether the first round leaves a silent node early if another is left to try.
 	hurry bool
 }
@@ -111,7 +113,7 @@ func (c *Client) run(caller context.Context, how plan, send sender) *Error {
 	defer cancel()
 	last := &Error{Kind: KindUnreachable, Message: "the call ended before its first attempt"}
 	var wait time.Duration
-	for round := 1; round <= how.rounds; round++ {
+	for round := 1; round <= how.rounds || (how.extended != nil && *how.extended && round <= how.rounds+resolveRounds); round++ {
 		for at, node := range c.nextRound() {
 			if !sleep(ctx, wait) {
 				return withCause(last, caller)

@@ -17,10 +17,14 @@ const (
 	IfRefused Repeat = iota
 	// Freely repeats a call even if its outcome is unknown. For reads, deletions, and changes with a request id.
 	Freely
+	// afterResets is like Freely, and also goes on after the codes with which proxies and HTTP/2 reset a stream.
+	afterResets
 )
 
 const (
-	roundsMax     = 4
+	roundsMax = 4
+	// A put gets this many more rounds once an attempt has had an unknown outcome. Their pauses outlast an election.
+	resolveRounds = 3
 	backoffFirst  = 100 * time.Millisecond
 	backoffMax    = 5 * time.Second
 	retryAfterMax = 20 * time.Second
@@ -39,13 +43,13 @@ func mayRepeat(e *Error, repeat Repeat) bool {
 	}
 	broke := e.Kind == KindTransport && e.code == codes.Unavailable
 	unanswered := broke || e.Kind == KindDeadline || e.Reason == "OUTCOME_UNKNOWN" || e.Reason == "DEADLINE_EXCEEDED"
-	return unanswered && repeat == Freely
+	reset := e.Kind == KindTransport && (e.code == codes.Unknown || e.code == codes.Internal)
+	return (unanswered && repeat == Freely) || ((unanswered || reset) && repeat == afterResets)
 }
 
 // mayReopen reports whether a subscription goes on after e. Proxies reset long streams with various codes.
 func mayReopen(e *Error) bool {
-	reset := e.Kind == KindTransport && (e.code == codes.Unknown || e.code == codes.Internal)
-	return (reset || mayRepeat(e, Freely)) && e.RetryAfter <= retryAfterMax
+	return mayRepeat(e, afterResets) && e.RetryAfter <= retryAfterMax
 }
 
 func backoff(round int) time.Duration { return min(backoffFirst<<min(round-1, 16), backoffMax) }

@@ -29,7 +29,8 @@ const REGION: &str = "bascule/region/v1";
 const RECEIVER: &str = "bascule/v1/receiver.proto";
 
 /// Messages that contain secrets or user content. `src/redact.rs` implements their `Debug`.
-const REDACTED: [&str; 17] = [
+const REDACTED: [&str; 18] = [
+    ".bascule.admin.v1.BlockedKey",
     ".bascule.admin.v1.AuditRecord",
     ".bascule.v1.ArchivedEvent",
     ".bascule.v1.LogEvent",

@@ -88,7 +88,7 @@ def test_targets_that_stay_in_aws_get_their_events(node, tmp_path):
         sns.subscribe(TopicArn=sns.create_topic(Name="alerts")["TopicArn"], Protocol="sqs", Endpoint=inbox)
 
         login = ["--aws-access-key-id", "test", "--aws-endpoint", aws.endpoint]
-        assert deploy(node, tmp_path / "out", *source, *login) == ["Alerts", "Billing", "Ledger", "Ship"]
+        assert deploy(node, tmp_path / "out", *source, *login) == ["Alerts", "Billing", "Ship"]
         detail = {"customer": "c7"}
         node.client("events").put_events(
             Entries=[{"Source": "shop", "DetailType": "Paid", "Detail": json.dumps(detail)}]

@@ -104,7 +104,6 @@ def test_policy_resources_that_templates_use(daemon, sqs, resource):
         ("RedrivePolicy", "[]"),
         ("RedrivePolicy", "{}"),
         ("RedrivePolicy", '{"deadLetterTargetArn": "arn:aws:sqs:us-east-1:000000000000:absent"}'),
-        ("FifoQueue", "true"),
         ("KmsMasterKeyId", "alias/mine"),
         ("SqsManagedSseEnabled", "maybe"),
         ("KmsDataKeyReusePeriodSeconds", "59"),

@@ -219,7 +219,7 @@ def test_invalid_messages(sqs, url):
         ("MessageGroupId", "a" * 129, "128"),
         ("MessageAttributes", {"a": text | {"StringValue": "\b"}}, "0008"),
         ("MessageAttributes", {"a§": text}, "letters"),
-        ("MessageDeduplicationId", "a", "MessageDeduplicationId is not supported"),
+        ("MessageDeduplicationId", "a", "only a FIFO queue"),
         ("MessageAttributes", {name: text for name in "abcdefghijk"}, "10"),
         ("MessageAttributes", {"AWS.name": text}, "AWS."),
         ("MessageAttributes", {"a": text | {"DataType": "Number"}}, "not a number"),
@@ -238,7 +238,7 @@ def test_invalid_receives(sqs, url):
         ("WaitTimeSeconds", -1),
         ("WaitTimeSeconds", 21),
         ("VisibilityTimeout", 43201),
-        ("ReceiveRequestAttemptId", "a"),
+        ("ReceiveRequestAttemptId", "a b"),
     ]:
         with refused("InvalidParameterValue", member):
             sqs.receive_message(QueueUrl=url, **{member: value})

@@ -45,6 +45,8 @@ pub enum CampaignName {
     Failover,
     /// Partial faults while many workloads run on three nodes.
     Production,
+    /// Leader kills, pauses and partitions while clients put events that must be stored once and arrive in order.
+    Order,
 }
 
 impl CampaignName {
@@ -57,6 +59,7 @@ impl CampaignName {
             Self::Queue => "queue",
             Self::Rotation => "rotation",
             Self::Failover => "failover",
+            Self::Order => "order",
             Self::Production => "production",
         }
     }
@@ -70,6 +73,7 @@ impl CampaignName {
             Self::Failover => u32::MAX,
             Self::Queue | Self::Production => 1,
             Self::Rotation => 20,
+            Self::Order => 120,
         }
     }
 }
@@ -124,9 +128,10 @@ impl Arguments {
             Some("queue") => CampaignName::Queue,
             Some("rotation") => CampaignName::Rotation,
             Some("failover") => CampaignName::Failover,
+            Some("order") => CampaignName::Order,
             Some("production") => CampaignName::Production,
             other => bail!(
-                "there is `crash`, `power-cut`, `queue`, `rotation`, `failover` and `production`, not `{}`",
+                "there is `crash`, `power-cut`, `queue`, `rotation`, `failover`, `order` and `production`, not `{}`",
                 other.unwrap_or_default()
             ),
         };

@@ -149,7 +149,8 @@ pub async fn run(arguments: &Arguments) -> Outcome<CampaignVerdict> {
         | CampaignName::Queue
         | CampaignName::Rotation
         | CampaignName::Failover
-        | CampaignName::Production => CrashKind::Kill,
+        | CampaignName::Production
+        | CampaignName::Order => CrashKind::Kill,
         CampaignName::PowerCut => {
             CrashKind::PowerCut(LoopDisk::make(&folder.path().join("image"), &home.join("data"))?)
         }

@@ -25,6 +25,7 @@ mod campaign;
 mod disk;
 mod failover;
 mod lanes;
+mod order;
 mod production;
 mod queue;
 mod report;
@@ -89,6 +90,7 @@ async fn campaign(arguments: &Arguments) -> Outcome<CampaignVerdict> {
     match arguments.name {
         CampaignName::Crash | CampaignName::PowerCut => campaign::run(arguments).await,
         CampaignName::Queue => queue::run(arguments).await,
+        CampaignName::Order => Box::pin(order::run(arguments)).await,
         CampaignName::Rotation => rotation::run(arguments).await,
         CampaignName::Failover => failover::run(arguments).await,
         CampaignName::Production => Box::pin(production::run(arguments)).await,

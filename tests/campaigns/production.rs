@@ -7,11 +7,11 @@
 //! Out: for each event, when it arrived; for each fault, when it was named and when it cleared.
 //! Never: an arrival that only the daemon reports, or a limit on speed in the short form.
 
-mod cluster;
+pub mod cluster;
 mod faults;
 mod greed;
 mod page;
-mod programs;
+pub mod programs;
 mod record;
 mod senders;
 mod signals;

@@ -86,7 +86,8 @@ fn text(page: &Page<'_>) -> String {
         | CampaignName::Queue
         | CampaignName::Rotation
         | CampaignName::Failover
-        | CampaignName::Production => {
+        | CampaignName::Production
+        | CampaignName::Order => {
             "SIGKILL to the daemon under 8 producers, then a start on the same folder; every fourth time once more at once."
         }
         CampaignName::PowerCut => {

@@ -168,6 +168,8 @@ SOMETIMES: dict[str, Values] = {
     "tags header_parameters query_string_parameters": lambda d: {"main": d.text},
     "input": lambda d: detail(d.text),
     "input_path": ["$.detail"],
+    "ordering_key client_token": lambda d: d.text,
+    "ordering_key_path": ["$.detail.card"],
     "input_paths_map": [{"card": "$.detail.card"}],
     "kms_key_identifier": lambda d: d.random.choice(["", d.name_or_arn("key"), d.arn("alias")]),
     "role_arn": _arn("role"),
@@ -214,6 +216,11 @@ NEVER = [
     "plaintext services sqs_parameters kinesis_parameters message_group_id provider jwks thumbprints signature",
     "signature_header signature_prefix signature_delimiter signature_encoding algorithm signed_text timestamp_header",
     "timestamp_prefix secret_encoding id_from detail_type_from copied_headers",
+    # Only for FIFO queues, which have other names.
+    "deduplication_scope fifo_throughput_limit content_based_deduplication message_deduplication_id",
+    "receive_request_attempt_id",
+    # The canaries would be taken for repeats, or a put would store nothing.
+    "client_token_path attempt_id resolve",
     # Details that name no resource.
     "request_id time trace_header traceparent tracestate message_attributes path_parameter_values path zone",
     "schedule_expression_timezone flexible_time_window output_format field_delimiter log_group_class external_id",

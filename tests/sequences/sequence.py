@@ -29,6 +29,8 @@ EXCUSED = {
     # Whether the work is still running depends on the machine's speed.
     **dict.fromkeys(["PauseReplay", "ResumeReplay", "CancelReplay"], "FAILED_PRECONDITION"),
     "CancelMessageMoveTask": "NOT_FOUND",
+    # The event is seldom one that blocks its key.
+    "UnblockKey": "FAILED_PRECONDITION",
 }
 
 

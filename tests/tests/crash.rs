@@ -75,6 +75,11 @@ fn partial_faults_in_production_are_named_and_stop_nothing_else() -> Outcome {
 }
 
 #[test]
+fn puts_through_leader_kills_are_stored_once_and_arrive_in_order() -> Outcome {
+    long("puts_through_leader_kills_are_stored_once_and_arrive_in_order", &["order", "--rounds", "12"])
+}
+
+#[test]
 fn forgetful_subscriber_is_detected() -> Outcome {
     long("forgetful_subscriber_is_detected", &["queue", "--forgetful", "--messages", "2000", "--seed", "1"])
 }

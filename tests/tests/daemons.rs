@@ -37,6 +37,7 @@ mod manual;
 mod metrics;
 mod opentelemetry;
 mod operator;
+mod ordering;
 mod partners;
 mod providers;
 mod put_streams;

@@ -19,6 +19,7 @@ use bascule_model::ambient::{Clock, Entropy, NoEntropy, PortFuture, Spawn, TaskK
 use bascule_model::id::ClusterId;
 use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::{GroupId, NodeId};
+use bascule_ports::log::Log;
 use bascule_replication::group::{Group, Timing};
 use bascule_replication::logstore::LogStore;
 use bascule_replication::machine::{ApplyError, ApplyReply, EntryPosition, GroupMachine, Machine};
@@ -26,7 +27,6 @@ use bascule_replication::no_peers::NoPeers;
 use bascule_replication::raft::{Peer, Proposal, Types};
 use bascule_statemachine::key::{Key, Part, Range};
 use bascule_statemachine::overlay::Overlay;
-use bascule_statemachine::ports::log::Log;
 use bascule_statemachine::ports::tables::{Read, Tables};
 use bascule_statemachine::table_ids::Table;
 use bascule_storage::marker::MarkerFile;

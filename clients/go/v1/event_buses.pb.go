@@ -299,8 +299,14 @@ type EventBus struct {
 	RegionOnly bool `protobuf:"varint,11,opt,name=region_only,json=regionOnly,proto3" json:"region_only,omitempty"`
 	// Whether new events are stored without compression.
 	StoreUncompressed bool `protobuf:"varint,12,opt,name=store_uncompressed,json=storeUncompressed,proto3" json:"store_uncompressed,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Where events have their ordering key, unless their entry names one, such as `$.detail.order`. Empty for nowhere.
+	OrderingKeyPath string `protobuf:"bytes,13,opt,name=ordering_key_path,json=orderingKeyPath,proto3" json:"ordering_key_path,omitempty"`
+	// Where events have their client token, unless their entry names one. Empty for nowhere.
+	ClientTokenPath string `protobuf:"bytes,16,opt,name=client_token_path,json=clientTokenPath,proto3" json:"client_token_path,omitempty"`
+	// How long a client token is remembered, 60 to 86,400 seconds. 0 means 300.
+	DeduplicationSeconds uint32 `protobuf:"varint,17,opt,name=deduplication_seconds,json=deduplicationSeconds,proto3" json:"deduplication_seconds,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *EventBus) Reset() {
@@ -417,6 +423,27 @@ func (x *EventBus) GetStoreUncompressed() bool {
 	return false
 }
 
+func (x *EventBus) GetOrderingKeyPath() string {
+	if x != nil {
+		return x.OrderingKeyPath
+	}
+	return ""
+}
+
+func (x *EventBus) GetClientTokenPath() string {
+	if x != nil {
+		return x.ClientTokenPath
+	}
+	return ""
+}
+
+func (x *EventBus) GetDeduplicationSeconds() uint32 {
+	if x != nil {
+		return x.DeduplicationSeconds
+	}
+	return 0
+}
+
 // The bus to create.
 type CreateEventBusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -448,8 +475,14 @@ type CreateEventBusRequest struct {
 	// Stores events without compression, so that their size on disk does not depend on their content.
 	// Needs feature level 3.
 	StoreUncompressed bool `protobuf:"varint,10,opt,name=store_uncompressed,json=storeUncompressed,proto3" json:"store_uncompressed,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Where events have their ordering key, unless their entry names one, such as `$.detail.order`. Empty for nowhere.
+	OrderingKeyPath string `protobuf:"bytes,11,opt,name=ordering_key_path,json=orderingKeyPath,proto3" json:"ordering_key_path,omitempty"`
+	// Where events have their client token, unless their entry names one. Empty for nowhere.
+	ClientTokenPath string `protobuf:"bytes,12,opt,name=client_token_path,json=clientTokenPath,proto3" json:"client_token_path,omitempty"`
+	// How long a client token is remembered, 60 to 86,400 seconds. 0 means 300.
+	DeduplicationSeconds uint32 `protobuf:"varint,13,opt,name=deduplication_seconds,json=deduplicationSeconds,proto3" json:"deduplication_seconds,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *CreateEventBusRequest) Reset() {
@@ -564,6 +597,27 @@ func (x *CreateEventBusRequest) GetStoreUncompressed() bool {
 		return x.StoreUncompressed
 	}
 	return false
+}
+
+func (x *CreateEventBusRequest) GetOrderingKeyPath() string {
+	if x != nil {
+		return x.OrderingKeyPath
+	}
+	return ""
+}
+
+func (x *CreateEventBusRequest) GetClientTokenPath() string {
+	if x != nil {
+		return x.ClientTokenPath
+	}
+	return ""
+}
+
+func (x *CreateEventBusRequest) GetDeduplicationSeconds() uint32 {
+	if x != nil {
+		return x.DeduplicationSeconds
+	}
+	return 0
 }
 
 // The created bus.
@@ -756,8 +810,14 @@ type UpdateEventBusRequest struct {
 	RegionOnly *bool `protobuf:"varint,7,opt,name=region_only,json=regionOnly,proto3,oneof" json:"region_only,omitempty"`
 	// Stores new events without compression. Needs feature level 3. Absent leaves it unchanged.
 	StoreUncompressed *bool `protobuf:"varint,8,opt,name=store_uncompressed,json=storeUncompressed,proto3,oneof" json:"store_uncompressed,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Where events have their ordering key, unless their entry names one, such as `$.detail.order`. Empty for nowhere.
+	OrderingKeyPath *string `protobuf:"bytes,9,opt,name=ordering_key_path,json=orderingKeyPath,proto3,oneof" json:"ordering_key_path,omitempty"`
+	// Where events have their client token, unless their entry names one. Empty for nowhere.
+	ClientTokenPath *string `protobuf:"bytes,10,opt,name=client_token_path,json=clientTokenPath,proto3,oneof" json:"client_token_path,omitempty"`
+	// How long a client token is remembered, 60 to 86,400 seconds. 0 means 300.
+	DeduplicationSeconds *uint32 `protobuf:"varint,11,opt,name=deduplication_seconds,json=deduplicationSeconds,proto3,oneof" json:"deduplication_seconds,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *UpdateEventBusRequest) Reset() {
@@ -858,6 +918,27 @@ func (x *UpdateEventBusRequest) GetStoreUncompressed() bool {
 		return *x.StoreUncompressed
 	}
 	return false
+}
+
+func (x *UpdateEventBusRequest) GetOrderingKeyPath() string {
+	if x != nil && x.OrderingKeyPath != nil {
+		return *x.OrderingKeyPath
+	}
+	return ""
+}
+
+func (x *UpdateEventBusRequest) GetClientTokenPath() string {
+	if x != nil && x.ClientTokenPath != nil {
+		return *x.ClientTokenPath
+	}
+	return ""
+}
+
+func (x *UpdateEventBusRequest) GetDeduplicationSeconds() uint32 {
+	if x != nil && x.DeduplicationSeconds != nil {
+		return *x.DeduplicationSeconds
+	}
+	return 0
 }
 
 // The updated bus.
@@ -1562,7 +1643,7 @@ const file_bascule_v1_event_buses_proto_rawDesc = "" +
 	"\x05level\x18\x01 \x01(\x0e2\x14.bascule.v1.LogLevelR\x05level\x12<\n" +
 	"\x0einclude_detail\x18\x02 \x01(\x0e2\x15.bascule.v1.LogDetailR\rincludeDetail\x12D\n" +
 	"\fdestinations\x18\x03 \x03(\x0e2\x1a.bascule.v1.LogDestinationB\x04\xd8\xc1\x18\x01R\fdestinations\x12.\n" +
-	"\x0elog_group_name\x18\x04 \x01(\tB\b\xd8\xc1\x18\x01\xf0\xc1\x18\x01R\flogGroupName\"\xb3\x04\n" +
+	"\x0elog_group_name\x18\x04 \x01(\tB\b\xd8\xc1\x18\x01\xf0\xc1\x18\x01R\flogGroupName\"\xc6\x05\n" +
 	"\bEventBus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\x02 \x01(\tR\x03arn\x12 \n" +
@@ -1578,7 +1659,10 @@ const file_bascule_v1_event_buses_proto_rawDesc = "" +
 	" \x01(\bB\x04\xd8\xc1\x18\x01R\x0fauditFullEvents\x12%\n" +
 	"\vregion_only\x18\v \x01(\bB\x04\xd8\xc1\x18\x01R\n" +
 	"regionOnly\x123\n" +
-	"\x12store_uncompressed\x18\f \x01(\bB\x04\xd8\xc1\x18\x01R\x11storeUncompressed\"\x97\x05\n" +
+	"\x12store_uncompressed\x18\f \x01(\bB\x04\xd8\xc1\x18\x01R\x11storeUncompressed\x12*\n" +
+	"\x11ordering_key_path\x18\r \x01(\tR\x0forderingKeyPath\x12*\n" +
+	"\x11client_token_path\x18\x10 \x01(\tR\x0fclientTokenPath\x129\n" +
+	"\x15deduplication_seconds\x18\x11 \x01(\rB\x04\xd8\xc1\x18\x01R\x14deduplicationSeconds\"\xb6\x06\n" +
 	"\x15CreateEventBusRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x120\n" +
 	"\x11event_source_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x0feventSourceName\x12&\n" +
@@ -1595,7 +1679,10 @@ const file_bascule_v1_event_buses_proto_rawDesc = "" +
 	"\vregion_only\x18\t \x01(\bB\x04\xd8\xc1\x18\x01R\n" +
 	"regionOnly\x123\n" +
 	"\x12store_uncompressed\x18\n" +
-	" \x01(\bB\x04\xd8\xc1\x18\x01R\x11storeUncompressed\x1a7\n" +
+	" \x01(\bB\x04\xd8\xc1\x18\x01R\x11storeUncompressed\x120\n" +
+	"\x11ordering_key_path\x18\v \x01(\tB\x04\xf0\xc1\x18\x01R\x0forderingKeyPath\x120\n" +
+	"\x11client_token_path\x18\f \x01(\tB\x04\xf0\xc1\x18\x01R\x0fclientTokenPath\x129\n" +
+	"\x15deduplication_seconds\x18\r \x01(\rB\x04\xd8\xc1\x18\x01R\x14deduplicationSeconds\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa7\x01\n" +
@@ -1608,7 +1695,7 @@ const file_bascule_v1_event_buses_proto_rawDesc = "" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"S\n" +
 	"\x18DescribeEventBusResponse\x127\n" +
-	"\tevent_bus\x18\x01 \x01(\v2\x14.bascule.v1.EventBusB\x04\xd0\xc1\x18\x01R\beventBus\"\xd2\x04\n" +
+	"\tevent_bus\x18\x01 \x01(\v2\x14.bascule.v1.EventBusB\x04\xd0\xc1\x18\x01R\beventBus\"\xc0\x06\n" +
 	"\x15UpdateEventBusRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
 	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x127\n" +
@@ -1622,12 +1709,19 @@ const file_bascule_v1_event_buses_proto_rawDesc = "" +
 	"\x11audit_full_events\x18\x06 \x01(\bH\x02R\x0fauditFullEvents\x88\x01\x01\x12$\n" +
 	"\vregion_only\x18\a \x01(\bH\x03R\n" +
 	"regionOnly\x88\x01\x01\x122\n" +
-	"\x12store_uncompressed\x18\b \x01(\bH\x04R\x11storeUncompressed\x88\x01\x01B\x0e\n" +
+	"\x12store_uncompressed\x18\b \x01(\bH\x04R\x11storeUncompressed\x88\x01\x01\x125\n" +
+	"\x11ordering_key_path\x18\t \x01(\tB\x04\xf0\xc1\x18\x01H\x05R\x0forderingKeyPath\x88\x01\x01\x125\n" +
+	"\x11client_token_path\x18\n" +
+	" \x01(\tB\x04\xf0\xc1\x18\x01H\x06R\x0fclientTokenPath\x88\x01\x01\x128\n" +
+	"\x15deduplication_seconds\x18\v \x01(\rH\aR\x14deduplicationSeconds\x88\x01\x01B\x0e\n" +
 	"\f_descriptionB\x15\n" +
 	"\x13_kms_key_identifierB\x14\n" +
 	"\x12_audit_full_eventsB\x0e\n" +
 	"\f_region_onlyB\x15\n" +
-	"\x13_store_uncompressed\"\xa7\x01\n" +
+	"\x13_store_uncompressedB\x14\n" +
+	"\x12_ordering_key_pathB\x14\n" +
+	"\x12_client_token_pathB\x18\n" +
+	"\x16_deduplication_seconds\"\xa7\x01\n" +
 	"\x16UpdateEventBusResponse\x127\n" +
 	"\tevent_bus\x18\x01 \x01(\v2\x14.bascule.v1.EventBusB\x04\xd0\xc1\x18\x01R\beventBus\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +

@@ -92,7 +92,14 @@ type PutEventsRequest struct {
 	// Dry run: checks permissions, format, size and schema without publishing. The returned event ids are empty.
 	ValidateOnly bool `protobuf:"varint,15,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	// Fails the whole call with ACCESS_DENIED, and stores nothing, if the caller may not put one of the entries.
-	AuthorizeAll  bool `protobuf:"varint,3,opt,name=authorize_all,json=authorizeAll,proto3" json:"authorize_all,omitempty"`
+	AuthorizeAll bool `protobuf:"varint,3,opt,name=authorize_all,json=authorizeAll,proto3" json:"authorize_all,omitempty"`
+	// Names this attempt for `resolve`: 16 to 64 random characters from `A-Za-z0-9_-`, new for each attempt. The client
+	// libraries set it.
+	AttemptId string `protobuf:"bytes,4,opt,name=attempt_id,json=attemptId,proto3" json:"attempt_id,omitempty"`
+	// Asks what became of the attempt with `attempt_id`, and makes sure that it stores nothing more. Repeat its entries,
+	// and set `validate_only`, so that an older node stores nothing. Trust the response only if it has `resolved`, and
+	// arrives within 90 seconds of the start of that attempt.
+	Resolve       bool `protobuf:"varint,5,opt,name=resolve,proto3" json:"resolve,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -162,6 +169,20 @@ func (x *PutEventsRequest) GetAuthorizeAll() bool {
 	return false
 }
 
+func (x *PutEventsRequest) GetAttemptId() string {
+	if x != nil {
+		return x.AttemptId
+	}
+	return ""
+}
+
+func (x *PutEventsRequest) GetResolve() bool {
+	if x != nil {
+		return x.Resolve
+	}
+	return false
+}
+
 // One event to publish.
 type PutEventsRequestEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -185,7 +206,15 @@ type PutEventsRequestEntry struct {
 	// the metadata `traceparent` and `tracestate` of its PutEvents call.
 	Traceparent string `protobuf:"bytes,8,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
 	// The W3C trace state that belongs to `traceparent`. Up to 32 members and 512 characters are kept.
-	Tracestate    string `protobuf:"bytes,9,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
+	Tracestate string `protobuf:"bytes,9,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
+	// Ordered targets get the events with the same bus, publishing account and key in the order of their acceptance. 1 to
+	// 128 printable ASCII characters without spaces. Empty means the value at the bus's `ordering_key_path`, if any.
+	// Needs feature level 3.
+	OrderingKey string `protobuf:"bytes,10,opt,name=ordering_key,json=orderingKey,proto3" json:"ordering_key,omitempty"`
+	// Entries with the same bus, publishing account, source, ordering key and token are stored once within the bus's
+	// deduplication window. It has the form of a key. Empty means the value at the bus's `client_token_path`, if any.
+	// Needs feature level 3.
+	ClientToken   string `protobuf:"bytes,11,opt,name=client_token,json=clientToken,proto3" json:"client_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -283,6 +312,20 @@ func (x *PutEventsRequestEntry) GetTracestate() string {
 	return ""
 }
 
+func (x *PutEventsRequestEntry) GetOrderingKey() string {
+	if x != nil {
+		return x.OrderingKey
+	}
+	return ""
+}
+
+func (x *PutEventsRequestEntry) GetClientToken() string {
+	if x != nil {
+		return x.ClientToken
+	}
+	return ""
+}
+
 // The result of each entry.
 type PutEventsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -291,7 +334,9 @@ type PutEventsResponse struct {
 	// One result per entry, in request order.
 	Entries []*PutEventsResultEntry `protobuf:"bytes,2,rep,name=entries,proto3" json:"entries,omitempty"`
 	// Control index of the view used for matching; 0 if all entries were denied.
-	ControlIndex  uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
+	ControlIndex uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
+	// Set if `resolve` was carried out. The entries with an event id were stored, and the others never will be.
+	Resolved      bool `protobuf:"varint,3,opt,name=resolved,proto3" json:"resolved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -347,6 +392,13 @@ func (x *PutEventsResponse) GetControlIndex() uint64 {
 	return 0
 }
 
+func (x *PutEventsResponse) GetResolved() bool {
+	if x != nil {
+		return x.Resolved
+	}
+	return false
+}
+
 // The result of one entry: an event id or an error.
 type PutEventsResultEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -362,6 +414,10 @@ type PutEventsResultEntry struct {
 	WarningCode string `protobuf:"bytes,4,opt,name=warning_code,json=warningCode,proto3" json:"warning_code,omitempty"`
 	// What is invalid: the path in the event, the rule of the schema, and the schema's name and version.
 	WarningMessage string `protobuf:"bytes,5,opt,name=warning_message,json=warningMessage,proto3" json:"warning_message,omitempty"`
+	// Whether an earlier entry had the same client token. The event id and sequence number are then that entry's.
+	Deduplicated bool `protobuf:"varint,6,opt,name=deduplicated,proto3" json:"deduplicated,omitempty"`
+	// For a stored event with an ordering key: a number that rises, with gaps, from each event of the key to the next.
+	SequenceNumber uint64 `protobuf:"varint,7,opt,name=sequence_number,json=sequenceNumber,proto3" json:"sequence_number,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -429,6 +485,20 @@ func (x *PutEventsResultEntry) GetWarningMessage() string {
 		return x.WarningMessage
 	}
 	return ""
+}
+
+func (x *PutEventsResultEntry) GetDeduplicated() bool {
+	if x != nil {
+		return x.Deduplicated
+	}
+	return false
+}
+
+func (x *PutEventsResultEntry) GetSequenceNumber() uint64 {
+	if x != nil {
+		return x.SequenceNumber
+	}
+	return 0
 }
 
 // Which events to show.
@@ -938,8 +1008,10 @@ type EventDelivery struct {
 	DueTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=due_time,json=dueTime,proto3" json:"due_time,omitempty"`
 	// The last recorded error as a dead-letter code, such as `ERROR_FROM_TARGET`. Empty if there is none.
 	LastErrorCode string `protobuf:"bytes,7,opt,name=last_error_code,json=lastErrorCode,proto3" json:"last_error_code,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Id of the earlier event with the same ordering key that this delivery waits for, if any.
+	BlockedByEventId string `protobuf:"bytes,8,opt,name=blocked_by_event_id,json=blockedByEventId,proto3" json:"blocked_by_event_id,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *EventDelivery) Reset() {
@@ -1021,19 +1093,29 @@ func (x *EventDelivery) GetLastErrorCode() string {
 	return ""
 }
 
+func (x *EventDelivery) GetBlockedByEventId() string {
+	if x != nil {
+		return x.BlockedByEventId
+	}
+	return ""
+}
+
 var File_bascule_v1_events_proto protoreflect.FileDescriptor
 
 const file_bascule_v1_events_proto_rawDesc = "" +
 	"\n" +
 	"\x17bascule/v1/events.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xea\x01\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xaf\x02\n" +
 	"\x10PutEventsRequest\x12;\n" +
 	"\aentries\x18\x01 \x03(\v2!.bascule.v1.PutEventsRequestEntryR\aentries\x12*\n" +
 	"\x11min_control_index\x18\x02 \x01(\x04R\x0fminControlIndex\x12#\n" +
 	"\n" +
 	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x12#\n" +
-	"\rauthorize_all\x18\x03 \x01(\bR\fauthorizeAll\"\xf1\x02\n" +
+	"\rauthorize_all\x18\x03 \x01(\bR\fauthorizeAll\x12#\n" +
+	"\n" +
+	"attempt_id\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x05R\tattemptId\x12\x1e\n" +
+	"\aresolve\x18\x05 \x01(\bB\x04\xd8\xc1\x18\x01R\aresolve\"\xc3\x03\n" +
 	"\x15PutEventsRequestEntry\x12\x1c\n" +
 	"\x06source\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x05R\x06source\x12%\n" +
 	"\vdetail_type\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x05R\n" +
@@ -1046,18 +1128,24 @@ const file_bascule_v1_events_proto_rawDesc = "" +
 	"\vtraceparent\x18\b \x01(\tB\x04\xf0\xc1\x18\x05R\vtraceparent\x12$\n" +
 	"\n" +
 	"tracestate\x18\t \x01(\tB\x04\xf0\xc1\x18\x05R\n" +
-	"tracestate\"\xa2\x01\n" +
+	"tracestate\x12'\n" +
+	"\fordering_key\x18\n" +
+	" \x01(\tB\x04\xf0\xc1\x18\x05R\vorderingKey\x12'\n" +
+	"\fclient_token\x18\v \x01(\tB\x04\xf0\xc1\x18\x05R\vclientToken\"\xc4\x01\n" +
 	"\x11PutEventsResponse\x12,\n" +
 	"\x12failed_entry_count\x18\x01 \x01(\rR\x10failedEntryCount\x12:\n" +
 	"\aentries\x18\x02 \x03(\v2 .bascule.v1.PutEventsResultEntryR\aentries\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc1\x01\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\x12 \n" +
+	"\bresolved\x18\x03 \x01(\bB\x04\xd8\xc1\x18\x01R\bresolved\"\x9a\x02\n" +
 	"\x14PutEventsResultEntry\x12\x19\n" +
 	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\x02 \x01(\tR\terrorCode\x12#\n" +
 	"\rerror_message\x18\x03 \x01(\tR\ferrorMessage\x12!\n" +
 	"\fwarning_code\x18\x04 \x01(\tR\vwarningCode\x12'\n" +
-	"\x0fwarning_message\x18\x05 \x01(\tR\x0ewarningMessage\"\x9d\x01\n" +
+	"\x0fwarning_message\x18\x05 \x01(\tR\x0ewarningMessage\x12(\n" +
+	"\fdeduplicated\x18\x06 \x01(\bB\x04\xd8\xc1\x18\x01R\fdeduplicated\x12-\n" +
+	"\x0fsequence_number\x18\a \x01(\x04B\x04\xd8\xc1\x18\x01R\x0esequenceNumber\"\x9d\x01\n" +
 	"\x11TailEventsRequest\x12*\n" +
 	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12)\n" +
 	"\revent_pattern\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x05R\feventPattern\x121\n" +
@@ -1088,7 +1176,7 @@ const file_bascule_v1_events_proto_rawDesc = "" +
 	"\x05event\x18\x03 \x01(\tB\x03\x80\x01\x01R\x05event\x129\n" +
 	"\n" +
 	"deliveries\x18\x06 \x03(\v2\x19.bascule.v1.EventDeliveryR\n" +
-	"deliveries\"\xa2\x02\n" +
+	"deliveries\"\xd1\x02\n" +
 	"\rEventDelivery\x12\x1b\n" +
 	"\trule_name\x18\x01 \x01(\tR\bruleName\x12\x1b\n" +
 	"\ttarget_id\x18\x02 \x01(\tR\btargetId\x12\x1d\n" +
@@ -1097,7 +1185,8 @@ const file_bascule_v1_events_proto_rawDesc = "" +
 	"\x05state\x18\x04 \x01(\x0e2\x1e.bascule.v1.EventDeliveryStateR\x05state\x12#\n" +
 	"\rattempt_count\x18\x05 \x01(\rR\fattemptCount\x125\n" +
 	"\bdue_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\adueTime\x12&\n" +
-	"\x0flast_error_code\x18\a \x01(\tR\rlastErrorCode*|\n" +
+	"\x0flast_error_code\x18\a \x01(\tR\rlastErrorCode\x12-\n" +
+	"\x13blocked_by_event_id\x18\b \x01(\tR\x10blockedByEventId*|\n" +
 	"\x12EventDeliveryState\x12$\n" +
 	" EVENT_DELIVERY_STATE_UNSPECIFIED\x10\x00\x12 \n" +
 	"\x1cEVENT_DELIVERY_STATE_PENDING\x10\x01\x12\x1e\n" +
@@ -1168,6 +1257,7 @@ func file_bascule_v1_events_proto_init() {
 		return
 	}
 	file_bascule_v1_audit_view_proto_init()
+	file_bascule_v1_json_proto_init()
 	file_bascule_v1_events_proto_msgTypes[5].OneofWrappers = []any{
 		(*TailEventsResponse_Started)(nil),
 		(*TailEventsResponse_Event)(nil),

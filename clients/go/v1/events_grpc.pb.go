@@ -37,7 +37,7 @@ type EventsClient interface {
 	// publish gets ACCESS_DENIED, whether or not it is valid or its bus exists, and does not count towards any limit. The
 	// whole call fails if the remaining entries are invalid as a batch, for example too large. A call with no entries or
 	// more than ten is authorized as a whole before it is validated. If the response is lost, the events may have been
-	// stored, so a retry can duplicate them.
+	// stored: repeat only entries with a `client_token`, or ask with `resolve` first.
 	PutEvents(ctx context.Context, in *PutEventsRequest, opts ...grpc.CallOption) (*PutEventsResponse, error)
 	// Streams the events that the responding node accepts on a bus from now on, even if no rule matches them: published
 	// events, events from other buses, and scheduled events of rules with targets. This is best effort. Events that
@@ -109,7 +109,7 @@ type EventsServer interface {
 	// publish gets ACCESS_DENIED, whether or not it is valid or its bus exists, and does not count towards any limit. The
 	// whole call fails if the remaining entries are invalid as a batch, for example too large. A call with no entries or
 	// more than ten is authorized as a whole before it is validated. If the response is lost, the events may have been
-	// stored, so a retry can duplicate them.
+	// stored: repeat only entries with a `client_token`, or ask with `resolve` first.
 	PutEvents(context.Context, *PutEventsRequest) (*PutEventsResponse, error)
 	// Streams the events that the responding node accepts on a bus from now on, even if no rule matches them: published
 	// events, events from other buses, and scheduled events of rules with targets. This is best effort. Events that

@@ -379,6 +379,10 @@ const (
 	DiagnosisReason_DIAGNOSIS_REASON_QUARANTINED DiagnosisReason = 44
 	// The partner's event was acknowledged and dropped, because its source was deactivated.
 	DiagnosisReason_DIAGNOSIS_REASON_SOURCE_DEACTIVATED DiagnosisReason = 45
+	// An earlier event with the same ordering key has not been delivered yet.
+	DiagnosisReason_DIAGNOSIS_REASON_KEY_BLOCKED DiagnosisReason = 46
+	// Someone made the event a dead letter, to free its ordering key.
+	DiagnosisReason_DIAGNOSIS_REASON_GIVEN_UP DiagnosisReason = 47
 )
 
 // Enum value maps for DiagnosisReason.
@@ -430,6 +434,8 @@ var (
 		43: "DIAGNOSIS_REASON_SCHEMA_VIOLATED",
 		44: "DIAGNOSIS_REASON_QUARANTINED",
 		45: "DIAGNOSIS_REASON_SOURCE_DEACTIVATED",
+		46: "DIAGNOSIS_REASON_KEY_BLOCKED",
+		47: "DIAGNOSIS_REASON_GIVEN_UP",
 	}
 	DiagnosisReason_value = map[string]int32{
 		"DIAGNOSIS_REASON_UNSPECIFIED":         0,
@@ -478,6 +484,8 @@ var (
 		"DIAGNOSIS_REASON_SCHEMA_VIOLATED":     43,
 		"DIAGNOSIS_REASON_QUARANTINED":         44,
 		"DIAGNOSIS_REASON_SOURCE_DEACTIVATED":  45,
+		"DIAGNOSIS_REASON_KEY_BLOCKED":         46,
+		"DIAGNOSIS_REASON_GIVEN_UP":            47,
 	}
 )
 
@@ -1798,7 +1806,7 @@ const file_bascule_v1_history_proto_rawDesc = "" +
 	"\x15EVENT_OUTCOME_DROPPED\x10\t\x12\x19\n" +
 	"\x15EVENT_OUTCOME_UNKNOWN\x10\n" +
 	"\x12\x1d\n" +
-	"\x19EVENT_OUTCOME_QUARANTINED\x10\v*\x9e\r\n" +
+	"\x19EVENT_OUTCOME_QUARANTINED\x10\v*\xdf\r\n" +
 	"\x0fDiagnosisReason\x12 \n" +
 	"\x1cDIAGNOSIS_REASON_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aDIAGNOSIS_REASON_DELIVERED\x10\x01\x12\x1e\n" +
@@ -1846,7 +1854,9 @@ const file_bascule_v1_history_proto_rawDesc = "" +
 	"$DIAGNOSIS_REASON_RESULT_NOT_RECORDED\x10*\x12$\n" +
 	" DIAGNOSIS_REASON_SCHEMA_VIOLATED\x10+\x12 \n" +
 	"\x1cDIAGNOSIS_REASON_QUARANTINED\x10,\x12'\n" +
-	"#DIAGNOSIS_REASON_SOURCE_DEACTIVATED\x10-2\xb4\x01\n" +
+	"#DIAGNOSIS_REASON_SOURCE_DEACTIVATED\x10-\x12 \n" +
+	"\x1cDIAGNOSIS_REASON_KEY_BLOCKED\x10.\x12\x1d\n" +
+	"\x19DIAGNOSIS_REASON_GIVEN_UP\x10/2\xb4\x01\n" +
 	"\fEventHistory\x12Q\n" +
 	"\fExplainEvent\x12\x1f.bascule.v1.ExplainEventRequest\x1a .bascule.v1.ExplainEventResponse\x12Q\n" +
 	"\fSearchEvents\x12\x1f.bascule.v1.SearchEventsRequest\x1a .bascule.v1.SearchEventsResponseb\x06proto3"

@@ -170,7 +170,7 @@ func (MoveTaskStatus) EnumDescriptor() ([]byte, []int) {
 // One queue.
 type Queue struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name, 1 to 80 characters from `-_A-Za-z0-9`.
+	// Name, 1 to 80 characters from `-_A-Za-z0-9`, of which the last five are `.fifo` for a FIFO queue.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// ARN: `arn:P:sqs:R:A:NAME`.
 	Arn string `protobuf:"bytes,2,opt,name=arn,proto3" json:"arn,omitempty"`
@@ -205,8 +205,16 @@ type Queue struct {
 	SqsManagedSseEnabled *bool `protobuf:"varint,28,opt,name=sqs_managed_sse_enabled,json=sqsManagedSseEnabled,proto3,oneof" json:"sqs_managed_sse_enabled,omitempty"`
 	// When its settings or its policy last changed. Absent if they have not changed since feature level 2.
 	LastModifiedTime *timestamppb.Timestamp `protobuf:"bytes,29,opt,name=last_modified_time,json=lastModifiedTime,proto3" json:"last_modified_time,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Whether it is a FIFO queue.
+	FifoQueue bool `protobuf:"varint,30,opt,name=fifo_queue,json=fifoQueue,proto3" json:"fifo_queue,omitempty"`
+	// For a FIFO queue: whether a message without a deduplication id gets the SHA-256 of its body as one.
+	ContentBasedDeduplication bool `protobuf:"varint,31,opt,name=content_based_deduplication,json=contentBasedDeduplication,proto3" json:"content_based_deduplication,omitempty"`
+	// For a FIFO queue: where a deduplication id must be new, `queue` (the default) or `messageGroup`.
+	DeduplicationScope string `protobuf:"bytes,32,opt,name=deduplication_scope,json=deduplicationScope,proto3" json:"deduplication_scope,omitempty"`
+	// For a FIFO queue: `perQueue` (the default) or `perMessageGroupId`, as in SQS. It is only reported.
+	FifoThroughputLimit string `protobuf:"bytes,33,opt,name=fifo_throughput_limit,json=fifoThroughputLimit,proto3" json:"fifo_throughput_limit,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Queue) Reset() {
@@ -358,6 +366,34 @@ func (x *Queue) GetLastModifiedTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Queue) GetFifoQueue() bool {
+	if x != nil {
+		return x.FifoQueue
+	}
+	return false
+}
+
+func (x *Queue) GetContentBasedDeduplication() bool {
+	if x != nil {
+		return x.ContentBasedDeduplication
+	}
+	return false
+}
+
+func (x *Queue) GetDeduplicationScope() string {
+	if x != nil {
+		return x.DeduplicationScope
+	}
+	return ""
+}
+
+func (x *Queue) GetFifoThroughputLimit() string {
+	if x != nil {
+		return x.FifoThroughputLimit
+	}
+	return ""
+}
+
 // Says which queues may use a queue as their dead-letter queue. Needs feature level 2.
 type RedriveAllowPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -473,7 +509,7 @@ func (x *RedrivePolicy) GetMaxReceiveCount() uint32 {
 // The queue to create.
 type CreateQueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name, 1 to 80 characters from `-_A-Za-z0-9`. Required.
+	// Name, 1 to 80 characters from `-_A-Za-z0-9`, of which the last five are `.fifo` for a FIFO queue. Required.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// How long a received message is hidden by default, in seconds, 0 to 43,200. Absent means 30.
 	VisibilityTimeoutSeconds *uint32 `protobuf:"varint,2,opt,name=visibility_timeout_seconds,json=visibilityTimeoutSeconds,proto3,oneof" json:"visibility_timeout_seconds,omitempty"`
@@ -507,8 +543,14 @@ type CreateQueueRequest struct {
 	KmsDataKeyReusePeriodSeconds uint32 `protobuf:"varint,27,opt,name=kms_data_key_reuse_period_seconds,json=kmsDataKeyReusePeriodSeconds,proto3" json:"kms_data_key_reuse_period_seconds,omitempty"`
 	// Kept for SQS clients, without effect: messages are always encrypted.
 	SqsManagedSseEnabled *bool `protobuf:"varint,28,opt,name=sqs_managed_sse_enabled,json=sqsManagedSseEnabled,proto3,oneof" json:"sqs_managed_sse_enabled,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// For a FIFO queue: whether a message without a deduplication id gets the SHA-256 of its body as one.
+	ContentBasedDeduplication bool `protobuf:"varint,29,opt,name=content_based_deduplication,json=contentBasedDeduplication,proto3" json:"content_based_deduplication,omitempty"`
+	// For a FIFO queue: where a deduplication id must be new, `queue` (the default) or `messageGroup`.
+	DeduplicationScope string `protobuf:"bytes,30,opt,name=deduplication_scope,json=deduplicationScope,proto3" json:"deduplication_scope,omitempty"`
+	// For a FIFO queue: `perQueue` (the default) or `perMessageGroupId`, as in SQS. It is only reported.
+	FifoThroughputLimit string `protobuf:"bytes,31,opt,name=fifo_throughput_limit,json=fifoThroughputLimit,proto3" json:"fifo_throughput_limit,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *CreateQueueRequest) Reset() {
@@ -653,6 +695,27 @@ func (x *CreateQueueRequest) GetSqsManagedSseEnabled() bool {
 	return false
 }
 
+func (x *CreateQueueRequest) GetContentBasedDeduplication() bool {
+	if x != nil {
+		return x.ContentBasedDeduplication
+	}
+	return false
+}
+
+func (x *CreateQueueRequest) GetDeduplicationScope() string {
+	if x != nil {
+		return x.DeduplicationScope
+	}
+	return ""
+}
+
+func (x *CreateQueueRequest) GetFifoThroughputLimit() string {
+	if x != nil {
+		return x.FifoThroughputLimit
+	}
+	return ""
+}
+
 // The created queue.
 type CreateQueueResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -743,8 +806,14 @@ type UpdateQueueRequest struct {
 	KmsDataKeyReusePeriodSeconds *uint32 `protobuf:"varint,27,opt,name=kms_data_key_reuse_period_seconds,json=kmsDataKeyReusePeriodSeconds,proto3,oneof" json:"kms_data_key_reuse_period_seconds,omitempty"`
 	// Kept for SQS clients, without effect: messages are always encrypted.
 	SqsManagedSseEnabled *bool `protobuf:"varint,28,opt,name=sqs_managed_sse_enabled,json=sqsManagedSseEnabled,proto3,oneof" json:"sqs_managed_sse_enabled,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// For a FIFO queue: whether a message without a deduplication id gets the SHA-256 of its body as one.
+	ContentBasedDeduplication *bool `protobuf:"varint,29,opt,name=content_based_deduplication,json=contentBasedDeduplication,proto3,oneof" json:"content_based_deduplication,omitempty"`
+	// For a FIFO queue: where a deduplication id must be new, `queue` (the default) or `messageGroup`.
+	DeduplicationScope *string `protobuf:"bytes,30,opt,name=deduplication_scope,json=deduplicationScope,proto3,oneof" json:"deduplication_scope,omitempty"`
+	// For a FIFO queue: `perQueue` (the default) or `perMessageGroupId`, as in SQS. It is only reported.
+	FifoThroughputLimit *string `protobuf:"bytes,31,opt,name=fifo_throughput_limit,json=fifoThroughputLimit,proto3,oneof" json:"fifo_throughput_limit,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *UpdateQueueRequest) Reset() {
@@ -880,6 +949,27 @@ func (x *UpdateQueueRequest) GetSqsManagedSseEnabled() bool {
 		return *x.SqsManagedSseEnabled
 	}
 	return false
+}
+
+func (x *UpdateQueueRequest) GetContentBasedDeduplication() bool {
+	if x != nil && x.ContentBasedDeduplication != nil {
+		return *x.ContentBasedDeduplication
+	}
+	return false
+}
+
+func (x *UpdateQueueRequest) GetDeduplicationScope() string {
+	if x != nil && x.DeduplicationScope != nil {
+		return *x.DeduplicationScope
+	}
+	return ""
+}
+
+func (x *UpdateQueueRequest) GetFifoThroughputLimit() string {
+	if x != nil && x.FifoThroughputLimit != nil {
+		return *x.FifoThroughputLimit
+	}
+	return ""
 }
 
 // The updated queue.
@@ -1849,9 +1939,12 @@ type ReceiveMessageRequest struct {
 	// How long to wait for a first message, in seconds, 0 to 20. The call's deadline must be longer.
 	WaitSeconds uint32 `protobuf:"varint,4,opt,name=wait_seconds,json=waitSeconds,proto3" json:"wait_seconds,omitempty"`
 	// Waits for the queue's `receive_wait_seconds` instead of `wait_seconds`.
-	UseQueueWait  bool `protobuf:"varint,5,opt,name=use_queue_wait,json=useQueueWait,proto3" json:"use_queue_wait,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	UseQueueWait bool `protobuf:"varint,5,opt,name=use_queue_wait,json=useQueueWait,proto3" json:"use_queue_wait,omitempty"`
+	// For a FIFO queue: a repeat with the same id within 300 seconds returns the same messages and receipt handles, and
+	// restarts their timeout, unless one of them was changed. It has the form of a message group.
+	ReceiveRequestAttemptId string `protobuf:"bytes,6,opt,name=receive_request_attempt_id,json=receiveRequestAttemptId,proto3" json:"receive_request_attempt_id,omitempty"`
+	unknownFields           protoimpl.UnknownFields
+	sizeCache               protoimpl.SizeCache
 }
 
 func (x *ReceiveMessageRequest) Reset() {
@@ -1917,6 +2010,13 @@ func (x *ReceiveMessageRequest) GetUseQueueWait() bool {
 		return x.UseQueueWait
 	}
 	return false
+}
+
+func (x *ReceiveMessageRequest) GetReceiveRequestAttemptId() string {
+	if x != nil {
+		return x.ReceiveRequestAttemptId
+	}
+	return ""
 }
 
 // The received messages, if any.
@@ -1998,8 +2098,12 @@ type QueueMessage struct {
 	// In a dead-letter queue: how often it was received before a redrive policy moved it there. `receive_count` does not
 	// include these.
 	EarlierReceiveCount uint32 `protobuf:"varint,13,opt,name=earlier_receive_count,json=earlierReceiveCount,proto3" json:"earlier_receive_count,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// The deduplication id of a message in a FIFO queue.
+	MessageDeduplicationId string `protobuf:"bytes,16,opt,name=message_deduplication_id,json=messageDeduplicationId,proto3" json:"message_deduplication_id,omitempty"`
+	// Rises within the message group, in a FIFO queue or from an ordered target. Otherwise 0.
+	SequenceNumber uint64 `protobuf:"varint,17,opt,name=sequence_number,json=sequenceNumber,proto3" json:"sequence_number,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *QueueMessage) Reset() {
@@ -2119,6 +2223,20 @@ func (x *QueueMessage) GetSenderId() string {
 func (x *QueueMessage) GetEarlierReceiveCount() uint32 {
 	if x != nil {
 		return x.EarlierReceiveCount
+	}
+	return 0
+}
+
+func (x *QueueMessage) GetMessageDeduplicationId() string {
+	if x != nil {
+		return x.MessageDeduplicationId
+	}
+	return ""
+}
+
+func (x *QueueMessage) GetSequenceNumber() uint64 {
+	if x != nil {
+		return x.SequenceNumber
 	}
 	return 0
 }
@@ -3358,11 +3476,14 @@ type SendMessageEntry struct {
 	Traceparent string `protobuf:"bytes,5,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
 	// The W3C trace state that belongs to `traceparent`. Up to 32 members and 512 characters are kept.
 	Tracestate string `protobuf:"bytes,6,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
-	// Returned to consumers: up to 128 printable ASCII characters without blanks. It does not affect the order of
-	// messages. Needs feature level 2.
+	// Returned to consumers: up to 128 printable ASCII characters without blanks. Only a FIFO queue orders its
+	// messages by it. Needs feature level 2.
 	MessageGroupId string `protobuf:"bytes,7,opt,name=message_group_id,json=messageGroupId,proto3" json:"message_group_id,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// For a FIFO queue: a message with the same id as one of the last 300 seconds succeeds without being stored. It has
+	// the form of a message group, and is required unless the queue deduplicates by content.
+	MessageDeduplicationId string `protobuf:"bytes,8,opt,name=message_deduplication_id,json=messageDeduplicationId,proto3" json:"message_deduplication_id,omitempty"`
+	unknownFields          protoimpl.UnknownFields
+	sizeCache              protoimpl.SizeCache
 }
 
 func (x *SendMessageEntry) Reset() {
@@ -3444,6 +3565,13 @@ func (x *SendMessageEntry) GetMessageGroupId() string {
 	return ""
 }
 
+func (x *SendMessageEntry) GetMessageDeduplicationId() string {
+	if x != nil {
+		return x.MessageDeduplicationId
+	}
+	return ""
+}
+
 // The result of each entry.
 type SendMessageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3516,7 +3644,11 @@ type SendMessageResult struct {
 	// The error reason in UPPER_SNAKE_CASE. Empty on success.
 	ErrorCode string `protobuf:"bytes,2,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"`
 	// Why the entry was rejected. Empty on success.
-	ErrorMessage  string `protobuf:"bytes,3,opt,name=error_message,json=errorMessage,proto3" json:"error_message,omitempty"`
+	ErrorMessage string `protobuf:"bytes,3,opt,name=error_message,json=errorMessage,proto3" json:"error_message,omitempty"`
+	// For a FIFO queue: a number that rises from each message to the next.
+	SequenceNumber uint64 `protobuf:"varint,4,opt,name=sequence_number,json=sequenceNumber,proto3" json:"sequence_number,omitempty"`
+	// Whether the message repeats an earlier one, whose id and sequence number it then has.
+	Deduplicated  bool `protobuf:"varint,5,opt,name=deduplicated,proto3" json:"deduplicated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3570,6 +3702,20 @@ func (x *SendMessageResult) GetErrorMessage() string {
 		return x.ErrorMessage
 	}
 	return ""
+}
+
+func (x *SendMessageResult) GetSequenceNumber() uint64 {
+	if x != nil {
+		return x.SequenceNumber
+	}
+	return 0
+}
+
+func (x *SendMessageResult) GetDeduplicated() bool {
+	if x != nil {
+		return x.Deduplicated
+	}
+	return false
 }
 
 // The queue to look up.
@@ -4922,7 +5068,7 @@ var File_bascule_v1_queues_proto protoreflect.FileDescriptor
 const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\n" +
 	"\x17bascule/v1/queues.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc7\a\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x97\t\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\x02 \x01(\tR\x03arn\x12S\n" +
@@ -4940,14 +5086,19 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x14redrive_allow_policy\x18\x1a \x01(\v2\x1e.bascule.v1.RedriveAllowPolicyR\x12redriveAllowPolicy\x12M\n" +
 	"!kms_data_key_reuse_period_seconds\x18\x1b \x01(\rB\x04\xd8\xc1\x18\x01R\x1ckmsDataKeyReusePeriodSeconds\x12:\n" +
 	"\x17sqs_managed_sse_enabled\x18\x1c \x01(\bH\x00R\x14sqsManagedSseEnabled\x88\x01\x01\x12H\n" +
-	"\x12last_modified_time\x18\x1d \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTimeB\x1a\n" +
+	"\x12last_modified_time\x18\x1d \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\x12#\n" +
+	"\n" +
+	"fifo_queue\x18\x1e \x01(\bB\x04\xd8\xc1\x18\x01R\tfifoQueue\x12D\n" +
+	"\x1bcontent_based_deduplication\x18\x1f \x01(\bB\x04\xd8\xc1\x18\x01R\x19contentBasedDeduplication\x12/\n" +
+	"\x13deduplication_scope\x18  \x01(\tR\x12deduplicationScope\x122\n" +
+	"\x15fifo_throughput_limit\x18! \x01(\tR\x13fifoThroughputLimitB\x1a\n" +
 	"\x18_sqs_managed_sse_enabled\"\x7f\n" +
 	"\x12RedriveAllowPolicy\x123\n" +
 	"\x12redrive_permission\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x11redrivePermission\x124\n" +
 	"\x11source_queue_arns\x18\x02 \x03(\tB\b\xd8\xc1\x18\x01\xf0\xc1\x18\x01R\x0fsourceQueueArns\"v\n" +
 	"\rRedrivePolicy\x129\n" +
 	"\x16dead_letter_target_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x13deadLetterTargetArn\x12*\n" +
-	"\x11max_receive_count\x18\x02 \x01(\rR\x0fmaxReceiveCount\"\x99\b\n" +
+	"\x11max_receive_count\x18\x02 \x01(\rR\x0fmaxReceiveCount\"\xd0\t\n" +
 	"\x12CreateQueueRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12X\n" +
 	"\x1avisibility_timeout_seconds\x18\x02 \x01(\rB\x15\xca\xc1\x18\x11VisibilityTimeoutH\x00R\x18visibilityTimeoutSeconds\x88\x01\x01\x12[\n" +
@@ -4965,7 +5116,10 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x04tags\x18\x19 \x03(\v2(.bascule.v1.CreateQueueRequest.TagsEntryB\b\xe8\xc1\x18\x01\xf0\xc1\x18\x01R\x04tags\x12P\n" +
 	"\x14redrive_allow_policy\x18\x1a \x01(\v2\x1e.bascule.v1.RedriveAllowPolicyR\x12redriveAllowPolicy\x12G\n" +
 	"!kms_data_key_reuse_period_seconds\x18\x1b \x01(\rR\x1ckmsDataKeyReusePeriodSeconds\x12:\n" +
-	"\x17sqs_managed_sse_enabled\x18\x1c \x01(\bH\x02R\x14sqsManagedSseEnabled\x88\x01\x01\x1a7\n" +
+	"\x17sqs_managed_sse_enabled\x18\x1c \x01(\bH\x02R\x14sqsManagedSseEnabled\x88\x01\x01\x12D\n" +
+	"\x1bcontent_based_deduplication\x18\x1d \x01(\bB\x04\xd8\xc1\x18\x01R\x19contentBasedDeduplication\x125\n" +
+	"\x13deduplication_scope\x18\x1e \x01(\tB\x04\xf0\xc1\x18\x01R\x12deduplicationScope\x128\n" +
+	"\x15fifo_throughput_limit\x18\x1f \x01(\tB\x04\xf0\xc1\x18\x01R\x13fifoThroughputLimit\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x1d\n" +
@@ -4974,7 +5128,8 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x18_sqs_managed_sse_enabled\"c\n" +
 	"\x13CreateQueueResponse\x12'\n" +
 	"\x05queue\x18\x01 \x01(\v2\x11.bascule.v1.QueueR\x05queue\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xe3\b\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xf5\n" +
+	"\n" +
 	"\x12UpdateQueueRequest\x12#\n" +
 	"\n" +
 	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12X\n" +
@@ -4992,7 +5147,11 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x12kms_key_identifier\x18\a \x01(\tB\x04\xf0\xc1\x18\x01H\aR\x10kmsKeyIdentifier\x88\x01\x01\x12P\n" +
 	"\x14redrive_allow_policy\x18\x1a \x01(\v2\x1e.bascule.v1.RedriveAllowPolicyR\x12redriveAllowPolicy\x12L\n" +
 	"!kms_data_key_reuse_period_seconds\x18\x1b \x01(\rH\bR\x1ckmsDataKeyReusePeriodSeconds\x88\x01\x01\x12:\n" +
-	"\x17sqs_managed_sse_enabled\x18\x1c \x01(\bH\tR\x14sqsManagedSseEnabled\x88\x01\x01B\x1d\n" +
+	"\x17sqs_managed_sse_enabled\x18\x1c \x01(\bH\tR\x14sqsManagedSseEnabled\x88\x01\x01\x12C\n" +
+	"\x1bcontent_based_deduplication\x18\x1d \x01(\bH\n" +
+	"R\x19contentBasedDeduplication\x88\x01\x01\x12:\n" +
+	"\x13deduplication_scope\x18\x1e \x01(\tB\x04\xf0\xc1\x18\x01H\vR\x12deduplicationScope\x88\x01\x01\x12=\n" +
+	"\x15fifo_throughput_limit\x18\x1f \x01(\tB\x04\xf0\xc1\x18\x01H\fR\x13fifoThroughputLimit\x88\x01\x01B\x1d\n" +
 	"\x1b_visibility_timeout_secondsB\x1c\n" +
 	"\x1a_message_retention_secondsB\x0f\n" +
 	"\r_max_messagesB\f\n" +
@@ -5003,7 +5162,10 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x12_max_message_bytesB\x15\n" +
 	"\x13_kms_key_identifierB$\n" +
 	"\"_kms_data_key_reuse_period_secondsB\x1a\n" +
-	"\x18_sqs_managed_sse_enabled\"c\n" +
+	"\x18_sqs_managed_sse_enabledB\x1e\n" +
+	"\x1c_content_based_deduplicationB\x16\n" +
+	"\x14_deduplication_scopeB\x18\n" +
+	"\x16_fifo_throughput_limit\"c\n" +
 	"\x13UpdateQueueResponse\x12'\n" +
 	"\x05queue\x18\x01 \x01(\v2\x11.bascule.v1.QueueR\x05queue\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x83\x01\n" +
@@ -5084,17 +5246,18 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x16_visible_message_countB\x1a\n" +
 	"\x18_in_flight_message_countB\x18\n" +
 	"\x16_delayed_message_countB\x1d\n" +
-	"\x1b_oldest_message_age_seconds\"\xf3\x01\n" +
+	"\x1b_oldest_message_age_seconds\"\xb6\x02\n" +
 	"\x15ReceiveMessageRequest\x12#\n" +
 	"\n" +
 	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12!\n" +
 	"\fmax_messages\x18\x02 \x01(\rR\vmaxMessages\x122\n" +
 	"\x12visibility_timeout\x18\x03 \x01(\rH\x00R\x11visibilityTimeout\x88\x01\x01\x12!\n" +
 	"\fwait_seconds\x18\x04 \x01(\rR\vwaitSeconds\x12$\n" +
-	"\x0euse_queue_wait\x18\x05 \x01(\bR\fuseQueueWaitB\x15\n" +
+	"\x0euse_queue_wait\x18\x05 \x01(\bR\fuseQueueWait\x12A\n" +
+	"\x1areceive_request_attempt_id\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x05R\x17receiveRequestAttemptIdB\x15\n" +
 	"\x13_visibility_timeout\"N\n" +
 	"\x16ReceiveMessageResponse\x124\n" +
-	"\bmessages\x18\x01 \x03(\v2\x18.bascule.v1.QueueMessageR\bmessages\"\xad\x06\n" +
+	"\bmessages\x18\x01 \x03(\v2\x18.bascule.v1.QueueMessageR\bmessages\"\x96\a\n" +
 	"\fQueueMessage\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12#\n" +
@@ -5114,7 +5277,9 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"tracestate\x12(\n" +
 	"\x10message_group_id\x18\v \x01(\tR\x0emessageGroupId\x12\x1b\n" +
 	"\tsender_id\x18\f \x01(\tR\bsenderId\x128\n" +
-	"\x15earlier_receive_count\x18\r \x01(\rB\x04\xd8\xc1\x18\x01R\x13earlierReceiveCount\x1a=\n" +
+	"\x15earlier_receive_count\x18\r \x01(\rB\x04\xd8\xc1\x18\x01R\x13earlierReceiveCount\x128\n" +
+	"\x18message_deduplication_id\x18\x10 \x01(\tR\x16messageDeduplicationId\x12-\n" +
+	"\x0fsequence_number\x18\x11 \x01(\x04B\x04\xd8\xc1\x18\x01R\x0esequenceNumber\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1ab\n" +
@@ -5202,7 +5367,7 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\aentries\x18\x02 \x03(\v2\x1c.bascule.v1.SendMessageEntryR\aentries\x12#\n" +
 	"\n" +
 	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xe0\x03\n" +
+	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xa0\x04\n" +
 	"\x10SendMessageEntry\x12\x1b\n" +
 	"\x04body\x18\x01 \x01(\tB\a\xf0\xc1\x18\x05\x80\x01\x01R\x04body\x12(\n" +
 	"\rdelay_seconds\x18\x02 \x01(\rH\x00R\fdelaySeconds\x88\x01\x01\x12h\n" +
@@ -5212,7 +5377,8 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\n" +
 	"tracestate\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x05R\n" +
 	"tracestate\x12.\n" +
-	"\x10message_group_id\x18\a \x01(\tB\x04\xf0\xc1\x18\x05R\x0emessageGroupId\x1ab\n" +
+	"\x10message_group_id\x18\a \x01(\tB\x04\xf0\xc1\x18\x05R\x0emessageGroupId\x12>\n" +
+	"\x18message_deduplication_id\x18\b \x01(\tB\x04\xf0\xc1\x18\x05R\x16messageDeduplicationId\x1ab\n" +
 	"\x16MessageAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
 	"\x05value\x18\x02 \x01(\v2\x1c.bascule.v1.MessageAttributeR\x05value:\x028\x01B\x10\n" +
@@ -5220,13 +5386,15 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x13SendMessageResponse\x12,\n" +
 	"\x12failed_entry_count\x18\x01 \x01(\rR\x10failedEntryCount\x127\n" +
 	"\aresults\x18\x02 \x03(\v2\x1d.bascule.v1.SendMessageResultR\aresults\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"v\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xcf\x01\n" +
 	"\x11SendMessageResult\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\x02 \x01(\tR\terrorCode\x12#\n" +
-	"\rerror_message\x18\x03 \x01(\tR\ferrorMessage\"Z\n" +
+	"\rerror_message\x18\x03 \x01(\tR\ferrorMessage\x12-\n" +
+	"\x0fsequence_number\x18\x04 \x01(\x04B\x04\xd8\xc1\x18\x01R\x0esequenceNumber\x12(\n" +
+	"\fdeduplicated\x18\x05 \x01(\bB\x04\xd8\xc1\x18\x01R\fdeduplicated\"Z\n" +
 	"\x12GetQueueArnRequest\x12#\n" +
 	"\n" +
 	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1f\n" +

@@ -140,9 +140,13 @@ type ReceiverEvent struct {
 	// The event's W3C trace context, if it has one. The events of a batch can belong to different traces.
 	Traceparent string `protobuf:"bytes,4,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
 	// The W3C trace state that belongs to `traceparent`, if any.
-	Tracestate    string `protobuf:"bytes,5,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Tracestate string `protobuf:"bytes,5,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
+	// The event's ordering key, if it has one and the target is ordered.
+	OrderingKey string `protobuf:"bytes,6,opt,name=ordering_key,json=orderingKey,proto3" json:"ordering_key,omitempty"`
+	// Rises, with gaps, from each event of that key to the next.
+	SequenceNumber uint64 `protobuf:"varint,7,opt,name=sequence_number,json=sequenceNumber,proto3" json:"sequence_number,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReceiverEvent) Reset() {
@@ -208,6 +212,20 @@ func (x *ReceiverEvent) GetTracestate() string {
 		return x.Tracestate
 	}
 	return ""
+}
+
+func (x *ReceiverEvent) GetOrderingKey() string {
+	if x != nil {
+		return x.OrderingKey
+	}
+	return ""
+}
+
+func (x *ReceiverEvent) GetSequenceNumber() uint64 {
+	if x != nil {
+		return x.SequenceNumber
+	}
+	return 0
 }
 
 // The results of a batch. It may have at most 256 KiB.
@@ -336,7 +354,7 @@ const file_bascule_v1_receiver_proto_rawDesc = "" +
 	"\x19bascule/v1/receiver.proto\x12\n" +
 	"bascule.v1\"I\n" +
 	"\x14DeliverEventsRequest\x121\n" +
-	"\x06events\x18\x01 \x03(\v2\x19.bascule.v1.ReceiverEventR\x06events\"\xa9\x01\n" +
+	"\x06events\x18\x01 \x03(\v2\x19.bascule.v1.ReceiverEventR\x06events\"\xf5\x01\n" +
 	"\rReceiverEvent\x12\x1f\n" +
 	"\vdelivery_id\x18\x01 \x01(\tR\n" +
 	"deliveryId\x12\x12\n" +
@@ -345,7 +363,9 @@ const file_bascule_v1_receiver_proto_rawDesc = "" +
 	"\vtraceparent\x18\x04 \x01(\tR\vtraceparent\x12\x1e\n" +
 	"\n" +
 	"tracestate\x18\x05 \x01(\tR\n" +
-	"tracestate\"M\n" +
+	"tracestate\x12!\n" +
+	"\fordering_key\x18\x06 \x01(\tR\vorderingKey\x12'\n" +
+	"\x0fsequence_number\x18\a \x01(\x04R\x0esequenceNumber\"M\n" +
 	"\x15DeliverEventsResponse\x124\n" +
 	"\aresults\x18\x01 \x03(\v2\x1a.bascule.v1.ReceiverResultR\aresults\"\xa8\x01\n" +
 	"\x0eReceiverResult\x12\x1f\n" +

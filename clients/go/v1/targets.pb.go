@@ -61,7 +61,10 @@ type Target struct {
 	// Output only: the connection through which a target in AWS is reached. It is chosen when the target is first stored.
 	ConnectionArn string `protobuf:"bytes,13,opt,name=connection_arn,json=connectionArn,proto3" json:"connection_arn,omitempty"`
 	// Output only: whether deliveries to the target are paused.
-	Paused        bool `protobuf:"varint,14,opt,name=paused,proto3" json:"paused,omitempty"`
+	Paused bool `protobuf:"varint,14,opt,name=paused,proto3" json:"paused,omitempty"`
+	// Whether the target gets the events of one ordering key one at a time, in order. A FIFO queue or topic always does.
+	// If absent, an existing target keeps its setting. A change applies to later events. Needs feature level 3.
+	Ordered       *bool `protobuf:"varint,16,opt,name=ordered,proto3,oneof" json:"ordered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -194,11 +197,18 @@ func (x *Target) GetPaused() bool {
 	return false
 }
 
+func (x *Target) GetOrdered() bool {
+	if x != nil && x.Ordered != nil {
+		return *x.Ordered
+	}
+	return false
+}
+
 // The settings of a target that is a queue, or a FIFO topic of SNS.
 type SqsParameters struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The message group: text, or a path into the event such as `$.detail.customer`. At most 100 characters. Without
-	// it, each event for a FIFO queue or topic is a group of its own.
+	// it, the group for a FIFO queue or topic is the event's ordering key, or else its id.
 	MessageGroupId string `protobuf:"bytes,1,opt,name=message_group_id,json=messageGroupId,proto3" json:"message_group_id,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -1147,7 +1157,7 @@ var File_bascule_v1_targets_proto protoreflect.FileDescriptor
 const file_bascule_v1_targets_proto_rawDesc = "" +
 	"\n" +
 	"\x18bascule/v1/targets.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a bascule/v1/delivery_policy.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\"\xed\x05\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a bascule/v1/delivery_policy.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\"\x98\x06\n" +
 	"\x06Target\x12\x14\n" +
 	"\x02id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x02id\x12\x16\n" +
 	"\x03arn\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x03arn\x12\x1f\n" +
@@ -1164,9 +1174,12 @@ const file_bascule_v1_targets_proto_rawDesc = "" +
 	"\x12kinesis_parameters\x18\v \x01(\v2\x1d.bascule.v1.KinesisParametersR\x11kinesisParameters\x12=\n" +
 	"\rcall_settings\x18\f \x01(\v2\x18.bascule.v1.CallSettingsR\fcallSettings\x12+\n" +
 	"\x0econnection_arn\x18\r \x01(\tB\x04\xf0\xc1\x18\x01R\rconnectionArn\x12\x1c\n" +
-	"\x06paused\x18\x0e \x01(\bB\x04\xd8\xc1\x18\x01R\x06pausedB\b\n" +
+	"\x06paused\x18\x0e \x01(\bB\x04\xd8\xc1\x18\x01R\x06paused\x12\x1d\n" +
+	"\aordered\x18\x10 \x01(\bH\x02R\aordered\x88\x01\x01B\b\n" +
 	"\x06_inputB\r\n" +
-	"\v_input_path\"?\n" +
+	"\v_input_pathB\n" +
+	"\n" +
+	"\b_ordered\"?\n" +
 	"\rSqsParameters\x12.\n" +
 	"\x10message_group_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x0emessageGroupId\"G\n" +
 	"\x11KinesisParameters\x122\n" +

@@ -53,14 +53,19 @@ export class Client {
   }
 
   /**
-   * Puts events, and sends again only those that were certainly not stored. The response has one result per entry, in
-   * order, so check `failedEntryCount`. An entry with `OUTCOME_UNKNOWN` or `DEADLINE_EXCEEDED` may have been stored.
+   * Puts events, and sends again only those that were not stored. After a lost reply, it asks which those are.
+   * The response has one result per entry, in order, so check `failedEntryCount`.
+   * An entry with `OUTCOME_UNKNOWN` or `DEADLINE_EXCEEDED` may have been stored.
    */
   async putEvents(request: MessageInitShape<typeof PutEventsRequestSchema>): Promise<PutEventsResponse> {
     const results = new PutResults(create(PutEventsRequestSchema, request));
     try {
-      await this.#pool.run({ policy: "ifRefused" }, async (attempt) => {
-        const refusal = results.record(await attempt.unary(Events.method.putEvents, results.nextRequest()));
+      await this.#pool.run({ policy: "stream", isExtended: () => results.wasInDoubt }, async (attempt) => {
+        const response = await attempt.unary(Events.method.putEvents, results.nextRequest()).catch((error: unknown) => {
+          if (error instanceof BasculeError) results.recordFailure(error);
+          throw error;
+        });
+        const refusal = results.record(response);
         if (refusal) throw refusal;
       });
     } catch (error) {

@@ -14,7 +14,7 @@ type Details = Partial<
   Pick<BasculeError, "reason" | "code" | "metadata" | "requestId" | "retryAfterMs" | "outcomeUnknown">
 >;
 
-const UNKNOWN_OUTCOME_REASONS = new Set(["OUTCOME_UNKNOWN", "DEADLINE_EXCEEDED", "CANCELLED"]);
+export const UNKNOWN_OUTCOME_REASONS = new Set(["OUTCOME_UNKNOWN", "DEADLINE_EXCEEDED", "CANCELLED"]);
 
 /** A failure. Act on `kind` and `reason`; the message can change. */
 export class BasculeError extends Error {

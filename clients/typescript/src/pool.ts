@@ -7,6 +7,8 @@ import { inOrder } from "./health.js";
 import { pauseMs, type Policy, waitMs } from "./retry.js";
 
 const ROUNDS_MAX_COUNT = 4;
+/** The pauses of these rounds outlast an election. */
+const EXTENDED_ROUNDS_MAX_COUNT = 7;
 const HURRIED_ATTEMPT_MS = 2_000;
 
 export interface Plan {
@@ -15,6 +17,8 @@ export interface Plan {
   until?: "deadline" | AbortSignal;
   /** Whether the first round leaves a silent node early if another is left to try. */
   hurry?: boolean;
+  /** Whether the call gets more rounds. */
+  isExtended?: () => boolean;
 }
 
 export class Pool {
@@ -31,7 +35,8 @@ export class Pool {
   }
 
   /** Returns the first answer of `send`, or throws its last failure. */
-  async run<T>({ policy, until, hurry }: Plan, send: (attempt: Attempt, endpoint: Endpoint) => Promise<T>): Promise<T> {
+  async run<T>(plan: Plan, send: (attempt: Attempt, endpoint: Endpoint) => Promise<T>): Promise<T> {
+    const { policy, until, hurry, isExtended } = plan;
     const signal = until instanceof AbortSignal ? until : undefined;
     const end = signal ? Infinity : performance.now() + this.#callMs;
     let outcomeUnknown = false;
@@ -49,7 +54,7 @@ export class Pool {
           outcomeUnknown ||= error.outcomeUnknown;
           let wait = waitMs(error, policy, round, Math.random()) ?? Infinity;
           if (endpoint === endpoints.at(-1)) {
-            const isLastRound = !until && round === ROUNDS_MAX_COUNT;
+            const isLastRound = !until && round === (isExtended?.() ? EXTENDED_ROUNDS_MAX_COUNT : ROUNDS_MAX_COUNT);
             wait = Math.max(wait, isLastRound ? Infinity : pauseMs(round, Math.random()));
           }
           // Waiting into the deadline would only replace this error with one that says less.

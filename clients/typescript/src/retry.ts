@@ -10,7 +10,7 @@ import type { BasculeError } from "./error.js";
  */
 export type Repeat = "freely" | "ifRefused";
 
-/** A stream is also opened again after the codes with which proxies and HTTP/2 end it. */
+/** Subscriptions and puts also go on after the codes with which proxies and HTTP/2 reset a stream. */
 export type Policy = Repeat | "stream";
 
 const RESET_CODES = new Set<status | undefined>([status.CANCELLED, status.INTERNAL, status.UNKNOWN]);

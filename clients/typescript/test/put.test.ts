@@ -2,9 +2,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { create } from "@bufbuild/protobuf";
+import { status } from "@grpc/grpc-js";
 import { BasculeError, refusal } from "../src/error.js";
-import { PutEventsRequestSchema, PutEventsResponseSchema } from "../src/generated/bascule/v1/events_pb.js";
+import {
+  PutEventsRequestSchema,
+  type PutEventsResponse,
+  PutEventsResponseSchema,
+} from "../src/generated/bascule/v1/events_pb.js";
 import { PutResults } from "../src/put.js";
+import { mayRepeat } from "../src/retry.js";
 import { timedOut, unreachable } from "../src/status.js";
 
 const start = () =>
@@ -22,8 +28,8 @@ test("only entries that were certainly not stored are sent again", () => {
   const rows: [string[], again: string][] = [
     [["", "", ""], ""],
     [["THROTTLED", "", "NO_LEADER"], "ac"],
-    [["OUTCOME_UNKNOWN", "ACCESS_DENIED", "NEWER"], ""],
-    [["DRAINING"], "a"],
+    [["ENTRY_INVALID", "ACCESS_DENIED", "NEWER"], ""],
+    [["DRAINING", "", ""], "a"],
   ];
   for (const [first, again] of rows) {
     const results = start();
@@ -65,4 +71,62 @@ test("entries that are refused to the end keep their own reasons", () => {
   assert.ok(last);
   results.fail(last);
   assert.deepEqual(codes(results), ["THROTTLED", "NO_LEADER", "DRAINING"]);
+});
+
+/** `ok` is a stored entry, `-` an empty result, `?` an unknown outcome, and any other word a reason. */
+function reply(words: string, resolved = false): PutEventsResponse {
+  const all = words.replaceAll("-", "").replaceAll("?", "OUTCOME_UNKNOWN").split(" ");
+  const entries = all.map((errorCode) => (errorCode === "ok" ? { eventId: "id" } : { errorCode }));
+  return create(PutEventsResponseSchema, { entries, resolved });
+}
+
+const outcomes = (response: PutEventsResponse): string[][] => response.entries.map((it) => [it.eventId, it.errorCode]);
+
+test("resolving decides what is sent again", (context) => {
+  const rows: [first: string, second: string, resolved: boolean, seconds: number, again: string, expected: string][] = [
+    ["? ? ?", "ok ok ok", true, 0, "", "ok ok ok"],
+    ["? ? ?", "ok - -", true, 0, "bc", "ok NO_LEADER NO_LEADER"],
+    ["ok ? THROTTLED", "- - -", true, 0, "bc", "ok NO_LEADER THROTTLED"],
+    ["ENTRY_INVALID ? THROTTLED", "- ok -", true, 0, "c", "ENTRY_INVALID ok THROTTLED"],
+    ["DRAINING ? THROTTLED", "- - -", false, 0, "a", "DRAINING ? THROTTLED"],
+    ["DRAINING ? THROTTLED", "- - -", true, 91, "a", "DRAINING ? THROTTLED"],
+    ["DRAINING ? THROTTLED", "-", true, 0, "a", "DRAINING ? THROTTLED"],
+    ["? DRAINING THROTTLED", "- - -", false, 0, "", "? DRAINING THROTTLED"],
+  ];
+  let now = 0;
+  context.mock.method(performance, "now", () => now);
+  for (const [first, second, resolved, seconds, again, expected] of rows) {
+    const results = start();
+    const id = results.nextRequest().attemptId;
+    assert.ok(results.record(reply(first)));
+    const asked = results.nextRequest();
+    assert.deepEqual([asked.attemptId, asked.resolve, asked.validateOnly, asked.entries.length], [id, true, true, 3]);
+    now += seconds * 1000;
+    assert.equal(results.record(reply(second, resolved)) !== undefined, again !== "");
+    const rest = results.nextRequest();
+    assert.equal(rest.entries.map((it) => it.source).join(""), again);
+    assert.ok(!rest.resolve && !rest.validateOnly && rest.attemptId !== id);
+    assert.deepEqual(outcomes(results.response()), outcomes(reply(expected)));
+  }
+});
+
+test("a failure to resolve changes no result", () => {
+  const results = start();
+  results.record(reply("ok ? THROTTLED"));
+  results.recordFailure(timedOut("a"));
+  assert.ok(results.nextRequest().resolve);
+  results.fail(timedOut("a"));
+  assert.deepEqual(codes(results), ["", "OUTCOME_UNKNOWN", "THROTTLED"]);
+});
+
+test("a reset is resolved", () => {
+  for (const code of [status.INTERNAL, status.UNKNOWN]) {
+    const reset = new BasculeError("transport", "reset", { code });
+    assert.ok(mayRepeat(reset, "stream"));
+    const results = start();
+    results.recordFailure(reset);
+    assert.ok(results.nextRequest().resolve);
+    results.fail(unreachable("a", "refused"));
+    assert.throws(() => results.response(), reset);
+  }
 });

@@ -151,7 +151,7 @@ impl BatchSink for AwsSink {
 
 fn entry<'a>(target: &Target, message: &'a Message) -> Result<Entry<'a>, AttemptOutcome> {
     let text = std::str::from_utf8(&message.body).map_err(|_| invalid("the payload is not valid UTF-8"))?;
-    Ok(Entry { message, text, key: message_key::of(target, &message.event)? })
+    Ok(Entry { message, text, key: message_key::of(target, &message.event, message.order.as_ref())? })
 }
 
 fn outcomes(service: &dyn Service, reply: &HttpResponse, count: usize) -> Result<Vec<AttemptOutcome>, AttemptOutcome> {

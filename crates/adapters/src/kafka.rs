@@ -23,7 +23,7 @@ use bascule_targets::code::DeadLetterCode;
 use bascule_targets::key_template::KeyTemplate;
 use bascule_targets::kind::{CallLimits, MaySend};
 use bascule_targets::outcome::AttemptOutcome;
-use bascule_targets::service::{Protocol, ServiceSettings};
+use bascule_targets::service::{KAFKA_DEFAULT_KEY, Protocol, ServiceSettings};
 use kafka_protocol::messages::TopicName;
 use parking_lot::Mutex;
 
@@ -68,6 +68,7 @@ impl Adapter for Kafka {
                 budget: settings::budget(&limits),
                 clock: Arc::clone(clock),
             }),
+            has_default_key: KeyTemplate::parse("Key", KAFKA_DEFAULT_KEY).is_ok_and(|default| default == key),
             key,
             limits,
             metadata: Renewed::new(Arc::clone(clock), Arc::clone(outbound.spawn())),
@@ -82,6 +83,7 @@ impl Adapter for Kafka {
 struct Producer {
     topic: Arc<Topic>,
     key: KeyTemplate,
+    has_default_key: bool,
     limits: CallLimits,
     metadata: Renewed<Metadata>,
     leaders: Mutex<BTreeMap<Address, Arc<Leader>>>,
@@ -107,7 +109,11 @@ impl Sink for Producer {
 
 impl Producer {
     async fn produce(&self, message: &Message, may_send: &MaySend) -> Result<AttemptOutcome, AttemptOutcome> {
-        let key = self.key.render(&message.event, |_| Ok(()))?;
+        // Kafka keeps order only within a partition.
+        let key = match message.order.as_ref().filter(|_| self.has_default_key) {
+            Some(order) => order.key.clone(),
+            None => self.key.render(&message.event, |_| Ok(()))?,
+        };
         let (seen, kept) = self.metadata.current();
         if let Some((metadata, age_ms)) = kept.filter(|(_, age_ms)| *age_ms < METADATA_AGE_LIMIT_MS)
             && let Ok((partition, leader)) = self.leader_of(&key, &metadata)

@@ -46,8 +46,8 @@ pub struct Item {
     pub id: String,
     /// The payload.
     pub body: Bytes,
-    /// The result of [`trace_headers`].
-    pub trace_headers: Vec<(&'static str, String)>,
+    /// The result of [`event_headers`].
+    pub event_headers: Vec<(&'static str, String)>,
     /// The number of its target among those that share the connection.
     pub target: usize,
     may_send: MaySend,
@@ -58,9 +58,9 @@ pub struct Item {
 
 impl Item {
     fn new(key: &str, message: Message, target: usize, may_send: MaySend) -> Self {
-        let (id, trace_headers) = (message.delivery.to_string(), trace_headers(&message));
+        let (id, event_headers) = (message.delivery.to_string(), event_headers(&message));
         let (outcome, delay) = (SetOnce::new(), Mutex::default());
-        Self { key: key.into(), id, body: message.body, trace_headers, target, may_send, outcome, delay }
+        Self { key: key.into(), id, body: message.body, event_headers, target, may_send, outcome, delay }
     }
 
     /// Ends its attempt. Only the first outcome counts.
@@ -82,11 +82,12 @@ impl Item {
     }
 }
 
-/// Returns the headers that carry a message's trace context and trace header. They have no control characters.
-pub fn trace_headers(message: &Message) -> Vec<(&'static str, String)> {
+/// Returns the headers that carry a message's trace context, trace header and order. They have no control characters.
+pub fn event_headers(message: &Message) -> Vec<(&'static str, String)> {
     let is_safe = |text: &String| text.len() <= TRACE_HEADER_LIMIT_BYTES && !text.chars().any(char::is_control);
     let xray = message.trace_header.clone().filter(is_safe).map(|header| (TRACE_HEADER, header));
-    message.trace.iter().flat_map(|context| context.headers()).chain(xray).collect()
+    let order = message.order.iter().flat_map(|order| order.headers());
+    message.trace.iter().flat_map(|context| context.headers()).chain(xray).chain(order).collect()
 }
 
 /// A session that settles each item when its own answer comes.

@@ -60,5 +60,6 @@ pub fn message(text: &'static str) -> Message {
         trace_header: None,
         trace: None,
         http: Default::default(),
+        order: None,
     }
 }

@@ -26,10 +26,12 @@ use crate::unary::{self, AnyRequest, AnyResponse};
 
 mod audit;
 mod backup;
+mod batches;
 pub mod consumer;
 pub mod endpoints;
 pub mod failover;
 pub mod publisher;
+pub mod put;
 mod put_stream;
 pub mod retry;
 mod runtime;

@@ -50,6 +50,12 @@ pub const PUBLISHER_WAITING_MAX_ENTRIES: usize = 1_024;
 
 /// The maximum number of attempts, including the first.
 pub const ATTEMPTS_MAX_COUNT: u32 = 4;
+/// How many more rounds a put gets once an attempt has had an unknown outcome. Their pauses outlast an election.
+pub const RESOLVE_ROUNDS_COUNT: u32 = 3;
+/// For how long after its start the cluster knows what an attempt of a put has stored.
+pub const RESOLVE_MAX_MS: u64 = 90_000;
+/// How long a put that could go to another region tries to learn that.
+pub const REGION_RESOLVE_MAX_MS: u64 = 2_000;
 /// Longest wait before the second attempt; it doubles from there.
 pub const BACKOFF_FIRST_MS: u64 = 100;
 /// Maximum backoff between attempts.

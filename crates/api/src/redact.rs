@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::admin::v1::{AuditRecord, CreateJoinTokenResponse, DeadLetter};
+use crate::admin::v1::{AuditRecord, BlockedKey, CreateJoinTokenResponse, DeadLetter};
 use crate::iam::v1::{AssumeRoleRequest, AssumeRoleResponse};
 use crate::peer::v1::{AuditLogRecord, JoinAnswer, JoinRequest, KeyFileAnswer, KeyFileRequest, NodeQueryAnswer};
 use crate::receiver::ReceiverEvent;
@@ -28,6 +28,12 @@ impl fmt::Debug for ArchivedEvent {
             .field("event", &RedactedLength(self.event.len()))
             .field("archived_time", &self.archived_time)
             .finish()
+    }
+}
+
+impl fmt::Debug for BlockedKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BlockedKey").field("event_id", &self.event_id).finish_non_exhaustive()
     }
 }
 

@@ -8,6 +8,7 @@ mod binding;
 mod encoding;
 mod event;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use http::header::{ACCEPT_ENCODING, ALLOW, CONNECTION, RETRY_AFTER};
@@ -123,24 +124,51 @@ fn entries(request: &Request, memory: &mut Reservation) -> Result<Vec<PutEventsR
     binding::read(request, &encoding::body(request, memory)?)?.into_iter().enumerate().map(entry).collect()
 }
 
-/// Returns an event ID or a problem for each entry. After a call fails as a whole, the remaining entries are not sent.
+fn partition_key(entry: &PutEventsRequestEntry) -> Option<&String> {
+    entry.resources.iter().find(|it| it.starts_with("ce:partitionkey="))
+}
+
+/// Returns an event ID or a problem for each entry. After a call fails as a whole or for a while, the remaining entries
+/// are not sent. Nor are those that may have the ordering key of a failed one.
 async fn publish(context: &Context, entries: &[PutEventsRequestEntry]) -> Vec<Result<String, Problem>> {
-    let mut outcomes = Vec::with_capacity(entries.len());
-    for chunk in entries.chunks(PUT_EVENTS_LIMIT_ENTRIES) {
-        // AWS has no such endpoint, so a denial keeps Bascule's message.
-        let request = PutEventsRequest { entries: chunk.to_vec(), ..PutEventsRequest::default() };
-        match context.caller.call(request, Duration::from_millis(CALL_LIMIT_MS)).await {
-            Ok(response) => outcomes.extend(response.entries.into_iter().map(|entry| {
-                if entry.error_code.is_empty() {
-                    return Ok(entry.event_id);
-                }
-                let reason = Reason::from_name(&entry.error_code).unwrap_or(Reason::Internal);
-                Err(Refusal::new(reason, entry.error_message).into())
-            })),
+    let withheld = |reason| {
+        let message = "not stored, because an earlier event of the request failed and may have the same ordering key";
+        Err(Problem::from(Refusal::new(reason, message)))
+    };
+    let mut outcomes = vec![withheld(Reason::EntryPredecessorFailed); entries.len()];
+    let (mut failed_keys, mut has_key_path, mut next) = (BTreeSet::new(), false, 0);
+    while !has_key_path || failed_keys.is_empty() {
+        let is_free = |at: &usize| partition_key(&entries[*at]).is_none_or(|key| !failed_keys.contains(&Some(key)));
+        let chunk: Vec<usize> = (next..entries.len()).filter(is_free).take(PUT_EVENTS_LIMIT_ENTRIES).collect();
+        let Some(last) = chunk.last() else { break };
+        let request = PutEventsRequest {
+            entries: chunk.iter().map(|at| entries[*at].clone()).collect(),
+            ..PutEventsRequest::default()
+        };
+        let response = match context.caller.call(request, Duration::from_millis(CALL_LIMIT_MS)).await {
+            Ok(response) => response,
             Err(refusal) => {
-                outcomes.resize(entries.len(), Err(refusal.into()));
+                // AWS has no such endpoint, so a denial keeps Bascule's message.
+                outcomes[next..].fill(Err(refusal.into()));
                 break;
             }
+        };
+        next = last + 1;
+        for (at, result) in chunk.into_iter().zip(response.entries) {
+            let has_key = result.sequence_number > 0 || result.error_code == Reason::EntryPredecessorFailed.name();
+            has_key_path |= has_key && partition_key(&entries[at]).is_none();
+            if result.error_code.is_empty() {
+                outcomes[at] = Ok(result.event_id);
+                continue;
+            }
+            let reason = Reason::from_name(&result.error_code).unwrap_or(Reason::Internal);
+            let problem = Problem::from(Refusal::new(reason, result.error_message));
+            if problem.status >= StatusCode::TOO_MANY_REQUESTS {
+                outcomes[next..].fill(withheld(Reason::Throttled));
+                next = entries.len();
+            }
+            failed_keys.insert(partition_key(&entries[at]));
+            outcomes[at] = Err(problem);
         }
     }
     outcomes

@@ -32,6 +32,7 @@ pub mod account;
 pub mod failover;
 pub mod operation;
 pub mod principal;
+mod put;
 #[cfg(test)]
 mod tests;
 

@@ -83,6 +83,8 @@ fn run<'a>(visit: &'a Visit<'a>, name: &str, dry_run: bool) -> PortFuture<'a, Re
         "put-target" => Box::pin(targets::put(visit, dry_run)),
         "pause-target" => Box::pin(targets::pause(visit, dry_run)),
         "resume-target" => Box::pin(targets::resume(visit, dry_run)),
+        "retry-head" => Box::pin(targets::unblock(visit, false, dry_run)),
+        "give-up-head" => Box::pin(targets::unblock(visit, true, dry_run)),
         "test-target" => Box::pin(targets::test(visit, dry_run)),
         "resend-event" => Box::pin(events::resend(visit, dry_run)),
         "redrive" => Box::pin(events::redrive(visit, dry_run)),

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bascule_statemachine::codec::shard::public_sequence;
 use bytes::Bytes;
 use tokio::sync::SemaphorePermit;
 
@@ -85,6 +86,8 @@ async fn deliver(
         Ok(payload) => payload,
         Err(error) => return (kind, decryption_failed(&error)),
     };
+    payload.ordering_sequence =
+        event.stamp.key_for(start.target.0).map_or(0, |_| public_sequence(event.stamp.control_index, start.sequence.0));
     let key = event_text::key_of(&event.frame);
     // The frame may keep a whole log entry in memory.
     drop(event.frame);

@@ -13,7 +13,7 @@ use tokio::sync::{oneshot, watch};
 use bascule_model::ambient::TaskKind;
 use bascule_model::time::Millis;
 use bascule_model::uid::{Sequence, Uid};
-use bascule_statemachine::ports::backlogs::{GroupBacklog, QueueBacklog};
+use bascule_ports::backlogs::{GroupBacklog, QueueBacklog};
 use bascule_statemachine::ports::tables::Read;
 use bascule_statemachine::shard::{Error, read};
 
@@ -160,7 +160,7 @@ fn sample(
                     Ok(has_more)
                 })?;
             }
-            rules.add_references(target, count)?;
+            rules.add_references(target, count + read::counts(&*rows, target)?.followers)?;
             from = Uid(target.0 + 1);
         }
         queues.sort_by_key(|queue| Reverse(queue.age_ms));

@@ -1,5 +1,11 @@
 //! Drives delivery for one group that this node leads. `GroupDeliveryState` makes the decisions; the dispatcher loads
 //! rows, starts attempts and proposes commands.
+//!
+//! In: what apply reports, the view, and the outcomes of attempts.
+//! Out: attempts, and commands for the group.
+//! Never: an attempt without the group's lease.
+
+mod reading;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
@@ -36,10 +42,11 @@ use crate::delivery_state::{AttemptStart, DeadDelivery, GroupDeliveryState};
 use crate::leadership::{ApplySignal, GroupLeadership};
 use crate::limits::{
     BUSY_PAUSE_MS, CHECKPOINT_INTERVAL_MS, IDLE_LIMIT_MS, INLINE_LIMIT_BYTES, RESTART_PAUSE_MAX_MS, RESTART_PAUSE_MS,
-    RETRY_SLOT_WAIT_MS, STEP_LIMIT_READS, STOP_LIMIT_MS, VIEW_LIMIT_MS,
+    RETRY_SLOT_WAIT_MS, STOP_LIMIT_MS, VIEW_LIMIT_MS,
 };
-use crate::loader::{self, LoadProgress, Lookup};
+use crate::loader::{self, Lookup};
 use crate::lookup::TargetLookup;
+use crate::new_heads::NewHeads;
 use crate::pacing::Priority;
 use crate::permissions::{PermissionChecker, PermissionUpdate};
 use crate::read_ahead::ReadAhead;
@@ -95,6 +102,7 @@ struct DispatchState {
     checks: TargetChecks,
     steps: StepReporter,
     read_ahead: ReadAhead,
+    heads: NewHeads,
     /// Whether there may be unread events.
     unread: bool,
     unread_events: UnreadEvents,
@@ -199,6 +207,7 @@ impl Dispatcher {
             checks: TargetChecks::default(),
             steps: StepReporter::new(Arc::clone(self.context.put.steps())),
             read_ahead: ReadAhead::default(),
+            heads: NewHeads::default(),
             unread: true,
             unread_events: UnreadEvents::default(),
             lag: None,
@@ -264,6 +273,7 @@ impl Dispatcher {
             let target = state.lookup.target(uid);
             state.delivery_state.references_added(uid, target);
         }
+        state.heads.append(applied.heads);
         state.read_ahead.expire(now);
         let more = self.read(state, now)?;
         let is_behind = state.unread_events.is_behind(state.delivery_state.unread(), now);
@@ -276,7 +286,7 @@ impl Dispatcher {
         state.held_back = !self.may_attempt();
         self.start_due(state, &recent, now);
         let full = state.delivery_state.waiting_outcomes() >= self.context.unconfirmed_limit / 2;
-        if state.answer.is_none() && (now >= state.next_commands || full) {
+        if state.answer.is_none() && (now >= state.next_commands || full || state.delivery_state.is_urgent()) {
             state.next_commands = now.plus(CHECKPOINT_INTERVAL_MS);
             if !state.held_back {
                 state.checks.advance(&self.context, &mut state.delivery_state, now);
@@ -358,43 +368,6 @@ impl Dispatcher {
             }
             Ok(()) | Err(_) => {}
         }
-    }
-
-    fn read(&self, state: &mut DispatchState, now: Millis) -> Result<bool, DispatchError> {
-        if state.waits.is_some() {
-            return Ok(false);
-        }
-        let wanted = state.delivery_state.wants_references(now);
-        let aged = state.delivery_state.wants_aged(now);
-        let events = state.unread && state.delivery_state.wants_events().is_some();
-        if wanted.is_empty() && aged.is_empty() && !events {
-            return Ok(false);
-        }
-        let rows = self.context.tables.view(self.group)?;
-        let mut more = false;
-        for _ in 0..STEP_LIMIT_READS {
-            more = false;
-            if !state.unread || state.waits.is_some() {
-                break;
-            }
-            match loader::events(&*rows, &state.lookup, &mut state.delivery_state, &mut state.read_ahead)? {
-                LoadProgress::End => state.unread = false,
-                LoadProgress::More => more = state.delivery_state.wants_events().is_some(),
-                LoadProgress::NeedsView(index) => state.waits = Some(index),
-            }
-        }
-        for wanted in wanted {
-            let DispatchState { lookup, delivery_state, read_ahead, .. } = state;
-            match loader::references(&*rows, lookup, delivery_state, read_ahead, wanted, now)? {
-                LoadProgress::End => {}
-                LoadProgress::More => more = true,
-                LoadProgress::NeedsView(index) => state.waits = Some(index),
-            }
-        }
-        for aged in aged {
-            loader::aged(&*rows, &mut state.delivery_state, aged, now)?;
-        }
-        Ok(more)
     }
 
     /// Starts all due attempts. Those for `recent` events, and for events that were just read, do not read their rows.

@@ -17,12 +17,13 @@ use bascule_model::id::EventId;
 use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
-use bascule_statemachine::codec::shard::{Command, Expire, Item, Kind, Receive, Redrive, Settle, Settlement};
+use bascule_statemachine::codec::shard::{Command, Expire, Item, KeyHeads, Kind, Receive, Settle, Settlement};
 use bascule_statemachine::control;
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::propose::{Propose, ProposeError};
 use bascule_statemachine::ports::query::{
-    Depth, LastAttempts, LeaderQueries, LeaderQueryError, PurgeMark, StoredDeadLetter, TargetBacklog, TrackedEvent,
+    BlockedKeysQuery, Depth, LastAttempts, LeaderQueries, LeaderQueryError, PurgeMark, StoredDeadLetter, TargetBacklog,
+    TrackedEvent,
 };
 use bascule_statemachine::ports::tables::{Read, Tables};
 use bascule_statemachine::shard::archive_read::{ArchivePage, ArchiveQuery};
@@ -85,8 +86,7 @@ impl LocalQueries {
             let first = signal.first_due.find(queue, |from_ms| {
                 let rows;
                 (rows, now) = self.rows_and_time(group)?;
-                let first = read::visible_from(&*rows, queue, from_ms, 1).map_err(corrupt_row(group))?;
-                Ok(first.first().map(|(due_ms, ..)| *due_ms))
+                read::first_due(&*rows, queue, from_ms).map_err(corrupt_row(group))
             });
             match first {
                 Ok(first) => firsts.extend(first.map(|due_ms| (due_ms.saturating_sub(now.0), group))),
@@ -201,15 +201,13 @@ impl LeaderQueries for LocalQueries {
     fn receive(
         &self,
         group: GroupId,
-        queue: Uid,
-        limit: u32,
-        visibility_ms: u64,
-        redrive: Option<Redrive>,
+        receive: Receive,
     ) -> PortFuture<'_, Result<Vec<LeasedMessage>, LeaderQueryError>> {
         Box::pin(async move {
-            match self.command(group, Kind::Receive(Receive { queue: queue.0, limit, visibility_ms, redrive })).await? {
+            match self.command(group, Kind::Receive(receive)).await? {
                 Some(Reply::Received(received)) => Ok(received),
                 Some(Reply::NoQueue) => Err(LeaderQueryError::NoQueue),
+                Some(Reply::TokensFull) => Err(ProposeError::Busy { group, waiting_bytes: 0, limit_bytes: 1 }.into()),
                 other => Err(unexpected_reply(group, other)),
             }
         })
@@ -349,5 +347,13 @@ impl LeaderQueries for LocalQueries {
         id: EventId,
     ) -> PortFuture<'_, Result<Option<TrackedEvent>, LeaderQueryError>> {
         Box::pin(self.tracked(group, bus, id))
+    }
+
+    fn blocked_keys(&self, query: BlockedKeysQuery) -> PortFuture<'_, Result<KeyHeads, LeaderQueryError>> {
+        Box::pin(async move {
+            let group = GroupId(query.group);
+            let (rows, now) = self.rows_and_time(group)?;
+            shard::blocked_keys::list(&*rows, query, now).map_err(corrupt_row(group))
+        })
     }
 }

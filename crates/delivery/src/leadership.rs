@@ -7,13 +7,14 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use bascule_model::uid::{GroupId, Sequence, Uid};
-use bascule_statemachine::ports::backlogs::{Backlogs, GroupBacklog};
-use bascule_statemachine::ports::shard_observer::{AppliedEntries, ShardObserver};
+use bascule_ports::backlogs::{Backlogs, GroupBacklog};
+use bascule_ports::shard_observer::{AppliedEntries, ShardObserver};
 use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::shard::reply::Effect;
 
 use crate::first_due::FirstDue;
 use crate::last_attempts::AttemptTracker;
+use crate::new_heads::NewHeads;
 use crate::recent_events::RecentEvents;
 use crate::row_counts::{CountedTables, RowCounts};
 
@@ -25,6 +26,7 @@ pub(crate) struct AppliedChanges {
     /// Targets that have new references.
     pub(crate) references: BTreeSet<Uid>,
     pub(crate) events: RecentEvents,
+    pub(crate) heads: NewHeads,
 }
 
 /// Tells a group's dispatcher and the receivers of its queues of applied changes.
@@ -181,6 +183,10 @@ impl ShardObserver for Leadership {
                     if let Some(waiting) = self.queues.lock().get(&queue) {
                         waiting.notify_waiters();
                     }
+                }
+                Effect::Head { target, sequence, news } => {
+                    changes.heads.add(target, sequence, news);
+                    heard = true;
                 }
                 Effect::LaneChanged { .. } => {}
             }

@@ -21,6 +21,7 @@ mod link_rates;
 pub mod loader;
 mod lookup;
 mod metrics;
+pub mod new_heads;
 pub mod pacing;
 mod payload_shares;
 mod permissions;

@@ -51,6 +51,10 @@ pub const FORWARDER_WINDOW_LIMIT_EVENTS: usize = 2_560;
 pub const FORWARDER_HELD_LIMIT_DELIVERIES: usize = 4 * WINDOW_LIMIT_EVENTS;
 /// Interval for dividing the rate of each link among the nodes.
 pub const LINK_RATES_INTERVAL_MS: u64 = 1_000;
+/// Maximum heads of ordering keys that wait for a dispatcher. Further ones are found by reading all references again.
+pub const HEAD_NEWS_LIMIT_COUNT: usize = 16_384;
+/// An event that waits behind others of its ordering key begins to age after this time at the latest.
+pub const FOLLOWER_WAIT_LIMIT_MS: u64 = 13 * 24 * 3_600_000;
 /// References per read.
 pub const REFS_CHUNK_ROWS: usize = 256;
 /// References due further ahead than this are not loaded yet.

@@ -2,14 +2,16 @@
 
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, Sequence, Uid};
-use bascule_statemachine::codec::shard::DetachReason;
+use bascule_statemachine::codec::shard::{DetachReason, RefRow};
 use bascule_statemachine::ports::tables::Read;
 use bascule_statemachine::shard::{self, read};
 use bascule_statemachine::table_ids::Table;
 use bascule_targets::code::DeadLetterCode;
 
 use crate::delivery_state::{GroupDeliveryState, LaneTarget, ReferenceRead};
-use crate::limits::{EVENTS_CHUNK_ROWS, NEWEST_LIMIT_DELIVERIES, NEWEST_SEARCH_LIMIT_ROWS, REFS_CHUNK_ROWS};
+use crate::limits::{
+    EVENTS_CHUNK_ROWS, FOLLOWER_WAIT_LIMIT_MS, NEWEST_LIMIT_DELIVERIES, NEWEST_SEARCH_LIMIT_ROWS, REFS_CHUNK_ROWS,
+};
 use crate::pacing::{LaneFull, PendingDelivery, RETRY_AFTER_LONGEST_MS};
 use crate::read_ahead::ReadAhead;
 use crate::recent_events::RecentEvents;
@@ -195,8 +197,7 @@ pub fn references(
     }
     let found = read::refs_of(rows, target, from, REFS_CHUNK_ROWS)?;
     let mut next = found.get(REFS_CHUNK_ROWS - 1).map(|(last, _)| Sequence(last.0 + 1));
-    // Cap due times, because an earlier leader's clock may have been ahead.
-    let latest = now.plus(RETRY_AFTER_LONGEST_MS);
+
     let most = delivery_state.reference_room(request);
     let (mut pending, mut wanted) = (Vec::with_capacity(found.len()), Vec::new());
     for (sequence, row) in found {
@@ -204,11 +205,9 @@ pub fn references(
             next = Some(sequence);
             break;
         }
-        let refused = row.fault == DeadLetterCode::NoPermissions.as_str();
-        let due = Millis(row.due_ms).min(latest);
-        let due = if refused { delivery_state.refused_until(target, due) } else { due };
+
         // A reference that will be skipped needs no acceptance time, and so no event.
-        let reference = PendingDelivery { sequence, accepted: Millis(0), attempts: row.attempts, due, refused };
+        let reference = pending_of(delivery_state, (target, sequence), &row, now);
         wanted.extend(delivery_state.is_wanted(request, &reference, now).then_some(sequence.0));
         pending.push(reference);
     }
@@ -220,7 +219,7 @@ pub fn references(
             pending.truncate(position);
             (next, too_new) = (Some(sequence), Some(event.stamped_at()));
         } else {
-            pending[position].accepted = event.accepted;
+            pending[position].accepted = age_start(event.accepted, pending[position].accepted);
             read_ahead.keep(sequence, event, 1);
         }
     })?;
@@ -234,6 +233,27 @@ pub fn references(
         (None, Some(_)) => LoadProgress::More,
         (None, None) => LoadProgress::End,
     })
+}
+
+/// Converts a reference without its event. `accepted` is when it became the first of its ordering key, or else zero.
+pub(crate) fn pending_of(
+    state: &GroupDeliveryState,
+    (target, sequence): (Uid, Sequence),
+    row: &RefRow,
+    now: Millis,
+) -> PendingDelivery {
+    let refused = row.fault == DeadLetterCode::NoPermissions.as_str();
+    // Cap due times, because an earlier leader's clock may have been ahead.
+    let due = Millis(row.due_ms).min(now.plus(RETRY_AFTER_LONGEST_MS));
+    // A new head takes its turn among the events without a key, which are due from their acceptance.
+    let due = due.max(Millis(row.head_since_ms()).min(now));
+    let due = if refused { state.refused_until(target, due) } else { due };
+    PendingDelivery { sequence, accepted: Millis(row.head_since_ms()), attempts: row.attempts, due, refused }
+}
+
+/// The time that an event has waited for others of its ordering key does not count as its age.
+pub(crate) fn age_start(accepted: Millis, head_since: Millis) -> Millis {
+    head_since.clamp(accepted, accepted.plus(FOLLOWER_WAIT_LIMIT_MS))
 }
 
 /// Loads a lane's newest references that have had no attempt. What it leaves out is left to the scan.
@@ -255,6 +275,10 @@ fn newest(
             pending.push(untried(sequence, event.accepted));
         }
     })?;
+    for it in &mut pending {
+        let head_since_ms = read::reference(rows, request.target, it.sequence)?.map_or(0, |row| row.head_since_ms());
+        it.accepted = age_start(it.accepted, Millis(head_since_ms));
+    }
     delivery_state.newest(request.target, &chosen, &pending, now);
     Ok(LoadProgress::End)
 }
@@ -308,6 +332,11 @@ pub fn aged(
         if now.since(accepted) <= age_ms {
             more = false;
             break;
+        }
+        let accepted = age_start(accepted, Millis(row.head_since_ms()));
+        if now.since(accepted) <= age_ms {
+            more = false;
+            continue;
         }
         let refused = row.fault == DeadLetterCode::NoPermissions.as_str();
         old.push(PendingDelivery { sequence, accepted, attempts: row.attempts, due: now, refused });

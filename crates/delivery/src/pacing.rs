@@ -13,6 +13,7 @@
 
 mod breaker;
 mod overtaking;
+mod requests;
 mod retry_budget;
 mod send_window;
 mod waiting;
@@ -372,15 +373,6 @@ impl LanePacer {
         if self.breaker.is_open() {
             self.overtaking.stop();
         }
-    }
-
-    /// Ends every wait that failures have caused.
-    pub fn retry_now(&mut self) {
-        (self.breaker, self.quiet_until) = (Breaker::default(), Millis(0));
-        self.budget.refill();
-        self.overtaking.stop();
-        self.outdated = self.open.keys().copied().collect();
-        self.waiting.make_due(Millis(0), |pending| pending.attempts > 0);
     }
 
     /// Returns the priority of the attempt that [`LanePacer::next`] would start.

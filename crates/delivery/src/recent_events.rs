@@ -1,6 +1,6 @@
 //! Holds newly applied events until the group's dispatcher takes them. Whatever is missing here is read from the rows.
 
-use bascule_statemachine::ports::shard_observer::AppliedEntries;
+use bascule_ports::shard_observer::AppliedEntries;
 use bascule_statemachine::shard::new_events::NewEvents;
 use bascule_statemachine::shard::reply::Effect;
 

@@ -1,4 +1,4 @@
-//! Deletes expired queue messages and dead letters in the groups that this node leads.
+//! Deletes expired queue messages, dead letters and tokens in the groups that this node leads.
 
 use std::time::Duration;
 
@@ -8,8 +8,8 @@ use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, Sequence, Uid};
 use bascule_statemachine::codec::shard::{Command, Expire, Kind};
 use bascule_statemachine::limits::{BUS_DEAD_LETTERS_KEPT_MS, EXPIRE_LIMIT_ROWS};
-use bascule_statemachine::shard::read;
 use bascule_statemachine::shard::reply::Reply;
+use bascule_statemachine::shard::{put_attempts, read};
 use bascule_view::View;
 
 use crate::context::DeliveryContext;
@@ -39,6 +39,9 @@ pub(crate) async fn run(context: &DeliveryContext, leadership: &Leadership, mut 
         for group in leadership.led() {
             let Some(term) = leadership.term(group) else { continue };
             let now = context.propose.time(group, term);
+            if expire_tokens(context, group, now).await {
+                ticks.reset_immediately();
+            }
             for (uid, kept_ms) in &kept {
                 match expire(context, group, now, *uid, *kept_ms).await {
                     Ok(false) => {}
@@ -55,6 +58,20 @@ fn retention_periods(view: &View) -> Vec<(Uid, u64)> {
     let queues = view.every_queue().map(|queue| (queue.uid, u64::from(queue.settings.retention_s) * 1_000));
     let buses = view.every_bus().map(|bus| (bus.uid, BUS_DEAD_LETTERS_KEPT_MS));
     queues.chain(buses).collect()
+}
+
+/// Returns whether expired tokens may be left. After an error, the next round tries again.
+async fn expire_tokens(context: &DeliveryContext, group: GroupId, now: Millis) -> bool {
+    if !context.tables.view(group).is_ok_and(|rows| put_attempts::has_expired(&*rows, now) == Ok(true)) {
+        return false;
+    }
+    for _ in 0..TURN_LIMIT_STEPS {
+        let command = Command { kind: Some(Kind::ExpireTokens(Default::default())) };
+        if context.propose.shard(group, None, vec![command]).await != Ok(vec![Reply::Measured { more: true }]) {
+            return false;
+        }
+    }
+    true
 }
 
 /// Returns whether expired rows may be left.

@@ -8,7 +8,7 @@ use bascule_model::name::AccountId;
 use bascule_model::shares::in_turns;
 use bascule_model::time::Millis;
 use bascule_model::uid::{Sequence, Uid};
-use bascule_statemachine::ports::backlogs::RuleBacklog;
+use bascule_ports::backlogs::RuleBacklog;
 use bascule_statemachine::ports::tables::Read;
 use bascule_statemachine::shard::{Error, read};
 use bascule_view::{Lane, View};

@@ -91,6 +91,9 @@ pub fn dead_letter(config: Option<&DeadLetterConfig>) -> Result<Option<Arn>, Ref
         return Ok(None);
     };
     match arn.queue_name() {
+        Ok(Some(name)) if name.is_fifo() => {
+            Err(errors::field(field, "it must be a standard queue, not a FIFO queue", &arn.to_string()))
+        }
         Ok(Some(_)) => Ok(Some(arn)),
         _ => Err(errors::field(field, "it must be the ARN of a queue", &arn.to_string())),
     }

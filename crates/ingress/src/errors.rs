@@ -227,6 +227,11 @@ pub const fn entry(error: &EntryError) -> Reason {
             EntryCode::Throttling => Reason::Throttled,
         },
         EntryError::Denied(_) => Reason::AccessDenied,
+        EntryError::TokenReused(_) => Reason::EntryTokenReused,
+        // Clients then repeat both entries, without having to know their keys.
+        EntryError::PredecessorFailed { is_temporary: true, .. } => Reason::Throttled,
+        EntryError::PredecessorFailed { .. } => Reason::EntryPredecessorFailed,
+        EntryError::NeedsUpgrade(_) => Reason::FeatureNotReady,
         EntryError::NoBus(_) => Reason::ResourceNotFound,
         EntryError::TooManyCombinations | EntryError::TooManyMatches { .. } => Reason::EntryInvalid,
         EntryError::Key(error) => key_reason(error),

@@ -435,7 +435,7 @@ mod tests {
         };
         for (text, expected) in [
             ("sqs:us-east-1:000000000000:q", ["q", "", ""]),
-            ("sqs:us-east-1:000000000000:a.fifo", ["refused", "", ""]),
+            ("sqs:us-east-1:000000000000:a.b", ["refused", "", ""]),
             ("sqs:us-east-1:000000000000:a:b", ["", "", ""]),
             ("sqs:us-east-1::q", ["refused", "", ""]),
             ("sqs::000000000000:q", ["refused", "", ""]),

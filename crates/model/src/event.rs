@@ -35,6 +35,10 @@ pub struct Entry {
     pub trace_header: Option<String>,
     /// W3C trace context.
     pub trace: Option<TraceContext>,
+    /// The ordering key, or empty.
+    pub ordering_key: String,
+    /// The client token, or empty.
+    pub client_token: String,
 }
 
 /// The error codes for a single failed entry, which does not affect the rest of the request.

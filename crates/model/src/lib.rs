@@ -20,6 +20,7 @@ pub mod identity;
 pub mod limits;
 pub mod name;
 pub mod older_sentences;
+pub mod order;
 pub mod organization;
 pub mod policy;
 pub mod principal;

@@ -38,6 +38,9 @@ fn checked(field: &str, text: &str, max: usize, letter: fn(u8) -> bool, set: &st
 
 macro_rules! name {
     ($name:ident, $field:literal, $max:expr, $letter:ident, $set:literal, $what:literal) => {
+        name!($name, |text| checked($field, text, $max, $letter, $set), $what);
+    };
+    ($name:ident, $check:expr, $what:literal) => {
         #[doc = $what]
         #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub struct $name(String);
@@ -48,7 +51,7 @@ macro_rules! name {
             /// # Errors
             /// Fails if the length or a character is not allowed.
             pub fn parse(text: &str) -> Result<Self, Fault> {
-                checked($field, text, $max, $letter, $set).map(Self)
+                ($check)(text).map(Self)
             }
 
             /// The text.
@@ -91,14 +94,29 @@ name!(
     r"[\.\-_A-Za-z0-9]",
     "An API destination name: 1 to 64 characters."
 );
-name!(
-    QueueName,
-    "QueueName",
-    QUEUE_NAME_LIMIT_CHARS,
-    is_queue,
-    r"[\-_A-Za-z0-9]",
-    "A standard queue name: 1 to 80 characters."
-);
+name!(QueueName, queue_name, "A queue name: 1 to 80 characters, which end in `.fifo` for a FIFO queue.");
+
+fn queue_name(text: &str) -> Result<String, Fault> {
+    let stem = text.strip_suffix(QueueName::FIFO_SUFFIX).filter(|stem| !stem.is_empty() && stem.bytes().all(is_queue));
+    checked(
+        "QueueName",
+        text,
+        QUEUE_NAME_LIMIT_CHARS,
+        if stem.is_some() { is_plain } else { is_queue },
+        r"[\-_A-Za-z0-9]",
+    )
+}
+
+impl QueueName {
+    /// The end of a FIFO queue's name.
+    pub const FIFO_SUFFIX: &str = ".fifo";
+
+    /// Whether it names a FIFO queue.
+    #[must_use]
+    pub fn is_fifo(&self) -> bool {
+        self.0.ends_with(Self::FIFO_SUFFIX)
+    }
+}
 
 name!(RoleName, "RoleName", PRINCIPAL_NAME_LIMIT_CHARS, is_iam, r"[\w+=,.@-]", "A role name: 1 to 64 characters.");
 name!(UserName, "UserName", PRINCIPAL_NAME_LIMIT_CHARS, is_iam, r"[\w+=,.@-]", "A user name: 1 to 64 characters.");
@@ -251,7 +269,7 @@ mod tests {
         check(DestinationName::parse, &["a", &l64, "A.b-C_9"], &plain_bad);
         check(BusName::parse, &["a", &l256, "aws.partner/x/y", "default"], &["", &l257, "a b", "ä", "a:b"]);
         check(BusName::parse_custom, &["a", &l256, "A.b-C_9"], &["", &l257, "a/b"]);
-        check(QueueName::parse, &["a", &l80, "A-b_9"], &["", &l81, "a.fifo", "a/b", "ä"]);
+        check(QueueName::parse, &["a", &l80, "A-b_9", "a.fifo"], &["", &l81, ".fifo", "a.b.fifo", "a/b", "ä"]);
         let (l128, l129) = (of(128), of(129));
         check(RoleName::parse, &["a", &l64, "A.b-C_9+=,@"], &["", &l65, "a/b", "a b", "ä", "*", "a:b"]);
         check(UserName::parse, &["a", &l64, "A.b-C_9+=,@"], &["", &l65, "a/b", "a b", "ä", "*", "a:b"]);

@@ -69,6 +69,10 @@ impl Queue {
                 let reason = format!("it must be 1 to {RECEIVES_LIMIT_COUNT}");
                 return Err(Fault::invalid("RedrivePolicy.maxReceiveCount", reason, &after.to_string()));
             }
+            if matches!(to.queue_name(), Ok(Some(name)) if name.is_fifo() != self.name.is_fifo()) {
+                let reason = "Dead-letter queue must be same type of queue as the source: both FIFO, or neither.";
+                return Err(Fault::invalid("RedrivePolicy.deadLetterTargetArn", reason, &to.to_string()));
+            }
             if !matches!(to.queue_name(), Ok(Some(name)) if name != self.name) {
                 let reason = "it must be another standard queue";
                 return Err(Fault::invalid("RedrivePolicy.deadLetterTargetArn", reason, &to.to_string()));

@@ -7,7 +7,7 @@ use crate::limits::{
     HTTP_PARAMETERS_LIMIT_PARAMETERS, INPUT_LIMIT_CHARS, INPUT_PATH_LIMIT_CHARS, INPUT_PATHS_LIMIT_PATHS,
     MESSAGE_GROUP_LIMIT_CHARS, RETRY_ATTEMPTS_LIMIT_ATTEMPTS,
 };
-use crate::name::{AccountId, TargetId};
+use crate::name::{AccountId, QueueName, TargetId};
 use crate::uid::Uid;
 
 /// How often and how long a delivery is tried.
@@ -178,6 +178,8 @@ pub struct Target {
     pub route: Route,
     /// The account that put it on its rule, and for which it acts. Unknown for targets from before feature level 3.
     pub put_by: Option<AccountId>,
+    /// Whether it was asked to get the events of each ordering key in order. See [`Target::is_ordered`].
+    pub ordered: bool,
 }
 
 impl Target {
@@ -201,6 +203,7 @@ impl Target {
             calls: CallSettings::default(),
             route: Route::Local,
             put_by: None,
+            ordered: false,
         })
     }
 
@@ -229,7 +232,7 @@ impl Target {
             }
         }
         if let Some(arn) = &self.dead_letter
-            && !matches!(arn.queue_name(), Ok(Some(_)))
+            && !matches!(arn.queue_name(), Ok(Some(name)) if !name.is_fifo())
         {
             return Err(Fault::invalid("DeadLetterConfig.Arn", "it must be a standard queue", &arn.to_string()));
         }
@@ -280,6 +283,18 @@ impl Target {
                 Fault::check_max_chars("InputTemplate", template, INPUT_LIMIT_CHARS)
             }
         }
+    }
+
+    /// Whether it is a FIFO queue or topic.
+    #[must_use]
+    pub fn is_fifo(&self) -> bool {
+        matches!(self.arn.service(), "sns" | "sqs") && self.arn.resource().ends_with(QueueName::FIFO_SUFFIX)
+    }
+
+    /// Whether it gets the events of each ordering key in order.
+    #[must_use]
+    pub fn is_ordered(&self) -> bool {
+        self.ordered || self.is_fifo()
     }
 }
 

@@ -36,7 +36,7 @@ type Effect = fn(&Call<'_>) -> Option<Vec<Access>>;
 fn effects(operation: Operation) -> &'static [Effect] {
     use Operation as O;
     match operation {
-        O::PutTargets | O::EnableRule | O::ResumeTarget => &[senders::bus_events],
+        O::PutTargets | O::EnableRule | O::ResumeTarget | O::UnblockKey => &[senders::bus_events],
         O::PutRule => &[senders::changed_rule],
         O::RedriveDeadLetters => &[senders::dead_letters],
         O::StartReplay | O::ResumeReplay => &[senders::replayed_dead_letters],

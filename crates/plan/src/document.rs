@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use bascule_model::order::DEDUPLICATION_DEFAULT_SECONDS;
 use serde::{Deserialize, Serialize};
 
 use bascule_api::admin::v1::QuotaValues;
@@ -97,6 +98,15 @@ pub struct BusDocument {
     /// Whether its events are stored without compression.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub store_uncompressed: bool,
+    /// Where its events have their ordering key.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub ordering_key_path: String,
+    /// Where they have their client token.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub client_token_path: String,
+    /// How long a client token is remembered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deduplication_seconds: Option<u32>,
     /// The resource policy. Empty removes the policy; `None` leaves it unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<PatternText>,
@@ -166,6 +176,15 @@ pub struct QueueDocument {
     /// The largest message that `SendMessage` accepts, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maximum_message_size: Option<u32>,
+    /// Whether a FIFO queue derives deduplication ids from bodies.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub content_based_deduplication: bool,
+    /// `queue` or `messageGroup`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deduplication_scope: Option<String>,
+    /// `perQueue` or `perMessageGroupId`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fifo_throughput_limit: Option<String>,
     /// Moves messages to a dead-letter queue after too many receives.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redrive_policy: Option<RedriveDocument>,
@@ -350,6 +369,7 @@ impl BusDocument {
     /// Returns the canonical form used for comparison and export: sorted, with default values removed.
     #[must_use]
     pub fn normalized(mut self) -> Self {
+        self.deduplication_seconds.take_if(|seconds| matches!(*seconds, 0 | DEDUPLICATION_DEFAULT_SECONDS));
         self.dead_letter_config.take_if(|it| it.arn.is_empty());
         self.log_config = self.log_config.take().and_then(LogDocument::normalized);
         self.rules.sort_by(|one, other| one.name.cmp(&other.name));
@@ -370,6 +390,9 @@ impl BusDocument {
             || self.audit_full_events
             || self.region_only
             || self.store_uncompressed
+            || !self.ordering_key_path.is_empty()
+            || !self.client_token_path.is_empty()
+            || self.deduplication_seconds.is_some()
     }
 
     /// Returns a copy without the rules.
@@ -395,6 +418,8 @@ impl QueueDocument {
         self.receive_message_wait_time_seconds.take_if(|seconds| *seconds == 0);
         self.maximum_message_size.take_if(|bytes| matches!(*bytes, 0 | MAXIMUM_MESSAGE_BYTES));
         self.redrive_allow_policy.take_if(|it| it.redrive_permission == "allowAll" && it.source_queue_arns.is_empty());
+        self.deduplication_scope.take_if(|scope| matches!(scope.as_str(), "" | "queue"));
+        self.fifo_throughput_limit.take_if(|limit| matches!(limit.as_str(), "" | "perQueue"));
         self.max_messages.take_if(|limit| *limit == 0);
         self.max_bytes.take_if(|limit| *limit == 0);
         self

@@ -262,6 +262,9 @@ impl StepCall<'_> {
             redrive_policy: redrive_policy(it),
             delay_seconds: it.delay_seconds.unwrap_or_default(),
             receive_wait_seconds: it.receive_message_wait_time_seconds.unwrap_or_default(),
+            content_based_deduplication: it.content_based_deduplication,
+            deduplication_scope: it.deduplication_scope.clone().unwrap_or_default(),
+            fifo_throughput_limit: it.fifo_throughput_limit.clone().unwrap_or_default(),
             max_message_bytes: it.maximum_message_size.unwrap_or_default(),
             tags: BTreeMap::new(),
             max_messages: it.max_messages.unwrap_or_default(),
@@ -289,6 +292,11 @@ impl StepCall<'_> {
             delay_seconds: changed("DelaySeconds").then(|| it.delay_seconds.unwrap_or_default()),
             receive_wait_seconds: changed("ReceiveMessageWaitTimeSeconds")
                 .then(|| it.receive_message_wait_time_seconds.unwrap_or_default()),
+            content_based_deduplication: changed("ContentBasedDeduplication").then_some(it.content_based_deduplication),
+            deduplication_scope: changed("DeduplicationScope")
+                .then(|| it.deduplication_scope.clone().unwrap_or_default()),
+            fifo_throughput_limit: changed("FifoThroughputLimit")
+                .then(|| it.fifo_throughput_limit.clone().unwrap_or_default()),
             max_message_bytes: changed("MaximumMessageSize").then(|| it.maximum_message_size.unwrap_or_default()),
             kms_key_identifier: changed("KmsKeyIdentifier").then(|| it.kms_key_identifier.clone()),
             redrive_policy: changed("RedrivePolicy").then(|| redrive_policy(it).unwrap_or_default()),
@@ -317,6 +325,9 @@ impl StepCall<'_> {
             audit_full_events: it.audit_full_events,
             region_only: it.region_only,
             store_uncompressed: it.store_uncompressed,
+            ordering_key_path: it.ordering_key_path.clone(),
+            client_token_path: it.client_token_path.clone(),
+            deduplication_seconds: it.deduplication_seconds.unwrap_or_default(),
             description: it.description.clone(),
             kms_key_identifier: it.kms_key_identifier.clone(),
             dead_letter_config: it.dead_letter_config.as_ref().map(|it| DeadLetterConfig { arn: it.arn.clone() }),
@@ -339,6 +350,9 @@ impl StepCall<'_> {
             audit_full_events: Some(it.audit_full_events),
             region_only: Some(it.region_only),
             store_uncompressed: Some(it.store_uncompressed),
+            ordering_key_path: Some(it.ordering_key_path.clone()),
+            client_token_path: Some(it.client_token_path.clone()),
+            deduplication_seconds: Some(it.deduplication_seconds.unwrap_or_default()),
             log_config: Some(LogDocument::to_request(it.log_config.as_ref())),
             request_id: self.request_id,
             validate_only: self.validate_only,
@@ -363,10 +377,13 @@ impl StepCall<'_> {
     }
 
     async fn put_target(self, bus: &str, rule: &str, it: &Target) -> Result<Vec<Warning>, Error> {
+        let mut target = bascule_api::v1::Target::from(it.clone());
+        // A file says all about a target, whereas the API keeps this setting if it is left out.
+        target.ordered.get_or_insert(false);
         let request = PutTargetsRequest {
             rule: rule.to_owned(),
             event_bus_name: bus.to_owned(),
-            targets: vec![it.clone().into()],
+            targets: vec![target],
             request_id: self.request_id,
             validate_only: self.validate_only,
         };

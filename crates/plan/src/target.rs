@@ -54,6 +54,8 @@ pub struct TargetDocument {
     kinesis_parameters: Option<KinesisDocument>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     call_settings: Option<CallsDocument>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    ordered: Option<bool>,
     #[serde(default, skip_serializing, rename = "ConnectionArn")]
     _connection_arn: Ignored,
     #[serde(default, skip_serializing, rename = "Paused")]
@@ -176,6 +178,7 @@ impl From<TargetDocument> for Target {
             kinesis_parameters: one
                 .kinesis_parameters
                 .map(|it| KinesisParameters { partition_key_path: it.partition_key_path }),
+            ordered: one.ordered,
             call_settings: one.call_settings.map(|it| CallSettings {
                 timeout_ms: it.timeout_ms,
                 max_concurrent_calls: it.max_concurrent_calls,
@@ -212,6 +215,7 @@ impl From<Target> for TargetDocument {
             kinesis_parameters: target
                 .kinesis_parameters
                 .map(|it| KinesisDocument { partition_key_path: it.partition_key_path }),
+            ordered: target.ordered,
             call_settings: target.call_settings.map(|it| CallsDocument {
                 timeout_ms: it.timeout_ms,
                 max_concurrent_calls: it.max_concurrent_calls,
@@ -234,6 +238,7 @@ impl TargetDocument {
             .take_if(|it| it.maximum_retry_attempts.is_none() && it.maximum_event_age_in_seconds.is_none());
         self.dead_letter_config.take_if(|it| it.arn.is_empty());
         self.http_parameters.take_if(|it| *it == HttpDocument::default());
+        self.ordered.take_if(|ordered| !*ordered);
         self.call_settings.take_if(|it| *it == CallsDocument::default());
     }
 }

@@ -9,8 +9,8 @@ use bytes::Bytes;
 
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::uid::GroupId;
+use bascule_ports::audit::{AppliedRecord, EntryAudit};
 use bascule_statemachine::control::reply::Outcome;
-use bascule_statemachine::ports::audit::{AppliedRecord, EntryAudit};
 use bascule_statemachine::ports::propose::ProposeError;
 use bascule_statemachine::shard::reply::Reply as ShardReply;
 

@@ -23,8 +23,8 @@ use openraft::metrics::RaftServerMetrics;
 use openraft::{Instant, Raft, RaftMetrics, ReadPolicy, SnapshotPolicy};
 
 use bascule_model::uid::{GroupId, NodeId};
+use bascule_ports::shard_observer::ShardObserver;
 use bascule_statemachine::ports::propose::ProposeError;
-use bascule_statemachine::ports::shard_observer::ShardObserver;
 
 use crate::activity::GroupActivities;
 use crate::counters::{GroupCounters, GroupCounts};

@@ -11,12 +11,12 @@ use futures_util::stream::FuturesUnordered;
 use bascule_model::ambient::PortFuture;
 use bascule_model::id::EventId;
 use bascule_model::uid::{ControlIndex, GroupId, NodeId, Sequence, Uid};
-use bascule_statemachine::codec::shard::{Redrive, Settlement};
+use bascule_statemachine::codec::shard::{KeyHeads, Receive, Settlement};
 use bascule_statemachine::limits::DEAD_LETTER_PAGE_LIMIT_ROWS;
 use bascule_statemachine::ports::propose::ProposeError;
 use bascule_statemachine::ports::query::forwarded::{ForwardedQuery, QueryResponse};
 use bascule_statemachine::ports::query::{
-    Depth, LeaderQueries, LeaderQueryError, PurgeMark, StoredDeadLetter, TargetBacklog, TrackedEvent,
+    BlockedKeysQuery, Depth, LeaderQueries, LeaderQueryError, PurgeMark, StoredDeadLetter, TargetBacklog, TrackedEvent,
 };
 use bascule_statemachine::shard::archive_read::{ArchivePage, ArchiveQuery};
 use bascule_statemachine::shard::reply::{LeasedMessage, SettleResult};
@@ -45,6 +45,7 @@ pub(crate) async fn answer(
         ForwardedQuery::TargetStatus { group, target, rule, created_at } => {
             query_handler.target_status(group, target, rule, created_at).await.map(QueryResponse::TargetStatus)
         }
+        ForwardedQuery::BlockedKeys(query) => query_handler.blocked_keys(query).await.map(QueryResponse::BlockedKeys),
         ForwardedQuery::Event { group, bus, id } => query_handler.event(group, bus, id).await.map(QueryResponse::Event),
         ForwardedQuery::Purge { group, queue, mark } => {
             query_handler.purge(group, queue, mark).await.map(|(count, mark)| QueryResponse::Purged { count, mark })
@@ -230,6 +231,15 @@ impl LeaderRouter {
         }
     }
 
+    async fn blocked_keys_once(&self, query: BlockedKeysQuery) -> Result<KeyHeads, LeaderQueryError> {
+        let group = GroupId(query.group);
+        let Some(leader) = self.remote_leader(group) else { return self.query_handler.blocked_keys(query).await };
+        match self.send(leader, group, ForwardedQuery::BlockedKeys(query)).await? {
+            QueryResponse::BlockedKeys(heads) => Ok(heads),
+            _ => unexpected_reply(group),
+        }
+    }
+
     async fn event_once(
         &self,
         group: GroupId,
@@ -274,13 +284,10 @@ impl LeaderQueries for LeaderRouter {
     fn receive(
         &self,
         group: GroupId,
-        queue: Uid,
-        limit: u32,
-        visibility_ms: u64,
-        redrive: Option<Redrive>,
+        receive: Receive,
     ) -> PortFuture<'_, Result<Vec<LeasedMessage>, LeaderQueryError>> {
         // This proposes a command, and proposals are already forwarded to the leader.
-        let receive = move || self.query_handler.receive(group, queue, limit, visibility_ms, redrive.clone());
+        let receive = move || self.query_handler.receive(group, receive.clone());
         Box::pin(self.retry_until_leader(receive))
     }
 
@@ -340,5 +347,9 @@ impl LeaderQueries for LeaderRouter {
         id: EventId,
     ) -> PortFuture<'_, Result<Option<TrackedEvent>, LeaderQueryError>> {
         Box::pin(self.retry_until_leader(move || Box::pin(self.event_once(group, bus, id))))
+    }
+
+    fn blocked_keys(&self, query: BlockedKeysQuery) -> PortFuture<'_, Result<KeyHeads, LeaderQueryError>> {
+        Box::pin(self.retry_until_leader(move || Box::pin(self.blocked_keys_once(query))))
     }
 }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use bascule_model::uid::{GroupId, NodeId};
-use bascule_statemachine::ports::log::{Log, LogError, Record};
+use bascule_ports::log::{Log, LogError, Record};
 
 use crate::counters::GroupCounters;
 use crate::encode;

@@ -10,11 +10,11 @@ use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 
 use bascule_model::ambient::Spawn;
 use bascule_model::uid::GroupId;
+use bascule_ports::audit::EntryAudit;
+use bascule_ports::snapshots::Snapshots;
 use bascule_statemachine::codec::CodecError;
 use bascule_statemachine::control::reply::Reply as ControlReply;
 use bascule_statemachine::overlay::Overlay;
-use bascule_statemachine::ports::audit::EntryAudit;
-use bascule_statemachine::ports::snapshots::Snapshots;
 use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, TableError, Tables};
 use bascule_statemachine::shard::reply::Reply as ShardReply;
 use bascule_statemachine::{control, shard};

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use bascule_model::uid::{ControlIndex, GroupId};
+use bascule_ports::shard_observer::{AppliedEntries, ShardObserver};
 use bascule_statemachine::codec;
 use bascule_statemachine::overlay::Overlay;
-use bascule_statemachine::ports::shard_observer::{AppliedEntries, ShardObserver};
 use bascule_statemachine::ports::tables::Read;
 use bascule_statemachine::ports::views::Views;
 use bascule_statemachine::{control, shard};

@@ -27,7 +27,7 @@ use openraft::{OptionalSend, RaftNetworkFactory};
 use bascule_api::peer::v1::{SnapshotAnswer, SnapshotHead, SnapshotMissing, SnapshotPart};
 use bascule_model::ambient::PortFuture;
 use bascule_model::uid::{GroupId, NodeId};
-use bascule_statemachine::ports::snapshots::{Chunk, Cursor};
+use bascule_ports::snapshots::{Chunk, Cursor};
 use bascule_statemachine::ports::tables::TableError;
 
 use self::heartbeat_stream::HeartbeatStream;

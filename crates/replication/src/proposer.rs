@@ -16,9 +16,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 use bascule_model::ambient::PortFuture;
 use bascule_model::time::Millis;
 use bascule_model::uid::GroupId;
+use bascule_ports::audit::EntryAudit;
 use bascule_statemachine::codec;
 use bascule_statemachine::codec::shard::{Command, Entry, Kind};
-use bascule_statemachine::ports::audit::EntryAudit;
 use bascule_statemachine::ports::propose::ProposeError;
 use bascule_statemachine::shard::reply::Reply;
 
@@ -338,6 +338,7 @@ fn is_clear(command: &Command) -> bool {
             true
         }
         Some(Kind::SendMessages(_) | Kind::Redeliver(_) | Kind::AppendLog(_)) => true,
+        Some(Kind::CloseAttempt(_) | Kind::ExpireTokens(_) | Kind::UnblockKey(_)) => true,
         Some(Kind::Detach(detach)) => detach.pending.iter().all(|owed| owed.fault.is_empty()),
         Some(Kind::ControlReplay(_) | Kind::ForgetReplay(_) | Kind::CountUsage(_)) => true,
         Some(Kind::AdvanceReplay(step)) => {

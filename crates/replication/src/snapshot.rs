@@ -14,7 +14,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard, oneshot};
 
 use bascule_model::ambient::{Spawn, TaskKind};
 use bascule_model::uid::{GroupId, NodeId};
-use bascule_statemachine::ports::snapshots::{Chunk, Cursor, PinnedSnapshot, SnapshotSink, Snapshots};
+use bascule_ports::snapshots::{Chunk, Cursor, PinnedSnapshot, SnapshotSink, Snapshots};
 use bascule_statemachine::ports::tables::{AppliedState, TableError};
 
 use crate::encode;

@@ -13,11 +13,11 @@ use openraft::testing::log::{StoreBuilder, Suite};
 
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_model::uid::{GroupId, NodeId, Sequence};
+use bascule_ports::log::{Log, LogError, Record, State, SyncCallback};
+use bascule_ports::snapshots::{Chunk, Cursor, PinnedSnapshot, SnapshotSink, Snapshots};
 use bascule_statemachine::key::{Key, Part};
 use bascule_statemachine::overlay::{InMemory, Overlay};
-use bascule_statemachine::ports::log::{Log, LogError, Record, State, SyncCallback};
 use bascule_statemachine::ports::propose::ProposeError;
-use bascule_statemachine::ports::snapshots::{Chunk, Cursor, PinnedSnapshot, SnapshotSink, Snapshots};
 use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, TableError, Tables};
 use bascule_statemachine::shard::reply::Reply;
 use bascule_statemachine::table_ids::Table;

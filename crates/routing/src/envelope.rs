@@ -20,6 +20,8 @@ pub struct Envelope<'e> {
     time: String,
     region: &'e str,
     detail: &'e str,
+    /// The ordering key and the number of its account. They are not part of the JSON.
+    ordering_key: (u64, String),
 }
 
 /// The only envelope version.
@@ -38,6 +40,7 @@ impl<'e> Envelope<'e> {
             time: entry.time.unwrap_or(now).rfc3339_seconds(),
             region: scope.region(),
             detail: detail::check(&entry.detail)?,
+            ordering_key: (0, String::new()),
         })
     }
 
@@ -54,6 +57,14 @@ impl<'e> Envelope<'e> {
             ("region", EnvelopeValue::Text(self.region)),
             ("resources", EnvelopeValue::Texts(&self.entry.resources)),
         ]
+    }
+
+    pub(crate) fn set_ordering_key(&mut self, account: u64, key: String) {
+        self.ordering_key = (account, key);
+    }
+
+    pub(crate) fn ordering_key(&self) -> (u64, &str) {
+        (self.ordering_key.0, &self.ordering_key.1)
     }
 
     /// The entry that it was built from.

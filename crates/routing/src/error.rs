@@ -10,6 +10,8 @@ use bascule_statemachine::codec::CodecError;
 use bascule_statemachine::ports::disk_space::DiskShortage;
 use bascule_view::keys::{KeyError, KeyProblem};
 
+use crate::quotas::Exceeded;
+
 /// An error that fails a whole PutEvents call. Nothing was written.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
@@ -38,6 +40,20 @@ pub enum EntryError {
     /// A policy denies one of Bascule's own events. Nothing was written.
     #[error("{0}")]
     Denied(String),
+    /// The client token is known with other content.
+    #[error("ClientToken was used for other content within the last {0} seconds; give each event its own token")]
+    TokenReused(u64),
+    /// An earlier entry of the call with the same ordering key failed. Nothing was written.
+    #[error("not stored, because entries[{position}] has the same ordering key and failed; send it after that one")]
+    PredecessorFailed {
+        /// That entry's position in the request.
+        position: u64,
+        /// Whether a repeat of that entry may succeed.
+        is_temporary: bool,
+    },
+    /// The entry has this field, but the cluster has not been upgraded for it.
+    #[error("{0} needs feature level 3; upgrade all nodes, and run `bascule cluster upgrade finish`")]
+    NeedsUpgrade(&'static str),
     /// There is no such bus.
     #[error("event bus `{0}` does not exist")]
     NoBus(String),
@@ -68,9 +84,9 @@ pub enum EntryError {
     StorageFull(DiskShortage),
     /// An account or archive has reached a limit. Nothing was written.
     #[error(transparent)]
-    Quota(#[from] crate::quotas::Exceeded),
+    Quota(#[from] Exceeded),
     /// No shard group has a reachable leader. Nothing was written.
-    #[error("not stored: no shard group has a reachable leader; try again once a majority of the nodes is up")]
+    #[error("not stored: no shard group for it has a reachable leader; try again once a majority of the nodes is up")]
     NoLeader,
     /// The write was proposed but not confirmed.
     #[error("the write was not confirmed: the event may be stored, so sending it again may duplicate it")]
@@ -78,6 +94,22 @@ pub enum EntryError {
     /// An internal error. Nothing was written.
     #[error("the event could not be encrypted or stored: {0}")]
     Internal(String),
+}
+
+impl EntryError {
+    /// Whether nothing was written, and clients send the entry again by themselves.
+    #[must_use]
+    pub fn is_temporary(&self) -> bool {
+        match self {
+            Self::Busy | Self::NoLeader | Self::StorageFull(_) => true,
+            Self::Key(error) => error.problem == KeyProblem::Unavailable,
+            Self::Quota(exceeded) => {
+                matches!(exceeded, Exceeded::DeduplicationIds | Exceeded::DiskShare(_) | Exceeded::EventsPerSecond(..))
+            }
+            Self::PredecessorFailed { is_temporary, .. } => *is_temporary,
+            _ => false,
+        }
+    }
 }
 
 /// Why encryption or decryption failed.

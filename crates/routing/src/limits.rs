@@ -44,3 +44,10 @@ pub const QUEUE_FULL_RECOUNT_MS: u64 = 250;
 
 /// Bytes of events in one command for a log group. A larger batch is split.
 pub const LOG_COMMAND_LIMIT_BYTES: usize = 1_536 * 1_024;
+
+/// How long the token of a delivery to a bus or FIFO queue is kept. It outlasts the longest backoff.
+pub const DELIVERY_TOKEN_KEPT_MS: u64 = 15 * 60 * 1_000;
+/// How long an attempt of a put that was resolved can store nothing.
+pub const CLOSED_ATTEMPT_KEPT_MS: u64 = 15 * 60 * 1_000;
+/// How long after the upgrade that enables them no attempt is resolved, because it may not have been recorded.
+pub const RESOLVE_AFTER_UPGRADE_MS: u64 = 3 * 60 * 1_000;

@@ -1,4 +1,4 @@
-//! Publishes events. Whatever their origin, `entrance` validates, matches, encrypts and stores them.
+//! Publishes events. Whatever their origin, `entrance` validates, matches and encrypts them, and `store` appends them.
 //!
 //! In: events, queue messages and dead letters to deliver again, with a permit for their bus or queue.
 //! Out: commands for a shard group.
@@ -6,12 +6,15 @@
 
 mod announced;
 mod arrivals;
+mod attempts;
 pub mod audit;
 mod direct;
 mod entrance;
 mod forwarded;
+mod keys;
 mod lag;
 mod log;
+mod messages;
 mod own_events;
 mod partner;
 mod proposal;
@@ -20,12 +23,15 @@ mod released;
 mod replayed;
 pub mod runs;
 mod scheduled;
+mod store;
 #[cfg(test)]
 mod tests;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
+use bascule_keyring::mac::IndexKey;
+use bytes::Bytes;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Meter};
 
@@ -37,12 +43,13 @@ use bascule_model::event::{Entry, check_call};
 use bascule_model::id::EventId;
 use bascule_model::name::{AccountId, BusName};
 use bascule_model::uid::ControlIndex;
-use bascule_statemachine::codec::shard::Origin;
+use bascule_statemachine::codec::shard::{Origin, StoreCode, StoreResult};
 use bascule_statemachine::ports::propose::Propose;
 use bascule_view::rule_matcher::ScratchPool;
 use bascule_view::store::ViewStore;
 use bascule_view::{Bus, View};
 
+use self::store::Placement;
 use crate::envelope::Envelope;
 use crate::error::{EntryError, Error};
 use crate::event_tail::TailRegistry;
@@ -56,8 +63,10 @@ use entrance::{Admitted, Audience, Content};
 
 pub use entrance::Transferred;
 pub use forwarded::{ForwardedEvent, Hop, Transfer};
+pub use keys::FailedKey;
 pub use lag::{DeliveryLag, Lag};
 pub use log::LogEntry;
+pub use messages::{Sent, home_group};
 pub use partner::SOURCE_DEACTIVATED;
 pub use released::Released;
 pub use scheduled::{SCHEDULED_EVENT, scheduled_event_id};
@@ -71,13 +80,51 @@ pub enum PutMode {
     ValidateOnly,
 }
 
+/// The entries of a PutEvents call.
+pub struct PutCall<'a> {
+    /// Those that are to be published.
+    pub entries: &'a [Entry],
+    /// The position of each in the request.
+    pub positions: &'a [usize],
+    /// The keys of the others, from [`EventPublisher::failed_key`].
+    pub failed: Vec<FailedKey>,
+    /// The id of the attempt, or empty.
+    pub attempt: &'a str,
+}
+
+/// An entry or message that has succeeded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Accepted {
+    /// Its id.
+    pub id: EventId,
+    /// Its public sequence number, or zero.
+    pub sequence: u64,
+    /// Whether its token was known. The id and the number are then those of the first.
+    pub is_repeat: bool,
+}
+
+impl From<EventId> for Accepted {
+    fn from(id: EventId) -> Self {
+        Self { id, sequence: 0, is_repeat: false }
+    }
+}
+
+impl From<&StoreResult> for Accepted {
+    fn from(result: &StoreResult) -> Self {
+        let id = EventId::from_slice(&result.id).unwrap_or_default();
+        Self { id, sequence: result.sequence, is_repeat: result.code() == StoreCode::Repeated }
+    }
+}
+
 /// The result of a PutEvents call.
 #[derive(Debug)]
 pub struct PutOutcome {
     /// The index of the view used for matching.
     pub index: ControlIndex,
     /// One for each entry, in order.
-    pub entries: Vec<Result<EventId, EntryError>>,
+    pub entries: Vec<Result<Accepted, EntryError>>,
+    /// Errors that replace a temporary one, by position in the request, because that entry must not be repeated.
+    pub final_errors: Vec<(usize, EntryError)>,
     /// The accepted entries that a validator found invalid, by position.
     pub warnings: Vec<(usize, Invalid)>,
 }
@@ -94,6 +141,7 @@ pub struct SharedCapacities {
 /// Publishes events on one node.
 pub struct EventPublisher {
     view_store: Arc<ViewStore>,
+    index_key: Arc<IndexKey>,
     crypto: Arc<PayloadCrypto>,
     propose: Arc<dyn Propose>,
     clock: Arc<dyn Clock>,
@@ -117,7 +165,7 @@ impl EventPublisher {
     #[must_use]
     pub fn new(
         view_store: Arc<ViewStore>,
-        crypto: Arc<PayloadCrypto>,
+        (crypto, index_key): (Arc<PayloadCrypto>, Arc<IndexKey>),
         propose: Arc<dyn Propose>,
         (clock, entropy, spawn): (Arc<dyn Clock>, Arc<dyn Entropy>, Arc<dyn Spawn>),
         steps: Arc<Steps>,
@@ -135,6 +183,7 @@ impl EventPublisher {
         Self {
             view_store,
             crypto,
+            index_key,
             propose,
             clock,
             entropy,
@@ -181,7 +230,7 @@ impl EventPublisher {
         permits: &Permits,
         account: AccountId,
         origin: &Origin,
-        entries: &[Entry],
+        PutCall { entries, positions, mut failed, attempt }: PutCall<'_>,
         at_least: ControlIndex,
         mode: PutMode,
     ) -> Result<PutOutcome, Error> {
@@ -203,13 +252,22 @@ impl EventPublisher {
             results.push(match self.prepare(&view, permits, account, (entry, id), mode).await {
                 Ok((id, admitted, invalid)) => {
                     warnings.extend(invalid.map(|invalid| (at, invalid)));
-                    batch.extend(admitted.map(|admitted| admitted.numbered(at as u64)));
-                    Ok(id)
+                    batch.extend(admitted.map(|admitted| admitted.numbered(positions[at] as u64)));
+                    Ok(id.into())
                 }
-                Err(error) => Err(error),
+                Err(error) => {
+                    failed.extend(self.failed_key(&view, account, (positions[at], entry), error.is_temporary()));
+                    Err(error)
+                }
             });
         }
-        self.store_call(&view, origin, &mut batch, &mut results).await;
+        self.store_call(
+            &view,
+            origin,
+            (&mut batch, &mut results),
+            (self.attempt_mac(&view, account, attempt), &failed),
+        )
+        .await;
         warnings.retain(|(at, _)| results.get(*at).is_some_and(Result::is_ok));
         let refused = results.iter().filter(|result| result.is_err()).count();
         for (outcome, count) in [("accepted", results.len() - refused), ("refused", refused)] {
@@ -217,7 +275,35 @@ impl EventPublisher {
                 self.entries.add(count as u64, &[KeyValue::new("outcome", outcome)]);
             }
         }
-        Ok(PutOutcome { index: view.index, entries: results, warnings })
+        Ok(PutOutcome {
+            index: view.index,
+            entries: results,
+            warnings,
+            final_errors: keys::not_to_repeat(&batch, &failed),
+        })
+    }
+
+    /// Stores a call's events, which belong to the `results` that are successes so far.
+    async fn store_call(
+        &self,
+        view: &View,
+        origin: &Origin,
+        (batch, results): (&mut [Admitted], &mut [Result<Accepted, EntryError>]),
+        (attempt, failed): (Bytes, &[FailedKey]),
+    ) {
+        let written = self.store(view, origin, batch, Placement::Call(attempt, failed.to_vec())).await;
+        for (admitted, result) in batch.iter().zip(results.iter_mut().filter(|result| result.is_ok())) {
+            let (id, sequence) = (admitted.key.id, admitted.sequence);
+            *result = match &written {
+                // No command has taken it.
+                Err(error) if admitted.event.is_some() => Err(error.clone()),
+                _ => admitted.result().map(|outcome| Accepted {
+                    id,
+                    sequence,
+                    is_repeat: outcome == Transferred::Repeated,
+                }),
+            };
+        }
     }
 
     /// Validates, matches and encrypts one entry.
@@ -249,10 +335,13 @@ impl EventPublisher {
         (entry, id): (&Entry, EventId),
         mode: PutMode,
     ) -> Result<(EventId, Option<Admitted>, Option<Invalid>), EntryError> {
-        let envelope = Envelope::of(entry, id, scope, self.clock.wall())?;
+        let mut envelope = Envelope::of(entry, id, scope, self.clock.wall())?;
+        keys::set_key(view, &bus, scope.account(), &mut envelope)?;
+        let token = self.client_token(view, (&bus, scope.account()), (&envelope, id))?;
         let content = Content::Entry(&envelope, entry);
         if mode == PutMode::Write {
-            let admitted = self.admit(view, bus, (id, id.arrival(), 0), content, Audience::All).await?;
+            let mut admitted = self.admit(view, bus, (id, id.arrival(), 0), content, Audience::All).await?;
+            admitted.token = token;
             let invalid = admitted.invalid.clone();
             return Ok((id, Some(admitted), invalid));
         }

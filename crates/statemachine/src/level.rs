@@ -112,6 +112,8 @@ pub enum Feature {
     OidcSettings,
     /// Apply accepts any form of target ARN, and leaves the check of its kind to the proposer.
     OpenTargetArns,
+    /// Ordering keys, client tokens, the attempts of puts, and FIFO queues.
+    Ordering,
     /// Targets in AWS, and a target's settings for its calls.
     OutsideTargets,
     /// Partners, their event sources, and the buses of those.
@@ -252,7 +254,7 @@ impl Feature {
             | Self::TraceContext
             | Self::WebhookSources => 2,
             Self::QueueAlarms | Self::ReusableRequestIds | Self::WebhookDeliveryIds => 3,
-            Self::AutomaticLogGroups | Self::ClusterSettings => 3,
+            Self::AutomaticLogGroups | Self::ClusterSettings | Self::Ordering => 3,
             Self::EarlyElections | Self::EncryptedQuotations | Self::SharedBodies => 3,
             Self::Unassigned => HIGHEST + 1,
         }

@@ -63,12 +63,23 @@ pub const TOKEN_BYTES: u64 = 128;
 pub const LOG_EVENT_BYTES: u64 = 128;
 /// One step of counting stored bytes ends after this many bytes, with a KiB added for each row and scan.
 pub const USAGE_STEP_LIMIT_BYTES: usize = 4 << 20;
-/// The expired tokens that such a step deletes.
-pub const USAGE_SWEEP_LIMIT_ROWS: usize = 1_024;
+
 /// Maximum expired tokens deleted per put with a token. More than one, so that a full table shrinks.
 pub const TOKEN_SWEEP_LIMIT_ROWS: usize = 4;
 /// How far ahead a search for expired tokens looks, so that the puts in that time need none.
 pub const TOKEN_SWEEP_AHEAD_MS: u64 = 1_000;
+/// How long a group remembers at least what the attempt of a put has stored. Clients rely on 90 seconds of it.
+pub const PUT_ATTEMPT_KEPT_MS: u64 = 120_000;
+/// Attempts are stored and deleted in periods of this length.
+pub const PUT_ATTEMPT_PERIOD_MS: u64 = 10_000;
+/// Maximum tokens, and again attempts, that one command deletes because they have expired.
+pub const EXPIRE_TOKENS_LIMIT_ROWS: usize = 1_024;
+/// Maximum waiting deliveries of deleted ordered targets that one checkpoint cancels.
+pub const CANCEL_FOLLOWERS_LIMIT_ROWS: usize = 512;
+/// A key whose first event has not failed counts as blocked once that has kept others waiting for this long.
+pub const KEY_BLOCKED_AFTER_MS: u64 = 5_000;
+/// Maximum references that one query for blocked keys examines.
+pub const BLOCKED_KEYS_SCAN_LIMIT_ROWS: usize = 1_024;
 /// Maximum events per transfer command.
 pub const TRANSFER_LIMIT_EVENTS: usize = 256;
 /// Maximum arrivals remembered for one lane of another region. Beyond it, the oldest are forgotten.

@@ -116,11 +116,19 @@ pub enum Table {
     TransferLaneAges = 101,
     /// Shard: (both halves of the lane id, sender sequence, arrival id) → empty. An event that the lane may repeat.
     TransferArrivals = 102,
+    /// Shard: (uid of a target or queue, both halves of a key's MAC) → the key's first event or message.
+    Chains = 110,
+    /// Shard: (the same, sequence) → empty. An event or message that waits behind that one.
+    ChainFollowers = 111,
+    /// Shard: (queue uid, due, sequence) → empty. Indexes the first message of each group by when it can be received.
+    FifoHeads = 112,
+    /// Shard: (period and part of an attempt's MAC, more of it, first position) → the events that the attempt stored.
+    PutAttempts = 113,
 }
 
 impl Table {
     /// All tables, sorted by number.
-    pub const ALL: [Self; 53] = [
+    pub const ALL: [Self; 57] = [
         Self::Meta,
         Self::Buses,
         Self::Rules,
@@ -174,6 +182,10 @@ impl Table {
         Self::TransferLanes,
         Self::TransferLaneAges,
         Self::TransferArrivals,
+        Self::Chains,
+        Self::ChainFollowers,
+        Self::FifoHeads,
+        Self::PutAttempts,
     ];
 
     /// Returns the table with this number, if this build knows it.
@@ -209,6 +221,10 @@ impl Table {
                 | Self::TransferLanes
                 | Self::TransferLaneAges
                 | Self::TransferArrivals
+                | Self::Chains
+                | Self::ChainFollowers
+                | Self::FifoHeads
+                | Self::PutAttempts
         )
     }
 }

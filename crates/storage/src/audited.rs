@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bascule_model::ambient::Spawn;
 use bascule_model::uid::GroupId;
-use bascule_statemachine::ports::audit::EntryAudit;
-use bascule_statemachine::ports::snapshots::{PinnedSnapshot, SnapshotSink, Snapshots};
+use bascule_ports::audit::EntryAudit;
+use bascule_ports::snapshots::{PinnedSnapshot, SnapshotSink, Snapshots};
 use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, TableError, Tables};
 
 /// Goes between the rows in memory and the table database.

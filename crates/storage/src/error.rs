@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use bascule_model::uid::GroupId;
-use bascule_statemachine::ports::log::LogError;
+use bascule_ports::log::LogError;
 
 use crate::files::FileOffset;
 use crate::stamp::StorageOwner;

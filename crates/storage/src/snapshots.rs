@@ -4,8 +4,8 @@ use std::sync::{Arc, mpsc};
 
 use bascule_model::ambient::{Spawn, TaskKind};
 use bascule_model::uid::GroupId;
+use bascule_ports::snapshots::{Chunk, Cursor, PinnedSnapshot, SnapshotSink, Snapshots};
 use bascule_statemachine::key::Key;
-use bascule_statemachine::ports::snapshots::{Chunk, Cursor, PinnedSnapshot, SnapshotSink, Snapshots};
 use bascule_statemachine::ports::tables::{AppliedState, TableError, Tables};
 use bytes::Bytes;
 use rocksdb::WriteBatch;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_model::uid::GroupId;
+use bascule_ports::snapshots::{Cursor, Snapshots};
 use bascule_statemachine::key::{Key, Part, Range};
 use bascule_statemachine::overlay::InMemory;
-use bascule_statemachine::ports::snapshots::{Cursor, Snapshots};
 use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, Tables};
 use bascule_statemachine::table_ids::Table;
 use bytes::Bytes;

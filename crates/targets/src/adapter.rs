@@ -4,6 +4,7 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use bascule_model::order::KeyPosition;
 use bytes::Bytes;
 
 use bascule_api::v1::CreateServiceDestinationRequest;
@@ -133,6 +134,8 @@ pub struct Message {
     pub trace: Option<TraceContext>,
     /// The target's HTTP parameters, with values taken from the event.
     pub http: HttpParameters,
+    /// The event's ordering key and sequence number, if the target is ordered.
+    pub order: Option<KeyPosition>,
 }
 
 /// The bytes that count towards the size of a batch.

@@ -1,4 +1,4 @@
-//! The error codes of dead letters, identical to EventBridge's.
+//! The error codes of dead letters, which are EventBridge's and `GIVEN_UP`.
 
 /// The `ERROR_CODE` of a dead letter (<https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-rule-dlq.html>).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -15,6 +15,8 @@ pub enum DeadLetterCode {
     EventsInBatchRequestRejected,
     /// The role could not be assumed.
     FailedToAssumeRole,
+    /// An operator gave the event up, to free its ordering key.
+    GivenUp,
     /// An internal error in Bascule.
     InternalError,
     /// The payload is not valid JSON.
@@ -49,13 +51,14 @@ pub enum DeadLetterCode {
 
 impl DeadLetterCode {
     /// Every code.
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 22] = [
         Self::ConnectionFailure,
         Self::CrossAccountIngestionFailed,
         Self::CrossRegionIngestionFailed,
         Self::ErrorFromTarget,
         Self::EventsInBatchRequestRejected,
         Self::FailedToAssumeRole,
+        Self::GivenUp,
         Self::InternalError,
         Self::InvalidJson,
         Self::InvalidParameter,
@@ -83,6 +86,7 @@ impl DeadLetterCode {
             Self::ErrorFromTarget => "ERROR_FROM_TARGET",
             Self::EventsInBatchRequestRejected => "EVENTS_IN_BATCH_REQUEST_REJECTED",
             Self::FailedToAssumeRole => "FAILED_TO_ASSUME_ROLE",
+            Self::GivenUp => "GIVEN_UP",
             Self::InternalError => "INTERNAL_ERROR",
             Self::InvalidJson => "INVALID_JSON",
             Self::InvalidParameter => "INVALID_PARAMETER",

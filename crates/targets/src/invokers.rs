@@ -127,9 +127,9 @@ impl Invokers {
         // The message was built for `target`, so the sink of a newer version of it must not get it.
         let lane = view.lane(uid).filter(|lane| lane.target == *target).ok_or_else(AttemptOutcome::interrupted)?;
         let sink = self.sinks.get(&view, kind, lane).await?;
-        let trace = payload.trace();
+        let (trace, order) = (payload.trace(), payload.order());
         let trace_header = Some(payload.trace_header).filter(|header| !header.is_empty());
-        let message = Message { delivery, event, body: payload.body, trace_header, trace, http: http.clone() };
+        let message = Message { delivery, event, body: payload.body, trace_header, trace, http: http.clone(), order };
         // Another attempt may make the call, so each message brings its own check.
         let (may_send, views) = (Arc::clone(may_send), Arc::clone(&self.ports.view_store));
         Ok(sink.send(message, Arc::new(move || may_send() && is_current(&view, &views.current(), uid))).await)

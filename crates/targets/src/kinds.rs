@@ -133,7 +133,7 @@ mod tests {
             (format!("bascule:{at}:target/response/deactivate-access-key"), Ok("response")),
             // Known kinds with invalid names.
             (format!("bascule:{at}:target/response/delete-user"), Err("Unknown response. Supported: deactivate")),
-            (format!("sqs:{at}:a.fifo"), Err("")),
+            (format!("sqs:{at}:a.b"), Err("")),
             (format!("sqs:{at}:a:b"), Err("")),
             (format!("events:{at}:event-bus/"), Err("")),
             (format!("logs:{at}:log-group:"), Err("the log group has no name")),

@@ -1,6 +1,7 @@
 //! Takes the message group or the partition key of a target from an event.
 
-use bascule_model::target::{HttpParameters, KindSettings, Target};
+use bascule_model::order::KeyPosition;
+use bascule_model::target::{HttpParameters, KindSettings, Route, Target};
 use bascule_view::transform;
 
 use crate::code::DeadLetterCode;
@@ -10,21 +11,21 @@ const GROUP: (&str, usize) = ("MessageGroupId", 128);
 const PARTITION_KEY: (&str, usize) = ("PartitionKeyPath", 256);
 const EVENT_ID: &str = "$.id";
 
-/// Whether the target is a FIFO queue or topic.
-#[must_use]
-pub fn is_fifo(target: &Target) -> bool {
-    matches!(target.arn.service(), "sns" | "sqs") && target.arn.resource().ends_with(".fifo")
-}
-
-/// Returns the key, if the target takes one. A target that needs a key and has no setting for it gets the event's id.
+/// Returns the key, if the target takes one. A target that needs a key and has no setting for it gets the event's
+/// ordering key, or else its id.
 ///
 /// # Errors
 /// Refuses the delivery if the event has no value at the setting's path, or an empty or too long one.
-pub fn of(target: &Target, event: &[u8]) -> Result<Option<String>, AttemptOutcome> {
+pub fn of(target: &Target, event: &[u8], order: Option<&KeyPosition>) -> Result<Option<String>, AttemptOutcome> {
     let ((field, limit_chars), setting) = match &target.settings {
         KindSettings::Sqs { message_group_id: text } if !text.is_empty() => (GROUP, text.as_str()),
         KindSettings::Kinesis { partition_key_path: text } if !text.is_empty() => (PARTITION_KEY, text.as_str()),
-        _ if is_fifo(target) => (GROUP, EVENT_ID),
+        _ if order.is_some()
+            && (target.is_fifo() || target.route == Route::Local || target.arn.service() == "kinesis") =>
+        {
+            return Ok(order.map(|order| order.key.clone()));
+        }
+        _ if target.is_fifo() => (GROUP, EVENT_ID),
         _ if target.arn.service() == "kinesis" => (PARTITION_KEY, EVENT_ID),
         _ => return Ok(None),
     };

@@ -78,7 +78,7 @@ impl Recorder {
             event_id: event["id"].as_str().unwrap_or_default().to_owned(),
             delivery_id: invocation.delivery.to_string(),
             body: String::from_utf8_lossy(&invocation.payload.body).into_owned(),
-            key: message_key::of(target, &invocation.event)?.unwrap_or_default(),
+            key: message_key::of(target, &invocation.event, invocation.payload.order().as_ref())?.unwrap_or_default(),
             http_parameters: Some(http).filter(|http| *http != HttpParameters::default()),
         };
         self.add(lane.bus, delivery);

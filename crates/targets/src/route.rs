@@ -8,6 +8,7 @@ use bascule_model::cause::Cause;
 use bascule_model::fault::Fault;
 use bascule_model::name::AccountId;
 use bascule_model::target::{Route, Target};
+use bascule_statemachine::level::Feature;
 use bascule_view::{View, claims};
 
 use crate::kinds;
@@ -31,11 +32,16 @@ pub fn resolve(
     if kept.is_some() || kinds::of_arn(arn, Route::Recorded).is_none() {
         return Some(kept.unwrap_or_default());
     }
-    let can_be_built_in = kinds::checked(arn, Route::Local).is_ok();
+    let claim = claims::claim(view, account, arn);
+    let is_here = view.account_here(arn).is_some_and(|owner| owner == account || view.iam.account(owner).is_some());
+    // Earlier releases had no FIFO queues, so the ARN of a missing one keeps any other meaning that it has.
+    let is_missing_fifo = matches!(arn.queue_name(), Ok(Some(name)) if name.is_fifo()) && view.queue_of(arn).is_none();
+    let can_be_built_in = kinds::checked(arn, Route::Local).is_ok()
+        && (!is_missing_fifo || (is_here && claim.is_none() && !is_emulator && view.has(Feature::Ordering)));
     let owner = view.account_here(arn).filter(|_| can_be_built_in);
-    let is_built_in = owner.is_some_and(|owner| owner == account || view.iam.account(owner).is_some());
+    let is_built_in = is_here && can_be_built_in;
     let is_linked = can_be_forwarder(view, arn) && view.link(arn.region()).is_some();
-    match claims::claim(view, account, arn) {
+    match claim {
         Some(claim) if claim.names_service || !(is_built_in || is_linked) => {
             Some(Route::Aws { connection: claim.connection })
         }

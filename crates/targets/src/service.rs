@@ -7,6 +7,9 @@ use bascule_model::name::DestinationName;
 
 use crate::key_template::KeyTemplate;
 
+/// The key of a Kafka record, unless its destination names one.
+pub const KAFKA_DEFAULT_KEY: &str = "$.id";
+
 /// Maximum addresses of a destination.
 const ADDRESSES_LIMIT_COUNT: usize = 16;
 /// Kafka's limit for the name of a topic.
@@ -131,7 +134,7 @@ fn kafka(request: &Request) -> Result<Protocol, Fault> {
         let reason = format!("it must have 1 to {TOPIC_LIMIT_CHARS} characters from `.-_A-Za-z0-9`");
         return Err(Fault::invalid("Topic", reason, &topic));
     }
-    let key = KeyTemplate::parse("Key", if request.key.is_empty() { "$.id" } else { &request.key })?;
+    let key = KeyTemplate::parse("Key", if request.key.is_empty() { KAFKA_DEFAULT_KEY } else { &request.key })?;
     Ok(Protocol::Kafka { topic, key, sasl_mechanism: request.sasl_mechanism() })
 }
 

@@ -20,6 +20,7 @@ use bascule_statemachine::codec::control as wire;
 use bascule_statemachine::codec::control::partners::Consent;
 use bascule_statemachine::codec::control::rows::{BusRow, RuleRow};
 
+use crate::key_path::KeyPath;
 use crate::persistent::Map;
 use crate::rule_matcher::RuleMatcher;
 use crate::stored_fields::{non_empty, optional_arn, resource_policy, tags};
@@ -42,6 +43,12 @@ pub struct Bus {
     pub region_only: bool,
     /// Whether its events are stored without compression.
     pub store_uncompressed: bool,
+    /// Where its events have their ordering key.
+    pub ordering_key_path: Option<KeyPath>,
+    /// Where they have their client token.
+    pub client_token_path: Option<KeyPath>,
+    /// How long a client token is kept; zero for the default.
+    pub deduplication_seconds: u32,
     /// Its delivery log.
     pub log: LogConfig,
     /// Its tags.
@@ -90,6 +97,9 @@ impl Bus {
             audit_full_events: row.audit_full_events,
             region_only: row.region_only,
             store_uncompressed: row.store_uncompressed,
+            ordering_key_path: KeyPath::parse(&row.ordering_key_path).ok(),
+            client_token_path: KeyPath::parse(&row.client_token_path).ok(),
+            deduplication_seconds: row.deduplication_seconds,
             log: row.log.map(|log| log.to_model(&LogDestinations::default())).unwrap_or_default(),
             policy,
             is_audit_bus: row.is_audit_bus,
@@ -265,6 +275,7 @@ pub fn target_of(message: &wire::Target) -> Result<Target, Fault> {
             max_batch: message.max_batch,
         },
         route: message.route(),
+        ordered: message.ordered,
         put_by: message.put_by.map(|number| AccountId::parse(&format!("{number:012}"))).transpose()?,
         ..target
     })

@@ -48,6 +48,12 @@ pub struct Queue {
     pub changed: Option<Millis>,
     /// The control index of its last change.
     pub changed_at: ControlIndex,
+    /// Whether a FIFO queue derives deduplication ids from bodies.
+    pub deduplicates_content: bool,
+    /// Whether those ids need only be new within their message group.
+    pub deduplicates_per_group: bool,
+    /// Whether `FifoThroughputLimit` is `perMessageGroupId`. It is only reported.
+    pub has_limit_per_group: bool,
 }
 
 impl Queue {
@@ -82,6 +88,9 @@ impl Queue {
             created: Millis(row.created_ms),
             redrive_allow: stored.redrive_allow,
             key_reuse_s: stored.key_reuse_s,
+            deduplicates_content: stored.deduplicates_content,
+            deduplicates_per_group: stored.deduplicates_per_group,
+            has_limit_per_group: stored.has_limit_per_group,
             hides_managed_sse: stored.hides_managed_sse,
             changed: (row.changed_ms != 0).then_some(Millis(row.changed_ms)),
             changed_at: ControlIndex(row.changed_at),
@@ -98,6 +107,12 @@ impl Queue {
     #[must_use]
     pub const fn has_limit(&self) -> bool {
         self.settings.max_messages > 0 || self.settings.max_bytes > 0
+    }
+
+    /// Whether it is a FIFO queue.
+    #[must_use]
+    pub fn is_fifo(&self) -> bool {
+        self.settings.name.is_fifo()
     }
 }
 

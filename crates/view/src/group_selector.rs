@@ -27,6 +27,11 @@ pub fn group_for_key(groups: &[GroupId], account: AccountId, bus: Uid, key: &[u8
     groups.get(slot.checked_rem(groups.len())?).copied()
 }
 
+/// Returns the group of all FIFO queues of an account. In one group, a message moves between them in one step.
+pub fn fifo_group(groups: &[GroupId], account: AccountId) -> Option<GroupId> {
+    group_for_key(groups, account, Uid(0), b"fifo")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -15,6 +15,7 @@ mod entries;
 pub mod freshness;
 pub mod group_selector;
 pub mod iam_index;
+pub mod key_path;
 pub mod keys;
 pub mod limits;
 pub mod log_groups;

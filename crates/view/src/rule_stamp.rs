@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bascule_model::target::{Input, KindSettings};
+use bascule_model::uid::Uid;
 use bascule_statemachine::codec::shard::{DirectTarget, Stamp};
 
 use crate::{Lane, Rule, View};
@@ -31,13 +32,25 @@ pub fn add(stamp: &mut Stamp, view: &View, rule: &Rule, may: &impl Fn(&Rule, &Ar
 }
 
 /// Returns the queue if the event can be enqueued directly. A transformed input, a message group, a missing queue or a
-/// queue with a size limit needs a normal delivery, which can fail. So does a paused target, whose deliveries wait.
+/// queue with a size limit needs a normal delivery, which can fail. So does a paused or ordered target.
 pub fn direct(view: &View, lane: &Lane) -> Option<u64> {
-    if lane.paused || lane.target.input != Input::Event || !matches!(lane.target.settings, KindSettings::None) {
+    if lane.paused
+        || lane.target.is_ordered()
+        || lane.target.input != Input::Event
+        || !matches!(lane.target.settings, KindSettings::None)
+    {
         return None;
     }
     // Only the delivery path applies a delay or the queue's own key.
     view.queue_of(lane.target.local_arn()?)
         .filter(|queue| !queue.has_limit() && queue.delay_s == 0 && view.keys.own_key(queue.uid).is_none())
         .map(|queue| queue.uid.0)
+}
+
+/// Returns the uids of the ordered targets of these rules, ascending.
+pub fn ordered_targets(view: &View, rules: &[u64]) -> Vec<u64> {
+    let lanes = rules.iter().filter_map(|rule| view.rule(Uid(*rule))).flat_map(|rule| rule.targets.values());
+    let mut uids: Vec<u64> = lanes.filter(|lane| lane.target.is_ordered()).map(|lane| lane.uid.0).collect();
+    uids.sort_unstable();
+    uids
 }

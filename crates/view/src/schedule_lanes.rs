@@ -138,6 +138,9 @@ impl View {
             region_only: false,
             // It has no setting, and an input can hold a secret.
             store_uncompressed: true,
+            ordering_key_path: None,
+            client_token_path: None,
+            deduplication_seconds: 0,
             log: LogConfig::default(),
             tags: BTreeMap::new(),
             document: String::new(),

@@ -9,9 +9,6 @@ Resources:
   Alerts:
     Type: AWS::SNS::Topic
     Properties: {TopicName: alerts}
-  Ledger:
-    Type: AWS::SQS::Queue
-    Properties: {QueueName: ledger.fifo, FifoQueue: true}
   Role:
     Type: AWS::IAM::Role
     Properties:
@@ -25,7 +22,7 @@ Resources:
             Version: 2012-10-17
             Statement:
               - {Effect: Allow, Action: states:StartExecution, Resource: !Ref Billing}
-              - {Effect: Allow, Action: sqs:SendMessage, Resource: !GetAtt Ledger.Arn}
+              - {Effect: Allow, Action: sqs:SendMessage, Resource: !Sub "arn:aws:sqs:${AWS::Region}:${AWS::AccountId}:ledger.fifo"}
   Paid:
     Type: AWS::Events::Rule
     Properties:
@@ -35,4 +32,4 @@ Resources:
         - {Id: ship, Arn: !GetAtt Ship.Arn}
         - {Id: billing, Arn: !Ref Billing, RoleArn: !GetAtt Role.Arn, InputPath: $.detail}
         - {Id: alerts, Arn: !Ref Alerts}
-        - {Id: ledger, Arn: !GetAtt Ledger.Arn, RoleArn: !GetAtt Role.Arn, SqsParameters: {MessageGroupId: $.detail.customer}}
+        - {Id: ledger, Arn: !Sub "arn:aws:sqs:${AWS::Region}:${AWS::AccountId}:ledger.fifo", RoleArn: !GetAtt Role.Arn, SqsParameters: {MessageGroupId: $.detail.customer}}

@@ -37,6 +37,14 @@ resource "aws_sqs_queue_redrive_policy" "tuned" {
   redrive_policy = jsonencode({ deadLetterTargetArn = aws_sqs_queue.dead_letters.arn, maxReceiveCount = 2 })
 }
 
+resource "aws_sqs_queue" "ordered" {
+  name                        = "${var.name}-ordered.fifo"
+  fifo_queue                  = true
+  content_based_deduplication = local.first
+  deduplication_scope         = local.first ? "messageGroup" : "queue"
+  fifo_throughput_limit       = local.first ? "perMessageGroupId" : "perQueue"
+}
+
 resource "aws_iam_user" "tuned" {
   name                 = "${var.name}-tuned"
   path                 = "/team/"

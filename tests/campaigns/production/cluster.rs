@@ -64,7 +64,8 @@ pub struct Login {
 }
 
 impl Login {
-    fn write(nodes: &Nodes, name: &str, user: &Context) -> Outcome<Self> {
+    /// Writes the context file.
+    pub fn write(nodes: &Nodes, name: &str, user: &Context) -> Outcome<Self> {
         let contexts = nodes.numbers().into_iter().map(|id| nodes.at(id, user)).collect::<Outcome<Vec<_>>>()?;
         let mut text = format!("endpoint = {}\n", json!(contexts.iter().map(|it| &it.endpoint).collect::<Vec<_>>()));
         for (key, pem) in [("ca", &user.ca), ("certificate", &user.cert), ("key", &user.key)] {

@@ -115,6 +115,7 @@ fn sending() -> Vec<Row> {
         NoDeny(READ, "", call!(v1::EnableRuleRequest { event_bus_name: arn(BUS), name: "r" })),
         Free(READ, call!(admin::PauseTargetRequest { event_bus_name: "secret", rule: "r", target_id: "t" })),
         NoDeny(READ, "", call!(admin::ResumeTargetRequest { event_bus_name: "secret", rule: "r", target_id: "t" })),
+        NoDeny(READ, "", call!(v1::UpdateEventBusRequest { name: "secret", ordering_key_path: "$.source".to_owned() })),
         NoDeny(("bascule:ListDeadLetters", BUS), "", again("secret")),
         Strict(KEY, "", again("keyed")),
         NoDeny(

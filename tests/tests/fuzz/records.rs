@@ -39,7 +39,7 @@ fn shard_corpus() -> Vec<Vec<u8>> {
     let attribute = shard::Attribute { name: "ERROR_CODE".to_owned(), value: "TIMEOUT".to_owned() };
     let receipt = shard::Receipt { queue: 5, sequence: 9, target: 12, received: 1 };
     let kinds = [
-        shard::Kind::Append(shard::Append { events: vec![event(), event()], token: None, origin: None }),
+        shard::Kind::Append(shard::Append { events: vec![event(), event()], token: None, origin: None, guards: None }),
         shard::Kind::Checkpoint(shard::Checkpoint { watermark: 9, outcomes: vec![outcome] }),
         shard::Kind::Detach(shard::Detach {
             target: 12,
@@ -64,7 +64,7 @@ fn shard_corpus() -> Vec<Vec<u8>> {
             delay_s: 0,
             frame: Bytes::from_static(&[1; 99]),
         }),
-        shard::Kind::Receive(shard::Receive { queue: 5, limit: 10, visibility_ms: 30_000, redrive: None }),
+        shard::Kind::Receive(shard::Receive { queue: 5, limit: 10, visibility_ms: 30_000, redrive: None, fifo: None }),
         shard::Kind::Settle(shard::Settle {
             settlements: vec![shard::Settlement { receipt: Some(receipt), visible_in_ms: Some(0), unseen: true }],
         }),

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 use bascule_model::ambient::PortFuture;
 use bascule_model::uid::GroupId;
-use bascule_statemachine::ports::audit::{AppliedRecord, EntryAudit};
+use bascule_ports::audit::{AppliedRecord, EntryAudit};
 
 #[derive(Clone, Default)]
 struct GroupRecords {

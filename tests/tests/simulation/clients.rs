@@ -1,4 +1,10 @@
 //! Simulated clients that manage queues, put events and consume messages through any running node.
+//!
+//! In: the simulated nodes and a seed.
+//! Out: calls, and a record of their results.
+//! Never: a check; the invariants have those.
+
+mod ordered;
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -92,6 +98,10 @@ impl Client {
         })
     }
 
+    fn is_archiving(&self) -> bool {
+        self.archiving.load(Ordering::Acquire)
+    }
+
     async fn wait(&self, from_ms: u64, to_ms: u64) {
         tokio::time::sleep(Duration::from_millis(self.rng.within(from_ms, to_ms))).await;
     }
@@ -181,7 +191,7 @@ impl Client {
             let queued = rules.is_empty() || self.rng.per_mille(300);
             let (event, keyed) = (self.rng.bytes(), self.rng.per_mille(400));
             let began = self.history.tick();
-            let archived = self.archiving.load(Ordering::Acquire) && self.rng.per_mille(700);
+            let archived = self.is_archiving() && self.rng.per_mille(700);
             let append = append(event, rules, queued, keyed, archived);
             let commands = [append, shard::Command::audit_record(event.to_vec().into())];
             let acked = if keyed { self.put_keyed(event, &commands).await } else { self.put_once(&commands).await };
@@ -235,7 +245,7 @@ impl Client {
             let group = self.rng.pick(&self.shards);
             let Some(reached) = self.reach() else { continue };
             let began = self.history.tick();
-            let receive = Receive { queue: QUEUE, limit: 3, visibility_ms: 3_000, redrive: None };
+            let receive = Receive { queue: QUEUE, limit: 3, visibility_ms: 3_000, redrive: None, fifo: None };
             let command = shard::Command { kind: Some(shard::Kind::Receive(receive)) };
             let answer = reached.ask(reached.groups.shard(group, None, vec![command])).await;
             let Some(Ok(replies)) = answer else { continue };
@@ -270,22 +280,23 @@ fn acked(group: GroupId, replies: &[Reply]) -> Acked {
 }
 
 fn append(event: [u8; 16], rules: &[u64], queued: bool, keyed: bool, archived: bool) -> shard::Command {
-    let id = Bytes::copy_from_slice(&event);
     let direct = queued.then_some(DirectTarget { target: 31, queue: QUEUE, rule: 30 }).into_iter().collect();
     let rules: BTreeSet<u64> = rules.iter().copied().collect();
     let archives = archived.then(|| shard::ArchiveStamp { uids: vec![ARCHIVE], bytes: 6, ..Default::default() });
     let stamp = Stamp { control_index: 1, rules: rules.into_iter().collect(), direct, archives, ..Stamp::default() };
-    let token = keyed.then(|| Token {
-        bus: 5,
-        mac: id.clone(),
-        content: id.clone(),
-        event_id: id.clone(),
-        kept_ms: 3_600_000,
-        ..Token::default()
-    });
+    let (events, token) = (vec![event_of(event, stamp)], keyed.then(|| token_of(event, event)));
+    shard::Command { kind: Some(shard::Kind::Append(Append { events, token, origin: None, guards: None })) }
+}
+
+fn token_of(mac: [u8; 16], event: [u8; 16]) -> Token {
+    let (mac, event_id) = (Bytes::copy_from_slice(&mac), Bytes::copy_from_slice(&event));
+    Token { bus: 5, content: mac.clone(), mac, event_id, kept_ms: 3_600_000, ..Token::default() }
+}
+
+fn event_of(event: [u8; 16], stamp: Stamp) -> Event {
+    let id = Bytes::copy_from_slice(&event);
     // Most frames become shared bodies. The others stay in their rows, like those from before an upgrade.
     let is_old = event.iter().fold(0_u8, |sum, byte| sum ^ byte).is_multiple_of(4);
     let frame = Bytes::from([&[if is_old { 1 } else { 2 }, 1, 0, 0, 0, 6, 0][..], &[0; 158]].concat());
-    let event = Event { event_id: id.clone(), arrival_id: id, bus: 5, stamp: Some(stamp), frame };
-    shard::Command { kind: Some(shard::Kind::Append(Append { events: vec![event], token, origin: None })) }
+    Event { event_id: id.clone(), arrival_id: id, bus: 5, stamp: Some(stamp), frame }
 }

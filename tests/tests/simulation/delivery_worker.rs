@@ -12,19 +12,20 @@ use tokio::sync::Notify;
 use bascule_delivery::delivery_state::{AttemptStart, GroupDeliveryState, LaneTarget};
 use bascule_delivery::limits::LANE_HELD_LIMIT_DELIVERIES;
 use bascule_delivery::loader::{self, LoadProgress, Lookup};
+use bascule_delivery::new_heads::NewHeads;
 use bascule_delivery::pacing::LaneLimits;
 use bascule_delivery::read_ahead::ReadAhead;
 use bascule_delivery::recent_events::RecentEvents;
 use bascule_model::ambient::{Clock, PortFuture};
 use bascule_model::time::Millis;
-use bascule_model::uid::{ControlIndex, GroupId, NodeId, Uid};
+use bascule_model::uid::{ControlIndex, GroupId, NodeId, Sequence, Uid};
+use bascule_ports::shard_observer::AppliedEntries;
 use bascule_replication::groups::Groups;
 use bascule_statemachine::codec::shard::DeadLetter;
 use bascule_statemachine::ports::propose::{Propose, ProposeError};
-use bascule_statemachine::ports::shard_observer::AppliedEntries;
 use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::shard::read;
-use bascule_statemachine::shard::reply::{Effect, Reply};
+use bascule_statemachine::shard::reply::{Effect, HeadNews, Reply};
 use bascule_targets::code::DeadLetterCode;
 use bascule_targets::outcome::AttemptOutcome;
 
@@ -37,6 +38,8 @@ use super::rows::NodeRows;
 pub(crate) const UNCONFIRMED_LIMIT: usize = 8;
 /// Rule → its targets.
 pub(crate) const RULES: [(u64, &[u64]); 2] = [(10, &[11, 12]), (20, &[21])];
+/// The targets that get the events of a key in order, ascending. Their lanes also carry events without a key.
+pub(crate) const ORDERED_TARGETS: [u64; 2] = [11, 21];
 const CHECKPOINT_MS: u64 = 250;
 
 /// The targets of a stamp's rules.
@@ -80,11 +83,19 @@ pub(crate) struct SimDelivery {
 
 /// Records deliveries. Clones share the records.
 #[derive(Clone, Default)]
-pub(crate) struct Receiver(Arc<Mutex<Vec<SimDelivery>>>);
+pub(crate) struct Receiver {
+    accepted: Arc<Mutex<Vec<SimDelivery>>>,
+    attempts: Arc<Mutex<Vec<SimDelivery>>>,
+}
 
 impl Receiver {
     pub(crate) fn all(&self) -> Vec<SimDelivery> {
-        self.0.lock().clone()
+        self.accepted.lock().clone()
+    }
+
+    /// Includes the attempts that failed.
+    pub(crate) fn attempts(&self) -> Vec<SimDelivery> {
+        self.attempts.lock().clone()
     }
 }
 
@@ -94,6 +105,7 @@ pub(crate) struct SimLeadership {
     terms: Mutex<BTreeMap<GroupId, u64>>,
     news: Mutex<BTreeMap<GroupId, BTreeSet<Uid>>>,
     recent: Mutex<BTreeMap<GroupId, RecentEvents>>,
+    heads: Mutex<BTreeMap<GroupId, NewHeads>>,
     heard: Notify,
 }
 
@@ -113,6 +125,8 @@ impl SimLeadership {
         for effect in &entries.effects {
             if let Effect::RefsAdded { target } = effect {
                 news.entry(group).or_default().insert(*target);
+            } else if let Effect::Head { target, sequence, news } = effect {
+                self.heads.lock().entry(group).or_default().add(*target, *sequence, *news);
             }
         }
         drop(news);
@@ -168,6 +182,7 @@ pub(crate) async fn run(begin: SimWorkerContext, group: GroupId, term: u64) {
     while begin.now.still(group, term) {
         let now = begin.groups.time(group, term);
         begin.now.recent.lock().remove(&group);
+        begin.now.heads.lock().remove(&group);
         let book =
             begin.rows.view(group).ok().and_then(|rows| loader::begin(&*rows, &Rules, UNCONFIRMED_LIMIT, now).ok());
         let Some(book) = book else { return };
@@ -216,7 +231,7 @@ impl SimDeliveryWorker {
         {
             self.attempts.push(self.attempt(start));
         }
-        if self.answer.is_none() && now >= self.next_commands {
+        if self.answer.is_none() && (now >= self.next_commands || self.book.is_urgent()) {
             self.next_commands = now.plus(CHECKPOINT_MS);
             let commands = self.book.commands(now);
             if !commands.is_empty() {
@@ -230,6 +245,19 @@ impl SimDeliveryWorker {
     fn read(&mut self, now: Millis) -> Option<()> {
         let rows = self.begin.rows.view(self.group).ok()?;
         let ahead = &mut ReadAhead::default();
+        let mut heads = self.begin.now.heads.lock().remove(&self.group).unwrap_or_default();
+        if self.begin.bug == InjectedBug::EarlyPromotion {
+            // Injected fault: report the followers that the rows have given a reference.
+            for target in ORDERED_TARGETS.map(Uid) {
+                let references = read::refs_of(&*rows, target, Sequence(0), usize::MAX).ok()?;
+                for (sequence, _) in references.into_iter().filter(|(_, row)| row.head_since_ms.is_some()) {
+                    heads.add(target, sequence, HeadNews::Ready);
+                }
+            }
+        }
+        // The view is never behind here, so no head is left over.
+        let lookup: &dyn Lookup = &Rules;
+        heads.load((&*rows, lookup), &mut self.book, ahead, now).ok()?;
         while self.book.wants_events().is_some()
             && matches!(loader::events(&*rows, &Rules, &mut self.book, ahead).ok()?, LoadProgress::More)
         {}
@@ -265,8 +293,9 @@ impl SimDeliveryWorker {
                 from: begin.node,
                 at_ms: begin.clock.boot().0,
             };
+            begin.receiver.attempts.lock().push(came);
             if luck >= 60 {
-                begin.receiver.0.lock().push(came);
+                begin.receiver.accepted.lock().push(came);
             }
             tokio::time::sleep(Duration::from_millis(takes_ms)).await;
             let (code, message, retry_after_ms) = (DeadLetterCode::Timeout, String::new().into(), Some(500));

@@ -55,7 +55,7 @@ pub(crate) struct Call {
 /// How a put ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Acked {
-    /// Acknowledged with this group and sequence number. The sequence is zero for a deduplicated retry.
+    /// Acknowledged with this group and sequence number. The sequence is zero for a repeat without an ordering key.
     Yes(GroupId, u64),
     /// Certainly not written.
     No,
@@ -77,6 +77,17 @@ pub(crate) struct Put {
     pub(crate) acked: Acked,
 }
 
+/// All tries to put one event with an ordering key and a client token.
+#[derive(Debug, Clone)]
+pub(crate) struct OrderedPut {
+    pub(crate) key: u8,
+    pub(crate) token: [u8; 16],
+    /// Each try gives the event a new id, as a server does.
+    pub(crate) ids: Vec<[u8; 16]>,
+    /// The id and place that each answer named, including the answers that were lost.
+    pub(crate) answers: Vec<([u8; 16], Acked)>,
+}
+
 /// What a consumer saw of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MessageObservation {
@@ -91,6 +102,7 @@ struct State {
     next: u64,
     calls: Vec<Call>,
     puts: Vec<Put>,
+    ordered: Vec<OrderedPut>,
     seen: Vec<([u8; 16], MessageObservation)>,
     lines: Vec<String>,
 }
@@ -127,6 +139,11 @@ impl History {
         self.state.lock().puts.push(put);
     }
 
+    pub(crate) fn put_in_order(&self, put: OrderedPut) {
+        self.line(&format!("{put:?}"));
+        self.state.lock().ordered.push(put);
+    }
+
     pub(crate) fn see(&self, event: [u8; 16], seen: MessageObservation) {
         self.line(&format!("{} {seen:?}", hex::encode(event)));
         self.state.lock().seen.push((event, seen));
@@ -147,6 +164,11 @@ impl History {
 
     pub(crate) fn puts(&self) -> Vec<Put> {
         self.state.lock().puts.clone()
+    }
+
+    /// Those of one key are in the order in which they were put.
+    pub(crate) fn ordered_puts(&self) -> Vec<OrderedPut> {
+        self.state.lock().ordered.clone()
     }
 
     pub(crate) fn seen(&self) -> Vec<([u8; 16], MessageObservation)> {

@@ -28,10 +28,16 @@ pub(crate) enum InjectedBug {
     LeakedBody,
     /// The winner of an early election delivers without waiting for the end of the old lease.
     EarlyDelivery,
+    /// An event gets its reference before its predecessor of the same key has ended.
+    EarlyPromotion,
+    /// A put with an ordering key goes to another group when its own fails.
+    FallbackGroup,
+    /// A node notes a token although its put may not commit, and answers repeats from that note.
+    TokenBeforeCommit,
 }
 
 /// All injected faults.
-pub(crate) const INJECTED_BUGS: [InjectedBug; 11] = [
+pub(crate) const INJECTED_BUGS: [InjectedBug; 14] = [
     InjectedBug::AckBeforeSync,
     InjectedBug::AckBeforeQuorum,
     InjectedBug::LostVote,
@@ -43,6 +49,9 @@ pub(crate) const INJECTED_BUGS: [InjectedBug; 11] = [
     InjectedBug::EarlyRelease,
     InjectedBug::LeakedBody,
     InjectedBug::EarlyDelivery,
+    InjectedBug::EarlyPromotion,
+    InjectedBug::FallbackGroup,
+    InjectedBug::TokenBeforeCommit,
 ];
 
 impl InjectedBug {
@@ -61,6 +70,9 @@ impl InjectedBug {
             Self::EarlyRelease => "a body is deleted with its first reference",
             Self::LeakedBody => "a body outlasts its references",
             Self::EarlyDelivery => "a new leader delivers during the old lease",
+            Self::EarlyPromotion => "an event is promoted before its predecessor has ended",
+            Self::FallbackGroup => "a key falls back to another group",
+            Self::TokenBeforeCommit => "a token is recorded before its commit",
         }
     }
 }

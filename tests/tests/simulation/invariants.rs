@@ -36,10 +36,13 @@ pub(crate) fn all(sim: &SimState) -> Vec<String> {
     if !faults.is_empty() {
         return faults.into_iter().map(|fault| format!("bodies: {fault}")).collect();
     }
-    let checks: [(&str, Check); 11] = [
+    let checks: [(&str, Check); 14] = [
         ("I1", delivered::check),
         ("I2", no_spurious_delivery::check),
         ("I3", order::check),
+        ("key order", order::check_keys),
+        ("tokens", order::check_tokens),
+        ("chains", order::check_chains),
         ("I4", duplicates::check),
         ("fencing", fenced::check),
         ("I5", replicas::check),

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use bascule_model::uid::GroupId;
-use bascule_statemachine::ports::log::{Log, LogError, Record, State, SyncCallback};
+use bascule_ports::log::{Log, LogError, Record, State, SyncCallback};
 use bascule_storage::raftlog::Logs;
 
 use super::clock::Time;

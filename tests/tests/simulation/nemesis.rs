@@ -8,6 +8,7 @@ use bytes::Bytes;
 use tokio::task::JoinError;
 
 use bascule_model::uid::{GroupId, NodeId};
+use bascule_ports::snapshots::Snapshots;
 use bascule_replication::groups::Formation;
 use bascule_statemachine::codec::control::{
     AdmitNode, ChangeNode, Command, CreateJoinToken, Kind, NodeFacts, NodeState,
@@ -15,7 +16,6 @@ use bascule_statemachine::codec::control::{
 use bascule_statemachine::control::reply::{Outcome, Reply};
 use bascule_statemachine::control::state;
 use bascule_statemachine::ports::propose::{ControlChange, Propose};
-use bascule_statemachine::ports::snapshots::Snapshots;
 
 use super::clients::Client;
 use super::clock::{NodeClock, Time};

@@ -45,7 +45,8 @@ impl DetectionStats {
 
 /// Returns the name of the check that reported a violation.
 fn finder(wrong: &str) -> &'static str {
-    let names = ["I1", "I2", "I3", "I4", "I5", "I6", "I10", "fencing", "one leader", "queue"];
+    let names =
+        ["I1", "I2", "I3", "I4", "I5", "I6", "I10", "fencing", "one leader", "queue", "key order", "tokens", "chains"];
     let named = names.into_iter().find(|name| wrong.starts_with(&format!("{name}: ")));
     named.unwrap_or(if wrong.contains("openraft") { "openraft's own checks, which panic" } else { "a panic" })
 }

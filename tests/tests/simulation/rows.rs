@@ -11,10 +11,12 @@ use sha2::{Digest, Sha256};
 
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_model::uid::GroupId;
+use bascule_ports::snapshots::{Chunk, Cursor, PinnedSnapshot, SnapshotSink, Snapshots};
 use bascule_replication::encode::read_log_id;
-use bascule_statemachine::key::{Key, Range};
+use bascule_statemachine::codec;
+use bascule_statemachine::codec::shard::RefRow;
+use bascule_statemachine::key::{Key, Part, Range};
 use bascule_statemachine::overlay::InMemory;
-use bascule_statemachine::ports::snapshots::{Chunk, Cursor, PinnedSnapshot, SnapshotSink, Snapshots};
 use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, TableError, Tables};
 use bascule_statemachine::shard::archive_check::check_all;
 use bascule_statemachine::shard::body_check;
@@ -194,6 +196,9 @@ impl Tables for NodeRows {
         if self.bug == InjectedBug::EarlyRelease {
             batch.changes.retain(|(key, _)| key.table != Table::BodyOwners);
         }
+        if self.bug == InjectedBug::EarlyPromotion {
+            promote_followers(&mut batch);
+        }
         let has_references = batch.changes.iter().any(|(key, _)| matches!(key.table, Table::Events | Table::Messages));
         self.buffered.commit(group, batch, applied)?;
         // A later entry or snapshot can hide a fault, so the first one is kept. A full check of each commit takes too long.
@@ -205,6 +210,18 @@ impl Tables for NodeRows {
         }
         Ok(())
     }
+}
+
+/// Injected fault: gives each new follower the reference that only the head of its chain may have.
+fn promote_followers(batch: &mut Batch) {
+    let reference = codec::encode(&RefRow { head_since_ms: Some(0), ..RefRow::default() });
+    let mut promoted = Vec::new();
+    for (key, _) in batch.changes.iter().filter(|(key, row)| key.table == Table::ChainFollowers && row.is_some()) {
+        let (target, sequence) = (key.numbers().next().unwrap(), key.numbers().last().unwrap());
+        promoted.push((Key::new(Table::Refs, [target, sequence].map(Part::Number)), Some(reference.clone())));
+    }
+    batch.changes.extend(promoted);
+    batch.changes.sort_by(|(one, _), (other, _)| one.cmp(other));
 }
 
 /// Work that would block on the lock of a stalled flush waits where the simulation can resume it.

@@ -21,7 +21,7 @@ use bascule_statemachine::shard::read;
 
 use super::clients::{Client, QUEUE};
 use super::clock::{NodeClock, Time};
-use super::delivery_worker::Receiver;
+use super::delivery_worker::{ORDERED_TARGETS, Receiver};
 use super::history::History;
 use super::injected_faults::InjectedBug;
 use super::invariants;
@@ -30,6 +30,10 @@ use super::network::Network;
 use super::node::{CLUSTER, LeaderHistory, Node, SimEnv};
 use super::rng::SimRng;
 use super::stalls::{self, StagedStall};
+
+/// Without an injected bug, the multiples of this seed also put events with ordering keys. No regression seed from
+/// before that workload is one, so those keep their runs.
+pub(crate) const ORDERED_SEED: u64 = 6;
 
 /// The parameters derived from a seed.
 #[derive(Debug, Clone)]
@@ -44,6 +48,8 @@ pub(crate) struct SimParameters {
     pub(crate) overlap: bool,
     pub(crate) calls: usize,
     pub(crate) puts: usize,
+    /// The number of ordering keys. Each has one producer.
+    pub(crate) keys: u8,
     /// If set, this takes the place of the random faults.
     pub(crate) stall: Option<StagedStall>,
 }
@@ -51,16 +57,23 @@ pub(crate) struct SimParameters {
 impl SimParameters {
     pub(crate) fn of(seed: u64, bug: InjectedBug) -> Self {
         let rng = SimRng::new(seed ^ 0x5eed);
+        let is_ordered = match bug {
+            InjectedBug::Nothing => seed.is_multiple_of(ORDERED_SEED),
+            InjectedBug::EarlyPromotion | InjectedBug::FallbackGroup | InjectedBug::TokenBeforeCommit => true,
+            _ => false,
+        };
+        let (keys, least_shards) = if is_ordered { (3, 2) } else { (0, 1) };
         Self {
             seed,
             bug,
             nodes: if rng.per_mille(200) { 5 } else { 3 },
-            shards: u32::try_from(rng.within(1, 3)).unwrap(),
+            shards: u32::try_from(rng.within(least_shards, 3)).unwrap(),
             faults: usize::try_from(rng.within(5, 11)).unwrap(),
             membership: rng.per_mille(250),
             overlap: rng.per_mille(500),
             calls: 40,
             puts: 40,
+            keys,
             stall: None,
         }
     }
@@ -73,6 +86,10 @@ pub(crate) struct Report {
     pub(crate) faults: Vec<Fault>,
     pub(crate) operations: usize,
     pub(crate) delivered: usize,
+    /// Deliveries of events with a key to ordered targets.
+    pub(crate) delivered_in_order: usize,
+    /// Events with a key that were answered more than once.
+    pub(crate) repeated: usize,
     pub(crate) simulated_ms: u64,
     pub(crate) hash: String,
     pub(crate) lines: Vec<String>,
@@ -87,6 +104,8 @@ impl Report {
             faults: Vec::new(),
             operations: 0,
             delivered: 0,
+            delivered_in_order: 0,
+            repeated: 0,
             simulated_ms: 0,
             hash: String::new(),
             lines: Vec::new(),
@@ -204,10 +223,15 @@ async fn play(shape: SimParameters) -> Report {
         }
         Err(why) => wrong.push(why),
     }
+    let ordered = sim.history.ordered_puts();
+    let mut in_order = sim.receiver.all();
+    in_order.retain(|it| ORDERED_TARGETS.contains(&it.target) && ordered.iter().any(|put| put.ids.contains(&it.event)));
     Report {
         faults,
         operations: sim.history.operations(),
         delivered: sim.receiver.all().len(),
+        delivered_in_order: in_order.len(),
+        repeated: ordered.iter().filter(|put| put.answers.len() > 1).count(),
         simulated_ms: time.ms(),
         hash: sim.history.hash(),
         lines: sim.history.lines(),
@@ -264,6 +288,10 @@ async fn run_workload(sim: &SimState, nemesis: &mut Nemesis, shape: &SimParamete
             0..3 => tokio::spawn(client.manage_queues(shape.calls)),
             _ => tokio::spawn(client.produce(shape.puts)),
         });
+    }
+    for key in 1..=shape.keys {
+        let producer = Client { number: 10 + u64::from(key), rng: sim.client.rng.fork(), ..sim.client.clone() };
+        clients.push(tokio::spawn(producer.produce_in_order(key)));
     }
     let consumer = Client { number: 9, rng: sim.client.rng.fork(), ..sim.client.clone() };
     let consumer = tokio::spawn(consumer.consume());

@@ -5,7 +5,7 @@ use std::thread::available_parallelism;
 
 use super::campaign::{campaign, run_all};
 use super::injected_faults::{INJECTED_BUGS, InjectedBug};
-use super::run::{Report, simulate};
+use super::run::{ORDERED_SEED, Report, simulate};
 
 /// Regression seeds that failed in the past.
 const REGRESSION_SEEDS: [u64; 5] = [1_010, 1_028, 1_228, 1_541, 1_917];
@@ -147,4 +147,36 @@ fn a_body_that_is_released_early_or_never_is_found() {
         let is_found = |seed| simulate(seed, bug).wrong.iter().any(|it| it.starts_with("bodies") && it.contains(fault));
         assert!((1..=3).any(is_found), "{bug:?} was not found");
     }
+}
+
+#[test]
+fn events_of_a_key_are_stored_once_and_delivered_in_order() {
+    let seeds: u64 = if bascule_tests::is_long() { 6 } else { 2 };
+    for number in 1..=seeds {
+        let report = simulate(number * ORDERED_SEED, InjectedBug::Nothing);
+        assert!(report.wrong.is_empty(), "{}", describe(&report));
+        let (delivered, repeated) = (report.delivered_in_order, report.repeated);
+        assert!(delivered >= 100 && repeated > 0, "{delivered} in order, {repeated} repeated: {}", describe(&report));
+    }
+}
+
+/// Searches for the first seed in which this check reports the bug.
+fn found_by(bug: InjectedBug, check: &str, within: u64) {
+    let is_found = |seed| simulate(seed, bug).wrong.iter().any(|wrong| wrong.starts_with(check));
+    assert!((1..=within).any(is_found), "`{check}` did not find {bug:?} in {within} seeds");
+}
+
+#[test]
+fn early_promotion_is_found() {
+    found_by(InjectedBug::EarlyPromotion, "key order:", 3);
+}
+
+#[test]
+fn fallback_to_another_group_is_found() {
+    found_by(InjectedBug::FallbackGroup, "key order:", 20);
+}
+
+#[test]
+fn token_recorded_before_its_commit_is_found() {
+    found_by(InjectedBug::TokenBeforeCommit, "I1: written and lost", 20);
 }

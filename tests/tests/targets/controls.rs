@@ -47,8 +47,9 @@ impl Fixture {
         Ok(serde_json::from_str(&said.output).unwrap_or(Value::String(said.errors)))
     }
 
+    /// A check that has found the target up is repeated only after 30 seconds.
     async fn health_comes_to_say(&self, id: &str, part: &str) -> Outcome {
-        until(part, WAIT_TIMEOUT, async || {
+        until(part, WAIT_TIMEOUT * 3, async || {
             let said = command::run(&self.daemon, &["target", "health", "--rule", "r", "--id", id])?;
             Ok(said.output.contains(part).then_some(()))
         })

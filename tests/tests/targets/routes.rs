@@ -145,7 +145,7 @@ async fn settings_and_routes_survive_listing_export_and_apply() -> Outcome {
     let secret = daemon.home().join("secret");
     fs::write(&secret, "secret")?;
     let create =
-        advice(&run(&daemon, &fifo, false)?)?.replace("NAME", "aws").replace("FILE", &secret.to_string_lossy());
+        advice(&run(&daemon, &stream, false)?)?.replace("NAME", "aws").replace("FILE", &secret.to_string_lossy());
     // No event is put, so nothing contacts the endpoint.
     let more = "--aws-service sqs --aws-service kinesis --aws-endpoint http://127.0.0.1:9";
     run(&daemon, &format!("{create} {more}"), true)?;

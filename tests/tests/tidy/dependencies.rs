@@ -15,16 +15,17 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("api", "model"),
     ("egress", "keyring pki model"),
     ("statemachine", "model"),
-    ("storage", "statemachine keyring model"),
-    ("replication", "statemachine pki api slots model"),
+    ("ports", "statemachine model"),
+    ("storage", "ports statemachine keyring model"),
+    ("replication", "ports statemachine pki api slots model"),
     ("audit-store", "audit storage keyring model"),
     ("providers", "egress api keyring pki slots model"),
     ("view", "statemachine keyring policy schema pattern model"),
     ("authz", "view statemachine keyring policy model"),
-    ("routing", "authz view statemachine keyring schema pattern model"),
+    ("routing", "authz view ports statemachine keyring schema pattern model"),
     ("targets", "routing authz view statemachine egress api keyring model"),
     ("adapters", "targets routing egress api keyring model"),
-    ("delivery", "targets routing authz view statemachine egress keyring slots model"),
+    ("delivery", "targets routing authz view ports statemachine egress keyring slots model"),
     ("permissions", "targets routing authz view statemachine api policy pattern model"),
     ("ingress", "permissions targets routing authz view statemachine api audit pki keyring policy pattern slots model"),
     ("handlers", "ingress permissions targets routing authz view statemachine api keyring policy pattern model"),
@@ -37,7 +38,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
 ];
 
 /// What every feature may use.
-const BELOW_FEATURES: &str = "handlers ingress permissions targets egress routing authz view statemachine api \
+const BELOW_FEATURES: &str = "handlers ingress permissions targets egress routing authz view ports statemachine api \
                               audit pki keyring policy schema pattern slots model";
 
 /// The features, each with what it may use besides [`BELOW_FEATURES`].

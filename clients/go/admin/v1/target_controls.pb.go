@@ -1057,6 +1057,389 @@ func (x *CheckTargetHealthResponse) GetLastSuccessTime() *timestamppb.Timestamp 
 	return nil
 }
 
+// The target whose keys to list.
+type ListBlockedKeysRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name or ARN of the bus. Empty means `default`.
+	EventBusName string `protobuf:"bytes,1,opt,name=event_bus_name,json=eventBusName,proto3" json:"event_bus_name,omitempty"`
+	// Name of the rule, 1 to 64 characters. Required.
+	Rule string `protobuf:"bytes,2,opt,name=rule,proto3" json:"rule,omitempty"`
+	// Id of the target within the rule. Required.
+	TargetId string `protobuf:"bytes,3,opt,name=target_id,json=targetId,proto3" json:"target_id,omitempty"`
+	// Maximum keys per page, 1 to 100; 0 means 100.
+	PageSize uint32 `protobuf:"varint,14,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	// `next_page_token` of the previous response. Empty for the first page.
+	PageToken     string `protobuf:"bytes,15,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListBlockedKeysRequest) Reset() {
+	*x = ListBlockedKeysRequest{}
+	mi := &file_bascule_admin_v1_target_controls_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListBlockedKeysRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListBlockedKeysRequest) ProtoMessage() {}
+
+func (x *ListBlockedKeysRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_target_controls_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListBlockedKeysRequest.ProtoReflect.Descriptor instead.
+func (*ListBlockedKeysRequest) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_target_controls_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ListBlockedKeysRequest) GetEventBusName() string {
+	if x != nil {
+		return x.EventBusName
+	}
+	return ""
+}
+
+func (x *ListBlockedKeysRequest) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *ListBlockedKeysRequest) GetTargetId() string {
+	if x != nil {
+		return x.TargetId
+	}
+	return ""
+}
+
+func (x *ListBlockedKeysRequest) GetPageSize() uint32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *ListBlockedKeysRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+// One page of blocked keys.
+type ListBlockedKeysResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The keys, in no particular order.
+	Keys []*BlockedKey `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	// Token of the next page. Empty after the last one.
+	NextPageToken string `protobuf:"bytes,15,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListBlockedKeysResponse) Reset() {
+	*x = ListBlockedKeysResponse{}
+	mi := &file_bascule_admin_v1_target_controls_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListBlockedKeysResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListBlockedKeysResponse) ProtoMessage() {}
+
+func (x *ListBlockedKeysResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_target_controls_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListBlockedKeysResponse.ProtoReflect.Descriptor instead.
+func (*ListBlockedKeysResponse) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_target_controls_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ListBlockedKeysResponse) GetKeys() []*BlockedKey {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *ListBlockedKeysResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+// An ordering key, and the event that its later events wait for.
+type BlockedKey struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The key. Empty unless the caller may `bascule:GetEvent` on the bus, and the event can be decrypted.
+	OrderingKey string `protobuf:"bytes,1,opt,name=ordering_key,json=orderingKey,proto3" json:"ordering_key,omitempty"`
+	// Id of the key's first event.
+	EventId string `protobuf:"bytes,2,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
+	// Number of events behind it.
+	WaitingEventCount uint64 `protobuf:"varint,3,opt,name=waiting_event_count,json=waitingEventCount,proto3" json:"waiting_event_count,omitempty"`
+	// Since when it is the first.
+	BlockedSinceTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=blocked_since_time,json=blockedSinceTime,proto3" json:"blocked_since_time,omitempty"`
+	// Number of its failed attempts.
+	AttemptCount uint32 `protobuf:"varint,5,opt,name=attempt_count,json=attemptCount,proto3" json:"attempt_count,omitempty"`
+	// Its last error as a dead-letter code, if any.
+	LastErrorCode string `protobuf:"bytes,6,opt,name=last_error_code,json=lastErrorCode,proto3" json:"last_error_code,omitempty"`
+	// When its next attempt is due, if one is planned.
+	NextAttemptTime *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=next_attempt_time,json=nextAttemptTime,proto3" json:"next_attempt_time,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *BlockedKey) Reset() {
+	*x = BlockedKey{}
+	mi := &file_bascule_admin_v1_target_controls_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BlockedKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BlockedKey) ProtoMessage() {}
+
+func (x *BlockedKey) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_target_controls_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BlockedKey.ProtoReflect.Descriptor instead.
+func (*BlockedKey) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_target_controls_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *BlockedKey) GetOrderingKey() string {
+	if x != nil {
+		return x.OrderingKey
+	}
+	return ""
+}
+
+func (x *BlockedKey) GetEventId() string {
+	if x != nil {
+		return x.EventId
+	}
+	return ""
+}
+
+func (x *BlockedKey) GetWaitingEventCount() uint64 {
+	if x != nil {
+		return x.WaitingEventCount
+	}
+	return 0
+}
+
+func (x *BlockedKey) GetBlockedSinceTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.BlockedSinceTime
+	}
+	return nil
+}
+
+func (x *BlockedKey) GetAttemptCount() uint32 {
+	if x != nil {
+		return x.AttemptCount
+	}
+	return 0
+}
+
+func (x *BlockedKey) GetLastErrorCode() string {
+	if x != nil {
+		return x.LastErrorCode
+	}
+	return ""
+}
+
+func (x *BlockedKey) GetNextAttemptTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.NextAttemptTime
+	}
+	return nil
+}
+
+// The event that blocks a key, and what to do with it.
+type UnblockKeyRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name or ARN of the bus. Empty means `default`.
+	EventBusName string `protobuf:"bytes,1,opt,name=event_bus_name,json=eventBusName,proto3" json:"event_bus_name,omitempty"`
+	// Name of the rule, 1 to 64 characters. Required.
+	Rule string `protobuf:"bytes,2,opt,name=rule,proto3" json:"rule,omitempty"`
+	// Id of the target within the rule. Required.
+	TargetId string `protobuf:"bytes,3,opt,name=target_id,json=targetId,proto3" json:"target_id,omitempty"`
+	// Id of the key's first event. Required.
+	EventId string `protobuf:"bytes,4,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
+	// Makes the event a dead letter, instead of retrying it. An attempt in progress ends first, and may deliver it.
+	DeadLetter bool `protobuf:"varint,5,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`
+	// Empty, or 1 to 64 of `A-Za-z0-9_-`. It only names the call in the audit log.
+	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Dry run: checks that the event blocks its key, and changes nothing.
+	ValidateOnly  bool `protobuf:"varint,15,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnblockKeyRequest) Reset() {
+	*x = UnblockKeyRequest{}
+	mi := &file_bascule_admin_v1_target_controls_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnblockKeyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnblockKeyRequest) ProtoMessage() {}
+
+func (x *UnblockKeyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_target_controls_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnblockKeyRequest.ProtoReflect.Descriptor instead.
+func (*UnblockKeyRequest) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_target_controls_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *UnblockKeyRequest) GetEventBusName() string {
+	if x != nil {
+		return x.EventBusName
+	}
+	return ""
+}
+
+func (x *UnblockKeyRequest) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *UnblockKeyRequest) GetTargetId() string {
+	if x != nil {
+		return x.TargetId
+	}
+	return ""
+}
+
+func (x *UnblockKeyRequest) GetEventId() string {
+	if x != nil {
+		return x.EventId
+	}
+	return ""
+}
+
+func (x *UnblockKeyRequest) GetDeadLetter() bool {
+	if x != nil {
+		return x.DeadLetter
+	}
+	return false
+}
+
+func (x *UnblockKeyRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *UnblockKeyRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+// The retry is due, or the event no longer blocks its key.
+type UnblockKeyResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Control index of the view that was used.
+	ControlIndex  uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnblockKeyResponse) Reset() {
+	*x = UnblockKeyResponse{}
+	mi := &file_bascule_admin_v1_target_controls_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnblockKeyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnblockKeyResponse) ProtoMessage() {}
+
+func (x *UnblockKeyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_target_controls_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnblockKeyResponse.ProtoReflect.Descriptor instead.
+func (*UnblockKeyResponse) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_target_controls_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *UnblockKeyResponse) GetControlIndex() uint64 {
+	if x != nil {
+		return x.ControlIndex
+	}
+	return 0
+}
+
 var File_bascule_admin_v1_target_controls_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_target_controls_proto_rawDesc = "" +
@@ -1130,7 +1513,38 @@ const file_bascule_admin_v1_target_controls_proto_rawDesc = "" +
 	"\x06status\x18\x01 \x01(\x0e2\x1e.bascule.admin.v1.HealthStatusR\x06status\x125\n" +
 	"\x06checks\x18\x02 \x03(\v2\x1d.bascule.admin.v1.HealthCheckR\x06checks\x12<\n" +
 	"\bdelivery\x18\x03 \x01(\v2 .bascule.admin.v1.TargetDeliveryR\bdelivery\x12F\n" +
-	"\x11last_success_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x0flastSuccessTime*\xb1\x01\n" +
+	"\x11last_success_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x0flastSuccessTime\"\xdb\x01\n" +
+	"\x16ListBlockedKeysRequest\x12*\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x18\n" +
+	"\x04rule\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\x12!\n" +
+	"\ttarget_id\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\btargetId\x12&\n" +
+	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
+	"\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x82\x01\n" +
+	"\x17ListBlockedKeysResponse\x120\n" +
+	"\x04keys\x18\x01 \x03(\v2\x1c.bascule.admin.v1.BlockedKeyR\x04keys\x125\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xde\x02\n" +
+	"\n" +
+	"BlockedKey\x12&\n" +
+	"\fordering_key\x18\x01 \x01(\tB\x03\x80\x01\x01R\vorderingKey\x12\x19\n" +
+	"\bevent_id\x18\x02 \x01(\tR\aeventId\x12.\n" +
+	"\x13waiting_event_count\x18\x03 \x01(\x04R\x11waitingEventCount\x12H\n" +
+	"\x12blocked_since_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x10blockedSinceTime\x12#\n" +
+	"\rattempt_count\x18\x05 \x01(\rR\fattemptCount\x12&\n" +
+	"\x0flast_error_code\x18\x06 \x01(\tR\rlastErrorCode\x12F\n" +
+	"\x11next_attempt_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x0fnextAttemptTime\"\x88\x02\n" +
+	"\x11UnblockKeyRequest\x12*\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x18\n" +
+	"\x04rule\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\x12!\n" +
+	"\ttarget_id\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\btargetId\x12\x1f\n" +
+	"\bevent_id\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\aeventId\x12\x1f\n" +
+	"\vdead_letter\x18\x05 \x01(\bR\n" +
+	"deadLetter\x12#\n" +
+	"\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
+	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"9\n" +
+	"\x12UnblockKeyResponse\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex*\xb1\x01\n" +
 	"\vTestOutcome\x12\x1c\n" +
 	"\x18TEST_OUTCOME_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16TEST_OUTCOME_DELIVERED\x10\x01\x12\x17\n" +
@@ -1149,14 +1563,17 @@ const file_bascule_admin_v1_target_controls_proto_rawDesc = "" +
 	"\x15HEALTH_STATUS_HEALTHY\x10\x01\x12\x19\n" +
 	"\x15HEALTH_STATUS_UNKNOWN\x10\x02\x12\x19\n" +
 	"\x15HEALTH_STATUS_DELAYED\x10\x03\x12\x1b\n" +
-	"\x17HEALTH_STATUS_UNHEALTHY\x10\x042\xee\x03\n" +
+	"\x17HEALTH_STATUS_UNHEALTHY\x10\x042\xaf\x05\n" +
 	"\x0eTargetControls\x12Z\n" +
 	"\vPauseTarget\x12$.bascule.admin.v1.PauseTargetRequest\x1a%.bascule.admin.v1.PauseTargetResponse\x12]\n" +
 	"\fResumeTarget\x12%.bascule.admin.v1.ResumeTargetRequest\x1a&.bascule.admin.v1.ResumeTargetResponse\x12W\n" +
 	"\n" +
 	"TestTarget\x12#.bascule.admin.v1.TestTargetRequest\x1a$.bascule.admin.v1.TestTargetResponse\x12Z\n" +
 	"\vResendEvent\x12$.bascule.admin.v1.ResendEventRequest\x1a%.bascule.admin.v1.ResendEventResponse\x12l\n" +
-	"\x11CheckTargetHealth\x12*.bascule.admin.v1.CheckTargetHealthRequest\x1a+.bascule.admin.v1.CheckTargetHealthResponseb\x06proto3"
+	"\x11CheckTargetHealth\x12*.bascule.admin.v1.CheckTargetHealthRequest\x1a+.bascule.admin.v1.CheckTargetHealthResponse\x12f\n" +
+	"\x0fListBlockedKeys\x12(.bascule.admin.v1.ListBlockedKeysRequest\x1a).bascule.admin.v1.ListBlockedKeysResponse\x12W\n" +
+	"\n" +
+	"UnblockKey\x12#.bascule.admin.v1.UnblockKeyRequest\x1a$.bascule.admin.v1.UnblockKeyResponseb\x06proto3"
 
 var (
 	file_bascule_admin_v1_target_controls_proto_rawDescOnce sync.Once
@@ -1171,7 +1588,7 @@ func file_bascule_admin_v1_target_controls_proto_rawDescGZIP() []byte {
 }
 
 var file_bascule_admin_v1_target_controls_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_bascule_admin_v1_target_controls_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_bascule_admin_v1_target_controls_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_bascule_admin_v1_target_controls_proto_goTypes = []any{
 	(TestOutcome)(0),                  // 0: bascule.admin.v1.TestOutcome
 	(EventStore)(0),                   // 1: bascule.admin.v1.EventStore
@@ -1187,36 +1604,48 @@ var file_bascule_admin_v1_target_controls_proto_goTypes = []any{
 	(*CheckTargetHealthRequest)(nil),  // 11: bascule.admin.v1.CheckTargetHealthRequest
 	(*HealthCheck)(nil),               // 12: bascule.admin.v1.HealthCheck
 	(*CheckTargetHealthResponse)(nil), // 13: bascule.admin.v1.CheckTargetHealthResponse
-	(*v1.PutEventsRequestEntry)(nil),  // 14: bascule.v1.PutEventsRequestEntry
-	(*v1.HttpParameters)(nil),         // 15: bascule.v1.HttpParameters
-	(*TargetDelivery)(nil),            // 16: bascule.admin.v1.TargetDelivery
-	(*timestamppb.Timestamp)(nil),     // 17: google.protobuf.Timestamp
+	(*ListBlockedKeysRequest)(nil),    // 14: bascule.admin.v1.ListBlockedKeysRequest
+	(*ListBlockedKeysResponse)(nil),   // 15: bascule.admin.v1.ListBlockedKeysResponse
+	(*BlockedKey)(nil),                // 16: bascule.admin.v1.BlockedKey
+	(*UnblockKeyRequest)(nil),         // 17: bascule.admin.v1.UnblockKeyRequest
+	(*UnblockKeyResponse)(nil),        // 18: bascule.admin.v1.UnblockKeyResponse
+	(*v1.PutEventsRequestEntry)(nil),  // 19: bascule.v1.PutEventsRequestEntry
+	(*v1.HttpParameters)(nil),         // 20: bascule.v1.HttpParameters
+	(*TargetDelivery)(nil),            // 21: bascule.admin.v1.TargetDelivery
+	(*timestamppb.Timestamp)(nil),     // 22: google.protobuf.Timestamp
 }
 var file_bascule_admin_v1_target_controls_proto_depIdxs = []int32{
-	14, // 0: bascule.admin.v1.TestTargetRequest.sample:type_name -> bascule.v1.PutEventsRequestEntry
+	19, // 0: bascule.admin.v1.TestTargetRequest.sample:type_name -> bascule.v1.PutEventsRequestEntry
 	0,  // 1: bascule.admin.v1.TestTargetResponse.outcome:type_name -> bascule.admin.v1.TestOutcome
-	15, // 2: bascule.admin.v1.TestTargetResponse.http_parameters:type_name -> bascule.v1.HttpParameters
+	20, // 2: bascule.admin.v1.TestTargetResponse.http_parameters:type_name -> bascule.v1.HttpParameters
 	1,  // 3: bascule.admin.v1.ResendEventResponse.found_in:type_name -> bascule.admin.v1.EventStore
 	2,  // 4: bascule.admin.v1.HealthCheck.status:type_name -> bascule.admin.v1.HealthStatus
 	2,  // 5: bascule.admin.v1.CheckTargetHealthResponse.status:type_name -> bascule.admin.v1.HealthStatus
 	12, // 6: bascule.admin.v1.CheckTargetHealthResponse.checks:type_name -> bascule.admin.v1.HealthCheck
-	16, // 7: bascule.admin.v1.CheckTargetHealthResponse.delivery:type_name -> bascule.admin.v1.TargetDelivery
-	17, // 8: bascule.admin.v1.CheckTargetHealthResponse.last_success_time:type_name -> google.protobuf.Timestamp
-	3,  // 9: bascule.admin.v1.TargetControls.PauseTarget:input_type -> bascule.admin.v1.PauseTargetRequest
-	5,  // 10: bascule.admin.v1.TargetControls.ResumeTarget:input_type -> bascule.admin.v1.ResumeTargetRequest
-	7,  // 11: bascule.admin.v1.TargetControls.TestTarget:input_type -> bascule.admin.v1.TestTargetRequest
-	9,  // 12: bascule.admin.v1.TargetControls.ResendEvent:input_type -> bascule.admin.v1.ResendEventRequest
-	11, // 13: bascule.admin.v1.TargetControls.CheckTargetHealth:input_type -> bascule.admin.v1.CheckTargetHealthRequest
-	4,  // 14: bascule.admin.v1.TargetControls.PauseTarget:output_type -> bascule.admin.v1.PauseTargetResponse
-	6,  // 15: bascule.admin.v1.TargetControls.ResumeTarget:output_type -> bascule.admin.v1.ResumeTargetResponse
-	8,  // 16: bascule.admin.v1.TargetControls.TestTarget:output_type -> bascule.admin.v1.TestTargetResponse
-	10, // 17: bascule.admin.v1.TargetControls.ResendEvent:output_type -> bascule.admin.v1.ResendEventResponse
-	13, // 18: bascule.admin.v1.TargetControls.CheckTargetHealth:output_type -> bascule.admin.v1.CheckTargetHealthResponse
-	14, // [14:19] is the sub-list for method output_type
-	9,  // [9:14] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	21, // 7: bascule.admin.v1.CheckTargetHealthResponse.delivery:type_name -> bascule.admin.v1.TargetDelivery
+	22, // 8: bascule.admin.v1.CheckTargetHealthResponse.last_success_time:type_name -> google.protobuf.Timestamp
+	16, // 9: bascule.admin.v1.ListBlockedKeysResponse.keys:type_name -> bascule.admin.v1.BlockedKey
+	22, // 10: bascule.admin.v1.BlockedKey.blocked_since_time:type_name -> google.protobuf.Timestamp
+	22, // 11: bascule.admin.v1.BlockedKey.next_attempt_time:type_name -> google.protobuf.Timestamp
+	3,  // 12: bascule.admin.v1.TargetControls.PauseTarget:input_type -> bascule.admin.v1.PauseTargetRequest
+	5,  // 13: bascule.admin.v1.TargetControls.ResumeTarget:input_type -> bascule.admin.v1.ResumeTargetRequest
+	7,  // 14: bascule.admin.v1.TargetControls.TestTarget:input_type -> bascule.admin.v1.TestTargetRequest
+	9,  // 15: bascule.admin.v1.TargetControls.ResendEvent:input_type -> bascule.admin.v1.ResendEventRequest
+	11, // 16: bascule.admin.v1.TargetControls.CheckTargetHealth:input_type -> bascule.admin.v1.CheckTargetHealthRequest
+	14, // 17: bascule.admin.v1.TargetControls.ListBlockedKeys:input_type -> bascule.admin.v1.ListBlockedKeysRequest
+	17, // 18: bascule.admin.v1.TargetControls.UnblockKey:input_type -> bascule.admin.v1.UnblockKeyRequest
+	4,  // 19: bascule.admin.v1.TargetControls.PauseTarget:output_type -> bascule.admin.v1.PauseTargetResponse
+	6,  // 20: bascule.admin.v1.TargetControls.ResumeTarget:output_type -> bascule.admin.v1.ResumeTargetResponse
+	8,  // 21: bascule.admin.v1.TargetControls.TestTarget:output_type -> bascule.admin.v1.TestTargetResponse
+	10, // 22: bascule.admin.v1.TargetControls.ResendEvent:output_type -> bascule.admin.v1.ResendEventResponse
+	13, // 23: bascule.admin.v1.TargetControls.CheckTargetHealth:output_type -> bascule.admin.v1.CheckTargetHealthResponse
+	15, // 24: bascule.admin.v1.TargetControls.ListBlockedKeys:output_type -> bascule.admin.v1.ListBlockedKeysResponse
+	18, // 25: bascule.admin.v1.TargetControls.UnblockKey:output_type -> bascule.admin.v1.UnblockKeyResponse
+	19, // [19:26] is the sub-list for method output_type
+	12, // [12:19] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_bascule_admin_v1_target_controls_proto_init() }
@@ -1231,7 +1660,7 @@ func file_bascule_admin_v1_target_controls_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_bascule_admin_v1_target_controls_proto_rawDesc), len(file_bascule_admin_v1_target_controls_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   11,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

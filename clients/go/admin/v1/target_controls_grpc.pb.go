@@ -26,6 +26,8 @@ const (
 	TargetControls_TestTarget_FullMethodName        = "/bascule.admin.v1.TargetControls/TestTarget"
 	TargetControls_ResendEvent_FullMethodName       = "/bascule.admin.v1.TargetControls/ResendEvent"
 	TargetControls_CheckTargetHealth_FullMethodName = "/bascule.admin.v1.TargetControls/CheckTargetHealth"
+	TargetControls_ListBlockedKeys_FullMethodName   = "/bascule.admin.v1.TargetControls/ListBlockedKeys"
+	TargetControls_UnblockKey_FullMethodName        = "/bascule.admin.v1.TargetControls/UnblockKey"
 )
 
 // TargetControlsClient is the client API for TargetControls service.
@@ -47,6 +49,12 @@ type TargetControlsClient interface {
 	ResendEvent(ctx context.Context, in *ResendEventRequest, opts ...grpc.CallOption) (*ResendEventResponse, error)
 	// Checks a target without sending an event, and reports the state of its deliveries.
 	CheckTargetHealth(ctx context.Context, in *CheckTargetHealthRequest, opts ...grpc.CallOption) (*CheckTargetHealthResponse, error)
+	// Lists the ordering keys whose first event has failed, or has kept others waiting for five seconds. A page can be
+	// empty although more follow. Needs feature level 3.
+	ListBlockedKeys(ctx context.Context, in *ListBlockedKeysRequest, opts ...grpc.CallOption) (*ListBlockedKeysResponse, error)
+	// Retries the first event of an ordering key now, or makes it a dead letter so that the next one is delivered. Fails
+	// with INVALID_STATE unless the event is the first of its key for this target. Needs feature level 3.
+	UnblockKey(ctx context.Context, in *UnblockKeyRequest, opts ...grpc.CallOption) (*UnblockKeyResponse, error)
 }
 
 type targetControlsClient struct {
@@ -107,6 +115,26 @@ func (c *targetControlsClient) CheckTargetHealth(ctx context.Context, in *CheckT
 	return out, nil
 }
 
+func (c *targetControlsClient) ListBlockedKeys(ctx context.Context, in *ListBlockedKeysRequest, opts ...grpc.CallOption) (*ListBlockedKeysResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListBlockedKeysResponse)
+	err := c.cc.Invoke(ctx, TargetControls_ListBlockedKeys_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *targetControlsClient) UnblockKey(ctx context.Context, in *UnblockKeyRequest, opts ...grpc.CallOption) (*UnblockKeyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UnblockKeyResponse)
+	err := c.cc.Invoke(ctx, TargetControls_UnblockKey_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // TargetControlsServer is the server API for TargetControls service.
 // All implementations must embed UnimplementedTargetControlsServer
 // for forward compatibility.
@@ -126,6 +154,12 @@ type TargetControlsServer interface {
 	ResendEvent(context.Context, *ResendEventRequest) (*ResendEventResponse, error)
 	// Checks a target without sending an event, and reports the state of its deliveries.
 	CheckTargetHealth(context.Context, *CheckTargetHealthRequest) (*CheckTargetHealthResponse, error)
+	// Lists the ordering keys whose first event has failed, or has kept others waiting for five seconds. A page can be
+	// empty although more follow. Needs feature level 3.
+	ListBlockedKeys(context.Context, *ListBlockedKeysRequest) (*ListBlockedKeysResponse, error)
+	// Retries the first event of an ordering key now, or makes it a dead letter so that the next one is delivered. Fails
+	// with INVALID_STATE unless the event is the first of its key for this target. Needs feature level 3.
+	UnblockKey(context.Context, *UnblockKeyRequest) (*UnblockKeyResponse, error)
 	mustEmbedUnimplementedTargetControlsServer()
 }
 
@@ -150,6 +184,12 @@ func (UnimplementedTargetControlsServer) ResendEvent(context.Context, *ResendEve
 }
 func (UnimplementedTargetControlsServer) CheckTargetHealth(context.Context, *CheckTargetHealthRequest) (*CheckTargetHealthResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CheckTargetHealth not implemented")
+}
+func (UnimplementedTargetControlsServer) ListBlockedKeys(context.Context, *ListBlockedKeysRequest) (*ListBlockedKeysResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListBlockedKeys not implemented")
+}
+func (UnimplementedTargetControlsServer) UnblockKey(context.Context, *UnblockKeyRequest) (*UnblockKeyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method UnblockKey not implemented")
 }
 func (UnimplementedTargetControlsServer) mustEmbedUnimplementedTargetControlsServer() {}
 func (UnimplementedTargetControlsServer) testEmbeddedByValue()                        {}
@@ -262,6 +302,42 @@ func _TargetControls_CheckTargetHealth_Handler(srv interface{}, ctx context.Cont
 	return interceptor(ctx, in, info, handler)
 }
 
+func _TargetControls_ListBlockedKeys_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListBlockedKeysRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TargetControlsServer).ListBlockedKeys(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TargetControls_ListBlockedKeys_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TargetControlsServer).ListBlockedKeys(ctx, req.(*ListBlockedKeysRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _TargetControls_UnblockKey_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UnblockKeyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TargetControlsServer).UnblockKey(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TargetControls_UnblockKey_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TargetControlsServer).UnblockKey(ctx, req.(*UnblockKeyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // TargetControls_ServiceDesc is the grpc.ServiceDesc for TargetControls service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -288,6 +364,14 @@ var TargetControls_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CheckTargetHealth",
 			Handler:    _TargetControls_CheckTargetHealth_Handler,
+		},
+		{
+			MethodName: "ListBlockedKeys",
+			Handler:    _TargetControls_ListBlockedKeys_Handler,
+		},
+		{
+			MethodName: "UnblockKey",
+			Handler:    _TargetControls_UnblockKey_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -15,7 +15,7 @@ from .errors import Error, Kind
 from .feed import Feed
 from .inbox import CREDITS_MAX
 from .puts import Put
-from .retry import Repeat
+from .retry import RESOLVE_ROUNDS, Repeat
 from .subscription import Subscription
 from .v1.events_pb2 import PutEventsRequest, PutEventsRequestEntry, PutEventsResponse
 from .v1.events_pb2_grpc import EventsStub
@@ -60,7 +60,7 @@ class Client:
         return self._endpoints.run(send, repeat)
 
     def put_events(self, events: PutEventsRequest | Iterable[PutEventsRequestEntry]) -> PutEventsResponse:
-        """Puts 1 to 10 events, and retries those that certainly were not written.
+        """Puts 1 to 10 events, and retries those that were not written. After a lost reply, it asks which those are.
 
         Check `failed_entry_count`: `Error` is raised only for a failure that applies to all entries. An entry with the
         code `OUTCOME_UNKNOWN` or `DEADLINE_EXCEEDED` may have been written.
@@ -69,11 +69,18 @@ class Client:
 
         def send(attempt: Attempt) -> None:
             method = EventsStub(attempt.channel).PutEvents
-            put.record(method(put.remaining(), timeout=attempt.timeout, credentials=attempt.credentials()))
+            try:
+                response = method(put.remaining(), timeout=attempt.timeout, credentials=attempt.credentials())
+            except grpc.RpcError as failed:
+                put.record_failure(attempt.error(failed))
+                raise
+            put.record(response)
 
         failure = None
         try:
-            self._endpoints.run(send, Repeat.IF_REFUSED)
+            self._endpoints.run(
+                send, Repeat.FREELY, resets=True, extra_rounds=lambda: RESOLVE_ROUNDS if put.was_in_doubt else 0
+            )
         except Error as error:
             failure = error
         return put.finish(failure)

@@ -89,15 +89,23 @@ class Endpoints:
         self._closed = False
 
     def run(
-        self, send: Callable[[Attempt], T], repeat: Repeat, rounds: int | None = retry.ROUNDS, *, hurry: bool = False
+        self,
+        send: Callable[[Attempt], T],
+        repeat: Repeat,
+        rounds: int | None = retry.ROUNDS,
+        *,
+        hurry: bool = False,
+        resets: bool = False,
+        extra_rounds: Callable[[], int] = lambda: 0,
     ) -> T:
         """Calls `send` until it succeeds or fails for good. Without `rounds`, only the deadline ends the retries.
 
-        With `hurry`, the first round leaves a silent node early if another is left to try.
+        With `hurry`, the first round leaves a silent node early if another is left to try. With `resets`, the call
+        also goes on after its stream was reset.
         """
         deadline = time.monotonic() + self._call_timeout
         last, unknown, wait = Error(Kind.UNREACHABLE, "the deadline passed before the first attempt"), False, 0.0
-        for number, node, ends_round in self._turns(rounds):
+        for number, node, ends_round in self._turns(rounds, extra_rounds):
             if time.monotonic() + wait >= deadline:
                 break
             if wait:
@@ -116,7 +124,7 @@ class Endpoints:
             self.note_failure(attempt, last)
             # A later refusal does not undo an earlier attempt that may have taken effect.
             unknown = last.outcome_unknown = unknown or last.outcome_unknown
-            asked = retry.wait(last, repeat, number, random.random())
+            asked = retry.wait(last, repeat, number, random.random(), resets=resets)
             if asked is None:
                 break
             wait = max(asked, retry.pause(number, random.random())) if ends_round else asked
@@ -142,8 +150,8 @@ class Endpoints:
                     node.channel.close()
                 node.channel = None
 
-    def _turns(self, rounds: int | None) -> Iterator[tuple[int, Node, bool]]:
-        for number in itertools.islice(itertools.count(1), rounds):
+    def _turns(self, rounds: int | None, extra: Callable[[], int]) -> Iterator[tuple[int, Node, bool]]:
+        for number in itertools.takewhile(lambda it: rounds is None or it <= rounds + extra(), itertools.count(1)):
             with self._lock:
                 nodes = order(self._nodes, self._turn, time.monotonic())
                 self._turn += 1

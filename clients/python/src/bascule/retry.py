@@ -7,6 +7,8 @@ import grpc
 from .errors import Error, Kind
 
 ROUNDS = 4
+# A put gets this many more once an attempt has had an unknown outcome. Their pauses outlast an election.
+RESOLVE_ROUNDS = 3
 BACKOFF_FIRST = 0.1
 BACKOFF_MAX = 5.0
 RETRY_AFTER_MAX = 20.0
@@ -48,8 +50,7 @@ def may_repeat(error: Error, repeat: Repeat) -> bool:
 
 def may_reopen(error: Error) -> bool:
     """Whether a subscription goes on after this error. Proxies reset long streams with various codes."""
-    reset = error.code in (grpc.StatusCode.UNKNOWN, grpc.StatusCode.INTERNAL)
-    transient = may_repeat(error, Repeat.FREELY) or (error.kind == Kind.TRANSPORT and reset)
+    transient = may_repeat(error, Repeat.FREELY) or _is_reset(error)
     return transient and (error.retry_after or 0) <= RETRY_AFTER_MAX
 
 
@@ -58,13 +59,20 @@ def pause(number: int, chance: float) -> float:
     return _backoff(number) * (1 - chance / 2)
 
 
-def wait(error: Error, repeat: Repeat, number: int, chance: float) -> float | None:
-    """The wait before the next endpoint is tried in the round with this number, or None to give up."""
-    if not may_repeat(error, repeat):
+def wait(error: Error, repeat: Repeat, number: int, chance: float, *, resets: bool = False) -> float | None:
+    """The wait before the next endpoint is tried in the round with this number, or None to give up.
+
+    With `resets`, the call also goes on after its stream was reset.
+    """
+    if not (may_repeat(error, repeat) or (resets and _is_reset(error))):
         return None
     if error.retry_after is None:
         return pause(number, chance) if error.reason == "THROTTLED" else 0
     return error.retry_after + _backoff(number) * chance / 2 if error.retry_after <= RETRY_AFTER_MAX else None
+
+
+def _is_reset(error: Error) -> bool:
+    return error.kind == Kind.TRANSPORT and error.code in (grpc.StatusCode.UNKNOWN, grpc.StatusCode.INTERNAL)
 
 
 def _backoff(number: int) -> float:

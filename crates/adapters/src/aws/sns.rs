@@ -2,7 +2,6 @@
 
 use bascule_egress::HttpResponse;
 use bascule_model::target::Target;
-use bascule_targets::message_key;
 use bascule_targets::outcome::AttemptOutcome;
 
 use crate::aws::client::Endpoint;
@@ -15,7 +14,7 @@ const BATCH_LIMIT_BYTES: usize = 256 * 1_024;
 const TRACE_ATTRIBUTES_BYTES: usize = 640;
 
 pub(super) fn open(target: &Target, _: &Endpoint) -> Result<Box<dyn Service>, AttemptOutcome> {
-    Ok(Box::new(Topic { arn: encoded(&target.arn.to_string()), is_fifo: message_key::is_fifo(target) }))
+    Ok(Box::new(Topic { arn: encoded(&target.arn.to_string()), is_fifo: target.is_fifo() }))
 }
 
 struct Topic {

@@ -6,7 +6,6 @@ use serde_json::{Value, json};
 
 use bascule_egress::HttpResponse;
 use bascule_model::target::Target;
-use bascule_targets::message_key;
 use bascule_targets::outcome::AttemptOutcome;
 
 use crate::aws::client::Endpoint;
@@ -20,7 +19,7 @@ pub(super) fn open(target: &Target, endpoint: &Endpoint) -> Result<Box<dyn Servi
         usual_url: format!("{}/{account}/{name}", endpoint.url("sqs")),
         reported_url: OnceLock::new(),
         is_in_aws: endpoint.is_aws(),
-        is_fifo: message_key::is_fifo(target),
+        is_fifo: target.is_fifo(),
         name,
         account,
     }))

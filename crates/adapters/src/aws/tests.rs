@@ -28,7 +28,7 @@ fn service_with(resource: &str, settings: KindSettings) -> Result<(Box<dyn Servi
 fn message() -> Message {
     let event = Bytes::from_static(EVENT.as_bytes());
     let (delivery, http) = (DeliveryId([1; 16]), HttpParameters::default());
-    Message { delivery, body: event.clone(), event, trace_header: None, trace: None, http }
+    Message { delivery, body: event.clone(), event, trace_header: None, trace: None, http, order: None }
 }
 
 /// The request as text, or the outcome if it cannot be built.

@@ -80,6 +80,8 @@ pub(super) fn body(batch: &[Message]) -> Bytes {
         delivery_id: message.delivery.to_string(),
         body: message.body.clone(),
         trace_header: message.trace_header.clone().unwrap_or_default(),
+        ordering_key: message.order.as_ref().map(|order| order.key.clone()).unwrap_or_default(),
+        sequence_number: message.order.as_ref().map_or(0, |order| order.sequence),
         traceparent: message.trace.as_ref().map(|context| context.traceparent()).unwrap_or_default(),
         tracestate: message.trace.as_ref().map(|context| context.state.clone()).unwrap_or_default(),
     };

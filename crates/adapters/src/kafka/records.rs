@@ -16,7 +16,7 @@ use kafka_protocol::records::{self, Compression, Record, RecordBatchEncoder, Rec
 
 use crate::kafka::errors;
 use crate::kafka::reply::Produced;
-use crate::publisher::trace_headers;
+use crate::publisher::event_headers;
 
 const ALL_REPLICAS: i16 = -1;
 
@@ -35,7 +35,7 @@ impl AsRef<[u8]> for Entry {
 impl Entry {
     pub(super) fn new(partition: usize, key: String, message: &Message, now: Millis) -> Self {
         let delivery = ("bascule-delivery-id", message.delivery.to_string());
-        let headers = [delivery].into_iter().chain(trace_headers(message));
+        let headers = [delivery].into_iter().chain(event_headers(message));
         let record = Record {
             transactional: false,
             control: false,

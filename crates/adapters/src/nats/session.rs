@@ -183,7 +183,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Publish for Session<S> 
             self.unanswered.pop_first();
         }
         let mut fields = vec![("Nats-Msg-Id", item.id.as_str()), ("Nats-Expected-Stream", self.stream.as_str())];
-        fields.extend(item.trace_headers.iter().map(|(name, value)| (*name, value.as_str())));
+        fields.extend(item.event_headers.iter().map(|(name, value)| (*name, value.as_str())));
         let headers = codec::headers(&fields);
         let (size, limit) = (headers.len() + item.body.len(), self.max_payload);
         // The server would close the connection, and the other messages would fail too.

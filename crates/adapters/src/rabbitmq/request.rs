@@ -101,7 +101,7 @@ pub fn find_exchange(output: &mut BytesMut, channel: u16, exchange: &str) {
 /// `basic.publish` of a persistent message. It is `mandatory`, or RabbitMQ would confirm it even if no queue takes it.
 pub fn publish(output: &mut BytesMut, channel: u16, frame_max: usize, exchange: &str, item: &Item) {
     Fields::method(60, 40).raw(&[0, 0]).short(exchange).short(&item.key).raw(&[1]).write(output, METHOD, channel);
-    let headers = item.trace_headers.iter().fold(Fields::default(), |table, (name, text)| table.text_entry(name, text));
+    let headers = item.event_headers.iter().fold(Fields::default(), |table, (name, text)| table.text_entry(name, text));
     let header = Fields::default().raw(&[0, 60, 0, 0]).raw(&(item.body.len() as u64).to_be_bytes());
     // The flags announce content-type, headers, delivery-mode and message-id.
     let header = header.raw(&[0b1011_0000, 0b1000_0000]).short("application/json").long(&headers.0).raw(&[2]);

@@ -17,16 +17,18 @@ use tokio::time::timeout;
 use tonic::transport::Endpoint;
 use tonic::{Code, Request, Response, Status};
 
+use crate::client::put::Put;
 use crate::client::put_stream::PutStream;
 use crate::client::retry::{self, Repeat, Schedule};
 use crate::client::runtime::Stopwatch;
 use crate::client::wire::SessionToken;
 use crate::client::{Context, Deadlines, Session, failure, random_u64};
 use crate::error::Error;
-use crate::limits::{ENDPOINT_CONNECT_MAX_MS, ENDPOINT_REST_FIRST_MS, ENDPOINT_REST_MAX_MS};
-use crate::reasons::{Again, Reason};
+use crate::limits::{
+    ENDPOINT_CONNECT_MAX_MS, ENDPOINT_REST_FIRST_MS, ENDPOINT_REST_MAX_MS, RESOLVE_MAX_MS, RESOLVE_ROUNDS_COUNT,
+};
 use crate::status::Refusal;
-use crate::v1::{PutEventsRequest, PutEventsResponse, PutEventsResultEntry};
+use crate::v1::{PutEventsRequest, PutEventsResponse};
 
 /// A pool of nodes. Cheap to clone; clones share the connections and node health.
 #[derive(Clone)]
@@ -37,6 +39,8 @@ pub struct Endpoints {
     pub(super) entropy: Arc<dyn Entropy>,
     deadlines: Deadlines,
     pub(super) schedule: Schedule,
+    /// How long a put tries to learn an unknown outcome.
+    pub(super) resolve_ms: u64,
     /// The session token, if calls act as a role.
     token: Option<SessionToken>,
 }
@@ -67,6 +71,8 @@ struct CounterGuard<'a>(&'a AtomicUsize);
 struct FailoverRound {
     /// The round number, starting at 1.
     number: u32,
+    /// The rounds that it gets beyond those of the schedule.
+    extra: u32,
     tried: Vec<bool>,
     /// The index of the node tried last.
     last_tried: Option<usize>,
@@ -124,6 +130,7 @@ impl Endpoints {
             deadlines: Deadlines::default(),
             schedule: Schedule::default(),
             token: None,
+            resolve_ms: RESOLVE_MAX_MS,
         }
     }
 
@@ -186,8 +193,9 @@ impl Endpoints {
         timeout(Duration::from_millis(deadline_ms), attempts).await.unwrap_or(Err(Error::Deadline { deadline_ms }))
     }
 
-    /// Publishes entries, retrying on another node those that were definitely not written. The response has one result
-    /// per entry, in order. An entry with an unknown outcome has the code `OUTCOME_UNKNOWN` or `DEADLINE_EXCEEDED`.
+    /// Publishes entries, retrying on another node those that were not written. After an unknown outcome, it asks the
+    /// cluster which those are. The response has one result per entry, in order. An entry whose outcome stays unknown
+    /// has the code `OUTCOME_UNKNOWN` or `DEADLINE_EXCEEDED`.
     ///
     /// # Errors
     /// Fails like [`Endpoints::call`] if the error applies to all entries.
@@ -220,46 +228,79 @@ impl Endpoints {
         streams: &[PutStream],
         request: &PutEventsRequest,
     ) -> Result<PutEventsResponse, Error> {
-        let mut told = PutResults::new(request.entries.len());
-        let deadline_ms = self.deadlines.call_ms;
-        let put = timeout(Duration::from_millis(deadline_ms), self.put_all(streams, request, &mut told));
-        let outcome = put.await.unwrap_or(Err(Error::Deadline { deadline_ms }));
-        told.end(outcome)
+        let (mut put, mut lost) = (Put::new(request), None);
+        let outcome = self.put_all(streams, &mut put, &mut lost).await;
+        match (outcome, lost) {
+            (Err(error), _) if put.fails_whole() => return Err(error),
+            (_, Some(error)) if put.is_all_unknown() => return Err(error),
+            (Err(error), _) => drop(put.record_failure(&error)),
+            (Ok(()), _) => {}
+        }
+        Ok(put.into_response())
     }
 
-    async fn put_all(
-        &self,
-        streams: &[PutStream],
-        request: &PutEventsRequest,
-        told: &mut PutResults,
-    ) -> Result<(), Error> {
-        let mut round = FailoverRound::new(self.places.len());
+    /// `lost` gets the error of the last attempt whose outcome was unknown.
+    async fn put_all(&self, streams: &[PutStream], put: &mut Put<'_>, lost: &mut Option<Error>) -> Result<(), Error> {
+        let (mut round, deadline_ms) = (FailoverRound::new(self.places.len()), self.deadlines.call_ms);
+        let (began, mut limit_ms) = (self.now(), deadline_ms);
         loop {
-            let Some(at) = self.pick(&mut round) else {
-                if self.next_round(&mut round).await? {
-                    continue;
-                }
-                // With no call-level error, each remaining entry carries its own error.
-                return round.last.map_or(Ok(()), Err);
-            };
-            let send = |session: Session, request| async move {
-                match streams.get(at) {
-                    Some(stream) => stream.put(session, request).await,
-                    None => session.events().put_events(request).await,
-                }
-            };
-            match self.attempt(at, told.remaining_request(request), &send).await {
-                Ok(answer) => {
-                    told.take(answer);
-                    if told.open.is_empty() {
-                        return Ok(());
-                    }
-                    round.last = None;
-                    self.back_off(at);
-                }
-                Err(failed) => self.handle_failure(&mut round, Repeat::IfRefused, failed).await?,
+            let was_in_doubt = put.is_in_doubt();
+            let left = Duration::from_millis(limit_ms.saturating_sub(self.now().since(began)));
+            if !timeout(left, self.put_once(streams, (put, lost), &mut round))
+                .await
+                .map_err(|_| Error::Deadline { deadline_ms })??
+            {
+                return Ok(());
+            }
+            if !put.is_in_doubt() {
+                limit_ms = deadline_ms;
+            } else if !was_in_doubt {
+                limit_ms = deadline_ms.min(self.now().since(began) + self.resolve_ms);
+                round.extra = if self.schedule.attempts_max_count > 1 { RESOLVE_ROUNDS_COUNT } else { 0 };
             }
         }
+    }
+
+    /// Sends one request, or pauses between two rounds. Returns whether to go on.
+    async fn put_once(
+        &self,
+        streams: &[PutStream],
+        (put, lost): (&mut Put<'_>, &mut Option<Error>),
+        round: &mut FailoverRound,
+    ) -> Result<bool, Error> {
+        let Some(at) = self.pick(round) else {
+            // With no call-level error, each remaining entry carries its own error.
+            return if self.next_round(round).await? { Ok(true) } else { round.last.take().map_or(Ok(false), Err) };
+        };
+        let send = |session: Session, request| async move {
+            match streams.get(at) {
+                Some(stream) => stream.put(session, request).await,
+                None => session.events().put_events(request).await,
+            }
+        };
+        let asks = put.is_in_doubt();
+        match self.attempt(at, put.next_request(&*self.entropy, self.now())?, &send).await {
+            Ok(answer) => {
+                put.record(answer, self.now());
+                round.last = None;
+                if asks {
+                    round.tried[at] = false;
+                } else if !put.is_done() {
+                    self.back_off(at);
+                }
+                return Ok(!put.is_done());
+            }
+            Err(failed) => {
+                match self.handle_failure(round, if asks { Repeat::Freely } else { Repeat::IfRefused }, failed).await {
+                    Ok(()) => {}
+                    // A connection that breaks has many codes, and the question is safe to repeat after any.
+                    Err(Error::Foreign { .. }) if asks => {}
+                    Err(error) if put.record_failure(&error) => *lost = Some(error),
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Ok(true)
     }
 
     /// Picks the next untried node, preferring the least remaining backoff and then the fewest calls in flight. This
@@ -385,7 +426,7 @@ impl Endpoints {
                 }
                 if retry::asks_to_wait(&status) {
                     let random = random_u64(&*self.entropy)?;
-                    let Some(wait) = self.schedule.wait(round.number, repeat, &status, random) else {
+                    let Some(wait) = round.schedule(self.schedule).wait(round.number, repeat, &status, random) else {
                         return Err(failure(status, deadline_ms));
                     };
                     tokio::time::sleep(wait).await;
@@ -398,7 +439,9 @@ impl Endpoints {
 
     /// Backs off after a round in which every node failed. Returns `false` if no rounds are left.
     async fn next_round(&self, round: &mut FailoverRound) -> Result<bool, Error> {
-        let Some(wait) = self.schedule.pause(round.number, random_u64(&*self.entropy)?) else { return Ok(false) };
+        let Some(wait) = round.schedule(self.schedule).pause(round.number, random_u64(&*self.entropy)?) else {
+            return Ok(false);
+        };
         tokio::time::sleep(wait).await;
         round.number += 1;
         round.tried.fill(false);
@@ -434,73 +477,11 @@ impl Drop for CounterGuard<'_> {
 
 impl FailoverRound {
     fn new(places: usize) -> Self {
-        Self { number: 1, tried: vec![false; places], last_tried: None, last: None }
-    }
-}
-
-/// The per-entry results of a publish so far.
-struct PutResults {
-    entries: Vec<PutEventsResultEntry>,
-    /// Indices of the entries that were definitely not written and can be retried.
-    open: Vec<usize>,
-    control_index: u64,
-}
-
-impl PutResults {
-    fn new(count: usize) -> Self {
-        Self { entries: vec![PutEventsResultEntry::default(); count], open: (0..count).collect(), control_index: 0 }
+        Self { number: 1, extra: 0, tried: vec![false; places], last_tried: None, last: None }
     }
 
-    /// Builds a request with the entries that remain to be sent.
-    fn remaining_request(&self, request: &PutEventsRequest) -> PutEventsRequest {
-        let entries = self.open.iter().filter_map(|at| request.entries.get(*at).cloned()).collect();
-        let PutEventsRequest { min_control_index, request_id, validate_only, authorize_all, .. } = request;
-        PutEventsRequest {
-            entries,
-            min_control_index: *min_control_index,
-            request_id: request_id.clone(),
-            validate_only: *validate_only,
-            authorize_all: *authorize_all,
-        }
-    }
-
-    fn take(&mut self, answer: PutEventsResponse) {
-        self.control_index = answer.control_index;
-        let mut answers = answer.entries.into_iter();
-        for at in std::mem::take(&mut self.open) {
-            // Entries missing from the response have an unknown outcome.
-            let told = answers
-                .next()
-                .unwrap_or_else(|| failed_entry(Reason::OutcomeUnknown, "the response has too few entries"));
-            let again = Reason::from_name(&told.error_code).is_some_and(|reason| reason.again() == Again::Later);
-            if again {
-                self.open.push(at);
-            }
-            self.entries[at] = told;
-        }
-    }
-
-    fn end(mut self, outcome: Result<(), Error>) -> Result<PutEventsResponse, Error> {
-        if let Err(error) = outcome {
-            if self.open.len() == self.entries.len() {
-                return Err(error);
-            }
-            let reason = match &error {
-                Error::Refused(refusal) => refusal.reason,
-                Error::Unreachable { .. } | Error::Silent { .. } => Reason::NoLeader,
-                Error::Deadline { .. } => Reason::DeadlineExceeded,
-                _ => Reason::OutcomeUnknown,
-            };
-            for at in self.open {
-                self.entries[at] = failed_entry(reason, &error.to_string());
-            }
-        }
-        let failed = self.entries.iter().filter(|entry| !entry.error_code.is_empty()).count();
-        Ok(PutEventsResponse {
-            failed_entry_count: u32::try_from(failed).unwrap_or(u32::MAX),
-            entries: self.entries,
-            control_index: self.control_index,
-        })
+    const fn schedule(&self, usual: Schedule) -> Schedule {
+        Schedule { attempts_max_count: usual.attempts_max_count.saturating_add(self.extra), ..usual }
     }
 }
 
@@ -509,14 +490,6 @@ impl PutResults {
 const fn is_node_specific(code: Code) -> bool {
     use Code::{DataLoss, Internal, ResourceExhausted, Unauthenticated, Unavailable, Unknown};
     matches!(code, DataLoss | Internal | ResourceExhausted | Unauthenticated | Unavailable | Unknown)
-}
-
-fn failed_entry(reason: Reason, message: &str) -> PutEventsResultEntry {
-    PutEventsResultEntry {
-        error_code: reason.name().to_owned(),
-        error_message: message.to_owned(),
-        ..PutEventsResultEntry::default()
-    }
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use crate::client::failover::health::{Health, Route};
 use crate::client::failover::result::Verdict;
 use crate::client::put_stream::PutStream;
 use crate::error::Error;
+use crate::limits::REGION_RESOLVE_MAX_MS;
 use crate::v1::{PutEventsRequest, PutEventsRequestEntry};
 
 mod health;
@@ -43,13 +44,18 @@ impl Failover {
     /// retry schedule and session token, so a put can take as long as both call deadlines together.
     #[must_use]
     pub fn new(first: (&str, Endpoints), second: (&str, Endpoints)) -> Self {
-        let regions = [first, second].map(|(name, endpoints)| Region { name: name.into(), endpoints });
+        let regions = [first, second].map(|(name, mut endpoints)| {
+            // Puts that wait for a region that is down would hold up those for the other.
+            endpoints.resolve_ms = REGION_RESOLVE_MAX_MS;
+            Region { name: name.into(), endpoints }
+        });
         Self { regions: Arc::new(regions), health: Arc::default() }
     }
 
     /// Publishes entries, and returns one result for each, in order. An entry goes to the other region only if the one
     /// that was tried is unavailable and certainly did not store it.
     ///
+    /// Keys and tokens hold within one region, so an entry with either does not fail over.
     /// An entry that names its bus by ARN goes only to that ARN's region. `min_control_index` applies only to the first
     /// region, and `authorize_all` to the entries that one region gets.
     #[must_use = "entries can fail"]
@@ -81,7 +87,9 @@ impl Failover {
 
     /// An ARN of neither region goes to the first one, which refuses it.
     fn may_take(&self, region: usize, entry: &PutEventsRequestEntry) -> bool {
-        let Some(arn) = entry.event_bus_name.strip_prefix("arn:") else { return true };
+        let Some(arn) = entry.event_bus_name.strip_prefix("arn:") else {
+            return region == FIRST || (entry.ordering_key.is_empty() && entry.client_token.is_empty());
+        };
         let names_second = arn.split(':').nth(2) == Some(&*self.regions[SECOND].name);
         names_second == (region == SECOND)
     }
@@ -128,6 +136,7 @@ fn request_for(region: usize, request: &PutEventsRequest, open: &[usize]) -> Put
         request_id: request.request_id.clone(),
         validate_only: request.validate_only,
         authorize_all: request.authorize_all,
+        ..Default::default()
     }
 }
 

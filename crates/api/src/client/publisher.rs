@@ -2,21 +2,16 @@
 //!
 //! In: single entries, each from a task that waits for its own result.
 //! Out: puts filled up to the request limits, on one stream per node, retried like [`Endpoints::put_events`].
-//! Never: delays an entry to fill a batch, or queues more than [`PUBLISHER_WAITING_MAX_ENTRIES`] entries.
+//! Never: delays an entry to fill a batch, or queues entries without a limit.
 
 use std::sync::Arc;
 
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
-use prost::Message;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 
-use bascule_model::limits::{PUT_EVENTS_LIMIT_BYTES, PUT_EVENTS_LIMIT_ENTRIES};
-
+use crate::client::batches::{self, Batches, EntryReply, Queued};
 use crate::client::endpoints::Endpoints;
 use crate::client::put_stream::PutStream;
 use crate::error::Error;
-use crate::limits::{PUBLISHER_OPEN_MAX_CALLS, PUBLISHER_WAITING_MAX_ENTRIES};
 use crate::reasons::Again;
 use crate::v1::{PutEventsRequest, PutEventsRequestEntry, PutEventsResultEntry};
 
@@ -36,7 +31,7 @@ type PublishReply = Result<PutEventsResultEntry, PublishError>;
 /// A handle for publishing events. Cheap to clone; clones share batches.
 #[derive(Debug, Clone)]
 pub struct Publisher {
-    entries: mpsc::Sender<QueuedPublish<PublishReply>>,
+    entries: mpsc::Sender<Queued<PublishReply>>,
 }
 
 /// The background worker that sends a publisher's batches. The caller must run it as a separate task.
@@ -44,20 +39,6 @@ pub struct Publisher {
 pub struct Courier {
     endpoints: Endpoints,
     batches: Batches<PublishReply>,
-}
-
-/// The queue of entries whose callers wait for a reply of type `R`.
-#[derive(Debug)]
-pub(super) struct Batches<R> {
-    entries: mpsc::Receiver<QueuedPublish<R>>,
-    /// An entry that did not fit into the previous batch.
-    held: Option<QueuedPublish<R>>,
-}
-
-#[derive(Debug)]
-pub(super) struct QueuedPublish<R> {
-    pub(super) entry: PutEventsRequestEntry,
-    pub(super) told: oneshot::Sender<R>,
 }
 
 impl Publisher {
@@ -68,15 +49,22 @@ impl Publisher {
         (Self { entries }, Courier { endpoints, batches })
     }
 
-    /// Publishes one event and returns its id or error. Order is preserved if each call is awaited before the next. If
-    /// the future is dropped, the event may or may not be published.
+    /// Publishes one event and returns its id or error. Entries with the same `ordering_key` are stored in the order of
+    /// these calls. After one has failed, the others fail too until [`Self::resume`]. If the future is dropped, the
+    /// event may or may not be published.
     ///
     /// # Errors
     /// Fails with [`PublishError::Call`] if [`Endpoints::put_events`] fails, or with [`PublishError::Closed`].
     pub async fn publish(&self, entry: PutEventsRequestEntry) -> PublishReply {
-        let (told, answer) = oneshot::channel();
-        self.entries.send(QueuedPublish { entry, told }).await.map_err(|_| PublishError::Closed)?;
-        answer.await.unwrap_or(Err(PublishError::Closed))
+        batches::publish(&self.entries, entry).await?
+    }
+
+    /// Lets the entries of an ordering key be sent again, after one of them has failed.
+    ///
+    /// # Errors
+    /// Fails with [`PublishError::Closed`].
+    pub async fn resume(&self, ordering_key: &str) -> Result<(), PublishError> {
+        batches::resume(&self.entries, ordering_key).await
     }
 }
 
@@ -87,97 +75,38 @@ impl Courier {
         let (streams, workers) = endpoints.put_streams();
         tokio::select! {
             biased;
-            () = batches.send(|batch| deliver(&endpoints, &streams, batch)) => {}
+            () = batches.send(|request| deliver(&endpoints, &streams, request), Ok) => {}
             _ = futures_util::future::join_all(workers) => {}
         }
     }
 }
 
-impl<R> Batches<R> {
-    pub(super) fn new() -> (mpsc::Sender<QueuedPublish<R>>, Self) {
-        let (send, entries) = mpsc::channel(PUBLISHER_WAITING_MAX_ENTRIES);
-        (send, Self { entries, held: None })
-    }
-
-    /// Passes each batch to `deliver`, until all senders are dropped and all deliveries have finished.
-    pub(super) async fn send<F: Future<Output = ()>>(mut self, deliver: impl Fn(Vec<QueuedPublish<R>>) -> F) {
-        let mut open = FuturesUnordered::new();
-        loop {
-            let has_room = open.len() < PUBLISHER_OPEN_MAX_CALLS;
-            tokio::select! {
-                biased;
-                Some(()) = open.next() => {}
-                first = self.next(), if has_room => match first {
-                    Some(first) => open.push(deliver(self.fill_batch(first))),
-                    None => break,
-                },
-            }
-        }
-        while open.next().await.is_some() {}
-    }
-
-    async fn next(&mut self) -> Option<QueuedPublish<R>> {
-        match self.held.take() {
-            Some(held) => Some(held),
-            None => self.entries.recv().await,
-        }
-    }
-
-    /// Builds a batch from the entries that are already queued.
-    fn fill_batch(&mut self, first: QueuedPublish<R>) -> Vec<QueuedPublish<R>> {
-        let mut bytes = size_bytes(&first.entry);
-        let mut batch = vec![first];
-        while batch.len() < PUT_EVENTS_LIMIT_ENTRIES
-            && let Ok(next) = self.entries.try_recv()
-        {
-            bytes += size_bytes(&next.entry);
-            if bytes >= PUT_EVENTS_LIMIT_BYTES {
-                self.held = Some(next);
-                break;
-            }
-            batch.push(next);
-        }
-        batch
-    }
+async fn deliver(
+    endpoints: &Endpoints,
+    streams: &[PutStream],
+    request: PutEventsRequest,
+) -> (PutEventsRequest, Vec<PublishReply>) {
+    let replies = match endpoints.put_events_on(streams, &request).await {
+        Ok(answer) => answer.entries.into_iter().map(Ok).collect(),
+        Err(error) => vec![Err(PublishError::Call(Arc::new(error))); request.entries.len()],
+    };
+    (request, replies)
 }
 
-/// Returns an upper bound on the entry's size as PutEvents counts it: the encoded length, plus 14 bytes for a
-/// timestamp.
-fn size_bytes(entry: &PutEventsRequestEntry) -> usize {
-    entry.encoded_len() + 14
-}
-
-async fn deliver(endpoints: &Endpoints, streams: &[PutStream], batch: Vec<QueuedPublish<PublishReply>>) {
-    let (entries, waiting): (Vec<_>, Vec<_>) = batch.into_iter().map(|waiting| (waiting.entry, waiting.told)).unzip();
-    let mut request = PutEventsRequest { entries, ..PutEventsRequest::default() };
-    match endpoints.put_events_on(streams, &request).await {
-        // `put_events` always returns one result per entry.
-        Ok(answer) => waiting.into_iter().zip(answer.entries).for_each(|(told, entry)| send_reply(told, Ok(entry))),
-        // One bad entry may have failed the whole batch, so resend each entry separately.
-        Err(Error::Refused(refusal)) if waiting.len() > 1 && refusal.reason.again() == Again::Never => {
-            for (entry, told) in std::mem::take(&mut request.entries).into_iter().zip(waiting) {
-                request.entries = vec![entry];
-                let answer = endpoints.put_events(&request).await.map_err(|error| PublishError::Call(Arc::new(error)));
-                send_reply(
-                    told,
-                    answer.and_then(|answer| answer.entries.into_iter().next().ok_or(PublishError::Closed)),
-                );
-            }
-        }
-        Err(error) => {
-            let error = Arc::new(error);
-            waiting.into_iter().for_each(|told| send_reply(told, Err(PublishError::Call(Arc::clone(&error)))));
-        }
+impl EntryReply for PublishReply {
+    fn is_accepted(&self) -> bool {
+        self.as_ref().is_ok_and(|result| result.error_code.is_empty())
     }
-}
 
-/// Sends a result, ignoring a caller that is no longer waiting.
-fn send_reply(told: oneshot::Sender<PublishReply>, answer: PublishReply) {
-    let _ = told.send(answer);
+    fn is_refused_call(&self) -> bool {
+        let Err(PublishError::Call(error)) = self else { return false };
+        matches!(&**error, Error::Refused(refusal) if refusal.reason.again() == Again::Never)
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use bascule_model::limits::{PUT_EVENTS_LIMIT_BYTES, PUT_EVENTS_LIMIT_ENTRIES};
     use futures_util::future::join_all;
 
     use super::*;
@@ -233,6 +162,24 @@ mod tests {
             assert_eq!(answer.is_err(), nth == 2, "{nth}: {answer:?}");
         }
         assert!(calls.iter().any(|entries| *entries > 1), "{calls:?}");
+    }
+
+    #[tokio::test]
+    async fn a_failed_entry_stops_its_key_until_that_is_resumed() {
+        let world = world(&[ServerBehavior::RefusesSource(2)]).await;
+        let (publisher, courier) = Publisher::new(world.endpoints.clone());
+        let courier = tokio::spawn(courier.run());
+        let keyed = |nth: usize| PutEventsRequestEntry { ordering_key: format!("k{}", nth % 2), ..entry(nth, 1) };
+        for (nth, answer) in join_all((0..40).map(|nth| publisher.publish(keyed(nth)))).await.into_iter().enumerate() {
+            let expected =
+                if nth % 2 == 1 || nth == 0 { Some("") } else { (nth > 2).then_some("ENTRY_PREDECESSOR_FAILED") };
+            assert_eq!(answer.ok().map(|it| it.error_code).as_deref(), expected, "{nth}");
+        }
+        assert_eq!(publisher.publish(keyed(40)).await.unwrap().event_id, "");
+        publisher.resume("k0").await.unwrap();
+        assert_eq!(publisher.publish(keyed(40)).await.unwrap().event_id, "40@0");
+        drop(publisher);
+        courier.await.unwrap();
     }
 
     #[tokio::test]

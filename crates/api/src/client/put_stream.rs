@@ -1,7 +1,7 @@
 //! Sends a publisher's puts to one node on a StreamEvents call.
 //!
 //! A put that the stream certainly did not run is sent with PutEvents instead: while the stream opens, when the node
-//! ends it, and with nodes that have no such call. A put with an unknown outcome is never sent again.
+//! ends it, and with nodes that have no such call. Any other failure is left to the caller.
 
 use std::collections::BTreeMap;
 use std::pin::pin;

@@ -328,6 +328,8 @@ pub(super) const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("TestTarget", true),
             ("ResendEvent", true),
             ("CheckTargetHealth", false),
+            ("ListBlockedKeys", false),
+            ("UnblockKey", true),
         ],
     ),
     (

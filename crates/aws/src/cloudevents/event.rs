@@ -64,6 +64,7 @@ impl CloudEvent {
             trace_header,
             traceparent,
             tracestate,
+            ..Default::default()
         })
     }
 

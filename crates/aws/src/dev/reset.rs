@@ -231,7 +231,15 @@ async fn reset_bus(caller: &SignedCaller, bus: &Bus) -> Result<(), Refusal> {
     call!(caller, v1::UpdateEventBusRequest { log_config: Some(no_log) });
     call!(caller, v1::UpdateEventBusRequest { kms_key_identifier: Some(String::new()) });
     call!(caller, v1::UpdateEventBusRequest { audit_full_events: Some(false), region_only: Some(false) });
-    call!(caller, v1::UpdateEventBusRequest { store_uncompressed: Some(false) });
+    call!(
+        caller,
+        v1::UpdateEventBusRequest {
+            store_uncompressed: Some(false),
+            ordering_key_path: Some(String::new()),
+            client_token_path: Some(String::new()),
+            deduplication_seconds: Some(0)
+        }
+    );
     let no_queue = Some(v1::DeadLetterConfig::default());
     call!(caller, v1::UpdateEventBusRequest { description: Some(String::new()), dead_letter_config: no_queue });
     Ok(())

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bascule_model::name::QueueName;
 use serde_json::{Value, json};
 
 use bascule_api::status::Refusal;
@@ -24,16 +25,6 @@ const KEY_REUSE_MIN_SECONDS: u32 = 60;
 const KEY_REUSE_DEFAULT_SECONDS: u32 = 300;
 const KEY_REUSE_LIMIT_SECONDS: u32 = 86_400;
 
-const NO_FIFO: &str = "there are no FIFO queues";
-
-/// Attributes that cannot change: the name, the one accepted value, and the reason.
-const FIXED: [(&str, &str, &str); 4] = [
-    ("FifoQueue", "false", NO_FIFO),
-    ("ContentBasedDeduplication", "false", NO_FIFO),
-    ("DeduplicationScope", "", NO_FIFO),
-    ("FifoThroughputLimit", "", NO_FIFO),
-];
-
 /// The attributes given in a request.
 #[derive(Default, PartialEq)]
 pub(super) struct Attributes {
@@ -41,10 +32,11 @@ pub(super) struct Attributes {
     pub(super) settings: UpdateQueueRequest,
     /// An empty policy removes the current one.
     pub(super) policy: Option<String>,
+    pub(super) is_fifo: Option<bool>,
 }
 
 impl Attributes {
-    pub(super) fn take(call: &mut Call<'_>) -> Result<Self, Error> {
+    pub(super) fn take(call: &mut Call<'_>, queue: &str) -> Result<Self, Error> {
         let mut map = call.protocol.map(&mut call.params, "Attributes")?;
         let mut attributes = Self::parse(&mut map).map_err(Error::in_attributes)?;
         let UpdateQueueRequest { kms_key_identifier: key, sqs_managed_sse_enabled: managed, .. } =
@@ -60,12 +52,19 @@ impl Attributes {
             // The key implies it, also below feature level 2.
             _ => *managed = None,
         }
-        for (name, value) in map.into_texts()? {
-            let (_, accepted, reason) =
-                FIXED.iter().find(|(fixed, ..)| *fixed == name).ok_or_else(|| unknown(&name))?;
-            if !value.eq_ignore_ascii_case(accepted) {
-                let message = format!("Bascule does not support {name} = `{}`: {reason}.", excerpt(&value));
-                return Err(Error::new("InvalidAttributeValue", message));
+        if let Some(name) = map.into_texts()?.keys().next() {
+            return Err(unknown(name));
+        }
+        if !queue.ends_with(QueueName::FIFO_SUFFIX) && attributes.is_fifo != Some(true) {
+            // Tools send the defaults for a standard queue too.
+            let given = &mut attributes.settings;
+            let set = [
+                ("ContentBasedDeduplication", given.content_based_deduplication.take() == Some(true)),
+                ("DeduplicationScope", given.deduplication_scope.is_some()),
+                ("FifoThroughputLimit", given.fifo_throughput_limit.is_some()),
+            ];
+            if let Some((name, _)) = set.into_iter().find(|(_, is_set)| *is_set) {
+                return Err(unknown(name));
             }
         }
         Ok(attributes)
@@ -79,6 +78,9 @@ impl Attributes {
             receive_wait_seconds: map.number_in("ReceiveMessageWaitTimeSeconds", 0, RECEIVE_WAIT_LIMIT_SECONDS)?,
             max_message_bytes: map.number_in("MaximumMessageSize", MESSAGE_MIN_BYTES, MESSAGE_LIMIT_BYTES)?,
             kms_key_identifier: map.text("KmsMasterKeyId")?,
+            content_based_deduplication: map.flag("ContentBasedDeduplication")?,
+            deduplication_scope: map.text("DeduplicationScope")?.filter(|it| !it.is_empty()),
+            fifo_throughput_limit: map.text("FifoThroughputLimit")?.filter(|it| !it.is_empty()),
             sqs_managed_sse_enabled: map.flag("SqsManagedSseEnabled")?,
             kms_data_key_reuse_period_seconds: map.number_in(
                 "KmsDataKeyReusePeriodSeconds",
@@ -89,7 +91,7 @@ impl Attributes {
             redrive_policy: map.text("RedrivePolicy")?.as_deref().map(parse_redrive).transpose()?,
             ..Default::default()
         };
-        Ok(Self { settings, policy: map.text("Policy")? })
+        Ok(Self { settings, policy: map.text("Policy")?, is_fifo: map.flag("FifoQueue")? })
     }
 
     /// The first given attribute that has another value in the queue.
@@ -111,6 +113,12 @@ impl Attributes {
             ("SqsManagedSseEnabled", differs(given.sqs_managed_sse_enabled, has_managed_sse(queue))),
             ("KmsDataKeyReusePeriodSeconds", differs(given.kms_data_key_reuse_period_seconds, key_reuse(queue))),
             ("RedriveAllowPolicy", differs(given.redrive_allow_policy.as_ref(), &allowed)),
+            (
+                "ContentBasedDeduplication",
+                differs(given.content_based_deduplication, queue.content_based_deduplication),
+            ),
+            ("DeduplicationScope", differs(given.deduplication_scope.as_ref(), &queue.deduplication_scope)),
+            ("FifoThroughputLimit", differs(given.fifo_throughput_limit.as_ref(), &queue.fifo_throughput_limit)),
             ("Policy", differs(self.policy.as_deref().map(parsed), parsed(&queue.policy))),
         ];
         comparisons.into_iter().find_map(|(name, differs)| differs.then_some(name))
@@ -166,7 +174,7 @@ pub(super) async fn get(mut call: Call<'_>) -> Output {
     let names = call.protocol.texts(&mut call.params, "AttributeNames")?;
     call.params.finish()?;
     let mut values = render(call.context.call(DescribeQueueRequest { queue_name, allow_stale: false }).await?);
-    let known = |name: &str| name == "All" || values.contains_key(name) || FIXED.iter().any(|row| row.0 == name);
+    let known = |name: &str| name == "All" || values.contains_key(name);
     if let Some(name) = names.iter().find(|name| !known(name)) {
         return Err(unknown(name));
     }
@@ -186,6 +194,7 @@ fn render(description: DescribeQueueResponse) -> BTreeMap<&'static str, String> 
         )
     });
     let shows_key_reuse = queue.kms_data_key_reuse_period_seconds != 0 || !queue.kms_key_identifier.is_empty();
+    let if_fifo = |value: bool| if queue.fifo_queue { value.to_string() } else { String::new() };
     BTreeMap::from([
         ("ApproximateNumberOfMessages", description.visible_message_count.to_string()),
         ("ApproximateNumberOfMessagesNotVisible", description.in_flight_message_count.to_string()),
@@ -204,6 +213,10 @@ fn render(description: DescribeQueueResponse) -> BTreeMap<&'static str, String> 
         ("SqsManagedSseEnabled", has_managed_sse(&queue).to_string()),
         ("KmsDataKeyReusePeriodSeconds", if shows_key_reuse { key_reuse(&queue).to_string() } else { String::new() }),
         ("RedriveAllowPolicy", allowed.map(|policy| policy.to_string()).unwrap_or_default()),
+        ("FifoQueue", if_fifo(true)),
+        ("ContentBasedDeduplication", if_fifo(queue.content_based_deduplication)),
+        ("DeduplicationScope", queue.deduplication_scope),
+        ("FifoThroughputLimit", queue.fifo_throughput_limit),
         ("KmsMasterKeyId", queue.kms_key_identifier),
         ("Policy", queue.policy),
         ("QueueArn", queue.arn),
@@ -212,7 +225,15 @@ fn render(description: DescribeQueueResponse) -> BTreeMap<&'static str, String> 
 
 pub(super) async fn set(mut call: Call<'_>) -> Output {
     let queue = call.queue()?;
-    let Attributes { settings, policy } = Attributes::take(&mut call)?;
+    let Attributes { settings, policy, is_fifo } = Attributes::take(&mut call, &queue)?;
+    match (is_fifo, queue.ends_with(QueueName::FIFO_SUFFIX)) {
+        (Some(true), false) => return Err(unknown("FifoQueue")),
+        (Some(false), true) => {
+            let message = "Invalid value for the parameter FifoQueue. Reason: Modifying queue type is not supported.";
+            return Err(Error::new("InvalidAttributeValue", message));
+        }
+        _ => {}
+    }
     call.params.finish()?;
     update(call.context, &queue, settings, policy.as_deref()).await.map_err(Error::in_attributes)?;
     Ok(Value::Null)

@@ -25,7 +25,10 @@ const QUERY_CODES: [(&str, &str); 12] = [
 pub(super) const INVALID_PARAMETER: &str = "InvalidParameterValueException";
 
 /// The attributes whose values are validated. SQS begins the message with the name of the invalid one.
-const ATTRIBUTES: [&str; 10] = [
+const ATTRIBUTES: [&str; 13] = [
+    "ContentBasedDeduplication",
+    "DeduplicationScope",
+    "FifoThroughputLimit",
     "RedriveAllowPolicy",
     "RedrivePolicy",
     "DelaySeconds",

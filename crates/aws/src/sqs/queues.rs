@@ -30,12 +30,20 @@ const POLICY_WAIT_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) async fn create(mut call: Call<'_>) -> Output {
     let name = call.params.required("QueueName")?;
-    let attributes = Attributes::take(&mut call)?;
+    let mut attributes = Attributes::take(&mut call, &name)?;
     let tags = call.protocol.map(&mut call.params, "tags")?.into_texts()?;
     call.params.finish()?;
-    let rule =
-        "Can only include alphanumeric characters, hyphens, or underscores. 1 to 80 in length. Change QueueName.";
-    QueueName::parse(&name).map_err(|_| Error::new(INVALID_PARAMETER, rule))?;
+    let is_fifo = attributes.is_fifo.take().unwrap_or_default();
+    if !QueueName::parse(&name).is_ok_and(|name| name.is_fifo() == is_fifo) {
+        let rule = if is_fifo {
+            "The name of a FIFO queue can only include alphanumeric characters, hyphens, or underscores, must end with \
+             .fifo suffix and be 1 to 80 in length."
+        } else {
+            "Can only include alphanumeric characters, hyphens, or underscores. 1 to 80 in length. Change QueueName, or \
+             set FifoQueue for a name that ends in .fifo."
+        };
+        return Err(Error::new(INVALID_PARAMETER, rule));
+    }
     match create_new(call.context, &name, &attributes, tags).await {
         Ok(()) => {}
         Err(refusal) if refusal.reason == Reason::ResourceAlreadyExists => {
@@ -65,6 +73,9 @@ async fn create_new(
         redrive_allow_policy: settings.redrive_allow_policy.clone().filter(|it| !it.redrive_permission.is_empty()),
         kms_data_key_reuse_period_seconds: settings.kms_data_key_reuse_period_seconds.unwrap_or_default(),
         sqs_managed_sse_enabled: settings.sqs_managed_sse_enabled,
+        content_based_deduplication: settings.content_based_deduplication.unwrap_or_default(),
+        deduplication_scope: settings.deduplication_scope.clone().unwrap_or_default(),
+        fifo_throughput_limit: settings.fifo_throughput_limit.clone().unwrap_or_default(),
         tags,
         ..Default::default()
     };

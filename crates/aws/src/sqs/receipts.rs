@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use bascule_model::name::QueueName;
 use futures_util::future::join_all;
 use serde_json::Value;
 
@@ -33,10 +34,14 @@ async fn delete_all(context: &Context, queue_name: String, entries: Vec<Params>)
     }
     // SQS allows a handle to appear twice; the API does not.
     let receipt_handles = BTreeSet::from_iter(&handles).into_iter().cloned().collect();
+    let is_fifo = queue_name.ends_with(QueueName::FIFO_SUFFIX);
     let response = context.call(DeleteMessageRequest { queue_name, receipt_handles, ..Default::default() }).await?;
     let outputs = handles.iter().map(|handle| {
         let result = response.results.iter().find(|result| result.receipt_handle == *handle);
         let result = result.ok_or_else(Error::no_result)?;
+        if is_fifo && result.error_code == Reason::ReceiptHandleStale.name() {
+            return Err(Error::value("ReceiptHandle", handle, "The receipt handle has expired."));
+        }
         // SQS reports success for an outdated handle, even though the message may remain.
         if result.error_code.is_empty() || result.error_code == Reason::ReceiptHandleStale.name() {
             Ok(Value::Null)

@@ -32,6 +32,7 @@ pub(super) async fn receive(mut call: Call<'_>) -> Output {
         visibility_timeout: params.number("VisibilityTimeout")?,
         wait_seconds: wait.unwrap_or_default(),
         use_queue_wait: wait.is_none(),
+        receive_request_attempt_id: params.text_or_empty("ReceiveRequestAttemptId")?,
     };
     params.finish()?;
     let mut messages = context.call(request).await?.messages;
@@ -69,6 +70,8 @@ fn render(message: QueueMessage, system_names: &[String], patterns: &[String]) -
             message.receive_count.saturating_add(message.earlier_receive_count).to_string(),
         ),
         ("MessageGroupId".to_owned(), message.message_group_id),
+        ("MessageDeduplicationId".to_owned(), message.message_deduplication_id),
+        ("SequenceNumber".to_owned(), sequence_number(message.sequence_number).unwrap_or_default()),
         ("SenderId".to_owned(), message.sender_id),
     ]);
     system.retain(|_, value| !value.is_empty());
@@ -120,4 +123,9 @@ fn render_attribute(attribute: &MessageAttribute) -> Value {
 fn selects(pattern: &str, name: &str) -> bool {
     matches!(pattern, "All" | "*")
         || pattern.strip_suffix(".*").map_or(pattern == name, |prefix| name.starts_with(prefix))
+}
+
+/// Gives a sequence number 20 digits, as in SQS, so that programs may also compare them as text.
+pub(super) fn sequence_number(number: u64) -> Option<String> {
+    (number > 0).then(|| format!("1{number:019}"))
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bascule_model::name::QueueName;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
@@ -14,10 +15,12 @@ use bascule_model::limits::TRACE_HEADER_LIMIT_CHARS;
 
 use super::errors::{Error, INVALID_PARAMETER};
 use super::protocol::omit_empty;
-use super::receive::TRACE_HEADER;
+use super::receive::{TRACE_HEADER, sequence_number};
 use super::{Call, Output, batch, checksum};
 use crate::query::{Params, invalid};
 use crate::xml;
+
+const NO_GROUP: &str = "The request must contain the parameter MessageGroupId.";
 
 /// A message to send, and the checksums that its response will have.
 struct Outgoing {
@@ -29,18 +32,28 @@ pub(super) async fn one(mut call: Call<'_>) -> Output {
     let queue = call.queue()?;
     let params = std::mem::take(&mut call.params);
     let message = parse(&call, params);
+    if lacks_group(&queue, &message) {
+        return Err(Error::new("MissingRequiredParameterException", NO_GROUP));
+    }
     send(&call, queue, vec![message]).await?.pop().ok_or_else(Error::no_result)?
 }
 
 pub(super) async fn batch(mut call: Call<'_>) -> Output {
     let queue = call.queue()?;
     let (ids, entries) = batch::entries(&mut call, "SendMessageBatch")?;
-    let messages = entries.into_iter().map(|params| parse(&call, params)).collect();
+    let messages: Vec<_> = entries.into_iter().map(|params| parse(&call, params)).collect();
+    if messages.iter().any(|message| lacks_group(&queue, message)) {
+        return Err(Error::new(INVALID_PARAMETER, NO_GROUP));
+    }
     let results = send(&call, queue, messages).await.map_err(|refusal| match refusal.reason {
         Reason::RequestTooLarge => Error::new("BatchRequestTooLong", refusal.message),
         _ => refusal.into(),
     })?;
     Ok(batch::response(ids, results))
+}
+
+fn lacks_group(queue: &str, message: &Result<Outgoing, Error>) -> bool {
+    queue.ends_with(QueueName::FIFO_SUFFIX) && message.as_ref().is_ok_and(|it| it.entry.message_group_id.is_empty())
 }
 
 /// Sends the valid messages in one call. Returns a result for every message, in order.
@@ -62,6 +75,9 @@ async fn send(
             return Err(Error::of_entry(&result.error_code, &result.error_message));
         }
         output["MessageId"] = result.message_id.into();
+        if let Some(number) = sequence_number(result.sequence_number) {
+            output["SequenceNumber"] = number.into();
+        }
         Ok(output)
     });
     Ok(outputs.collect())
@@ -70,10 +86,11 @@ async fn send(
 fn parse(call: &Call<'_>, mut params: Params) -> Result<Outgoing, Error> {
     let body = params.required("MessageBody")?;
     check_characters("InvalidMessageContents", "Invalid characters found. The message body", &body)?;
-    let message_group_id = params.text("MessageGroupId")?;
-    if message_group_id.as_deref() == Some("") {
-        return Err(Error::value("MessageGroupId", "", "It must have 1 to 128 characters."));
-    }
+    let mut id = |name| match params.text(name)? {
+        Some(text) if text.is_empty() => Err(Error::value(name, "", "It must have 1 to 128 characters.")),
+        given => Ok(given.unwrap_or_default()),
+    };
+    let ids = (id("MessageGroupId")?, id("MessageDeduplicationId")?);
     let delay_seconds = params.number("DelaySeconds")?;
     let message_attributes = attributes(call.protocol.map(&mut params, "MessageAttributes")?)?;
     let system = attributes(call.protocol.map(&mut params, "MessageSystemAttributes")?)?;
@@ -91,7 +108,7 @@ fn parse(call: &Call<'_>, mut params: Params) -> Result<Outgoing, Error> {
         "MD5OfMessageSystemAttributes": checksum::of_attributes(&system),
     }));
     let mut entry = SendMessageEntry { body, delay_seconds, message_attributes, trace_header, ..Default::default() };
-    entry.message_group_id = message_group_id.unwrap_or_default();
+    (entry.message_group_id, entry.message_deduplication_id) = ids;
     if let Some(context) = trace::of_headers(&call.request.headers) {
         entry.inherit_trace(&context);
     }

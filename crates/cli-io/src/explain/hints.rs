@@ -48,15 +48,15 @@ pub(super) fn reason(reason: Reason) -> &'static str {
         Reason::EntryAccountInvalid => "check the account in the bus's ARN",
         Reason::EntrySourceReserved => "use a source of your own, such as `com.example.orders`",
         Reason::EntryDetailTypeReserved => "use a detail type of your own",
+        Reason::EntryTokenReused => "give each event its own client token",
+        Reason::EntryPredecessorFailed => "fix the earlier entry, then send both again in order",
         Reason::PageTokenInvalid => "list again from the first page",
         Reason::RequestIdReused => "omit `--request-id`, or use a new id",
         Reason::SecretInText => "remove the secret from the text; pass secrets in files",
         Reason::TargetAddressRefused => {
             "use a public address, or ask an operator to allow a private one in `delivery.allow_private`"
         }
-        Reason::DeadlineMissing | Reason::OperationUnknown => {
-            "check that `bascule version` matches the cluster's version"
-        }
+        Reason::DeadlineMissing | Reason::OperationUnknown => "compare `bascule version` with the cluster's version",
         Reason::RequestTooLarge => "split the request into smaller ones",
         Reason::Unauthenticated => "check that the context's certificate was issued for this cluster",
         Reason::CredentialsExpired => "get a new certificate and update the context file",

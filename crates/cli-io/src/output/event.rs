@@ -20,6 +20,10 @@ pub enum PublishResult {
     Accepted {
         /// The event id.
         id: String,
+        /// Its sequence number, or zero without an ordering key.
+        sequence: u64,
+        /// Whether its client token was known.
+        is_repeat: bool,
     },
     /// Accepted, although a validator found it invalid.
     Warned {
@@ -46,6 +50,8 @@ pub enum PublishResult {
 pub struct PublishReport {
     /// Entries that were accepted.
     pub accepted_count: u64,
+    /// How many of those had been stored before.
+    pub repeated_count: u64,
     /// Entries that were refused, plus lines that could not be parsed.
     pub failed_count: u64,
     /// Entries whose outcome is unknown.
@@ -65,6 +71,7 @@ pub struct PublishReport {
 impl PublishReport {
     /// Records the result of the entry on `line`.
     pub fn add(&mut self, origin: Origin, status: PublishResult) {
+        self.repeated_count += u64::from(matches!(status, PublishResult::Accepted { is_repeat: true, .. }));
         match &status {
             PublishResult::Accepted { .. } | PublishResult::Warned { .. } => self.accepted_count += 1,
             PublishResult::Failed { .. } => self.failed_count += 1,
@@ -89,8 +96,11 @@ impl PublishReport {
     pub fn view(mut self) -> CommandOutput {
         self.statuses.sort();
         let mut parts = vec![OutputBlock::Line(self.summary())];
+        if self.repeated_count > 0 {
+            parts.push(OutputBlock::Line(format!("{} deduplicated by client token", self.repeated_count)));
+        }
         // Table output shows the event id only for a single entry.
-        if let [(_, PublishResult::Accepted { id } | PublishResult::Warned { id, .. })] = self.statuses.as_slice()
+        if let [(_, PublishResult::Accepted { id, .. } | PublishResult::Warned { id, .. })] = self.statuses.as_slice()
             && !id.is_empty()
         {
             parts.push(OutputBlock::Line(format!("event id {id}")));
@@ -165,7 +175,13 @@ fn record((origin, status): &(Origin, PublishResult)) -> Record {
         record = record.number("Entry", entry);
     }
     match status {
-        PublishResult::Accepted { id } => record.text("EventId", id),
+        PublishResult::Accepted { id, sequence, is_repeat } => {
+            record = record.text("EventId", id);
+            if *sequence > 0 {
+                record = record.number("SequenceNumber", *sequence);
+            }
+            if *is_repeat { record.flag("Deduplicated", true) } else { record }
+        }
         PublishResult::Warned { id, code, message } => {
             record.text("EventId", id).text("WarningCode", code).text("WarningMessage", message)
         }

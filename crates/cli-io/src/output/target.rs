@@ -24,6 +24,7 @@ pub fn list(targets: &[Target]) -> CommandOutput {
         ("GROUP", "SqsParameters.MessageGroupId"),
         ("PARTITION KEY", "KinesisParameters.PartitionKeyPath"),
         ("CALLS", "CallSettings"),
+        ("ORDERED", "Ordered"),
     ];
     let mut output = CommandOutput::list("Targets", Record::all(targets), &columns, &more, "no targets");
     for target in targets.iter().filter(|target| target.paused) {

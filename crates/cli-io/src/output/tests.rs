@@ -464,7 +464,7 @@ fn reports() {
     let failed = |code: &str| PublishResult::Failed { code: code.into(), message: "no".into() };
     let one = PublishReport {
         accepted_count: 1,
-        statuses: vec![(1.into(), PublishResult::Accepted { id: "e1".into() })],
+        statuses: vec![(1.into(), PublishResult::Accepted { id: "e1".into(), sequence: 0, is_repeat: false })],
         control_index: 7,
         ..Default::default()
     };

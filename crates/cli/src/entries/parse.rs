@@ -13,8 +13,19 @@ use bascule_cli_io::output::truncate_cell;
 
 use crate::entries;
 
-const KEYS: [&str; 9] =
-    ["Source", "DetailType", "Detail", "Resources", "Time", "EventBusName", "TraceHeader", "Traceparent", "Tracestate"];
+const KEYS: [&str; 11] = [
+    "Source",
+    "DetailType",
+    "Detail",
+    "Resources",
+    "Time",
+    "EventBusName",
+    "TraceHeader",
+    "Traceparent",
+    "Tracestate",
+    "OrderingKey",
+    "ClientToken",
+];
 /// The start of the year 10000 in Unix seconds. Larger numbers are read as milliseconds.
 const SECONDS_END: f64 = 253_402_300_800.0;
 /// The year 2286 in Unix milliseconds. Larger numbers are probably in another unit, or dates without separators.
@@ -66,6 +77,8 @@ fn set(entry: &mut PutEventsRequestEntry, key: &str, json: &str) -> Result<(), S
         }
         "Time" => entries::set_time(entry, time(json)?),
         "EventBusName" => entry.event_bus_name = string(json)?,
+        "OrderingKey" => entry.ordering_key = string(json)?,
+        "ClientToken" => entry.client_token = string(json)?,
         "Traceparent" => entry.traceparent = string(json)?,
         "Tracestate" => entry.tracestate = string(json)?,
         _ => entry.trace_header = string(json)?,

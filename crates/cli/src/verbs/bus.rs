@@ -119,6 +119,15 @@ pub struct BusSettingsArgs {
     /// Store new events without compression, so that their size on disk does not depend on their content
     #[arg(long, value_name = "BOOL")]
     store_uncompressed: Option<bool>,
+    /// Where events have their ordering key, such as `$.detail.order`; empty for nowhere
+    #[arg(long, value_name = "PATH")]
+    ordering_key_path: Option<String>,
+    /// Where events have their client token, such as `$.detail.id` or a CloudEvent's `ce:id`; empty for nowhere
+    #[arg(long, value_name = "PATH")]
+    client_token_path: Option<String>,
+    /// How long a client token is remembered, 60 to 86,400 [default: 300]
+    #[arg(long, value_name = "SECONDS")]
+    deduplication_seconds: Option<u32>,
 }
 
 impl BusSettingsArgs {
@@ -173,7 +182,8 @@ pub struct Create {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true)
     .args(["description", "kms_key_identifier", "dead_letter_arn", "log_level", "log_detail", "log_to", "log_group"])
-    .args(["audit_full_events", "region_only", "store_uncompressed"]))]
+    .args(["audit_full_events", "region_only", "store_uncompressed"])
+    .args(["ordering_key_path", "client_token_path", "deduplication_seconds"]))]
 pub struct Update {
     /// Name or ARN
     name: String,
@@ -195,6 +205,9 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         audit_full_events: create.settings.audit_full_events.unwrap_or_default(),
         region_only: create.settings.region_only.unwrap_or_default(),
         store_uncompressed: create.settings.store_uncompressed.unwrap_or_default(),
+        ordering_key_path: create.settings.ordering_key_path.unwrap_or_default(),
+        client_token_path: create.settings.client_token_path.unwrap_or_default(),
+        deduplication_seconds: create.settings.deduplication_seconds.unwrap_or_default(),
         description: create.settings.description.unwrap_or_default(),
         kms_key_identifier: create.settings.kms_key_identifier.unwrap_or_default(),
         tags,
@@ -221,6 +234,9 @@ async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         audit_full_events: update.settings.audit_full_events,
         region_only: update.settings.region_only,
         store_uncompressed: update.settings.store_uncompressed,
+        ordering_key_path: update.settings.ordering_key_path,
+        client_token_path: update.settings.client_token_path,
+        deduplication_seconds: update.settings.deduplication_seconds,
         description: update.settings.description,
         kms_key_identifier: update.settings.kms_key_identifier,
         request_id: client.request_id(update.writing.request_id.as_ref())?,

@@ -71,13 +71,20 @@ pub struct Put {
     /// Time of the event, in RFC 3339 format [default: the time it is accepted]
     #[arg(long, value_parser = entries::seconds)]
     time: Option<u64>,
+    /// Ordered targets get the events with the same key in order
+    #[arg(long, value_name = "KEY", conflicts_with = "file")]
+    ordering_key: Option<String>,
+    /// A repeat with the same token is not stored again, by default for five minutes
+    #[arg(long, value_name = "TOKEN", conflicts_with = "file")]
+    client_token: Option<String>,
     /// File of events, or `-` for stdin. Accepts JSON Lines, a JSON array or `{"Entries": [...]}`. Entry fields:
-    /// Source, DetailType, Detail, Resources, Time, EventBusName, TraceHeader, Traceparent, Tracestate. A file is
-    /// checked before anything is sent. With a pipe, publishing stops at the first unreadable entry
+    /// Source, DetailType, Detail, Resources, Time, EventBusName, TraceHeader, Traceparent, Tracestate, OrderingKey,
+    /// ClientToken. A file is checked before anything is sent. With a pipe, publishing stops at the first unreadable
+    /// entry
     #[arg(long, alias = "entries", value_name = "FILE",
         conflicts_with_all = ["source", "detail_type", "detail", "bus", "resources", "time"])]
     file: Option<PathBuf>,
-    /// Number of concurrent requests; use 1 to publish entries in order
+    /// Number of concurrent requests; use 1 to publish entries in order. Those with an OrderingKey always are
     #[arg(long, value_name = "COUNT", default_value_t = IN_FLIGHT_COUNT, requires = "file",
         value_parser = clap::value_parser!(u8).range(1..=i64::from(IN_FLIGHT_MAX_COUNT)))]
     in_flight: u8,
@@ -103,6 +110,8 @@ impl Put {
             detail_type: self.detail_type.unwrap_or_default(),
             detail: inputs.document("--detail", &detail)?,
             resources: self.resources,
+            ordering_key: self.ordering_key.unwrap_or_default(),
+            client_token: self.client_token.unwrap_or_default(),
             event_bus_name: self.bus.unwrap_or_default(),
             ..Default::default()
         };

@@ -66,6 +66,12 @@ commands! {
         /// The largest message that can be sent directly, 1024 to 1048576 bytes.
         #[arg(long, value_name = "BYTES")]
         max_message_bytes: Option<u32>,
+        /// For a FIFO queue, whose name ends in `.fifo`: derive missing deduplication ids from the bodies.
+        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        content_based_deduplication: Option<bool>,
+        /// For a FIFO queue: where a deduplication id must be new. The default is `queue`.
+        #[arg(long, value_name = "SCOPE", value_parser = ["queue", "messageGroup"])]
+        deduplication_scope: Option<String>,
         /// A tag. Can be repeated.
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
@@ -77,6 +83,8 @@ commands! {
         max_messages, max_bytes, redrive_policy: redrive_arn.map(|arn| redrive(arn, max_receive_count)),
         redrive_allow_policy: redrive_allow, delay_seconds: delay.unwrap_or_default(),
         receive_wait_seconds: receive_wait.unwrap_or_default(),
+        content_based_deduplication: content_based_deduplication.unwrap_or_default(),
+        deduplication_scope: deduplication_scope.unwrap_or_default(),
         max_message_bytes: max_message_bytes.unwrap_or_default(), tags: parse_pairs("--tag", &tags)?,
         kms_key_identifier
     } => report("queue", &name, "created").undo(format!("bascule queue delete {name}"));
@@ -84,7 +92,7 @@ commands! {
     #[command(group = ArgGroup::new("change").required(true).multiple(true)
         .args(["visibility_timeout", "message_retention", "max_messages", "max_bytes"])
         .args(["delay", "receive_wait", "max_message_bytes", "redrive_arn", "no_redrive", "kms_key_identifier"])
-        .arg("redrive_allow"))]
+        .args(["redrive_allow", "content_based_deduplication", "deduplication_scope"]))]
     Update {
         /// Name or ARN
         name: String,
@@ -109,6 +117,12 @@ commands! {
         /// The largest message that can be sent directly, 1024 to 1048576 bytes.
         #[arg(long, value_name = "BYTES")]
         max_message_bytes: Option<u32>,
+        /// For a FIFO queue, whose name ends in `.fifo`: derive missing deduplication ids from the bodies.
+        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        content_based_deduplication: Option<bool>,
+        /// For a FIFO queue: where a deduplication id must be new. The default is `queue`.
+        #[arg(long, value_name = "SCOPE", value_parser = ["queue", "messageGroup"])]
+        deduplication_scope: Option<String>,
         /// The queue that gets messages which were received too often.
         #[arg(long, value_name = "ARN", requires = "max_receive_count")]
         redrive_arn: Option<String>,
@@ -127,7 +141,7 @@ commands! {
     } writing UpdateQueueRequest {
         queue_name: name, visibility_timeout_seconds: visibility_timeout, message_retention_seconds: message_retention,
         max_messages, max_bytes, delay_seconds: delay, receive_wait_seconds: receive_wait, max_message_bytes,
-        kms_key_identifier, redrive_allow_policy: redrive_allow,
+        kms_key_identifier, redrive_allow_policy: redrive_allow, content_based_deduplication, deduplication_scope,
         redrive_policy: redrive_arn.or(no_redrive.then(String::new)).map(|arn| redrive(arn, max_receive_count))
     } => report("queue", &name, "changed");
     /// List the account's queues with their message counts

@@ -101,13 +101,16 @@ pub struct Put {
     /// Events per call, for targets that take batches
     #[arg(long, value_name = "COUNT")]
     max_batch_size: Option<u32>,
+    /// Deliver the events of each ordering key one at a time, in order; stays on until `--ordered=false`
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    ordered: Option<bool>,
     /// JSON file of targets, or `-` for stdin. Accepts a list of targets, or the output of `target list -o json`.
     /// Target fields: Id, Arn, RoleArn, RetryPolicy, DeadLetterConfig, HttpParameters, Input, InputPath,
-    /// InputTransformer, SqsParameters, KinesisParameters, CallSettings
+    /// InputTransformer, SqsParameters, KinesisParameters, CallSettings, Ordered
     #[arg(long, value_name = "FILE", conflicts_with_all = ["id", "arn", "role_arn", "max_retry_attempts",
         "max_event_age_seconds", "dead_letter_arn", "headers", "queries", "path_values", "input",
         "input_path", "input_template", "message_group_id", "partition_key_path", "call_timeout_ms",
-        "max_concurrent_calls", "max_batch_size"])]
+        "max_concurrent_calls", "max_batch_size", "ordered"])]
     file: Option<PathBuf>,
     #[command(flatten)]
     writing: WriteArgs,
@@ -193,6 +196,7 @@ impl Put {
                 .partition_key_path
                 .clone()
                 .map(|partition_key_path| KinesisParameters { partition_key_path }),
+            ordered: self.ordered,
             call_settings: Some(calls).filter(|calls| *calls != CallSettings::default()),
             ..Target::default()
         }])

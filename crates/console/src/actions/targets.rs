@@ -1,10 +1,12 @@
-//! Adds, edits, pauses, resumes and tests targets.
+//! Adds, edits, pauses, resumes and tests targets, and frees their ordering keys.
 
 use std::collections::BTreeMap;
 
 use maud::html;
 
-use bascule_api::admin::v1::{PauseTargetRequest, ResumeTargetRequest, TestOutcome, TestTargetRequest};
+use bascule_api::admin::v1::{
+    PauseTargetRequest, ResumeTargetRequest, TestOutcome, TestTargetRequest, UnblockKeyRequest,
+};
 use bascule_api::json::{self, Style};
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
@@ -138,6 +140,30 @@ pub(super) async fn resume(visit: &Visit<'_>, validate_only: bool) -> Result<Cha
         visit.call(ResumeTargetRequest { event_bus_name, rule, target_id, validate_only, ..Default::default() }).await;
     let consequence = "It then gets the events that have waited.";
     Ok(switched(visit, "Resume", result.map(|_| outcome(validate_only, "The target", "resumed", consequence))))
+}
+
+pub(super) async fn unblock(visit: &Visit<'_>, dead_letter: bool, validate_only: bool) -> Result<Change, Refusal> {
+    let (path, event_id) = (TargetPath::of(visit), visit.param("event"));
+    let (verb, done, flag, consequence) = match dead_letter {
+        true => ("Give up", "made a dead letter", " --dead-letter", "The later events of its key go on without it."),
+        false => ("Retry", "scheduled for a retry now", "", "If that fails, it goes on blocking its key."),
+    };
+    let (title, command) = (
+        format!("{verb} event `{event_id}`"),
+        format::command(&format!("target unblock{flag}"), &[&event_id], &path.flags()),
+    );
+    let TargetPath { bus: event_bus_name, rule, id: target_id } = path.clone();
+    let request = UnblockKeyRequest {
+        event_bus_name,
+        rule,
+        target_id,
+        event_id,
+        dead_letter,
+        validate_only,
+        ..Default::default()
+    };
+    let result = visit.call(request).await.map(|_| outcome(validate_only, "The event", done, consequence));
+    Ok(Change::new(title, command, result, back_to(visit, path.url())))
 }
 
 fn switched(visit: &Visit<'_>, verb: &str, result: Result<String, Refusal>) -> Change {

@@ -59,6 +59,7 @@ pub(super) fn for_delivery(bus: &str, event: &str, delivery: &ExplainedDelivery)
         diagnosis.outcome() == EventOutcome::DeadLettered && delivery.dead_letter_arn.contains(":event-bus/");
     html! {
         @match diagnosis.reason() {
+            Reason::KeyBlocked => (parts::button("Show the blocked keys", &path.url())),
             Reason::TargetPaused => (action("Resume the target", "resume-target")),
             Reason::PermissionDenied if action_for(arn).is_some() => (action("Grant the permission", "grant")),
             Reason::KeyUnavailable => (parts::button("Show the key", "/keys")),

@@ -1,9 +1,11 @@
-//! One target: its health, and its recent attempts.
+//! One target: its health, its blocked keys and its recent attempts.
 
 use futures_util::future::join_all;
 use maud::{Markup, html};
 
-use bascule_api::admin::v1::{CheckTargetHealthRequest, CheckTargetHealthResponse};
+use bascule_api::admin::v1::{
+    CheckTargetHealthRequest, CheckTargetHealthResponse, ListBlockedKeysRequest, ListBlockedKeysResponse,
+};
 use bascule_api::json::{self, Style};
 use bascule_api::status::Refusal;
 use bascule_api::v1::{EventOutcome, ExplainEventRequest, ExplainedDelivery, RecentEvent, SearchEventsRequest};
@@ -26,6 +28,14 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     let check = CheckTargetHealthRequest { event_bus_name: bus.clone(), rule: rule.clone(), target_id: id.clone() };
     let (target, health, attempts) =
         tokio::join!(stored_target(visit, &path), visit.call(check), attempts(visit, &path));
+    let list = ListBlockedKeysRequest {
+        event_bus_name: bus.clone(),
+        rule: rule.clone(),
+        target_id: id.clone(),
+        ..Default::default()
+    };
+    let is_ordered = target.as_ref().is_ok_and(|target| target.ordered() || target.arn.ends_with(".fifo"));
+    let blocked = if is_ordered { Some(visit.call(list).await) } else { None };
     let body = html! {
         p.buttons {
             @if target.as_ref().is_ok_and(|target| target.paused) { (path.action("Resume", "resume-target", "")) }
@@ -38,6 +48,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
             }
         }
         (parts::section("Health", health, |health| checks(&health)))
+        @if let Some(blocked) = blocked { (parts::section("Blocked keys", blocked, |it| blocked_keys(&path, &it))) }
         (parts::section("Recent attempts", attempts, |attempts| attempts))
         (parts::section("Settings", target, |target| {
             parts::json(&serde_json::to_string(&json::encode(&target, Style::EXACT)).unwrap_or_default())
@@ -45,6 +56,29 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     };
     let page = Page::new(format!("Target `{id}`"), body).below("Buses", "/buses".to_owned());
     Ok(page.below(&bus, links::bus(&bus)).below(&rule, links::rule(&bus, &rule)))
+}
+
+fn blocked_keys(path: &TargetPath, blocked: &ListBlockedKeysResponse) -> Markup {
+    let rows = blocked.keys.iter().map(|key| {
+        html! {
+            td { @if key.ordering_key.is_empty() { span.muted { "not readable" } } @else { (key.ordering_key) } }
+            td { a href=(links::event(&path.bus, &key.event_id)) { (key.event_id) } }
+            td { (format::count(key.waiting_event_count)) }
+            td { (parts::time(key.blocked_since_time.as_ref())) }
+            td { (key.last_error_code) }
+            td { p.buttons {
+                (path.action("Retry now", "retry-head", &key.event_id))
+                (path.action("Give up", "give-up-head", &key.event_id))
+            } }
+        }
+    });
+    html! {
+        (parts::table(&["Key", "First event", "Waiting", "Since", "Last error", "Actions"], rows, "None was found."))
+        @if !blocked.next_page_token.is_empty() {
+            p.muted { "There may be more. This lists them all:" }
+            (parts::command(&format::command("target blocked-keys", &[], &path.flags())))
+        }
+    }
 }
 
 fn checks(health: &CheckTargetHealthResponse) -> Markup {

@@ -290,8 +290,9 @@ pub const KEYS: &[ConfigKey] = &[
     ConfigKey::new("limits.deduplication_ids", Count(1_000, 4_000_000_000), Value(DEDUPLICATION_IDS_DEFAULT_COUNT))
         .unit("ids")
         .about(
-            "How many ids of webhooks, partners' events and imported findings the cluster keeps to recognize repeats. \
-             Each takes about 100 bytes on each replica's disk. Use the same value on all nodes.",
+            "How many client tokens, and ids of FIFO messages, webhooks, partners' events and imported findings the \
+             cluster keeps to recognize repeats. Each takes about 100 bytes on each replica's disk. Use the same value \
+             on all nodes.",
         ),
     ConfigKey::new("limits.compiled_schemas_mib", Count(1, 1_048_576), Value("1024"))
         .unit("MiB")

@@ -13,8 +13,8 @@ use bascule_ingress::audit::{Auditor, error_code};
 use bascule_keyring::at_rest::{AtRestCipher, RowLocation};
 use bascule_model::ambient::{PortFuture, Spawn};
 use bascule_model::uid::{GroupId, NodeId};
-use bascule_statemachine::ports::audit::{AppliedRecord, EntryAudit};
-use bascule_statemachine::ports::log::Log as RaftLog;
+use bascule_ports::audit::{AppliedRecord, EntryAudit};
+use bascule_ports::log::Log as RaftLog;
 use bascule_view::store::ViewStore;
 
 use crate::config::settings::AuditConfig;

@@ -178,6 +178,10 @@ mod skip_deletes {
             self.groups.control(change)
         }
 
+        fn note_events(&self, ids: &mut dyn Iterator<Item = bascule_model::id::EventId>) {
+            self.groups.note_events(ids);
+        }
+
         fn dry_run(&self, change: ControlChange) -> PortFuture<'_, Result<ControlReply, ProposeError>> {
             self.groups.dry_run(change)
         }

@@ -14,6 +14,7 @@ use bascule_ingress::stack::BusRates;
 use bascule_model::ambient::TaskKind;
 use bascule_model::uid::GroupId;
 use bascule_pki::peering::PeerTls;
+use bascule_ports::snapshots::Snapshots;
 use bascule_replication::group::StartError;
 use bascule_replication::groups::log_compaction::LogRetention;
 use bascule_replication::groups::{self, AdvertisedIdentity, Formation, Groups};
@@ -24,7 +25,6 @@ use bascule_routing::put::{EventPublisher, SharedCapacities};
 use bascule_routing::steps::{CommitReporter, Steps};
 use bascule_statemachine::ports::propose::Propose;
 use bascule_statemachine::ports::query::LeaderQueries;
-use bascule_statemachine::ports::snapshots::Snapshots;
 use bascule_targets::role_tokens::TokenIssuer;
 use bascule_view::store::ViewStore;
 
@@ -207,7 +207,8 @@ fn put_service(
 ) -> EventPublisher {
     let (view_store, payload_crypto) = (Arc::clone(view_store), Arc::clone(&bootstrap.payload_crypto));
     let ambient = (Arc::clone(&env.clock), Arc::clone(&env.entropy), runtimes.tasks());
-    EventPublisher::new(view_store, payload_crypto, propose, ambient, steps, capacities, meter)
+    let keys = (payload_crypto, Arc::clone(&bootstrap.index_key));
+    EventPublisher::new(view_store, keys, propose, ambient, steps, capacities, meter)
 }
 
 /// Starts reloading the peer certificates whenever their files change.

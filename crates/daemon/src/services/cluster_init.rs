@@ -10,6 +10,7 @@ use bascule_model::policy::{PolicyArn, PolicyKind};
 use bascule_model::principal::NO_PATH;
 use bascule_model::time::BootMillis;
 use bascule_model::uid::{ControlIndex, GroupId};
+use bascule_ports::snapshots::Snapshots;
 use bascule_replication::limits::FORMAT;
 use bascule_statemachine::codec::control::{
     self, AdmitFirst, AnnounceNode, Command, CreateUser, IdentityKind, Init, Kind, NodeFacts, Organize,
@@ -19,7 +20,6 @@ use bascule_statemachine::control::state;
 use bascule_statemachine::control::topology::{self, Cluster};
 use bascule_statemachine::level;
 use bascule_statemachine::ports::propose::{ControlChange, Propose};
-use bascule_statemachine::ports::snapshots::Snapshots;
 use bascule_statemachine::ports::tables::Tables;
 
 use crate::config::Settings;

@@ -41,6 +41,7 @@ impl GroupDeliveryState {
         if !self.sent.is_empty() {
             return Vec::new();
         }
+        self.is_urgent = false;
         let mut batch = CommandBatch::default();
         let detaching = self.choose_detaches(now);
         self.parks(&mut batch);

@@ -54,6 +54,8 @@ pub(super) struct LaneState {
     pub(super) held: BTreeMap<Sequence, DeliverySource>,
     /// Finished deliveries whose outcome is not committed yet. Their references must not be loaded again.
     pub(super) settling: BTreeSet<Sequence>,
+    /// Deliveries in memory that later events of their ordering key wait for.
+    pub(super) awaited: BTreeSet<Sequence>,
     /// Number of deliveries in memory that have a reference.
     pub(super) references: usize,
     pub(super) untried: Scan,
@@ -87,6 +89,7 @@ impl LaneState {
             gone: false,
             held: BTreeMap::new(),
             settling: BTreeSet::new(),
+            awaited: BTreeSet::new(),
             references: 0,
             untried: Scan::default(),
             retries: Scan::default(),
@@ -220,6 +223,7 @@ impl LaneState {
 
     pub(super) fn remove(&mut self, sequence: Sequence) {
         self.parks.remove(&sequence);
+        self.awaited.remove(&sequence);
         self.newest.finished += usize::from(self.newest.loaded.remove(&sequence));
         if self.held.remove(&sequence) == Some(DeliverySource::Reference) {
             self.references -= 1;

@@ -7,6 +7,7 @@
 
 mod checks;
 mod commands;
+mod heads;
 mod in_flight;
 mod items;
 mod lagging;
@@ -79,6 +80,9 @@ pub struct GroupDeliveryState {
     began: Millis,
     /// When commands were last built. Events that are loaded now have not held back the watermark before that.
     checked: Millis,
+    is_urgent: bool,
+    /// Heads of ordering keys that are to become dead letters.
+    given_up: BTreeSet<(Uid, Sequence)>,
 }
 
 impl GroupDeliveryState {
@@ -104,6 +108,8 @@ impl GroupDeliveryState {
             forwarded: Forwarded::default(),
             forwarded_by_account: OpenByAccount::new(FORWARDERS_UNCONFIRMED_LIMIT_DELIVERIES),
             turn: Uid(0),
+            is_urgent: false,
+            given_up: BTreeSet::new(),
         }
     }
 
@@ -360,10 +366,10 @@ impl GroupDeliveryState {
         }
     }
 
-    /// Removes and returns waiting deliveries that exceed the maximum age, up to the unconfirmed limit.
+    /// Removes and returns waiting deliveries that were given up or, up to the unconfirmed limit, are too old.
     pub fn expired(&mut self, now: Millis) -> Vec<DeadDelivery> {
         let mut capacity = self.capacity();
-        let mut dead = Vec::new();
+        let mut dead = self.take_given_up();
         self.lane_states.for_each_due(now, |lane_state| {
             while capacity.of(lane_state) > 0
                 && !lane_state.gone
@@ -489,6 +495,7 @@ impl GroupDeliveryState {
     pub fn dead_letter(&mut self, letter: DeadLetter) {
         if let Some(lane_state) = self.lane_states.get_mut(&Uid(letter.target)) {
             lane_state.parks.remove(&Sequence(letter.sequence));
+            self.is_urgent |= lane_state.awaited.contains(&Sequence(letter.sequence));
             if lane_state.target.limits.is_forwarder {
                 self.forwarded.ended.insert((Uid(letter.target), Sequence(letter.sequence)));
             }
@@ -500,6 +507,7 @@ impl GroupDeliveryState {
         self.ended.push(outcome(sequence, target, terminal, reason));
         if let Some(lane_state) = self.lane_states.get_mut(&target) {
             lane_state.settling.insert(sequence);
+            self.is_urgent |= lane_state.awaited.contains(&sequence);
             if lane_state.target.limits.is_forwarder {
                 self.forwarded.ended.insert((target, sequence));
             }

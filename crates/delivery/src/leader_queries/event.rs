@@ -5,6 +5,7 @@ use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
 use bascule_statemachine::codec::shard::Stamp;
 use bascule_statemachine::ports::query::{DeliveryProgress, LeaderQueryError, TrackedEvent};
 use bascule_statemachine::ports::tables::Read;
+use bascule_statemachine::shard::blocked_keys::blocker;
 use bascule_statemachine::shard::stored::StoredEvent;
 use bascule_statemachine::shard::{self, read};
 use bascule_view::View;
@@ -55,16 +56,18 @@ fn tracked(rows: &dyn Read, view: &View, sequence: Sequence) -> Result<Option<Tr
     let Some(event) = read::event(rows, sequence)? else { return Ok(None) };
     let targets = matched_targets(view, &event);
     let mut open = read::pending_targets(rows, sequence, &event, &targets)?;
-    if open.is_empty() {
-        return Ok(None);
+    let mut deliveries = Vec::with_capacity(targets.len());
+    for target in targets {
+        let progress = match open.remove(&target) {
+            None => blocker(rows, sequence, &event.stamp, target)?
+                .map_or(DeliveryProgress::Ended, DeliveryProgress::Blocked),
+            Some(None) => DeliveryProgress::Pending,
+            Some(Some(reference)) => DeliveryProgress::Parked(reference),
+        };
+        deliveries.push((target, progress));
     }
-    let deliveries = targets.into_iter().map(|target| match open.remove(&target) {
-        None => (target, DeliveryProgress::Ended),
-        Some(None) => (target, DeliveryProgress::Pending),
-        Some(Some(reference)) => (target, DeliveryProgress::Parked(reference)),
-    });
-    let deliveries = deliveries.collect();
-    Ok(Some(TrackedEvent { event, deliveries }))
+    let is_pending = deliveries.iter().any(|(_, progress)| *progress != DeliveryProgress::Ended);
+    Ok(is_pending.then_some(TrackedEvent { event, deliveries }))
 }
 
 /// Returns the targets of the matched rules that existed when the event was stamped, excluding direct deliveries.
@@ -147,7 +150,7 @@ mod tests {
     #[test]
     fn backlog_of_a_rule_counts_each_pending_delivery_once() {
         let mut rows = InMemory::default();
-        run(&mut rows, Kind::Append(Append { events: vec![put(); 40], token: None, origin: None }));
+        run(&mut rows, Kind::Append(Append { events: vec![put(); 40], token: None, origin: None, guards: None }));
         run(&mut rows, ends(1, 1));
         let pending = vec![ParkedDelivery { sequence: 2, attempts: 3, due_ms: 9, fault: "f".to_owned() }];
         let why = DetachReason::Failing as i32;
@@ -163,7 +166,7 @@ mod tests {
     #[test]
     fn each_arrival_is_shown_while_pending() {
         let mut rows = InMemory::default();
-        run(&mut rows, Kind::Append(Append { events: vec![put(), put()], token: None, origin: None }));
+        run(&mut rows, Kind::Append(Append { events: vec![put(), put()], token: None, origin: None, guards: None }));
         assert_eq!(found(&rows, 1), Some(vec![(Uid(11), DeliveryProgress::Pending)]));
         // A finished event keeps its row until the watermark moves.
         run(&mut rows, ends(1, 1));
@@ -175,7 +178,7 @@ mod tests {
         let detach = Detach { target: 11, rule: 10, pending: owed, followed: 2, lane: false, why, created_at: 5 };
         run(&mut rows, Kind::Detach(detach));
         run(&mut rows, Kind::Checkpoint(Checkpoint { watermark: 3, outcomes: Vec::new() }));
-        let parked = RefRow { attempts: 3, due_ms: 9, fault: "f".to_owned() };
+        let parked = RefRow { attempts: 3, due_ms: 9, fault: "f".to_owned(), head_since_ms: None };
         assert_eq!(found(&rows, 2), Some(vec![(Uid(11), DeliveryProgress::Parked(parked))]));
         // Without the rule, no delivery is pending.
         assert_eq!(tracked(&rows, &View::default(), Sequence(2)).unwrap(), None);

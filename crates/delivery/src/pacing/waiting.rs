@@ -1,6 +1,6 @@
 //! A lane's waiting deliveries, ordered by how often they have failed and by when they are due.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bascule_model::time::Millis;
 use bascule_model::uid::Sequence;
@@ -14,8 +14,10 @@ const QUEUES: usize = 6;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Waiting {
     queues: [BTreeMap<(Millis, Sequence), PendingDelivery>; QUEUES],
-    /// The queue and due time of each delivery. The first entry is the oldest event.
+    /// The queue and due time of each delivery.
     places: BTreeMap<Sequence, (usize, Millis)>,
+    /// The age of an ordered event counts from when it became the first of its key, so sequences do not tell it.
+    ages: BTreeSet<(Millis, Sequence)>,
 }
 
 impl Waiting {
@@ -35,6 +37,7 @@ impl Waiting {
 
     pub(super) fn insert(&mut self, pending: PendingDelivery) {
         let queue = (pending.attempts as usize).min(QUEUES - 1);
+        self.ages.insert((pending.accepted, pending.sequence));
         self.places.insert(pending.sequence, (queue, pending.due));
         self.queues[queue].insert((pending.due, pending.sequence), pending);
     }
@@ -46,11 +49,13 @@ impl Waiting {
 
     pub(super) fn take(&mut self, sequence: Sequence) -> Option<PendingDelivery> {
         let (queue, due) = self.places.remove(&sequence)?;
-        self.queues[queue].remove(&(due, sequence))
+        let pending = self.queues[queue].remove(&(due, sequence))?;
+        self.ages.remove(&(pending.accepted, sequence));
+        Some(pending)
     }
 
     pub(super) fn oldest(&self) -> Option<&PendingDelivery> {
-        self.get(*self.places.first_key_value()?.0)
+        self.get(self.ages.first()?.1)
     }
 
     /// Returns the first attempt that is due first.
@@ -80,5 +85,20 @@ impl Waiting {
             self.take(pending.sequence);
             self.insert(PendingDelivery { due: now, ..pending });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_head_with_a_low_sequence_does_not_hide_an_older_delivery() {
+        let mut waiting = Waiting::default();
+        for (sequence, accepted) in [(Sequence(2), Millis(500)), (Sequence(900), Millis(100))] {
+            waiting.insert(PendingDelivery { sequence, accepted, attempts: 0, due: accepted, refused: false });
+        }
+        let taken = std::iter::from_fn(|| Some(waiting.take(waiting.oldest()?.sequence)?.sequence.0));
+        assert_eq!(taken.collect::<Vec<_>>(), [900, 2]);
     }
 }

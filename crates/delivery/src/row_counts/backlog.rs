@@ -135,9 +135,10 @@ fn backlog(
     unreferenced.recount(&read, has_time)?;
     let open = unreferenced.sum(0..END, &read)?;
     let accepted = oldest.map(|event| event.accepted.0).into_iter().chain([open.oldest_ms]);
+    let counts = read::counts(rows, it.target)?;
     Ok(TargetBacklog {
-        counts: read::counts(rows, it.target)?,
-        pending: parked.rows + open.rows,
+        counts,
+        pending: parked.rows + open.rows + counts.followers,
         oldest_ms: accepted.filter(|ms| *ms > 0).min().unwrap_or_default(),
         more: parked.more || open.more,
         detached: read::lane(rows, it.target)?.map(|lane| lane.why()),

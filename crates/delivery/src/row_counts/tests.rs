@@ -63,8 +63,14 @@ impl Leader {
     }
 
     fn send(&self, time_ms: u64, count: usize, delay_s: u32) {
-        let message =
-            NewMessage { id: Bytes::from_static(&[1; 16]), frame: Bytes::from_static(b"m"), delay_s, replaces: None };
+        let message = NewMessage {
+            id: Bytes::from_static(&[1; 16]),
+            frame: Bytes::from_static(b"m"),
+            delay_s,
+            replaces: None,
+            fifo: None,
+            token: None,
+        };
         self.run(
             time_ms,
             vec![Kind::SendMessages(SendMessages { queue: QUEUE.0, messages: vec![message; 10] }); count / 10],
@@ -75,7 +81,10 @@ impl Leader {
         let id = Bytes::from_static(&[7; 16]);
         let stamp = Some(Stamp { control_index: 5, rules: vec![rule], ..Stamp::default() });
         let event = Event { event_id: id.clone(), arrival_id: id, bus: 1, stamp, frame: Bytes::from_static(b"e") };
-        self.run(9, vec![Kind::Append(Append { events: vec![event; 10], token: None, origin: None }); count / 10]);
+        self.run(
+            9,
+            vec![Kind::Append(Append { events: vec![event; 10], token: None, origin: None, guards: None }); count / 10],
+        );
     }
 
     fn source(&self) -> CountSource<'_> {
@@ -109,7 +118,10 @@ fn only_changed_segments_of_a_queue_are_counted_again() {
     let (counts, first_reads) = leader.depth(31_000);
     assert_eq!(counts, [15_000, 5_000, 5_000]);
     assert_eq!(leader.depth(31_000), (counts, 0));
-    leader.run(32_000, vec![Kind::Receive(Receive { queue: QUEUE.0, limit: 10, visibility_ms: 5_000, redrive: None })]);
+    leader.run(
+        32_000,
+        vec![Kind::Receive(Receive { queue: QUEUE.0, limit: 10, visibility_ms: 5_000, redrive: None, fifo: None })],
+    );
     let (counts, reads) = leader.depth(32_000);
     assert_eq!(counts, [14_990, 5_010, 5_000]);
     assert!(reads <= 3 && first_reads >= 8, "{reads} of {first_reads}");

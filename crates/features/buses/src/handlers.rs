@@ -6,6 +6,7 @@
 
 mod audit_bus;
 mod bus_log;
+mod ordering;
 pub mod region_only;
 mod tags;
 
@@ -37,6 +38,7 @@ use bascule_statemachine::codec::control::partners::Consent;
 use bascule_statemachine::codec::control::{self, ByName, Kind, UpdateBus};
 use bascule_statemachine::codec::{self};
 use bascule_statemachine::level::Feature;
+use bascule_view::key_path::KeyPath;
 use bascule_view::{Bus, View};
 
 use crate::Handlers;
@@ -63,6 +65,11 @@ fn check_create(_: &Authorized, request: CreateEventBusRequest) -> Result<BusCha
     let key = Some(request.kms_key_identifier).filter(|key| !key.is_empty());
     let log = request.log_config.as_ref().map(bus_log::check).transpose()?;
     let dead_letter = request_fields::dead_letter(request.dead_letter_config.as_ref())?;
+    ordering::check(
+        Some(&request.ordering_key_path),
+        Some(&request.client_token_path),
+        Some(request.deduplication_seconds),
+    )?;
     let kind = control::Bus {
         name: name.as_str().to_owned(),
         description: request.description,
@@ -73,6 +80,9 @@ fn check_create(_: &Authorized, request: CreateEventBusRequest) -> Result<BusCha
         region_only: request.region_only,
         audit_full_events: request.audit_full_events,
         store_uncompressed: request.store_uncompressed,
+        ordering_key_path: request.ordering_key_path,
+        client_token_path: request.client_token_path,
+        deduplication_seconds: request.deduplication_seconds,
         log,
         consent: name.is_partner().then(Consent::default),
     };
@@ -96,6 +106,11 @@ fn check_update(_: &Authorized, request: UpdateEventBusRequest) -> Result<BusCha
         given => Some(request_fields::text(request_fields::dead_letter(given.as_ref())?.as_ref())),
     };
     let name = name.as_str().to_owned();
+    ordering::check(
+        request.ordering_key_path.as_deref(),
+        request.client_token_path.as_deref(),
+        request.deduplication_seconds,
+    )?;
     let kind = UpdateBus {
         name,
         description: request.description,
@@ -105,6 +120,9 @@ fn check_update(_: &Authorized, request: UpdateEventBusRequest) -> Result<BusCha
         region_only: request.region_only,
         audit_full_events: request.audit_full_events,
         store_uncompressed: request.store_uncompressed,
+        ordering_key_path: request.ordering_key_path,
+        client_token_path: request.client_token_path,
+        deduplication_seconds: request.deduplication_seconds,
         log,
         is_source_active: None,
     };
@@ -150,6 +168,9 @@ fn to_api(view: &View, bus: &Bus) -> Result<EventBus, Refusal> {
         audit_full_events: bus.audit_full_events,
         region_only: bus.region_only,
         store_uncompressed: bus.store_uncompressed,
+        ordering_key_path: bus.ordering_key_path.as_ref().map_or("", KeyPath::as_str).to_owned(),
+        client_token_path: bus.client_token_path.as_ref().map_or("", KeyPath::as_str).to_owned(),
+        deduplication_seconds: bus.deduplication_seconds,
         policy: bus.document.clone(),
         creation_time: Some(timestamp(bus.created)),
         last_modified_time: Some(timestamp(bus.changed)),
@@ -212,6 +233,7 @@ impl Handlers {
         kind.region_only = kind.region_only.filter(|on| *on || has_regions);
         let has_compression = self.services.view_store.current().has(Feature::SharedBodies);
         kind.store_uncompressed = kind.store_uncompressed.filter(|on| *on || has_compression);
+        ordering::drop_defaults_below_level(&self.services.view_store.current(), &mut kind);
         let is_region_only = kind.region_only == Some(true);
         let (name, dead_letter) = (kind.name.clone(), kind.dead_letter.clone().unwrap_or_default());
         reachability::check_dead_letters(&self.services.view_store.current(), &dead_letter)?;

@@ -1,6 +1,8 @@
 //! The permissions that this feature's requests need.
 
-use bascule_api::admin::v1::{CheckTargetHealthRequest, ResendEventRequest, ResumeTargetRequest, TestTargetRequest};
+use bascule_api::admin::v1::{
+    CheckTargetHealthRequest, ResendEventRequest, ResumeTargetRequest, TestTargetRequest, UnblockKeyRequest,
+};
 use bascule_permissions::operation::{Operation, OperationRequest};
 use bascule_permissions::target_use::TargetUse;
 use bascule_permissions::updates::Update;
@@ -32,7 +34,7 @@ requires_permission! {
             .and([Operation::ReceiveMessage, Operation::DeleteMessage].map(on_queue))
     };
     ListRecordedDeliveries: scope.bus(&request.event_bus_name);
-    DescribeDelivery | PauseTarget: scope.rule(&request.event_bus_name, &request.rule);
+    DescribeDelivery | PauseTarget | ListBlockedKeys: scope.rule(&request.event_bus_name, &request.rule);
 }
 
 /// Returns the bus or the group of schedules whose dead letters a request names.
@@ -61,6 +63,7 @@ macro_rules! uses_target {
 uses_target! {
     TestTargetRequest: Send;
     ResumeTargetRequest: Trigger;
+    UnblockKeyRequest: Trigger;
     CheckTargetHealthRequest: Trigger;
     // The handler adds `Access::to_read_events` for the place where it finds the event.
     ResendEventRequest: Trigger;

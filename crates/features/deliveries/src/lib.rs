@@ -10,5 +10,5 @@ mod limits;
 
 bascule_handlers::feature! {
     ListRecordedDeliveries ListDeadLetters RedriveDeadLetters RedriveDeadLetterQueue PurgeDeadLetters DescribeDelivery
-    PauseTarget ResumeTarget TestTarget ResendEvent CheckTargetHealth
+    PauseTarget ResumeTarget TestTarget ResendEvent CheckTargetHealth ListBlockedKeys UnblockKey
 }

@@ -26,3 +26,10 @@ pub const REDRIVE_LIMIT_IDS: usize = 100;
 
 /// How long one ResendEvent call searches before it returns a token.
 pub const RESEND_SEARCH_LIMIT_MS: u64 = 2_000;
+
+/// The most questions to leaders for one page of blocked keys.
+pub const BLOCKED_KEYS_LIMIT_QUERIES: usize = 64;
+/// How long UnblockKey waits for a dead letter. An attempt in progress must end first, and has 5 s by default.
+pub const UNBLOCK_LIMIT_MS: u64 = 8_000;
+/// How often it looks for it.
+pub const UNBLOCK_CHECK_MS: u64 = 50;

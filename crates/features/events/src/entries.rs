@@ -8,11 +8,10 @@ use bascule_handlers::ApiService;
 use bascule_ingress::stack::Authorized;
 use bascule_ingress::{audit, errors};
 use bascule_model::event::Entry;
-use bascule_model::id::EventId;
 use bascule_model::name::AccountId;
 use bascule_model::trace::TraceContext;
 use bascule_routing::error::EntryError;
-use bascule_routing::put::{PutMode, PutOutcome};
+use bascule_routing::put::{Accepted, PutMode, PutOutcome};
 use bascule_routing::validation::{Invalid, Mode};
 use bascule_statemachine::codec::shard::{Origin, OriginKind};
 use bascule_statemachine::shard::quarantine;
@@ -35,6 +34,8 @@ pub fn entry_of(at: usize, entry: PutEventsRequestEntry) -> Result<Entry, Refusa
         detail_type: entry.detail_type,
         detail: entry.detail,
         resources: entry.resources,
+        ordering_key: entry.ordering_key,
+        client_token: entry.client_token,
         time,
         bus: some(entry.event_bus_name),
         trace_header: some(entry.trace_header),
@@ -58,10 +59,15 @@ pub fn failed(reason: Reason, error_message: String) -> PutEventsResultEntry {
 }
 
 /// The result of an entry. A dry run has no event id.
-pub fn to_api(result: Result<EventId, EntryError>, mode: PutMode) -> PutEventsResultEntry {
+pub fn to_api(result: Result<Accepted, EntryError>, mode: PutMode) -> PutEventsResultEntry {
     match result {
         Ok(_) if mode == PutMode::ValidateOnly => PutEventsResultEntry::default(),
-        Ok(id) => PutEventsResultEntry { event_id: id.to_string(), ..PutEventsResultEntry::default() },
+        Ok(Accepted { id, sequence, is_repeat }) => PutEventsResultEntry {
+            event_id: id.to_string(),
+            sequence_number: sequence,
+            deduplicated: is_repeat,
+            ..PutEventsResultEntry::default()
+        },
         Err(error) => failed(errors::entry(&error), error.to_string()),
     }
 }

@@ -6,6 +6,7 @@
 
 mod event_streams;
 mod get_event;
+mod resolve;
 mod tail;
 
 use bascule_api::reasons::Reason;
@@ -21,11 +22,11 @@ use bascule_model::event::{Entry, check_call};
 use bascule_model::name::AccountId;
 use bascule_model::uid::ControlIndex;
 use bascule_routing::error::EntryError;
-use bascule_routing::put::PutMode;
+use bascule_routing::put::{FailedKey, PutCall, PutMode};
 use bascule_statemachine::codec::shard::Origin;
 
 use crate::Handlers;
-use crate::entries::{entry_of, failed, origin_of, results_of};
+use crate::entries::{entry_of, failed, origin_of, results_of, to_api};
 
 /// A validated PutEvents request.
 struct PutEventsInput {
@@ -36,19 +37,29 @@ struct PutEventsInput {
     places: Vec<usize>,
     at_least: ControlIndex,
     mode: PutMode,
+    /// The entries that were denied or throttled, which hold back the later ones of their keys.
+    refused: Vec<(usize, Entry)>,
+    attempt: String,
+    resolves: bool,
 }
 
-/// Validates the request. Denied entries are neither inspected nor counted, so their content cannot affect the
-/// response.
+/// Validates the request. Denied entries are neither validated nor counted.
 fn check(permit: &Authorized, request: PutEventsRequest) -> Result<PutEventsInput, Refusal> {
     let mode = if request.validate_only { PutMode::ValidateOnly } else { PutMode::Write };
     let (count, at_least) = (request.entries.len(), ControlIndex(request.min_control_index));
-    let mut put = PutEventsInput { count, places: Vec::new(), entries: Vec::new(), at_least, mode };
+    let (places, entries, refused, attempt) = Default::default();
+    let mut put = PutEventsInput { count, places, entries, at_least, mode, refused, attempt, resolves: false };
     if count > 0 && (0..count).all(|at| permit.denial(at).is_some()) {
         return Ok(put);
     }
+    resolve::check(&request)?;
+    (put.attempt, put.resolves) = (request.attempt_id, request.resolve);
     request_fields::request_id(request.request_id)?;
-    for (at, entry) in request.entries.into_iter().enumerate().filter(|(at, _)| permit.denial(*at).is_none()) {
+    for (at, entry) in request.entries.into_iter().enumerate() {
+        if permit.denial(at).is_some() {
+            put.refused.extend(entry_of(at, entry).ok().map(|entry| (at, entry)));
+            continue;
+        }
         put.places.push(at);
         put.entries.push(entry_of(at, entry)?);
     }
@@ -60,8 +71,9 @@ impl PutEventsInput {
     /// Keeps only the entries whose position satisfies the predicate.
     fn keep(&mut self, wanted: impl Fn(usize) -> bool) {
         let (entries, places) = (std::mem::take(&mut self.entries), std::mem::take(&mut self.places));
-        let kept = entries.into_iter().zip(places).filter(|(_, at)| wanted(*at));
-        (self.entries, self.places) = kept.unzip();
+        let (kept, refused): (Vec<_>, Vec<_>) = places.into_iter().zip(entries).partition(|(at, _)| wanted(*at));
+        (self.places, self.entries) = kept.into_iter().unzip();
+        self.refused.extend(refused);
     }
 }
 
@@ -84,13 +96,26 @@ impl Handlers {
                 audit::record_in_full(&in_full).await?;
             }
         }
+        let (publisher, account) = (&self.services.put, permit.caller_account());
+        let key_of = |(at, entry): &(usize, Entry)| {
+            publisher.failed_key(
+                &self.services.view_store.current(),
+                account,
+                (*at, entry),
+                permit.denial(*at).is_none(),
+            )
+        };
+        // If all are denied, nothing of them is read.
+        let is_any_allowed = (0..put.count).any(|at| permit.denial(at).is_none());
+        let failed: Vec<_> = put.refused.iter().filter(|_| is_any_allowed).filter_map(key_of).collect();
+        let mut final_errors = FailedKey::not_to_repeat(&failed);
         if !put.entries.is_empty() {
-            let outcome = self
-                .services
-                .put
-                .put(permit.permits(), permit.caller_account(), &origin, &put.entries, put.at_least, put.mode)
-                .await;
-            let outcome = outcome.map_err(errors::put)?;
+            let call = PutCall { entries: &put.entries, positions: &put.places, failed, attempt: &put.attempt };
+            let mut outcome = publisher
+                .put(permit.permits(), account, &origin, call, put.at_least, put.mode)
+                .await
+                .map_err(errors::put)?;
+            final_errors = std::mem::take(&mut outcome.final_errors);
             control_index = outcome.index.0;
             let results = results_of(self, permit.caller_account(), &origin, &put.entries, outcome, put.mode);
             for (at, result) in put.places.into_iter().zip(results) {
@@ -99,12 +124,21 @@ impl Handlers {
                 }
             }
         }
+        for (at, error) in final_errors {
+            entries[at] = to_api(Err(error), put.mode);
+        }
+        let resolved = put.resolves && is_any_allowed && self.resolve(account, &put.attempt, &mut entries).await?;
         // Only the refusal of a whole call can say when to try again.
         if !entries.is_empty() && entries.iter().all(|entry| entry.error_code == Reason::Overloaded.name()) {
             return Err(errors::write_error(&EntryError::Busy));
         }
         let failed = entries.iter().filter(|entry| !entry.error_code.is_empty()).count();
-        Ok(PutEventsResponse { failed_entry_count: u32::try_from(failed).unwrap_or(u32::MAX), entries, control_index })
+        Ok(PutEventsResponse {
+            failed_entry_count: u32::try_from(failed).unwrap_or(u32::MAX),
+            entries,
+            control_index,
+            resolved,
+        })
     }
 }
 
@@ -144,6 +178,7 @@ impl Handlers {
                     if let Some(place) = results.get_mut(at) {
                         *place = failed(refusal.reason, refusal.message);
                     }
+                    put.refused.push((at, entry));
                 }
             }
         }

@@ -159,6 +159,7 @@ impl Explainer {
         };
         let parked = match progress {
             Some(DeliveryProgress::Ended) => return Leader::Ended,
+            Some(DeliveryProgress::Blocked(head)) => return Leader::Blocked(head.clone()),
             Some(DeliveryProgress::Parked(parked)) => Some(parked.clone()),
             Some(DeliveryProgress::Pending) | None => None,
         };

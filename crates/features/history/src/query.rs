@@ -12,11 +12,11 @@ use prost::Message;
 use bascule_model::ambient::PortFuture;
 use bascule_model::id::EventId;
 use bascule_model::uid::Uid;
+use bascule_ports::node_queries::{NodeQueries, TOPIC_LIMIT_QUESTIONS, Topic};
 use bascule_routing::event_text::{TextPermit, TextReader};
 use bascule_routing::steps::Reader;
 use bascule_slots::FairSlots;
 use bascule_statemachine::codec::payload::Payload;
-use bascule_statemachine::ports::node_queries::{NodeQueries, TOPIC_LIMIT_QUESTIONS, Topic};
 use bascule_statemachine::ports::propose::Propose;
 use bascule_view::View;
 

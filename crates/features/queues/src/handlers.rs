@@ -1,24 +1,24 @@
-//! Built-in queues: create, delete, describe, list, and receive.
+//! Built-in queues: create, delete, describe and list.
 //!
 //! In: authorized requests.
 //! Out: queues, their message counts, and decrypted messages.
 //! Never: reports a count that lacks a shard group.
 
 mod counts;
+mod fifo;
 mod long_polls;
 mod move_tasks;
 mod queue_settings;
 mod queue_tags;
 mod receipts;
+mod receive;
 mod send_message;
 mod settlements;
 mod statements;
 mod subscribe;
 mod watches;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
@@ -27,39 +27,29 @@ use bascule_api::v1::{
     CreateQueueRequest, CreateQueueResponse, DeleteQueuePolicyRequest, DeleteQueuePolicyResponse, DeleteQueueRequest,
     DeleteQueueResponse, DescribeQueueRequest, DescribeQueueResponse, GetQueueArnRequest, GetQueueArnResponse,
     ListQueuesRequest, ListQueuesResponse, PurgeQueueRequest, PurgeQueueResponse, PutQueuePolicyRequest,
-    PutQueuePolicyResponse, Queue, QueueMessage, ReceiveMessageRequest, ReceiveMessageResponse, RedriveAllowPolicy,
-    RedrivePolicy, SubscribeRequest, SubscribeResponse, UpdateQueueRequest,
+    PutQueuePolicyResponse, Queue, RedriveAllowPolicy, RedrivePolicy, SubscribeRequest, SubscribeResponse,
+    UpdateQueueRequest,
 };
-use bascule_authz::EVENTS_SERVICE;
 use bascule_authz::entrance::{Destination, Sender};
 use bascule_handlers::in_use::DeletedResource;
 use bascule_handlers::page::Page;
-use bascule_handlers::queues::check_key;
 use bascule_handlers::{ApiService, data_keys, key_lookup, policies, request_fields, tags};
-use bascule_ingress::limits::{RECEIVE_LIMIT_MESSAGES, RECEIVE_WAIT_LIMIT_SECONDS};
 use bascule_ingress::routes::{RequestHandler, StreamHandler};
 use bascule_ingress::services::{Services, WriteOptions};
 use bascule_ingress::stack::{Answer, Authorized, Incoming, RequestStream, ResponseStream, Validated};
 use bascule_ingress::{errors, handlers};
 use bascule_model::arn::Arn;
 use bascule_model::fault::{Fault, Kind as Noun};
-use bascule_model::limits::{QUEUE_NAME_LIMIT_CHARS, VISIBILITY_LIMIT_SECONDS};
+use bascule_model::limits::QUEUE_NAME_LIMIT_CHARS;
 use bascule_model::name::QueueName;
 use bascule_model::queue::{self, Redrive};
-use bascule_model::uid::{GroupId, Uid};
-use bascule_routing::error::PayloadCryptoError;
-use bascule_routing::event_text::{TextPermit, TextReader};
-use bascule_routing::move_tasks::dead_letter_key;
-use bascule_routing::payload_crypto::FrameBinding;
+use bascule_model::uid::Uid;
 use bascule_statemachine::codec::control::{self, ByName, Kind};
-use bascule_statemachine::codec::shard::{self, Settlement};
+use bascule_statemachine::codec::shard;
 use bascule_statemachine::level::Feature;
-use bascule_statemachine::shard::reply::LeasedMessage;
-use bascule_statemachine::shard::stored::BodyKind;
 use bascule_view::View;
 
 use crate::Handlers;
-use crate::limits::{RECEIVE_LIMIT_BYTES, RECEIVE_PAUSE_MS, SUBSCRIBE_REDELIVERY_MS};
 
 /// The consumers that wait for messages.
 #[derive(Default)]
@@ -67,10 +57,6 @@ pub(crate) struct Waiting {
     long_polls: long_polls::LongPolls,
     watches: watches::Watches,
 }
-
-/// The SQS message attribute that carries an event's trace header
-/// (<https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/API_ReceiveMessage.html>).
-const TRACE_HEADER: &str = "AWSTraceHeader";
 
 struct CreateQueueInput {
     kind: control::Queue,
@@ -83,14 +69,6 @@ struct DeleteQueueInput {
     write_options: WriteOptions,
 }
 
-struct ReceiveInput {
-    queue: request_fields::NameOrArn,
-    limit: u32,
-    visibility_s: Option<u32>,
-    /// `None` for the queue's default.
-    wait_s: Option<u32>,
-}
-
 fn check_create(_: &Authorized, request: CreateQueueRequest) -> Result<CreateQueueInput, Refusal> {
     let mut queue = queue::Queue::new(QueueName::parse(&request.name).map_err(errors::fault)?);
     queue.visibility_s = request.visibility_timeout_seconds.unwrap_or(queue.visibility_s);
@@ -98,7 +76,15 @@ fn check_create(_: &Authorized, request: CreateQueueRequest) -> Result<CreateQue
     queue.redrive = request.redrive_policy.map(redrive_of).transpose()?;
     (queue.max_messages, queue.max_bytes) = (request.max_messages, request.max_bytes);
     queue.check().map_err(errors::fault)?;
+    let (scope, limit) = (Some(request.deduplication_scope.as_str()), Some(request.fifo_throughput_limit.as_str()));
+    let [deduplicates_content, deduplicates_per_group, has_limit_per_group] =
+        fifo::settings(&queue.name, Some(request.content_based_deduplication), scope, limit)?
+            .map(Option::unwrap_or_default);
+    fifo::check_scope(deduplicates_per_group, has_limit_per_group)?;
     let kind = control::Queue {
+        deduplicates_content,
+        deduplicates_per_group,
+        has_limit_per_group,
         name: queue.name.as_str().to_owned(),
         visibility_ms: u64::from(queue.visibility_s) * 1_000,
         retention_ms: u64::from(queue.retention_s) * 1_000,
@@ -158,16 +144,6 @@ pub(super) fn at_most(field: &str, value: u32, max: u32) -> Result<u32, Refusal>
     }
 }
 
-fn check_receive(_: &Authorized, request: ReceiveMessageRequest) -> Result<ReceiveInput, Refusal> {
-    let queue = request_fields::queue("QueueName", &request.queue_name)?;
-    let limit = at_most("MaxMessages", request.max_messages, RECEIVE_LIMIT_MESSAGES)?.max(1);
-    let visibility = request.visibility_timeout;
-    let visibility_s =
-        visibility.map(|asked| at_most("VisibilityTimeout", asked, VISIBILITY_LIMIT_SECONDS)).transpose()?;
-    let wait_s = at_most("WaitSeconds", request.wait_seconds, RECEIVE_WAIT_LIMIT_SECONDS)?;
-    Ok(ReceiveInput { queue, limit, visibility_s, wait_s: (!request.use_queue_wait).then_some(wait_s) })
-}
-
 pub(super) fn arn_of(view: &View, queue: &bascule_view::Queue) -> Result<String, Refusal> {
     Ok(Arn::queue(&Services::cluster(view)?.scope.of_account(queue.account), &queue.settings.name).to_string())
 }
@@ -208,6 +184,10 @@ pub(super) fn to_api(view: &View, queue: &bascule_view::Queue) -> Result<Queue, 
         kms_data_key_reuse_period_seconds: queue.key_reuse_s,
         sqs_managed_sse_enabled: queue.hides_managed_sse.then_some(false),
         last_modified_time: queue.changed.map(timestamp),
+        fifo_queue: queue.is_fifo(),
+        content_based_deduplication: queue.deduplicates_content,
+        deduplication_scope: fifo::word(queue, fifo::SCOPES, queue.deduplicates_per_group),
+        fifo_throughput_limit: fifo::word(queue, fifo::THROUGHPUT_LIMITS, queue.has_limit_per_group),
     })
 }
 
@@ -328,179 +308,6 @@ impl Handlers {
             rows.into_iter().map(|queue: &Arc<bascule_view::Queue>| shown(queue)).collect::<Result<_, Refusal>>()?;
         Ok(ListQueuesResponse { queues, counts, next_page_token })
     }
-
-    async fn receive(&self, validated: Validated<ReceiveInput>) -> Result<ReceiveMessageResponse, Refusal> {
-        let (permit, ReceiveInput { queue, limit, visibility_s, wait_s }) = validated.into_parts();
-        let view = self.services.view_store.current();
-        let queue = ApiService::find_queue(&view, &permit, &queue)?;
-        let uid = queue.uid;
-        let own_ms = u64::from(queue.settings.visibility_s) * 1_000;
-        let visibility_ms = visibility_s.map_or(own_ms, |seconds| u64::from(seconds) * 1_000);
-        let wait_ms = u64::from(wait_s.unwrap_or(queue.receive_wait_s)) * 1_000;
-        let began = self.services.clock.boot();
-        let left_ms = || wait_ms.saturating_sub(self.services.clock.boot().since(began));
-        let mut messages = self.receive_now(&permit, &view, uid, limit, visibility_ms).await?;
-        let mut retired = Box::pin(permit.draining());
-        let poll = self.state.long_polls.join(uid);
-        let mut turn = None;
-        while messages.is_empty() && left_ms() > 0 {
-            let visible = async {
-                if turn.is_none() {
-                    turn = Some(poll.turn().await);
-                } else {
-                    // Another consumer was faster, or the leader's clock is behind. Pause to avoid a busy loop.
-                    tokio::time::sleep(Duration::from_millis(RECEIVE_PAUSE_MS)).await;
-                }
-                let wait = self.services.leaders.visible(uid, left_ms());
-                self.state.watches.limited(permit.caller_account(), view.sharing_accounts(), wait).await;
-            };
-            tokio::select! {
-                _ = tokio::time::timeout(Duration::from_millis(left_ms()), visible) => {}
-                () = self.stack.drained() => break,
-                () = &mut retired => break,
-            }
-            // The permission may have been revoked during the wait.
-            permit.reauthorize()?;
-            if turn.is_some() {
-                messages =
-                    self.receive_now(&permit, &self.services.view_store.current(), uid, limit, visibility_ms).await?;
-            }
-        }
-        Ok(ReceiveMessageResponse { messages })
-    }
-
-    async fn receive_now(
-        &self,
-        permit: &Authorized,
-        view: &View,
-        queue: Uid,
-        limit: u32,
-        visibility_ms: u64,
-    ) -> Result<Vec<QueueMessage>, Refusal> {
-        check_key(view, queue)?;
-        let (mut messages, mut failure) = (Vec::new(), None);
-        let mut bytes = 0;
-        let groups = self.services.leaders.groups_with_messages(queue).await;
-        let redrive = if groups.is_empty() { None } else { redrive(&self.services, view, queue) };
-        for group in groups {
-            let left = limit - u32::try_from(messages.len()).unwrap_or(limit).min(limit);
-            // Each group applies its own byte limit, so query another only while the response is still small.
-            if left == 0 || bytes > RECEIVE_LIMIT_BYTES / 3 {
-                break;
-            }
-            let received = self.services.leaders.receive(group, queue, left, visibility_ms, redrive.clone()).await;
-            let received = match received {
-                Ok(received) => received,
-                // Return the messages already received. The rest stay in the queue.
-                Err(_) if !messages.is_empty() => break,
-                Err(error) => return Err(errors::query_error(&error)),
-            };
-            let (decrypted, refusal) = self.decrypt_messages(permit, view, group, received).await;
-            bytes += decrypted.iter().map(|it| send_message::size(&it.body, &it.message_attributes)).sum::<usize>();
-            messages.extend(decrypted);
-            failure = failure.or(refusal);
-        }
-        failure.filter(|_| messages.is_empty()).map_or(Ok(messages), Err)
-    }
-
-    /// Decrypts received messages. Those whose key is denied or unusable return to the queue after a pause, so that they
-    /// do not block messages under other keys. Also returns the reason for that.
-    pub(super) async fn decrypt_messages(
-        &self,
-        permit: &Authorized,
-        view: &View,
-        group: GroupId,
-        received: Vec<LeasedMessage>,
-    ) -> (Vec<QueueMessage>, Option<Refusal>) {
-        let (mut messages, mut waiting, mut failure) = (Vec::with_capacity(received.len()), Vec::new(), None);
-        let mut keys = BTreeMap::new();
-        for message in received {
-            if let Some(key) = dead_letter_key(view, &message.message)
-                && let Err(refusal) = keys.entry(key.uid).or_insert_with(|| permit.authorize_dead_letter_key(key))
-            {
-                failure = Some(refusal.clone());
-                waiting.push(message);
-                continue;
-            }
-            match self.decrypt_message(view, group, &message).await {
-                Ok(decrypted) => messages.extend(decrypted),
-                Err(refusal) => {
-                    waiting.push(message);
-                    failure = Some(refusal);
-                }
-            }
-        }
-        if !waiting.is_empty() {
-            self.return_to_queue(group, &waiting, SUBSCRIBE_REDELIVERY_MS).await;
-        }
-        (messages, failure)
-    }
-
-    /// Puts messages back in the queue if they cannot be decrypted yet. They become visible after `visible_in_ms`. No
-    /// consumer saw them, so the receive does not count towards the redrive limit.
-    pub(super) async fn return_to_queue(&self, group: GroupId, received: &[LeasedMessage], visible_in_ms: u64) {
-        let settlements = received.iter().map(|received| Settlement {
-            receipt: Some(received.receipt),
-            visible_in_ms: Some(visible_in_ms),
-            unseen: true,
-        });
-        if let Err(error) = self.services.leaders.settle(group, settlements.collect()).await {
-            tracing::warn!(%group, %error, "cannot return undecrypted messages to the queue; they will reappear after their visibility timeout");
-        }
-    }
-
-    /// Decrypts a message for its consumer. Returns `None` if it is permanently unreadable; it then stays in the queue.
-    async fn decrypt_message(
-        &self,
-        view: &View,
-        group: GroupId,
-        received: &LeasedMessage,
-    ) -> Result<Option<QueueMessage>, Refusal> {
-        let message = &received.message;
-        let Some(place) = FrameBinding::of_message(message) else {
-            tracing::error!(%group, sequence = received.receipt.sequence, "skipping a queue message written by a newer version; upgrade this node to read it");
-            return Ok(None);
-        };
-        let payload = match self.services.crypto.decrypt(view, place, message.frame()).await {
-            Ok(payload) => payload,
-            Err(error @ PayloadCryptoError::Payload(_)) => {
-                tracing::error!(%group, sequence = received.receipt.sequence, %error, "skipping a queue message written by a newer version; upgrade this node to read it");
-                return Ok(None);
-            }
-            // Its owner has destroyed the key, so there is nothing to report.
-            Err(error @ PayloadCryptoError::CustomerKey(_)) if error.is_final() => return Ok(None),
-            Err(error) if error.is_final() => {
-                tracing::error!(%group, sequence = received.receipt.sequence, %error, "skipping a queue message that cannot be decrypted");
-                return Ok(None);
-            }
-            Err(error) => return Err(errors::crypto_error(&error)),
-        };
-        let id = message.delivery_id().unwrap_or_default();
-        let permit = TextPermit::for_receiver(message, &payload);
-        let own = TextReader::new(&self.services.crypto, view, Some(permit)).attributes(message).await.into_iter();
-        let trace = payload.xray_header();
-        let (traceparent, tracestate) = payload.trace().map(|it| (it.traceparent(), it.state)).unwrap_or_default();
-        // Older nodes cannot read a handle that includes the time.
-        let received_at = Services::cluster(view)?.has(Feature::ReceiptTimes).then(|| self.services.clock.wall());
-        Ok(Some(QueueMessage {
-            message_attributes: send_message::attributes_to_api(payload.attributes),
-            message_id: id.to_string(),
-            receipt_handle: receipts::write(&self.services.handles, group, &received.receipt, received_at),
-            body: String::from_utf8_lossy(&payload.body).into_owned(),
-            receive_count: message.receive_count(),
-            sent_time: Some(timestamp(message.enqueued())),
-            first_received_time: Some(timestamp(message.first_received())),
-            attributes: own.chain(trace.map(|header| (TRACE_HEADER.to_owned(), header))).collect(),
-            traceparent,
-            tracestate,
-            message_group_id: payload.message_group_id,
-            sender_id: match message.body_kind() {
-                Some(BodyKind::Sent) => payload.sender_id,
-                _ => EVENTS_SERVICE.to_owned(),
-            },
-            earlier_receive_count: message.earlier_receive_count(),
-        }))
-    }
 }
 
 handlers! {
@@ -510,7 +317,6 @@ handlers! {
     PurgeQueueRequest: check_purge => handle_purge_queue;
     DescribeQueueRequest: check_describe => handle_describe_queue;
     ListQueuesRequest: check_list => handle_list_queues;
-    ReceiveMessageRequest: check_receive => receive;
 }
 
 impl RequestHandler<PutQueuePolicyRequest> for Handlers {

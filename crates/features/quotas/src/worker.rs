@@ -10,12 +10,12 @@ use tokio::time::{sleep, timeout};
 
 use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
 use bascule_model::uid::{GroupId, NodeId};
+use bascule_ports::node_queries::{NodeQueries, Topic};
 use bascule_routing::quotas::{QuotaGate, Usage};
 use bascule_statemachine::codec::control::AccountQuotas;
 use bascule_statemachine::codec::shard::{Command, CountUsage, Kind};
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::disk_space::DataDisk;
-use bascule_statemachine::ports::node_queries::{NodeQueries, Topic};
 use bascule_statemachine::ports::propose::Propose;
 use bascule_statemachine::ports::tables::{Read, Tables};
 use bascule_statemachine::shard::reply::Reply;
@@ -130,11 +130,11 @@ impl Worker {
         Ok(NodeReport { groups, offered: self.ports.gate.offered(self.ports.clock.boot()) }.encode_to_vec().into())
     }
 
-    /// Counts the rows that were stored before tracking began, and deletes expired tokens.
+    /// Counts the rows that were stored before tracking began.
     async fn count(&self) {
-        let (_only_one, propose) = (self.counting.lock().await, Arc::clone(&self.ports.propose));
-        let groups = self.read_led(move |rows, group, term| usage::has_work(rows, propose.time(group, term))).await;
-        for (group, _) in groups.into_iter().filter(|(_, has_work)| *has_work) {
+        let _only_one = self.counting.lock().await;
+        let groups = self.read_led(|rows, _, _| usage::is_counted(rows)).await;
+        for (group, _) in groups.into_iter().filter(|(_, is_counted)| !is_counted) {
             let step =
                 || self.ports.propose.shard(group, None, vec![Command { kind: Some(Kind::CountUsage(CountUsage {})) }]);
             while step().await.is_ok_and(|replies| replies == [Reply::Measured { more: true }]) {}

@@ -27,10 +27,10 @@ use tokio::sync::oneshot;
 use bascule_ingress::audit::caller_account;
 use bascule_ingress::ports::metrics::{MetricData, MetricQuery, MetricSource, PutCall};
 use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
+use bascule_ports::backlogs::{Backlogs, GroupBacklog};
+use bascule_ports::node_queries::{NodeQueries, TOPIC_LIMIT_QUESTIONS, Topic};
 use bascule_routing::steps::{Reader, Step};
 use bascule_slots::FairSlots;
-use bascule_statemachine::ports::backlogs::{Backlogs, GroupBacklog};
-use bascule_statemachine::ports::node_queries::{NodeQueries, TOPIC_LIMIT_QUESTIONS, Topic};
 use bascule_view::View;
 use bascule_view::store::ViewStore;
 

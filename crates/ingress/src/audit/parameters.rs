@@ -57,6 +57,9 @@ fn of_data_request(request: &dyn Any) -> Option<String> {
             if validate_only {
                 json.bool("validateOnly", true);
             }
+            if request.downcast_ref::<v1::PutEventsRequest>().is_some_and(|put| put.resolve) {
+                json.bool("resolve", true);
+            }
         })
     };
     if let Some(put) = request.downcast_ref::<v1::PutEventsRequest>() {

@@ -15,7 +15,7 @@ use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use bascule_model::uid::GroupId;
 use bascule_permissions::operation::Operation;
-use bascule_statemachine::codec::shard::{Command, Kind};
+use bascule_statemachine::codec::shard::Command;
 use bascule_statemachine::control::reply::{Outcome, Reply as ControlReply};
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::disk_space::DiskShortage;
@@ -56,12 +56,9 @@ impl CallAudit {
     }
 
     /// Notes the ids of the events that a put stores, so that an event can be traced to its producer.
-    fn note_event_ids(&self, commands: &[Command]) {
+    fn note_event_ids(&self, ids: &mut dyn Iterator<Item = EventId>) {
         let mut state = self.state.lock();
-        if let [Command { kind: Some(Kind::Append(append)) }] = commands
-            && state.name == Operation::PutEvents.name()
-        {
-            let ids = append.events.iter().filter_map(|event| EventId::from_slice(&event.event_id));
+        if state.name == Operation::PutEvents.name() {
             state.facts.response = puts::object(|json| {
                 array(json.key("eventIds"), ids, |out, id| string(out, ShortText::id(id).as_str()))
             });
@@ -110,7 +107,6 @@ impl Propose for RecordingProposer {
             return Box::pin(async move { attached.propose(&*self.0, (account, group, only_in_term), commands).await });
         };
         Box::pin(async move {
-            call.note_event_ids(&commands);
             let record = call.before_proposal(group, commands.is_empty()).await?;
             let attached = record.is_some();
             commands.reserve_exact(1);
@@ -123,6 +119,12 @@ impl Propose for RecordingProposer {
                 attached && replies.iter().any(|reply| !matches!(reply, ShardReply::Deposed));
             Ok(replies)
         })
+    }
+
+    fn note_events(&self, ids: &mut dyn Iterator<Item = EventId>) {
+        if let Some(call) = current() {
+            call.note_event_ids(ids);
+        }
     }
 
     fn dry_run(&self, change: ControlChange) -> PortFuture<'_, Result<ControlReply, ProposeError>> {

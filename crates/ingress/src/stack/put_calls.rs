@@ -49,7 +49,8 @@ impl Stack {
             })
             .or_else(|| request.downcast_ref::<SendMessageRequest>().map(|put| (put.entries.len(), put.validate_only)));
         let events = match entries {
-            Some((_, true)) => 0,
+            // Resolving an attempt stores no event, but writes to every group.
+            Some((_, true)) => request.downcast_ref::<PutEventsRequest>().is_some_and(|put| put.resolve).into(),
             Some((count, false)) => {
                 (0..count.min(CHARGED_LIMIT_ENTRIES)).filter(|at| permit.denial(*at).is_none()).count()
             }

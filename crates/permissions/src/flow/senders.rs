@@ -69,19 +69,22 @@ fn read_dead_letters(call: &Call<'_>, owner: &NamedResource) -> Vec<Access> {
 
 /// A bus gets a dead-letter queue, a delivery log or full audit records. `bus_log` covers the content of a log.
 pub(super) fn bus_settings(call: &Call<'_>) -> Option<Vec<Access>> {
-    let (old, letters, log) = if call.operation == Operation::CreateEventBus {
+    let (old, letters, log, key_path) = if call.operation == Operation::CreateEventBus {
         let new: CreateEventBusRequest = call.request.message();
-        (None, new.dead_letter_config, new.log_config)
+        (None, new.dead_letter_config, new.log_config, None)
     } else {
         let new: UpdateEventBusRequest = call.request.message();
-        (call.bus(), new.dead_letter_config, new.log_config)
+        (call.bus(), new.dead_letter_config, new.log_config, new.ordering_key_path)
     };
     let old_queue = old.and_then(|bus| bus.settings.dead_letter.as_ref()).map(Arn::to_string);
     let has_new_queue = letters.is_some_and(|new| !new.arn.is_empty() && Some(new.arn) != old_queue);
+    // Targets get the ordering key, even if their input leaves that field out.
+    let old_path = old.and_then(|bus| Some(bus.ordering_key_path.as_ref()?.as_str()));
+    let has_new_path = key_path.is_some_and(|new| !new.is_empty() && Some(new.as_str()) != old_path);
     let starts_recording = call.request.flag("audit_full_events") && !old.is_some_and(|bus| bus.audit_full_events);
     let is_on = |log: LogConfig| to_wire(&log).to_model(&LogDestinations::default()).is_on();
     let all = [
-        has_new_queue.then(|| read_bus(call.on.clone(), NoDeny)),
+        (has_new_queue || has_new_path).then(|| read_bus(call.on.clone(), NoDeny)),
         starts_recording.then(|| read_bus(call.on.clone(), AllowIfStrict)),
         log.is_some_and(is_on).then(|| read_history(call.on.clone())),
     ];

@@ -327,7 +327,7 @@ impl Converter<'_> {
             };
         };
         let (home, key) = (&self.relocation.destination, (kind.to_owned(), name.to_owned()));
-        if kind == resource::QUEUE && name.ends_with(".fifo") {
+        if kind == resource::QUEUE && self.relocation.stays_in_aws(source_arn) {
             return unsupported(queues::NO_FIFO);
         }
         if !["", home.region()].contains(&arn.region()) {

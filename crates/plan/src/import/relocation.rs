@@ -1,5 +1,7 @@
 //! Rewrites ARNs, policies and patterns from the AWS account and region to those of the cluster.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use bascule_cli_io::error::Error;
@@ -13,6 +15,8 @@ pub struct Relocation {
     pub source_account: String,
     pub source_region: String,
     pub destination: Scope,
+    /// The names of the queues that are imported.
+    queues: BTreeSet<String>,
 }
 
 impl Relocation {
@@ -37,7 +41,9 @@ impl Relocation {
             }
         }
         let destination = options.destination.clone();
+        let queues = resources.iter().filter(|it| it.kind == super::resource::QUEUE);
         Ok(Self {
+            queues: queues.filter_map(|it| Some(it.properties["QueueName"].as_str()?.to_owned())).collect(),
             source_account: account.unwrap_or_else(|| destination.account().to_string()),
             source_region: region.unwrap_or_else(|| destination.region().to_owned()),
             destination,
@@ -52,12 +58,16 @@ impl Relocation {
         if text == self.source_region { self.destination.region() } else { text }.to_owned()
     }
 
-    /// Whether an ARN names a kind of target that the cluster reaches in AWS: all but standard queues and its own buses.
+    /// Whether an ARN names a kind of target that the cluster reaches in AWS: all but its own queues and buses.
     pub fn stays_in_aws(&self, text: &str) -> bool {
         let Some(arn) = Arn::parse("Arn", text).ok().filter(|arn| arn.scope().is_some()) else { return false };
         match arn.service() {
             "execute-api" | "kinesis" | "lambda" | "sns" | "states" => true,
-            "sqs" => arn.resource().ends_with(".fifo"),
+            "sqs" => {
+                let is_own = arn.region() == self.source_region
+                    && arn.account().is_some_and(|it| it.to_string() == self.source_account);
+                arn.resource().ends_with(".fifo") && !(is_own && self.queues.contains(arn.resource()))
+            }
             _ => {
                 let is_here = arn.region() == self.source_region || arn.region() == self.destination.region();
                 arn.resource_of("events", "event-bus").is_some() && !is_here

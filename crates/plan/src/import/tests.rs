@@ -153,7 +153,8 @@ fn each_property_decides_the_type_of_its_value() {
         ("Events::Archive", format!("{archive}: !Ref Version").as_str(), "RetentionDays: 30"),
         ("Events::Archive", &format!("{archive}: soon"), "error: `RetentionDays`: \"soon\" is not allowed"),
         ("SQS::Queue", "DelaySeconds: !Ref Version", "DelaySeconds: 30"),
-        ("SQS::Queue", "FifoQueue: yes", "skipped: It: a FIFO queue"),
+        ("SQS::Queue", "FifoQueue: yes", "It.fifo"),
+        ("SQS::Queue", "QueueName: q.fifo", "error: a queue has `FifoQueue: true` exactly if"),
         ("SQS::Queue", "FifoQueue: maybe", "error: `FifoQueue` must be true or false"),
         ("Events::EventBus", "Description: 1234567890.12345678901234567890", "1234567890.12345678901234567890"),
         ("Events::EventBus", "Tags: [{Key: 1, Value: 1.10}]", "1.10"),
@@ -220,7 +221,7 @@ fn targets_are_rewritten_or_reported() {
     for (target, expected) in [
         ("Arn: !GetAtt Queue.Arn", "arn:aws:sqs:us-east-1:000000000001:Queue"),
         ("Arn: !GetAtt Queue.Arn, SqsParameters: {MessageGroupId: a}", "MessageGroupId: a"),
-        ("Arn: !GetAtt Fifo.Arn", "skipped: It: target `t`: it needs `Fifo`"),
+        ("Arn: !GetAtt Fifo.Arn", "Fifo.fifo"),
         ("Arn: !Ref Topic", "note: It: no target is left"),
         ("Arn: !Ref Queue", "error: expected an ARN"),
         ("Arn: 'arn:aws:ecs:eu-west-1:111122223333:cluster/c'", "target `t`: Bascule has no equivalent"),

@@ -190,6 +190,8 @@ operations! {
     TestTarget "bascule:TestTarget" changes [RULE];
     ResendEvent "bascule:ResendEvent" changes [RULE];
     CheckTargetHealth "bascule:CheckTargetHealth" reads [RULE];
+    ListBlockedKeys "bascule:ListBlockedKeys" reads [RULE];
+    UnblockKey "bascule:UnblockKey" changes [RULE];
     ListMetrics "bascule:ListMetrics" reads [];
     GetMetricData "bascule:GetMetricData" reads [BUS, RULE, QUEUE];
     CreateValidator "bascule:CreateValidator" changes [VALIDATOR];

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 use bascule_api::peer::v1::{BackupAnswer, BackupRequest, BackupStep};
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_model::uid::{GroupId, NodeId};
-use bascule_statemachine::ports::snapshots::{Chunk, Cursor};
+use bascule_ports::snapshots::{Chunk, Cursor};
 
 use crate::groups::Groups;
 use crate::limits::LEADER_INFO_TTL_MS;

@@ -9,9 +9,7 @@ use tokio::time::timeout;
 use bascule_api::peer::v1::{NodeQueryAnswer, NodeQueryRequest};
 use bascule_model::ambient::PortFuture;
 use bascule_model::uid::NodeId;
-use bascule_statemachine::ports::node_queries::{
-    ANSWER_LIMIT_BYTES, ANSWER_LIMIT_MS, NodeQueries, Topic, TopicHandler,
-};
+use bascule_ports::node_queries::{ANSWER_LIMIT_BYTES, ANSWER_LIMIT_MS, NodeQueries, Topic, TopicHandler};
 
 use crate::groups::Groups;
 use crate::peers::PeerError;

@@ -15,10 +15,10 @@ use tokio::sync::oneshot;
 
 use bascule_model::ambient::{PortFuture, Spawn};
 use bascule_model::uid::{GroupId, NodeId};
+use bascule_ports::audit::EntryAudit;
+use bascule_ports::log::LogError;
+use bascule_ports::snapshots::Snapshots;
 use bascule_statemachine::overlay::Overlay;
-use bascule_statemachine::ports::audit::EntryAudit;
-use bascule_statemachine::ports::log::LogError;
-use bascule_statemachine::ports::snapshots::Snapshots;
 
 use crate::logstore::{self, LogStore};
 use crate::machine::GroupMachine;

@@ -13,10 +13,10 @@ use bascule_api::peer::v1::{
 };
 use bascule_model::ambient::PortFuture;
 use bascule_model::uid::NodeId;
-use bascule_statemachine::ports::log::Log;
+use bascule_ports::log::Log;
+use bascule_ports::snapshots::{Cursor, Snapshots};
 use bascule_statemachine::ports::propose::ControlChange;
 use bascule_statemachine::ports::query::forwarded::ForwardedQuery;
-use bascule_statemachine::ports::snapshots::{Cursor, Snapshots};
 use bascule_statemachine::ports::tables::Tables;
 use futures_util::{StreamExt, stream};
 

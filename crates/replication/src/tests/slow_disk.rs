@@ -6,9 +6,9 @@ use tokio::time::{Instant, sleep};
 
 use bascule_model::ambient::Clock;
 use bascule_model::time::{BootMillis, Millis};
+use bascule_ports::audit::{AppliedRecord, EntryAudit};
+use bascule_ports::shard_observer::{AppliedEntries, ShardObserver};
 use bascule_statemachine::codec::shard::{Append, Checkpoint, Command, Event, Kind, Stamp};
-use bascule_statemachine::ports::audit::{AppliedRecord, EntryAudit};
-use bascule_statemachine::ports::shard_observer::{AppliedEntries, ShardObserver};
 
 use super::*;
 use crate::limits::{PROPOSE_LIMIT_MS, QUEUED_LIMIT_MS};
@@ -79,7 +79,7 @@ async fn leader(log: &Arc<MemoryLog>) -> ProposerHandle {
 fn put() -> Kind {
     let (id, stamp) = (Bytes::from_static(&[1; 16]), Some(Stamp { rules: vec![1], ..Stamp::default() }));
     let event = Event { event_id: id.clone(), arrival_id: id, bus: 1, stamp, frame: Bytes::from_static(b"frame") };
-    Kind::Append(Append { events: vec![event], token: None, origin: None })
+    Kind::Append(Append { events: vec![event], token: None, origin: None, guards: None })
 }
 
 /// Proposes after `delay_ms`. Returns the outcome, and the milliseconds that it took.

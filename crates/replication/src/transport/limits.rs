@@ -1,6 +1,6 @@
 //! Limits and timeouts of the transport between nodes.
 
-use bascule_statemachine::ports::node_queries::TOPIC_LIMIT_QUESTIONS;
+use bascule_ports::node_queries::TOPIC_LIMIT_QUESTIONS;
 
 /// Maximum message size: the API limit plus encoding overhead.
 pub const MESSAGE_LIMIT_BYTES: usize = 8 * 1_048_576 + 65_536;

@@ -10,8 +10,9 @@ use bascule_statemachine::codec::shard::{Origin, OriginKind};
 use bascule_statemachine::limits::TOKEN_LIMIT_MS;
 use bascule_view::View;
 
-use super::entrance::{Admitted, Audience, Content, Placement, Transferred, token};
-use super::{EventPublisher, audit, proposal};
+use super::entrance::{Admitted, Audience, Content, Transferred, token};
+use super::store::Placement;
+use super::{EventPublisher, audit, keys, proposal};
 use crate::envelope::Envelope;
 use crate::error::EntryError;
 
@@ -36,7 +37,7 @@ impl EventPublisher {
             self.permit_own(view, bus, (&Sender::service(view, service, account, origin.name.clone()), origin), entry)?;
         let admitted = self.admit_entry(view, permitted, entry, id, true).await?;
         let placement =
-            Placement::Once(proposal::group_for_key(view, bus, &name)?, token(bus, id, name, TOKEN_LIMIT_MS));
+            Placement::Once(proposal::group_for_key(view, bus, &name)?, token(bus.uid, id, name, TOKEN_LIMIT_MS));
         self.store(view, origin, &mut [admitted], placement).await
     }
 
@@ -63,7 +64,8 @@ impl EventPublisher {
             return Err(EntryError::StorageFull(shortage));
         }
         let mut batch = [self.admit_entry(view, bus, entry, id, false).await?];
-        self.store(view, origin, &mut batch, Placement::OnceFromOutside(group, token(&bus, id, name, kept_ms))).await?;
+        self.store(view, origin, &mut batch, Placement::OnceFromOutside(group, token(bus.uid, id, name, kept_ms)))
+            .await?;
         Ok((id, batch[0].result()?))
     }
 
@@ -76,7 +78,10 @@ impl EventPublisher {
         is_own: bool,
     ) -> Result<Admitted, EntryError> {
         let scope = view.cluster.as_ref().ok_or(EntryError::NoLeader)?.scope.of_account(bus.account);
-        let envelope = Envelope::of(entry, id, &scope, self.clock.wall())?;
+        let mut envelope = Envelope::of(entry, id, &scope, self.clock.wall())?;
+        if !is_own {
+            keys::set_key(view, &bus, bus.account, &mut envelope)?;
+        }
         let content = Content::Entry(&envelope, entry);
         let invalid = if is_own { None } else { self.validate(view, &bus, &content).await? };
         Ok(self.admit_validated(view, bus, (id, id.arrival(), 0), content, Audience::All, invalid).await?)

@@ -14,8 +14,9 @@ use bascule_statemachine::limits::TOKEN_LIMIT_MS;
 use bascule_view::{Bus, View};
 
 use super::EventPublisher;
-use super::entrance::{Admitted, Audience, Content, NotAdmitted, Placement, token};
+use super::entrance::{Admitted, Audience, Content, NotAdmitted, token};
 use super::proposal::{self, EventOrigin};
+use super::store::Placement;
 use crate::envelope::Envelope;
 use crate::error::EntryError;
 
@@ -83,7 +84,7 @@ impl EventPublisher {
             match (self.admit_record(view, permitted, &cluster.scope, record).await, record.token) {
                 (Ok(admitted), Some(name)) => {
                     let group = proposal::group_for_key(view, bus, &name)?;
-                    let token = token(bus, record.id, name, TOKEN_LIMIT_MS);
+                    let token = token(bus.uid, record.id, name, TOKEN_LIMIT_MS);
                     self.store(view, &origin, &mut [admitted], Placement::Once(group, token)).await?;
                 }
                 (Ok(admitted), _) => batch.push(admitted),

@@ -1,63 +1,19 @@
-//! Writes that skip rule matching: messages sent to a queue, and events that are delivered again to one target.
-
-use bytes::Bytes;
+//! Delivers an event again to one target, without matching it.
 
 use bascule_authz::permit::Permit;
-use bascule_keyring::context::RecordKind;
 use bascule_model::id::{ArrivalId, DeliveryId, EventId};
 use bascule_model::uid::{Sequence, Uid};
-use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::codec::payload::Payload;
-use bascule_statemachine::codec::shard::{Kind, NewMessage, Redeliver, SendMessages, Stamp};
+use bascule_statemachine::codec::shard::{Kind, Redeliver, Stamp};
 use bascule_statemachine::ports::query::StoredDeadLetter;
 use bascule_statemachine::shard::reply::Reply;
-use bascule_view::{Lane, Queue, View};
+use bascule_view::{Lane, View};
 
 use super::EventPublisher;
-use super::proposal::{EventOrigin, unexpected};
-use crate::error::{EntryError, PayloadCryptoError};
-use crate::payload_crypto::FrameBinding;
-use crate::queue_space::QueueSpaces;
+use super::proposal::{EventOrigin, group_for_key, unexpected};
+use crate::error::EntryError;
 
 impl EventPublisher {
-    /// Returns the remaining capacity of size-limited queues, which senders and deliveries share.
-    #[must_use]
-    pub const fn queue_spaces(&self) -> &QueueSpaces {
-        &self.queue_spaces
-    }
-
-    /// Gives a message an ID and encrypts it with the queue's own data key, or else with the cluster's.
-    ///
-    /// # Errors
-    /// Fails if the key is unavailable.
-    pub async fn new_message(
-        &self,
-        view: &View,
-        queue: &Queue,
-        payload: &Payload,
-        delay_s: u32,
-    ) -> Result<NewMessage, EntryError> {
-        let key = view.keys.own_key(queue.uid).or_else(|| view.shared_key(queue.account));
-        let key = key.ok_or(PayloadCryptoError::NoKey)?;
-        let id = self.new_event_id()?;
-        let binding = FrameBinding { bus: queue.uid, event: id, kind: RecordKind::Message, stamp_hash: [0; 16] };
-        let frame = self.crypto.encrypt(view, key, binding, payload).await?;
-        Ok(NewMessage { id: Bytes::copy_from_slice(&id.0), frame, delay_s, replaces: None })
-    }
-
-    /// Stores all messages or none. Returns `false` if the queue was deleted. Needs feature level 1.
-    ///
-    /// # Errors
-    /// Nothing was stored, except possibly after [`EntryError::Unknown`].
-    pub async fn send(&self, permit: Permit, messages: Vec<NewMessage>) -> Result<bool, EntryError> {
-        let bytes = messages.iter().map(|message| message.frame.len() + 256).sum();
-        let view = self.view_store.current();
-        let stored = messages.iter().map(|message| counted_bytes(&message.frame) as u64).sum();
-        self.quotas.store(&view, view.queue_by_uid(permit.destination()).map(|queue| (queue.account, stored)), None)?;
-        let kind = Kind::SendMessages(SendMessages { queue: permit.destination().0, messages });
-        Ok(first_sequence(self.propose_to_any_group(&kind, bytes, EventOrigin::Caller).await?)?.is_some())
-    }
-
     /// Makes a dead letter pending for `lane` alone. Returns its new sequence number, or `None` if it was already gone.
     /// Needs feature level 1, or 3 if it is in a `queue`. The number is zero if it stays because a consumer holds it.
     ///
@@ -99,8 +55,10 @@ impl EventPublisher {
             return Ok(());
         }
         self.quotas.store(view, view.bus_by_uid(lane.bus).map(|bus| (bus.account, payload.body.len() as u64)), None)?;
+        let key = self.key_mac(lane.bus, (payload.ordering_account, &payload.ordering_key));
+        let group = key.zip(view.bus_by_uid(lane.bus)).map(|(key, bus)| group_for_key(view, bus, &key)).transpose()?;
         let kind = Kind::Redeliver(Redeliver { is_copy: true, ..command });
-        first_sequence(self.propose_to_any_group(&kind, payload.body.len() + 256, EventOrigin::Caller).await?).map(drop)
+        first_sequence(self.propose_to(group, &kind, payload.body.len() + 256, EventOrigin::Caller).await?).map(drop)
     }
 
     /// Encrypts an event that only `lane` gets.
@@ -132,7 +90,7 @@ impl EventPublisher {
 fn first_sequence(reply: Reply) -> Result<Option<Sequence>, EntryError> {
     match reply {
         Reply::Appended(sequences) => Ok(sequences.first().copied()),
-        Reply::NoQueue => Ok(None),
+
         other => Err(unexpected(&[other])),
     }
 }

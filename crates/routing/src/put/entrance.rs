@@ -1,39 +1,35 @@
-//! Puts events of every origin on a bus. `admit` validates an event, matches it against rules and archives and encrypts
-//! it. `store` appends a batch of admitted events, reports them as steps and shows them to tails. An event that matches
-//! nothing is acknowledged without being stored. One that a validator rejects takes the same path, so that it is
-//! reported, and its `result` is an error.
+//! Admits events of every origin to a bus: validates each, matches it against rules and archives and encrypts it.
+//!
+//! An event that matches nothing is acknowledged without being stored. One that a validator rejects takes the same
+//! path, so that it is reported, and its `result` is an error.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use bascule_authz::permit::PermittedBus;
-use bascule_model::ambient::PortFuture;
 use bascule_model::event::Entry;
 use bascule_model::id::{ArrivalId, EventId};
 use bascule_model::trace::{Span, TraceContext};
-use bascule_model::uid::{GroupId, Uid};
+use bascule_model::uid::Uid;
 use bascule_statemachine::codec::payload::Payload;
-use bascule_statemachine::codec::shard::{Append, AppendTransfer, Event, Kind, Origin, Stamp, Token, ViolationStamp};
+use bascule_statemachine::codec::shard::{Event, OrderStamp, Origin, Stamp, Token, ViolationStamp};
 use bascule_statemachine::level::Feature;
-use bascule_statemachine::shard::reply::{Reply, TransferResult};
 use bascule_view::{Bus, Lane, Rule, View, rule_stamp};
 
-use super::proposal::{EventOrigin, unexpected};
 use super::{EventPublisher, audit};
 use crate::archiving::{self, MatchedArchives};
 use crate::envelope::Envelope;
 use crate::error::EntryError;
 use crate::event_tail::AcceptedEvent;
 use crate::event_text::EventText;
-use crate::limits::PUT_OVERHEAD_LIMIT_BYTES;
 use crate::payload_crypto::FrameBinding;
-use crate::quotas::Exceeded;
 use crate::stamp::{self, MatchInput};
 use crate::steps::EventKey;
 use crate::validation::{Invalid, Mode};
 
 /// The content of an event.
+#[expect(clippy::large_enum_variant, reason = "it is only an argument, and a box would cost an allocation")]
 pub(super) enum Content<'a> {
     /// A new entry and its envelope, which is serialized only if its text is needed.
     Entry(&'a Envelope<'a>, &'a Entry),
@@ -52,6 +48,14 @@ impl Content<'_> {
         }
     }
 
+    /// Returns the ordering key, which can be empty, with the number of its account.
+    fn ordering_key(&self) -> (u64, &str) {
+        match self {
+            Self::Entry(envelope, _) => envelope.ordering_key(),
+            Self::Written(payload) => (payload.ordering_account, &payload.ordering_key),
+        }
+    }
+
     fn input(&self) -> Result<MatchInput<'_>, EntryError> {
         Ok(match self {
             Self::Entry(envelope, _) => MatchInput::Entry(envelope),
@@ -66,7 +70,8 @@ impl Content<'_> {
         let mut payload = match self {
             Self::Entry(envelope, entry) => {
                 let trace_header = entry.trace_header.clone().unwrap_or_default();
-                Payload { body: envelope.write().into(), trace_header, ..Payload::default() }
+                let (body, (ordering_account, key)) = (envelope.write().into(), envelope.ordering_key());
+                Payload { body, trace_header, ordering_account, ordering_key: key.to_owned(), ..Payload::default() }
                     .with_trace(entry.trace.as_ref())
             }
             Self::Written(payload) => payload,
@@ -94,18 +99,6 @@ pub(super) enum Audience<'a> {
     Rule(&'a Rule),
     /// The rules that match an audit record. They get that of a read only if they ask for it.
     Audit { is_read: bool },
-}
-
-/// The group that stores a batch, and how it recognizes a repeat.
-pub(super) enum Placement {
-    /// Any group with a leader. A repeat is stored again.
-    AnyGroup(EventOrigin),
-    /// One event, unless the group knows the token.
-    Once(GroupId, Token),
-    /// The same for a sender outside the cluster. The token counts against the share of the bus's account.
-    OnceFromOutside(GroupId, Token),
-    /// The events that are new to the command's lane. `store` adds them to the command.
-    Lane(GroupId, AppendTransfer),
 }
 
 /// What became of an event.
@@ -137,8 +130,14 @@ pub(super) struct Admitted {
     pub(super) payload: Option<Payload>,
     pub(super) span: Option<Span>,
     is_for_tails: bool,
-    /// The quota that kept it from being stored.
-    pub(super) exceeded: Option<Exceeded>,
+    /// Why it was not stored, or may not have been.
+    pub(super) failure: Option<EntryError>,
+    /// The MAC of its ordering key.
+    pub(super) order: Option<[u8; 16]>,
+    /// Its own token, if its batch has none.
+    pub(super) token: Option<Box<Token>>,
+    /// Its public sequence number, once it is stored with a key.
+    pub(super) sequence: u64,
 }
 
 impl Admitted {
@@ -148,18 +147,34 @@ impl Admitted {
 
     /// What became of it, once `store` has succeeded.
     pub(super) fn result(&self) -> Result<Transferred, EntryError> {
-        let exceeded = self.exceeded.clone().map(EntryError::from);
-        exceeded.or_else(|| self.invalid.as_ref()?.refusal()).map_or(Ok(self.outcome), Err)
+        self.failure.clone().or_else(|| self.invalid.as_ref()?.refusal()).map_or(Ok(self.outcome), Err)
     }
 
     /// Rejects an event that had no room in quarantine.
-    fn reject(&mut self) {
+    pub(super) fn reject(&mut self) {
         let Some(invalid) = self.invalid.as_mut().filter(|invalid| invalid.mode == Mode::Quarantine) else { return };
         invalid.mode = Mode::Reject;
         for text in [&mut invalid.message, &mut invalid.stored] {
             text.push_str("; it was not quarantined, because the bus has too many dead letters");
         }
         (self.outcome, self.stamp) = (Transferred::Unmatched, None);
+    }
+
+    /// Keeps it from being stored.
+    pub(super) fn withhold(&mut self, why: EntryError) {
+        (self.failure, self.event, self.stamp, self.token) = (Some(why), None, None, None);
+    }
+
+    /// Takes its event. One that matched nothing gets an event for nobody, for a command that has more to do.
+    pub(super) fn take_event(&mut self) -> Event {
+        let keyed = |key: [u8; 16]| Box::new(OrderStamp { key: key.to_vec().into(), targets: Vec::new() });
+        self.event.take().unwrap_or_else(|| Event {
+            event_id: Bytes::copy_from_slice(&self.key.id.0),
+            arrival_id: Bytes::copy_from_slice(&self.key.arrival.0),
+            bus: self.bus.0,
+            stamp: Some(Stamp { order: self.order.map(keyed), ..Stamp::default() }),
+            frame: Bytes::new(),
+        })
     }
 }
 
@@ -238,7 +253,10 @@ impl EventPublisher {
             key,
             stamp: None,
             payload: None,
-            exceeded: None,
+            failure: None,
+            order: self.key_mac(bus.uid, content.ordering_key()),
+            token: None,
+            sequence: 0,
             span: self.arrival_span(key, &content),
             is_for_tails: !matches!(mode, Some(Mode::Reject | Mode::Quarantine))
                 && (is_matched || (matches!(audience, Audience::All) && self.tails.is_watched(bus.uid))),
@@ -297,57 +315,17 @@ impl EventPublisher {
         payload: &Payload,
     ) -> Result<Event, EntryError> {
         let uid = bus.uid;
+        // Every event passes here, so one that is replayed or sent again also goes to the end of its key's line.
+        let order = self.key_mac(uid, (payload.ordering_account, &payload.ordering_key)).map(|key| {
+            Box::new(OrderStamp { key: key.to_vec().into(), targets: rule_stamp::ordered_targets(view, &stamp.rules) })
+        });
+        let stamp = Stamp { order, ..stamp };
         let place = FrameBinding::of_stamp(uid, id, &stamp);
         let archive_keys = archiving::own_keys(view, &stamp);
         let frame = self.crypto.encrypt_for(view, (bus.key, &archive_keys), place, payload).await?;
         let event_id = Bytes::copy_from_slice(&id.0);
         let arrival_id = Bytes::copy_from_slice(&arrival.0);
         Ok(Event { event_id, arrival_id, bus: uid.0, stamp: Some(stamp), frame })
-    }
-
-    /// Appends the events that matched in one command and sets their outcomes. Reports the accepted ones as steps, and
-    /// shows them to tails.
-    pub(super) fn store<'a>(
-        &'a self,
-        view: &'a View,
-        origin: &'a Origin,
-        batch: &'a mut [Admitted],
-        placement: Placement,
-    ) -> PortFuture<'a, Result<(), EntryError>> {
-        Box::pin(async move {
-            // A transfer fails as a whole. A put's unmatched entries succeed even if the others fail.
-            let fails_whole = matches!(placement, Placement::Lane(..));
-            let placement = self.apply_quotas(view, origin, batch, placement);
-            let written = self.append(batch, placement, has(view, Feature::History).then_some(origin)).await;
-            let finished = batch.iter().filter(|admitted| match admitted.outcome {
-                Transferred::Stored => written.is_ok(),
-                Transferred::Unmatched => admitted.exceeded.is_none() && (written.is_ok() || !fails_whole),
-                Transferred::Repeated | Transferred::BelowFloor => false,
-            });
-            self.report(view, origin, finished);
-            written
-        })
-    }
-
-    /// Stores a call's events in one command, so that they cost one append. Each event's number is its position in
-    /// `results`, where its error goes.
-    pub(super) async fn store_call(
-        &self,
-        view: &View,
-        origin: &Origin,
-        batch: &mut [Admitted],
-        results: &mut [Result<EventId, EntryError>],
-    ) {
-        let written = self.store(view, origin, batch, Placement::AnyGroup(EventOrigin::Caller)).await;
-        for admitted in &*batch {
-            let error = match &written {
-                Err(error) if admitted.outcome != Transferred::Unmatched => Some(error.clone()),
-                _ => admitted.result().err(),
-            };
-            if let Some((result, error)) = results.get_mut(admitted.number as usize).zip(error) {
-                *result = Err(error);
-            }
-        }
     }
 
     /// Reports events as steps, and shows them to tails.
@@ -361,65 +339,11 @@ impl EventPublisher {
         }
         self.tails.broadcast(&copies);
     }
-
-    async fn append(
-        &self,
-        batch: &mut [Admitted],
-        placement: Placement,
-        origin: Option<&Origin>,
-    ) -> Result<(), EntryError> {
-        let events: Vec<Event> = batch.iter_mut().filter_map(|admitted| admitted.event.take()).collect();
-        let count = events.len();
-        let has_share = matches!(&placement, Placement::OnceFromOutside(_, token) if token.share.is_some());
-        let reply = match placement {
-            _ if count == 0 => return Ok(()),
-            Placement::AnyGroup(when_full) => {
-                let bytes: usize = events.iter().map(|event| event.frame.len() + 256).sum();
-                debug_assert!(bytes < 2 * 1_048_576 + PUT_OVERHEAD_LIMIT_BYTES);
-                let append = Append { events, token: None, origin: origin.cloned() };
-                self.propose_to_any_group(&Kind::Append(append), bytes, when_full).await?
-            }
-            Placement::Once(group, token) | Placement::OnceFromOutside(group, token) => {
-                self.propose(group, Kind::Append(Append { events, token: Some(token), origin: origin.cloned() }))
-                    .await?
-            }
-            Placement::Lane(group, command) => {
-                let sequences: Vec<u64> = matched(batch).map(|admitted| admitted.number).collect();
-                let command = AppendTransfer { events, sequences, origin: origin.cloned(), ..command };
-                self.propose(group, Kind::AppendTransfer(command)).await?
-            }
-        };
-        match reply {
-            Reply::Appended(sequences) => {
-                let unstored = matched(batch).zip(sequences).filter(|(_, sequence)| sequence.0 == 0);
-                unstored.for_each(|(admitted, _)| admitted.reject());
-            }
-            Reply::Repeated(_) => matched(batch).for_each(|admitted| admitted.outcome = Transferred::Repeated),
-            Reply::Transferred(results) if results.len() == count => {
-                for (admitted, result) in matched(batch).zip(results) {
-                    match result {
-                        TransferResult::Stored => {}
-                        TransferResult::Repeated => admitted.outcome = Transferred::Repeated,
-                        TransferResult::BelowFloor => admitted.outcome = Transferred::BelowFloor,
-                        TransferResult::NoRoom => admitted.reject(),
-                    }
-                }
-            }
-            Reply::TokensFull if has_share => return Err(self.quotas.counted(Exceeded::DeduplicationIds).into()),
-            Reply::TokensFull => return Err(EntryError::Busy),
-            other => return Err(unexpected(&[other])),
-        }
-        Ok(())
-    }
 }
 
-fn matched(batch: &mut [Admitted]) -> impl Iterator<Item = &mut Admitted> {
-    batch.iter_mut().filter(|admitted| admitted.outcome != Transferred::Unmatched)
-}
-
-/// Builds the token of an event whose `name` determines its content. The name is not secret, so it serves as both MAC
-/// and content hash.
-pub(super) fn token(bus: &Bus, id: EventId, name: [u8; 16], kept_ms: u64) -> Token {
+/// Builds the token of an event whose `name` determines its content. The name is a MAC or no secret, and also serves
+/// as the hash of the content.
+pub(super) fn token(bus: Uid, id: EventId, name: [u8; 16], kept_ms: u64) -> Token {
     let (name, event_id) = (Bytes::copy_from_slice(&name), Bytes::copy_from_slice(&id.0));
-    Token { bus: bus.uid.0, mac: name.clone(), content: name, event_id, kept_ms, ..Token::default() }
+    Token { bus: bus.0, mac: name.clone(), content: name, event_id, kept_ms, ..Token::default() }
 }

@@ -9,11 +9,12 @@ use bascule_statemachine::codec::shard::{AppendTransfer, Event, Origin};
 use bascule_statemachine::limits::TRANSFER_LIMIT_EVENTS;
 use bascule_view::View;
 
-use super::entrance::{Admitted, Audience, Content, Placement, Transferred};
+use super::entrance::{Admitted, Audience, Content, Transferred, token};
 use super::proposal::{self, EventOrigin};
-use super::{EventPublisher, audit};
+use super::store::Placement;
+use super::{EventPublisher, audit, keys};
 use crate::error::EntryError;
-use crate::limits::TRANSFER_COMMAND_LIMIT_BYTES;
+use crate::limits::{DELIVERY_TOKEN_KEPT_MS, TRANSFER_COMMAND_LIMIT_BYTES};
 
 /// An event on its way from one bus to another.
 pub struct Hop {
@@ -69,7 +70,12 @@ impl EventPublisher {
     /// Fails if the event was not stored. After [`EntryError::Unknown`] it may have been.
     pub async fn hop(&self, view: &View, hop: Hop) -> Result<(), EntryError> {
         let (bus, identity) = (destination(view, hop.bus)?, (hop.event, hop.arrival, hop.hops));
-        let mut batch = [self.admit(view, bus, identity, Content::Written(hop.payload), Audience::All).await?];
+        let content = Content::Written(keys::with_key(&bus, hop.payload)?);
+        let mut batch = [self.admit(view, bus, identity, content, Audience::All).await?];
+        // A proposal whose outcome was unknown could otherwise store the event again, behind its successor.
+        if batch[0].order.is_some() && batch[0].event.is_some() {
+            batch[0].token = Some(Box::new(token(bus.uid, hop.event, hop.arrival.0, DELIVERY_TOKEN_KEPT_MS)));
+        }
         self.store(view, &hop.origin, &mut batch, Placement::AnyGroup(EventOrigin::Delivery)).await?;
         batch[0].result().map(drop)
     }
@@ -95,13 +101,17 @@ impl EventPublisher {
         let mut results = Vec::with_capacity(events.len());
         let (mut positions, mut batch) = (Vec::new(), Vec::new());
         for ForwardedEvent { sequence, event, arrival, hops, payload } in events {
-            match self.admit(view, bus, (event, arrival, hops), Content::Written(payload), Audience::All).await {
+            let admitted = async {
+                let content = Content::Written(keys::with_key(&bus, payload)?);
+                Ok(self.admit(view, bus, (event, arrival, hops), content, Audience::All).await?)
+            };
+            match admitted.await {
                 Ok(admitted) => {
                     positions.push(results.len());
                     results.push(Ok(admitted.outcome));
                     batch.push(admitted.numbered(sequence));
                 }
-                Err(failure) => results.push(Err(EntryError::from(failure))),
+                Err(failure) => results.push(Err(failure)),
             }
         }
         // If a forwarder's ARN is changed, what the old bus has stored must not count as a repeat for the new one.

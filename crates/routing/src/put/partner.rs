@@ -1,5 +1,6 @@
 //! Publishes a partner's events on the bus of their source, or drops them while the source is pending.
 
+use bytes::Bytes;
 use opentelemetry::metrics::{Counter, Meter};
 
 use bascule_authz::permit::Permit;
@@ -8,8 +9,9 @@ use bascule_model::id::EventId;
 use bascule_statemachine::codec::shard::Origin;
 use bascule_view::{Bus, View};
 
-use super::entrance::{Admitted, Placement, token};
-use super::{EventPublisher, PutMode, PutOutcome, proposal};
+use super::entrance::{Admitted, token};
+use super::store::Placement;
+use super::{Accepted, EventPublisher, PutMode, PutOutcome, proposal};
 use crate::envelope::Envelope;
 use crate::error::EntryError;
 use crate::steps::{Arrival, ArrivalResult, EventKey, Step};
@@ -40,6 +42,7 @@ impl EventPublisher {
         mode: PutMode,
     ) -> PutOutcome {
         let (mut results, mut batch, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
+        let mut failed = Vec::new();
         for (at, entry) in entries.iter().enumerate() {
             let prepared = async {
                 let bus = permit.bus(view)?;
@@ -50,16 +53,21 @@ impl EventPublisher {
             results.push(prepared.await.map(|(id, admitted, invalid)| {
                 warnings.extend(invalid.map(|invalid| (at, invalid)));
                 batch.extend(admitted.map(|admitted| admitted.numbered(at as u64)));
-                id
+                Accepted::from(id)
             }));
+            if let (Some(Err(error)), Ok(bus)) = (results.last(), permit.bus(view)) {
+                failed.extend(self.failed_key_on(view, (&bus, bus.account), (at, entry), error.is_temporary()));
+            }
         }
         if let (Some(once), [admitted]) = (once, batch.as_mut_slice()) {
-            results = vec![self.store_once(view, permit, origin, admitted, once).await];
+            // The partner's name for it takes the place of any token at the bus's path.
+            admitted.token = None;
+            results = vec![self.store_once(view, permit, origin, admitted, once).await.map(Accepted::from)];
         } else {
-            self.store_call(view, origin, &mut batch, &mut results).await;
+            self.store_call(view, origin, (&mut batch, &mut results), (Bytes::new(), &failed)).await;
         }
         warnings.retain(|(at, _)| results.get(*at).is_some_and(Result::is_ok));
-        PutOutcome { index: view.index, entries: results, warnings }
+        PutOutcome { index: view.index, entries: results, warnings, final_errors: Vec::new() }
     }
 
     async fn store_once(
@@ -75,7 +83,7 @@ impl EventPublisher {
         if let Some(shortage) = self.propose.disk_shortage(group) {
             return Err(EntryError::StorageFull(shortage));
         }
-        let placement = Placement::OnceFromOutside(group, token(bus, id, name, kept_ms));
+        let placement = Placement::OnceFromOutside(group, token(bus.uid, id, name, kept_ms));
         self.store(view, origin, std::slice::from_mut(admitted), placement).await?;
         admitted.result().map(|_| id)
     }

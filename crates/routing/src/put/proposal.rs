@@ -22,6 +22,29 @@ pub(super) enum EventOrigin {
 }
 
 impl EventPublisher {
+    /// Proposes to `group`, or to any. A given group gets the time of an election, and no other takes its place.
+    pub(super) async fn propose_to(
+        &self,
+        group: Option<GroupId>,
+        kind: &Kind,
+        bytes: usize,
+        origin: EventOrigin,
+    ) -> Result<Reply, EntryError> {
+        let Some(group) = group else { return self.propose_to_any_group(kind, bytes, origin).await };
+        if let Some(shortage) = self.propose.disk_shortage(group).filter(|_| origin == EventOrigin::Caller) {
+            return Err(EntryError::StorageFull(shortage));
+        }
+        let began = self.clock.boot();
+        loop {
+            match self.propose(group, kind.clone()).await {
+                Err(EntryError::NoLeader) if self.clock.boot().since(began) < PUT_LEADER_LIMIT_MS => {
+                    tokio::time::sleep(Duration::from_millis(PUT_RETRY_MS)).await
+                }
+                done => return done,
+            }
+        }
+    }
+
     /// Proposes to a group that this node leads, or else to another leader. Tries another group only when the previous
     /// one certainly wrote nothing.
     pub(super) async fn propose_to_any_group(

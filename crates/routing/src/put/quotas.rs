@@ -1,5 +1,6 @@
 //! Decides which limits apply to a batch of events, by where it comes from.
 
+use bascule_model::name::AccountId;
 use bascule_model::uid::Uid;
 use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::codec::shard::{Origin, OriginKind, TokenShare};
@@ -7,8 +8,9 @@ use bascule_statemachine::level::Feature;
 use bascule_view::{Lane, View};
 
 use super::EventPublisher;
-use super::entrance::{Admitted, Placement, Transferred};
+use super::entrance::Admitted;
 use super::proposal::EventOrigin;
+use super::store::Placement;
 use crate::limits::OWN_TOKENS_LIMIT_COUNT;
 
 impl EventPublisher {
@@ -22,8 +24,14 @@ impl EventPublisher {
     ) -> Placement {
         if let Placement::Once(_, token) = &mut placement {
             // The token of a schedule's run names no bus.
-            let share = batch.first().and_then(|event| token_share(view, event.bus, OWN_TOKENS_LIMIT_COUNT));
+            let share = batch
+                .first()
+                .and_then(|event| token_share(view, view.bus_by_uid(event.bus)?.account, OWN_TOKENS_LIMIT_COUNT));
             token.share = share.map(|share| TokenShare { is_own: true, ..share });
+        }
+        let outside_share = |bus| token_share(view, view.bus_by_uid(Uid(bus))?.account, self.deduplication_ids);
+        for token in batch.iter_mut().filter_map(|admitted| admitted.token.as_mut()) {
+            token.share = outside_share(token.bus);
         }
         let counts_for_account = match &mut placement {
             // Bascule's own events, such as alarms and audit records, must reach a full account too.
@@ -32,10 +40,13 @@ impl EventPublisher {
             // The invoker has already checked the receiving account's quota.
             Placement::AnyGroup(EventOrigin::Delivery) => false,
             Placement::OnceFromOutside(_, token) => {
-                token.share = token_share(view, Uid(token.bus), self.deduplication_ids);
+                token.share = outside_share(token.bus);
                 true
             }
-            Placement::AnyGroup(EventOrigin::Caller) | Placement::Once(..) | Placement::Lane(..) => true,
+            Placement::AnyGroup(EventOrigin::Caller)
+            | Placement::Call(..)
+            | Placement::Once(..)
+            | Placement::Lane(..) => true,
         };
         for admitted in batch {
             let Some((event, stamp)) = admitted.event.as_ref().zip(admitted.stamp.as_ref()) else { continue };
@@ -43,9 +54,8 @@ impl EventPublisher {
             let copies = stamp.rules.len().min(1) + stamp.direct.len() + archives.map_or(0, |it| it.uids.len());
             let bus = view.bus_by_uid(admitted.bus).filter(|_| counts_for_account);
             let account = bus.map(|bus| (bus.account, (counted_bytes(&event.frame) * copies.max(1)) as u64));
-            admitted.exceeded = self.quotas.store(view, account, archives).err();
-            if admitted.exceeded.is_some() {
-                (admitted.outcome, admitted.event, admitted.stamp) = (Transferred::Unmatched, None, None);
+            if let Err(exceeded) = self.quotas.store(view, account, archives) {
+                admitted.withhold(exceeded.into());
             }
         }
         placement
@@ -60,10 +70,10 @@ impl EventPublisher {
     }
 }
 
-fn token_share(view: &View, bus: Uid, capacity: u32) -> Option<TokenShare> {
+pub(super) fn token_share(view: &View, account: AccountId, capacity: u32) -> Option<TokenShare> {
     let cluster = view.cluster.as_ref().filter(|cluster| cluster.has(Feature::AccountQuotas))?;
     Some(TokenShare {
-        account: view.bus_by_uid(bus)?.account.number(),
+        account: account.number(),
         accounts: view.iam.account_count() as u32,
         capacity: capacity / cluster.groups.len().max(1) as u32,
         is_own: false,

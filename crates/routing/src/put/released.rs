@@ -1,11 +1,9 @@
 //! Releases an event from quarantine. It is validated again, and then matched like a new event.
 
-use bytes::Bytes;
-
 use bascule_authz::permit::Permit;
 use bascule_model::uid::Sequence;
 use bascule_statemachine::codec::payload::Payload;
-use bascule_statemachine::codec::shard::{Event, Kind, Origin, OriginKind, Redeliver, Stamp};
+use bascule_statemachine::codec::shard::{Kind, Origin, OriginKind, Redeliver};
 use bascule_statemachine::ports::query::StoredDeadLetter;
 use bascule_statemachine::shard::reply::Reply;
 use bascule_view::View;
@@ -58,13 +56,7 @@ impl EventPublisher {
                 Err(NotAdmitted::Encryption(error)) => return Err(error),
             };
         // An event that matches nothing must still leave the table.
-        let event = Some(admitted.event.take().unwrap_or_else(|| Event {
-            event_id: Bytes::copy_from_slice(&id.0),
-            arrival_id: Bytes::copy_from_slice(&arrival.0),
-            bus: bus.uid.0,
-            stamp: Some(Stamp::default()),
-            frame: Bytes::new(),
-        }));
+        let event = Some(admitted.take_event());
         let (sequence, target) = (letter.sequence.0, letter.target.0);
         let command = Redeliver { sequence, target, event, is_release: true, ..Redeliver::default() };
         let sequence = match self.propose(letter.group, Kind::Redeliver(command)).await? {

@@ -20,7 +20,8 @@ use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::codec::shard::{Origin, OriginKind, Token};
 use bascule_view::{Schedule, View, group_selector, schedule_bus_uid};
 
-use super::entrance::{Audience, Content, Placement};
+use super::entrance::{Audience, Content};
+use super::store::Placement;
 use super::{EventPublisher, scheduled_event_id};
 use crate::envelope;
 use crate::error::EntryError;

@@ -3,6 +3,9 @@
 mod validation;
 
 use Transferred::{BelowFloor, Repeated, Stored, Unmatched};
+use bascule_keyring::mac::IndexKey;
+use bascule_keyring::secret::Secret;
+use bascule_statemachine::codec::shard::{Kind, SendMessages};
 use bytes::Bytes;
 use opentelemetry::metrics::MeterProvider;
 use opentelemetry::metrics::noop::NoopMeterProvider;
@@ -154,7 +157,7 @@ impl Fixture {
         let threads = Arc::new(Inline::default());
         let publisher = EventPublisher::new(
             views,
-            crypto,
+            (crypto, Arc::new(IndexKey::new(&Secret::new([1; 32])))),
             propose,
             (Arc::new(FixedClock), entropy, Arc::clone(&threads) as _),
             Arc::default(),
@@ -236,7 +239,8 @@ async fn a_busy_group_passes_a_write_on_to_the_others() {
     let bus = Fixture::new().await;
     for (busy, is_taken) in [(&[2][..], true), (&[3, 2], true), (&[2, 1], false)] {
         *bus.group.busy.lock() = busy.iter().copied().map(GroupId).collect();
-        let refusal = bus.publisher.send(bus.permit(), Vec::new()).await.err();
+        let kind = Kind::SendMessages(SendMessages::default());
+        let refusal = bus.publisher.propose_to(None, &kind, 0, proposal::EventOrigin::Caller).await.err();
         assert_eq!(refusal, (!is_taken).then_some(EntryError::Busy), "{busy:?}");
     }
 }

@@ -345,6 +345,9 @@ pub struct Target {
     /// The account that put it on its rule.
     #[prost(uint64, optional, tag = "32")]
     pub put_by: Option<u64>,
+    /// Whether it gets the events of each ordering key in order. Since feature level 3.
+    #[prost(bool, tag = "33")]
+    pub ordered: bool,
 }
 
 impl Target {

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use bascule_model::order::KeyPosition;
 use bytes::Bytes;
 use prost::Message;
 
@@ -39,6 +40,18 @@ pub struct Payload {
     /// Whether a customer-managed key has encrypted it, here or on an earlier bus. Since feature level 3.
     #[prost(bool, tag = "14")]
     pub had_customer_key: bool,
+    /// The event's ordering key, or empty. Since feature level 3.
+    #[prost(string, tag = "16")]
+    pub ordering_key: String,
+    /// The number of the account whose key that is. Since feature level 3.
+    #[prost(uint64, tag = "17")]
+    pub ordering_account: u64,
+    /// Its public sequence number, on its way to an ordered target. Otherwise zero. Since feature level 3.
+    #[prost(uint64, tag = "18")]
+    pub ordering_sequence: u64,
+    /// The deduplication id of a message in a FIFO queue. Since feature level 3.
+    #[prost(string, tag = "19")]
+    pub deduplication_id: String,
 }
 
 impl Payload {
@@ -77,6 +90,13 @@ impl Payload {
     pub fn keep_only_xray_header(&mut self) {
         self.trace_header = self.xray_header().unwrap_or_default();
         (self.traceparent, self.tracestate) = (String::new(), String::new());
+    }
+
+    /// Returns the key and the sequence number that an ordered target gets.
+    #[must_use]
+    pub fn order(&self) -> Option<KeyPosition> {
+        (self.ordering_sequence > 0)
+            .then(|| KeyPosition { key: self.ordering_key.clone(), sequence: self.ordering_sequence })
     }
 }
 

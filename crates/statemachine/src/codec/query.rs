@@ -13,7 +13,7 @@ use crate::codec::shard::{CountRow, DeadLetterRow, DetachReason, EventRow, RefRo
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct QueryMessage {
     /// The query type. Missing if a newer build sent an unknown type, which is rejected.
-    #[prost(oneof = "QueryKind", tags = "1, 2, 3, 4, 5, 6, 7, 20")]
+    #[prost(oneof = "QueryKind", tags = "1, 2, 3, 4, 5, 6, 7, 20, 60")]
     pub query: Option<QueryKind>,
 }
 
@@ -44,6 +44,9 @@ pub enum QueryKind {
     /// Reads or counts an archive's events in a group. Since feature level 1.
     #[prost(message, tag = "20")]
     Archive(ArchiveQueryMessage),
+    /// Lists a target's blocked keys. Since feature level 3.
+    #[prost(message, tag = "60")]
+    BlockedKeys(BlockedKeysQuery),
 }
 
 /// Asks which groups led by the receiver have visible messages.
@@ -156,7 +159,7 @@ pub struct PurgeMark {
 #[derive(Clone, PartialEq, Message)]
 pub struct QueryResponseMessage {
     /// The response type. Missing if a newer build sent an unknown type, which counts as a failure.
-    #[prost(oneof = "QueryResponseKind", tags = "1, 2, 3, 4, 5, 6, 7, 20")]
+    #[prost(oneof = "QueryResponseKind", tags = "1, 2, 3, 4, 5, 6, 7, 20, 60")]
     pub response: Option<QueryResponseKind>,
 }
 
@@ -187,6 +190,9 @@ pub enum QueryResponseKind {
     /// The response to `Archive`.
     #[prost(message, tag = "20")]
     Archive(ArchivePageMessage),
+    /// Blocked keys. Since feature level 3.
+    #[prost(message, tag = "60")]
+    BlockedKeys(super::shard::KeyHeads),
 }
 
 /// Why a query failed.
@@ -356,7 +362,7 @@ pub struct DeliveryMessage {
     #[prost(uint64, tag = "1")]
     pub target: u64,
     /// The delivery's status.
-    #[prost(oneof = "DeliveryStatusKind", tags = "2, 3, 4")]
+    #[prost(oneof = "DeliveryStatusKind", tags = "2, 3, 4, 60")]
     pub status: Option<DeliveryStatusKind>,
 }
 
@@ -372,6 +378,9 @@ pub enum DeliveryStatusKind {
     /// Pending, with its stored retry state.
     #[prost(message, tag = "4")]
     Parked(RefRow),
+    /// It waits for this earlier event of its key. Since feature level 3.
+    #[prost(message, tag = "60")]
+    Blocked(super::shard::KeyHead),
 }
 
 /// The result of one purge step.
@@ -383,4 +392,24 @@ pub struct PurgeResultMessage {
     /// Where to continue, if more messages may remain.
     #[prost(message, optional, tag = "2")]
     pub mark: Option<PurgeMark>,
+}
+
+/// Asks for a target's blocked keys. Since feature level 3.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct BlockedKeysQuery {
+    /// The group.
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    /// The target's uid.
+    #[prost(uint64, tag = "2")]
+    pub target: u64,
+    /// The first sequence number to examine.
+    #[prost(uint64, tag = "3")]
+    pub from: u64,
+    /// The most keys to return.
+    #[prost(uint32, tag = "4")]
+    pub limit_rows: u32,
+    /// If set, asks only whether this event is the first of its key.
+    #[prost(message, optional, tag = "5")]
+    pub event: Option<super::shard::EventName>,
 }

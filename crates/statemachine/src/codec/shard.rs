@@ -9,6 +9,8 @@ mod audit;
 mod body;
 mod history;
 mod meta;
+mod order;
+mod receive;
 mod removal;
 pub mod replay;
 pub mod reply;
@@ -27,11 +29,15 @@ pub use archive::{
 pub use body::{BodyOwnersRow, BodyRef, BodyRow};
 pub use history::{Attempt, AttemptResult, Attempts, Origin, OriginKind};
 pub use meta::MetaRow;
+pub use order::{
+    ChainRow, EventName, FifoMessage, FifoReceive, KeyHead, KeyHeads, OrderStamp, UnblockKey, public_sequence,
+};
+pub use receive::{Receipt, Receive, Redrive, Settle, Settlement};
 pub use removal::{Expire, Item, Tombstone, TombstoneRow};
 pub use send::{NewMessage, Redeliver, SendMessages};
 pub use size::{CountUsage, Measure, SizeRow, UsageCursor};
 pub use stamp::{DirectTarget, Stamp, ViolationStamp, stamp_hash};
-pub use token::{Token, TokenRow, TokenShare};
+pub use token::{EventGuard, Guards, StoreCode, StoreResult, StoreResults, Token, TokenRow, TokenShare};
 pub use transfer::{AppendTransfer, TransferLaneRow};
 
 /// [`MessageRow::kind`]: the frame holds the original event.
@@ -67,7 +73,10 @@ pub struct Commands {
 #[derive(Clone, PartialEq, Message)]
 pub struct Command {
     /// The command. Missing if a newer build wrote an unknown kind, which is an error.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 24, 30, 31, 32, 40, 50, 51, 52")]
+    #[prost(
+        oneof = "Kind",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 24, 30, 31, 32, 40, 50, 51, 52, 53, 54, 55"
+    )]
     pub kind: Option<Kind>,
 }
 
@@ -107,7 +116,7 @@ pub enum Kind {
     /// Starts tracking a queue's size. Since feature level 1.
     #[prost(message, tag = "20")]
     Measure(Measure),
-    /// Counts stored bytes, and deletes expired tokens. Since feature level 3.
+    /// Counts stored bytes. Since feature level 3.
     #[prost(message, tag = "52")]
     CountUsage(CountUsage),
     /// Stores messages in a queue. Since feature level 1.
@@ -140,6 +149,15 @@ pub enum Kind {
     /// Tells all replicas of attempts, for the history of events. Since feature level 2.
     #[prost(message, tag = "51")]
     Attempts(Attempts),
+    /// Reports what the attempt of a put has stored, and lets it store no more. Since feature level 3.
+    #[prost(message, tag = "53")]
+    CloseAttempt(Token),
+    /// Deletes expired tokens and attempts of puts. Since feature level 3.
+    #[prost(message, tag = "54")]
+    ExpireTokens(super::Blank),
+    /// Passes an operator's request on to the leader. Since feature level 3.
+    #[prost(message, tag = "55")]
+    UnblockKey(UnblockKey),
 }
 
 /// Stores new events from one or more calls.
@@ -154,6 +172,9 @@ pub struct Append {
     /// Where the events came from. Since feature level 2.
     #[prost(message, optional, tag = "50")]
     pub origin: Option<Origin>,
+    /// If set, each event gets its own result, and `token` is not allowed. Since feature level 3.
+    #[prost(message, optional, tag = "51")]
+    pub guards: Option<Guards>,
 }
 
 /// A matched, encrypted event.
@@ -343,6 +364,9 @@ pub struct RefRow {
     /// Error code of the last attempt.
     #[prost(string, tag = "3")]
     pub fault: String,
+    /// For an ordered delivery: when it became the first of its key. Since feature level 3.
+    #[prost(uint64, optional, tag = "4")]
+    pub head_since_ms: Option<u64>,
 }
 
 /// Row of `Exceptions`.
@@ -353,7 +377,7 @@ pub struct ExceptionRow {
     pub done: Vec<u64>,
 }
 
-/// Row of `Counts`. A bus uses only `held`. A queue uses only `due_from_ms` and `size`. A target uses the other fields.
+/// Row of `Counts`. A field is for a target, unless it says otherwise.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct CountRow {
     /// Successful deliveries.
@@ -380,6 +404,12 @@ pub struct CountRow {
     /// For a queue whose size is tracked: its message count and bytes. Since feature level 1.
     #[prost(message, optional, tag = "20")]
     pub size: Option<SizeRow>,
+    /// Deliveries that wait for an earlier one of their key. Since feature level 3.
+    #[prost(uint64, tag = "21")]
+    pub followers: u64,
+    /// For a FIFO queue: no row of `FifoHeads` is earlier. Since feature level 3.
+    #[prost(uint64, optional, tag = "22")]
+    pub heads_from_ms: Option<u64>,
 }
 
 /// An SQS-style attribute of a message or dead letter.
@@ -481,6 +511,9 @@ pub struct MessageRow {
     /// If set, it holds the frame, the event's id and the stamp's hash. Since feature level 3.
     #[prost(message, optional, tag = "13")]
     pub body: Option<BodyRef>,
+    /// Set in a FIFO queue. Since feature level 3.
+    #[prost(message, optional, boxed, tag = "14")]
+    pub fifo: Option<Box<FifoMessage>>,
 }
 
 /// Row of `DeadLetters`.
@@ -492,79 +525,6 @@ pub struct DeadLetterRow {
     /// The rule's target. For a quarantined event, the bus.
     #[prost(uint64, tag = "2")]
     pub target: u64,
-}
-
-/// Hands out visible messages.
-#[derive(Clone, PartialEq, Message)]
-pub struct Receive {
-    /// The queue's uid.
-    #[prost(uint64, tag = "1")]
-    pub queue: u64,
-    /// Maximum number of messages, 1 to 100.
-    #[prost(uint32, tag = "2")]
-    pub limit: u32,
-    /// The visibility timeout.
-    #[prost(uint64, tag = "3")]
-    pub visibility_ms: u64,
-    /// Where to move messages that were received too often.
-    #[prost(message, optional, tag = "4")]
-    pub redrive: Option<Redrive>,
-}
-
-/// A queue's redrive policy.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct Redrive {
-    /// The dead-letter queue's uid.
-    #[prost(uint64, tag = "1")]
-    pub queue: u64,
-    /// Maximum receives before a message is moved.
-    #[prost(uint32, tag = "2")]
-    pub after: u32,
-    /// The source queue's ARN, which is attached to the moved message.
-    #[prost(string, tag = "3")]
-    pub source: String,
-    /// Whether the message records its receives so far. Since feature level 2.
-    #[prost(bool, tag = "4")]
-    pub keeps_count: bool,
-}
-
-/// Identifies one receive of one message.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct Receipt {
-    /// The queue's uid.
-    #[prost(uint64, tag = "1")]
-    pub queue: u64,
-    /// The message's sequence.
-    #[prost(uint64, tag = "2")]
-    pub sequence: u64,
-    /// The target's uid, which distinguishes messages from the same event in one queue.
-    #[prost(uint64, tag = "3")]
-    pub target: u64,
-    /// The message's receive count when the receipt handle was issued.
-    #[prost(uint32, tag = "4")]
-    pub received: u32,
-}
-
-/// Deletes one received message or changes its visibility.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct Settlement {
-    /// The message's receipt.
-    #[prost(message, optional, tag = "1")]
-    pub receipt: Option<Receipt>,
-    /// Milliseconds of group time until the message is visible again. If absent, the message is deleted.
-    #[prost(uint64, optional, tag = "2")]
-    pub visible_in_ms: Option<u64>,
-    /// The message never reached a consumer, so this receive is not counted.
-    #[prost(bool, tag = "3")]
-    pub unseen: bool,
-}
-
-/// Deletes received messages or changes their visibility.
-#[derive(Clone, PartialEq, Message)]
-pub struct Settle {
-    /// The settlements, applied independently.
-    #[prost(message, repeated, tag = "1")]
-    pub settlements: Vec<Settlement>,
 }
 
 /// Row of `Outcomes`.

@@ -38,6 +38,9 @@ pub(super) fn create(ctx: &mut CommandContext<'_, '_>, bus: &wire::Bus) -> Resul
         audit_full_events: bus.audit_full_events,
         region_only: bus.region_only,
         store_uncompressed: bus.store_uncompressed,
+        ordering_key_path: bus.ordering_key_path.clone(),
+        client_token_path: bus.client_token_path.clone(),
+        deduplication_seconds: bus.deduplication_seconds,
         log: bus.log.clone().filter(|log| !log.is_initial()),
         consent: bus.consent,
         policy: String::new(),
@@ -70,6 +73,9 @@ pub(super) fn update(
     row.audit_full_events = update.audit_full_events.unwrap_or(row.audit_full_events);
     row.region_only = update.region_only.unwrap_or(row.region_only);
     row.store_uncompressed = update.store_uncompressed.unwrap_or(row.store_uncompressed);
+    row.ordering_key_path = update.ordering_key_path.clone().unwrap_or(row.ordering_key_path);
+    row.client_token_path = update.client_token_path.clone().unwrap_or(row.client_token_path);
+    row.deduplication_seconds = update.deduplication_seconds.unwrap_or(row.deduplication_seconds);
     if let Some(log) = &update.log {
         let destinations = log.destinations.clone().or_else(|| row.log.as_ref()?.destinations.clone());
         row.log = Some(wire::LogConfig { destinations, ..*log }).filter(|log| !log.is_initial());

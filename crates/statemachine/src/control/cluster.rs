@@ -52,6 +52,7 @@ pub(super) fn init(
         level_build: String::new(),
         revoked_count: 0,
         rotation: None,
+        ordering_since_ms: 0,
     };
     let default =
         wire::Bus { name: BusName::DEFAULT.to_owned(), data_key: init.data_key.clone(), ..wire::Bus::default() };
@@ -108,6 +109,9 @@ pub(super) fn raise_level(
         destination::move_all(ctx)?;
     }
     let is_indexed = ctx.has(Feature::ResourceRelations);
+    if !ctx.has(Feature::Ordering) && Feature::Ordering.is_enabled_at(raise.level) {
+        ctx.meta.ordering_since_ms = ctx.now_ms;
+    }
     ctx.meta.level = raise.level;
     if !is_indexed {
         resource_users::build(ctx)?;

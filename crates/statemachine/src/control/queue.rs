@@ -57,6 +57,9 @@ pub(super) fn update(
         queue.redrive_allow = (!allow.permission.is_empty()).then(|| allow.clone());
     }
     queue.key_reuse_s = update.key_reuse_s.unwrap_or(queue.key_reuse_s);
+    queue.deduplicates_content = update.deduplicates_content.unwrap_or(queue.deduplicates_content);
+    queue.deduplicates_per_group = update.deduplicates_per_group.unwrap_or(queue.deduplicates_per_group);
+    queue.has_limit_per_group = update.has_limit_per_group.unwrap_or(queue.has_limit_per_group);
     queue.hides_managed_sse = update.hides_managed_sse.unwrap_or(queue.hides_managed_sse);
     if ctx.has(Feature::QueueAttributes) && update.set_tags.is_empty() && update.remove_tags.is_empty() {
         row.changed_ms = ctx.now_ms;

@@ -160,6 +160,9 @@ fn check_arn(arn: &Arn, level: u32, route: Route) -> Result<(), Fault> {
     match (arn.service(), arn.resource().split_once(['/', ':'])) {
         // Names in AWS follow other rules, and only level 2 stores such a route.
         _ if route != Route::Local => Ok(()),
+        ("sqs", None) if arn.resource().contains('.') && !Feature::Ordering.is_enabled_at(level) => {
+            refused("it is no kind of target that can be invoked here")
+        }
         ("sqs", None) => arn.queue_name().map(drop),
         ("events", Some(("api-destination", _))) => arn.destination_name().map(drop),
         ("events", Some(("event-bus", _))) => arn.bus_name().map(drop),

@@ -33,6 +33,8 @@ pub struct Cluster {
     pub placement: ControlIndex,
     /// The cluster's feature level; see `statemachine::level`.
     pub level: u32,
+    /// When an upgrade enabled `Feature::Ordering`; zero if the cluster began with it.
+    pub ordering_since_ms: u64,
     /// The build that last raised the feature level.
     pub level_build: String,
     /// The running or last rotation of the cluster's keys.
@@ -58,6 +60,7 @@ impl Cluster {
             time_ms: row.time_ms,
             placement: ControlIndex(row.placement_at),
             level: row.level,
+            ordering_since_ms: row.ordering_since_ms,
             level_build: row.level_build.clone(),
             rotation: row.rotation.as_deref().cloned().unwrap_or_default(),
         })

@@ -1,5 +1,6 @@
 //! The feature of every control command, and of the messages in commands and replies.
 
+use bascule_model::name::QueueName;
 use bascule_model::schedule::Schedule;
 
 use crate::codec::control::*;
@@ -30,10 +31,12 @@ levels! {
     struct Bus: Base {
         name, description, key_identifier, dead_letter, data_key, tags, audit_full_events: AuditRecords,
         region_only: Regions, log: DeliveryLog, consent: Partners, store_uncompressed: SharedBodies,
+        ordering_key_path: Ordering, client_token_path: Ordering, deduplication_seconds: Ordering,
     };
     struct UpdateBus: Base {
         name, description, key_identifier, dead_letter, data_key, audit_full_events: AuditRecords, region_only: Regions,
         log: DeliveryLog, is_source_active: Partners, store_uncompressed: SharedBodies,
+        ordering_key_path: Ordering, client_token_path: Ordering, deduplication_seconds: Ordering,
     };
     struct LogConfig: DeliveryLog { level as LogLevel, is_full, destinations, has_level, omits_detail };
     struct LogDestinations: DeliveryLog { log_group, file, otlp };
@@ -51,6 +54,7 @@ levels! {
         timeout_ms: OutsideTargets, max_concurrent: OutsideTargets, max_batch: OutsideTargets,
         connection_uid: OutsideTargets, is_recorded: OutsideTargets, is_forwarder: Regions,
         has_retry_attempts: GivenRetryValues, has_retry_age: GivenRetryValues, put_by: DenyEverywhere,
+        ordered: Ordering,
     };
     struct PutTargets: Base { rule, targets };
     struct RemoveTargets: Base { rule, ids };
@@ -136,7 +140,8 @@ levels! {
         max_bytes: QueueSettings, delay_s: QueueSettings, receive_wait_s: QueueSettings,
         max_message_bytes: QueueSettings, tags: Tags, redrive_allow: QueueAttributes, key_reuse_s: QueueAttributes,
         hides_managed_sse: QueueAttributes,
-    };
+        deduplicates_content: Ordering, deduplicates_per_group: Ordering, has_limit_per_group: Ordering,
+    } and queue_level;
     struct RedriveAllow: QueueAttributes { permission, sources };
     struct move_tasks::MoveTasks: MoveTasks { source, tasks };
     struct move_tasks::MoveTask: MoveTasks {
@@ -149,6 +154,7 @@ levels! {
         name, visibility_ms, retention_ms, max_messages, max_bytes, delay_s, receive_wait_s, max_message_bytes,
         redrive_to, redrive_after, set_tags, remove_tags, redrive_allow: QueueAttributes, key_reuse_s: QueueAttributes,
         hides_managed_sse: QueueAttributes,
+        deduplicates_content: Ordering, deduplicates_per_group: Ordering, has_limit_per_group: Ordering,
     };
     enum keys::KeyState: EncryptionKeys { Disabled, Enabled, PendingDeletion, Destroying, Destroyed };
     struct keys::KeySpec: EncryptionKeys {
@@ -256,4 +262,8 @@ fn schedule_level(rule: &Rule) -> u32 {
         _ => Feature::Base,
     };
     feature.level()
+}
+
+fn queue_level(queue: &Queue) -> u32 {
+    if queue.name.ends_with(QueueName::FIFO_SUFFIX) { Feature::Ordering.level() } else { Feature::Base.level() }
 }

@@ -11,11 +11,13 @@ levels! {
     struct MetaRow: Base {
         cluster_id, incarnation, next_uid, time_ms, partition, region, account, groups, quotas, accounts, placement_at,
         level: Levels, level_build: Levels, revoked_count: Revocations, rotation: Rotation,
+        ordering_since_ms: Ordering,
     };
     struct BusRow: Base {
         uid, account, name, description, key_identifier, dead_letter, key_id, rules, created_ms, changed_ms, changed_at,
         tags, policy, is_audit_bus: AuditRecords, audit_full_events: AuditRecords, region_only: Regions,
         log: DeliveryLog, consent: Partners, store_uncompressed: SharedBodies,
+        ordering_key_path: Ordering, client_token_path: Ordering, deduplication_seconds: Ordering,
     };
     struct RuleRow: Base { uid, bus_uid, account, rule, targets, created_ms, changed_at, anchored_ms, fired_ms, tags };
     struct TargetRow: Base {

@@ -18,6 +18,7 @@ levels! {
         body, trace_header, attributes: DirectSends, traceparent: TraceContext, tracestate: TraceContext,
         run_event: ScheduleRuns, had_customer_key: AutomaticLogGroups,
         message_group_id: QueueAttributes, sender_id: QueueAttributes,
+        ordering_key: Ordering, ordering_account: Ordering, ordering_sequence: Ordering, deduplication_id: Ordering,
     };
     struct payload::MessageAttribute: DirectSends { name, data_type, value };
     struct propose::ControlChangeMessage: Base { command, record, only_in_term };
@@ -27,7 +28,11 @@ levels! {
     struct propose::NotLeading: Base { leader };
     struct propose::ExceededBytes: Base { bytes, limit_bytes };
     struct query::QueryMessage: Base { query };
-    oneof query::QueryKind: Base { Hinted, Visible, Depth, Letters, TargetStatus, Event, Purge, Archive: Archives };
+    oneof query::QueryKind: Base {
+        Hinted, Visible, Depth, Letters, TargetStatus, Event, Purge, Archive: Archives,
+        BlockedKeys: Ordering,
+    };
+    struct query::BlockedKeysQuery: Ordering { group, target, from, limit_rows, event };
     struct query::HintQuery: Base { queue };
     struct query::VisibleQuery: Base { queue, limit_ms };
     struct query::DepthQuery: Base { group, queue };
@@ -39,6 +44,7 @@ levels! {
     struct query::QueryResponseMessage: Base { response };
     oneof query::QueryResponseKind: Base {
         Failed, Groups, Depth, Letters, TargetStatus, Event, Purged, Archive: Archives,
+        BlockedKeys: Ordering,
     };
     struct query::QueryFailure: Base { reason };
     oneof query::QueryFailureReason: Base { Propose, NoLeader, NoQueue, Behind, Rows };
@@ -57,7 +63,7 @@ levels! {
     struct query::EventLookupMessage: Base { tracked };
     struct query::TrackedEventMessage: Base { row, deliveries };
     struct query::DeliveryMessage: Base { target, status };
-    oneof query::DeliveryStatusKind: Base { Ended, Waits, Parked };
+    oneof query::DeliveryStatusKind: Base { Ended, Waits, Parked, Blocked: Ordering };
     struct query::PurgeResultMessage: Base { count, mark };
     enum replay::ReplayState: Replays { Starting, Running, Pausing, Paused, Cancelling, Cancelled, Completed, Failed };
     struct replay::ReplayRecord: Replays {

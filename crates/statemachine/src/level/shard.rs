@@ -16,11 +16,15 @@ levels! {
         ControlReplay: Replays, AdvanceReplay: Replays, ForgetReplay: Replays, AuditRecord: AuditRecords,
         AppendLog: LogGroups, CountUsage: AccountQuotas,
         AppendTransfer: Regions, Attempts: History,
+        CloseAttempt: Ordering, ExpireTokens: Ordering, UnblockKey: Ordering,
     };
-    struct Stamp: Base { control_index, rules, direct, hops, archives: Archives, violation: EventValidation };
+    struct Stamp: Base {
+        control_index, rules, direct, hops, archives: Archives, violation: EventValidation,
+        order: Ordering,
+    };
     struct ViolationStamp: EventValidation { message, is_quarantined, is_unlimited: DeadLettersUnlimited };
     struct DirectTarget: Base { target, queue, rule };
-    struct Append: Base { events, token, origin: History };
+    struct Append: Base { events, token, origin: History, guards: Ordering };
     struct Event: Base { event_id, arrival_id, bus, stamp, frame } and event_level;
     struct EventRow: Base { event, accepted_ms, owners, body: SharedBodies };
     struct BodyRef: SharedBodies { number, bytes, archive, minute };
@@ -34,10 +38,11 @@ levels! {
     struct Detach: Base { target, rule, pending, followed, lane, why as DetachReason, created_at };
     struct Attach: Base { target };
     struct LaneRow: Base { rule, why as DetachReason, since_ms, created_at };
-    struct RefRow: Base { attempts, due_ms, fault };
+    struct RefRow: Base { attempts, due_ms, fault, head_since_ms: Ordering };
     struct ExceptionRow: Base { done };
     struct CountRow: Base {
         delivered, dead_lettered, cancelled, undecryptable, expired, held, due_from_ms, size: QueueSettings,
+        followers: Ordering, heads_from_ms: Ordering,
     };
     struct Attribute: Base { name, value };
     struct DeadLetter: Base {
@@ -47,9 +52,10 @@ levels! {
     struct MessageRow: Base {
         event_id, delivery_id, bus, stamp_hash, frame, enqueued_ms, due_ms, received, attributes, kind,
         first_received_ms, received_before: QueueAttributes, body: SharedBodies,
+        fifo: Ordering,
     };
     struct DeadLetterRow: Base { message, target };
-    struct Receive: Base { queue, limit, visibility_ms, redrive } and receive_level;
+    struct Receive: Base { queue, limit, visibility_ms, redrive, fifo: Ordering } and receive_level;
     struct Redrive: Base { queue, after, source, keeps_count: QueueAttributes };
     struct Receipt: Base { queue, sequence, target, received };
     struct Settlement: Base { receipt, visible_in_ms, unseen };
@@ -58,6 +64,7 @@ levels! {
     struct MetaRow: Base {
         next_sequence, watermark, time_ms, lanes, outcomes, tokens, transfer_rows: Regions, run_floor: ScheduleRuns,
         usage: AccountQuotas, tokens_from_ms: AccountQuotas, bodies: SharedBodies,
+        attempts_from: Ordering, closed_until_ms: Ordering,
     };
     struct CountUsage: AccountQuotas {};
     struct UsageCursor: AccountQuotas { stage, owner, sequence };
@@ -88,6 +95,7 @@ levels! {
         Deposed, Refused as reply::RejectionCode, Appended, Repeated, TokenReused, TokensFull, Checkpointed, Detached,
         Attached, Placed, Received, NoQueue, Settled, TombstoneAdded, Expired, Measured: QueueSettings, Replay: Replays,
         Transferred: Regions, Noted: History,
+        Results: Ordering,
     };
     enum reply::RejectionCode: Base { Unspecified, Incomplete, Unsorted, TooMany, NoUid };
     struct reply::Appended: Base { sequences };
@@ -101,7 +109,10 @@ levels! {
     enum reply::SettleResultCode: Base { Unspecified, Deleted, Moved, Stale, Gone };
     struct reply::TombstoneResult: Base { rows, more };
     struct SendMessages: DirectSends { queue, messages };
-    struct NewMessage: DirectSends { id, frame, delay_s, replaces: MoveTasks } and message_level;
+    struct NewMessage: DirectSends {
+        id, frame, delay_s, replaces: MoveTasks,
+        fifo: Ordering, token: Ordering,
+    } and message_level;
     struct Redeliver: Redrive {
         sequence, target, event, skip, is_copy: TargetControls, is_release: EventValidation,
         queue: DeadLetterQueueRedrive,
@@ -110,7 +121,10 @@ levels! {
     struct SizeRow: QueueSettings { messages, bytes, whole, sequence, target };
     struct Token: Base { bus, mac, content, event_id, kept_ms, replaces, run_floor: ScheduleRuns, share: AccountQuotas };
     struct TokenShare: AccountQuotas { account, accounts, capacity, is_own };
-    struct TokenRow: Base { event_id, content, until_ms };
+    struct TokenRow: Base {
+        event_id, content, until_ms,
+        sequence: Ordering, receipts: Ordering, hidden_until_ms: Ordering,
+    };
     struct AppendTransfer: Regions { lane, floor, rewind, events, sequences, origin: History };
     struct Origin: History { kind as OriginKind, name, account, request_id };
     enum OriginKind: History {
@@ -127,6 +141,22 @@ levels! {
     struct TransferLaneRow: Regions { floor, used_hour, arrivals, scan_from };
     struct reply::TransferResults: Regions { results as reply::TransferResultCode };
     enum reply::TransferResultCode: Regions { Unspecified, Stored, Repeated, BelowFloor, NoRoom: EventValidation };
+
+    struct OrderStamp: Ordering { key, targets };
+    struct ChainRow: Ordering { head, followers, due_ms };
+    struct UnblockKey: Ordering { target, event, gives_up };
+    struct EventName: Ordering { bus, first, second };
+    struct KeyHead: Ordering { event_id, reference, followers };
+    struct KeyHeads: Ordering { heads, next };
+    struct FifoMessage: Ordering { group, control_index, received_ms };
+    struct FifoReceive: Ordering { heads_only, attempt };
+    struct Guards: Ordering { events, attempt };
+    struct EventGuard: Ordering { position, token };
+    struct StoreResults: Ordering { results };
+    struct StoreResult: Ordering { code as StoreCode, position, id, sequence };
+    enum StoreCode: Ordering {
+        Unspecified, Stored, Repeated, TokenReused, TokensFull, NoRoom, PredecessorFailed, AttemptClosed,
+    };
 }
 
 fn receive_level(receive: &Receive) -> u32 {

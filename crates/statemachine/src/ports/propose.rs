@@ -7,6 +7,7 @@
 pub(crate) mod wire;
 
 use bascule_model::ambient::PortFuture;
+use bascule_model::id::EventId;
 use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, NodeId};
@@ -138,6 +139,9 @@ pub trait Propose: Send + Sync {
     ) -> PortFuture<'_, Result<Vec<ShardReply>, ProposeError>> {
         self.shard(group, only_in_term, commands)
     }
+
+    /// Names the events that the current call is about to propose, in however many groups, for its audit record.
+    fn note_events(&self, _: &mut dyn Iterator<Item = EventId>) {}
 
     /// The shard groups that this node leads now, ascending.
     fn led_groups(&self) -> Vec<LedGroup>;

@@ -12,8 +12,8 @@ use bascule_model::ambient::PortFuture;
 use bascule_model::id::EventId;
 use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
 
-pub use crate::codec::query::LastAttempts;
-use crate::codec::shard::{CountRow, DeadLetterRow, DetachReason, Redrive, RefRow, Settlement};
+pub use crate::codec::query::{BlockedKeysQuery, LastAttempts};
+use crate::codec::shard::{CountRow, DeadLetterRow, DetachReason, KeyHead, KeyHeads, Receive, RefRow, Settlement};
 use crate::ports::propose::ProposeError;
 use crate::ports::tables::TableError;
 use crate::shard;
@@ -138,6 +138,8 @@ pub enum DeliveryProgress {
     Pending,
     /// Pending, with its stored retry state.
     Parked(RefRow),
+    /// Pending, behind this earlier event of its ordering key.
+    Blocked(KeyHead),
 }
 
 /// An event with pending deliveries.
@@ -161,16 +163,9 @@ pub trait LeaderQueries: Send + Sync {
     /// Waits until the queue may have a visible message, or for at most `limit_ms`.
     fn visible(&self, queue: Uid, limit_ms: u64) -> PortFuture<'_, ()>;
 
-    /// Receives up to `limit` messages from a group and hides them for `visibility_ms`. Messages received too often are
-    /// moved to the `redrive` queue instead.
-    fn receive(
-        &self,
-        group: GroupId,
-        queue: Uid,
-        limit: u32,
-        visibility_ms: u64,
-        redrive: Option<Redrive>,
-    ) -> PortFuture<'_, Result<Vec<LeasedMessage>, LeaderQueryError>>;
+    /// Receives messages from a group and hides them. Those received too often move to the dead-letter queue instead.
+    fn receive(&self, group: GroupId, receive: Receive)
+    -> PortFuture<'_, Result<Vec<LeasedMessage>, LeaderQueryError>>;
 
     /// Deletes received messages in one group or changes their visibility, in order.
     fn settle(
@@ -223,4 +218,7 @@ pub trait LeaderQueries: Send + Sync {
         bus: Uid,
         id: EventId,
     ) -> PortFuture<'_, Result<Option<TrackedEvent>, LeaderQueryError>>;
+
+    /// Lists a target's blocked keys in a group. Needs feature level 3.
+    fn blocked_keys(&self, query: BlockedKeysQuery) -> PortFuture<'_, Result<KeyHeads, LeaderQueryError>>;
 }

@@ -3,11 +3,12 @@
 
 use bascule_model::uid::{Sequence, Uid};
 
+use super::ordered;
 use crate::codec::shard::{
     Append, BodyRef, DeadLetterRow, DirectTarget, Event, FinalStatus, MessageRow, Redeliver, RefRow, Stamp,
 };
 use crate::key::Key;
-use crate::shard::apply_context::{ShardApplyContext, is_direct};
+use crate::shard::apply_context::{ShardApplyContext, is_tracked_apart};
 use crate::shard::facts::StoredFact;
 use crate::shard::reply::{Effect, Reply};
 use crate::shard::usage::{self, Stored};
@@ -46,18 +47,19 @@ pub(super) fn append_event(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, s
     let archived = archive::store(ctx, sequence, event, stamp)?;
     let event = &*archive::without_archive_keys(event, stamp);
     ctx.facts.stored(ctx.meta.time_ms, StoredFact { sequence, event: event.clone(), skip: skip.to_vec() });
-    let owners = reference(ctx, sequence, stamp, skip)?;
+    let references = reference(ctx, sequence, stamp, skip)?;
+    let (chains, waits) = ordered::join(ctx, sequence, stamp, skip)?;
     let mut messages = 0;
     for direct in &stamp.direct {
         messages += u64::from(why_gone(ctx, event, direct)?.is_none());
     }
     let has_row = !stamp.rules.is_empty();
     // Any other event is soon deleted, so a body would only add a row.
-    let needs_body = messages > 0 || owners > 0 || (has_row && archived.is_some());
+    let needs_body = messages > 0 || references > 0 || waits || (has_row && archived.is_some());
     let body =
         if needs_body { bodies::add_for_event(ctx, event, archived, messages + u64::from(has_row)) } else { None };
     if has_row {
-        event_rows::insert(ctx, sequence, event, owners, body);
+        event_rows::insert(ctx, sequence, event, references + chains, body);
     }
     direct(ctx, sequence, (event, body), stamp)?;
     Ok(sequence)
@@ -68,7 +70,8 @@ fn reference(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, stamp: &Stamp, 
     let mut targets = Vec::new();
     for rule in &stamp.rules {
         let lanes = ctx.lanes_of(*rule)?.iter();
-        let pending = lanes.filter(|lane| lane.created_at <= stamp.control_index && !is_direct(stamp, lane.target));
+        let pending =
+            lanes.filter(|lane| lane.created_at <= stamp.control_index && !is_tracked_apart(stamp, lane.target));
         targets.extend(pending.map(|lane| lane.target).filter(|target| !skip.contains(target)));
     }
     let mut owners = 0;

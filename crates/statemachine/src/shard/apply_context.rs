@@ -10,6 +10,7 @@ use prost::Message;
 use bascule_model::id::{ArrivalId, DeliveryId};
 use bascule_model::uid::Uid;
 
+use super::ordered;
 use crate::codec;
 use crate::codec::shard::{
     BodyRef, CountRow, Event, EventRow, ExceptionRow, FinalStatus, LaneRow, MessageRow, MetaRow, OutcomeRow, RefRow,
@@ -231,6 +232,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
 
     // INVARIANT SH-1: a delivery finishes at most once. A delivery with a reference is pending. Without a reference, it
     // is pending only if its event is stored at or above the watermark and its target is neither finished nor direct.
+    // One that waits in a chain cannot finish yet, so it counts as not pending here.
     pub(super) fn delivery_status(&mut self, sequence: u64, target: u64) -> Result<StoredDelivery, Error> {
         // INVARIANT SH-2: an event without a row has no references.
         let Some(event) = self.fetch::<EventRow>(&rows::event(sequence))? else {
@@ -242,7 +244,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             return Ok(StoredDelivery::Referenced(event, reference));
         }
         let ended = sequence < self.meta.watermark
-            || is_direct(stamp(&event)?, target)
+            || is_tracked_apart(stamp(&event)?, target)
             || self.done(sequence)?.targets.binary_search(&target).is_ok();
         Ok(if ended { StoredDelivery::Ended } else { StoredDelivery::Open(event) })
     }
@@ -254,6 +256,9 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             StoredDelivery::Open(event) => event,
             StoredDelivery::Referenced(mut event, _) => {
                 self.delete(rows::reference(target, sequence));
+                if let Some(key) = stamp(&event)?.key_for(target) {
+                    ordered::advance(self, sequence, target, key)?;
+                }
                 // INVARIANT SH-2: the owner count shrinks with each deleted reference.
                 let owners = event.owners.checked_sub(1);
                 event.owners = owners.ok_or(Error::Inconsistent { table: Table::Events, invariant: "SH-2" })?;
@@ -415,7 +420,7 @@ pub(super) fn stamp(row: &EventRow) -> Result<&Stamp, Error> {
     stamp.ok_or(Error::Inconsistent { table: Table::Events, invariant: "SH-7" })
 }
 
-/// Whether the target is direct, meaning that its queue message was created when the event was appended.
-pub(super) fn is_direct(stamp: &Stamp, target: u64) -> bool {
-    stamp.direct.binary_search_by_key(&target, |direct| direct.target).is_ok()
+/// Whether the target is direct or ordered, so that the append has already stored its message or its place in a chain.
+pub(super) fn is_tracked_apart(stamp: &Stamp, target: u64) -> bool {
+    stamp.direct.binary_search_by_key(&target, |direct| direct.target).is_ok() || stamp.key_for(target).is_some()
 }

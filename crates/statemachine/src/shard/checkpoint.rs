@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bascule_model::uid::Sequence;
 
+use super::ordered;
 use crate::codec;
 use crate::codec::shard::{Checkpoint, EventRow, Outcome};
 use crate::key::Range;
@@ -37,6 +38,7 @@ pub(super) fn checkpoint(ctx: &mut ShardApplyContext<'_, '_>, checkpoint: &Check
     let before = ctx.meta.watermark;
     let (mut passed, reached) = read_passed(ctx, before, checkpoint.watermark.clamp(before, ctx.meta.next_sequence))?;
     let mut last_references = read_last_references(ctx, &checkpoint.outcomes)?;
+    let cancelled = ordered::cancelled_chains(ctx, &checkpoint.outcomes)?;
     let mut ended = 0;
     for outcome in &checkpoint.outcomes {
         if let Some(footprint) = last_references.remove(&(outcome.target, outcome.sequence)) {
@@ -55,6 +57,7 @@ pub(super) fn checkpoint(ctx: &mut ShardApplyContext<'_, '_>, checkpoint: &Check
         event_rows::delete(ctx, event.sequence, event.footprint)?;
     }
     ctx.meta.watermark = reached;
+    ordered::cancel(ctx, &cancelled)?;
     // Each such row belongs to an event that was just scanned, so this limit is sufficient.
     ctx.drop_done(before, CHECKPOINT_STEP_LIMIT_ROWS + SCAN_CHUNK_ROWS)?;
     Ok(Reply::Checkpointed { watermark: Sequence(ctx.meta.watermark), ended })
@@ -94,7 +97,8 @@ fn read_last_references(ctx: &ShardApplyContext<'_, '_>, outcomes: &[Outcome]) -
             let references = ctx.scan(&event_scan::span(run, Range::all(Table::Refs, [target])), SCAN_CHUNK_ROWS)?;
             let referenced = references.iter().map(|(key, _)| rows::number(key, 1)).collect::<Result<Vec<_>, _>>()?;
             for (sequence, row) in event_scan::read(ctx.rows(), run)? {
-                if row.owners == 1 && referenced.binary_search(&sequence).is_ok() {
+                let is_ordered = stamp(&row).is_ok_and(|stamp| stamp.key_for(target).is_some());
+                if row.owners == 1 && !is_ordered && referenced.binary_search(&sequence).is_ok() {
                     found.insert((target, sequence), event_rows::footprint(sequence, &row));
                 }
             }

@@ -151,7 +151,7 @@ mod tests {
             Outcome { sequence: 1, target: 12, terminal: FinalStatus::Delivered.into(), ..Outcome::default() };
         let letter = DeadLetter { sequence: 2, target: 12, queue: 6, ..DeadLetter::default() };
         let kinds = [
-            Kind::Append(Append { events: vec![event; 2], token: None, origin }),
+            Kind::Append(Append { events: vec![event; 2], token: None, origin, guards: None }),
             Kind::Attempts(Attempts { attempts: vec![Attempt::default()] }),
             Kind::Checkpoint(Checkpoint { watermark: 1, outcomes: vec![delivered; 2] }),
             Kind::DeadLetter(letter.clone()),

@@ -76,7 +76,7 @@ pub(crate) mod tests {
         let settlements = vec![Settlement { receipt, visible_in_ms: Some(0), unseen: true }];
         let redrive = Some(Redrive { queue: 6, after: 3, source: "arn".to_owned(), keeps_count: true });
         let kinds = [
-            Kind::Append(Append { events: vec![event], token, origin: None }),
+            Kind::Append(Append { events: vec![event], token, origin: None, guards: None }),
             Kind::Checkpoint(Checkpoint { watermark: 1, outcomes }),
             Kind::Detach(Detach { target: 12, rule: 4, pending: owed, followed: 1, lane: true, why, created_at: 5 }),
             Kind::Attach(Attach { target: 12 }),
@@ -88,7 +88,7 @@ pub(crate) mod tests {
                 delay_s: 0,
                 frame: Bytes::from_static(&[1; 9]),
             }),
-            Kind::Receive(Receive { queue: 5, limit: 10, visibility_ms: 30_000, redrive }),
+            Kind::Receive(Receive { queue: 5, limit: 10, visibility_ms: 30_000, redrive, fifo: None }),
             Kind::Settle(Settle { settlements }),
             Kind::Tombstone(Tombstone { uid: 5 }),
             Kind::Expire(Expire { uid: 5, kept_ms: 0, items: vec![Item { sequence: 1, target: 12 }] }),

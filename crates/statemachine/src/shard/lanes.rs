@@ -80,12 +80,18 @@ fn park(
     pending: &ParkedDelivery,
     budget: &mut RewriteBudget,
 ) -> Result<(), Error> {
-    let row = RefRow { attempts: pending.attempts, due_ms: pending.due_ms, fault: pending.fault.clone() };
+    let row = RefRow {
+        attempts: pending.attempts,
+        due_ms: pending.due_ms,
+        fault: pending.fault.clone(),
+        head_since_ms: None,
+    };
     match ctx.delivery_status(pending.sequence, detach.target)? {
         StoredDelivery::Ended => {}
         StoredDelivery::Referenced(_, before) => {
             // A late duplicate must not lower the attempt count.
             if row.attempts >= before.attempts {
+                let row = RefRow { head_since_ms: before.head_since_ms, ..row };
                 ctx.put(rows::reference(detach.target, pending.sequence), &row);
                 budget.refs += 1;
             }

@@ -10,18 +10,24 @@ mod archive;
 pub mod archive_check;
 pub mod archive_gap;
 pub mod archive_read;
+pub mod blocked_keys;
 mod bodies;
 pub mod body_check;
+mod chain;
 mod checkpoint;
 mod delivery_outcome;
 mod event_rows;
 mod event_scan;
 mod expire;
 pub mod facts;
+mod fifo;
 pub mod forward;
+mod guarded;
 mod lanes;
 pub mod new_events;
+mod ordered;
 pub mod payload_rows;
+pub mod put_attempts;
 pub mod quarantine;
 mod queue;
 pub mod read;
@@ -112,10 +118,14 @@ fn command(ctx: &mut ShardApplyContext<'_, '_>, kind: &Kind) -> Result<Reply, Er
     ctx.facts.begin(kind);
     match kind {
         Kind::Attempts(_) => Ok(Reply::Noted),
-        Kind::Append(append) => match &append.token {
-            Some(token) => token::append(ctx, append, token),
-            None => append::append(ctx, append),
+        Kind::Append(append) => match (&append.guards, &append.token) {
+            (Some(guards), _) => guarded::append(ctx, &append.events, guards),
+            (None, Some(token)) => token::append(ctx, append, token),
+            (None, None) => append::append(ctx, append),
         },
+        Kind::CloseAttempt(token) => put_attempts::close(ctx, token),
+        Kind::ExpireTokens(_) => put_attempts::expire(ctx),
+        Kind::UnblockKey(request) => ordered::unblock(ctx, request),
         Kind::AppendTransfer(command) => transfer::append(ctx, command, transfer::LIMITS),
         Kind::Checkpoint(checkpoint) => checkpoint::checkpoint(ctx, checkpoint),
         Kind::Detach(detach) => lanes::detach(ctx, detach),

@@ -21,7 +21,8 @@ impl NewEvents {
     pub fn into_pending(self) -> impl Iterator<Item = Option<PendingEvent>> {
         self.events.into_iter().map(|(sequence, row)| {
             let stored = StoredEvent::from_row(row)?;
-            let done = stored.stamp.direct.iter().map(|direct| Uid(direct.target)).collect();
+            let mut done: Vec<Uid> = stored.stamp.tracked_apart().map(Uid).collect();
+            done.sort_unstable();
             Some(PendingEvent { sequence: Sequence(sequence), stored, done })
         })
     }

@@ -1,6 +1,7 @@
 //! Receives queue messages, ordered by due time and then sequence number. Deleting or delaying a message requires its
 //! latest receipt.
 
+use super::{append, fifo};
 use crate::codec::shard::{Attribute, MessageRow, Receipt, Receive, Redrive, Settle};
 use crate::key::Range;
 use crate::limits::{RECEIVE_LIMIT_BYTES, VISIBILITY_LIMIT_MS};
@@ -24,6 +25,9 @@ pub(super) fn receive(ctx: &mut ShardApplyContext<'_, '_>, receive: &Receive) ->
         Some(redrive) if redrive.queue != receive.queue && !ctx.has_tombstone(redrive.queue)? => Some(redrive),
         _ => None,
     };
+    if let Some(fifo) = &receive.fifo {
+        return fifo::receive(ctx, (receive, fifo), redrive, due_ms);
+    }
     let mut received = Vec::new();
     let mut bytes = 0;
     let found = ctx.scan(&visible, limit_rows)?;
@@ -37,7 +41,7 @@ pub(super) fn receive(ctx: &mut ShardApplyContext<'_, '_>, receive: &Receive) ->
         let (sequence, target) = (rows::number(&key, 2)?, rows::number(&key, 3)?);
         let row: Option<MessageRow> = ctx.fetch(&rows::message(receive.queue, sequence, target))?;
         // INVARIANT SH-4: every row of `Visible` has its message.
-        let mut row = row.ok_or(Error::Inconsistent { table: Table::Messages, invariant: "SH-4" })?;
+        let row = row.ok_or(Error::Inconsistent { table: Table::Messages, invariant: "SH-4" })?;
         bytes += row.counted_bytes();
         if bytes > RECEIVE_LIMIT_BYTES && !received.is_empty() {
             due_from_ms = row.due_ms;
@@ -47,20 +51,42 @@ pub(super) fn receive(ctx: &mut ShardApplyContext<'_, '_>, receive: &Receive) ->
             redrive_message(ctx, (receive.queue, sequence, target), row, redrive)?;
             continue;
         }
-        if row.received == 0 {
-            row.first_received_ms = ctx.meta.time_ms;
-        }
-        row.received = row.received.saturating_add(1);
-        let receipt = Receipt { queue: receive.queue, sequence, target, received: row.received };
-        set_due(ctx, receipt, &mut row, due_ms);
-        received.push(LeasedMessage { receipt, message: StoredMessage(bodies::whole_message(ctx.rows(), row)?) });
+        received.push(lease(ctx, (receive.queue, sequence, target), row, due_ms)?);
     }
     ctx.count(receive.queue)?.due_from_ms = due_from_ms;
     Ok(Reply::Received(received))
 }
 
-/// Moves a message to the dead-letter queue, resetting its receive count but keeping its age.
-fn redrive_message(
+/// Counts a receive, and hides the message.
+pub(super) fn lease(
+    ctx: &mut ShardApplyContext<'_, '_>,
+    (queue, sequence, target): (u64, u64, u64),
+    mut row: MessageRow,
+    due_ms: u64,
+) -> Result<LeasedMessage, Error> {
+    if row.received == 0 {
+        row.first_received_ms = ctx.meta.time_ms;
+    }
+    if let Some(fifo) = &mut row.fifo {
+        fifo.received_ms = ctx.meta.time_ms;
+    }
+    row.received = row.received.saturating_add(1);
+    hide(ctx, Receipt { queue, sequence, target, received: row.received }, row, due_ms)
+}
+
+pub(super) fn hide(
+    ctx: &mut ShardApplyContext<'_, '_>,
+    receipt: Receipt,
+    mut row: MessageRow,
+    due_ms: u64,
+) -> Result<LeasedMessage, Error> {
+    set_due(ctx, receipt, &mut row, due_ms)?;
+    Ok(LeasedMessage { receipt, message: StoredMessage(bodies::whole_message(ctx.rows(), row)?) })
+}
+
+/// Moves a message to the dead-letter queue, and resets its receive count. As in SQS, it keeps its age unless the queues
+/// are FIFO queues.
+pub(super) fn redrive_message(
     ctx: &mut ShardApplyContext<'_, '_>,
     (queue, sequence, target): (u64, u64, u64),
     row: MessageRow,
@@ -72,6 +98,13 @@ fn redrive_message(
     row.attributes.retain(|attribute| attribute.name != REDRIVE_SOURCE);
     row.attributes.push(Attribute { name: REDRIVE_SOURCE.to_owned(), value: to.source.clone() });
     ctx.facts.moved(queue, to.queue);
+    let (mut sequence, mut target) = (sequence, target);
+    if row.fifo.is_some() {
+        (sequence, target, row.enqueued_ms) = (ctx.meta.next_sequence, to.queue, ctx.meta.time_ms);
+        ctx.meta.next_sequence += 1;
+        append::report_since(ctx, sequence);
+        fifo::added(ctx, to.queue, sequence, &row)?;
+    }
     ctx.put_message(to.queue, sequence, target, &row);
     size::message_added(ctx, (to.queue, sequence, target), &row)
 }
@@ -86,6 +119,8 @@ pub(super) fn settle(ctx: &mut ShardApplyContext<'_, '_>, settle: &Settle) -> Re
             None => SettleResult::Gone,
             Some(row) if is_stale(receipt, &row) => SettleResult::Stale,
             Some(mut row) => match settlement.visible_in_ms {
+                // As in SQS, the receipt of a FIFO queue expires with the visibility timeout.
+                None if row.fifo.is_some() && row.due_ms <= ctx.meta.time_ms => SettleResult::Stale,
                 None => {
                     remove(ctx, (receipt.queue, receipt.sequence, receipt.target), &row)?;
                     SettleResult::Deleted
@@ -95,7 +130,7 @@ pub(super) fn settle(ctx: &mut ShardApplyContext<'_, '_>, settle: &Settle) -> Re
                     if settlement.unseen {
                         row.received -= 1;
                     }
-                    set_due(ctx, receipt, &mut row, due_ms);
+                    set_due(ctx, receipt, &mut row, due_ms)?;
                     SettleResult::Moved
                 }
             },
@@ -136,6 +171,7 @@ fn remove_rows(
     // INVARIANT SH-4: the `Visible` row is deleted with its message.
     ctx.delete(rows::visible(queue, row.due_ms, sequence, target));
     ctx.delete(rows::message(queue, sequence, target));
+    fifo::removed(ctx, queue, sequence, row)?;
     size::message_removed(ctx, (queue, sequence, target), row)
 }
 
@@ -143,10 +179,16 @@ fn later(ctx: &ShardApplyContext<'_, '_>, more_ms: u64) -> u64 {
     ctx.meta.time_ms.saturating_add(more_ms.min(VISIBILITY_LIMIT_MS))
 }
 
-fn set_due(ctx: &mut ShardApplyContext<'_, '_>, receipt: Receipt, row: &mut MessageRow, due_ms: u64) {
+fn set_due(
+    ctx: &mut ShardApplyContext<'_, '_>,
+    receipt: Receipt,
+    row: &mut MessageRow,
+    due_ms: u64,
+) -> Result<(), Error> {
     let Receipt { queue, sequence, target, .. } = receipt;
     // INVARIANT SH-4: the `Visible` row moves with the message's due time.
     ctx.delete(rows::visible(queue, row.due_ms, sequence, target));
     row.due_ms = due_ms;
     ctx.put_message(queue, sequence, target, row);
+    fifo::due_changed(ctx, queue, sequence, row)
 }

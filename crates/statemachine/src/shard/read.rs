@@ -25,7 +25,7 @@ pub struct PendingEvent {
     pub sequence: Sequence,
     /// The event.
     pub stored: StoredEvent,
-    /// The finished targets, including direct ones, sorted by uid.
+    /// The targets that do not hold back the watermark because they are finished, direct or ordered, sorted by uid.
     pub done: Vec<Uid>,
 }
 
@@ -69,8 +69,9 @@ pub(super) fn stored_event(read: &dyn Read, row: EventRow) -> Result<StoredEvent
 /// Returns the sorted finished targets of an event at or above the watermark.
 fn done(read: &dyn Read, sequence: u64, event: &StoredEvent) -> Result<Vec<Uid>, Error> {
     let exception: Option<ExceptionRow> = rows::fetch(read, &rows::exception(sequence))?;
-    let direct = event.stamp.direct.iter().map(|direct| direct.target);
-    let mut done: Vec<Uid> = exception.unwrap_or_default().done.into_iter().chain(direct).map(Uid).collect();
+
+    let mut done: Vec<Uid> =
+        exception.unwrap_or_default().done.into_iter().chain(event.stamp.tracked_apart()).map(Uid).collect();
     done.sort_unstable();
     Ok(done)
 }
@@ -187,6 +188,18 @@ pub fn visible_from(
     found
         .map(|(key, _)| Ok((rows::number(&key, 1)?, Sequence(rows::number(&key, 2)?), Uid(rows::number(&key, 3)?))))
         .collect()
+}
+
+/// Returns when a receive can next get a message, if that is at `from_ms` or later.
+///
+/// # Errors
+/// Fails if a row is unreadable or corrupt.
+pub fn first_due(read: &dyn Read, queue: Uid, from_ms: u64) -> Result<Option<u64>, Error> {
+    let counts = counts(read, queue)?;
+    let (table, start_ms) =
+        counts.heads_from_ms.map_or((Table::Visible, counts.due_from_ms), |ms| (Table::FifoHeads, ms));
+    let found = read.scan(&Range { from: Some(start_ms.max(from_ms)), ..Range::all(table, [queue.0]) }, 1)?;
+    found.first().map(|(key, _)| rows::number(key, 1)).transpose()
 }
 
 /// Returns the queue's message with the lowest sequence number. It is the oldest, unless dead letters arrived out of

@@ -9,7 +9,7 @@ pub mod wire;
 use bascule_model::uid::{Sequence, Uid};
 
 use crate::codec::shard::replay::ReplayProgress;
-use crate::codec::shard::{DetachReason, Receipt};
+use crate::codec::shard::{DetachReason, Receipt, StoreResult};
 use crate::shard::stored::StoredMessage;
 
 /// The reply to one command.
@@ -73,8 +73,10 @@ pub enum Reply {
     },
     /// The result of each event of a transfer, in order.
     Transferred(Vec<TransferResult>),
-    /// The attempts were passed on to the history.
+    /// The attempts were passed on to the history, or the request to the leader.
     Noted,
+    /// The result of each event or message, in order; or the events that a closed attempt has stored.
+    Results(Vec<StoreResult>),
 }
 
 /// The result of one event of a transfer.
@@ -169,4 +171,26 @@ pub enum Effect {
         /// The target.
         target: Uid,
     },
+    /// There is news of the first event of an ordering key. Its reference can be older than others that were read.
+    Head {
+        /// The target.
+        target: Uid,
+        /// The event.
+        sequence: Sequence,
+        /// The news.
+        news: HeadNews,
+    },
+}
+
+/// What the leader should know of the first event of an ordering key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum HeadNews {
+    /// It can be delivered.
+    Ready,
+    /// It can be delivered, and other events wait for its outcome.
+    Awaited,
+    /// An operator wants it retried now.
+    Retry,
+    /// An operator wants it to become a dead letter.
+    GiveUp,
 }

@@ -4,7 +4,8 @@ use bytes::Bytes;
 
 use bascule_model::uid::Sequence;
 
-use crate::codec::shard::{KIND_SENT, MessageRow, SendMessages};
+use super::{fifo, token};
+use crate::codec::shard::{KIND_SENT, MessageRow, SendMessages, StoreCode, StoreResult, TokenRow, public_sequence};
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::{Effect, Reply};
 use crate::shard::{Error, bodies, queue, rows, size};
@@ -16,7 +17,20 @@ pub(super) fn send(ctx: &mut ShardApplyContext<'_, '_>, send: &SendMessages) -> 
         return Ok(Reply::NoQueue);
     }
     let mut sequences = Vec::with_capacity(send.messages.len());
+    let (mut results, mut failed_groups) = (Vec::new(), Vec::new());
     for message in &send.messages {
+        let group = message.fifo.as_ref().map(|fifo| &fifo.group);
+        if failed_groups.contains(&group) {
+            results.push(token::refused(StoreCode::TokensFull));
+            continue;
+        }
+        if let Some(token) = &message.token
+            && let Some(result) = token::result_unless_new(ctx, token)?
+        {
+            failed_groups.extend(result.id.is_empty().then_some(group));
+            results.push(result);
+            continue;
+        }
         if let Some(receipt) = message.replaces
             && !queue::take(ctx, receipt)?
         {
@@ -32,15 +46,21 @@ pub(super) fn send(ctx: &mut ShardApplyContext<'_, '_>, send: &SendMessages) -> 
             frame: message.frame.clone(),
             enqueued_ms: ctx.meta.time_ms,
             kind: KIND_SENT,
+            fifo: message.fifo.clone(),
             ..MessageRow::default()
         };
         store(ctx, (send.queue, sequence, send.queue), row, message.delay_s)?;
         sequences.push(Sequence(sequence));
+        if let Some((token, fifo)) = message.token.as_ref().zip(message.fifo.as_ref()) {
+            let sequence = public_sequence(fifo.control_index, sequence);
+            token::record(ctx, token, TokenRow { sequence, ..TokenRow::default() })?;
+            results.push(StoreResult { code: StoreCode::Stored.into(), position: 0, id: message.id.clone(), sequence });
+        }
     }
     if let Some((&first, &last)) = sequences.first().zip(sequences.last()) {
         ctx.effect(Effect::Appended { first, last });
     }
-    Ok(Reply::Appended(sequences))
+    Ok(if results.is_empty() { Reply::Appended(sequences) } else { Reply::Results(results) })
 }
 
 /// Stores a new message that becomes visible after `delay_s`.
@@ -57,5 +77,6 @@ pub(super) fn store(
         // Other index rows are empty, so delayed messages can be counted without reading their bodies.
         ctx.put(rows::visible(queue, row.due_ms, sequence, target), &delay_s);
     }
+    fifo::added(ctx, queue, sequence, &row)?;
     size::message_added(ctx, (queue, sequence, target), &row)
 }

@@ -25,8 +25,8 @@ impl SequenceBound {
         let (position, next) = match key.table {
             Table::Events | Table::Exceptions | Table::Outcomes => (0, sequence),
             Table::Refs | Table::Messages | Table::DeadLetters => (1, sequence),
-            Table::Visible => (2, sequence),
-            Table::EventIds => (3, sequence),
+            Table::Visible | Table::FifoHeads => (2, sequence),
+            Table::EventIds | Table::ChainFollowers => (3, sequence),
             Table::Bodies => (0, body),
             Table::BodyOwners if key.parts.first() == Some(&Part::Number(0)) => (1, body),
             _ => return false,

@@ -6,7 +6,7 @@ use bascule_model::id::{ArrivalId, DeliveryId, EventId};
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, Uid};
 
-use crate::codec::shard::{Event, EventRow, KIND_BODY, KIND_EVENT, KIND_SENT, MessageRow, Stamp};
+use crate::codec::shard::{Event, EventRow, FifoMessage, KIND_BODY, KIND_EVENT, KIND_SENT, MessageRow, Stamp};
 
 /// The SQS attribute that names a redriven message's source queue
 /// (<https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/API_ReceiveMessage.html>).
@@ -127,6 +127,18 @@ impl StoredMessage {
     #[must_use]
     pub fn counted_bytes(&self) -> usize {
         self.0.counted_bytes()
+    }
+
+    /// What it has because it is in a FIFO queue.
+    #[must_use]
+    pub fn fifo(&self) -> Option<&FifoMessage> {
+        self.0.fifo.as_deref()
+    }
+
+    /// Whether both are in the same group of a FIFO queue.
+    #[must_use]
+    pub fn is_in_group_of(&self, other: &Self) -> bool {
+        self.fifo().zip(other.fifo()).is_some_and(|(own, other)| own.group == other.group)
     }
 
     /// When it was enqueued.

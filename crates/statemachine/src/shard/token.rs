@@ -3,23 +3,28 @@
 use bascule_model::uid::Sequence;
 
 use crate::codec;
-use crate::codec::shard::{Append, MetaRow, OriginKind, Token, TokenRow, TokenShare};
+use crate::codec::shard::{Append, MetaRow, OriginKind, StoreCode, StoreResult, Token, TokenRow, TokenShare};
 use crate::key::{Part, Range};
 use crate::limits::{OUTSIDE_TOKENS_LIMIT_ROWS, TOKEN_SWEEP_AHEAD_MS, TOKEN_SWEEP_LIMIT_ROWS, TOKENS_LIMIT_ROWS};
 use crate::shard::apply_context::ShardApplyContext;
-use crate::shard::reply::{Reply, ShardRejection};
+use crate::shard::reply::Reply;
 use crate::shard::{Error, append, quarantine, rows, usage};
 use crate::table_ids::Table;
 
+const INCONSISTENT: Error = Error::Inconsistent { table: Table::Tokens, invariant: "SH-9" };
+
+/// What a group knows of a token.
+pub(super) enum Lookup {
+    New,
+    Known(TokenRow),
+    /// It is new, but there is no room for it.
+    Full,
+}
+
 /// Appends at most once per token. The token is stored even for an unmatched event, so that a repeat gets the same id.
 pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, append: &Append, token: &Token) -> Result<Reply, Error> {
-    if token.share.is_some() {
-        ctx.meta.tokens_from_ms = ctx.meta.tokens_from_ms.max(1);
-    }
-    sweep_expired(ctx, TOKEN_SWEEP_LIMIT_ROWS)?;
-    let Ok(mac) = token.mac.as_ref().try_into() else {
-        return Ok(Reply::Refused(ShardRejection::Incomplete));
-    };
+    sweep_for(ctx, token)?;
+    let mac = mac_of(token)?;
     if let Some(floor) = token.run_floor {
         // A late proposal, such as a former leader's, may be for a run whose token is gone. If not, it is tried again.
         let stamp = append.events.first().and_then(|event| event.stamp.as_ref());
@@ -34,26 +39,15 @@ pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, append: &Append, token
             remove(ctx, token.bus, replaced, row.until_ms)?;
         }
     }
-    let key = rows::token(token.bus, mac);
-    let row = ctx.fetch::<TokenRow>(&key)?;
-    if let Some(row) = &row
-        && row.until_ms > ctx.meta.time_ms
-    {
-        let first = row
-            .event_id
-            .as_ref()
-            .try_into()
-            .map_err(|_| Error::Inconsistent { table: Table::Tokens, invariant: "SH-9" })?;
-        return Ok(if row.content == token.content { Reply::Repeated(first) } else { Reply::TokenReused });
-    }
-    if let Some(old) = row {
-        remove(ctx, token.bus, mac, old.until_ms)?;
-    }
+
     let is_outside =
         append.origin.as_ref().is_some_and(|origin| matches!(origin.kind(), OriginKind::Webhook | OriginKind::Partner));
     let limit = if is_outside { OUTSIDE_TOKENS_LIMIT_ROWS } else { TOKENS_LIMIT_ROWS };
-    if token.share.map_or(Ok(ctx.meta.tokens >= limit), |share| usage::has_all_its_tokens(ctx, share))? {
-        return Ok(Reply::TokensFull);
+    match find(ctx, token, limit)? {
+        Lookup::Known(row) if row.content != token.content => return Ok(Reply::TokenReused),
+        Lookup::Known(row) => return row.event_id.as_ref().try_into().map(Reply::Repeated).map_err(|_| INCONSISTENT),
+        Lookup::Full => return Ok(Reply::TokensFull),
+        Lookup::New => {}
     }
     // Its sender is told that it was refused, so a repeat must not count as stored.
     if let [event] = append.events.as_slice()
@@ -61,10 +55,68 @@ pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, append: &Append, token
     {
         return Ok(Reply::Appended(vec![Sequence(0)]));
     }
-    let until_ms = ctx.meta.time_ms.saturating_add(token.kept_ms);
+    record(ctx, token, TokenRow::default())?;
+    append::append(ctx, append)
+}
+
+pub(super) fn mac_of(token: &Token) -> Result<[u8; 16], Error> {
+    token.mac.as_ref().try_into().map_err(|_| INCONSISTENT)
+}
+
+fn sweep_for(ctx: &mut ShardApplyContext<'_, '_>, token: &Token) -> Result<(), Error> {
+    if token.share.is_some() {
+        ctx.meta.tokens_from_ms = ctx.meta.tokens_from_ms.max(1);
+    }
+    sweep_expired(ctx, TOKEN_SWEEP_LIMIT_ROWS).map(drop)
+}
+
+/// Deletes some expired tokens, and says what the group knows of this one.
+pub(super) fn look_up(ctx: &mut ShardApplyContext<'_, '_>, token: &Token) -> Result<Lookup, Error> {
+    sweep_for(ctx, token)?;
+    find(ctx, token, OUTSIDE_TOKENS_LIMIT_ROWS)
+}
+
+/// `limit` applies to a token that counts for no account.
+fn find(ctx: &mut ShardApplyContext<'_, '_>, token: &Token, limit: u64) -> Result<Lookup, Error> {
+    let mac = mac_of(token)?;
+    match ctx.fetch::<TokenRow>(&rows::token(token.bus, mac))? {
+        Some(row) if row.until_ms > ctx.meta.time_ms => return Ok(Lookup::Known(row)),
+        Some(old) => remove(ctx, token.bus, mac, old.until_ms)?,
+        None => {}
+    }
+    let is_full = token.share.map_or(Ok(ctx.meta.tokens >= limit), |share| usage::has_all_its_tokens(ctx, share))?;
+    Ok(if is_full { Lookup::Full } else { Lookup::New })
+}
+
+/// Returns the result of an event or message that its token keeps from being stored.
+pub(super) fn result_unless_new(
+    ctx: &mut ShardApplyContext<'_, '_>,
+    token: &Token,
+) -> Result<Option<StoreResult>, Error> {
+    Ok(match look_up(ctx, token)? {
+        Lookup::New => None,
+        Lookup::Full => Some(refused(StoreCode::TokensFull)),
+        Lookup::Known(row) if row.content != token.content => Some(refused(StoreCode::TokenReused)),
+        Lookup::Known(row) => Some(StoreResult {
+            code: StoreCode::Repeated.into(),
+            position: 0,
+            id: row.event_id,
+            sequence: row.sequence,
+        }),
+    })
+}
+
+pub(super) fn refused(code: StoreCode) -> StoreResult {
+    StoreResult { code: code.into(), ..StoreResult::default() }
+}
+
+/// Stores a new token. `more` has the fields of its row that the token does not give.
+pub(super) fn record(ctx: &mut ShardApplyContext<'_, '_>, token: &Token, more: TokenRow) -> Result<(), Error> {
+    let (mac, until_ms) = (mac_of(token)?, ctx.meta.time_ms.saturating_add(token.kept_ms));
     ctx.meta.tokens_from_ms = ctx.meta.tokens_from_ms.min(until_ms.max(1));
     // INVARIANT SH-9: each token has one `TokenAges` row at its expiry time, and counts for its account or in the meta row.
-    ctx.put(key, &TokenRow { event_id: token.event_id.clone(), content: token.content.clone(), until_ms });
+    let row = TokenRow { event_id: token.event_id.clone(), content: token.content.clone(), until_ms, ..more };
+    ctx.put(rows::token(token.bus, mac), &row);
     let age = rows::token_age(until_ms, token.bus, mac);
     if let Some(share) = token.share {
         ctx.put(age, &TokenShare { accounts: 0, capacity: 0, ..share });
@@ -73,7 +125,7 @@ pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, append: &Append, token
         ctx.mark(age);
         ctx.meta.tokens += 1;
     }
-    append::append(ctx, append)
+    Ok(())
 }
 
 /// The index rows of the tokens that have expired at this time.
@@ -159,7 +211,12 @@ mod tests {
             run_floor: None,
             share: None,
         };
-        let append = Append { events: wanted.then_some(event).into_iter().collect(), token: Some(token), origin: None };
+        let append = Append {
+            events: wanted.then_some(event).into_iter().collect(),
+            token: Some(token),
+            origin: None,
+            guards: None,
+        };
         let entry = Entry { time_ms, only_in_term: 0, commands: vec![Command { kind: Some(Kind::Append(append)) }] };
         let mut overlay = Overlay::over(rows);
         let mut replies = apply(&mut overlay, 1, &entry).unwrap().replies;
@@ -214,7 +271,8 @@ mod tests {
             overlay.put(rows::meta(), crate::codec::encode(&meta));
             let id = || Bytes::from_static(&[1; 16]);
             let token = Some(Token { bus: 1, mac: id(), content: id(), event_id: id(), ..Token::default() });
-            let append = Append { events: Vec::new(), token, origin: Some(Origin::of(kind, String::new())) };
+            let append =
+                Append { events: Vec::new(), token, origin: Some(Origin::of(kind, String::new())), guards: None };
             let commands = vec![Command { kind: Some(Kind::Append(append)) }];
             let replies = apply(&mut overlay, 1, &Entry { time_ms: 1, only_in_term: 0, commands }).unwrap().replies;
             assert_eq!(replies == [Reply::TokensFull], is_full, "{replies:?}");

@@ -1,5 +1,6 @@
 //! Permanently marks a queue, bus or archive as deleted, and removes its rows in bounded steps.
 
+use super::fifo;
 use crate::codec;
 use crate::codec::shard::{DeadLetterRow, MessageRow, Tombstone, TombstoneRow};
 use crate::key::Range;
@@ -39,6 +40,7 @@ fn messages(ctx: &mut ShardApplyContext<'_, '_>, queue: u64, left: &mut usize) -
             && let Some(row) = ctx.fetch::<MessageRow>(&message)?
         {
             read_bytes += row.frame.len();
+            fifo::removed(ctx, queue, rows::number(&key, 2)?, &row)?;
             bodies::release(ctx, row.body)?;
         }
         ctx.delete(message);

@@ -8,18 +8,16 @@ use bytes::Bytes;
 
 use bascule_model::name::AccountId;
 use bascule_model::shares::{self, Shares};
-use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
 
 use crate::codec;
 use crate::codec::shard::{ArchiveTotalsRow, DeadLetterRow, EventRow, MessageRow, TokenShare, UsageCursor};
 use crate::key::{Key, Part, Range};
-use crate::limits::{SCAN_CHUNK_ROWS, USAGE_STEP_LIMIT_BYTES, USAGE_SWEEP_LIMIT_ROWS};
+use crate::limits::{SCAN_CHUNK_ROWS, USAGE_STEP_LIMIT_BYTES};
 use crate::ports::tables::Read;
 use crate::shard::apply_context::ShardApplyContext;
-use crate::shard::archive_read::MINUTE_MS;
 use crate::shard::reply::Reply;
-use crate::shard::{Error, read, rows, token};
+use crate::shard::{Error, read, rows};
 use crate::table_ids::Table;
 
 /// The first part of a key in [`Table::Usage`].
@@ -103,7 +101,7 @@ pub(super) fn write(ctx: &mut ShardApplyContext<'_, '_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Counts some more of the existing rows. It also deletes expired tokens, which otherwise only new tokens do.
+/// Counts some more of the existing rows.
 pub(super) fn count(ctx: &mut ShardApplyContext<'_, '_>) -> Result<Reply, Error> {
     let (mut cursor, mut work) = (ctx.meta.usage.unwrap_or_default(), 0);
     while let Some(table) = COUNTED.get(cursor.stage as usize).filter(|_| work < USAGE_STEP_LIMIT_BYTES) {
@@ -118,7 +116,7 @@ pub(super) fn count(ctx: &mut ShardApplyContext<'_, '_>) -> Result<Reply, Error>
         }
     }
     ctx.meta.usage = Some(cursor);
-    Ok(Reply::Measured { more: token::sweep_expired(ctx, USAGE_SWEEP_LIMIT_ROWS)? || !is_at_end(cursor) })
+    Ok(Reply::Measured { more: !is_at_end(cursor) })
 }
 
 const fn is_at_end(cursor: UsageCursor) -> bool {
@@ -171,16 +169,6 @@ pub(super) fn owner_and_bytes(key: &Key, row: &Bytes) -> Result<(u64, usize), Er
 /// Fails if a row is unreadable.
 pub fn is_counted(read: &dyn Read) -> Result<bool, Error> {
     Ok(read::meta(read)?.usage.is_some_and(is_at_end))
-}
-
-/// Whether a `CountUsage` has work: rows to count, or tokens that expired more than a minute before `now`.
-///
-/// # Errors
-/// Fails if a row is unreadable.
-pub fn has_work(read: &dyn Read, now: Millis) -> Result<bool, Error> {
-    let meta = read::meta(read)?;
-    let overdue = token::expired(&meta, now.0.saturating_sub(MINUTE_MS));
-    Ok(!meta.usage.is_some_and(is_at_end) || (meta.tokens_from_ms > 0 && !read.scan(&overdue, 1)?.is_empty()))
 }
 
 fn sums(read: &dyn Read, kind: u64) -> Result<Vec<(u64, u64)>, Error> {

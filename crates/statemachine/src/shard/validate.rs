@@ -2,7 +2,8 @@
 
 use crate::codec::shard::replay::ReplayedEvent;
 use crate::codec::shard::{
-    Append, AppendLog, AppendTransfer, Command, DetachReason, Entry, Event, FinalStatus, Kind, Redeliver, Settle, Stamp,
+    Append, AppendLog, AppendTransfer, Command, DetachReason, Entry, Event, FinalStatus, Kind, NewMessage, Redeliver,
+    Settle, Stamp, Token,
 };
 use crate::limits::{
     CHECKPOINT_OUTCOMES_LIMIT_ROWS, DETACH_PENDING_LIMIT_ROWS, EXPIRE_LIMIT_ROWS, LOG_APPEND_LIMIT_ROWS,
@@ -52,6 +53,7 @@ pub(super) fn refusal(kind: &Kind) -> Option<ShardRejection> {
             let redrive = redrive.and_then(|redrive| uid(redrive.queue).or(uid(u64::from(redrive.after))));
             uid(receive.queue)
                 .or(redrive)
+                .or_else(|| of_token(receive.fifo.as_ref()?.attempt.as_ref()?))
                 .or(most(usize::try_from(receive.limit).unwrap_or(usize::MAX), RECEIVE_LIMIT_ROWS))
         }
         Kind::Settle(settle) => of_settle(settle),
@@ -63,14 +65,13 @@ pub(super) fn refusal(kind: &Kind) -> Option<ShardRejection> {
             most(step.events.len(), STEP_LIMIT_EVENTS).or_else(|| step.events.iter().find_map(of_replayed))
         }
         Kind::ForgetReplay(replay) => uid(*replay),
-        Kind::AuditRecord(_) | Kind::Attempts(_) | Kind::CountUsage(_) => None,
+        Kind::AuditRecord(_) | Kind::Attempts(_) | Kind::CountUsage(_) | Kind::ExpireTokens(_) => None,
+        Kind::CloseAttempt(token) => of_token(token),
+        Kind::UnblockKey(request) => uid(request.target),
         Kind::Measure(measure) => uid(measure.queue),
-        Kind::SendMessages(send) => {
-            let incomplete = send.messages.iter().any(|message| message.id.len() != 16);
-            uid(send.queue)
-                .or(most(send.messages.len(), SEND_LIMIT_ROWS))
-                .or(incomplete.then_some(ShardRejection::Incomplete))
-        }
+        Kind::SendMessages(send) => uid(send.queue)
+            .or(most(send.messages.len(), SEND_LIMIT_ROWS))
+            .or_else(|| send.messages.iter().find_map(of_message)),
         Kind::Redeliver(redeliver) => {
             most(redeliver.skip.len(), STAMP_UIDS_LIMIT_COUNT).or_else(|| of_redeliver(redeliver))
         }
@@ -79,21 +80,36 @@ pub(super) fn refusal(kind: &Kind) -> Option<ShardRejection> {
 }
 
 fn of_append(append: &Append) -> Option<ShardRejection> {
-    if let Some(token) = &append.token {
-        if append.events.len() > 1 || token.kept_ms > TOKEN_LIMIT_MS {
-            return Some(ShardRejection::TooMany);
+    let of_tokens = match (&append.token, &append.guards) {
+        (None, None) => None,
+        (Some(token), None) if append.events.len() <= 1 => of_token(token),
+        (Some(_), _) => Some(ShardRejection::TooMany),
+        (None, Some(guards))
+            if guards.events.len() == append.events.len() && matches!(guards.attempt.len(), 0 | 16) =>
+        {
+            guards.events.iter().find_map(|guard| of_token(guard.token.as_ref()?))
         }
-        if [&token.mac, &token.content, &token.event_id].iter().any(|field| field.len() != 16) {
-            return Some(ShardRejection::Incomplete);
-        }
-        if !matches!(token.replaces.len(), 0 | 16) {
-            return Some(ShardRejection::Incomplete);
-        }
-        if token.bus == 0 {
-            return Some(ShardRejection::NoUid);
-        }
+        (None, Some(_)) => Some(ShardRejection::Incomplete),
+    };
+    of_tokens.or_else(|| of_events(&append.events))
+}
+
+fn of_token(token: &Token) -> Option<ShardRejection> {
+    if token.kept_ms > TOKEN_LIMIT_MS {
+        return Some(ShardRejection::TooMany);
     }
-    of_events(&append.events)
+    let lacks_field = [&token.mac, &token.content, &token.event_id].iter().any(|field| field.len() != 16);
+    if lacks_field || !matches!(token.replaces.len(), 0 | 16) {
+        return Some(ShardRejection::Incomplete);
+    }
+    (token.bus == 0).then_some(ShardRejection::NoUid)
+}
+
+fn of_message(message: &NewMessage) -> Option<ShardRejection> {
+    if message.id.len() != 16 || message.fifo.as_ref().map_or(message.token.is_some(), |fifo| fifo.group.len() != 16) {
+        return Some(ShardRejection::Incomplete);
+    }
+    of_token(message.token.as_ref()?)
 }
 
 fn of_log(append: &AppendLog) -> Option<ShardRejection> {
@@ -133,6 +149,15 @@ fn of_stamp(stamp: &Stamp) -> Option<ShardRejection> {
     }
     if stamp.rules.first() == Some(&0) || stamp.direct.iter().any(|direct| direct.target == 0 || direct.queue == 0) {
         return Some(ShardRejection::NoUid);
+    }
+    if let Some(order) = &stamp.order {
+        // Without a rule, the event would get no row for its chains to refer to.
+        if order.key.len() != 16 || (stamp.rules.is_empty() && !order.targets.is_empty()) {
+            return Some(ShardRejection::Incomplete);
+        }
+        if !order.targets.is_sorted_by(|a, b| a < b) {
+            return Some(ShardRejection::Unsorted);
+        }
     }
     let ascend = stamp.rules.is_sorted_by(|a, b| a < b) && stamp.direct.is_sorted_by(|a, b| a.target < b.target);
     (!ascend).then_some(ShardRejection::Unsorted).or_else(|| of_archives(&stamp.archives.as_ref()?.uids))

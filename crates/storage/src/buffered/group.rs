@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bascule_model::uid::GroupId;
-use bascule_statemachine::ports::snapshots::Snapshots;
+use bascule_ports::snapshots::Snapshots;
 use bascule_statemachine::ports::tables::{AppliedState, Batch, TableError, Tables};
 use bascule_statemachine::table_ids::Table;
 use parking_lot::{Mutex, MutexGuard};

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use bascule_model::ambient::{Clock, Spawn, TaskKind};
 use bascule_model::uid::GroupId;
-use bascule_statemachine::ports::log::{Log, LogError, Record, State, SyncCallback};
+use bascule_ports::log::{Log, LogError, Record, State, SyncCallback};
 use bytes::Bytes;
 use opentelemetry::metrics::Meter;
 use parking_lot::{Mutex, RwLock};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bascule_model::uid::GroupId;
-use bascule_statemachine::ports::log::LogError;
+use bascule_ports::log::LogError;
 use bytes::Bytes;
 
 use crate::encryption::StorageCipher;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bascule_model::ambient::Clock;
 use bascule_model::uid::GroupId;
-use bascule_statemachine::ports::log::{LogError, SyncCallback};
+use bascule_ports::log::{LogError, SyncCallback};
 use opentelemetry::metrics::Histogram;
 use parking_lot::Mutex;
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use bascule_model::ambient::Clock;
 use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::GroupId;
-use bascule_statemachine::ports::log::{Log, LogError, Record, SyncCallback};
+use bascule_ports::log::{Log, LogError, Record, SyncCallback};
 use bytes::Bytes;
 
 use crate::encryption::toy::FakeCipher;

@@ -61,6 +61,7 @@ fn attempt<'a>(
         trace_header: None,
         trace: None,
         http: HttpParameters::default(),
+        order: None,
     };
     let abandoned = Arc::clone(abandoned);
     Box::pin(batcher.send(message, Arc::new(move || !abandoned.load(Ordering::Acquire))))

@@ -186,6 +186,7 @@ impl DestinationInvoker {
             body: cloud_event.as_ref().map_or(&invocation.payload.body, |event| &event.data),
             cloud_event: cloud_event.as_ref(),
             trace: invocation.payload.trace(),
+            order: invocation.payload.order(),
             now: self.ports.clock.wall(),
             token: token.as_ref().map(Secret::reveal),
         };

@@ -1,24 +1,28 @@
 //! Delivers to built-in queues by encrypting the message and storing it with a separate command.
 //!
 //! In: a delivery that could not be enqueued at publish time, because its input is transformed, it has a message
-//! group, or the queue has a size limit or its own key.
+//! group or is ordered, or the queue has a size limit or its own key.
 //! Out: the message in the queue.
 //! Never: more messages than the queue's limit allows.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use bascule_authz::EVENTS_SERVICE;
 use bascule_authz::permit::Permit;
 use bascule_authz::target_authz::SEND_MESSAGE;
 use bascule_keyring::context::RecordKind;
 use bascule_model::ambient::PortFuture;
 use bascule_model::arn::Arn;
 use bascule_model::fault::Fault;
+use bascule_model::id::EventId;
+use bascule_model::order::check_key;
 use bascule_model::queue::Queue as Settings;
 use bascule_model::target::{KindSettings, Target};
 use bascule_model::uid::Uid;
 use bascule_routing::error::EntryError;
 use bascule_routing::payload_crypto::FrameBinding;
+use bascule_routing::put::Sent;
 use bascule_routing::queue_space::{QueueReservation, ReserveError, SizeSources};
 use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::codec::payload::Payload;
@@ -26,7 +30,7 @@ use bascule_statemachine::codec::shard::{Command, Enqueue, Kind};
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::query::QueueSize;
 use bascule_statemachine::shard::reply::Reply;
-use bascule_view::{Lane, View, transform};
+use bascule_view::{Bus, Lane, View, transform};
 
 use crate::code::DeadLetterCode;
 use crate::kind::{Invocation, Invoker, TargetKind, TargetObstacle, TargetPorts};
@@ -118,6 +122,13 @@ fn storable(view: &View, payload: &Payload) -> Payload {
     payload
 }
 
+fn outcome_of(sent: Sent) -> Result<AttemptOutcome, EntryError> {
+    match sent.and_then(|mut results| results.pop()) {
+        Some(result) => result.map(|_| AttemptOutcome::Accepted),
+        None => Ok(AttemptOutcome::missing("the queue")),
+    }
+}
+
 impl QueueInvoker {
     async fn send(&self, target: &Target, invocation: &Invocation<'_>) -> Result<AttemptOutcome, AttemptOutcome> {
         let permit = Permit::of_delivery(&invocation.view, invocation.permit);
@@ -128,7 +139,15 @@ impl QueueInvoker {
         })?;
         let mut payload = storable(&invocation.view, &invocation.payload);
         // A target can have a group only from feature level 2 on.
-        payload.message_group_id = message_key::of(target, &invocation.event)?.unwrap_or_default();
+        payload.message_group_id =
+            message_key::of(target, &invocation.event, payload.order().as_ref())?.unwrap_or_default();
+        if found.is_fifo() {
+            check_key(&payload.message_group_id).map_err(|why| {
+                AttemptOutcome::refused(DeadLetterCode::InvalidParameter, format!("`MessageGroupId`: {why}"))
+            })?;
+            (payload.deduplication_id, payload.sender_id) =
+                (invocation.delivery.to_string(), EVENTS_SERVICE.to_owned());
+        }
         let Some(sequence) = invocation.sequence else {
             return Box::pin(self.send_test(permit, found, &invocation.view, &payload)).await;
         };
@@ -136,17 +155,15 @@ impl QueueInvoker {
         let bus = invocation.view.bus_by_uid(invocation.binding.bus).ok_or(AttemptOutcome::Cancelled)?;
         let room = self.ports.put.quotas().check_delivery(&invocation.view, bus.uid, found.account);
         room.map_err(|exceeded| AttemptOutcome::over_quota(&exceeded))?;
+        if found.is_fifo() {
+            return Box::pin(self.send_fifo((permit, found), bus, invocation, &payload)).await;
+        }
         let binding = FrameBinding { kind: RecordKind::Input, ..invocation.binding };
         let key = invocation.view.keys.own_key(queue).unwrap_or(bus.key);
         let frame = self.ports.crypto.encrypt(&invocation.view, key, binding, &payload).await;
         let frame = frame.map_err(|error| AttemptOutcome::NoKey { message: error.to_string() })?;
         // Held until the message is stored.
-        let _reserved = match limited(&invocation.view, queue) {
-            Some(settings) => {
-                Some(self.reserve(&invocation.view, (queue, settings), counted_bytes(&frame) as u64).await?)
-            }
-            None => None,
-        };
+        let _reserved = self.reserve(&invocation.view, queue, &frame).await?;
         let (sequence, target) = (sequence.0, invocation.target.0);
         let delay_s = invocation.view.queue_by_uid(queue).map_or(0, |queue| queue.delay_s);
         let enqueue = Enqueue { sequence, target, queue: queue.0, frame, delay_s };
@@ -160,6 +177,23 @@ impl QueueInvoker {
             // Retrying is safe: a repeated command finds the delivery already complete.
             Err(error) => Err(AttemptOutcome::internal(error)),
         }
+    }
+
+    /// A FIFO queue is in a shard group of its own, so the delivery ends later. Its id keeps a repeat from being stored.
+    async fn send_fifo(
+        &self,
+        (permit, queue): (Permit, &bascule_view::Queue),
+        bus: &Bus,
+        Invocation { view, delivery, .. }: &Invocation<'_>,
+        payload: &Payload,
+    ) -> Result<AttemptOutcome, AttemptOutcome> {
+        let message = self.ports.put.message(view, queue, payload, (EventId(delivery.0), Some(bus))).await;
+        let message = message.map_err(|error| AttemptOutcome::NoKey { message: error.to_string() })?;
+        let _reserved = self.reserve(view, queue.uid, &message.frame).await?;
+        self.ports.put.deliver(permit, message).await.and_then(outcome_of).map_err(|error| match error {
+            EntryError::Quota(exceeded) => AttemptOutcome::over_quota(&exceeded),
+            _ => AttemptOutcome::internal(error),
+        })
     }
 
     /// A test event has no delivery that the message could complete, so it is sent as `SendMessage` would.
@@ -176,22 +210,13 @@ impl QueueInvoker {
             _ => AttemptOutcome::failed(DeadLetterCode::InternalError, error.to_string()),
         };
         let message = put.new_message(view, queue, payload, queue.delay_s).await.map_err(failed)?;
-        let _reserved = match limited(view, queue.uid) {
-            Some(settings) => {
-                Some(self.reserve(view, (queue.uid, settings), counted_bytes(&message.frame) as u64).await?)
-            }
-            None => None,
-        };
-        let is_stored = put.send(permit, vec![message]).await.map_err(failed)?;
-        Ok(if is_stored { AttemptOutcome::Accepted } else { AttemptOutcome::missing("the queue") })
+        let _reserved = self.reserve(view, queue.uid, &message.frame).await?;
+        put.send(permit, vec![message]).await.and_then(outcome_of).map_err(failed)
     }
 
-    async fn reserve(
-        &self,
-        view: &View,
-        queue: (Uid, &Settings),
-        bytes: u64,
-    ) -> Result<QueueReservation, AttemptOutcome> {
+    async fn reserve(&self, view: &View, queue: Uid, frame: &[u8]) -> Result<Option<QueueReservation>, AttemptOutcome> {
+        let Some(settings) = limited(view, queue) else { return Ok(None) };
+        let (queue, bytes) = ((queue, settings), counted_bytes(frame) as u64);
         let TargetPorts { tables, leaders, propose, clock, put, .. } = &*self.ports;
         let sources =
             SizeSources { tables: Some(&**tables), leaders: &**leaders, propose: &**propose, clock: &**clock };
@@ -200,7 +225,7 @@ impl QueueInvoker {
         // next attempt.
         let reserved = tokio::time::timeout(Duration::from_millis(QUEUE_SPACE_WAIT_LIMIT_MS), reserved).await;
         match reserved {
-            Ok(Ok(reservation)) => Ok(reservation),
+            Ok(Ok(reservation)) => Ok(Some(reservation)),
             Ok(Err(ReserveError::Full(message))) => {
                 Err(AttemptOutcome::failed(DeadLetterCode::ResourceLimitExceeded, message))
             }

@@ -2,7 +2,8 @@
 
 use anyhow::ensure;
 use bascule_api::admin::v1::{
-    CheckTargetHealthRequest, PauseTargetRequest, ResendEventRequest, ResumeTargetRequest, TestTargetRequest,
+    CheckTargetHealthRequest, ListBlockedKeysRequest, PauseTargetRequest, ResendEventRequest, ResumeTargetRequest,
+    TestTargetRequest, UnblockKeyRequest,
 };
 use bascule_api::v1::{
     DeadLetterConfig, GetMetricDataRequest, PutRuleRequest, PutTargetsRequest, PutTargetsResponse,
@@ -165,10 +166,13 @@ fn controls() -> Vec<Row> {
     }
     let resend =
         ResendEventRequest { event_id: text("11111111-1111-4111-8111-111111111111"), ..of!(ResendEventRequest, "t") };
+    let unblock = UnblockKeyRequest { event_id: resend.event_id.clone(), ..of!(UnblockKeyRequest, "t") };
     let health = CheckTargetHealthRequest { event_bus_name: text("orders"), rule: text("ship"), target_id: text("t") };
     vec![
         row(&of!(PauseTargetRequest, "t"), &[("bascule:PauseTarget", RULE)]),
         row(&of!(ResumeTargetRequest, "t"), &[("bascule:ResumeTarget", RULE)]),
+        row(&of!(ListBlockedKeysRequest, "t"), &[("bascule:ListBlockedKeys", RULE)]),
+        row(&unblock, &[("bascule:UnblockKey", RULE)]).then_refused("INVALID_STATE"),
         row(&health, &[("bascule:CheckTargetHealth", RULE)]),
         // A test needs the rights that putting the target needs, except for its dead-letter queue.
         row(&of!(TestTargetRequest, "t"), &[("bascule:TestTarget", RULE), ("iam:PassRole", ROLE)]),

@@ -10,7 +10,10 @@ pub(super) fn check(sim: &SimState) -> Vec<String> {
     for node in sim.client.nodes.lock().iter() {
         let rows = node.rows();
         wrong.extend(rows.lost_records.iter().map(|lost| format!("node {} lost the record of {lost}", node.id.0)));
-        recorded.extend(sim.env.shards.iter().flat_map(|group| rows.audit.records(*group)).map(|(_, record)| record));
+        // A record consists of the ids of its call's events.
+        for (_, record) in sim.env.shards.iter().flat_map(|group| rows.audit.records(*group)) {
+            recorded.extend(record.chunks(16).map(<[u8]>::to_vec));
+        }
     }
     for put in sim.history.puts().iter().filter(|put| matches!(put.acked, Acked::Yes(..))) {
         if !recorded.contains(&put.event[..]) {

@@ -34,6 +34,10 @@ pub(super) fn check(sim: &SimState) -> Vec<String> {
             let event: [u8; 16] = owed.stored.id.0;
             pending.insert((event, Uid(0)));
         }
+        for (key, _) in rows.scan(&Range::all(Table::ChainFollowers, []), usize::MAX).unwrap() {
+            let (target, sequence) = (key.numbers().next().unwrap(), key.numbers().last().unwrap());
+            pending.extend(read::event(&*rows, Sequence(sequence)).unwrap().map(|row| (row.id.0, Uid(target))));
+        }
         for target in TARGETS {
             for (sequence, _) in read::refs_of(&*rows, Uid(target), Sequence(0), usize::MAX).unwrap() {
                 let row = read::event(&*rows, sequence).unwrap().unwrap();

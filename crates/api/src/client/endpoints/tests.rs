@@ -8,8 +8,13 @@ use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
 use super::*;
+use crate::client::put::failed_entry;
+use crate::reasons::Reason;
 use crate::v1::events_server::{Events, EventsServer};
-use crate::v1::{GetEventRequest, GetEventResponse, PutEventsRequestEntry, TailEventsRequest, TailEventsResponse};
+use crate::v1::{
+    GetEventRequest, GetEventResponse, PutEventsRequestEntry, PutEventsResultEntry, TailEventsRequest,
+    TailEventsResponse,
+};
 
 struct Zeroes;
 
@@ -61,8 +66,9 @@ struct Script {
 #[tonic::async_trait]
 impl Events for Script {
     async fn put_events(&self, request: Request<PutEventsRequest>) -> Result<Response<PutEventsResponse>, Status> {
-        let entries = request.into_inner().entries;
-        self.calls.lock().unwrap().push((self.number, entries.len()));
+        // As a release before feature level 3, it resolves nothing. Only calls that could store events are recorded.
+        let PutEventsRequest { entries, resolve, .. } = request.into_inner();
+        self.calls.lock().unwrap().extend((!resolve).then_some((self.number, entries.len())));
         let told = |nth: usize, entry: &PutEventsRequestEntry| match self.way {
             ServerBehavior::Partly(reason) if nth > 0 => failed_entry(reason, "no"),
             _ => PutEventsResultEntry {
@@ -78,7 +84,12 @@ impl Events for Script {
             ServerBehavior::Stalls => std::future::pending().await,
             _ => {
                 let entries = entries.iter().enumerate().map(|(nth, entry)| told(nth, entry)).collect();
-                Ok(Response::new(PutEventsResponse { entries, control_index: 7, failed_entry_count: 0 }))
+                Ok(Response::new(PutEventsResponse {
+                    entries,
+                    control_index: 7,
+                    failed_entry_count: 0,
+                    ..Default::default()
+                }))
             }
         }
     }

@@ -1,10 +1,11 @@
 //! Batches and streams events like the publisher for one region, with failover to a second region.
 
 use futures_util::future::join_all;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 
+use crate::client::batches::{self, Batches, EntryReply, Queued};
 use crate::client::failover::{FIRST, Failover, PutOutcome, RegionalResult, SECOND};
-use crate::client::publisher::{Batches, PublishError, QueuedPublish};
+use crate::client::publisher::PublishError;
 use crate::client::put_stream::PutStream;
 use crate::error::Error;
 use crate::reasons::Again;
@@ -13,7 +14,7 @@ use crate::v1::{PutEventsRequest, PutEventsRequestEntry};
 /// A handle for publishing events to one of two regions. Cheap to clone; clones share batches.
 #[derive(Debug, Clone)]
 pub struct FailoverPublisher {
-    entries: mpsc::Sender<QueuedPublish<RegionalResult>>,
+    entries: mpsc::Sender<Queued<RegionalResult>>,
 }
 
 /// The background worker that sends a [`FailoverPublisher`]'s batches. The caller must run it as a separate task.
@@ -37,9 +38,15 @@ impl FailoverPublisher {
     /// # Errors
     /// Fails with [`PublishError::Closed`]. The errors of calls are in the result, with their region.
     pub async fn publish(&self, entry: PutEventsRequestEntry) -> Result<RegionalResult, PublishError> {
-        let (told, answer) = oneshot::channel();
-        self.entries.send(QueuedPublish { entry, told }).await.map_err(|_| PublishError::Closed)?;
-        answer.await.map_err(|_| PublishError::Closed)
+        batches::publish(&self.entries, entry).await
+    }
+
+    /// Lets the entries of an ordering key be sent again, after one of them has failed.
+    ///
+    /// # Errors
+    /// Fails with [`PublishError::Closed`].
+    pub async fn resume(&self, ordering_key: &str) -> Result<(), PublishError> {
+        batches::resume(&self.entries, ordering_key).await
     }
 }
 
@@ -50,32 +57,32 @@ impl FailoverCourier {
         let (first, mut workers) = failover.regions[FIRST].endpoints.put_streams();
         let (second, more) = failover.regions[SECOND].endpoints.put_streams();
         workers.extend(more);
+        let unsent = |entry| RegionalResult { region: failover.regions[FIRST].name.clone(), result: Ok(entry) };
         tokio::select! {
             biased;
-            () = batches.send(|batch| deliver(&failover, [&first, &second], batch)) => {}
+            () = batches.send(|request| deliver(&failover, [&first, &second], request), unsent) => {}
             _ = join_all(workers) => {}
         }
     }
 }
 
-async fn deliver(failover: &Failover, streams: [&[PutStream]; 2], batch: Vec<QueuedPublish<RegionalResult>>) {
-    let (entries, waiting): (Vec<_>, Vec<_>) = batch.into_iter().map(|waiting| (waiting.entry, waiting.told)).unzip();
-    let request = PutEventsRequest { entries, ..PutEventsRequest::default() };
+async fn deliver(
+    failover: &Failover,
+    streams: [&[PutStream]; 2],
+    request: PutEventsRequest,
+) -> (PutEventsRequest, Vec<RegionalResult>) {
     let results = failover.put_events_on(streams, &request).await;
-    let is_shared = results.len() > 1;
-    for ((entry, told), mut result) in request.entries.into_iter().zip(waiting).zip(results) {
-        // One bad entry may have failed the whole batch, so resend each entry separately.
-        if is_shared && is_refused_call(&result) {
-            let alone = PutEventsRequest { entries: vec![entry], ..PutEventsRequest::default() };
-            result = failover.put_events(&alone).await.pop().unwrap_or(result);
-        }
-        // The caller may no longer be waiting.
-        let _ = told.send(result);
-    }
+    (request, results)
 }
 
-fn is_refused_call(result: &RegionalResult) -> bool {
-    let Err(error) = &result.result else { return false };
-    result.outcome() == PutOutcome::NotStored
-        && matches!(&**error, Error::Refused(refusal) if refusal.reason.again() == Again::Never)
+impl EntryReply for RegionalResult {
+    fn is_accepted(&self) -> bool {
+        self.outcome() == PutOutcome::Accepted
+    }
+
+    fn is_refused_call(&self) -> bool {
+        let Err(error) = &self.result else { return false };
+        self.outcome() == PutOutcome::NotStored
+            && matches!(&**error, Error::Refused(refusal) if refusal.reason.again() == Again::Never)
+    }
 }

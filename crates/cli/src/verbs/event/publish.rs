@@ -1,22 +1,22 @@
 //! Publishes batches concurrently and records the result of each entry.
 
 use std::cell::RefCell;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::future::{Future, poll_fn};
 use std::io::BufRead;
 use std::path::PathBuf;
 use std::pin::{Pin, pin};
 use std::task::Poll;
 
+use tokio::sync::Mutex;
 use tonic::Code;
 
-use bascule_api::client::retry::Repeat;
 use bascule_api::error::Error as Failure;
 use bascule_api::reasons::Reason;
 use bascule_api::trace::TraceContext;
-use bascule_api::v1::{PutEventsRequest, PutEventsRequestEntry, PutEventsResponse};
+use bascule_api::v1::{PutEventsRequest, PutEventsRequestEntry, PutEventsResponse, PutEventsResultEntry};
 use bascule_cli_io::client::ApiClient;
-use bascule_cli_io::error::{Error, Intent};
+use bascule_cli_io::error::Error;
 use bascule_cli_io::explain::{Exit, explain};
 use bascule_cli_io::inputs::events::{self, Origin};
 use bascule_cli_io::inputs::{Problem, json};
@@ -124,7 +124,8 @@ pub async fn all(
     stop: impl Future<Output = ()>,
 ) -> CliOutcome {
     let state = RefCell::new((feed, plan.report(), None::<Error>));
-    let workers = (0..plan.in_flight_count).map(|_| worker(client, &state, plan, progress)).collect::<Vec<_>>();
+    let keys = Mutex::default();
+    let workers = (0..plan.in_flight_count).map(|_| worker(client, &state, &keys, plan, progress)).collect::<Vec<_>>();
     let mut workers = pin!(run_concurrently(workers));
     tokio::select! {
         biased;
@@ -151,6 +152,7 @@ impl PublishOptions {
 async fn worker(
     client: &ApiClient,
     state: &RefCell<(BatchReader, PublishReport, Option<Error>)>,
+    keys: &Mutex<Keys>,
     plan: PublishOptions,
     progress: &PublishProgress,
 ) {
@@ -170,7 +172,7 @@ async fn worker(
             }
         };
         let wires = entries.iter().map(|entry| entry.wire.clone()).collect();
-        let response = put(client, wires, plan).await;
+        let response = put_in_order(client, wires, plan, keys).await;
         let (feed, report, stop_error) = &mut *state.borrow_mut();
         if let Some(error) = record(report, &entries, response) {
             // Keep the first error; concurrent failures usually have the same cause.
@@ -190,6 +192,53 @@ async fn run_concurrently<F: Future<Output = ()>>(workers: Vec<F>) {
     .await;
 }
 
+/// What is known of ordering keys. Its lock lets the batches that may have some go one after the other.
+#[derive(Default)]
+struct Keys {
+    /// Those with a failed entry.
+    failed: BTreeSet<String>,
+    /// Whether a response has shown a key, which the bus may have taken from the event. `None` before the first.
+    is_any_seen: Option<bool>,
+}
+
+fn shows_key(response: &Result<PutEventsResponse, Error>) -> bool {
+    response.iter().flat_map(|it| &it.entries).any(|entry| entry.sequence_number > 0)
+}
+
+async fn put_in_order(
+    client: &ApiClient,
+    entries: Vec<PutEventsRequestEntry>,
+    plan: PublishOptions,
+    keys: &Mutex<Keys>,
+) -> Result<PutEventsResponse, Error> {
+    // A forced yield before it joins the lock's queue could let a later batch go first.
+    let mut known = tokio::task::unconstrained(keys.lock()).await;
+    if known.is_any_seen == Some(false) && entries.iter().all(|entry| entry.ordering_key.is_empty()) {
+        drop(known);
+        let response = put(client, entries, plan).await;
+        if shows_key(&response) {
+            keys.lock().await.is_any_seen = Some(true);
+        }
+        return response;
+    }
+    let Keys { failed: failed_keys, is_any_seen } = &mut *known;
+    let sent: Vec<_> = entries.iter().filter(|entry| !failed_keys.contains(&entry.ordering_key)).cloned().collect();
+    let mut response = if sent.is_empty() { Ok(PutEventsResponse::default()) } else { put(client, sent, plan).await };
+    if let Ok(response) = &mut response {
+        for (at, _) in entries.iter().enumerate().filter(|(_, entry)| failed_keys.contains(&entry.ordering_key)) {
+            let error_code = Reason::EntryPredecessorFailed.name().to_owned();
+            let error_message = "not sent, because an earlier entry with the same ordering key failed".to_owned();
+            response.entries.insert(at, PutEventsResultEntry { error_code, error_message, ..Default::default() });
+        }
+    }
+    *is_any_seen = Some(shows_key(&response)).max(*is_any_seen);
+    let has_failed = |at: usize| !response.as_ref().is_ok_and(|response| response.entries[at].error_code.is_empty());
+    let failed =
+        entries.into_iter().enumerate().filter(|(at, entry)| has_failed(*at) && !entry.ordering_key.is_empty());
+    failed_keys.extend(failed.map(|(_, entry)| entry.ordering_key));
+    response
+}
+
 async fn put(
     client: &ApiClient,
     entries: Vec<PutEventsRequestEntry>,
@@ -198,13 +247,12 @@ async fn put(
     let request = PutEventsRequest {
         entries,
         min_control_index: plan.min_control_index,
-        authorize_all: false,
+
         request_id: client.request_id(None)?,
         validate_only: plan.validate_only,
+        ..PutEventsRequest::default()
     };
-    // A retry could publish duplicates, so retry only when the response confirms that nothing was stored.
-    let intent = if plan.validate_only { Intent::Read } else { Intent::Write };
-    client.call(intent, Repeat::IfRefused, request).await
+    client.put_events(&request).await
 }
 
 /// Records the results of one batch. Returns the error if publishing must stop.
@@ -223,7 +271,11 @@ fn record(
                         let (id, code, message) = (result.event_id, result.warning_code, result.warning_message);
                         PublishResult::Warned { id, code, message }
                     }
-                    Some(result) if result.error_code.is_empty() => PublishResult::Accepted { id: result.event_id },
+                    Some(result) if result.error_code.is_empty() => PublishResult::Accepted {
+                        id: result.event_id,
+                        sequence: result.sequence_number,
+                        is_repeat: result.deduplicated,
+                    },
                     Some(result) if is_unknown(&result.error_code) => PublishResult::Unknown,
                     Some(result) => failed(result.error_code, result.error_message, &entry.wire),
                     None => PublishResult::Unknown,

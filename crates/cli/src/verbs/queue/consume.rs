@@ -168,6 +168,7 @@ async fn run(words: &[OsString], message: &QueueMessage) -> io::Result<ExitStatu
     let mut running = Command::new(program)
         .args(arguments)
         .env("BASCULE_MESSAGE_ID", &message.message_id)
+        .env("BASCULE_MESSAGE_GROUP_ID", message.message_group_id.replace('\0', ""))
         .env("BASCULE_RECEIVE_COUNT", message.receive_count.to_string())
         .stdin(Stdio::piped())
         // Otherwise Ctrl-C in a terminal would also interrupt the command.

@@ -59,6 +59,9 @@ pub struct Receive {
     /// Maximum number of messages, 1 to 10
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10))]
     max_messages: u32,
+    /// For a FIFO queue: a repeat with the same id within five minutes returns the same messages
+    #[arg(long, value_name = "ID")]
+    attempt_id: Option<String>,
     /// How long the messages stay hidden, 0 to 43,200 seconds [default: the queue's setting]
     #[arg(long, value_name = "SECONDS")]
     visibility_timeout: Option<u32>,
@@ -114,6 +117,7 @@ pub async fn receive(receive: Receive, ctx: &mut CliContext) -> Result<CliOutcom
         visibility_timeout: receive.visibility_timeout,
         wait_seconds: receive.wait,
         use_queue_wait: false,
+        receive_request_attempt_id: receive.attempt_id.unwrap_or_default(),
     };
     // Do not retry after a lost response: its messages reappear anyway, and a retry would hide more.
     let response = client.call(Intent::Read, Repeat::IfRefused, request).await?;

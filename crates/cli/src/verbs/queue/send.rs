@@ -1,5 +1,6 @@
 //! `bascule queue send`: sends one message directly to a queue.
 
+use bascule_model::name::QueueName;
 use clap::Args;
 
 use bascule_api::client::retry::Repeat;
@@ -26,9 +27,12 @@ pub struct SendArgs {
     /// How long the message stays hidden, 0 to 900 seconds. The default is the queue's delay.
     #[arg(long, value_name = "SECONDS")]
     delay: Option<u32>,
-    /// A message group, which consumers can read. It does not affect the order of messages.
+    /// A message group, which consumers can read. A FIFO queue requires it, and keeps each group in order.
     #[arg(long, value_name = "GROUP")]
     message_group_id: Option<String>,
+    /// For a FIFO queue: a repeat with the same id within five minutes is not stored.
+    #[arg(long, value_name = "ID")]
+    message_deduplication_id: Option<String>,
     #[command(flatten)]
     trace: TraceArgs,
     /// Check the message without sending it.
@@ -36,7 +40,7 @@ pub struct SendArgs {
     validate_only: bool,
 }
 
-/// Sends the message. A call with an unknown outcome is not repeated, because that could duplicate it.
+/// Sends the message. A call with an unknown outcome is repeated only for a FIFO queue, which drops a duplicate.
 pub async fn send(args: SendArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let attribute = |(name, string_value)| {
         (name, MessageAttribute { data_type: "String".to_owned(), string_value, binary_value: Vec::new() })
@@ -44,6 +48,7 @@ pub async fn send(args: SendArgs, ctx: &mut CliContext) -> Result<CliOutcome, Er
     let mut entry = SendMessageEntry {
         body: ctx.inputs.document("--body", &args.body)?,
         delay_seconds: args.delay,
+        message_deduplication_id: args.message_deduplication_id.unwrap_or_default(),
         message_group_id: args.message_group_id.unwrap_or_default(),
         message_attributes: parse_pairs("--attribute", &args.attributes)?.into_iter().map(attribute).collect(),
         ..SendMessageEntry::default()
@@ -59,10 +64,12 @@ pub async fn send(args: SendArgs, ctx: &mut CliContext) -> Result<CliOutcome, Er
         validate_only: args.validate_only,
     };
     let intent = if args.validate_only { Intent::Read } else { Intent::Write };
-    let response = client.call(intent, Repeat::IfRefused, request).await?;
+    let repeat = if request.queue_name.ends_with(QueueName::FIFO_SUFFIX) { Repeat::Freely } else { Repeat::IfRefused };
+    let response = client.call(intent, repeat, request).await?;
     let result = required_field(response.results.first(), "SendMessage", "results")?;
     let text = match response.failed_entry_count {
         0 if args.validate_only => "the message would be sent".to_owned(),
+        0 if result.deduplicated => format!("message {} was sent before, and is not stored again", result.message_id),
         0 => format!("message {} sent", result.message_id),
         _ => format!("not sent: {}", result.error_message),
     };

@@ -1,15 +1,15 @@
-//! `bascule target`: pause, resume, test, resend and health.
+//! `bascule target`: pause, resume, test, resend, health and blocked keys.
 
 use clap::{Args, Subcommand};
 
 use bascule_api::admin::v1::{
-    CheckTargetHealthRequest, DeliveryState, EventStore, HealthStatus, PauseTargetRequest, ResendEventRequest,
-    ResumeTargetRequest, TestOutcome, TestTargetRequest,
+    CheckTargetHealthRequest, DeliveryState, EventStore, HealthStatus, ListBlockedKeysRequest, PauseTargetRequest,
+    ResendEventRequest, ResumeTargetRequest, TestOutcome, TestTargetRequest, UnblockKeyRequest,
 };
 use bascule_api::client::retry::Repeat;
 use bascule_api::limits::ATTEMPT_DEADLINE_MAX_MS;
 use bascule_api::v1::PutEventsRequestEntry;
-use bascule_cli_io::client::send_change;
+use bascule_cli_io::client::{all_pages, send_change};
 use bascule_cli_io::error::{Error, Intent};
 use bascule_cli_io::output::record::Record;
 use bascule_cli_io::output::{CommandOutput, OutputBlock, whole_rows};
@@ -30,6 +30,10 @@ pub enum Verb {
     Resend(Resend),
     /// Check a target without sending an event; exits with 1 unless it is healthy
     Health(Name),
+    /// List the ordering keys whose first event fails or keeps others waiting
+    BlockedKeys(Name),
+    /// Retry the event that blocks an ordering key now, or make it a dead letter
+    Unblock(Unblock),
 }
 
 /// One target.
@@ -89,6 +93,21 @@ pub struct Resend {
     validate_only: bool,
 }
 
+/// The event that blocks a key, and its target.
+#[derive(Debug, Args)]
+pub struct Unblock {
+    /// Id of the event, from `target blocked-keys`
+    event_id: String,
+    #[command(flatten)]
+    target: Name,
+    /// Make the event a dead letter, so that the next one of its key is delivered
+    #[arg(long)]
+    dead_letter: bool,
+    /// Check that the event blocks its key, and change nothing
+    #[arg(long, visible_alias = "dry-run")]
+    validate_only: bool,
+}
+
 pub(super) async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
         Verb::Pause(change) => set_paused(change, true, ctx).await,
@@ -96,6 +115,8 @@ pub(super) async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, 
         Verb::Test(args) => test(args, ctx).await,
         Verb::Resend(args) => resend(args, ctx).await,
         Verb::Health(name) => health(name, ctx).await,
+        Verb::BlockedKeys(name) => blocked_keys(name, ctx).await,
+        Verb::Unblock(args) => unblock(args, ctx).await,
     }
 }
 
@@ -189,4 +210,40 @@ async fn health(name: Name, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
         Record::of(&response),
     );
     Ok(CliOutcome::of_entries(output, usize::from(response.status() != HealthStatus::Healthy)))
+}
+
+async fn blocked_keys(name: Name, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let first =
+        ListBlockedKeysRequest { event_bus_name: name.bus, rule: name.rule, target_id: name.id, ..Default::default() };
+    let keys = all_pages(|page_token| {
+        let page = client.read(ListBlockedKeysRequest { page_token, ..first.clone() });
+        async move { page.await.map(|page| (page.keys, page.next_page_token)) }
+    })
+    .await?;
+    let columns = [
+        ("KEY", "OrderingKey"),
+        ("EVENT", "EventId"),
+        ("WAITING", "WaitingEventCount"),
+        ("ATTEMPTS", "AttemptCount"),
+        ("LAST ERROR", "LastErrorCode"),
+    ];
+    let more = [("SINCE", "BlockedSinceTime"), ("NEXT ATTEMPT", "NextAttemptTime")];
+    Ok(CliOutcome::done(CommandOutput::list("Keys", Record::all(&keys), &columns, &more, "no blocked keys")))
+}
+
+async fn unblock(args: Unblock, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let Unblock { event_id, target: Name { rule, bus: event_bus_name, id: target_id }, dead_letter, validate_only } =
+        args;
+    let text = match (validate_only, dead_letter) {
+        (true, _) => "the event is the first of its key; nothing was changed",
+        (_, true) => "the event no longer blocks its key; it is a dead letter, unless its last attempt succeeded",
+        (_, false) => "the event's next attempt is due now",
+    };
+    let client = ctx.connector.connect().await?;
+    let request_id = client.request_id(None)?;
+    let request =
+        UnblockKeyRequest { event_bus_name, rule, target_id, event_id, dead_letter, request_id, validate_only };
+    client.call(intent(validate_only), Repeat::IfRefused, request).await?;
+    Ok(CliOutcome::done(CommandOutput::line(text.to_owned(), Record::new())))
 }

@@ -218,6 +218,8 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("webhook rotate", "tests/webhooks.rs"),
     ("target pause", "tests/targets/controls.rs"),
     ("target resume", "tests/targets/controls.rs"),
+    ("target blocked-keys", "tests/ordering/delivery.rs"),
+    ("target unblock", "tests/ordering/delivery.rs"),
     ("target test", "tests/targets/controls.rs"),
     ("target resend", "tests/targets/controls.rs"),
     ("target health", "tests/targets/controls.rs"),

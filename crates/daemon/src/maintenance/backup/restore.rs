@@ -15,13 +15,13 @@ use bascule_keyring::root_keys::RootKeys;
 use bascule_keyring::secret::KeyId;
 use bascule_model::id::ClusterId;
 use bascule_model::uid::GroupId;
+use bascule_ports::snapshots::Snapshots;
 use bascule_replication::logstore::LogStore;
 use bascule_replication::raft::Peer;
 use bascule_replication::restore::{applied_state, start_log};
 use bascule_routing::payload_crypto::key_context;
 use bascule_statemachine::control::restore::{restored_row, root_wrapped_key};
 use bascule_statemachine::key::Key;
-use bascule_statemachine::ports::snapshots::Snapshots;
 use bascule_statemachine::ports::tables::{Batch, Tables};
 use bascule_storage::raftlog::format::create_segment_log;
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use opentelemetry::metrics::Meter;
 
 use bascule_history::query::{History, HistoryPorts};
+use bascule_ports::node_queries::NodeQueries;
 use bascule_statemachine::ports::disk_space::{DataDisk, DiskPressure};
-use bascule_statemachine::ports::node_queries::NodeQueries;
 use bascule_statemachine::ports::propose::Propose;
 use bascule_view::store::ViewStore;
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use prometheus::Registry;
 
-use bascule_statemachine::ports::node_queries::NodeQueries;
+use bascule_ports::node_queries::NodeQueries;
 use bascule_storage::encryption::StorageCipher;
 use bascule_telemetry::metrics::{self, MetricFile, Metrics};
 use bascule_view::store::ViewStore;

@@ -6,10 +6,10 @@ use bytes::Bytes;
 
 use bascule_model::rate::Bucket;
 use bascule_model::uid::ControlIndex;
+use bascule_ports::shard_observer::AppliedEntries;
 use bascule_statemachine::codec::shard::{Append, Command, Entry, Event, Kind, Stamp};
 use bascule_statemachine::key::Range;
 use bascule_statemachine::overlay::{InMemory, Overlay};
-use bascule_statemachine::ports::shard_observer::AppliedEntries;
 use bascule_statemachine::ports::tables::Read;
 use bascule_statemachine::shard::reply::{Effect, Reply};
 use bascule_statemachine::shard::{self, read};
@@ -246,7 +246,7 @@ impl World {
         let event =
             Event { event_id: id.clone(), arrival_id: id, bus: 5, stamp: Some(stamp), frame: self.frame.clone() };
         let replies = self.apply(vec![Command {
-            kind: Some(Kind::Append(Append { events: vec![event], token: None, origin: None })),
+            kind: Some(Kind::Append(Append { events: vec![event], token: None, origin: None, guards: None })),
         }]);
         let [Reply::Appended(sequences)] = replies.as_slice() else { panic!("{replies:?}") };
         for rule in &rules {

@@ -14,7 +14,7 @@ use bascule_statemachine::codec::shard::{Command, DetachReason, Kind};
 use bascule_statemachine::ports::tables::Read;
 use bascule_statemachine::shard::replay::STEP_LIMIT_EVENTS;
 use bascule_statemachine::shard::reply::Reply;
-use bascule_statemachine::shard::{self, read};
+use bascule_statemachine::shard::{self, blocked_keys, read};
 use bascule_view::View;
 use bascule_view::replay::Replay;
 
@@ -191,7 +191,9 @@ impl Worker {
     fn is_queued(&self, target: Uid, sequence: Sequence) -> Result<bool, shard::Error> {
         let rows = self.rows()?;
         let Some(event) = read::event(&*rows, sequence)? else { return Ok(false) };
-        let Some(parked) = read::pending_targets(&*rows, sequence, &event, &[target])?.remove(&target) else {
+        // A delivery that waits for another of its ordering key fares as that one does.
+        let head = blocked_keys::blocker(&*rows, sequence, &event.stamp, target)?.map(|head| Some(head.reference));
+        let Some(parked) = read::pending_targets(&*rows, sequence, &event, &[target])?.remove(&target).or(head) else {
             return Ok(false);
         };
         let last = self.context.attempts.get(target).unwrap_or_default();

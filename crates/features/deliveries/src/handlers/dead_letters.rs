@@ -34,6 +34,7 @@ use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::ports::query::StoredDeadLetter;
 use bascule_statemachine::shard::stored::StoredMessage;
 use bascule_view::{Bus, Lane, View, schedule_bus_uid};
+use futures_util::future::join_all;
 
 use crate::Handlers;
 use crate::limits::DEAD_LETTERS_LIMIT_BYTES;
@@ -253,4 +254,19 @@ impl Handlers {
 
 handlers! {
     ListDeadLettersRequest: check => handle_list_dead_letters;
+}
+
+/// Runs redrives side by side, or one after the other until one fails if their events must stay in order.
+async fn run_redrives<T, E>(redrives: Vec<impl Future<Output = Result<T, E>>>, in_order: bool) -> Vec<Result<T, E>> {
+    if !in_order {
+        return join_all(redrives).await;
+    }
+    let mut results = Vec::with_capacity(redrives.len());
+    for redrive in redrives {
+        results.push(Box::pin(redrive).await);
+        if results.last().is_some_and(Result::is_err) {
+            break;
+        }
+    }
+    results
 }

@@ -4,6 +4,7 @@
 //! Out: a command that pauses it or stores an event for it, or the result of a test or check.
 //! Never: sends a target a stored event that the caller may not read.
 
+mod blocked_keys;
 mod health;
 mod resend;
 mod search;

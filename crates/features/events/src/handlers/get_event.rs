@@ -96,8 +96,13 @@ fn to_api(view: &View, deliveries: Vec<(Uid, DeliveryProgress)>) -> Vec<EventDel
             };
             shown.set_state(match delivery {
                 DeliveryProgress::Ended => EventDeliveryState::Ended,
-                DeliveryProgress::Pending | DeliveryProgress::Parked(_) => EventDeliveryState::Pending,
+                DeliveryProgress::Pending | DeliveryProgress::Parked(_) | DeliveryProgress::Blocked(_) => {
+                    EventDeliveryState::Pending
+                }
             });
+            if let DeliveryProgress::Blocked(head) = &delivery {
+                shown.blocked_by_event_id = EventId::from_slice(&head.event_id).unwrap_or_default().to_string();
+            }
             if let DeliveryProgress::Parked(reference) = delivery {
                 shown.attempt_count = reference.attempts;
                 shown.due_time = (reference.due_ms > 0).then(|| timestamp(Millis(reference.due_ms)));

@@ -5,9 +5,10 @@ use bascule_api::v1::{
     DeliveryAttempt, DeliveryAttemptResult, Diagnosis, DiagnosisReason as Reason, EventOutcome, ExplainedDelivery,
 };
 use bascule_model::arn::Arn;
+use bascule_model::id::EventId;
 use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
-use bascule_statemachine::codec::shard::{Attempt, AttemptResult, DetachReason, FinalStatus};
+use bascule_statemachine::codec::shard::{Attempt, AttemptResult, DetachReason, FinalStatus, KeyHead};
 use bascule_statemachine::ports::query::TargetBacklog;
 use bascule_targets::code::DeadLetterCode;
 use bascule_view::View;
@@ -135,6 +136,7 @@ impl Delivery<'_> {
         let reason = match (attribute(end, "EXHAUSTED_RETRY_CONDITION"), DeadLetterCode::parse(&end.reason)) {
             ("MaximumRetryAttempts", _) => Reason::RetriesExhausted,
             ("MaximumEventAgeInSeconds", _) => Reason::EventExpired,
+            (_, Some(DeadLetterCode::GivenUp)) => Reason::GivenUp,
             (_, Some(DeadLetterCode::NoResource)) => Reason::TargetMissing,
             (_, Some(DeadLetterCode::InvalidJson)) => Reason::TransformFailed,
             (_, Some(DeadLetterCode::InvalidParameter)) => Reason::RequestInvalid,
@@ -179,7 +181,8 @@ impl Delivery<'_> {
         let parked = match &self.live.leader {
             Leader::Ended => return self.say(EventOutcome::Unknown, Reason::ResultNotRecorded, ""),
             Leader::Pending { parked, .. } => parked.as_ref().filter(|parked| parked.attempts > 0),
-            Leader::NotAsked | Leader::Silent => None,
+            Leader::Blocked(head) if self.live.obstacle.is_none() => return self.blocked(head),
+            Leader::Blocked(_) | Leader::NotAsked | Leader::Silent => None,
         };
         let has_failed = parked.is_some() || self.attempts().any(|attempt| attempt.result() == AttemptResult::Failed);
         let (reason, detail) = match (&self.live.obstacle, &self.live.leader, self.of_last_attempt(), parked) {
@@ -191,6 +194,14 @@ impl Delivery<'_> {
             _ => (Reason::InProgress, String::new()),
         };
         self.say(if has_failed { EventOutcome::Retrying } else { EventOutcome::Pending }, reason, &detail)
+    }
+
+    /// The advice is about the event that blocks.
+    fn blocked(&self, head: &KeyHead) -> Diagnosis {
+        let id = EventId::from_slice(&head.event_id).unwrap_or_default().to_string();
+        let error = labelled("Its last error", &head.reference.fault, "");
+        let detail = format!("That is event {id}. Events waiting for it: {}. {error}", head.followers);
+        Names { id: &id, ..self.names() }.diagnosis(EventOutcome::Pending, Reason::KeyBlocked, &detail)
     }
 
     fn of_last_attempt(&self) -> Option<(Reason, String)> {

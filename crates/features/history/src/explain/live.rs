@@ -4,7 +4,7 @@ use bascule_api::v1::DiagnosisReason as Reason;
 use bascule_authz::target_authz::DeliveryPermission;
 use bascule_model::target::Route;
 use bascule_model::time::Millis;
-use bascule_statemachine::codec::shard::RefRow;
+use bascule_statemachine::codec::shard::{KeyHead, RefRow};
 use bascule_statemachine::ports::query::TargetBacklog;
 use bascule_targets::{authorization, forwarders, kinds, region_only};
 use bascule_view::{Lane, View};
@@ -26,6 +26,8 @@ pub(super) enum Leader {
     NotAsked,
     Silent,
     Ended,
+    /// It waits for this earlier event of its ordering key.
+    Blocked(KeyHead),
     Pending {
         /// The target's state in this group.
         backlog: Box<TargetBacklog>,

@@ -293,4 +293,15 @@ pub(super) const REASONS: &[(Reason, &str, &str)] = &[
         "The partner's event was acknowledged and dropped, because its source was deactivated.",
         "To receive later events, run `bascule event-source activate {bus}`.",
     ),
+    (
+        Reason::KeyBlocked,
+        "The target is ordered, and an earlier event with the same key has not been delivered.",
+        "See why with `bascule event explain {id} --bus {bus}`. `bascule target unblock {id} --bus {bus} --rule {rule} \
+         --id {target}` retries that event now; with `--dead-letter`, it is given up.",
+    ),
+    (
+        Reason::GivenUp,
+        "The event blocked its ordering key, and someone gave it up.",
+        "Make sure that the target can take it, also after later events of its key.",
+    ),
 ];

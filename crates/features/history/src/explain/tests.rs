@@ -203,6 +203,8 @@ const SITUATIONS: &[(Reason, Change)] = &[
         it.unmatched().records[0].stamp = Some(Stamp { violation, ..Stamp::default() });
     }),
     (Reason::SourceDeactivated, |it| it.unmatched().records[0].refusal_code = "SOURCE_DEACTIVATED".to_owned()),
+    (Reason::KeyBlocked, |it| it.live.leader = Leader::Blocked(Default::default())),
+    (Reason::GivenUp, |it| it.letter("GIVEN_UP", "")),
 ];
 
 #[test]

@@ -1,5 +1,6 @@
 //! Handles PutPartnerEvents: verifies every entry, then puts each on the bus of its source or drops it.
 
+use bascule_routing::error::EntryError;
 use futures_util::future::join_all;
 
 use bascule_api::reasons::Reason;
@@ -50,6 +51,8 @@ struct Batch<'v> {
 struct Plan<'v> {
     batches: Vec<Batch<'v>>,
     results: Vec<PutEventsResultEntry>,
+    /// The ordering key of each entry. An entry that has one is alone in its batch.
+    keys: Vec<Option<[u8; 16]>>,
     warnings: Vec<Warning>,
 }
 
@@ -58,10 +61,14 @@ impl<'v> Plan<'v> {
     fn add(&mut self, bus: &'v Bus, permit: Permit, partner_id: &str, entry: Entry) {
         let name = || id::hash("partner event", &[&bus.uid.0.to_be_bytes(), partner_id.as_bytes()]);
         let once = (!partner_id.is_empty()).then(|| (name(), PARTNER_EVENT_ID_KEPT_MS));
-        let has_room = |it: &&mut Batch<'v>| {
-            once.or(it.once).is_none() && it.bus.uid == bus.uid && it.entries.len() < PUT_EVENTS_LIMIT_ENTRIES
-        };
         let at = self.results.len();
+        let has_room = |it: &&mut Batch<'v>| {
+            self.keys[at].or(self.keys[it.places[0]]).is_none()
+                && once.or(it.once).is_none()
+                && it.bus.uid == bus.uid
+                && it.entries.len() < PUT_EVENTS_LIMIT_ENTRIES
+        };
+
         match self.batches.iter_mut().find(has_room) {
             Some(batch) => {
                 batch.places.push(at);
@@ -139,24 +146,43 @@ impl Handlers {
         }
         verify(&view, &permit, &input, now)?;
         let origin = Origin { kind: OriginKind::Partner.into(), ..entries::origin_of(&permit)? };
-        let Plan { batches, mut results, warnings } = self.plan_partner_put(&view, (&permit, &origin), input, now)?;
+        let Plan { batches, mut results, keys, warnings } =
+            self.plan_partner_put(&view, (&permit, &origin), input, now)?;
         if mode == PutMode::Write {
             record_in_full(&view, &batches).await?;
         }
-        let puts: Vec<_> = batches
-            .iter()
-            .map(|it| self.services.put.put_for_partner(&view, it.permit, &origin, &it.entries, it.once, mode))
-            .collect();
-        for (batch, outcome) in batches.iter().zip(join_all(puts).await) {
-            let stored = entries::results_of(self, batch.bus.account, &origin, &batch.entries, outcome, mode);
-            for (at, result) in batch.places.iter().zip(stored) {
-                if let Some(place) = results.get_mut(*at) {
-                    *place = result;
+        let (keyed, unkeyed): (Vec<_>, Vec<_>) = batches.iter().partition(|it| keys[it.places[0]].is_some());
+        let puts: Vec<_> = unkeyed.iter().map(|batch| self.put_batch(&view, &origin, batch, mode)).collect();
+        for (at, result) in join_all(puts).await.into_iter().flatten() {
+            results[at] = result;
+        }
+        for batch in keyed {
+            let at = batch.places[0];
+            let stored = match (0..at).find(|it| keys[*it] == keys[at] && !results[*it].error_code.is_empty()) {
+                Some(earlier) => {
+                    let error = EntryError::PredecessorFailed { position: earlier as u64, is_temporary: false };
+                    vec![(at, entries::to_api(Err(error), mode))]
                 }
-            }
+                None => self.put_batch(&view, &origin, batch, mode).await,
+            };
+            stored.into_iter().for_each(|(at, result)| results[at] = result);
         }
         let failed_entry_count = results.iter().map(|result| u32::from(!result.error_code.is_empty())).sum();
         Ok(PutPartnerEventsResponse { failed_entry_count, entries: results, warnings, control_index: view.index.0 })
+    }
+
+    /// Returns each entry's position in the call, and its result.
+    async fn put_batch(
+        &self,
+        view: &View,
+        origin: &Origin,
+        batch: &Batch<'_>,
+        mode: PutMode,
+    ) -> Vec<(usize, PutEventsResultEntry)> {
+        let outcome =
+            self.services.put.put_for_partner(view, batch.permit, origin, &batch.entries, batch.once, mode).await;
+        let results = entries::results_of(self, batch.bus.account, origin, &batch.entries, outcome, mode);
+        batch.places.iter().copied().zip(results).collect()
     }
 
     /// Sorts the entries for active sources into batches, and settles the others.
@@ -170,6 +196,8 @@ impl Handlers {
         let (scope, mut plan) = (&Services::cluster(view)?.scope, Plan::default());
         for (sent, entry) in entries {
             let source = Source::of_partner(view, caller.account(), &entry.source, now);
+            let bus = source.as_ref().and_then(|source| source.bus);
+            plan.keys.push(bus.and_then(|bus| self.services.put.key_of(view, (bus, bus.account), &entry)));
             let result = match (entry.check(), source) {
                 (Err(refusal), _) => entries::to_api(Err(refusal.into()), mode),
                 (_, None) => failed(Reason::ResourceNotFound, lookup::missing(&entry.source).message),
@@ -198,7 +226,7 @@ impl Handlers {
                         if plan.warnings.iter().all(|warning| warning.subject != source.name) {
                             plan.warnings.push(dropping(scope, &source));
                         }
-                        entries::to_api(dropped, mode)
+                        entries::to_api(dropped.map(Into::into), mode)
                     }
                 },
             };

@@ -145,6 +145,11 @@ fn destinations(
         Some(to) if to.uid == source.uid => {
             Err(errors::field("DestinationQueueName", "it must be another queue", name))
         }
+        Some(to) if to.is_fifo() != source.is_fifo() => Err(errors::field(
+            "DestinationQueueName",
+            "both queues must be FIFO queues, or neither",
+            to.settings.name.as_str(),
+        )),
         Some(to) => Ok((handlers::arn_of(view, &to)?, vec![to.uid.0])),
         None if uids.len() > DESTINATIONS_LIMIT_QUEUES => {
             let reason = format!("it is required for a queue with more than {DESTINATIONS_LIMIT_QUEUES} sources");

@@ -49,6 +49,9 @@ pub(super) fn check(_: &Authorized, request: UpdateQueueRequest) -> Result<Updat
         request.redrive_allow_policy.is_some(),
         request.kms_data_key_reuse_period_seconds.is_some(),
         request.sqs_managed_sse_enabled.is_some(),
+        request.content_based_deduplication.is_some(),
+        request.deduplication_scope.is_some(),
+        request.fifo_throughput_limit.is_some(),
     ];
     if !given.contains(&true) {
         let reason = "at least one setting, such as VisibilityTimeout, must be given";
@@ -62,7 +65,13 @@ pub(super) fn check(_: &Authorized, request: UpdateQueueRequest) -> Result<Updat
     (validated.max_messages, validated.max_bytes) = (max_messages.unwrap_or_default(), max_bytes.unwrap_or_default());
     validated.check().map_err(errors::fault)?;
     let millis = |seconds: u32| u64::from(seconds) * 1_000;
+    let (scope, limit) = (request.deduplication_scope.as_deref(), request.fifo_throughput_limit.as_deref());
+    let [deduplicates_content, deduplicates_per_group, has_limit_per_group] =
+        handlers::fifo::settings(&validated.name, request.content_based_deduplication, scope, limit)?;
     let settings = UpdateQueue {
+        deduplicates_content,
+        deduplicates_per_group,
+        has_limit_per_group,
         name: String::new(),
         visibility_ms: visibility_timeout_seconds.map(millis),
         retention_ms: message_retention_seconds.map(millis),
@@ -164,6 +173,12 @@ impl Handlers {
         let name = queue.local_name(&Services::cluster(&view)?.scope, permit.account(), Noun::Queue)?.to_owned();
         if let Some(arn) = settings.redrive_to.as_deref().filter(|arn| !arn.is_empty()) {
             check_dead_letter_queue(&view, &permit, &name, arn)?;
+        }
+        if let Some(old) = view.queue(permit.account(), &name) {
+            handlers::fifo::check_scope(
+                settings.deduplicates_per_group.unwrap_or(old.deduplicates_per_group),
+                settings.has_limit_per_group.unwrap_or(old.has_limit_per_group),
+            )?;
         }
         if !Services::cluster(&view)?.has(Feature::QueueAttributes) {
             // Release 0.2.0 accepted these values, and no queue has others yet.

@@ -13,7 +13,10 @@ use bascule_ingress::{errors, handlers};
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::id::DeliveryId;
 use bascule_model::limits::TRACE_HEADER_LIMIT_CHARS;
+use bascule_model::order::KEY_LIMIT_CHARS;
 use bascule_model::trace::TraceContext;
+use bascule_routing::error::EntryError;
+use bascule_routing::put::Accepted;
 use bascule_routing::queue_space::{ReserveError, SizeSources};
 use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::codec::payload::{self, Payload};
@@ -23,12 +26,10 @@ use bascule_statemachine::limits::SEND_LIMIT_ROWS;
 use bascule_statemachine::ports::query::QueueSize;
 use bascule_view::{Queue, View};
 
+use super::fifo;
 use crate::Handlers;
 use crate::handlers::queue_settings;
 use crate::limits::{MESSAGE_ATTRIBUTE_NAME_LIMIT_BYTES, MESSAGE_ATTRIBUTES_LIMIT_COUNT, MESSAGE_LIMIT_BYTES};
-
-/// As in SQS.
-const GROUP_LIMIT_CHARS: usize = 128;
 
 struct SendInput {
     queue: request_fields::NameOrArn,
@@ -77,16 +78,23 @@ fn check_entry(entry: SendMessageEntry, queue: &Queue) -> Result<(Payload, u32),
             return Err(errors::field(field, format!("the limit is {max} {unit}"), &found.to_string()));
         }
     }
+    let deduplication_id = fifo::deduplication_id(&entry, queue)?;
     let group = entry.message_group_id;
-    if group.len() > GROUP_LIMIT_CHARS || !group.bytes().all(|byte| byte.is_ascii_graphic()) {
-        let reason = format!("it must be 1 to {GROUP_LIMIT_CHARS} letters, digits or punctuation marks of ASCII");
+    if group.len() > KEY_LIMIT_CHARS || !group.bytes().all(|byte| byte.is_ascii_graphic()) {
+        let reason = format!("it must be 1 to {KEY_LIMIT_CHARS} letters, digits or punctuation marks of ASCII");
         return Err(errors::field("MessageGroupId", reason, &group));
     }
-    let delay_s = queue_settings::delay(entry.delay_seconds.unwrap_or(queue.delay_s))?;
+    let delay_s = queue_settings::delay(entry.delay_seconds.filter(|_| !queue.is_fifo()).unwrap_or(queue.delay_s))?;
     let attributes = entry.message_attributes.into_iter().map(check_attribute).collect::<Result<_, _>>()?;
     let (trace_header, trace) = (entry.trace_header, TraceContext::parse(&entry.traceparent, &entry.tracestate));
-    let payload =
-        Payload { body: entry.body.into(), trace_header, attributes, message_group_id: group, ..Payload::default() };
+    let payload = Payload {
+        body: entry.body.into(),
+        trace_header,
+        attributes,
+        message_group_id: group,
+        deduplication_id,
+        ..Payload::default()
+    };
     Ok((payload.with_trace(trace.as_ref()), delay_s))
 }
 
@@ -160,7 +168,7 @@ impl Handlers {
                     }
                     let message = self.services.put.new_message(&view, &queue, &payload, delay_s).await;
                     let message = message.map_err(|error| errors::write_error(&error))?;
-                    result.message_id = DeliveryId::from_slice(&message.id).unwrap_or_default().to_string();
+
                     messages.push(message);
                 }
                 Err(refusal) => {
@@ -172,7 +180,20 @@ impl Handlers {
         }
         if !messages.is_empty() {
             let permit = permit.permits().get(queue.uid).ok_or_else(|| deleted(&queue))?;
-            self.store_messages(&view, permit, &queue, messages).await?;
+            let stored = self.store_messages(&view, permit, &queue, messages).await?;
+            for (result, stored) in response.results.iter_mut().filter(|it| it.error_code.is_empty()).zip(stored) {
+                match stored {
+                    Ok(Accepted { id, sequence, is_repeat }) => {
+                        result.message_id = DeliveryId(id.0).to_string();
+                        (result.sequence_number, result.deduplicated) = (sequence, is_repeat);
+                    }
+                    Err(error) => {
+                        response.failed_entry_count += 1;
+                        (result.error_code, result.error_message) =
+                            (errors::entry(&error).name().to_owned(), error.to_string());
+                    }
+                }
+            }
         }
         Ok(response)
     }
@@ -183,7 +204,7 @@ impl Handlers {
         permit: Permit,
         queue: &Queue,
         messages: Vec<NewMessage>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<Vec<Result<Accepted, EntryError>>, Refusal> {
         let Services { put, leaders, propose, clock, .. } = &self.services;
         let _reservation = if queue.has_limit() {
             let sources = SizeSources { tables: None, leaders: &**leaders, propose: &**propose, clock: &**clock };
@@ -200,7 +221,7 @@ impl Handlers {
             None
         };
         let stored = put.send(permit, messages).await.map_err(|error| errors::write_error(&error))?;
-        if stored { Ok(()) } else { Err(deleted(queue)) }
+        stored.ok_or_else(|| deleted(queue))
     }
 }
 

@@ -167,7 +167,8 @@ impl Handlers {
 pub(super) fn stale() -> Refusal {
     Refusal::new(
         Reason::ReceiptHandleStale,
-        "the receipt handle is stale: the message has been received again or is no longer in the queue",
+        "the receipt handle is stale: the message has been received again or is no longer in the queue, or its \
+         visibility timeout in a FIFO queue has expired",
     )
 }
 

@@ -13,6 +13,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bascule_statemachine::codec::shard::{FifoReceive, Receive};
 use futures_util::future::OptionFuture;
 use futures_util::{Stream, stream};
 use tokio::sync::{oneshot, watch};
@@ -277,6 +278,10 @@ impl Subscription {
         let redrive =
             if groups.is_empty() { None } else { handlers::redrive(&self.service.services, view, self.queue) };
         let limit = limit.min(receive_limit(view));
+        // Clients buffer messages and handle them side by side, so they get one of each group at a time.
+        let is_fifo = view.queue_by_uid(self.queue).is_some_and(|queue| queue.is_fifo());
+        let fifo = is_fifo.then(|| Box::new(FifoReceive { heads_only: true, attempt: None }));
+        let asked = Receive { queue: self.queue.0, limit, visibility_ms: self.visibility_ms, redrive, fifo };
         let mut polled =
             if std::mem::take(&mut self.expects_message) { PollResult::NothingYet } else { PollResult::Nothing };
         for group in groups {
@@ -287,8 +292,7 @@ impl Subscription {
                     break;
                 }
             };
-            let asking =
-                self.service.services.leaders.receive(group, self.queue, limit, self.visibility_ms, redrive.clone());
+            let asking = self.service.services.leaders.receive(group, asked.clone());
             let received = audit.scope(asking).await;
             match &received {
                 Ok(_) => audit.succeed(None),

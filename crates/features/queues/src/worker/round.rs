@@ -18,7 +18,7 @@ use bascule_routing::queue_space::SizeSources;
 use bascule_statemachine::codec::control::move_tasks::{MoveState, MoveTask};
 use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::codec::payload::{MessageAttribute, Payload};
-use bascule_statemachine::codec::shard::{Command, Kind, NewMessage, SendMessages, Settlement};
+use bascule_statemachine::codec::shard::{Command, FifoReceive, Kind, NewMessage, Receive, SendMessages, Settlement};
 use bascule_statemachine::limits::SMALL_RECEIVE_LIMIT_ROWS;
 use bascule_statemachine::ports::query::{LeaderQueries, QueueSize};
 use bascule_statemachine::shard::reply::{LeasedMessage, Reply};
@@ -72,10 +72,13 @@ impl Round<'_> {
         for left in &mut groups {
             while left.messages > 0 && allowed > 0 && self.context.clock.boot().since(began) < ROUND_MS {
                 let limit = left.messages.min(allowed).min(SMALL_RECEIVE_LIMIT_ROWS as u64);
-                allowed -= limit;
-                if let Err(why) = self.batch(task, GroupId(left.group), limit as u32, &mut left.messages).await {
-                    task.reason = format!("Waiting: {why}");
-                    break;
+                match self.batch(task, GroupId(left.group), limit as u32, &mut left.messages).await {
+                    Ok(examined) => allowed = allowed.saturating_sub(examined as u64),
+                    Err(why) => {
+                        allowed -= limit;
+                        task.reason = format!("Waiting: {why}");
+                        break;
+                    }
                 }
             }
         }
@@ -89,15 +92,26 @@ impl Round<'_> {
         task.groups = groups;
     }
 
-    /// Examines up to `limit` messages, and deducts from `left` those that need no further attempt.
-    async fn batch(&self, task: &mut MoveTask, group: GroupId, limit: u32, left: &mut u64) -> Result<(), String> {
-        let received = self.leaders.receive(group, self.source, limit, 0, None).await;
+    /// Examines up to `limit` messages and returns how many. Deducts from `left` those that need no further attempt.
+    async fn batch(&self, task: &mut MoveTask, group: GroupId, limit: u32, left: &mut u64) -> Result<usize, String> {
+        // The messages move side by side, so a FIFO queue gives one of each group.
+        let is_fifo = self.view.queue_by_uid(self.source).is_some_and(|queue| queue.is_fifo());
+        let fifo = is_fifo.then(|| Box::new(FifoReceive { heads_only: true, attempt: None }));
+        let received =
+            self.leaders.receive(group, Receive { queue: self.source.0, limit, fifo, ..Receive::default() }).await;
         let received = received.map_err(|error| error.to_string())?;
         if received.is_empty() {
+            if is_fifo && self.leaders.depth(group, self.source).await.map_err(|error| error.to_string())?.visible > 0 {
+                return Err("a consumer has received the first message of each remaining group".to_owned());
+            }
             *left = 0;
         }
         let attempts: Vec<_> = received.iter().map(|message| self.attempt(task, group, message)).collect();
         let results = join_all(attempts).await;
+        let is_any_moved = results.iter().any(Result::is_ok);
+        if is_fifo && received.len() < limit as usize && results.iter().all(|it| matches!(it, Err(Obstacle::Skip(_)))) {
+            *left = 0;
+        }
         let (mut stayed, mut waits_for) = (Vec::new(), None);
         for (message, result) in received.iter().zip(results) {
             if result.is_err() {
@@ -107,7 +121,13 @@ impl Round<'_> {
                 Ok(true) => task.moved += 1,
                 // It may become visible again.
                 Ok(false) => continue,
-                Err(Obstacle::Skip(reason)) => reason.clone_into(&mut task.skip_reason),
+                Err(Obstacle::Skip(reason)) => {
+                    reason.clone_into(&mut task.skip_reason);
+                    // It stays the first of its group, and is received again with each batch.
+                    if is_fifo && is_any_moved {
+                        continue;
+                    }
+                }
                 Err(Obstacle::Wait(why)) => {
                     waits_for = Some(why);
                     continue;
@@ -119,7 +139,7 @@ impl Round<'_> {
             // The task's receive must not count as one of a consumer.
             self.leaders.settle(group, stayed).await.map_err(|error| error.to_string())?;
         }
-        waits_for.map_or(Ok(()), Err)
+        waits_for.map_or(Ok(received.len()), Err)
     }
 
     /// Returns whether the message was moved. It is not if a consumer has received or deleted it in the meantime.
@@ -138,7 +158,7 @@ impl Round<'_> {
         } else {
             None
         };
-        let messages = vec![NewMessage { replaces: Some(received.receipt), ..message }];
+        let messages = vec![NewMessage { replaces: Some(received.receipt), token: None, ..message }];
         let command =
             Command { kind: Some(Kind::SendMessages(SendMessages { queue: permit.destination().0, messages })) };
         match propose.shard(group, None, vec![command]).await.map_err(wait)?.as_slice() {
@@ -176,6 +196,9 @@ impl Round<'_> {
             decrypted.map_err(|error| if error.is_final() { Obstacle::Skip(UNREADABLE) } else { wait(error) })?;
         if message.body_kind() != Some(BodyKind::Sent) {
             EVENTS_SERVICE.clone_into(&mut payload.sender_id);
+        }
+        if message.fifo().is_some() {
+            payload.deduplication_id = message.delivery_id().unwrap_or_default().to_string();
         }
         // The dead letter of a rule keeps RULE_ARN, ERROR_CODE and the like.
         let permit = TextPermit::for_receiver(message, &payload);

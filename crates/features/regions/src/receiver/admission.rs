@@ -8,6 +8,7 @@ use bascule_authz::regional;
 use bascule_authz::target_authz::EventAttributes;
 use bascule_model::id::{self, ArrivalId, ClusterId, EventId};
 use bascule_model::limits::TRACE_HEADER_LIMIT_CHARS;
+use bascule_model::order::check_key;
 use bascule_model::time::Millis;
 use bascule_model::trace::TraceContext;
 use bascule_routing::put::ForwardedEvent;
@@ -99,13 +100,21 @@ impl<'a> Admission<'a> {
         // Acceptances need the same feature level as a stored trace context.
         let trace = TraceContext::parse(&event.traceparent, &event.tracestate);
         let had_customer_key = event.had_customer_key && self.view.has(Feature::AutomaticLogGroups);
+        let mut payload =
+            Payload { body, trace_header, had_customer_key, ..Payload::default() }.with_trace(trace.as_ref());
+        // Below that level no target is ordered.
+        if !event.ordering_key.is_empty() && self.view.has(Feature::Ordering) {
+            check_key(&event.ordering_key).map_err(|why| invalid(format!("its ordering key is invalid: {why}")))?;
+            (payload.ordering_key, payload.ordering_account) =
+                (event.ordering_key.clone(), self.context.header.sender.account.number());
+        }
         Ok(ForwardedEvent {
             sequence: event.sequence,
             event: id,
             // The sender chooses delivery ids. Unhashed, one could equal that of a local event or of another region's.
             arrival: ArrivalId(id::hash("region arrival", &[&self.context.cluster.0, &event.delivery_id])),
             hops: event.bus_hops,
-            payload: Payload { body, trace_header, had_customer_key, ..Payload::default() }.with_trace(trace.as_ref()),
+            payload,
         })
     }
 

@@ -121,7 +121,11 @@ impl TargetRule<'_> {
 
     /// Gives the target its route, and checks what depends on its kind and on the cluster's state.
     pub fn admit(&self, given: GivenTarget, stored: Option<&target::Target>) -> Result<target::Target, Refusal> {
-        let (view, GivenTarget { mut target, has_retry_policy }) = (self.view, given);
+        let (view, GivenTarget { mut target, has_retry_policy, ordered }) = (self.view, given);
+        target.ordered = ordered.unwrap_or(stored.is_some_and(|stored| stored.ordered));
+        if target.ordered {
+            Services::require_feature(view, Feature::Ordering)?;
+        }
         let route = route::resolve(view, self.arn.account().unwrap_or_default(), &target.arn, stored, self.is_emulator);
         target.route = route.unwrap_or(Route::Recorded);
         target.put_by = self.caller.filter(|_| view.has(Feature::DenyEverywhere));

@@ -58,7 +58,7 @@ pub(crate) fn resolve(
     let location = RuleLocation { cluster: scope, account: Some(account), bus: "" };
     let sender = TargetRule { view, arn: group, location, stored: None, caller: None, is_emulator, now };
     // Unlike a rule, a schedule can have a retry policy for a bus.
-    let target = sender.admit(GivenTarget { target, has_retry_policy: false }, stored.as_ref())?;
+    let target = sender.admit(GivenTarget { target, has_retry_policy: false, ordered: None }, stored.as_ref())?;
     spec.target = Some(forms::to_stored(&target));
     Ok(SendingRule { rule: group, role: "", now }.warnings(view, &target))
 }

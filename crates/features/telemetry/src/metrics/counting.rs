@@ -9,9 +9,9 @@ use parking_lot::Mutex;
 use bascule_ingress::ports::metrics::{Level, Metric, PutCall};
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, Uid};
+use bascule_ports::backlogs::{GroupBacklog, RuleBacklog};
 use bascule_routing::steps::{Arrival, ArrivalResult, Attempted, GaveUp, LetterPlace, Step};
 use bascule_statemachine::codec::shard::{AttemptResult, OriginKind, Stamp};
-use bascule_statemachine::ports::backlogs::{GroupBacklog, RuleBacklog};
 use bascule_view::{Lane, View};
 
 use super::rows::{Slot, Tally};

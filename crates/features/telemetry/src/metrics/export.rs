@@ -12,7 +12,7 @@ use prometheus::proto::{self, LabelPair, MetricFamily, MetricType};
 
 use bascule_ingress::ports::metrics::{Definition, Level, Metric, MetricKind};
 use bascule_model::uid::Uid;
-use bascule_statemachine::ports::backlogs::GroupBacklog;
+use bascule_ports::backlogs::GroupBacklog;
 use bascule_view::View;
 
 use super::counting::{self, Waiting};

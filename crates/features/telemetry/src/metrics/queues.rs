@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bascule_ingress::ports::metrics::{Level, Metric};
 use bascule_model::shares::in_turns;
 use bascule_model::uid::Uid;
-use bascule_statemachine::ports::backlogs::{GroupBacklog, QueueBacklog};
+use bascule_ports::backlogs::{GroupBacklog, QueueBacklog};
 use bascule_view::{Queue, View};
 
 use super::limits::EXPORT_LIMIT_QUEUES;

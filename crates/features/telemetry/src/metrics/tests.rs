@@ -10,12 +10,12 @@ use bascule_model::id::EventId;
 use bascule_model::name::AccountId;
 use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::{ControlIndex, GroupId, NodeId, Uid};
+use bascule_ports::backlogs::{QueueBacklog, RuleBacklog};
+use bascule_ports::node_queries::TopicHandler;
 use bascule_routing::steps::{Arrival, ArrivalResult, Attempted, EventKey, GaveUp, LetterPlace};
 use bascule_statemachine::codec::control::{Queue, Rule, Target, rows};
 use bascule_statemachine::codec::shard::{Attempt, AttemptResult, DirectTarget, Origin, OriginKind, Stamp};
 use bascule_statemachine::control::state::State;
-use bascule_statemachine::ports::backlogs::{QueueBacklog, RuleBacklog};
-use bascule_statemachine::ports::node_queries::TopicHandler;
 use bascule_view::Lane;
 
 use super::export::Scrape;

@@ -3,14 +3,14 @@
 use serde_json::json;
 
 use crate::import::convert::{Converter, policies};
-use crate::import::resource::{Converted, Obstacle, Properties, last_segment, unsupported};
+use crate::import::resource::{Converted, Obstacle, Properties, invalid, last_segment};
 
-pub(super) const NO_FIFO: &str = "a FIFO queue stays in AWS, where it can only be a target";
+pub(super) const NO_FIFO: &str = "a FIFO queue that is not imported stays in AWS, where it can only be a target";
 
 pub(super) fn queue(converter: &mut Converter<'_>, properties: &mut Properties) -> Converted<()> {
     let name = properties.required("QueueName")?;
-    if properties.flag("FifoQueue")? == Some(true) || name.ends_with(".fifo") {
-        return unsupported(NO_FIFO);
+    if properties.flag("FifoQueue")?.unwrap_or_default() != name.ends_with(".fifo") {
+        return invalid("a queue has `FifoQueue: true` exactly if its name ends in `.fifo`");
     }
     // Queues are always encrypted, and the cache time belongs to the key.
     properties.take("SqsManagedSseEnabled");
@@ -21,8 +21,11 @@ pub(super) fn queue(converter: &mut Converter<'_>, properties: &mut Properties) 
         "DelaySeconds",
         "ReceiveMessageWaitTimeSeconds",
         "MaximumMessageSize",
+        "DeduplicationScope",
+        "FifoThroughputLimit",
     ]);
     queue["Name"] = json!(name);
+    queue["ContentBasedDeduplication"] = json!(properties.flag("ContentBasedDeduplication")?.unwrap_or_default());
     queue["Policy"] = json!(policies::resource_policy(converter, None, properties.take("Policy"))?);
     if let Some(mut redrive) = properties.nested("RedrivePolicy")? {
         let arn = redrive.required("deadLetterTargetArn").and_then(|arn| converter.dependency(&arn));

@@ -39,11 +39,14 @@ impl<'a> TemplateEvaluator<'a> {
         let name = self.stack_name().map_or_else(|| id.to_owned(), |stack| format!("{stack}-{id}"));
         let kind = self.entry("Resources", id).and_then(|resource| resource.get("Type")).and_then(Node::scalar);
         let max_bytes = if kind == Some(ARCHIVE) { IMPORT_ARCHIVE_NAME_MAX_BYTES } else { IMPORT_NAME_MAX_BYTES };
+        let fifo = self.entry("Resources", id).and_then(|resource| resource.get("Properties")?.get("FifoQueue"));
+        let is_fifo = fifo.and_then(|node| boolean(&to_text("FifoQueue", &self.lazy(node)).ok()?)) == Some(true);
+        let suffix = if is_fifo { ".fifo" } else { "" };
         if name.len() <= max_bytes {
-            return name;
+            return name + suffix;
         }
         let hash = name.bytes().fold(0_u32, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
-        format!("{}{hash:08X}", &name[..name.floor_char_boundary(max_bytes - 8)])
+        format!("{}{hash:08X}{suffix}", &name[..name.floor_char_boundary(max_bytes - 8)])
     }
 
     /// The value of `Name` or `Name.Attribute`.

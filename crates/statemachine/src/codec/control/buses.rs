@@ -43,6 +43,15 @@ pub struct Bus {
     /// Whether its events are stored without compression. Since feature level 3.
     #[prost(bool, tag = "12")]
     pub store_uncompressed: bool,
+    /// Where events have their ordering key, or empty. Since feature level 3.
+    #[prost(string, tag = "13")]
+    pub ordering_key_path: String,
+    /// Where events have their client token, or empty. Since feature level 3.
+    #[prost(string, tag = "14")]
+    pub client_token_path: String,
+    /// How long a client token is kept; zero for the default. Since feature level 3.
+    #[prost(uint32, tag = "15")]
+    pub deduplication_seconds: u32,
 }
 
 /// Updates a bus. Absent fields are left unchanged.
@@ -78,6 +87,15 @@ pub struct UpdateBus {
     /// Whether its events are stored without compression. Since feature level 3.
     #[prost(bool, optional, tag = "10")]
     pub store_uncompressed: Option<bool>,
+    /// Where events have their ordering key, or empty. Since feature level 3.
+    #[prost(string, optional, tag = "11")]
+    pub ordering_key_path: Option<String>,
+    /// Where events have their client token, or empty. Since feature level 3.
+    #[prost(string, optional, tag = "12")]
+    pub client_token_path: Option<String>,
+    /// How long a client token is kept; zero for the default. Since feature level 3.
+    #[prost(uint32, optional, tag = "13")]
+    pub deduplication_seconds: Option<u32>,
 }
 
 /// The stored form of `model::delivery_log::LogConfig`.

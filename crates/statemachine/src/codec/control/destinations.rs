@@ -95,6 +95,15 @@ pub struct Queue {
     /// Whether `SqsManagedSseEnabled` was set to false. It is only reported.
     #[prost(bool, tag = "28")]
     pub hides_managed_sse: bool,
+    /// Whether a FIFO queue derives deduplication ids from bodies. Since feature level 3.
+    #[prost(bool, tag = "29")]
+    pub deduplicates_content: bool,
+    /// Whether those ids need only be new within their message group. Since feature level 3.
+    #[prost(bool, tag = "30")]
+    pub deduplicates_per_group: bool,
+    /// Whether `FifoThroughputLimit` is `perMessageGroupId`. It is only reported. Since feature level 3.
+    #[prost(bool, tag = "31")]
+    pub has_limit_per_group: bool,
 }
 
 /// SQS's redrive allow policy.
@@ -164,6 +173,15 @@ pub struct UpdateQueue {
     /// See [`Queue::hides_managed_sse`].
     #[prost(bool, optional, tag = "15")]
     pub hides_managed_sse: Option<bool>,
+    /// Whether a FIFO queue derives deduplication ids from bodies. Since feature level 3.
+    #[prost(bool, optional, tag = "16")]
+    pub deduplicates_content: Option<bool>,
+    /// Whether those ids need only be new within their message group. Since feature level 3.
+    #[prost(bool, optional, tag = "17")]
+    pub deduplicates_per_group: Option<bool>,
+    /// Whether `FifoThroughputLimit` is `perMessageGroupId`. It is only reported. Since feature level 3.
+    #[prost(bool, optional, tag = "18")]
+    pub has_limit_per_group: Option<bool>,
 }
 
 impl Queue {

@@ -101,6 +101,9 @@ pub struct MetaRow {
     /// The running or last rotation of the cluster's keys. Since feature level 1.
     #[prost(message, optional, boxed, tag = "30")]
     pub rotation: Option<Box<super::rotation::RotationState>>,
+    /// When an upgrade enabled `Feature::Ordering`; zero if the cluster began with it. Since feature level 3.
+    #[prost(uint64, tag = "31")]
+    pub ordering_since_ms: u64,
 }
 
 /// Row of `Buses`.
@@ -163,6 +166,15 @@ pub struct BusRow {
     /// Whether its events are stored without compression. Since feature level 3.
     #[prost(bool, tag = "19")]
     pub store_uncompressed: bool,
+    /// Where events have their ordering key, or empty. Since feature level 3.
+    #[prost(string, tag = "20")]
+    pub ordering_key_path: String,
+    /// Where events have their client token, or empty. Since feature level 3.
+    #[prost(string, tag = "21")]
+    pub client_token_path: String,
+    /// How long a client token is kept; zero for the default. Since feature level 3.
+    #[prost(uint32, tag = "22")]
+    pub deduplication_seconds: u32,
 }
 
 /// Row of `Rules`.

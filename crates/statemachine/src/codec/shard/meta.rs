@@ -38,4 +38,10 @@ pub struct MetaRow {
     /// The number of bodies so far, and so the next one's number. Since feature level 3.
     #[prost(uint64, tag = "34")]
     pub bodies: u64,
+    /// No key of `PutAttempts` starts with a lower number. Since feature level 3.
+    #[prost(uint64, tag = "35")]
+    pub attempts_from: u64,
+    /// No attempt is closed from this time on, so that puts need not look. Since feature level 3.
+    #[prost(uint64, tag = "36")]
+    pub closed_until_ms: u64,
 }

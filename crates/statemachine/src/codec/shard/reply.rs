@@ -18,7 +18,7 @@ pub struct Replies {
 #[derive(Clone, PartialEq, Message)]
 pub struct Reply {
     /// The reply. Missing if a newer build sent an unknown kind, which is an error.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 20, 30, 50, 51")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 20, 30, 50, 51, 52")]
     pub kind: Option<Kind>,
 }
 
@@ -82,6 +82,9 @@ pub enum Kind {
     /// The reply to a list of attempts. Since feature level 2.
     #[prost(message, tag = "51")]
     Noted(Blank),
+    /// The result of each event or message. Since feature level 3.
+    #[prost(message, tag = "52")]
+    Results(super::StoreResults),
 }
 
 /// Why a command is invalid.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message;
 
-use super::{Event, Receipt};
+use super::{Event, FifoMessage, Receipt, Token};
 
 /// Stores messages in a queue.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -31,6 +31,12 @@ pub struct NewMessage {
     /// A message that is deleted in the same step. If its receipt is stale, nothing is stored. Since feature level 2.
     #[prost(message, optional, tag = "4")]
     pub replaces: Option<Receipt>,
+    /// Set for a FIFO queue. Since feature level 3.
+    #[prost(message, optional, boxed, tag = "5")]
+    pub fifo: Option<Box<FifoMessage>>,
+    /// Its deduplication id. With it, each message gets its own result. Since feature level 3.
+    #[prost(message, optional, boxed, tag = "6")]
+    pub token: Option<Box<Token>>,
 }
 
 /// Replaces a dead letter in a bus's table or a queue with a new pending event.

@@ -4,7 +4,7 @@ use prost::Message;
 
 use bascule_model::id;
 
-use super::ArchiveStamp;
+use super::{ArchiveStamp, OrderStamp};
 use crate::codec;
 
 /// The match stamp: the rules and queues that an event matched when it was accepted.
@@ -28,6 +28,9 @@ pub struct Stamp {
     /// What a validator found invalid in the event. Since feature level 2.
     #[prost(message, optional, boxed, tag = "50")]
     pub violation: Option<Box<ViolationStamp>>,
+    /// Set if the event has an ordering key. Since feature level 3.
+    #[prost(message, optional, boxed, tag = "51")]
+    pub order: Option<Box<OrderStamp>>,
 }
 
 impl Stamp {
@@ -35,6 +38,18 @@ impl Stamp {
     #[must_use]
     pub fn quarantine(&self) -> Option<&str> {
         self.violation.as_ref().filter(|violation| violation.is_quarantined).map(|violation| violation.message.as_str())
+    }
+
+    /// Returns the MAC of the ordering key if the target gets the event in order.
+    #[must_use]
+    pub fn key_for(&self, target: u64) -> Option<&[u8]> {
+        self.order.as_ref().filter(|order| order.targets.binary_search(&target).is_ok()).map(|order| &order.key[..])
+    }
+
+    /// Returns the targets that never hold back the watermark: the direct ones, and then the ordered ones.
+    pub fn tracked_apart(&self) -> impl Iterator<Item = u64> {
+        let ordered = self.order.iter().flat_map(|order| &order.targets).copied();
+        self.direct.iter().map(|direct| direct.target).chain(ordered)
     }
 }
 

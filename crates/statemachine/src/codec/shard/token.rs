@@ -1,7 +1,9 @@
 //! Wire and row formats of client tokens, which deduplicate puts.
 
 use bytes::Bytes;
-use prost::Message;
+use prost::{Enumeration, Message};
+
+use super::Receipt;
 
 /// The client token of an append.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -62,4 +64,82 @@ pub struct TokenRow {
     /// The expiry time, in group time.
     #[prost(uint64, tag = "3")]
     pub until_ms: u64,
+    /// That event's public sequence number, or zero. Since feature level 3.
+    #[prost(uint64, tag = "4")]
+    pub sequence: u64,
+    /// For a receive: the messages that it returned. Since feature level 3.
+    #[prost(message, repeated, tag = "5")]
+    pub receipts: Vec<Receipt>,
+    /// For a receive: until when it hid them. Since feature level 3.
+    #[prost(uint64, tag = "6")]
+    pub hidden_until_ms: u64,
+}
+
+/// What keeps the events of an append from being stored twice. Since feature level 3.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Guards {
+    /// One for each event.
+    #[prost(message, repeated, tag = "1")]
+    pub events: Vec<EventGuard>,
+    /// MAC of the id of the put's attempt, sixteen bytes, or empty.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub attempt: Bytes,
+}
+
+/// The guard of one event.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct EventGuard {
+    /// Its position in the request.
+    #[prost(uint32, tag = "1")]
+    pub position: u32,
+    /// Its token, if it has one.
+    #[prost(message, optional, boxed, tag = "2")]
+    pub token: Option<Box<Token>>,
+}
+
+/// What became of events or messages, and a row of `PutAttempts`. Since feature level 3.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct StoreResults {
+    /// The results, in order.
+    #[prost(message, repeated, tag = "1")]
+    pub results: Vec<StoreResult>,
+}
+
+/// What became of one event or message.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct StoreResult {
+    /// The outcome.
+    #[prost(enumeration = "StoreCode", tag = "1")]
+    pub code: i32,
+    /// An event's position in its request.
+    #[prost(uint32, tag = "2")]
+    pub position: u32,
+    /// Its id, or for a repeat that of the first. Empty if it was refused.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub id: Bytes,
+    /// The public sequence number that belongs to that id, or zero without an ordering key.
+    #[prost(uint64, tag = "4")]
+    pub sequence: u64,
+}
+
+/// The outcome of storing one event or message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
+#[repr(i32)]
+pub enum StoreCode {
+    /// Never written.
+    Unspecified = 0,
+    /// It is new.
+    Stored = 1,
+    /// Its token is known.
+    Repeated = 2,
+    /// Its token is known with other content.
+    TokenReused = 3,
+    /// There is no room for its token.
+    TokensFull = 4,
+    /// It was to be quarantined, but its bus has no room.
+    NoRoom = 5,
+    /// An earlier event of the command with the same ordering key was refused.
+    PredecessorFailed = 6,
+    /// Its sender has been told that this attempt stored nothing here.
+    AttemptClosed = 7,
 }

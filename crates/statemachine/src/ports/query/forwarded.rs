@@ -3,8 +3,10 @@
 use bascule_model::id::EventId;
 use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
 
+use super::BlockedKeysQuery;
 use crate::codec;
 use crate::codec::query::DeadLetterMessage as LetterMessage;
+use crate::codec::shard::KeyHeads;
 use crate::limits::{DEAD_LETTER_PAGE_LIMIT_BYTES, DEAD_LETTER_PAGE_LIMIT_ROWS};
 use crate::ports::query::{Depth, PurgeMark, StoredDeadLetter, TargetBacklog, TrackedEvent};
 use crate::shard::archive_read::{ArchivePage, ArchiveQuery};
@@ -79,6 +81,8 @@ pub enum ForwardedQuery {
         /// The progress so far, or `None` for the first step.
         mark: Option<PurgeMark>,
     },
+    /// Lists a target's blocked keys.
+    BlockedKeys(BlockedKeysQuery),
 }
 
 impl ForwardedQuery {
@@ -87,6 +91,7 @@ impl ForwardedQuery {
     pub const fn group(&self) -> Option<GroupId> {
         match self {
             Self::Hinted { .. } | Self::Visible { .. } => None,
+            Self::BlockedKeys(query) => Some(GroupId(query.group)),
             Self::Depth { group, .. }
             | Self::Archive { group, .. }
             | Self::Letters { group, .. }
@@ -124,6 +129,8 @@ pub enum QueryResponse {
         /// Where to continue, if more messages may remain.
         mark: Option<PurgeMark>,
     },
+    /// The response to [`ForwardedQuery::BlockedKeys`].
+    BlockedKeys(KeyHeads),
 }
 
 impl QueryResponse {

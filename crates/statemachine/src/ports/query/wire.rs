@@ -28,6 +28,7 @@ impl ForwardedQuery {
     #[must_use]
     pub fn write(&self) -> Bytes {
         let query = match *self {
+            Self::BlockedKeys(query) => QueryKind::BlockedKeys(query),
             Self::Hinted { queue } => QueryKind::Hinted(message::HintQuery { queue: queue.0 }),
             Self::Visible { queue, limit_ms } => QueryKind::Visible(message::VisibleQuery { queue: queue.0, limit_ms }),
             Self::Depth { group, queue } => QueryKind::Depth(message::DepthQuery { group: group.0, queue: queue.0 }),
@@ -74,6 +75,7 @@ impl ForwardedQuery {
             QueryKind::Depth(query) => {
                 Self::Depth { group: validate::shard_group(query.group)?, queue: queue(query.queue)? }
             }
+            QueryKind::BlockedKeys(query) => validate::shard_group(query.group).map(|_| Self::BlockedKeys(query))?,
             QueryKind::Archive(query) => archive_wire::query_from_wire(query)?,
             QueryKind::Letters(query) => {
                 let limit_rows = validate::nonzero("the limit of a query", u64::from(query.limit_rows))?;
@@ -150,6 +152,7 @@ impl ForwardedQuery {
             (Self::Purge { .. }, QueryResponseKind::Purged(message::PurgeResultMessage { count, mark })) => {
                 QueryResponse::Purged { count, mark: mark.map(mark_from_wire) }
             }
+            (Self::BlockedKeys(_), QueryResponseKind::BlockedKeys(heads)) => QueryResponse::BlockedKeys(heads),
             _ => return Err(InvalidMessage::Mismatch { why: "it has the wrong type" }),
         }))
     }
@@ -173,6 +176,7 @@ pub fn write_response(answer: &Result<QueryResponse, LeaderQueryError>) -> Bytes
                 more: *more,
             })
         }
+        Ok(QueryResponse::BlockedKeys(heads)) => QueryResponseKind::BlockedKeys(heads.clone()),
         Ok(QueryResponse::Archive(page)) => QueryResponseKind::Archive(archive_wire::page_to_wire(page)),
         Ok(QueryResponse::Letters { letters, more }) => {
             let letter = |letter: &StoredDeadLetter| message::DeadLetterMessage {
@@ -292,6 +296,7 @@ fn tracked_to_wire(tracked: &TrackedEvent) -> message::TrackedEventMessage {
         let status = match delivery {
             DeliveryProgress::Ended => message::DeliveryStatusKind::Ended(Blank {}),
             DeliveryProgress::Pending => message::DeliveryStatusKind::Waits(Blank {}),
+            DeliveryProgress::Blocked(head) => message::DeliveryStatusKind::Blocked(head.clone()),
             DeliveryProgress::Parked(row) => message::DeliveryStatusKind::Parked(row.clone()),
         };
         message::DeliveryMessage { target: target.0, status: Some(status) }
@@ -316,6 +321,7 @@ fn tracked_from_wire(
         let delivery = match validate::required("the status of a delivery", status)? {
             message::DeliveryStatusKind::Ended(Blank {}) => DeliveryProgress::Ended,
             message::DeliveryStatusKind::Waits(Blank {}) => DeliveryProgress::Pending,
+            message::DeliveryStatusKind::Blocked(head) => DeliveryProgress::Blocked(head),
             message::DeliveryStatusKind::Parked(row) => DeliveryProgress::Parked(row),
         };
         deliveries.push((validate::uid("the target of a delivery", target)?, delivery));

@@ -6,7 +6,7 @@ use bascule_model::uid::Sequence;
 
 use crate::codec::Blank;
 use crate::codec::shard::reply as message;
-use crate::codec::shard::{MessageRow, Receipt};
+use crate::codec::shard::{MessageRow, Receipt, StoreResults};
 use crate::codec::validate::{self, InvalidMessage};
 use crate::limits::{RECEIVE_LIMIT_ROWS, SETTLE_LIMIT_ROWS, TRANSFER_LIMIT_EVENTS};
 use crate::shard::reply::{LeasedMessage, Reply, SettleResult, ShardRejection, StoredIn, TransferResult};
@@ -50,6 +50,7 @@ impl Reply {
                 Kind::TombstoneAdded(message::TombstoneResult { rows: *rows, more: *more })
             }
             Self::Expired(count) => Kind::Expired(*count),
+            Self::Results(results) => Kind::Results(StoreResults { results: results.clone() }),
             Self::Noted => Kind::Noted(Blank {}),
             Self::Measured { more } => Kind::Measured(*more),
             Self::Replay(progress) => Kind::Replay((**progress).clone()),
@@ -94,6 +95,7 @@ impl Reply {
             Kind::TombstoneAdded(message::TombstoneResult { rows, more }) => Self::TombstoneAdded { rows, more },
             Kind::Expired(count) => Self::Expired(count),
             Kind::Noted(_) => Self::Noted,
+            Kind::Results(list) => Self::Results(list.results),
             Kind::Measured(more) => Self::Measured { more },
             Kind::Replay(progress) => Self::Replay(Box::new(progress)),
             Kind::Transferred(message::TransferResults { results }) => {
@@ -237,6 +239,7 @@ pub(crate) mod tests {
             kind: KIND_BODY,
             first_received_ms: u64::MAX,
             received_before: u32::MAX,
+            fifo: None,
         }
     }
 
@@ -282,6 +285,7 @@ pub(crate) mod tests {
             Reply::Expired(0),
             Reply::Expired(u32::MAX),
             Reply::Noted,
+            Reply::Results(vec![Default::default()]),
             Reply::Measured { more: false },
             Reply::Measured { more: true },
             Reply::Replay(Box::default()),
@@ -317,7 +321,7 @@ pub(crate) mod tests {
             every().iter().map(|reply| number(&codec::encode(&reply.to_wire()))).collect();
         assert_eq!(
             numbers,
-            (1..=15).chain([20, 30, 50, 51]).collect(),
+            (1..=15).chain([20, 30, 50, 51, 52]).collect(),
             "each variant has a row and a number of its own"
         );
     }

@@ -41,7 +41,7 @@ fn step(rows: &mut InMemory, time_ms: u64, kind: Kind) -> Reply {
 }
 
 fn receive(queue: u64) -> Kind {
-    Kind::Receive(Receive { queue, limit: 10, visibility_ms: 1, redrive: None })
+    Kind::Receive(Receive { queue, limit: 10, visibility_ms: 1, redrive: None, fifo: None })
 }
 
 /// Receives and deletes up to ten messages.
@@ -113,7 +113,14 @@ fn an_archive_with_its_own_key_shares_nothing() {
 #[test]
 fn receiving_and_hiding_write_no_body() {
     let mut rows = InMemory::default();
-    let sent = NewMessage { id: Bytes::from_static(&[3; 16]), frame: sized_frame(1, 5), delay_s: 0, replaces: None };
+    let sent = NewMessage {
+        id: Bytes::from_static(&[3; 16]),
+        frame: sized_frame(1, 5),
+        delay_s: 0,
+        replaces: None,
+        fifo: None,
+        token: None,
+    };
     step(&mut rows, 1, Kind::SendMessages(SendMessages { queue: 50, messages: vec![sent] }));
     step(&mut rows, 1, append([order(&[], &[50], &[])]));
     let mut overlay = Overlay::over(&rows);

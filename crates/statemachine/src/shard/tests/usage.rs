@@ -11,7 +11,7 @@ use crate::codec::shard::{Append, CountUsage, Entry, Event, Expire, Item, Kind, 
 use crate::overlay::InMemory;
 use crate::ports::tables::Read as _;
 use crate::shard::reply::Reply;
-use crate::shard::{read, rows, usage};
+use crate::shard::{put_attempts, read, rows, usage};
 use crate::table_ids::Table;
 
 /// Takes one step, and returns whether more are needed.
@@ -95,9 +95,8 @@ fn an_account_gets_only_its_share_of_the_tokens_on_any_bus() {
     assert_eq!(read::meta(&rows).unwrap().tokens, 0, "the tokens of schedules keep all their room");
     assert_eq!(Vec::from_iter(usage::tokens(&rows).unwrap().into_values()), [4, 12]);
 
-    count(&mut rows, 1_000);
-    assert_eq!([1_100, 70_000].map(|now| usage::has_work(&rows, Millis(now)).unwrap()), [false, true]);
-    count(&mut rows, 70_000);
+    assert_eq!([1_000, 70_000].map(|now| put_attempts::has_expired(&rows, Millis(now)).unwrap()), [false, true]);
+    run(&mut rows, 7, &entry(70_000, [Kind::ExpireTokens(Default::default())]));
     assert!(rows.rows().all(|(key, _)| key.table == Table::Meta));
 }
 

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bascule_model::ambient::{Spawn, TaskKind};
+use bascule_ports::snapshots::Snapshots;
 use bascule_statemachine::key::{Key, Part, Range};
 use bascule_statemachine::overlay::InMemory;
-use bascule_statemachine::ports::snapshots::Snapshots;
 use bascule_statemachine::ports::tables::{Batch, Read, Tables};
 use bascule_statemachine::table_ids::Table;
 use proptest::collection::vec;

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_model::uid::GroupId;
+use bascule_ports::snapshots::{PinnedSnapshot, SnapshotSink, Snapshots};
 use bascule_statemachine::codec;
 use bascule_statemachine::key::{Key, Part, Range};
-use bascule_statemachine::ports::snapshots::{PinnedSnapshot, SnapshotSink, Snapshots};
 use bascule_statemachine::ports::tables::{AppliedState, Batch, Read, TableError, Tables};
 use bascule_statemachine::table_ids::Table;
 use bytes::Bytes;

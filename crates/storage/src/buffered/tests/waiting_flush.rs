@@ -5,8 +5,8 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 use bascule_model::uid::GroupId;
+use bascule_ports::snapshots::Snapshots;
 use bascule_statemachine::key::Key;
-use bascule_statemachine::ports::snapshots::Snapshots;
 use bascule_statemachine::ports::tables::{Batch, TableError, Tables};
 use bascule_statemachine::table_ids::Table;
 use bytes::Bytes;

@@ -5,6 +5,7 @@
 //! Standard Webhooks id and timestamp headers (<https://www.standardwebhooks.com/>), and one signature for each of the
 //! connection's signing secrets.
 
+use bascule_model::order::KeyPosition;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -48,6 +49,7 @@ pub(super) struct RequestParts<'a> {
     /// Set if the body is the data of this CloudEvent.
     pub(super) cloud_event: Option<&'a CloudEvent>,
     pub(super) trace: Option<TraceContext>,
+    pub(super) order: Option<KeyPosition>,
     pub(super) now: Millis,
     pub(super) token: Option<&'a str>,
 }
@@ -68,6 +70,9 @@ impl RequestParts<'_> {
             set(&mut headers, &parameter.name, parameter.value.reveal())?;
         }
         self.add_trace(&mut headers)?;
+        for (name, value) in self.order.iter().flat_map(KeyPosition::headers) {
+            put(&mut headers, name, &value)?;
+        }
         if let Some(event) = self.cloud_event {
             body = event.encode(&mut headers, body)?;
         }

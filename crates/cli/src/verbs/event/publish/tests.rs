@@ -30,6 +30,10 @@ struct Script {
 impl Events for Script {
     async fn put_events(&self, request: Request<PutEventsRequest>) -> Result<Response<PutEventsResponse>, Status> {
         let request = request.into_inner();
+        // As a release before feature level 3, it resolves nothing.
+        if request.resolve {
+            return Ok(Response::new(PutEventsResponse::default()));
+        }
         self.calls.lock().unwrap().push(request.clone());
         let word = request.entries[0].source.as_str();
         if let Some(reason) = Reason::from_name(word) {

@@ -194,6 +194,7 @@ mod tests {
             time_ms: 0,
             placement: ControlIndex(0),
             level: 0,
+            ordering_since_ms: 0,
         };
         let row =
             membership::JoinToken { id: "00ff".to_owned(), expires: Millis(9_999), ..membership::JoinToken::default() };

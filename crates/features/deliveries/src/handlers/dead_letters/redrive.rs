@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures_util::future::join_all;
-
 use bascule_api::admin::v1::{RedriveDeadLettersRequest, RedriveDeadLettersResponse};
 use bascule_api::status::Refusal;
 use bascule_handlers::request_fields;
@@ -20,7 +18,7 @@ use bascule_statemachine::ports::query::StoredDeadLetter;
 use bascule_view::{Bus, Lane, View};
 
 use super::selection::{Filters, Selection};
-use super::{LetterOwner, LetterTable, attribute};
+use super::{LetterOwner, LetterTable, attribute, run_redrives};
 use crate::Handlers;
 use crate::limits::{REDRIVE_LIMIT_QUEUES, REDRIVEN_LIMIT_LETTERS};
 
@@ -93,7 +91,9 @@ impl Handlers {
         }
         let redrives: Vec<_> =
             selected.map(|letter| self.redrive_one(&view, (&permit, &denials), table.bus, letter, &input)).collect();
-        for outcome in join_all(redrives).await {
+        let in_order =
+            table.bus.rules.values().flat_map(|rule| rule.targets.values()).any(|lane| lane.target.is_ordered());
+        for outcome in run_redrives(redrives, in_order).await {
             match outcome? {
                 RedriveOutcome::Pending(sequence) => {
                     cursor.end_before(sequence);

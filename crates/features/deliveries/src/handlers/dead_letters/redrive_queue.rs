@@ -22,6 +22,7 @@ use bascule_statemachine::ports::query::StoredDeadLetter;
 use bascule_view::{Lane, View};
 
 use super::redrive::lane_for;
+use super::run_redrives;
 use super::selection::{Filters, Selection};
 use crate::Handlers;
 use crate::limits::REDRIVEN_LIMIT_LETTERS;
@@ -117,7 +118,8 @@ impl Handlers {
         for (letter, payload, lane) in &ready {
             redrives.push(self.services.put.redeliver(&view, letter, payload, *lane, Some(queue)));
         }
-        for sequence in join_all(redrives).await {
+        let in_order = ready.iter().any(|(_, _, (lane, _))| lane.target.is_ordered());
+        for sequence in run_redrives(redrives, in_order).await {
             match sequence.map_err(|error| errors::write_error(&error))? {
                 // A consumer or another redrive has removed it.
                 None => {}

@@ -111,7 +111,7 @@ fn matches_rule(view: &View, lane: &Lane, event: &[u8]) -> bool {
 }
 
 enum Searched<'a> {
-    Found(&'a Store, Box<Found>, Payload),
+    Found(&'a Store, Box<Found>, Box<Payload>),
     OutOfTime(Cursor),
     Nowhere,
 }
@@ -131,7 +131,7 @@ impl Handlers {
         let cursor = Cursor::read(&page.after(&self.services.handles)?).unwrap_or(start);
         let response = ResendEventResponse { control_index: view.index.0, ..Default::default() };
         let (store, found, payload) = match Box::pin(self.search(&view, (&lane, id), &readable, cursor)).await? {
-            Searched::Found(store, found, payload) => (store, found, payload),
+            Searched::Found(store, found, payload) => (store, found, *payload),
             Searched::OutOfTime(cursor) => {
                 let next_token = page.token(&self.services.handles, &cursor.write());
                 return Ok(ResendEventResponse { next_token, ..response });
@@ -196,7 +196,7 @@ impl Handlers {
                 let (found, following) = search::step(&*self.services.leaders, lane, id, cursor).await?;
                 if let Some(found) = found {
                     match self.services.crypto.decrypt(view, found.binding, &found.frame).await {
-                        Ok(payload) => return Ok(Searched::Found(store, Box::new(found), payload)),
+                        Ok(payload) => return Ok(Searched::Found(store, Box::new(found), Box::new(payload))),
                         // Another copy may have another key.
                         Err(error) if error.is_final() => {}
                         Err(error) => return Err(errors::crypto_error(&error)),

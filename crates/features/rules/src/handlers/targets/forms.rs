@@ -17,6 +17,8 @@ pub struct GivenTarget {
     pub target: Target,
     /// Whether the request sets its retry policy.
     pub has_retry_policy: bool,
+    /// What the request says of its order. EventBridge's API cannot say anything, and must not turn it off.
+    pub ordered: Option<bool>,
 }
 
 /// Validates what does not depend on the target's kind.
@@ -60,7 +62,7 @@ pub fn from_api(given: v1::Target) -> Result<GivenTarget, Refusal> {
     target.check().map_err(errors::fault)?;
     Transform::compile(target.id.as_str(), &target.input).map_err(errors::fault)?;
     transform::check_parameters(&target.http).map_err(errors::fault)?;
-    Ok(GivenTarget { target, has_retry_policy })
+    Ok(GivenTarget { target, has_retry_policy, ordered: given.ordered })
 }
 
 /// Reads a target's input setting. At most one of Input, InputPath and InputTransformer may be set.
@@ -102,6 +104,7 @@ pub fn to_stored(target: &Target) -> control::Target {
         max_concurrent: target.calls.max_concurrent,
         max_batch: target.calls.max_batch,
         connection_uid: target.route.connection().map_or(0, |uid| uid.0),
+        ordered: target.ordered,
         is_recorded: target.route == Route::Recorded,
         is_forwarder: target.route == Route::Region,
         put_by: target.put_by.map(|account| account.number()),
@@ -162,6 +165,7 @@ pub(super) fn to_api(view: &View, lane: &Lane) -> v1::Target {
         }),
         connection_arn: request_fields::text(connection.as_ref()),
         paused: lane.paused,
+        ordered: target.ordered.then_some(true),
         ..v1::Target::default()
     };
     match target.input.clone() {

@@ -62,7 +62,7 @@ fn event_row() -> EventRow {
 }
 
 fn tracked() -> TrackedEvent {
-    let parked = RefRow { attempts: u32::MAX, due_ms: MOST, fault: "TIMEOUT".to_owned() };
+    let parked = RefRow { attempts: u32::MAX, due_ms: MOST, fault: "TIMEOUT".to_owned(), head_since_ms: None };
     let deliveries = vec![
         (Uid(MOST), DeliveryProgress::Ended),
         (Uid(1), DeliveryProgress::Pending),
@@ -88,6 +88,7 @@ pub(crate) fn answers() -> Vec<(ForwardedQuery, QueryResponse)> {
         held: MOST,
         due_from_ms: MOST,
         size: Some(SizeRow { messages: MOST, bytes: MOST, whole: true, sequence: MOST, target: MOST }),
+        ..Default::default()
     };
     let stands = |why| TargetBacklog {
         counts,

@@ -44,6 +44,7 @@ async fn told(
         trace: None,
         now: Millis(1_700_000_000_999),
         token: Some("tok"),
+        order: None,
     };
     match parts.request() {
         Ok(request) => {
@@ -136,6 +137,7 @@ async fn body_parameters_are_added_only_to_objects() {
             trace: None,
             now: Millis(0),
             token: None,
+            order: None,
         };
         let made = parts.payload().ok();
         assert_eq!(made.as_deref(), expected.map(str::as_bytes), "{body:?}");
@@ -216,6 +218,7 @@ fn the_trace_context_is_sent_unless_a_parameter_sets_another() {
             trace: TraceContext::parse(PARENT, "a=1"),
             now: Millis(0),
             token: None,
+            order: None,
         };
         let request = parts.request().unwrap();
         let values = |name| request.headers().get_all(name).iter().map(|it| it.to_str().unwrap()).collect::<String>();

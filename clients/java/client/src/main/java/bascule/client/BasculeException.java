@@ -9,7 +9,7 @@ import java.util.Set;
 /** The failure of a context, call or subscription. Act on the kind and the reason; the message can change. */
 public final class BasculeException extends RuntimeException {
     private static final long serialVersionUID = 1L;
-    private static final Set<String> UNKNOWN_OUTCOME_REASONS =
+    static final Set<String> UNKNOWN_OUTCOME_REASONS =
             Set.of("OUTCOME_UNKNOWN", "DEADLINE_EXCEEDED", "CANCELLED");
 
     /** What went wrong. */

@@ -40,15 +40,21 @@ public final class Client implements AutoCloseable {
     }
 
     /**
-     * Puts events, and sends again only those that were certainly not stored. The response has one result per entry, in
-     * order, so check {@code getFailedEntryCount()}. An entry with {@code OUTCOME_UNKNOWN} or {@code DEADLINE_EXCEEDED}
-     * may have been stored.
+     * Puts events, and sends again only those that were not stored. After a lost reply, it asks which those are.
+     * The response has one result per entry, in order, so check {@code getFailedEntryCount()}. An entry with
+     * {@code OUTCOME_UNKNOWN} or {@code DEADLINE_EXCEEDED} may have been stored.
      */
     public PutEventsResponse putEvents(PutEventsRequest request) throws InterruptedException {
-        var results = new PutResults(request);
+        var results = new PutResults(request, System::nanoTime);
         try {
-            pool.run(RetryPolicy.IF_REFUSED, Pool.Until.LAST_ROUND_OR_DEADLINE, attempt -> {
-                PutEventsResponse response = attempt.unary(EventsGrpc.getPutEventsMethod(), results.nextRequest());
+            pool.repeat(results::wasInDoubt, attempt -> {
+                PutEventsResponse response;
+                try {
+                    response = attempt.unary(EventsGrpc.getPutEventsMethod(), results.nextRequest());
+                } catch (BasculeException failure) {
+                    results.addFailure(failure);
+                    throw failure;
+                }
                 Optional<BasculeException> refusal = results.add(response);
                 if (refusal.isPresent()) {
                     throw refusal.get();

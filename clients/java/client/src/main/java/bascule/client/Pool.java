@@ -4,10 +4,13 @@ import java.util.List;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.BooleanSupplier;
 
 /** Runs the attempts of a call in rounds over all endpoints. */
 final class Pool {
     private static final int ROUNDS_MAX_COUNT = 4;
+    /** The pauses of these rounds outlast an election. */
+    private static final int EXTENDED_ROUNDS_MAX_COUNT = 7;
     private static final long HURRIED_ATTEMPT_MS = 2_000;
 
     /** What ends the retries, besides a final error. */
@@ -29,15 +32,21 @@ final class Pool {
 
     /** Returns the first answer of the action, or throws its last failure. */
     <T> T run(RetryPolicy policy, Until until, Attempt.Action<T> action) throws InterruptedException {
-        return run(policy, until, Long.MAX_VALUE, action);
+        return run(policy, until, Long.MAX_VALUE, () -> false, action);
     }
 
     /** Like {@code run}, but the first round leaves a silent node early if another is left to try. */
     <T> T hurry(RetryPolicy policy, Until until, Attempt.Action<T> action) throws InterruptedException {
-        return run(policy, until, HURRIED_ATTEMPT_MS, action);
+        return run(policy, until, HURRIED_ATTEMPT_MS, () -> false, action);
     }
 
-    private <T> T run(RetryPolicy policy, Until until, long firstAttemptsMs, Attempt.Action<T> action)
+    /** Runs an action that is safe to repeat, also after a reset, with more rounds if it asks for them. */
+    <T> T repeat(BooleanSupplier extended, Attempt.Action<T> action) throws InterruptedException {
+        return run(RetryPolicy.STREAM, Until.LAST_ROUND_OR_DEADLINE, Long.MAX_VALUE, extended, action);
+    }
+
+    private <T> T run(
+            RetryPolicy policy, Until until, long firstAttemptsMs, BooleanSupplier extended, Attempt.Action<T> action)
             throws InterruptedException {
         long start = Endpoint.now();
         long callMs = until == Until.INTERRUPTED ? Long.MAX_VALUE : TimeUnit.MILLISECONDS.convert(deadlines.call());
@@ -57,7 +66,8 @@ final class Pool {
                     outcomeUnknown |= failure.outcomeUnknown();
                     long waitMs = policy.waitMs(failure, round, random());
                     if (endsRound) {
-                        boolean last = until == Until.LAST_ROUND_OR_DEADLINE && round == ROUNDS_MAX_COUNT;
+                        int rounds = extended.getAsBoolean() ? EXTENDED_ROUNDS_MAX_COUNT : ROUNDS_MAX_COUNT;
+                        boolean last = until == Until.LAST_ROUND_OR_DEADLINE && round == rounds;
                         waitMs = Math.max(waitMs, last ? RetryPolicy.NEVER : RetryPolicy.pauseMs(round, random()));
                     }
                     // Waiting into the deadline would only replace this failure with one that says less.

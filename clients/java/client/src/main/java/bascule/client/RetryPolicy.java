@@ -8,7 +8,7 @@ import java.util.Set;
 enum RetryPolicy {
     IF_REFUSED,
     FREELY,
-    /** A stream is also opened again after the codes with which proxies and HTTP/2 end it. */
+    /** Subscriptions and puts also go on after the codes with which proxies and HTTP/2 reset a stream. */
     STREAM;
 
     /** The reasons which say that nothing was done, and that a later attempt can succeed. */

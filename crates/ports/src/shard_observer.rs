@@ -2,9 +2,9 @@
 
 use bascule_model::uid::GroupId;
 
-use crate::shard::facts::Fact;
-use crate::shard::new_events::NewEvents;
-use crate::shard::reply::Effect;
+use bascule_statemachine::shard::facts::Fact;
+use bascule_statemachine::shard::new_events::NewEvents;
+use bascule_statemachine::shard::reply::Effect;
 
 /// What consecutive entries did.
 #[derive(Debug, Default)]

@@ -6,7 +6,7 @@ use bascule_model::ambient::Spawn;
 use bascule_model::uid::GroupId;
 use bytes::Bytes;
 
-use crate::ports::tables::{AppliedState, TableError};
+use bascule_statemachine::ports::tables::{AppliedState, TableError};
 
 /// A piece of a snapshot: rows in storage's own format, with a checksum.
 pub type Chunk = Bytes;

@@ -1,0 +1,155 @@
+//! Measures on three nodes what order, tokens and a blocked key cost, as ratios to the same work without them.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+use bascule_api::v1::{HttpParameters, PutEventsRequest, PutEventsRequestEntry, Target};
+use bascule_tests::chance::now_ms;
+use bascule_tests::client::{Client, entry, signing, target};
+use bascule_tests::nodes::{Nodes, Plan, Ways};
+use bascule_tests::receiver::Receiver;
+use bascule_tests::{Outcome, command, orders, wait};
+use tokio::task::{JoinSet, block_in_place};
+
+const PRODUCERS: u64 = 20;
+const BATCH: u64 = 10;
+const ROUNDS: usize = 5;
+const LIMIT: Duration = Duration::from_secs(600);
+
+static NEXT: AtomicU64 = AtomicU64::new(1);
+
+/// What the events of a measurement have.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum With {
+    Nothing,
+    AttemptIds,
+    Tokens,
+    Keys(u64),
+    FailingKey,
+}
+
+fn request(source: &str, with: With) -> PutEventsRequest {
+    let call = NEXT.fetch_add(1, Ordering::Relaxed);
+    let to = if with == With::FailingKey { "failing" } else { "working" };
+    let event = entry(source, to, &format!(r#"{{"text":"{}"}}"#, orders::padding(200)));
+    let entries = (call * BATCH..(call + 1) * BATCH).map(|number| match with {
+        With::Nothing | With::AttemptIds => event.clone(),
+        With::Tokens => PutEventsRequestEntry { client_token: number.to_string(), ..event.clone() },
+        With::Keys(count) => PutEventsRequestEntry { ordering_key: (number % count).to_string(), ..event.clone() },
+        With::FailingKey => PutEventsRequestEntry { ordering_key: to.to_owned(), ..event.clone() },
+    });
+    let attempt_id =
+        if with == With::AttemptIds { format!("00000000-0000-4000-8000-{call:012}") } else { String::new() };
+    PutEventsRequest { entries: entries.collect(), attempt_id, ..PutEventsRequest::default() }
+}
+
+/// Returns the events per second.
+async fn put(nodes: &Nodes, source: &'static str, with: With, events: u64) -> Outcome<f64> {
+    let (mut producers, began) = (JoinSet::<Outcome>::new(), Instant::now());
+    for number in 0..PRODUCERS {
+        let client = nodes.client(1 + number % 3).await?;
+        producers.spawn(async move {
+            for _ in 0..events / PRODUCERS / BATCH {
+                let response = client.session().events().put_events(request(source, with)).await?.into_inner();
+                ensure!(response.failed_entry_count == 0, "{response:?}");
+            }
+            Ok(())
+        });
+    }
+    producers.join_all().await.into_iter().collect::<Outcome>()?;
+    Ok(events as f64 / began.elapsed().as_secs_f64())
+}
+
+/// Returns the events per second at which the webhook gets a backlog.
+async fn deliver(nodes: &Nodes, with: With, events: u64) -> Outcome<f64> {
+    let control = |verb| command::run_json(nodes.node(1)?, &["target", verb, "--rule", "hook", "--id", "hook"]);
+    let client = nodes.client(1).await?;
+    control("pause")?;
+    put(nodes, "hook", with, events).await?;
+    control("resume")?;
+    let began = Instant::now();
+    // The last outcomes wait for a checkpoint, which is not part of the rate.
+    let pending = async || Ok(Some(client.deliveries("", "hook").await?[0].pending).filter(|it| *it <= events / 10));
+    let pending = wait::until_every(Duration::from_millis(50), "the backlog is delivered", LIMIT, pending).await?;
+    let rate = (events - pending) as f64 / began.elapsed().as_secs_f64();
+    client.settled("", "hook", LIMIT).await?;
+    Ok(rate)
+}
+
+/// Prints the median rate of each row, and its ratio to that of the first. The rows take turns.
+async fn compare(rows: [(&str, With, u64); 3], measure: impl AsyncFn(With, u64) -> Outcome<f64>) -> Outcome {
+    let mut rates = [[0.0; ROUNDS]; 3];
+    for round in 0..ROUNDS {
+        for (rates, (_, with, events)) in rates.iter_mut().zip(rows) {
+            rates[round] = measure(with, events).await?;
+        }
+    }
+    let medians = rates.map(|mut rates| *rates.select_nth_unstable_by(ROUNDS / 2, f64::total_cmp).1);
+    for ((name, ..), rate) in rows.iter().zip(medians) {
+        writeln!(io::stdout(), "{name:<32}{rate:>8.0} events/s{:>7.2}", rate / medians[0])?;
+    }
+    Ok(())
+}
+
+/// Prints the time from put to arrival for the keys that work, and the memory of the largest node.
+async fn observe(when: &str, nodes: &Nodes, receiver: &Receiver) -> Outcome {
+    wait::let_pass(Duration::from_secs(5), "what came before must not be measured").await;
+    let (client, mut sent) = (nodes.client(1).await?, BTreeMap::new());
+    for _ in 0..500 {
+        let began_ms = now_ms();
+        sent.extend(client.put(request("hook", With::Keys(1_000)).entries).await?.into_iter().map(|id| (id, began_ms)));
+        wait::let_pass(Duration::from_millis(15), "the load is light").await;
+    }
+    let mut times = wait::until("all have arrived", LIMIT, async || {
+        let records = receiver.records()?;
+        let times: Vec<u64> =
+            records.iter().filter_map(|it| Some(it.time_ms.saturating_sub(*sent.get(&it.event_id)?))).collect();
+        Ok((times.len() >= sent.len()).then_some(times))
+    })
+    .await?;
+    times.sort_unstable();
+    let memory = nodes.numbers().into_iter().filter_map(|number| nodes.node(number).ok()?.rss_bytes().ok()).max();
+    let (p50, p99) = (times[times.len() / 2], times[times.len() * 99 / 100]);
+    Ok(writeln!(io::stdout(), "{when:<32}p50 {p50} ms, p99 {p99} ms, {} MiB", memory.context("no node runs")? >> 20)?)
+}
+
+async fn create_targets(client: &Client, receiver: &Receiver) -> Outcome {
+    let hook = target("hook", &client.destination("hook", &receiver.url("/ok/*"), signing()).await?);
+    let path = HttpParameters { path_parameter_values: vec!["$.detail-type".to_owned()], ..Default::default() };
+    client.rule("", "hook", r#"{"source":["hook"]}"#).await?;
+    client.targets("", "hook", vec![Target { ordered: Some(true), http_parameters: Some(path), ..hook }]).await?;
+    client.queued("queue", r#"{"source":["queue"]}"#).await?;
+    receiver.behave("/ok/failing", "/status/500")
+}
+
+#[tokio::main]
+async fn main() -> Outcome {
+    let mut nodes = Nodes::form(&Plan { ways: Ways::Straight, ..Plan::zones(3) }).await?;
+    let receiver = nodes.receiver()?;
+    create_targets(&nodes.client(1).await?, &receiver).await?;
+    let rows = [
+        ("deliveries without a key", With::Nothing, 15_000),
+        ("  with 1,000 keys", With::Keys(1_000), 15_000),
+        ("  with one key", With::Keys(1), 600),
+    ];
+    compare(rows, async |with, events| deliver(&nodes, with, events).await).await?;
+    let rows = [
+        ("puts without retries", With::Nothing, 40_000),
+        ("  with automatic retries", With::AttemptIds, 40_000),
+        ("  with a token for each entry", With::Tokens, 10_000),
+    ];
+    compare(rows, async |with, events| put(&nodes, "queue", with, events).await).await?;
+    observe("no key is blocked", &nodes, &receiver).await?;
+    put(&nodes, "hook", With::FailingKey, 1_000_000).await?;
+    observe("a million events are blocked", &nodes, &receiver).await?;
+    for number in nodes.numbers() {
+        nodes.node_mut(number)?.kill9()?;
+        block_in_place(|| nodes.node_mut(number)?.start_again())?;
+        nodes.whole(LIMIT).await?;
+    }
+    observe("  after each node was killed", &nodes, &receiver).await?;
+    nodes.end()
+}

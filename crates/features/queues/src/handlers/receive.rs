@@ -1,0 +1,272 @@
+//! Receives messages, and decrypts them for their consumer.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bascule_api::status::Refusal;
+use bascule_api::time::timestamp;
+use bascule_api::v1::{QueueMessage, ReceiveMessageRequest, ReceiveMessageResponse};
+use bascule_authz::EVENTS_SERVICE;
+use bascule_handlers::queues::check_key;
+use bascule_handlers::{ApiService, request_fields};
+use bascule_ingress::limits::{RECEIVE_LIMIT_MESSAGES, RECEIVE_WAIT_LIMIT_SECONDS};
+use bascule_ingress::services::Services;
+use bascule_ingress::stack::{Authorized, Validated};
+use bascule_ingress::{errors, handlers};
+use bascule_model::limits::VISIBILITY_LIMIT_SECONDS;
+use bascule_model::order;
+use bascule_model::time::Millis;
+use bascule_model::uid::{GroupId, Uid};
+use bascule_routing::error::PayloadCryptoError;
+use bascule_routing::event_text::{TextPermit, TextReader};
+use bascule_routing::move_tasks::dead_letter_key;
+use bascule_routing::payload_crypto::FrameBinding;
+use bascule_routing::put::home_group;
+use bascule_statemachine::codec::shard::{FifoReceive, Receive, Settlement, public_sequence};
+use bascule_statemachine::level::Feature;
+use bascule_statemachine::shard::reply::LeasedMessage;
+use bascule_statemachine::shard::stored::{BodyKind, REDRIVE_SOURCE};
+use bascule_view::View;
+
+use super::{at_most, receipts, redrive, send_message};
+use crate::Handlers;
+use crate::limits::{RECEIVE_LIMIT_BYTES, RECEIVE_PAUSE_MS, SUBSCRIBE_REDELIVERY_MS};
+
+/// The SQS message attribute that carries an event's trace header
+/// (<https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/API_ReceiveMessage.html>).
+const TRACE_HEADER: &str = "AWSTraceHeader";
+
+struct ReceiveInput {
+    queue: request_fields::NameOrArn,
+    limit: u32,
+    visibility_s: Option<u32>,
+    /// `None` for the queue's default.
+    wait_s: Option<u32>,
+    attempt: Option<String>,
+}
+
+fn check_receive(_: &Authorized, request: ReceiveMessageRequest) -> Result<ReceiveInput, Refusal> {
+    let queue = request_fields::queue("QueueName", &request.queue_name)?;
+    let limit = at_most("MaxMessages", request.max_messages, RECEIVE_LIMIT_MESSAGES)?.max(1);
+    let visibility = request.visibility_timeout;
+    let visibility_s =
+        visibility.map(|asked| at_most("VisibilityTimeout", asked, VISIBILITY_LIMIT_SECONDS)).transpose()?;
+    let wait_s = at_most("WaitSeconds", request.wait_seconds, RECEIVE_WAIT_LIMIT_SECONDS)?;
+    let attempt = Some(request.receive_request_attempt_id).filter(|id| !id.is_empty());
+    attempt
+        .as_deref()
+        .map_or(Ok(()), order::check_key)
+        .map_err(|why| errors::field("ReceiveRequestAttemptId", why, ""))?;
+    Ok(ReceiveInput { queue, attempt, limit, visibility_s, wait_s: (!request.use_queue_wait).then_some(wait_s) })
+}
+
+impl Handlers {
+    async fn receive(&self, validated: Validated<ReceiveInput>) -> Result<ReceiveMessageResponse, Refusal> {
+        let (permit, ReceiveInput { queue, limit, visibility_s, wait_s, attempt }) = validated.into_parts();
+        let view = self.services.view_store.current();
+        let queue = ApiService::find_queue(&view, &permit, &queue)?;
+        let uid = queue.uid;
+        let own_ms = u64::from(queue.settings.visibility_s) * 1_000;
+        let visibility_ms = visibility_s.map_or(own_ms, |seconds| u64::from(seconds) * 1_000);
+        let wait_ms = u64::from(wait_s.unwrap_or(queue.receive_wait_s)) * 1_000;
+        let began = self.services.clock.boot();
+        let left_ms = || wait_ms.saturating_sub(self.services.clock.boot().since(began));
+        let fifo = queue.is_fifo().then(|| {
+            let attempt =
+                attempt.map(|id| self.services.put.receive_token(&view, &queue, (permit.caller_account(), &id)));
+            Box::new(FifoReceive { heads_only: false, attempt })
+        });
+        let asked = Receive { queue: uid.0, limit, visibility_ms, redrive: None, fifo };
+        let mut messages = self.receive_now(&permit, &view, &asked).await?;
+        let mut retired = Box::pin(permit.draining());
+        let poll = self.state.long_polls.join(uid);
+        let mut turn = None;
+        while messages.is_empty() && left_ms() > 0 {
+            let visible = async {
+                if turn.is_none() {
+                    turn = Some(poll.turn().await);
+                } else {
+                    // Another consumer was faster, or the leader's clock is behind. Pause to avoid a busy loop.
+                    tokio::time::sleep(Duration::from_millis(RECEIVE_PAUSE_MS)).await;
+                }
+                let wait = self.services.leaders.visible(uid, left_ms());
+                self.state.watches.limited(permit.caller_account(), view.sharing_accounts(), wait).await;
+            };
+            tokio::select! {
+                _ = tokio::time::timeout(Duration::from_millis(left_ms()), visible) => {}
+                () = self.stack.drained() => break,
+                () = &mut retired => break,
+            }
+            // The permission may have been revoked during the wait.
+            permit.reauthorize()?;
+            if turn.is_some() {
+                messages = self.receive_now(&permit, &self.services.view_store.current(), &asked).await?;
+            }
+        }
+        Ok(ReceiveMessageResponse { messages })
+    }
+
+    async fn receive_now(
+        &self,
+        permit: &Authorized,
+        view: &View,
+        asked: &Receive,
+    ) -> Result<Vec<QueueMessage>, Refusal> {
+        let (queue, limit) = (Uid(asked.queue), asked.limit);
+        check_key(view, queue)?;
+        let (mut messages, mut failure) = (Vec::new(), None);
+        let mut bytes = 0;
+        // The messages of an earlier attempt are hidden, so no group would report them.
+        let groups = match asked.fifo.as_ref().and_then(|fifo| fifo.attempt.as_ref()) {
+            Some(_) => Vec::from_iter(view.queue_by_uid(queue).and_then(|queue| home_group(view, queue))),
+            None => self.services.leaders.groups_with_messages(queue).await,
+        };
+        let redrive = if groups.is_empty() { None } else { redrive(&self.services, view, queue) };
+        for group in groups {
+            let left = limit - u32::try_from(messages.len()).unwrap_or(limit).min(limit);
+            // Each group applies its own byte limit, so query another only while the response is still small.
+            if left == 0 || bytes > RECEIVE_LIMIT_BYTES / 3 {
+                break;
+            }
+            let command = Receive { limit: left, redrive: redrive.clone(), ..asked.clone() };
+            let received = self.services.leaders.receive(group, command).await;
+            let received = match received {
+                Ok(received) => received,
+                // Return the messages already received. The rest stay in the queue.
+                Err(_) if !messages.is_empty() => break,
+                Err(error) => return Err(errors::query_error(&error)),
+            };
+            let (decrypted, refusal) = self.decrypt_messages(permit, view, group, received).await;
+            bytes += decrypted.iter().map(|it| send_message::size(&it.body, &it.message_attributes)).sum::<usize>();
+            messages.extend(decrypted);
+            failure = failure.or(refusal);
+        }
+        failure.filter(|_| messages.is_empty()).map_or(Ok(messages), Err)
+    }
+
+    /// Decrypts received messages. Those whose key is denied or unusable return to the queue after a pause, so that they
+    /// do not block messages under other keys. Also returns the reason for that.
+    pub(super) async fn decrypt_messages(
+        &self,
+        permit: &Authorized,
+        view: &View,
+        group: GroupId,
+        received: Vec<LeasedMessage>,
+    ) -> (Vec<QueueMessage>, Option<Refusal>) {
+        let (mut messages, mut waiting, mut failure) = (Vec::with_capacity(received.len()), Vec::new(), None);
+        let (mut keys, mut unreadable) = (BTreeMap::new(), Vec::new());
+        for message in received {
+            if waiting
+                .iter()
+                .chain(&unreadable)
+                .any(|earlier: &LeasedMessage| message.message.is_in_group_of(&earlier.message))
+            {
+                waiting.push(message);
+                continue;
+            }
+            if let Some(key) = dead_letter_key(view, &message.message)
+                && let Err(refusal) = keys.entry(key.uid).or_insert_with(|| permit.authorize_dead_letter_key(key))
+            {
+                failure = Some(refusal.clone());
+                waiting.push(message);
+                continue;
+            }
+            match self.decrypt_message(view, group, &message).await {
+                Ok(Some(decrypted)) => messages.push(decrypted),
+                Ok(None) => unreadable.push(message),
+                Err(refusal) => {
+                    waiting.push(message);
+                    failure = Some(refusal);
+                }
+            }
+        }
+        if !waiting.is_empty() {
+            self.return_to_queue(group, &waiting, SUBSCRIBE_REDELIVERY_MS).await;
+        }
+        (messages, failure)
+    }
+
+    /// Puts messages back in the queue if they cannot be decrypted yet. They become visible after `visible_in_ms`. No
+    /// consumer saw them, so the receive does not count towards the redrive limit.
+    pub(super) async fn return_to_queue(&self, group: GroupId, received: &[LeasedMessage], visible_in_ms: u64) {
+        let settlements = received.iter().map(|received| Settlement {
+            receipt: Some(received.receipt),
+            visible_in_ms: Some(visible_in_ms),
+            unseen: true,
+        });
+        if let Err(error) = self.services.leaders.settle(group, settlements.collect()).await {
+            tracing::warn!(%group, %error, "cannot return undecrypted messages to the queue; they will reappear after their visibility timeout");
+        }
+    }
+
+    /// Decrypts a message for its consumer. Returns `None` if it is permanently unreadable; it then stays in the queue.
+    async fn decrypt_message(
+        &self,
+        view: &View,
+        group: GroupId,
+        received: &LeasedMessage,
+    ) -> Result<Option<QueueMessage>, Refusal> {
+        let message = &received.message;
+        let Some(place) = FrameBinding::of_message(message) else {
+            tracing::error!(%group, sequence = received.receipt.sequence, "skipping a queue message written by a newer version; upgrade this node to read it");
+            return Ok(None);
+        };
+        let payload = match self.services.crypto.decrypt(view, place, message.frame()).await {
+            Ok(payload) => payload,
+            Err(error @ PayloadCryptoError::Payload(_)) => {
+                tracing::error!(%group, sequence = received.receipt.sequence, %error, "skipping a queue message written by a newer version; upgrade this node to read it");
+                return Ok(None);
+            }
+            // Its owner has destroyed the key, so there is nothing to report.
+            Err(error @ PayloadCryptoError::CustomerKey(_)) if error.is_final() => {
+                if message.fifo().is_some() {
+                    // It would hold back its group for nothing. If this fails, the next receive tries again.
+                    let delete = Settlement { receipt: Some(received.receipt), visible_in_ms: None, unseen: false };
+                    let _ = self.services.leaders.settle(group, vec![delete]).await;
+                }
+                return Ok(None);
+            }
+            Err(error) if error.is_final() => {
+                tracing::error!(%group, sequence = received.receipt.sequence, %error, "skipping a queue message that cannot be decrypted");
+                return Ok(None);
+            }
+            Err(error) => return Err(errors::crypto_error(&error)),
+        };
+        let id = message.delivery_id().unwrap_or_default();
+        let permit = TextPermit::for_receiver(message, &payload);
+        let own = TextReader::new(&self.services.crypto, view, Some(permit)).attributes(message).await.into_iter();
+        let trace = payload.xray_header();
+        let (traceparent, tracestate) = payload.trace().map(|it| (it.traceparent(), it.state)).unwrap_or_default();
+        // Older nodes cannot read a handle that includes the time.
+        let received_at = Services::cluster(view)?.has(Feature::ReceiptTimes).then(|| self.services.clock.wall());
+        // A repeated receive from a FIFO queue gets the same handle.
+        let received_at = message.fifo().map(|fifo| Millis(fifo.received_ms)).or(received_at);
+        let is_moved = message.fifo().is_some() && message.attributes().any(|(name, _)| name == REDRIVE_SOURCE);
+        Ok(Some(QueueMessage {
+            message_deduplication_id: if is_moved { id.to_string() } else { payload.deduplication_id },
+            sequence_number: message.fifo().map_or(payload.ordering_sequence, |fifo| {
+                public_sequence(fifo.control_index, received.receipt.sequence)
+            }),
+            message_attributes: send_message::attributes_to_api(payload.attributes),
+            message_id: id.to_string(),
+            receipt_handle: receipts::write(&self.services.handles, group, &received.receipt, received_at),
+            body: String::from_utf8_lossy(&payload.body).into_owned(),
+            receive_count: message.receive_count(),
+            sent_time: Some(timestamp(message.enqueued())),
+            first_received_time: Some(timestamp(message.first_received())),
+            attributes: own.chain(trace.map(|header| (TRACE_HEADER.to_owned(), header))).collect(),
+            traceparent,
+            tracestate,
+            message_group_id: payload.message_group_id,
+            sender_id: match message.body_kind() {
+                Some(BodyKind::Sent) => payload.sender_id,
+                _ => EVENTS_SERVICE.to_owned(),
+            },
+            earlier_receive_count: message.earlier_receive_count(),
+        }))
+    }
+}
+
+handlers! {
+    ReceiveMessageRequest: check_receive => receive;
+}

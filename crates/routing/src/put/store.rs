@@ -1,0 +1,195 @@
+//! Appends a batch of admitted events, each in the group that its key or token asks for, and sets their outcomes.
+
+use bascule_model::ambient::PortFuture;
+use bascule_model::event::EntryRefusal;
+use bascule_model::id::EventId;
+use bascule_model::uid::GroupId;
+use bascule_statemachine::codec::shard::{
+    Append, AppendTransfer, Event, EventGuard, Guards, Kind, Origin, StoreCode, StoreResult, Token,
+};
+use bascule_statemachine::level::Feature;
+use bascule_statemachine::shard::reply::{Reply, TransferResult};
+use bascule_view::View;
+use bytes::Bytes;
+use futures_util::future::join_all;
+
+use super::EventPublisher;
+use super::entrance::{Admitted, Transferred};
+use super::keys::{self, FailedKey};
+use super::proposal::{EventOrigin, group_for_key, unexpected};
+use crate::error::EntryError;
+use crate::limits::PUT_OVERHEAD_LIMIT_BYTES;
+use crate::quotas::Exceeded;
+
+/// How a batch recognizes a repeat, and the group for its events that have no key or token of their own.
+pub(super) enum Placement {
+    /// Any group with a leader.
+    AnyGroup(EventOrigin),
+    /// The same for the entries of a call, with the MAC of its attempt's id or nothing, and its entries that have failed.
+    Call(Bytes, Vec<FailedKey>),
+    /// One event, unless the group knows the token.
+    Once(GroupId, Token),
+    /// The same for a sender outside the cluster. The token counts against the share of the bus's account.
+    OnceFromOutside(GroupId, Token),
+    /// The events that are new to the command's lane. Each group that gets some keeps its own floor.
+    Lane(GroupId, AppendTransfer),
+}
+
+/// The events of one command, and their group unless any will do.
+type Part<'a> = (Option<GroupId>, Vec<&'a mut Admitted>);
+
+/// A token is stored also for an event that matched nothing, so that its repeat gets the same id.
+fn split<'a>(view: &View, batch: &'a mut [Admitted], placement: &Placement) -> Result<Vec<Part<'a>>, EntryError> {
+    let default = match placement {
+        Placement::AnyGroup(_) | Placement::Call(..) => None,
+        Placement::Once(group, _) | Placement::OnceFromOutside(group, _) | Placement::Lane(group, _) => Some(*group),
+    };
+    let mut parts: Vec<Part<'a>> = Vec::new();
+    for admitted in batch.iter_mut().filter(|it| it.event.is_some() || (it.token.is_some() && it.result().is_ok())) {
+        let name = admitted.order.as_ref().map(|key| &key[..]).or(admitted.token.as_ref().map(|token| &token.mac[..]));
+        let own =
+            name.map(|name| group_for_key(view, view.bus_by_uid(admitted.bus).ok_or(EntryError::NoLeader)?, name));
+        let group = own.transpose()?.or(default);
+        match parts.iter_mut().find(|(other, _)| *other == group) {
+            Some((_, events)) => events.push(admitted),
+            None => parts.push((group, vec![admitted])),
+        }
+    }
+    Ok(parts)
+}
+
+fn command((group, part): &mut Part<'_>, placement: &Placement, origin: Option<Origin>) -> Kind {
+    let events: Vec<Event> = part.iter_mut().map(|admitted| admitted.take_event()).collect();
+    let attempt = match placement {
+        Placement::Lane(_, command) => {
+            let sequences = part.iter().map(|admitted| admitted.number).collect();
+            return Kind::AppendTransfer(AppendTransfer { events, sequences, origin, ..command.clone() });
+        }
+        Placement::Once(_, token) | Placement::OnceFromOutside(_, token) => {
+            return Kind::Append(Append { events, token: Some(token.clone()), origin, guards: None });
+        }
+        Placement::Call(attempt, _) => attempt.clone(),
+        Placement::AnyGroup(_) => Bytes::new(),
+    };
+    let guard =
+        |admitted: &&mut Admitted| EventGuard { position: admitted.number as u32, token: admitted.token.clone() };
+    let guards =
+        (group.is_some() || !attempt.is_empty()).then(|| Guards { events: part.iter().map(guard).collect(), attempt });
+    Kind::Append(Append { events, token: None, origin, guards })
+}
+
+impl EventPublisher {
+    /// Appends the events, reports the accepted ones as steps, and shows them to tails. Returns the error of a command
+    /// that failed, which is also the result of its events. The commands for other groups may have succeeded.
+    pub(super) fn store<'a>(
+        &'a self,
+        view: &'a View,
+        origin: &'a Origin,
+        batch: &'a mut [Admitted],
+        placement: Placement,
+    ) -> PortFuture<'a, Result<(), EntryError>> {
+        Box::pin(async move {
+            let placement = self.apply_quotas(view, origin, batch, placement);
+            if let Placement::Call(_, failed) = &placement {
+                keys::withhold_successors(batch, failed);
+            }
+            if batch.iter().any(|it| it.event.is_some()) {
+                self.propose.note_events(&mut batch.iter().filter(|it| it.event.is_some()).map(|it| it.key.id));
+            }
+            let stored_origin = view.has(Feature::History).then_some(origin);
+            let appends: Vec<_> = split(view, batch, &placement)?
+                .into_iter()
+                .map(|part| self.append(part, &placement, stored_origin))
+                .collect();
+            let written: Result<(), EntryError> = join_all(appends).await.into_iter().collect();
+            // A transfer fails as a whole. A put's unmatched entries succeed even if the others fail.
+            let fails_whole = written.is_err() && matches!(placement, Placement::Lane(..));
+            let finished = batch.iter().filter(|admitted| match admitted.outcome {
+                Transferred::Stored => admitted.failure.is_none(),
+                Transferred::Unmatched => admitted.failure.is_none() && !fails_whole,
+                Transferred::Repeated | Transferred::BelowFloor => false,
+            });
+            self.report(view, origin, finished);
+            written
+        })
+    }
+
+    async fn append(
+        &self,
+        mut part: Part<'_>,
+        placement: &Placement,
+        origin: Option<&Origin>,
+    ) -> Result<(), EntryError> {
+        let bytes: usize = part.1.iter().filter_map(|it| it.event.as_ref()).map(|event| event.frame.len() + 256).sum();
+        debug_assert!(bytes < 2 * 1_048_576 + PUT_OVERHEAD_LIMIT_BYTES);
+        let kind = command(&mut part, placement, origin.cloned());
+        let reply = match (part.0, placement) {
+            (Some(group), Placement::Once(..)) => self.propose(group, kind).await,
+            (group, Placement::AnyGroup(origin)) => self.propose_to(group, &kind, bytes, *origin).await,
+            (group, _) => self.propose_to(group, &kind, bytes, EventOrigin::Caller).await,
+        };
+        let written = reply.and_then(|reply| self.set_outcomes(&mut part.1, placement, reply));
+        written.inspect_err(|error| part.1.iter_mut().for_each(|admitted| admitted.failure = Some(error.clone())))
+    }
+
+    fn set_outcomes(&self, part: &mut [&mut Admitted], placement: &Placement, reply: Reply) -> Result<(), EntryError> {
+        let has_share = matches!(placement, Placement::OnceFromOutside(_, token) if token.share.is_some());
+        match reply {
+            Reply::Appended(sequences) => {
+                let unstored = part.iter_mut().zip(sequences).filter(|(_, sequence)| sequence.0 == 0);
+                unstored.for_each(|(admitted, _)| admitted.reject());
+            }
+            Reply::Repeated(_) => part.iter_mut().for_each(|admitted| admitted.outcome = Transferred::Repeated),
+            Reply::Results(results) if results.len() == part.len() => {
+                for (at, result) in results.iter().enumerate() {
+                    let (earlier, rest) = part.split_at_mut(at);
+                    self.set_outcome(rest[0], result, earlier);
+                }
+            }
+            Reply::Transferred(results) if results.len() == part.len() => {
+                for (admitted, result) in part.iter_mut().zip(results) {
+                    match result {
+                        TransferResult::Stored => {}
+                        TransferResult::Repeated => admitted.outcome = Transferred::Repeated,
+                        TransferResult::BelowFloor => admitted.outcome = Transferred::BelowFloor,
+                        TransferResult::NoRoom => admitted.reject(),
+                    }
+                }
+            }
+            Reply::TokensFull if has_share => return Err(self.tokens_full()),
+            Reply::TokensFull => return Err(EntryError::Busy),
+            other => return Err(unexpected(&[other])),
+        }
+        Ok(())
+    }
+
+    fn set_outcome(&self, admitted: &mut Admitted, result: &StoreResult, earlier: &[&mut Admitted]) {
+        admitted.sequence = result.sequence;
+        match result.code() {
+            StoreCode::Stored => {}
+            StoreCode::Repeated => {
+                (admitted.outcome, admitted.key.id) =
+                    (Transferred::Repeated, EventId::from_slice(&result.id).unwrap_or_default())
+            }
+            StoreCode::NoRoom => admitted.reject(),
+            StoreCode::TokenReused => admitted
+                .withhold(EntryError::TokenReused(admitted.token.as_ref().map_or(0, |token| token.kept_ms / 1_000))),
+            StoreCode::TokensFull => admitted.withhold(self.tokens_full()),
+            StoreCode::PredecessorFailed => {
+                let mut of_key = earlier.iter().filter(|it| it.order == admitted.order);
+                let (position, is_temporary) =
+                    of_key.find_map(|it| Some((it.number, it.result().err()?.is_temporary()))).unwrap_or_default();
+                admitted.withhold(EntryError::PredecessorFailed { position, is_temporary });
+            }
+            StoreCode::AttemptClosed => admitted.withhold(
+                EntryRefusal::argument("AttemptId", "that attempt has been resolved; give each attempt a new id.")
+                    .into(),
+            ),
+            StoreCode::Unspecified => admitted.withhold(EntryError::Unknown),
+        }
+    }
+
+    pub(super) fn tokens_full(&self) -> EntryError {
+        self.quotas.counted(Exceeded::DeduplicationIds).into()
+    }
+}

@@ -1,0 +1,81 @@
+//! Commands that receive, delete and hide the messages of a queue.
+
+use prost::Message;
+
+use super::FifoReceive;
+
+/// Hands out visible messages.
+#[derive(Clone, PartialEq, Message)]
+pub struct Receive {
+    /// The queue's uid.
+    #[prost(uint64, tag = "1")]
+    pub queue: u64,
+    /// Maximum number of messages, 1 to 100.
+    #[prost(uint32, tag = "2")]
+    pub limit: u32,
+    /// The visibility timeout.
+    #[prost(uint64, tag = "3")]
+    pub visibility_ms: u64,
+    /// Where to move messages that were received too often.
+    #[prost(message, optional, tag = "4")]
+    pub redrive: Option<Redrive>,
+    /// Set for a FIFO queue. Since feature level 3.
+    #[prost(message, optional, boxed, tag = "5")]
+    pub fifo: Option<Box<FifoReceive>>,
+}
+
+/// A queue's redrive policy.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Redrive {
+    /// The dead-letter queue's uid.
+    #[prost(uint64, tag = "1")]
+    pub queue: u64,
+    /// Maximum receives before a message is moved.
+    #[prost(uint32, tag = "2")]
+    pub after: u32,
+    /// The source queue's ARN, which is attached to the moved message.
+    #[prost(string, tag = "3")]
+    pub source: String,
+    /// Whether the message records its receives so far. Since feature level 2.
+    #[prost(bool, tag = "4")]
+    pub keeps_count: bool,
+}
+
+/// Identifies one receive of one message.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Receipt {
+    /// The queue's uid.
+    #[prost(uint64, tag = "1")]
+    pub queue: u64,
+    /// The message's sequence.
+    #[prost(uint64, tag = "2")]
+    pub sequence: u64,
+    /// The target's uid, which distinguishes messages from the same event in one queue.
+    #[prost(uint64, tag = "3")]
+    pub target: u64,
+    /// The message's receive count when the receipt handle was issued.
+    #[prost(uint32, tag = "4")]
+    pub received: u32,
+}
+
+/// Deletes one received message or changes its visibility.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Settlement {
+    /// The message's receipt.
+    #[prost(message, optional, tag = "1")]
+    pub receipt: Option<Receipt>,
+    /// Milliseconds of group time until the message is visible again. If absent, the message is deleted.
+    #[prost(uint64, optional, tag = "2")]
+    pub visible_in_ms: Option<u64>,
+    /// The message never reached a consumer, so this receive is not counted.
+    #[prost(bool, tag = "3")]
+    pub unseen: bool,
+}
+
+/// Deletes received messages or changes their visibility.
+#[derive(Clone, PartialEq, Message)]
+pub struct Settle {
+    /// The settlements, applied independently.
+    #[prost(message, repeated, tag = "1")]
+    pub settlements: Vec<Settlement>,
+}

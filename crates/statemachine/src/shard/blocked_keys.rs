@@ -1,0 +1,76 @@
+//! Reads which events hold back the others of their ordering key.
+
+use bascule_model::time::Millis;
+use bascule_model::uid::{Sequence, Uid};
+
+use super::apply_context::stamp;
+use super::chain::{Chain, INCONSISTENT};
+use super::{Error, read, rows};
+use crate::codec::query::BlockedKeysQuery;
+use crate::codec::shard::{EventName, EventRow, KeyHead, KeyHeads, RefRow, Stamp};
+use crate::key::Range;
+use crate::limits::{BLOCKED_KEYS_SCAN_LIMIT_ROWS, KEY_BLOCKED_AFTER_MS};
+use crate::ports::tables::Read;
+use crate::table_ids::Table;
+
+/// Returns the heads that have failed, or that have kept others waiting for a while.
+///
+/// # Errors
+/// Fails if a row is unreadable or corrupt.
+pub fn list(read: &dyn Read, query: BlockedKeysQuery, now: Millis) -> Result<KeyHeads, Error> {
+    if let Some(event) = query.event {
+        let head =
+            find_head(read, query.target, event)?.map(|(sequence, row)| describe(read, query.target, sequence, row));
+        return Ok(KeyHeads { heads: Vec::from_iter(head.transpose()?), next: None });
+    }
+    let found = read::refs_of(read, Uid(query.target), Sequence(query.from), BLOCKED_KEYS_SCAN_LIMIT_ROWS)?;
+    let (mut heads, mut next) = (Vec::new(), found.get(BLOCKED_KEYS_SCAN_LIMIT_ROWS - 1).map(|(last, _)| last.0 + 1));
+    for (sequence, reference) in found {
+        if heads.len() >= query.limit_rows as usize {
+            next = Some(sequence.0);
+            break;
+        }
+        let has_failed = !reference.fault.is_empty();
+        if reference.head_since_ms.is_some_and(|since| has_failed || now.since(Millis(since)) >= KEY_BLOCKED_AFTER_MS) {
+            let head = describe(read, query.target, sequence.0, reference)?;
+            heads.extend((has_failed || head.followers > 0).then_some(head));
+        }
+    }
+    Ok(KeyHeads { heads, next })
+}
+
+/// Returns the head that a delivery waits for, if it does.
+///
+/// # Errors
+/// Fails if a row is unreadable or corrupt.
+pub fn blocker(read: &dyn Read, sequence: Sequence, stamp: &Stamp, target: Uid) -> Result<Option<KeyHead>, Error> {
+    let Some(key) = stamp.key_for(target.0) else { return Ok(None) };
+    let chain = Chain::of(target.0, key)?;
+    if read.get(&chain.follower_key(sequence.0))?.is_none() {
+        return Ok(None);
+    }
+    let head = chain.row(read)?.ok_or(INCONSISTENT)?.head;
+    describe(read, target.0, head, read::reference(read, target, Sequence(head))?.ok_or(INCONSISTENT)?).map(Some)
+}
+
+/// An event is stored more than once if it was sent again, and at most one copy is a head for the target.
+pub(super) fn find_head(read: &dyn Read, target: u64, event: EventName) -> Result<Option<(u64, RefRow)>, Error> {
+    let copies = Range::all(Table::EventIds, [event.bus, event.first, event.second]);
+    for (key, _) in read.scan(&copies, BLOCKED_KEYS_SCAN_LIMIT_ROWS)? {
+        let sequence = rows::number(&key, 3)?;
+        if let Some(row) =
+            read::reference(read, Uid(target), Sequence(sequence))?.filter(|row| row.head_since_ms.is_some())
+        {
+            return Ok(Some((sequence, row)));
+        }
+    }
+    Ok(None)
+}
+
+fn describe(read: &dyn Read, target: u64, sequence: u64, reference: RefRow) -> Result<KeyHead, Error> {
+    let row: EventRow = rows::fetch(read, &rows::event(sequence))?.ok_or(INCONSISTENT)?;
+    let chain = Chain::of(target, stamp(&row)?.key_for(target).ok_or(INCONSISTENT)?)?;
+    let followers = chain.row(read)?.ok_or(INCONSISTENT)?.followers;
+    // A copy, so that the payload does not stay in memory.
+    Ok(KeyHead { event_id: row.event.unwrap_or_default().event_id.to_vec().into(), reference, followers })
+}

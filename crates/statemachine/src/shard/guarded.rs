@@ -1,0 +1,44 @@
+//! Appends events that each get their own result, because they have a token, an ordering key or an attempt's id.
+
+use super::apply_context::ShardApplyContext;
+use super::reply::Reply;
+use super::{Error, append, put_attempts, quarantine, token};
+use crate::codec::shard::{Event, Guards, StoreCode, StoreResult, Token, TokenRow, public_sequence};
+
+pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, events: &[Event], guards: &Guards) -> Result<Reply, Error> {
+    let (first, is_closed) = (ctx.meta.next_sequence, put_attempts::is_closed(ctx, &guards.attempt)?);
+    let (mut results, mut failed_keys) = (Vec::with_capacity(events.len()), Vec::new());
+    for (event, guard) in events.iter().zip(&guards.events) {
+        let key = event.stamp.as_ref().and_then(|stamp| stamp.order.as_ref()).map(|order| &order.key);
+        let result = if is_closed {
+            token::refused(StoreCode::AttemptClosed)
+        } else if key.is_some_and(|key| failed_keys.contains(&key)) {
+            token::refused(StoreCode::PredecessorFailed)
+        } else {
+            store(ctx, event, guard.token.as_deref())?
+        };
+        failed_keys.extend(key.filter(|_| result.id.is_empty()));
+        results.push(StoreResult { position: guard.position, ..result });
+    }
+    put_attempts::record(ctx, &guards.attempt, &results);
+    append::report_since(ctx, first);
+    Ok(Reply::Results(results))
+}
+
+fn store(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, token: Option<&Token>) -> Result<StoreResult, Error> {
+    if let Some(token) = token
+        && let Some(result) = token::result_unless_new(ctx, token)?
+    {
+        return Ok(result);
+    }
+    if quarantine::lacks_room(ctx, event)? {
+        return Ok(token::refused(StoreCode::NoRoom));
+    }
+    let sequence = append::append_event(ctx, event, &[])?;
+    let keyed = event.stamp.as_ref().filter(|stamp| stamp.order.is_some() && stamp.quarantine().is_none());
+    let sequence = keyed.map_or(0, |stamp| public_sequence(stamp.control_index, sequence));
+    if let Some(token) = token {
+        token::record(ctx, token, TokenRow { sequence, ..TokenRow::default() })?;
+    }
+    Ok(StoreResult { code: StoreCode::Stored.into(), position: 0, id: event.event_id.clone(), sequence })
+}
