@@ -49,13 +49,15 @@ pub async fn run(arguments: &Arguments) -> Outcome<CampaignVerdict> {
     let mut rounds = 0;
     while rounds < arguments.rounds && arguments.limit.is_none_or(|limit| began.elapsed() < limit) {
         rounds += 1;
+        progress.want_more(EVENTS_PER_ROUND);
+        wait::let_pass(Duration::from_millis(250), "the fault must meet puts in flight").await;
         let leader = nodes.leader(1 + rounds % plan.groups, &nodes.numbers()).await?;
         inject(&mut nodes, leader, rounds).await?;
         wait::until("the round's events are put", LIMIT, async || {
             if let Some(ended) = producers.try_join_next() {
                 bail!("a producer has failed in round {rounds}: {:?}", ended?.err());
             }
-            Ok((progress.events() >= u64::from(rounds) * EVENTS_PER_ROUND).then_some(()))
+            Ok(progress.has_enough().then_some(()))
         })
         .await?;
         say(&format!("round {rounds}: {} events after {} s", progress.events(), began.elapsed().as_secs()));

@@ -22,12 +22,22 @@ const BATCH: usize = 10;
 #[derive(Default)]
 pub struct Progress {
     events: AtomicU64,
+    /// Beyond this many events the producers slow down, so that a restarted node can catch up.
+    wanted: AtomicU64,
     is_stopped: AtomicBool,
 }
 
 impl Progress {
     pub fn events(&self) -> u64 {
         self.events.load(Ordering::Relaxed)
+    }
+
+    pub fn want_more(&self, events: u64) {
+        self.wanted.fetch_add(events, Ordering::Relaxed);
+    }
+
+    pub fn has_enough(&self) -> bool {
+        self.events() >= self.wanted.load(Ordering::Relaxed)
     }
 
     pub fn stop(&self) {
@@ -65,8 +75,10 @@ impl Producer {
             };
             puts.extend(ids.into_iter().map(|id| Put { mark: mark.clone(), fate: PutStatus::Acknowledged(id) }));
             progress.events.fetch_add(BATCH as u64, Ordering::Relaxed);
-            if mark == KEYED {
-                wait::let_pass(Duration::from_millis(50), "the targets must keep up").await;
+            if progress.has_enough() {
+                wait::let_pass(Duration::from_millis(200), "the nodes must catch up").await;
+            } else if mark == KEYED {
+                wait::let_pass(Duration::from_millis(100), "the targets must keep up").await;
             }
         }
         Ok(puts)
