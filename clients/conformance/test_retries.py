@@ -116,7 +116,8 @@ def test_the_time_to_retry_is_honoured(start: Starter, step: Status) -> None:
 def test_final_errors_are_not_retried(start: Starter, step: Status) -> None:
     context, servers = start.scripted(step, ACCEPTED)
     assert "error" in start.connected(context).put(entry("a"))
-    assert len(servers.requests) == 1
+    # A client may ask what an attempt has stored if it does not know the reason.
+    assert [it for it in servers.requests if not it.fields.get("resolve")] == servers.requests[:1]
 
 
 @pytest.mark.parametrize(

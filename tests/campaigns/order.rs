@@ -75,6 +75,7 @@ pub async fn run(arguments: &Arguments) -> Outcome<CampaignVerdict> {
         bail!(wrong);
     }
     check_targets(&client, &receiver, keyed).await?;
+    nodes.end()?;
     let verdict = format!(
         "{} events from {kinds:?} are in the archive once, and the {keyed} with a key arrived in order, through {} \
          leader kills and {} pauses or partitions",
