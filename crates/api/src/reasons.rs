@@ -83,7 +83,7 @@ catalogue! {
     EntrySchemaViolated "ENTRY_SCHEMA_VIOLATED" InvalidArgument "InvalidArgument" Never;
     /// An entry's client token was used before with other content.
     EntryTokenReused "ENTRY_TOKEN_REUSED" FailedPrecondition "InvalidArgument" Never;
-    /// An earlier entry with the same ordering key has failed for good, so this one was not stored.
+    /// An earlier entry with the same ordering key has failed permanently, so this one was not stored.
     EntryPredecessorFailed "ENTRY_PREDECESSOR_FAILED" FailedPrecondition "InvalidArgument" Never;
     /// An entry's bus has an invalid account id.
     EntryAccountInvalid "ENTRY_ACCOUNT_INVALID" InvalidArgument "InvalidAccountIdException" Never;

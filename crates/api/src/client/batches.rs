@@ -17,7 +17,7 @@ use crate::v1::{PutEventsRequest, PutEventsRequestEntry, PutEventsResultEntry};
 /// The result of one entry, as its caller gets it.
 pub(super) trait EntryReply {
     fn is_accepted(&self) -> bool;
-    /// Whether its whole call was refused for good, which another entry may have caused.
+    /// Whether its whole call was refused permanently, which another entry may have caused.
     fn is_refused_call(&self) -> bool;
 }
 

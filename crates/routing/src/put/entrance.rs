@@ -165,7 +165,7 @@ impl Admitted {
         (self.failure, self.event, self.stamp, self.token) = (Some(why), None, None, None);
     }
 
-    /// Takes its event. One that matched nothing gets an event for nobody, for a command that has more to do.
+    /// Takes its event. If it matched no rule, returns one without targets, so that its token can still be stored.
     pub(super) fn take_event(&mut self) -> Event {
         let keyed = |key: [u8; 16]| Box::new(OrderStamp { key: key.to_vec().into(), targets: Vec::new() });
         self.event.take().unwrap_or_else(|| Event {

@@ -57,7 +57,7 @@ pub(super) fn set_key(
     envelope: &mut Envelope<'_>,
 ) -> Result<(), EntryError> {
     let entry = envelope.entry();
-    // Nobody has asked for this attribute to be a key, so one of another form does not fail the event.
+    // This attribute is a key only by default, so an invalid one is ignored instead of failing the event.
     let partition = || {
         cloud_attribute(&entry.resources, "ce:partitionkey")
             .filter(|key| check_key(key).is_ok() && view.has(Feature::Ordering))
@@ -91,7 +91,7 @@ pub(super) fn withhold_successors(batch: &mut [Admitted], earlier: &[FailedKey])
     for admitted in batch {
         let Some(key) = admitted.order else { continue };
         let before = failed.iter().filter(|it| it.key == key && it.position < admitted.number);
-        // A client would send this event again without a predecessor that has failed for good.
+        // After a permanent failure, later errors must be permanent too, or a client would retry those entries alone.
         match (admitted.result(), before.min_by_key(|it| (it.is_temporary, it.position)).copied()) {
             (Err(own), _) if !own.is_temporary() => {
                 failed.push(FailedKey { position: admitted.number, key, is_temporary: false })
