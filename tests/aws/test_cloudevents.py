@@ -87,6 +87,13 @@ def test_a_batch_has_one_result_for_each_event(send, inbox):
     assert (response.status, refused["status"], accepted["eventId"]) == (403, 403, inbox.bodies(1)[0]["id"])
 
 
+def test_a_refused_event_holds_back_its_key_for_the_rest_of_a_long_batch(send):
+    batch = [EVENT | {"partitionkey": "ab"[n % 2]} for n in range(25)]
+    batch[2]["source"] = "aws.ec2"
+    results = send(BATCHED, batch).json()["results"]
+    assert [n for n, result in enumerate(results) if "eventId" in result] == [0, *range(1, 25, 2)]
+
+
 def test_invalid_requests_publish_nothing(send, inbox):
     for headers, body, status, detail in [
         *((STRUCTURED, EVENT | {name: None}, 400, f"`{name}` is missing") for name in EVENT),

@@ -6,6 +6,7 @@
 
 mod delivery;
 mod fifo;
+mod operations;
 mod puts;
 
 use bascule_api::v1::{HttpParameters, PutEventsRequestEntry, Target};

@@ -21,6 +21,7 @@ use serde_json::Value;
 
 const PARTNER: &str = "111111111111";
 const SOURCE: &str = "aws.partner/crm/eu/7";
+const DETAIL: &str = r#"{"to":{}}"#;
 
 /// Returns the public key of a seed, and its signature of a message.
 fn sign(seed: u8, message: &[u8]) -> (Vec<u8>, Vec<u8>) {
@@ -34,11 +35,11 @@ fn public_key(seed: u8) -> String {
 /// Signs an entry by the manual's description, not with the product's code.
 fn signed(seed: u8, id: &str, age_seconds: u64) -> PutPartnerEventsRequestEntry {
     let signed_at_seconds = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() - age_seconds;
-    let message = format!("{id}.{signed_at_seconds}.20:{SOURCE},4:Lead,0:,2:{{}},");
+    let message = format!("{id}.{signed_at_seconds}.20:{SOURCE},4:Lead,0:,{}:{DETAIL},", DETAIL.len());
     PutPartnerEventsRequestEntry {
         source: SOURCE.into(),
         detail_type: "Lead".into(),
-        detail: "{}".into(),
+        detail: DETAIL.into(),
         id: id.into(),
         signed_at_seconds,
         signature: format!("v1a,{}", STANDARD.encode(sign(seed, message.as_bytes()).1)),
@@ -77,6 +78,8 @@ async fn only_recent_signatures_of_registered_keys_count_and_repeats_are_stored_
 
     let accept = CreateEventBusRequest { name: SOURCE.into(), event_source_name: SOURCE.into(), ..Default::default() };
     customer.session().event_buses().create_event_bus(accept).await?;
+    // An object is no token, but an entry with an id needs none.
+    command::run_json(&daemon, &["bus", "update", SOURCE, "--client-token-path", "$.detail.to"])?;
     customer.rule(SOURCE, "all", r#"{"source":[{"prefix":"aws.partner/crm/"}]}"#).await?;
     customer.targets(SOURCE, "all", vec![target("q", &customer.queue("leads").await?)]).await?;
     let changed = PutPartnerEventsRequestEntry { detail: r#"{"a":1}"#.into(), ..signed(1, "x", 0) };

@@ -21,6 +21,7 @@ pub mod live_keys;
 pub mod mac;
 pub mod node_keys;
 mod nonce;
+pub mod ordering;
 pub mod provider;
 pub mod recovery;
 pub mod root_keys;

@@ -30,7 +30,7 @@ mod tests;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
-use bascule_keyring::mac::IndexKey;
+use bascule_keyring::ordering::OrderingSecrets;
 use bytes::Bytes;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Meter};
@@ -141,7 +141,7 @@ pub struct SharedCapacities {
 /// Publishes events on one node.
 pub struct EventPublisher {
     view_store: Arc<ViewStore>,
-    index_key: Arc<IndexKey>,
+    ordering_secrets: Arc<OrderingSecrets>,
     crypto: Arc<PayloadCrypto>,
     propose: Arc<dyn Propose>,
     clock: Arc<dyn Clock>,
@@ -165,7 +165,7 @@ impl EventPublisher {
     #[must_use]
     pub fn new(
         view_store: Arc<ViewStore>,
-        (crypto, index_key): (Arc<PayloadCrypto>, Arc<IndexKey>),
+        (crypto, ordering_secrets): (Arc<PayloadCrypto>, Arc<OrderingSecrets>),
         propose: Arc<dyn Propose>,
         (clock, entropy, spawn): (Arc<dyn Clock>, Arc<dyn Entropy>, Arc<dyn Spawn>),
         steps: Arc<Steps>,
@@ -183,7 +183,7 @@ impl EventPublisher {
         Self {
             view_store,
             crypto,
-            index_key,
+            ordering_secrets,
             propose,
             clock,
             entropy,
@@ -323,21 +323,23 @@ impl EventPublisher {
             Some(cluster) => cluster.scope.of_account(account),
             None => return Err(EntryError::NoLeader),
         };
-        self.prepare_for(view, bus, &scope, (entry, id?), mode).await
+        self.prepare_for(view, bus, &scope, (entry, id?), false, mode).await
     }
 
     /// Does that for an entry whose sender may use its source and `bus`. The event gets the account of `scope`.
+    /// If it `has_own_id`, that takes the place of a client token.
     async fn prepare_for(
         &self,
         view: &View,
         bus: PermittedBus<'_>,
         scope: &Scope,
         (entry, id): (&Entry, EventId),
+        has_own_id: bool,
         mode: PutMode,
     ) -> Result<(EventId, Option<Admitted>, Option<Invalid>), EntryError> {
         let mut envelope = Envelope::of(entry, id, scope, self.clock.wall())?;
         keys::set_key(view, &bus, scope.account(), &mut envelope)?;
-        let token = self.client_token(view, (&bus, scope.account()), (&envelope, id))?;
+        let token = if has_own_id { None } else { self.client_token(view, (&bus, scope.account()), (&envelope, id))? };
         let content = Content::Entry(&envelope, entry);
         if mode == PutMode::Write {
             let mut admitted = self.admit(view, bus, (id, id.arrival(), 0), content, Audience::All).await?;

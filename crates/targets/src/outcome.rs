@@ -192,6 +192,7 @@ mod tests {
             level_build: String::new(),
             rotation: Default::default(),
             ordering_since_ms: 0,
+            ordering_secret: None,
         }));
         for (region, message) in [
             ("eu-west-1", "the target's ARN says eu-west-1, but this cluster is in us-east-1. Correct the ARN"),

@@ -1,17 +1,19 @@
 //! Tests what an ordered target gets, and how a blocked key is seen and freed.
 
-use bascule_api::admin::v1::{BlockedKey, ListBlockedKeysRequest};
+use bascule_api::admin::v1::{BlockedKey, ListBlockedKeysRequest, UnblockKeyRequest};
 use bascule_api::v1::{PutEventsRequestEntry, Target};
 use bascule_tests::browser::Browser;
-use bascule_tests::client::{Client, target};
+use bascule_tests::client::{Client, reason, target};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::principals::{ACCOUNT, allow, trust};
+use bascule_tests::peers::{Behaviour, KINDS, Kind};
+use bascule_tests::principals::{ACCOUNT, TestPrincipals, allow, document, trust};
 use bascule_tests::receiver::Receiver;
 use bascule_tests::regions::{BUS, FORWARDER, Pair, SOURCE};
 use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use bascule_tests::{Outcome, command};
+use futures_util::future::try_join_all;
 
-use super::{ALL, attempts_until, keyed, on, ordered_hook};
+use super::{ALL, attempts_until, keyed, number_of, on, ordered_hook};
 use crate::providers::setup::cli;
 
 async fn blocked_by(client: &Client, event_id: &str) -> Outcome<BlockedKey> {
@@ -46,6 +48,19 @@ async fn a_failing_event_holds_back_only_its_key_until_it_is_given_up_or_retried
     assert!(explained.output.contains(&ids[0]), "{explained:?}");
     let unblock = |words: &str| cli(&daemon, &format!("target unblock {words} --rule hook --id hook"));
     assert!(unblock(&ids[1]).is_err(), "a follower was taken for the head");
+    let denied =
+        document(&[("Allow", "*", "*"), ("Deny", "bascule:GetEvent", "*"), ("Deny", "bascule:TailEvents", "*")]);
+    let denied = TestPrincipals::of(&daemon).await?.user("denied", &denied).await?;
+    assert_eq!(blocked_by(&denied, &ids[0]).await?.ordering_key, "");
+    let request = UnblockKeyRequest {
+        rule: "hook".into(),
+        target_id: "hook".into(),
+        event_id: ids[0].clone(),
+        dead_letter: true,
+        ..Default::default()
+    };
+    let refused = denied.session().target_controls().unblock_key(request).await;
+    assert!(refused.is_err_and(|status| reason(&status) == "ACCESS_DENIED"));
     assert_eq!(attempts_until(&receiver, "bad", 0).await?, [0]);
 
     unblock(&format!("{} --dead-letter", ids[0]))?;
@@ -106,4 +121,30 @@ async fn a_backlog_reaches_another_region_in_order() -> Outcome {
         assert_eq!(attempts_until(&receiver, key, 19).await?, Vec::from_iter(0..20), "{key}");
     }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_kind_of_outside_target_keeps_order_after_a_failure() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let client = &Client::operator(&daemon).await?;
+    let run = async |kind: &Kind| -> Outcome {
+        let (to, name) = (kind.start(None)?, kind.name);
+        client.rule("", name, &format!(r#"{{"source":["{name}"]}}"#)).await?;
+        client.targets("", name, vec![Target { ordered: Some(true), ..to.create(client).await? }]).await?;
+        let event = |number| PutEventsRequestEntry { source: name.into(), ..keyed("a", number) };
+        to.peer.behave(Behaviour::Throttle)?;
+        client.put_one(event(0)).await?;
+        until(name, 3 * WAIT_TIMEOUT, async || Ok(client.deliveries("", name).await?[0].last_error_time)).await?;
+        to.peer.behave(Behaviour::Accept)?;
+        client.put((1..10).map(event).collect()).await?;
+        client.settled("", name, 3 * WAIT_TIMEOUT).await?;
+        let arrivals = to.peer.arrivals()?;
+        let mut numbers =
+            Vec::from_iter(arrivals.iter().filter_map(|it| number_of(&String::from_utf8_lossy(&it.body))));
+        numbers.dedup();
+        assert_eq!(numbers, Vec::from_iter(0..10), "{name}");
+        Ok(())
+    };
+    try_join_all(KINDS.iter().map(run)).await?;
+    daemon.end()
 }

@@ -133,7 +133,7 @@ impl BaseServices {
         let leaders: Arc<dyn LeaderQueries> = LeaderRouter::new(leader_queries, Arc::clone(&groups));
         bootstrap.key_providers.connect(&mut peer_setup, &view_store, &leaders);
         serve_peers(&mut peer_setup, settings, bootstrap, (&groups, &view_store, &auditor), air, runtimes);
-        let propose = auditor.wrap(Arc::clone(&groups) as _);
+        let propose = auditor.wrap(bootstrap.injected_fault.wrap_proposer(Arc::clone(&groups) as _));
         let put = put_service(&view_store, bootstrap, propose, (steps, settings.limits.shared), air, meter, runtimes);
         Ok(Self {
             token_issuer: crate::services::token_issuer::new(settings, bootstrap, (&groups, &view_store), air),
@@ -207,7 +207,7 @@ fn put_service(
 ) -> EventPublisher {
     let (view_store, payload_crypto) = (Arc::clone(view_store), Arc::clone(&bootstrap.payload_crypto));
     let ambient = (Arc::clone(&env.clock), Arc::clone(&env.entropy), runtimes.tasks());
-    let keys = (payload_crypto, Arc::clone(&bootstrap.index_key));
+    let keys = (payload_crypto, Arc::clone(&bootstrap.ordering_secrets));
     EventPublisher::new(view_store, keys, propose, ambient, steps, capacities, meter)
 }
 

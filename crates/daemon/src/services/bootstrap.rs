@@ -10,6 +10,7 @@ use bascule_keyring::encryptor::FrameEncryptor;
 use bascule_keyring::live_keys::LiveKeys;
 use bascule_keyring::mac::{HandleKeys, IndexKey};
 use bascule_keyring::node_keys::NodeKeys;
+use bascule_keyring::ordering::OrderingSecrets;
 use bascule_keyring::root_keys::RootKeys;
 use bascule_keyring::session::SessionKeys;
 use bascule_model::ambient::{Clock, Spawn};
@@ -43,6 +44,8 @@ pub struct Bootstrap {
     pub cipher: Arc<dyn StorageCipher>,
     /// Hides names and client tokens.
     pub index_key: Arc<IndexKey>,
+    /// The secret for ordering keys and tokens.
+    pub ordering_secrets: Arc<OrderingSecrets>,
     /// Encrypts event payloads.
     pub payload_crypto: Arc<PayloadCrypto>,
     /// Customer-managed keys and key files.
@@ -127,6 +130,7 @@ pub fn load(
         identity,
         cipher,
         index_key: Arc::new(IndexKey::new(&keys.index)),
+        ordering_secrets: Arc::new(OrderingSecrets::new(&keys.index)),
         payload_crypto,
         key_providers,
         keys: live,

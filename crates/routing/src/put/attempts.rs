@@ -22,7 +22,7 @@ impl EventPublisher {
         if attempt.is_empty() || !view.has(Feature::Ordering) {
             return Bytes::new();
         }
-        Bytes::copy_from_slice(&self.index_key.token(&account.to_string(), attempt.as_bytes()))
+        Bytes::copy_from_slice(&self.index_key().token(&account.to_string(), attempt.as_bytes()))
     }
 
     /// Closes an attempt in all groups, and returns the entries that it has stored, by position. Returns `None` if it

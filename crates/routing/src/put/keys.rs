@@ -1,5 +1,6 @@
 //! Finds the ordering key and the client token of an event, and replaces them with MACs.
 
+use bascule_keyring::mac::IndexKey;
 use bascule_model::event::{Entry, EntryRefusal};
 use bascule_model::id::{self, EventId};
 use bascule_model::name::AccountId;
@@ -133,9 +134,15 @@ impl FailedKey {
 }
 
 impl EventPublisher {
+    /// Returns the key of all MACs. A restored cluster has its row from the start, and so in every view with a bus or queue.
+    pub(super) fn index_key(&self) -> &IndexKey {
+        let view = self.view_store.current();
+        self.ordering_secrets.key(view.cluster.as_ref().and_then(|it| Some(&it.ordering_secret.as_ref()?.bytes[..])))
+    }
+
     /// The key of one account never holds back that of another.
     pub(super) fn key_mac(&self, bus: Uid, (account, key): (u64, &str)) -> Option<[u8; 16]> {
-        (!key.is_empty()).then(|| self.index_key.ordering(bus.0, &[&account.to_be_bytes(), key.as_bytes()].concat()))
+        (!key.is_empty()).then(|| self.index_key().ordering(bus.0, &[&account.to_be_bytes(), key.as_bytes()].concat()))
     }
 
     /// Returns the key of a failed entry, if one can be found.
@@ -189,10 +196,10 @@ impl EventPublisher {
         let time = entry.time.map_or(u64::MAX, |time| time.0).to_be_bytes();
         let mut content = vec![&scope[..], &time, entry.detail_type.as_bytes(), entry.detail.as_bytes()];
         content.extend(entry.resources.iter().map(String::as_bytes));
-        let content = self.index_key.content(&id::hash("entry", &content)).to_vec().into();
+        let content = self.index_key().content(&id::hash("entry", &content)).to_vec().into();
         let seconds =
             if bus.deduplication_seconds == 0 { DEDUPLICATION_DEFAULT_SECONDS } else { bus.deduplication_seconds };
-        let name = self.index_key.token(&account.to_string(), &scope);
+        let name = self.index_key().token(&account.to_string(), &scope);
         Ok(Some(Box::new(Token { content, ..token(bus.uid, id, name, u64::from(seconds) * 1_000) })))
     }
 }

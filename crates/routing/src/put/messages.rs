@@ -105,7 +105,7 @@ impl EventPublisher {
         name: &[u8],
         kept_ms: u64,
     ) -> Token {
-        let mac = self.index_key.token(&account.to_string(), name);
+        let mac = self.index_key().token(&account.to_string(), name);
         Token {
             share: token_share(view, account, self.deduplication_ids),
             ..token(owner, EventId::default(), mac, kept_ms)

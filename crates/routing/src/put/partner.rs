@@ -48,7 +48,7 @@ impl EventPublisher {
                 let bus = permit.bus(view)?;
                 let scope = view.cluster.as_ref().ok_or(EntryError::NoLeader)?.scope.of_account(bus.account);
                 let id = once.map_or_else(|| self.new_event_id(), |(name, _)| Ok(EventId::from_random(name)))?;
-                self.prepare_for(view, bus, &scope, (entry, id), mode).await
+                self.prepare_for(view, bus, &scope, (entry, id), once.is_some(), mode).await
             };
             results.push(prepared.await.map(|(id, admitted, invalid)| {
                 warnings.extend(invalid.map(|invalid| (at, invalid)));
@@ -60,8 +60,6 @@ impl EventPublisher {
             }
         }
         if let (Some(once), [admitted]) = (once, batch.as_mut_slice()) {
-            // The partner's name for it takes the place of any token at the bus's path.
-            admitted.token = None;
             results = vec![self.store_once(view, permit, origin, admitted, once).await.map(Accepted::from)];
         } else {
             self.store_call(view, origin, (&mut batch, &mut results), (Bytes::new(), &failed)).await;

@@ -3,7 +3,7 @@
 mod validation;
 
 use Transferred::{BelowFloor, Repeated, Stored, Unmatched};
-use bascule_keyring::mac::IndexKey;
+use bascule_keyring::ordering::OrderingSecrets;
 use bascule_keyring::secret::Secret;
 use bascule_statemachine::codec::shard::{Kind, SendMessages};
 use bytes::Bytes;
@@ -157,7 +157,7 @@ impl Fixture {
         let threads = Arc::new(Inline::default());
         let publisher = EventPublisher::new(
             views,
-            (crypto, Arc::new(IndexKey::new(&Secret::new([1; 32])))),
+            (crypto, Arc::new(OrderingSecrets::new(&Secret::new([1; 32])))),
             propose,
             (Arc::new(FixedClock), entropy, Arc::clone(&threads) as _),
             Arc::default(),

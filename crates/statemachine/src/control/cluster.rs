@@ -53,6 +53,7 @@ pub(super) fn init(
         revoked_count: 0,
         rotation: None,
         ordering_since_ms: 0,
+        ordering_secret: None,
     };
     let default =
         wire::Bus { name: BusName::DEFAULT.to_owned(), data_key: init.data_key.clone(), ..wire::Bus::default() };

@@ -4,10 +4,11 @@ use bytes::Bytes;
 
 use crate::codec;
 use crate::codec::control::audit_anchors::AuditAnchor;
-use crate::codec::control::rows::{DataKeyRow, MetaRow};
+use crate::codec::control::rows::{DataKeyRow, MetaRow, OrderingSecret};
 use crate::control::state::StoredRow;
 use crate::control::{Error, encryption_key, pairing};
 use crate::key::Key;
+use crate::level::Feature;
 use crate::table_ids::Table;
 
 /// Returns the row to store in the new cluster, or `None` if the row describes only the original one.
@@ -25,6 +26,25 @@ pub fn restored_row(key: &Key, row: Bytes) -> Result<Option<Bytes>, Error> {
         }
         _ => Ok(Some(row)),
     }
+}
+
+/// Lets `change` set the ordering secret among these control rows, from feature level 3 on.
+///
+/// # Errors
+/// Fails if a row cannot be decoded.
+pub fn change_ordering_secret(
+    rows: &mut [(Key, Bytes)],
+    change: impl Fn(Option<&[u8]>) -> Option<[u8; 32]>,
+) -> Result<(), Error> {
+    for (_, row) in rows.iter_mut().filter(|(key, _)| key.table == Table::Meta) {
+        let mut meta: MetaRow = codec::decode(row)?;
+        if Feature::Ordering.is_enabled_at(meta.level) {
+            let secret = change(meta.ordering_secret.as_ref().map(|it| &it.bytes[..]));
+            meta.ordering_secret = secret.map(|it| OrderingSecret { bytes: Bytes::copy_from_slice(&it) });
+            *row = codec::encode(&meta);
+        }
+    }
+    Ok(())
 }
 
 /// Returns the row that a backup adds for an audit log that it holds.

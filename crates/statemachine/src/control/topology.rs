@@ -9,7 +9,7 @@ use bascule_model::uid::{ControlIndex, GroupId, NodeId};
 
 use crate::codec::CodecError;
 use crate::codec::control::rotation::RotationState;
-use crate::codec::control::rows::{MetaRow, NodeRow};
+use crate::codec::control::rows::{MetaRow, NodeRow, OrderingSecret};
 use crate::codec::control::{NodeFacts, NodeState};
 use crate::control::{Error, state};
 use crate::level::Feature;
@@ -35,6 +35,8 @@ pub struct Cluster {
     pub level: u32,
     /// When an upgrade enabled `Feature::Ordering`; zero if the cluster began with it.
     pub ordering_since_ms: u64,
+    /// That of the original, if this cluster was restored from a backup.
+    pub ordering_secret: Option<OrderingSecret>,
     /// The build that last raised the feature level.
     pub level_build: String,
     /// The running or last rotation of the cluster's keys.
@@ -61,6 +63,7 @@ impl Cluster {
             placement: ControlIndex(row.placement_at),
             level: row.level,
             ordering_since_ms: row.ordering_since_ms,
+            ordering_secret: row.ordering_secret.clone(),
             level_build: row.level_build.clone(),
             rotation: row.rotation.as_deref().cloned().unwrap_or_default(),
         })

@@ -11,8 +11,9 @@ levels! {
     struct MetaRow: Base {
         cluster_id, incarnation, next_uid, time_ms, partition, region, account, groups, quotas, accounts, placement_at,
         level: Levels, level_build: Levels, revoked_count: Revocations, rotation: Rotation,
-        ordering_since_ms: Ordering,
+        ordering_since_ms: Ordering, ordering_secret: Ordering,
     };
+    struct OrderingSecret: Ordering { bytes };
     struct BusRow: Base {
         uid, account, name, description, key_identifier, dead_letter, key_id, rules, created_ms, changed_ms, changed_at,
         tags, policy, is_audit_bus: AuditRecords, audit_full_events: AuditRecords, region_only: Regions,

@@ -32,6 +32,8 @@ mod tests {
             skip_lost_sequences(&mut overlay, incarnation).unwrap();
             let meta = read::meta(&overlay).unwrap();
             assert_eq!((meta.next_sequence, meta.watermark), (expected, 1));
+            // An older message that moves to a dead-letter queue gets a new number, and keeps its control index.
+            assert_eq!(codec::shard::public_sequence(1 << 48, expected), expected);
         }
     }
 }

@@ -5,6 +5,8 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bascule_keyring::ordering::OrderingSecrets;
+use bascule_statemachine::control::restore::change_ordering_secret;
 use opentelemetry::metrics::{Gauge, Meter};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::timeout;
@@ -27,7 +29,7 @@ use bascule_storage::snapshots::chunk_rows;
 use crate::audit::copies::AuditCopies;
 use crate::disk::data_dir::NodeIdentity;
 use crate::maintenance::backup::audit::AuditExport;
-use crate::maintenance::backup::file::BackupWriter;
+use crate::maintenance::backup::file::{BackupWriter, GroupRows};
 use crate::maintenance::backup::local_copy::{LocalCopies, LocalReplicas};
 use crate::process::system::Env;
 use crate::services::base::BaseServices;
@@ -43,6 +45,7 @@ pub struct BackupService {
     root: Arc<RootKeys>,
     recovery_key: Option<RecoveryPublicKey>,
     cipher: Arc<dyn StorageCipher>,
+    ordering_secrets: Arc<OrderingSecrets>,
     groups: Arc<Groups>,
     replicas: LocalReplicas,
     audit_copies: Arc<AuditCopies>,
@@ -68,6 +71,7 @@ impl BackupService {
             root: Arc::clone(&bootstrap.keys.root),
             recovery_key,
             cipher: Arc::clone(&bootstrap.cipher),
+            ordering_secrets: Arc::clone(&bootstrap.ordering_secrets),
             groups: Arc::clone(&services.groups),
             replicas: LocalReplicas::of(services, Arc::clone(&spawn)),
             audit_copies: Arc::clone(&services.audit_copies),
@@ -113,6 +117,14 @@ impl BackupService {
         let stored_view = local.view.take();
         let backup = Box::new(BackupStream { service, began, snapshot, local, audit, header, writer, _slot: slot });
         Ok(EmergencyBackup { backup, stored_view })
+    }
+
+    fn write_rows(&self, writer: &mut BackupWriter, (group, mut rows): GroupRows) -> Result<Vec<u8>, Refusal> {
+        if group == GroupId::CONTROL {
+            change_ordering_secret(&mut rows, |stored| Some(*self.ordering_secrets.secret(stored).expose()))
+                .map_err(internal)?;
+        }
+        writer.write(&(group, rows)).map_err(internal)
     }
 
     async fn blocking<T: Send + 'static>(
@@ -174,10 +186,10 @@ impl BackupStream {
             tracing::info!(backup = report.backup.as_ref().map(|it| it.backup_id.as_str()), "created a backup");
             return Ok(Some(CreateBackupResponse { data, report: Some(report) }));
         };
-        let cipher = Arc::clone(&self.service.cipher);
+        let service = self.service.clone();
         let encode = move || {
-            let rows = chunk_rows(&*cipher, group, &chunk).map_err(internal)?;
-            let data = writer.write(&(group, rows)).map_err(internal)?;
+            let rows = chunk_rows(&*service.cipher, group, &chunk).map_err(internal)?;
+            let data = service.write_rows(&mut writer, (group, rows))?;
             Ok((writer, data))
         };
         let (writer, data) = self.service.blocking(encode).await?;
@@ -186,10 +198,10 @@ impl BackupStream {
     }
 
     async fn next_local(&mut self, mut writer: BackupWriter) -> Result<CreateBackupResponse, Refusal> {
-        let (cipher, mut local) = (Arc::clone(&self.service.cipher), std::mem::take(&mut self.local));
+        let (service, mut local) = (self.service.clone(), std::mem::take(&mut self.local));
         let encode = move || {
-            let rows = local.next_rows(&*cipher).map_err(internal)?;
-            let data = rows.map(|rows| writer.write(&rows)).transpose().map_err(internal)?;
+            let rows = local.next_rows(&*service.cipher).map_err(internal)?;
+            let data = rows.map(|rows| service.write_rows(&mut writer, rows)).transpose()?;
             Ok((writer, local, data.unwrap_or_default()))
         };
         let (writer, local, data) = self.service.blocking(encode).await?;

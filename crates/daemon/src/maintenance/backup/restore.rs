@@ -6,6 +6,7 @@
 use std::fs::{self, File};
 use std::sync::Arc;
 
+use bascule_keyring::ordering::OrderingSecrets;
 use bytes::Bytes;
 
 use bascule_api::admin::v1::{Backup, BackupReport};
@@ -20,7 +21,7 @@ use bascule_replication::logstore::LogStore;
 use bascule_replication::raft::Peer;
 use bascule_replication::restore::{applied_state, start_log};
 use bascule_routing::payload_crypto::key_context;
-use bascule_statemachine::control::restore::{restored_row, root_wrapped_key};
+use bascule_statemachine::control::restore::{change_ordering_secret, restored_row, root_wrapped_key};
 use bascule_statemachine::key::Key;
 use bascule_statemachine::ports::tables::{Batch, Tables};
 use bascule_storage::raftlog::format::create_segment_log;
@@ -79,7 +80,7 @@ pub fn write_node(
     init::create_certificates(settings, identity.cluster, &System, &System)?;
     create_segment_log(&folder.log())?;
     with_node(settings, (folder, &identity), root, async |node| {
-        write_groups(source, (reader, root), settings, &node.databases).await
+        write_groups(source, (reader, root), settings, &node.databases, &OrderingSecrets::new(&keys.index)).await
     })?;
     Ok(identity)
 }
@@ -89,11 +90,16 @@ async fn write_groups(
     (reader, root): (&mut BackupReader<File>, &RootKeys),
     settings: &Settings,
     databases: &Databases,
+    secrets: &OrderingSecrets,
 ) -> Result<(), Error> {
     let address = settings.peers.address.clone().or(settings.listen.peer.map(|address| address.to_string()));
     let peer = Peer { address: address.unwrap_or_default(), zone: settings.node.zone.clone() };
     let applied = applied_state(settings.node.id, peer).map_err(|error| source.error(error))?;
-    while let Some((group, rows)) = reader.read().map_err(|error| source.error(error))? {
+    while let Some((group, mut rows)) = reader.read().map_err(|error| source.error(error))? {
+        if group == GroupId::CONTROL {
+            change_ordering_secret(&mut rows, |original| Some(secrets.encrypt(original?)))
+                .map_err(|error| source.error(error))?;
+        }
         let mut batch = Batch::default();
         for (key, row) in rows {
             check_data_key(root, reader.cluster, &key, &row).map_err(|why| source.error(why))?;

@@ -104,6 +104,24 @@ pub struct MetaRow {
     /// When an upgrade enabled `Feature::Ordering`; zero if the cluster began with it. Since feature level 3.
     #[prost(uint64, tag = "31")]
     pub ordering_since_ms: u64,
+    /// Set only in a backup and in a cluster that was restored from one. Since feature level 3.
+    #[prost(message, optional, tag = "32")]
+    pub ordering_secret: Option<OrderingSecret>,
+}
+
+/// The secret behind the stored MACs of ordering keys and tokens.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[prost(skip_debug)]
+pub struct OrderingSecret {
+    /// In a cluster, whose `Meta` rows are plain on disk, the keyring's `OrderingSecrets` has encrypted them.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub bytes: Bytes,
+}
+
+impl std::fmt::Debug for OrderingSecret {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("OrderingSecret(..)")
+    }
 }
 
 /// Row of `Buses`.

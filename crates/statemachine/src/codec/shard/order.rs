@@ -97,11 +97,11 @@ pub struct FifoReceive {
 }
 
 /// Returns the sequence number that users see, or zero for zero. A restored cluster uses a group's numbers again, so
-/// the high bits are the cluster's incarnation, as in a control index.
+/// the high bits are the cluster's incarnation, as in a control index. After a recovery, `sequence` can have a later one.
 #[must_use]
-pub const fn public_sequence(control_index: u64, sequence: u64) -> u64 {
+pub fn public_sequence(control_index: u64, sequence: u64) -> u64 {
     const COUNTER: u64 = (1 << 48) - 1;
-    if sequence == 0 { 0 } else { (control_index & !COUNTER) | (sequence & COUNTER) }
+    if sequence == 0 { 0 } else { (control_index.max(sequence) & !COUNTER) | (sequence & COUNTER) }
 }
 
 /// An event on a bus, in the form of its index by id.

@@ -195,6 +195,7 @@ mod tests {
             placement: ControlIndex(0),
             level: 0,
             ordering_since_ms: 0,
+            ordering_secret: None,
         };
         let row =
             membership::JoinToken { id: "00ff".to_owned(), expires: Millis(9_999), ..membership::JoinToken::default() };
