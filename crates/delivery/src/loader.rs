@@ -320,27 +320,26 @@ fn find_newest(
 pub fn aged(
     rows: &dyn Read,
     delivery_state: &mut GroupDeliveryState,
-    (target, age_ms): (Uid, u64),
+    (target, from, age_ms): (Uid, Sequence, u64),
     now: Millis,
 ) -> Result<(), Error> {
-    let found = read::refs_of(rows, target, Sequence(0), REFS_CHUNK_ROWS)?;
-    let mut more = found.len() == REFS_CHUNK_ROWS;
+    let found = read::refs_of(rows, target, from, REFS_CHUNK_ROWS)?;
+    let mut next = found.get(REFS_CHUNK_ROWS - 1).map(|(last, _)| Sequence(last.0 + 1));
     let mut old = Vec::new();
     for (sequence, row) in found {
         let accepted = read::event(rows, sequence)?.map_or(Millis(0), |event| event.accepted);
         // Later sequence numbers are newer, so stop here.
         if now.since(accepted) <= age_ms {
-            more = false;
+            next = None;
             break;
         }
         let accepted = age_start(accepted, Millis(row.head_since_ms()));
         if now.since(accepted) <= age_ms {
-            more = false;
             continue;
         }
         let refused = row.fault == DeadLetterCode::NoPermissions.as_str();
         old.push(PendingDelivery { sequence, accepted, attempts: row.attempts, due: now, refused });
     }
-    delivery_state.aged(target, &old, more, now);
+    delivery_state.aged(target, &old, next, now);
     Ok(())
 }

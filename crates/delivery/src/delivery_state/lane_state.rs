@@ -65,6 +65,8 @@ pub(super) struct LaneState {
     pub(super) seen: Sequence,
     /// When to next check the age of references that are not in memory.
     age_from: Millis,
+    /// Where that check goes on. An event that has waited for its ordering key can expire after later ones.
+    pub(super) age_cursor: Sequence,
     /// Deliveries to park, with the row to write for each.
     pub(super) parks: BTreeMap<Sequence, OwedRow>,
     pub(super) why: DetachReason,
@@ -96,6 +98,7 @@ impl LaneState {
             newest: Newest::default(),
             seen: Sequence(0),
             age_from: Millis(0),
+            age_cursor: Sequence(0),
             parks: BTreeMap::new(),
             why: DetachReason::Slow,
             stored_reason: None,
@@ -211,14 +214,15 @@ impl LaneState {
         (rest && !self.gone && self.lane.held() < LANE_HELD_LIMIT_DELIVERIES / 2).then(|| self.age_from.max(earliest))
     }
 
-    /// Loads expired references, oldest first. `more` is true if others may follow.
-    pub(super) fn load_aged(&mut self, rows: &[PendingDelivery], more: bool, now: Millis) {
+    /// Loads expired references, oldest first. Others may follow from `next`.
+    pub(super) fn load_aged(&mut self, rows: &[PendingDelivery], next: Option<Sequence>, now: Millis) {
         for pending in rows {
             if !self.is_known(pending.sequence) {
                 self.add_reference(*pending);
             }
         }
-        self.age_from = now.plus(if more { CHECKPOINT_INTERVAL_MS } else { REFS_AGE_CHECK_MS });
+        self.age_cursor = next.unwrap_or(Sequence(0));
+        self.age_from = now.plus(if next.is_some() { CHECKPOINT_INTERVAL_MS } else { REFS_AGE_CHECK_MS });
     }
 
     pub(super) fn remove(&mut self, sequence: Sequence) {

@@ -245,20 +245,22 @@ impl GroupDeliveryState {
         wanted
     }
 
-    /// Returns the targets whose oldest references need an age check, with each target's maximum event age.
+    /// Returns the targets whose oldest references need an age check, each with where to start and its maximum event age.
     #[must_use]
-    pub fn wants_aged(&mut self, now: Millis) -> Vec<(Uid, u64)> {
+    pub fn wants_aged(&mut self, now: Millis) -> Vec<(Uid, Sequence, u64)> {
         self.lane_states.activate_due(now);
         let wants =
             self.lane_states.active_from(Uid(0)).filter(|lane_state| lane_state.age_at().is_some_and(|at| at <= now));
-        wants.map(|lane_state| (lane_state.target.uid, lane_state.target.limits.age_ms)).collect()
+        wants
+            .map(|lane_state| (lane_state.target.uid, lane_state.age_cursor, lane_state.target.limits.age_ms))
+            .collect()
     }
 
-    /// Loads expired references, oldest first. `more` is true if others may follow.
-    pub fn aged(&mut self, target: Uid, rows: &[PendingDelivery], more: bool, now: Millis) {
+    /// Loads expired references, oldest first. Others may follow from `next`.
+    pub fn aged(&mut self, target: Uid, rows: &[PendingDelivery], next: Option<Sequence>, now: Millis) {
         self.note_references(target, rows);
         if let Some(lane_state) = self.lane_states.get_mut(&target) {
-            lane_state.load_aged(rows, more, now);
+            lane_state.load_aged(rows, next, now);
         }
     }
 

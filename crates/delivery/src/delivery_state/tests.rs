@@ -105,6 +105,26 @@ fn a_target_down_for_a_day_keeps_memory_flat_and_dead_letters_by_age() {
 }
 
 #[test]
+fn events_that_have_waited_for_their_key_do_not_keep_later_ones_from_expiring() {
+    let (mut world, count) = (World::new(4), 2 * LANE_REFS_LIMIT_DELIVERIES);
+    world.forbid(21);
+    // The second event of each key starts to age after a day. The events without a key expire an hour after that.
+    for is_keyed in [true, true, false] {
+        world.advance(if is_keyed { 0 } else { 3_600 * SECOND_MS });
+        for key in 0..count {
+            world.key = is_keyed.then_some(key as u128);
+            world.append(&[20]);
+        }
+        run(&mut world, 10, SECOND_MS, 0);
+    }
+    for (hours, dead) in [(23, count), (1, 2 * count), (24, 3 * count)] {
+        world.advance(hours * 3_600 * SECOND_MS);
+        run(&mut world, 120, SECOND_MS, 0);
+        assert_eq!(world.codes().iter().map(|(_, count)| count).sum::<usize>(), dead);
+    }
+}
+
+#[test]
 fn poison_events_do_not_crowd_out_others() {
     let mut world = World::new(8);
     world.mode(12, Mode::Fails);

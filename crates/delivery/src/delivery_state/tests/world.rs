@@ -7,7 +7,7 @@ use bytes::Bytes;
 use bascule_model::rate::Bucket;
 use bascule_model::uid::ControlIndex;
 use bascule_ports::shard_observer::AppliedEntries;
-use bascule_statemachine::codec::shard::{Append, Command, Entry, Event, Kind, Stamp};
+use bascule_statemachine::codec::shard::{Append, Command, Entry, Event, Kind, OrderStamp, Stamp};
 use bascule_statemachine::key::Range;
 use bascule_statemachine::overlay::{InMemory, Overlay};
 use bascule_statemachine::ports::tables::Read;
@@ -18,6 +18,7 @@ use bascule_statemachine::table_ids::Table;
 use super::super::*;
 use crate::limits::LANE_HELD_LIMIT_DELIVERIES;
 use crate::loader::{self, LoadProgress, Lookup};
+use crate::new_heads::NewHeads;
 use crate::pacing::LaneLimits;
 use crate::read_ahead::ReadAhead;
 use crate::recent_events::RecentEvents;
@@ -99,6 +100,9 @@ pub(super) struct World {
     pub(super) loses_answers: bool,
     pub(super) most_held: usize,
     pub(super) frame: Bytes,
+    /// The ordering key of new events, which makes all their targets ordered.
+    pub(super) key: Option<u128>,
+    heads: NewHeads,
     /// The forwarder's events per second.
     pub(super) rate: Option<u32>,
     bucket: Bucket,
@@ -134,6 +138,8 @@ impl World {
             loses_answers: false,
             most_held: 0,
             frame: Bytes::new(),
+            key: None,
+            heads: NewHeads::default(),
             rate: None,
             bucket: Bucket::default(),
             forwarded: Vec::new(),
@@ -228,6 +234,7 @@ impl World {
                     self.unread = true;
                     self.delivery_state.appended(last);
                 }
+                Effect::Head { target, sequence, news } => self.heads.add(target, sequence, news),
                 Effect::RefsAdded { target } => {
                     let known = self.rules.target(target);
                     self.delivery_state.references_added(target, known);
@@ -242,7 +249,9 @@ impl World {
     pub(super) fn append(&mut self, rules: &[u64]) {
         let rules: Vec<u64> = rules.iter().copied().filter(|rule| self.rules.0.contains_key(rule)).collect();
         let id = Bytes::copy_from_slice(&u128::from(self.next_random()).to_be_bytes());
-        let stamp = Stamp { control_index: 1, rules: rules.clone(), ..Stamp::default() };
+        let targets = rules.iter().flat_map(|rule| self.rules.0[rule].clone()).collect();
+        let order = self.key.map(|key| Box::new(OrderStamp { key: key.to_be_bytes().to_vec().into(), targets }));
+        let stamp = Stamp { control_index: 1, rules: rules.clone(), order, ..Stamp::default() };
         let event =
             Event { event_id: id.clone(), arrival_id: id, bus: 5, stamp: Some(stamp), frame: self.frame.clone() };
         let replies = self.apply(vec![Command {
@@ -349,6 +358,8 @@ impl World {
                 LoadProgress::NeedsView(_) => unreachable!("the lookup is never behind"),
             }
         }
+        self.heads.load((&self.rows, &self.rules), &mut self.delivery_state, ahead, self.now).unwrap();
+        more |= !self.heads.is_empty();
         for wanted in wanted {
             let read = loader::references(&self.rows, &self.rules, &mut self.delivery_state, ahead, wanted, self.now);
             more |= read.unwrap() == LoadProgress::More;
