@@ -51,7 +51,7 @@ help() {
                      the same for three nodes; power cuts need root
 ./x campaign order [--minutes M | --rounds N]
                      a million puts through 100 leader kills: each event is stored once, and each key arrives in order
-./x campaign production [--minutes M | --rounds N] [--seed N] [--short] [--daemon PATH] [--turns LIST]
+./x campaign production [--minutes M | --rounds N] [--seed N] [--short] [--daemon PATH] [--turns LIST] [--planted]
                      20 minutes of many workloads and partial faults on three nodes; --daemon runs another basculed
 ./x campaign simulation [--seed N] [--minutes M | --seeds N] [--jobs N]
                      run simulated clusters for M minutes; with --seeds, run that many and write no report
@@ -460,7 +460,7 @@ campaign() {
     make_run_folder
     exclusive programs $build
     case "$* " in
-    *" --short "*) ;;
+    *" --short "* | *" --planted "*) ;;
     "production "*) production_peers ;;
     "order "*) drivers python ;;
     esac

@@ -1,4 +1,6 @@
 //! Measures on three nodes what order, tokens and a blocked key cost, as ratios to the same work without them.
+//!
+//! Arguments select some of the parts `deliveries`, `puts`, `blocked` and `tokens`.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -7,17 +9,32 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use bascule_api::v1::{HttpParameters, PutEventsRequest, PutEventsRequestEntry, Target};
-use bascule_tests::chance::now_ms;
-use bascule_tests::client::{Client, entry, signing, target};
+use bascule_tests::chance::now_us;
+use bascule_tests::client::{entry, signing, target};
 use bascule_tests::nodes::{Nodes, Plan, Ways};
 use bascule_tests::receiver::Receiver;
+use bascule_tests::table_size::table_bytes;
 use bascule_tests::{Outcome, command, orders, wait};
 use tokio::task::{JoinSet, block_in_place};
 
 const PRODUCERS: u64 = 20;
 const BATCH: u64 = 10;
-const ROUNDS: usize = 5;
+const ROUNDS: usize = 6;
 const LIMIT: Duration = Duration::from_secs(600);
+
+const WINDOW_SECONDS: u64 = 60;
+const TOKENS_PER_SECOND: u64 = 4_000;
+const PARTS: [&str; 4] = ["deliveries", "puts", "blocked", "tokens"];
+const DELIVERIES: [(&str, With, u64); 3] = [
+    ("deliveries without a key", With::Nothing, 15_000),
+    ("  with 1,000 keys", With::Keys(1_000), 15_000),
+    ("  with one key", With::Keys(1), 600),
+];
+const PUTS: [(&str, With, u64); 3] = [
+    ("puts without retries", With::Nothing, 60_000),
+    ("  with automatic retries", With::AttemptIds, 60_000),
+    ("  with a token for each entry", With::Tokens, 10_000),
+];
 
 static NEXT: AtomicU64 = AtomicU64::new(1);
 
@@ -79,72 +96,67 @@ async fn deliver(nodes: &Nodes, with: With, events: u64) -> Outcome<f64> {
     Ok(rate)
 }
 
-/// Prints the median rate of each row, and its ratio to that of the first. The rows take turns.
-async fn compare(rows: [(&str, With, u64); 3], measure: impl AsyncFn(With, u64) -> Outcome<f64>) -> Outcome {
-    let mut rates = [[0.0; ROUNDS]; 3];
+/// Prints the rate of each row over all rounds, and its ratio to that of the first. Each measurement has a new cluster,
+/// so that it does not pay for the flushes and compactions of another.
+async fn compare(rows: [(&str, With, u64); 3], measure: impl AsyncFn(&Nodes, With, u64) -> Outcome<f64>) -> Outcome {
+    let mut seconds_per_event = [0.0; 3];
     for round in 0..ROUNDS {
-        for (rates, (_, with, events)) in rates.iter_mut().zip(rows) {
-            rates[round] = measure(with, events).await?;
+        for at in if round % 2 == 0 { [0, 1, 2] } else { [1, 0, 2] } {
+            let (nodes, _receiver) = start().await?;
+            seconds_per_event[at] += 1.0 / measure(&nodes, rows[at].1, rows[at].2).await? / ROUNDS as f64;
+            nodes.end()?;
         }
     }
-    let medians = rates.map(|mut rates| *rates.select_nth_unstable_by(ROUNDS / 2, f64::total_cmp).1);
-    for ((name, ..), rate) in rows.iter().zip(medians) {
-        writeln!(io::stdout(), "{name:<32}{rate:>8.0} events/s{:>7.2}", rate / medians[0])?;
+    for ((name, ..), seconds) in rows.iter().zip(seconds_per_event) {
+        writeln!(io::stdout(), "{name:<32}{:>8.0} events/s{:>7.2}", 1.0 / seconds, seconds_per_event[0] / seconds)?;
     }
     Ok(())
 }
 
 /// Prints the time from put to arrival for the keys that work, and the memory of the largest node.
 async fn observe(when: &str, nodes: &Nodes, receiver: &Receiver) -> Outcome {
-    wait::let_pass(Duration::from_secs(5), "what came before must not be measured").await;
+    wait::let_pass(Duration::from_secs(20), "the compactions of earlier puts must not be measured").await;
     let (client, mut sent) = (nodes.client(1).await?, BTreeMap::new());
-    for _ in 0..500 {
-        let began_ms = now_ms();
-        sent.extend(client.put(request("hook", With::Keys(1_000)).entries).await?.into_iter().map(|id| (id, began_ms)));
+    for _ in 0..1_500 {
+        let began_us = now_us();
+        sent.extend(client.put(request("hook", With::Keys(1_000)).entries).await?.into_iter().map(|id| (id, began_us)));
         wait::let_pass(Duration::from_millis(15), "the load is light").await;
     }
     let mut times = wait::until("all have arrived", LIMIT, async || {
         let records = receiver.records()?;
         let times: Vec<u64> =
-            records.iter().filter_map(|it| Some(it.time_ms.saturating_sub(*sent.get(&it.event_id)?))).collect();
+            records.iter().filter_map(|it| Some(it.time_us.saturating_sub(*sent.get(&it.event_id)?))).collect();
         Ok((times.len() >= sent.len()).then_some(times))
     })
     .await?;
     times.sort_unstable();
     let memory = nodes.numbers().into_iter().filter_map(|number| nodes.node(number).ok()?.rss_bytes().ok()).max();
-    let (p50, p99) = (times[times.len() / 2], times[times.len() * 99 / 100]);
-    Ok(writeln!(io::stdout(), "{when:<32}p50 {p50} ms, p99 {p99} ms, {} MiB", memory.context("no node runs")? >> 20)?)
+    let [p50, p99] = [50, 99].map(|percent| times[times.len() * percent / 100] as f64 / 1e3);
+    Ok(writeln!(
+        io::stdout(),
+        "{when:<32}p50 {p50:.1} ms, p99 {p99:.1} ms, {} MiB",
+        memory.context("no node runs")? >> 20
+    )?)
 }
 
-async fn create_targets(client: &Client, receiver: &Receiver) -> Outcome {
+async fn start() -> Outcome<(Nodes, Receiver)> {
+    let nodes = Nodes::form(&Plan { ways: Ways::Straight, ..Plan::zones(3) }).await?;
+    let (client, receiver) = (nodes.client(1).await?, nodes.receiver()?);
     let hook = target("hook", &client.destination("hook", &receiver.url("/ok/*"), signing()).await?);
     let path = HttpParameters { path_parameter_values: vec!["$.detail-type".to_owned()], ..Default::default() };
     client.rule("", "hook", r#"{"source":["hook"]}"#).await?;
     client.targets("", "hook", vec![Target { ordered: Some(true), http_parameters: Some(path), ..hook }]).await?;
     client.queued("queue", r#"{"source":["queue"]}"#).await?;
-    receiver.behave("/ok/failing", "/status/500")
+    receiver.behave("/ok/failing", "/status/500")?;
+    Ok((nodes, receiver))
 }
 
-#[tokio::main]
-async fn main() -> Outcome {
-    let mut nodes = Nodes::form(&Plan { ways: Ways::Straight, ..Plan::zones(3) }).await?;
-    let receiver = nodes.receiver()?;
-    create_targets(&nodes.client(1).await?, &receiver).await?;
-    let rows = [
-        ("deliveries without a key", With::Nothing, 15_000),
-        ("  with 1,000 keys", With::Keys(1_000), 15_000),
-        ("  with one key", With::Keys(1), 600),
-    ];
-    compare(rows, async |with, events| deliver(&nodes, with, events).await).await?;
-    let rows = [
-        ("puts without retries", With::Nothing, 40_000),
-        ("  with automatic retries", With::AttemptIds, 40_000),
-        ("  with a token for each entry", With::Tokens, 10_000),
-    ];
-    compare(rows, async |with, events| put(&nodes, "queue", with, events).await).await?;
+async fn blocked((mut nodes, receiver): (Nodes, Receiver)) -> Outcome {
     observe("no key is blocked", &nodes, &receiver).await?;
-    put(&nodes, "hook", With::FailingKey, 1_000_000).await?;
-    observe("a million events are blocked", &nodes, &receiver).await?;
+    for when in ["half a million are blocked", "a million events are blocked"] {
+        put(&nodes, "hook", With::FailingKey, 500_000).await?;
+        observe(when, &nodes, &receiver).await?;
+    }
     for number in nodes.numbers() {
         nodes.node_mut(number)?.kill9()?;
         block_in_place(|| nodes.node_mut(number)?.start_again())?;
@@ -152,4 +164,40 @@ async fn main() -> Outcome {
     }
     observe("  after each node was killed", &nodes, &receiver).await?;
     nodes.end()
+}
+
+/// Prints the size of a node's tables during each window. The events match no rule, so only their tokens are stored.
+async fn tokens(nodes: Nodes) -> Outcome {
+    let (node, mut ticks) = (nodes.node(1)?, tokio::time::interval(Duration::from_secs(1)));
+    command::run_json(node, &["bus", "update", "default", "--deduplication-seconds", &WINDOW_SECONDS.to_string()])?;
+    for window in 1..=4 {
+        let (began, mut most) = (Instant::now(), 0);
+        for _ in 0..WINDOW_SECONDS {
+            ticks.tick().await;
+            put(&nodes, "nowhere", With::Tokens, TOKENS_PER_SECOND).await?;
+            most = most.max(table_bytes(&node.data())?);
+        }
+        let (tokens, seconds) = (window * WINDOW_SECONDS * TOKENS_PER_SECOND, began.elapsed().as_secs());
+        writeln!(
+            io::stdout(),
+            "window {window} ({seconds} s): {tokens} tokens so far, tables of up to {} MB",
+            most / 1_000_000
+        )?;
+    }
+    nodes.end()
+}
+
+#[tokio::main]
+async fn main() -> Outcome {
+    let asked: Vec<String> = std::env::args().skip(1).filter(|word| word != "--bench").collect();
+    ensure!(asked.iter().all(|word| PARTS.contains(&word.as_str())), "the parts are {PARTS:?}, not {asked:?}");
+    for part in PARTS.into_iter().filter(|part| asked.is_empty() || asked.iter().any(|word| word == part)) {
+        match part {
+            "deliveries" => compare(DELIVERIES, deliver).await?,
+            "puts" => compare(PUTS, async |nodes, with, events| put(nodes, "queue", with, events).await).await?,
+            "blocked" => blocked(start().await?).await?,
+            _ => tokens(start().await?.0).await?,
+        }
+    }
+    Ok(())
 }

@@ -160,6 +160,7 @@ impl ReceiverState {
             .map(|(name, value)| (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned()));
         let record = Record {
             time_ms: now_ms(),
+            time_us: bascule_tests::chance::now_us(),
             method: head.method.as_str().to_owned(),
             path: path.to_owned(),
             query: query.to_owned(),

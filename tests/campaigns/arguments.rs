@@ -170,7 +170,9 @@ impl Arguments {
                 "--power" => power = Some(value()?.parse().context("`--power` takes a number")?),
                 "--short" => read.is_short = true,
                 "--daemon" => read.daemon = Some(value()?.into()),
-                "--turns" => read.turns = Some(value()?.split(',').map(str::to_owned).collect()),
+                "--turns" => {
+                    read.turns = Some(value()?.split(',').filter(|it| *it != "none").map(str::to_owned).collect())
+                }
                 "--planted" => read.planted = true,
                 "--forgetful" => read.forgetful = true,
                 "--evidence" => read.evidence = Some(value()?.into()),
@@ -196,6 +198,8 @@ impl Arguments {
         self.messages = messages.unwrap_or(self.messages);
         ensure!(self.messages >= QUEUE_MESSAGES_LEAST, "`--messages` takes at least {QUEUE_MESSAGES_LEAST}");
         let is_production = self.name == CampaignName::Production;
+        // Only a development build has planted bugs, and it is too slow for the time limits.
+        self.is_short |= is_production && self.planted;
         ensure!(
             is_production || (!self.is_short && self.daemon.is_none()),
             "`--short` and `--daemon` belong to `production`"
@@ -211,8 +215,10 @@ impl Arguments {
         self.rounds = rounds.unwrap_or(if self.limit.is_some() { u32::MAX } else { self.rounds });
         ensure!(self.rounds > 0, "`--rounds` takes at least 1");
         ensure!(
-            !self.planted || matches!(self.name, CampaignName::PowerCut | CampaignName::Queue | CampaignName::Failover),
-            "`--planted` belongs to `power-cut`, `queue` and `failover`: a kill loses no unsynced bytes"
+            !self.planted
+                || is_production
+                || matches!(self.name, CampaignName::PowerCut | CampaignName::Queue | CampaignName::Failover),
+            "`--planted` belongs to `power-cut`, `queue`, `failover` and `production`: a kill loses no unsynced bytes"
         );
         ensure!(
             !self.forgetful || (!of_rounds && !self.planted),
@@ -284,7 +290,7 @@ mod tests {
         for wrong in [
             "crash --short",
             "crash --daemon old",
-            "production --planted",
+            "order --planted",
             "failover --rounds 3",
             "failover --kills 0 --cuts 0 --power 0",
             "failover --kills 100001",

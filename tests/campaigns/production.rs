@@ -10,6 +10,7 @@
 pub mod cluster;
 mod faults;
 mod greed;
+mod keys;
 mod page;
 pub mod programs;
 mod record;
@@ -44,6 +45,13 @@ const POLL: Duration = Duration::from_millis(500);
 /// The longest wait for anything that has no limit of its own. It allows for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(120);
 
+/// The bugs of `--planted`, each with text of the finding that it must cause.
+const BUGS: [(&str, &str); 3] = [
+    ("early-promotion", "arrived before"),
+    ("fallback-group", "sequence number went"),
+    ("token-before-commit", "in its archive"),
+];
+
 /// Runs the campaign and writes its report.
 ///
 /// # Errors
@@ -54,24 +62,48 @@ pub async fn run(arguments: &Arguments) -> Outcome<CampaignVerdict> {
         return Ok(CampaignVerdict::CannotRun);
     }
     say(&format!("campaign production: seed {}", arguments.seed));
+    if !arguments.planted {
+        let findings = Box::pin(run_with(arguments, None)).await?;
+        return Ok(if findings.is_empty() { CampaignVerdict::Passed } else { CampaignVerdict::Failed });
+    }
+    let mut verdict = CampaignVerdict::Passed;
+    for (bug, text) in BUGS {
+        if let Some(finding) = Box::pin(run_with(arguments, Some(bug))).await?.iter().find(|it| it.contains(text)) {
+            say(&format!("campaign production: the planted bug `{bug}` was found: {finding}"));
+        } else {
+            say(&format!("campaign production: FAILED: the planted bug `{bug}` was not found"));
+            verdict = CampaignVerdict::Failed;
+        }
+    }
+    Ok(verdict)
+}
+
+/// Returns the findings.
+async fn run_with(arguments: &Arguments, bug: Option<&str>) -> Outcome<Vec<String>> {
     let (began, commit) = (Instant::now(), report::commit());
-    let world = Arc::new(Box::pin(World::create(arguments)).await?);
+    let world = Arc::new(Box::pin(World::create(arguments, bug)).await?);
     let mut workers = workers::start(&world);
     let senders = Senders::start(&world);
     world.await_arrivals().await?;
     say(&format!("{} workloads are running", world.lanes.len()));
     let began_ms = now_ms();
     let greed = || Box::pin(greed::play(&world, arguments.turns.as_deref()));
-    let turns = if world.is_short { None } else { world.note("a greedy account", greed().await) };
-    let episodes = if arguments.turns.is_some() { vec![] } else { Box::pin(inject_faults(&world, arguments)).await };
+    let asked_turns = arguments.turns.as_ref().map(Vec::len);
+    let turns =
+        if world.is_short || asked_turns == Some(0) { None } else { world.note("a greedy account", greed().await) };
+    let episodes = if asked_turns > Some(0) { vec![] } else { Box::pin(inject_faults(&world, arguments)).await };
     let lanes = Box::pin(world.collect(senders.stop().await?)).await?;
     workers.shutdown().await;
     let run = Run { began_ms, lanes, episodes, turns: turns.unwrap_or_default(), errors: world.errors() };
     let verdict = verdict::judge(&run, !arguments.is_short);
+    if bug.is_some() {
+        return Ok(verdict.findings);
+    }
     let page = page::Page { arguments, commit: &commit, world: &world, run: &run, verdict: &verdict, began };
     let (text, summary) = (page.text(), page.summary());
-    let has_passed = verdict.findings.is_empty();
-    if !has_passed && let Some(folder) = &arguments.evidence {
+    if !verdict.findings.is_empty()
+        && let Some(folder) = &arguments.evidence
+    {
         world.cluster.keep_logs(&folder.join("production-logs")).await?;
     }
     // This prints the end of each node's log, which must not hide the verdict.
@@ -81,7 +113,7 @@ pub async fn run(arguments: &Arguments) -> Outcome<CampaignVerdict> {
         say(&format!("WRONG: {finding}"));
     }
     say(&format!("campaign production: {summary}"));
-    Ok(if has_passed { CampaignVerdict::Passed } else { CampaignVerdict::Failed })
+    Ok(verdict.findings)
 }
 
 /// Injects the lasting faults, and meanwhile the others in turn. To save time, the short form lets only the faults of
@@ -98,7 +130,7 @@ async fn inject_faults(world: &Arc<World>, arguments: &Arguments) -> Vec<Episode
     }
     let (began, mut episodes) = (Instant::now(), Vec::new());
     let turns = (0..arguments.rounds).flat_map(|round| in_turn.iter().map(move |fault| (round, *fault)));
-    for (round, fault) in turns {
+    for (round, fault) in turns.filter(|(round, fault)| *round == 0 || fault.repeats()) {
         if round > 0 && arguments.limit.is_some_and(|limit| began.elapsed() >= limit) {
             break;
         }

@@ -38,8 +38,14 @@ impl Clock for SystemAmbient {
 /// Milliseconds since 1970.
 #[must_use]
 pub fn now_ms() -> u64 {
+    now_us() / 1_000
+}
+
+/// Microseconds since 1970.
+#[must_use]
+pub fn now_us() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+    u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
 }
 
 /// Seconds since 1970, for certificates.

@@ -463,6 +463,7 @@ impl Nodes {
         let mut seeds = Vec::new();
         for other in self.places.iter().filter(|other| other.number != *number) {
             let place = match self.plan.ways {
+                Ways::Relayed if *number > self.plan.zones.len() as u64 => other.peer,
                 Ways::Wired | Ways::Relayed => self.links.address_of(*number, other.number)?,
                 Ways::Straight => other.peer,
             };

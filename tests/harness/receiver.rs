@@ -51,6 +51,8 @@ pub enum SignatureCheck {
 pub struct Record {
     /// Milliseconds since 1970.
     pub time_ms: u64,
+    /// The same in microseconds.
+    pub time_us: u64,
     /// Its method.
     pub method: String,
     /// Its path, without the query.

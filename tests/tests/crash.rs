@@ -80,6 +80,11 @@ fn puts_through_leader_kills_are_stored_once_and_arrive_in_order() -> Outcome {
 }
 
 #[test]
+fn bugs_in_order_and_tokens_are_detected() -> Outcome {
+    long("bugs_in_order_and_tokens_are_detected", &["production", "--planted", "--seed", "1"])
+}
+
+#[test]
 fn forgetful_subscriber_is_detected() -> Outcome {
     long("forgetful_subscriber_is_detected", &["queue", "--forgetful", "--messages", "2000", "--seed", "1"])
 }

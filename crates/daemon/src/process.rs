@@ -7,6 +7,8 @@
 pub mod crash_dumps;
 pub mod error;
 pub mod fault_injection;
+#[cfg(feature = "planted")]
+mod faulty_proposer;
 pub mod health;
 pub mod notify;
 pub mod runtimes;

@@ -29,6 +29,7 @@ use tokio::time::timeout;
 
 use super::workloads::ACCOUNTS;
 use crate::arguments::Arguments;
+use crate::campaign::{PLANT, PLANTED_ENV};
 
 /// The default of `node.groups`. The short form has one group for each node.
 const GROUPS: u32 = 12;
@@ -48,6 +49,8 @@ pub enum NodeFault {
     AuditDiskHangs,
     /// It is frozen, and its connections stay open.
     Paused,
+    /// Clients reach it, but the other nodes do not. It must be one of the first three.
+    CutOff,
     /// It is killed. The repair is a new node at the same client address.
     Lost,
 }
@@ -115,15 +118,21 @@ struct ClusterState {
 }
 
 impl Cluster {
-    /// Starts the nodes, and a webhook receiver that they trust.
-    pub async fn form(arguments: &Arguments) -> Outcome<(Self, Receiver)> {
+    /// Starts the nodes, and a webhook receiver that they trust. `bug` is planted in each node.
+    pub async fn form(arguments: &Arguments, bug: Option<&str>) -> Outcome<(Self, Receiver)> {
         let folder = tempfile::Builder::new().prefix("bascule-production-").tempdir()?;
         let mut plan = Plan { ways: Ways::Straight, binary: arguments.daemon.clone(), ..Plan::zones(3) };
         plan.environment.push(hung_disk::environment(folder.path())?);
+        if let Some(bug) = bug {
+            let binary = std::env::var_os(PLANTED_ENV)
+                .context("run `./x campaign production --planted`, which builds the daemon")?;
+            plan.binary = Some(binary.into());
+            plan.environment.push((PLANT.0.into(), bug.into()));
+        }
         let (proxy, collector) = (Proxy::start()?, Fake::start()?);
         proxy.forward_to(collector.address(PROTOCOLS[0]));
         if !arguments.is_short {
-            plan.groups = GROUPS;
+            (plan.groups, plan.ways) = (GROUPS, Ways::Relayed);
             plan = super::greed::settings(folder.path(), proxy.address())?
                 .iter()
                 .map(String::as_str)
@@ -203,6 +212,7 @@ impl Cluster {
             NodeFault::DiskHangs => *hang = Some(Hang::under(node.home())?),
             NodeFault::AuditDiskHangs => *hang = Some(Hang::under(&node.data().join("audit"))?),
             NodeFault::Paused => block_in_place(|| node.pause())?,
+            NodeFault::CutOff => nodes.links().cut_off(id)?,
             NodeFault::Lost => block_in_place(|| node.kill9())?,
         }
         Ok(())
@@ -214,6 +224,7 @@ impl Cluster {
         match fault {
             NodeFault::DiskHangs | NodeFault::AuditDiskHangs => state.hang = None,
             NodeFault::Paused => state.nodes.node(id)?.go_on()?,
+            NodeFault::CutOff => state.nodes.links().heal()?,
             NodeFault::Lost => block_in_place(|| self.replace(&mut state, id))?,
         }
         Ok(())

@@ -56,11 +56,13 @@ pub enum Span {
 pub const FAULTS: &[Fault] = &[
     row("a webhook answers 503 to 5 % of the events", Kind::FailingEvents("orders"), Span::WholeRun, "last attempts"),
     row("5 % of the events have no NATS stream", Kind::FailingEvents("clicks"), Span::WholeRun, "last attempts").long(),
+    row("an event blocks its key", Kind::FailingEvents("payments"), Span::WholeRun, "ERROR_FROM_TARGET"),
     // It outlasts the visibility timeout of the messages that the client has fetched ahead.
     row("a worker is slow", Kind::SlowWorker, Span::Seconds(50), ""),
     row("a disk hangs", Kind::Node(NodeFault::DiskHangs), Span::Seconds(25), "disk"),
     row("the leader's audit disk hangs", Kind::Node(NodeFault::AuditDiskHangs), Span::Seconds(25), "disk").long(),
     row("a node pauses", Kind::Node(NodeFault::Paused), Span::Seconds(25), "not responded"),
+    row("a node is cut off", Kind::Node(NodeFault::CutOff), Span::Seconds(25), "not responded").long(),
     row("a node is lost and replaced", Kind::Node(NodeFault::Lost), Span::Seconds(15), "not responded"),
 ];
 
@@ -76,6 +78,11 @@ impl Fault {
     /// Whether it is the fault of a node.
     pub const fn is_of_node(&self) -> bool {
         matches!(self.kind, Kind::Node(_))
+    }
+
+    /// Whether it can happen again after a node was replaced.
+    pub const fn repeats(&self) -> bool {
+        !matches!(self.kind, Kind::Node(NodeFault::CutOff))
     }
 
     /// Injects the fault, waits until it is named, repairs it, and waits until it clears. `choice` selects the victim.

@@ -86,7 +86,7 @@ const SETTINGS: [&str; 7] = [
     "history.max_mib=16",
     "limits.connections=512",
     "limits.calls=256",
-    "limits.deduplication_ids=10000",
+    "limits.deduplication_ids=48000",
     "limits.compiled_schemas_mib=8",
 ];
 const LISTENERS: [&str; 2] = ["listen.aws=127.0.0.1:0", "listen.console=127.0.0.1:0"];

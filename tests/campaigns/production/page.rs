@@ -136,6 +136,7 @@ fn describe(workload: &Workload) -> String {
     let from = match workload.sender {
         Sender::Traffic => "3 producers".to_owned(),
         Sender::Client(package) => client(package),
+        Sender::Keys => "keys and tokens".to_owned(),
         Sender::Schedules => "schedules".to_owned(),
     };
     let to = match workload.destination {

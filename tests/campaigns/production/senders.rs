@@ -15,6 +15,7 @@ use bascule_tests::{Outcome, command, schedules};
 use serde_json::{Value, json};
 use tokio::task::block_in_place;
 
+use super::keys;
 use super::programs::JsonProgram;
 use super::workloads::{BAD, BAD_ONE_IN, GOOD, Package, Sender};
 use super::world::{Lane, World};
@@ -37,6 +38,9 @@ impl Senders {
                 let plan =
                     ProducerPlan { detail_types, ..ProducerPlan::retrying(producers, pause * producers as u32, name) };
                 return Producers::start(lane.login.contexts.clone(), plan);
+            }
+            if lane.workload.is_ordered() {
+                return keys::start(world, lane);
             }
             // Retries are the job of the client under test.
             let plan = ProducerPlan {

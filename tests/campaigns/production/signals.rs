@@ -1,9 +1,9 @@
-//! Asks what an operator would see of a fault: the cluster's status, a target's health, or a queue's alarm.
+//! Asks what an operator would see of a fault: the cluster's status, a target's health or blocked keys, or a queue's alarm.
 
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use bascule_api::admin::v1::{CheckTargetHealthRequest, HealthStatus};
+use bascule_api::admin::v1::{CheckTargetHealthRequest, HealthStatus, ListBlockedKeysRequest};
 use bascule_api::client::Session;
 use bascule_api::client::retry::Repeat;
 use bascule_api::problems;
@@ -12,6 +12,7 @@ use bascule_tests::Outcome;
 use bascule_tests::chance::now_ms;
 
 use super::POLL;
+use super::keys::BAD_KEY;
 use super::record::Victim;
 use super::world::World;
 
@@ -42,6 +43,9 @@ impl Signal<'_> {
         let began = Instant::now();
         loop {
             let answer = match self.victim {
+                Victim::BadEvents(name) if self.world.lane(name).is_ok_and(|lane| lane.workload.is_ordered()) => {
+                    Box::pin(self.blocked_keys(name)).await
+                }
                 Victim::BadEvents(name) => Box::pin(self.health(name)).await,
                 Victim::Worker(name) => Box::pin(self.alarm(name)).await,
                 Victim::Node(id) => Box::pin(self.status(id)).await,
@@ -75,6 +79,18 @@ impl Signal<'_> {
             _ => State::Other,
         };
         Ok((state, format!("target health: {:?}. {text}", health.status())))
+    }
+
+    async fn blocked_keys(&self, name: &str) -> Outcome<(State, String)> {
+        let request =
+            ListBlockedKeysRequest { rule: name.to_owned(), target_id: name.to_owned(), ..Default::default() };
+        let send =
+            |session: Session, request| async move { session.target_controls().list_blocked_keys(request).await };
+        let keys = self.world.lane(name)?.login.endpoints.call(Repeat::Freely, request, send).await?.keys;
+        Ok(match keys.iter().find(|key| key.ordering_key == BAD_KEY && key.last_error_code.contains(self.words)) {
+            Some(key) => (State::Named, format!("blocked key `{BAD_KEY}`: {}", key.last_error_code)),
+            None => (if keys.is_empty() { State::Well } else { State::Other }, format!("blocked keys: {keys:?}")),
+        })
     }
 
     async fn alarm(&self, name: &str) -> Outcome<(State, String)> {

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use bascule_tests::ledger::{Ledger, LedgerReport, PutStatus};
 use bascule_tests::producers::SentEvent;
 
+use super::keys::{disorder, key_of};
 use super::record::{Arrival, Episode, LaneRecord, Run, Turn, Victim};
 use super::workloads::BAD;
 use super::workloads::WORKLOADS;
@@ -75,6 +76,9 @@ pub fn judge(run: &Run, is_timed: bool) -> Verdict {
         let is_put = WORKLOADS.iter().all(|it| it.name != lane.name || it.uses_bus());
         let figures = Figures { is_put, account: account(lane), delays: delays(run, lane) };
         let mut found = losses(lane, &figures.account);
+        if is_ordered(lane) {
+            found.extend(disorder(&lane.arrivals));
+        }
         if is_timed {
             found.extend(late_events(run, &figures));
             found.extend(failed_puts(run, lane));
@@ -112,6 +116,10 @@ pub fn percentile_ms(figures: &[Figures], turn: &Turn, percent: usize) -> Option
 /// The second of the run that a time lies in.
 pub const fn second(run: &Run, at_ms: u64) -> u64 {
     at_ms.saturating_sub(run.began_ms) / 1_000
+}
+
+fn is_ordered(lane: &LaneRecord) -> bool {
+    WORKLOADS.iter().any(|it| it.name == lane.name && it.is_ordered())
 }
 
 fn ledger_of_puts(lane: &LaneRecord) -> Ledger {
@@ -187,10 +195,19 @@ const fn is_acknowledged(sent: &SentEvent) -> bool {
 fn delays(run: &Run, lane: &LaneRecord) -> BTreeMap<Exposure, Vec<(u64, u64)>> {
     let arrivals = arrivals_by_mark(lane);
     let mut delays: BTreeMap<Exposure, Vec<(u64, u64)>> = BTreeMap::new();
+    // A message that a node held also held back the later ones of its group.
+    let was_held = |it: &&Arrival| {
+        it.receive_count > 1 && node_faults(run).any(|fault| meets(fault, it.at_ms.saturating_sub(VISIBILITY_MS)))
+    };
+    let held: Vec<_> = lane.arrivals.iter().filter(|it| is_ordered(lane) && was_held(it)).collect();
     for sent in lane.sent.iter().filter(|sent| sent.began_ms >= run.began_ms && is_acknowledged(sent)) {
         let Some(first) = arrivals.get(sent.put.mark.as_str()).and_then(|all| all.first()) else { continue };
         let delay = (first.at_ms.saturating_sub(sent.began_ms), sent.began_ms);
-        delays.entry(exposure(run, lane.name, sent, first)).or_default().push(delay);
+        let is_behind = |it: &&Arrival| {
+            key_of(&it.event.mark) == key_of(&sent.put.mark) && (sent.began_ms..=first.at_ms).contains(&it.at_ms)
+        };
+        let least = if held.iter().any(is_behind) { Exposure::HeldByNode } else { Exposure::Untouched };
+        delays.entry(exposure(run, lane.name, sent, first).max(least)).or_default().push(delay);
     }
     delays.values_mut().for_each(|all| all.sort_unstable());
     delays

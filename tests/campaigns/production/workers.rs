@@ -56,7 +56,8 @@ async fn consume(lane: &Lane) -> Outcome {
         Ok::<(), Infallible>(())
     };
     let endpoints = lane.login.connect()?;
-    Box::pin(endpoints.consume(lane.workload.name, ConsumeOptions::default(), handler, std::future::pending())).await?;
+    Box::pin(endpoints.consume(&lane.workload.queue(), ConsumeOptions::default(), handler, std::future::pending()))
+        .await?;
     bail!("`consume` returned without a shutdown")
 }
 

@@ -42,6 +42,8 @@ pub enum Sender {
     Traffic,
     /// A client that puts one event after the other.
     Client(Package),
+    /// One application for each ordering key, which gives tokens and repeats a put until it has a reply.
+    Keys,
     /// A new one-time schedule for each event.
     Schedules,
 }
@@ -63,6 +65,9 @@ pub const WORKLOADS: &[Workload] = &[
     row("invoices", 1, Sender::Traffic, 1_000, Destination::Webhook),
     row("clicks", 2, Sender::Traffic, 250, Destination::Broker),
     row("reminders", 1, Sender::Schedules, 2_000, Destination::Queue(Package::Rust)),
+    // The tokens of these two must fit an account's reserved share of one shard group, which `greed` makes small.
+    row("payments", 2, Sender::Keys, 750, Destination::Webhook),
+    row("parcels", 0, Sender::Keys, 2_500, Destination::Queue(Package::Rust)),
     client("rust", 0, Package::Rust, 1_000),
     client("cli", 2, Package::Cli, 2_000),
     client("python", 1, Package::Driver("python"), 1_000),
@@ -96,8 +101,20 @@ impl Workload {
         self.sender != Sender::Schedules
     }
 
+    /// Whether its target is ordered.
+    pub fn is_ordered(&self) -> bool {
+        self.sender == Sender::Keys
+    }
+
+    /// The name of its queue.
+    pub fn queue(&self) -> String {
+        format!("{}{}", self.name, if self.is_ordered() { ".fifo" } else { "" })
+    }
+
     /// Whether the campaign can slow its worker down, and watches its queue with an alarm.
     pub fn can_be_slow(&self) -> bool {
-        self.uses_bus() && matches!(self.destination, Destination::Queue(Package::Rust | Package::Driver(_)))
+        self.uses_bus()
+            && !self.is_ordered()
+            && matches!(self.destination, Destination::Queue(Package::Rust | Package::Driver(_)))
     }
 }

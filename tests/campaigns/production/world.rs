@@ -90,9 +90,9 @@ fn arrival(body: &[u8], at_ms: u64) -> Arrival {
 
 impl World {
     /// Starts the cluster and the destinations, and creates the resources of each workload that can run.
-    pub async fn create(arguments: &Arguments) -> Outcome<Self> {
+    pub async fn create(arguments: &Arguments, bug: Option<&str>) -> Outcome<Self> {
         let is_short = arguments.is_short;
-        let (cluster, receiver) = Box::pin(Cluster::form(arguments)).await?;
+        let (cluster, receiver) = Box::pin(Cluster::form(arguments, bug)).await?;
         let proxy = Proxy::start()?;
         let broker = match installed_nats().filter(|_| !is_short) {
             Some(folder) => {
@@ -127,8 +127,9 @@ impl World {
                 Target { http_parameters: Some(path), ..target(name, &arn) }
             }
             Destination::Broker => peers::create(client, nats::KIND.name, name, self.broker.peer().setup()).await?,
-            Destination::Queue(_) => target(name, &client.queue(name).await?),
+            Destination::Queue(_) => target(name, &client.queue(&workload.queue()).await?),
         };
+        target.ordered = workload.is_ordered().then_some(true);
         if workload.uses_bus() {
             let pattern = json!({ "source": [name] }).to_string();
             client.archive(name, "default", &pattern).await?;

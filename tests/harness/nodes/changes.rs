@@ -42,7 +42,7 @@ impl Nodes {
     }
 
     /// Joins and starts a new node with the zone and client addresses of a stopped one, and returns its id. It needs
-    /// [`super::Ways::Straight`].
+    /// [`super::Ways::Straight`] or relays, and the new node's links cannot be cut.
     ///
     /// # Errors
     /// Fails if the node cannot join or start.

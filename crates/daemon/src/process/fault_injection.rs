@@ -30,6 +30,15 @@ pub enum InjectedFault {
     /// Some message deletions are acknowledged but not performed.
     #[cfg(feature = "planted")]
     NoDelete,
+    /// An event is attempted before its predecessor of the same key has ended.
+    #[cfg(feature = "planted")]
+    EarlyPromotion,
+    /// A put with an ordering key goes to another group when its own fails.
+    #[cfg(feature = "planted")]
+    FallbackGroup,
+    /// A node keeps a token whose put was not committed, and answers repeats from that.
+    #[cfg(feature = "planted")]
+    TokenBeforeCommit,
 }
 
 impl InjectedFault {
@@ -49,9 +58,16 @@ impl InjectedFault {
             Some("no-seal") => Ok(Self::NoSeal),
             #[cfg(feature = "planted")]
             Some("no-delete") => Ok(Self::NoDelete),
+            #[cfg(feature = "planted")]
+            Some("early-promotion") => Ok(Self::EarlyPromotion),
+            #[cfg(feature = "planted")]
+            Some("fallback-group") => Ok(Self::FallbackGroup),
+            #[cfg(feature = "planted")]
+            Some("token-before-commit") => Ok(Self::TokenBeforeCommit),
             Some(other) => {
                 let why = if cfg!(feature = "planted") {
-                    "it must be `stall`, `no-sync`, `no-seal` or `no-delete`"
+                    "it must be `stall`, `no-sync`, `no-seal`, `no-delete`, `early-promotion`, `fallback-group` or \
+                     `token-before-commit`"
                 } else {
                     "this build does not support fault injection"
                 };
@@ -63,15 +79,11 @@ impl InjectedFault {
     /// Returns whether the log syncs before it acknowledges writes.
     #[must_use]
     pub const fn sync(self) -> bascule_storage::raftlog::SyncMode {
-        match self {
-            Self::Nothing => bascule_storage::raftlog::SyncMode::Real,
-            #[cfg(debug_assertions)]
-            Self::Stall => bascule_storage::raftlog::SyncMode::Real,
-            #[cfg(feature = "planted")]
-            Self::NoSync => bascule_storage::raftlog::SyncMode::Skipped,
-            #[cfg(feature = "planted")]
-            Self::NoSeal | Self::NoDelete => bascule_storage::raftlog::SyncMode::Real,
+        #[cfg(feature = "planted")]
+        if matches!(self, Self::NoSync) {
+            return bascule_storage::raftlog::SyncMode::Skipped;
         }
+        bascule_storage::raftlog::SyncMode::Real
     }
 
     /// Returns whether encryption is enabled.
@@ -80,11 +92,11 @@ impl InjectedFault {
     pub const fn sealing(self) -> bascule_keyring::encryptor::Sealing {
         match self {
             Self::NoSeal => bascule_keyring::encryptor::Sealing::Off,
-            Self::Nothing | Self::Stall | Self::NoSync | Self::NoDelete => bascule_keyring::encryptor::Sealing::On,
+            _ => bascule_keyring::encryptor::Sealing::On,
         }
     }
 
-    /// Wraps the proposer used for leader queries if the fault affects proposals.
+    /// Wraps a proposer if the fault affects proposals.
     #[must_use]
     pub fn wrap_proposer(self, groups: Arc<dyn Propose>) -> Arc<dyn Propose> {
         match self {
@@ -94,7 +106,9 @@ impl InjectedFault {
             #[cfg(feature = "planted")]
             Self::NoSync | Self::NoSeal => groups,
             #[cfg(feature = "planted")]
-            Self::NoDelete => Arc::new(skip_deletes::DeleteSkipper::over(groups)),
+            Self::NoDelete | Self::EarlyPromotion | Self::FallbackGroup | Self::TokenBeforeCommit => {
+                Arc::new(super::faulty_proposer::FaultyProposer::over(groups, self))
+            }
         }
     }
 
@@ -106,124 +120,6 @@ impl InjectedFault {
     }
 }
 
-/// Acknowledges every 97th message deletion without writing it.
-#[cfg(feature = "planted")]
-mod skip_deletes {
-    use std::sync::Arc;
-    use std::sync::atomic::{AtomicU64, Ordering};
-
-    use bascule_model::ambient::PortFuture;
-    use bascule_model::time::Millis;
-    use bascule_model::uid::GroupId;
-    use bascule_statemachine::codec::shard::{Command, Kind, Settle};
-    use bascule_statemachine::control::reply::Reply as ControlReply;
-    use bascule_statemachine::ports::disk_space::DiskShortage;
-    use bascule_statemachine::ports::propose::{ControlChange, LedGroup, Propose, ProposeError};
-    use bascule_statemachine::shard::reply::{Reply, SettleResult};
-
-    const EVERY: u64 = 97;
-
-    pub struct DeleteSkipper {
-        groups: Arc<dyn Propose>,
-        deletions: AtomicU64,
-    }
-
-    impl DeleteSkipper {
-        pub fn over(groups: Arc<dyn Propose>) -> Self {
-            Self { groups, deletions: AtomicU64::new(0) }
-        }
-
-        /// Removes the deletions to skip from `settle` and returns their indexes.
-        fn keep(&self, settle: &mut Settle) -> Vec<usize> {
-            let mut kept = Vec::new();
-            let all = std::mem::take(&mut settle.settlements);
-            for (at, settlement) in all.into_iter().enumerate() {
-                let is_deletion = settlement.visible_in_ms.is_none();
-                if is_deletion && (self.deletions.fetch_add(1, Ordering::Relaxed) + 1).is_multiple_of(EVERY) {
-                    kept.push(at);
-                } else {
-                    settle.settlements.push(settlement);
-                }
-            }
-            kept
-        }
-    }
-
-    impl Propose for DeleteSkipper {
-        fn shard(
-            &self,
-            group: GroupId,
-            only_in_term: Option<u64>,
-            mut commands: Vec<Command>,
-        ) -> PortFuture<'_, Result<Vec<Reply>, ProposeError>> {
-            let kept: Vec<Vec<usize>> = commands
-                .iter_mut()
-                .map(|command| match &mut command.kind {
-                    Some(Kind::Settle(settle)) => self.keep(settle),
-                    _ => Vec::new(),
-                })
-                .collect();
-            Box::pin(async move {
-                let mut replies = self.groups.shard(group, only_in_term, commands).await?;
-                for (reply, kept) in replies.iter_mut().zip(kept) {
-                    if let Reply::Settled(settled) = reply {
-                        kept.into_iter().for_each(|at| settled.insert(at, SettleResult::Deleted));
-                    }
-                }
-                Ok(replies)
-            })
-        }
-
-        fn control(&self, change: ControlChange) -> PortFuture<'_, Result<ControlReply, ProposeError>> {
-            self.groups.control(change)
-        }
-
-        fn note_events(&self, ids: &mut dyn Iterator<Item = bascule_model::id::EventId>) {
-            self.groups.note_events(ids);
-        }
-
-        fn dry_run(&self, change: ControlChange) -> PortFuture<'_, Result<ControlReply, ProposeError>> {
-            self.groups.dry_run(change)
-        }
-
-        fn led_groups(&self) -> Vec<LedGroup> {
-            self.groups.led_groups()
-        }
-
-        fn remote_groups(&self) -> Vec<GroupId> {
-            self.groups.remote_groups()
-        }
-
-        fn holds_lease(&self, group: GroupId, term: u64) -> bool {
-            self.groups.holds_lease(group, term)
-        }
-
-        fn is_confirmed_leader(&self, group: GroupId, term: u64) -> bool {
-            self.groups.is_confirmed_leader(group, term)
-        }
-
-        fn disk_shortage(&self, group: GroupId) -> Option<DiskShortage> {
-            self.groups.disk_shortage(group)
-        }
-
-        fn is_paused(&self) -> bool {
-            self.groups.is_paused()
-        }
-
-        fn time(&self, group: GroupId, term: u64) -> Millis {
-            self.groups.time(group, term)
-        }
-
-        fn control_term(&self) -> Option<u64> {
-            self.groups.control_term()
-        }
-
-        fn control_barrier(&self) -> PortFuture<'_, Result<u64, ProposeError>> {
-            self.groups.control_barrier()
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -231,7 +127,7 @@ mod tests {
     #[test]
     fn fault_injection_requires_the_cargo_feature() {
         assert_eq!(InjectedFault::read(None).unwrap(), InjectedFault::Nothing);
-        for value in ["no-sync", "no-seal", "no-delete"] {
+        for value in ["no-sync", "no-seal", "no-delete", "early-promotion", "fallback-group", "token-before-commit"] {
             assert_eq!(InjectedFault::read(Some(value)).is_ok(), cfg!(feature = "planted"), "{value}");
         }
         assert!(InjectedFault::read(Some("no-thing")).is_err() && InjectedFault::read(Some("")).is_err());

@@ -12,7 +12,7 @@ use super::{GREEDY, Greedy, OTHER, PATIENCE, PAUSE, TURN, Turn, turn};
 
 const SECRET: &str = "the secret of the campaign";
 /// Each sends one webhook after a pause.
-const SENDERS: usize = 7;
+const SENDERS: usize = 12;
 /// An id decides the shard group, so this many reach all of them.
 const IDS_FOR_ALL_GROUPS: usize = 100;
 
