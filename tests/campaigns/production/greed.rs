@@ -51,8 +51,9 @@ use crate::say;
 /// The names by which turns can be selected.
 pub const TURNS: [&str; 25] = [
     "management-log",
-    "short-work",
+    // Early, while all records of the other accounts still fit their reserved shares.
     "logs",
+    "short-work",
     "delivery-log",
     "collector",
     "log-files",
