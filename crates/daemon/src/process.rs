@@ -5,6 +5,8 @@
 //! Never: reading a node's data.
 
 pub mod crash_dumps;
+#[cfg(feature = "planted")]
+mod early_promotion;
 pub mod error;
 pub mod fault_injection;
 #[cfg(feature = "planted")]

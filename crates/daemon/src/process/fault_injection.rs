@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bascule_statemachine::ports::propose::Propose;
+use bascule_statemachine::ports::tables::Tables;
 
 use crate::process::error::Error;
 
@@ -104,12 +105,22 @@ impl InjectedFault {
             #[cfg(debug_assertions)]
             Self::Stall => groups,
             #[cfg(feature = "planted")]
-            Self::NoSync | Self::NoSeal => groups,
+            Self::NoSync | Self::NoSeal | Self::EarlyPromotion => groups,
             #[cfg(feature = "planted")]
-            Self::NoDelete | Self::EarlyPromotion | Self::FallbackGroup | Self::TokenBeforeCommit => {
+            Self::NoDelete | Self::FallbackGroup | Self::TokenBeforeCommit => {
                 Arc::new(super::faulty_proposer::FaultyProposer::over(groups, self))
             }
         }
+    }
+
+    /// Wraps the tables if the fault affects rows.
+    #[must_use]
+    pub fn wrap_tables(self, tables: Arc<dyn Tables>) -> Arc<dyn Tables> {
+        #[cfg(feature = "planted")]
+        if self == Self::EarlyPromotion {
+            return Arc::new(super::early_promotion::EarlyPromotion(tables));
+        }
+        tables
     }
 
     /// Logs an error if a fault is active.

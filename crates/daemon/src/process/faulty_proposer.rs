@@ -75,15 +75,6 @@ impl FaultyProposer {
     }
 }
 
-/// Makes each event the first of a key of its own.
-fn promote(append: &mut Append) {
-    for event in &mut append.events {
-        if let Some(order) = event.stamp.as_mut().and_then(|stamp| stamp.order.as_mut()) {
-            order.key = event.event_id.clone();
-        }
-    }
-}
-
 impl Propose for FaultyProposer {
     fn shard(
         &self,
@@ -95,7 +86,7 @@ impl Propose for FaultyProposer {
         for (command, kept) in commands.iter_mut().zip(&mut kept) {
             match (self.fault, &mut command.kind) {
                 (InjectedFault::NoDelete, Some(Kind::Settle(settle))) => *kept = self.keep(settle),
-                (InjectedFault::EarlyPromotion, Some(Kind::Append(append))) => promote(append),
+
                 (InjectedFault::FallbackGroup, Some(Kind::Append(append)))
                     if append.events.iter().any(|it| it.stamp.as_ref().is_some_and(|stamp| stamp.order.is_some())) =>
                 {

@@ -107,7 +107,7 @@ impl BaseServices {
         let shape = groups_settings(settings, identity, databases, address);
         let ports = groups::GroupsPorts {
             log: Arc::clone(&databases.log) as _,
-            tables: leads.observe_commits(Arc::clone(&databases.rows) as _),
+            tables: leads.observe_commits(bootstrap.injected_fault.wrap_tables(Arc::clone(&databases.rows) as _)),
             snapshots: Arc::clone(&databases.rows) as _,
             audit: Arc::clone(&databases.audit) as _,
             spawn: runtimes.groups(),
