@@ -52,6 +52,9 @@ pub enum Span {
     Seconds(u64),
 }
 
+/// The name of the fault that has a time limit of its own.
+pub const NODE_PAUSES: &str = "a node pauses";
+
 /// All faults, in the order of a round.
 pub const FAULTS: &[Fault] = &[
     row("a webhook answers 503 to 5 % of the events", Kind::FailingEvents("orders"), Span::WholeRun, "last attempts"),
@@ -61,7 +64,7 @@ pub const FAULTS: &[Fault] = &[
     row("a worker is slow", Kind::SlowWorker, Span::Seconds(50), ""),
     row("a disk hangs", Kind::Node(NodeFault::DiskHangs), Span::Seconds(25), "disk"),
     row("the leader's audit disk hangs", Kind::Node(NodeFault::AuditDiskHangs), Span::Seconds(25), "disk").long(),
-    row("a node pauses", Kind::Node(NodeFault::Paused), Span::Seconds(25), "not responded"),
+    row(NODE_PAUSES, Kind::Node(NodeFault::Paused), Span::Seconds(25), "not responded"),
     row("a node is cut off", Kind::Node(NodeFault::CutOff), Span::Seconds(25), "not responded").long(),
     row("a node is lost and replaced", Kind::Node(NodeFault::Lost), Span::Seconds(15), "not responded"),
 ];

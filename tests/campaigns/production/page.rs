@@ -79,14 +79,16 @@ impl Page<'_> {
     fn delays(&self) -> String {
         let mut text = "\nFrom put to first arrival, in ms: p50 / p99 / maximum (events).\n\n".to_owned()
             + &header(
-                "workload | untouched | during a node's fault | held by the failed node | failing, or slow worker",
+                "workload | untouched | during a node's fault | during its pause | held by the failed node | failing, or slow worker",
             );
         for (record, figures) in self.run.lanes.iter().zip(&self.verdict.figures) {
-            let cells = [Exposure::Untouched, Exposure::NodeFault, Exposure::HeldByNode, Exposure::Touched].map(|it| {
-                let Some(delays) = figures.delays.get(&it) else { return String::new() };
-                let at = |percent: usize| delays[(delays.len() * percent).div_ceil(100) - 1].0;
-                format!("{} / {} / {} ({})", at(50), at(99), at(100), delays.len())
-            });
+            let cells =
+                [Exposure::Untouched, Exposure::NodeFault, Exposure::Pause, Exposure::HeldByNode, Exposure::Touched]
+                    .map(|it| {
+                        let Some(delays) = figures.delays.get(&it) else { return String::new() };
+                        let at = |percent: usize| delays[(delays.len() * percent).div_ceil(100) - 1].0;
+                        format!("{} / {} / {} ({})", at(50), at(99), at(100), delays.len())
+                    });
             let _ = writeln!(text, "| {} | {} |", record.name, cells.join(" | "));
         }
         text += &format!("\n{}", header("one account takes | p50 of the others, ms | p99 | maximum"));
@@ -113,10 +115,12 @@ impl Page<'_> {
 
 fn limits() -> String {
     format!(
-        "An event that no fault touches has {} ms to arrive, and {} ms during a node's fault. A message that a node held when it failed\n\
+        "An event that no fault touches has {} ms to arrive, {} ms during a node's fault and {} ms during its pause.\n\
+         A message that a node held when it failed\n\
          also has its visibility timeout. A fault has {} ms to be named, and {} ms to clear.",
         verdict::ARRIVAL_LIMIT_MS,
         verdict::NODE_FAULT_LIMIT_MS,
+        verdict::PAUSE_LIMIT_MS,
         verdict::NAMING_LIMIT_MS,
         verdict::CLEARING_LIMIT_MS,
     )

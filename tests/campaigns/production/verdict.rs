@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use bascule_tests::ledger::{Ledger, LedgerReport, PutStatus};
 use bascule_tests::producers::SentEvent;
 
+use super::faults::NODE_PAUSES;
 use super::keys::{disorder, key_of};
 use super::record::{Arrival, Episode, LaneRecord, Run, Turn, Victim};
 use super::workloads::BAD;
@@ -18,6 +19,8 @@ use super::workloads::WORKLOADS;
 pub const ARRIVAL_LIMIT_MS: u64 = 2_000;
 /// The same during a node's fault.
 pub const NODE_FAULT_LIMIT_MS: u64 = 10_000;
+/// The same while a node is paused. A client waits 10 s for that node's reply before it puts the event through another.
+pub const PAUSE_LIMIT_MS: u64 = 10_000 + ARRIVAL_LIMIT_MS;
 /// The time in which a fault must be named.
 pub const NAMING_LIMIT_MS: u64 = 30_000;
 /// The time in which a repaired fault must clear.
@@ -32,6 +35,8 @@ pub enum Exposure {
     Untouched,
     /// It was put during a node's fault.
     NodeFault,
+    /// It was put while a node was paused.
+    Pause,
     /// A node received it for a worker just as it failed, so it stayed hidden for the visibility timeout.
     HeldByNode,
     /// It was made to fail, or its own worker was slow.
@@ -43,6 +48,7 @@ impl Exposure {
         match self {
             Self::Untouched => ARRIVAL_LIMIT_MS,
             Self::NodeFault => NODE_FAULT_LIMIT_MS,
+            Self::Pause => PAUSE_LIMIT_MS,
             Self::HeldByNode => NODE_FAULT_LIMIT_MS + VISIBILITY_MS,
             Self::Touched => u64::MAX,
         }
@@ -174,6 +180,7 @@ fn exposure(run: &Run, lane: &str, sent: &SentEvent, first: &Arrival) -> Exposur
         Victim::Node(_) if first.receive_count > 1 && sent.began_ms <= episode.began_ms + NODE_FAULT_LIMIT_MS => {
             Exposure::HeldByNode
         }
+        Victim::Node(_) if episode.fault == NODE_PAUSES => Exposure::Pause,
         Victim::Node(_) => Exposure::NodeFault,
         Victim::BadEvents(_) | Victim::Worker(_) => Exposure::Untouched,
     });

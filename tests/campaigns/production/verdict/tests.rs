@@ -72,6 +72,16 @@ fn each_event_has_the_limit_of_the_faults_that_it_meets() {
     }
 }
 
+#[test]
+fn a_paused_node_may_cost_a_client_one_attempt() {
+    for (ms, expected) in [(12_000, None), (12_001, Some("took 12001 ms"))] {
+        let mut run = passing_run();
+        run.episodes[0].fault = NODE_PAUSES;
+        run.lanes[0].arrivals[101].at_ms += ms;
+        check(&run, true, expected);
+    }
+}
+
 type Change = fn(&mut Run);
 
 #[test]
