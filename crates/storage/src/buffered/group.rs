@@ -101,15 +101,15 @@ impl GroupBuffer {
         Ok(BufferedView { layers: Arc::clone(&state.layers), below: store.tables.view(self.group)? })
     }
 
-    /// Adds the changes, and returns the size of those that are not being written yet.
-    pub(super) fn commit(&self, store: &Store, batch: Batch, applied: AppliedState) -> usize {
+    /// Adds the changes, frees what they do not need of `reserved_bytes`, and returns the size of all changes that are
+    /// not being written yet.
+    pub(super) fn commit(&self, store: &Store, batch: Batch, reserved_bytes: usize, applied: AppliedState) -> usize {
         let mut state = self.state.lock();
         let layers = Arc::make_mut(&mut state.layers);
         let before = layers.recent.bytes();
         layers.apply(batch);
         let after = layers.recent.bytes();
-        // The addition wraps around, so it also subtracts.
-        store.used_bytes.fetch_add(after.wrapping_sub(before), Ordering::Relaxed);
+        store.used_bytes.fetch_sub(before + reserved_bytes - after, Ordering::Relaxed);
         (state.applied, state.is_unwritten, state.is_unflushed) = (Some(applied), true, true);
         after
     }

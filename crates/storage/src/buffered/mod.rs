@@ -87,16 +87,23 @@ impl BufferedTables {
         Ok(Some(Arc::clone(self.groups.write().entry(group).or_insert(opened))))
     }
 
-    /// Writes groups on this thread until `batch` fits. This happens only if the background writes do not keep up.
-    fn make_room(&self, batch: &Batch) -> Result<(), TableError> {
+    /// Counts `batch` as used memory, and returns its size. Checking and counting are one step, because groups commit
+    /// at the same time. If the background writes do not keep up, this thread writes groups until the batch fits.
+    fn reserve(&self, batch: &Batch) -> Result<usize, TableError> {
         let needed: usize = batch.changes.iter().map(|(key, row)| change_map::size(key, row.as_ref())).sum();
-        while self.used_bytes() > self.limit_bytes.saturating_sub(needed)
-            && let Some(largest) = self.largest()
-        {
-            self.store.stalls.fetch_add(1, Ordering::Relaxed);
-            largest.write(&self.store)?;
+        // A batch above the limit is taken once it is alone.
+        let add = |used: usize| (used <= self.limit_bytes.saturating_sub(needed)).then_some(used + needed);
+        while self.store.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
+            match self.largest().filter(|buffer| buffer.bytes() > 0) {
+                Some(largest) => {
+                    self.store.stalls.fetch_add(1, Ordering::Relaxed);
+                    largest.write(&self.store)?;
+                }
+                // Other groups have reserved the memory, and are about to fill it.
+                None => std::thread::yield_now(),
+            }
         }
-        Ok(())
+        Ok(needed)
     }
 
     fn write_in_background(&self) {
@@ -128,8 +135,8 @@ impl Tables for BufferedTables {
     fn commit(&self, group: GroupId, batch: Batch, applied: AppliedState) -> Result<(), TableError> {
         let Some(buffer) = self.buffer(group)? else { return self.store.tables.commit(group, batch, applied) };
         self.store.check()?;
-        self.make_room(&batch)?;
-        let group_bytes = buffer.commit(&self.store, batch, applied);
+        let reserved_bytes = self.reserve(&batch)?;
+        let group_bytes = buffer.commit(&self.store, batch, reserved_bytes, applied);
         if group_bytes > self.limit_bytes / GROUP_MEMORY_PART || self.used_bytes() > self.limit_bytes / NODE_MEMORY_PART
         {
             self.write_in_background();

@@ -71,6 +71,29 @@ fn backlog_stays_within_the_limit_and_stalls_only_without_background_writes() {
 }
 
 #[test]
+fn groups_that_commit_at_the_same_time_stay_within_the_limit_together() {
+    let node = TestNode::new(MIB);
+    let (tables, start) = (&node.tables, &std::sync::Barrier::new(4));
+    // Each batch takes more than half of the limit, so only one fits at a time.
+    let commit = move |group, nth: u64| {
+        let batch = events(nth * 400..nth * 400 + 400, Some(&[7; 500]));
+        start.wait();
+        tables.commit(group, batch, applied(nth)).unwrap();
+        let used = tables.used_bytes();
+        start.wait();
+        tables.write_all().unwrap();
+        used
+    };
+    let most = std::thread::scope(|scope| {
+        let threads =
+            [1, 2, 3, 4].map(|group| scope.spawn(move || (0..20).map(|nth| commit(GroupId(group), nth)).max()));
+        threads.into_iter().filter_map(|thread| thread.join().unwrap()).max().unwrap()
+    });
+    assert!((MIB / 2..=MIB).contains(&most), "{most} bytes");
+    assert_eq!(tables.used_bytes(), 0);
+}
+
+#[test]
 fn tables_are_behind_before_a_commit_stalls_and_recover_without_further_commits() {
     let node = TestNode::new(MIB);
     let mut commits = (0..60).flat_map(|nth| (1..=12).map(move |group| (nth, GroupId(group))));
