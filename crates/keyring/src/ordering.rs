@@ -41,9 +41,9 @@ impl OrderingSecrets {
         Secret::new(self.encrypt(stored.unwrap_or_default()))
     }
 
-    /// Returns the key of that secret, which never changes. Only the first call uses `stored`.
-    pub fn key(&self, stored: Option<&[u8]>) -> &IndexKey {
-        self.key.get_or_init(|| IndexKey::new(&self.secret(stored)))
+    /// Returns the key of that secret, which never changes. Only the first call asks for what is `stored`.
+    pub fn key<T: AsRef<[u8]>>(&self, stored: impl FnOnce() -> Option<T>) -> &IndexKey {
+        self.key.get_or_init(|| IndexKey::new(&self.secret(stored().as_ref().map(T::as_ref))))
     }
 }
 
@@ -57,6 +57,6 @@ mod tests {
         let secret = *original.secret(None).expose();
         let stored = restored.encrypt(&secret);
         assert!(secret != [1; 32] && stored != secret && *restored.secret(None).expose() != secret);
-        assert_eq!(restored.key(Some(&stored)).ordering(1, b"a"), original.key(None).ordering(1, b"a"));
+        assert_eq!(restored.key(|| Some(stored)).ordering(1, b"a"), original.key(|| None::<&[u8]>).ordering(1, b"a"));
     }
 }

@@ -136,8 +136,8 @@ impl FailedKey {
 impl EventPublisher {
     /// Returns the key of all MACs. A restored cluster has its row from the start, and so in every view with a bus or queue.
     pub(super) fn index_key(&self) -> &IndexKey {
-        let view = self.view_store.current();
-        self.ordering_secrets.key(view.cluster.as_ref().and_then(|it| Some(&it.ordering_secret.as_ref()?.bytes[..])))
+        let stored = || Some(self.view_store.current().cluster.as_ref()?.ordering_secret.as_ref()?.bytes.to_vec());
+        self.ordering_secrets.key(stored)
     }
 
     /// The key of one account never holds back that of another.
