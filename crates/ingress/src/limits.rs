@@ -4,6 +4,9 @@ use bascule_api::limits::ATTEMPT_DEADLINE_MAX_MS;
 
 /// Timeout for a TLS handshake.
 pub const HANDSHAKE_LIMIT_MS: u64 = 5_000;
+/// A connection that ends within this time and before its first byte only checks that the port is open. The timeout of
+/// the handshake begins after it.
+pub(crate) const PORT_CHECK_LIMIT_MS: u64 = 500;
 /// The longest PROXY protocol header. Load balancers add a few hundred bytes of their own to the addresses.
 pub(crate) const PROXY_HEADER_LIMIT_BYTES: usize = 4_096;
 /// Maximum concurrent handshakes per client address.

@@ -11,7 +11,7 @@ use bascule_api::reasons::Reason;
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 
 use crate::audit::Auditor;
-use crate::limits::{ACCEPT_PAUSE_MS, HANDSHAKE_LIMIT_MS};
+use crate::limits::{ACCEPT_PAUSE_MS, HANDSHAKE_LIMIT_MS, PORT_CHECK_LIMIT_MS};
 use crate::listener::connections::{ClientSlot, ConnectionTracker};
 use crate::listener::proxy_protocol::{self, HeaderError, TrustedProxies};
 
@@ -60,7 +60,12 @@ impl AcceptLoop {
     }
 
     /// Returns the task that serves the connection, unless its address has too many.
-    fn admit(&self, tcp: TcpStream, from: SocketAddr, permit: OwnedSemaphorePermit) -> Option<PortFuture<'static, ()>> {
+    fn admit(
+        self: &Arc<Self>,
+        tcp: TcpStream,
+        from: SocketAddr,
+        permit: OwnedSemaphorePermit,
+    ) -> Option<PortFuture<'static, ()>> {
         let from = SocketAddr::new(from.ip().to_canonical(), from.port());
         let Some(slot) = self.connections.reserve_slot(from.ip(), permit) else {
             tracing::debug!(%from, listener = self.name, "connection rejected: too many connections from this address");
@@ -70,11 +75,19 @@ impl AcceptLoop {
         };
         // Responses are small, so send them without delay. A failure only adds latency.
         let _ = tcp.set_nodelay(true);
-        Some((self.serve)(tcp, from, slot))
+        let this = Arc::clone(self);
+        Some(Box::pin(async move {
+            if !is_port_check(&tcp).await {
+                (this.serve)(tcp, from, slot).await;
+            }
+        }))
     }
 
     /// Without a header the connection is closed, because policies would otherwise see the load balancer's address.
     async fn serve_proxied(self: Arc<Self>, mut tcp: TcpStream, from: SocketAddr, permit: OwnedSemaphorePermit) {
+        if is_port_check(&tcp).await {
+            return;
+        }
         let mut stop = self.stop.clone();
         let header = tokio::select! {
             header = proxy_protocol::read_client(&mut tcp) => header,
@@ -98,4 +111,11 @@ impl AcceptLoop {
             }
         }
     }
+}
+
+/// Whether the client closes the connection at once without sending a byte, as load balancers do every few seconds.
+/// That is no failed handshake, so it is not logged, counted or audited.
+async fn is_port_check(tcp: &TcpStream) -> bool {
+    let first = tokio::time::timeout(Duration::from_millis(PORT_CHECK_LIMIT_MS), tcp.peek(&mut [0])).await;
+    matches!(first, Ok(Ok(0) | Err(_)))
 }
