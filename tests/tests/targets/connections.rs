@@ -125,6 +125,19 @@ fn oauth(receiver: &Receiver) -> Method {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_oauth_server_that_refuses_http_basic_gets_the_secret_in_the_body() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let (receiver, client) = (Receiver::start(&daemon)?, Client::operator(&daemon).await?);
+    receiver.behave("/token", "/status/401")?;
+    hook(&client, &receiver, oauth(&receiver), "/ok").await?;
+    client.put_one(entry("test.connection", "t", "{}")).await?;
+    fails_with(&client, "authorization endpoint answered 401").await?;
+    let places = |it: &Record| (it.headers.contains_key("authorization"), it.body.contains("client_secret="));
+    assert_eq!(receiver.at("/token")?.iter().map(places).take(2).collect::<Vec<_>>(), [(true, false), (false, true)]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn oauth_tokens_are_cached_and_refetched_after_rejection() -> Outcome {
     let daemon = Daemon::start(&Options::small())?;
     let receiver = Receiver::start(&daemon)?;

@@ -7,6 +7,7 @@
 mod clients;
 mod cloud_event;
 mod request;
+mod token_request;
 pub(super) mod tokens;
 
 use std::sync::Arc;

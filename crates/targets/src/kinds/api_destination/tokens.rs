@@ -1,35 +1,22 @@
-//! Fetches OAuth 2 client credentials tokens on demand and caches them until shortly before they expire (RFC 6749
-//! section 4.4).
+//! Fetches OAuth 2 tokens on demand, and caches them until shortly before they expire.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use bytes::Bytes;
-use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap};
-use http_body_util::Full;
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 use bascule_egress::Http;
 use bascule_model::ambient::Clock;
-use bascule_model::connection::{Auth, Parameter, ParameterLocation};
+use bascule_model::connection::Auth;
 use bascule_model::name::AccountId;
 use bascule_model::shares;
 use bascule_model::time::BootMillis;
 use bascule_model::uid::Uid;
 
-use crate::code::DeadLetterCode;
-use crate::kinds::api_destination::request::{self, InvalidHttpRequest, encoded};
-use crate::limits::{TOKEN_DEFAULT_MS, TOKEN_EARLY_MS, TOKEN_RESPONSE_LIMIT_BYTES, TOKENS_LIMIT_COUNT};
+use crate::kinds::api_destination::token_request::{self, OAuthToken};
+use crate::limits::{TOKEN_EARLY_MS, TOKENS_LIMIT_COUNT};
 use crate::outcome::AttemptOutcome;
-
-/// An access token from the authorization endpoint.
-pub(super) struct OAuthToken {
-    pub(super) text: String,
-    lives_ms: u64,
-}
 
 struct CachedToken {
     account: AccountId,
@@ -64,14 +51,7 @@ impl TokenCache {
             return Ok(token);
         }
         let ask = async {
-            let refused = |message: String| AttemptOutcome::failed(DeadLetterCode::SdkClientError, message);
-            let answer = http.call(request(auth)?, TOKEN_RESPONSE_LIMIT_BYTES).await?;
-            if !(200..300).contains(&answer.status) {
-                return Err(refused(format!("the OAuth authorization endpoint answered {}", answer.status)));
-            }
-            let token = read(&answer.body);
-            let token =
-                token.ok_or_else(|| refused("the OAuth authorization endpoint returned no bearer token".to_owned()))?;
+            let token = token_request::fetch(http, auth).await?;
             self.keep(account, connection, &token, clock.boot());
             Ok(token.text)
         };
@@ -117,62 +97,19 @@ impl TokenCache {
     }
 }
 
-/// Builds a token request, with the client credentials in HTTP Basic (RFC 6749 section 2.3.1) and a form body.
-pub(super) fn request(auth: &Auth) -> Result<http::Request<Full<Bytes>>, InvalidHttpRequest> {
-    let Auth::Oauth { client_id, client_secret, endpoint, method, parameters } = auth else {
-        return Err(InvalidHttpRequest("the connection has no OAuth credentials".to_owned()));
-    };
-    let of =
-        |place: ParameterLocation| parameters.iter().filter(move |parameter: &&Parameter| parameter.place == place);
-    let pair = |parameter: &Parameter| format!("{}={}", encoded(&parameter.name), encoded(parameter.value.reveal()));
-    let mut form: Vec<String> = of(ParameterLocation::Body).map(pair).collect();
-    if !of(ParameterLocation::Body).any(|parameter| parameter.name == "grant_type") {
-        form.push("grant_type=client_credentials".to_owned());
-    }
-    let uri = request::with_query(endpoint, &of(ParameterLocation::Query).map(pair).collect::<Vec<_>>());
-    let client = format!("{}:{}", encoded(client_id), encoded(client_secret.reveal()));
-    let mut headers = HeaderMap::new();
-    for parameter in of(ParameterLocation::Header) {
-        request::set(&mut headers, &parameter.name, parameter.value.reveal())?;
-    }
-    request::set(&mut headers, AUTHORIZATION.as_str(), &format!("Basic {}", STANDARD.encode(client)))?;
-    request::set(&mut headers, CONTENT_TYPE.as_str(), "application/x-www-form-urlencoded")?;
-    let mut made = http::Request::builder().method(method.word()).uri(uri);
-    if let Some(all) = made.headers_mut() {
-        *all = headers;
-    }
-    // Discard the original error, which could quote a secret.
-    let form = Full::new(Bytes::from(form.join("&")));
-    made.body(form).map_err(|_| {
-        InvalidHttpRequest("the connection's OAuth parameters do not form a valid HTTP request".to_owned())
-    })
-}
-
-/// Parses a token response. Returns `None` if it has no bearer token.
-pub(super) fn read(body: &[u8]) -> Option<OAuthToken> {
-    let answer: serde_json::Value = serde_json::from_slice(body).ok()?;
-    let text = answer.get("access_token")?.as_str()?.to_owned();
-    let kind = answer.get("token_type").and_then(serde_json::Value::as_str).unwrap_or("bearer");
-    let lives_s = answer.get("expires_in").and_then(serde_json::Value::as_u64);
-    let lives_ms = lives_s.map_or(TOKEN_DEFAULT_MS, |seconds| seconds.saturating_mul(1_000));
-    kind.eq_ignore_ascii_case("bearer").then_some(OAuthToken { text, lives_ms })
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
-
-    use bascule_model::connection::Secret;
-    use bascule_model::destination::Method;
 
     use super::*;
 
     #[test]
     fn oauth_tokens_are_parsed_cached_and_evicted() {
-        let token = |text: &str| read(text.as_bytes());
+        let token = |text: &str| token_request::read(text.as_bytes());
         let good = token(r#"{"access_token":"t","token_type":"Bearer","expires_in":3600}"#).unwrap();
         assert_eq!((good.text.as_str(), good.lives_ms), ("t", 3_600_000));
         assert!(token(r#"{"access_token":"t"}"#).is_some());
+        assert_eq!(token(r#"{"access_token":"t","expires_in":"7"}"#).unwrap().lives_ms, 7_000);
         for bad in ["", "{}", r#"{"access_token":5}"#, r#"{"access_token":"t","token_type":"mac"}"#] {
             assert!(token(bad).is_none(), "{bad}");
         }
@@ -207,34 +144,6 @@ mod tests {
             assert_eq!(asked.load(Ordering::Relaxed), round);
         }
         assert!(tokens.fetching.lock().is_empty());
-    }
-
-    #[test]
-    fn token_request_follows_the_rfc() {
-        let parameter = |place, name: &str, value: &str| Parameter {
-            place,
-            name: name.to_owned(),
-            value: Secret::new(value.to_owned()),
-            hidden: true,
-        };
-        let auth = |parameters| Auth::Oauth {
-            client_id: "id".to_owned(),
-            client_secret: Secret::new("s ecret".to_owned()),
-            endpoint: "https://h/token?x=1".to_owned(),
-            method: Method::Post,
-            parameters,
-        };
-        let rows = vec![
-            parameter(ParameterLocation::Body, "audience", "a&b"),
-            parameter(ParameterLocation::Query, "q", "v"),
-            parameter(ParameterLocation::Header, "x-h", "v"),
-        ];
-        let made = request(&auth(rows)).unwrap();
-        assert_eq!(made.uri(), "https://h/token?x=1&q=v");
-        assert_eq!(made.headers()[AUTHORIZATION], format!("Basic {}", STANDARD.encode("id:s%20ecret")));
-        assert_eq!(made.headers()["x-h"], "v");
-        let refused = request(&auth(vec![parameter(ParameterLocation::Header, "x", "s3cret\r\n")])).unwrap_err();
-        assert!(!refused.0.contains("s3cret"));
     }
 
     #[test]
