@@ -29,7 +29,8 @@ pub(super) fn batches(families: &[MetricFamily], since: Millis, now: Millis) -> 
         for series in family.get_metric().chunks(METRIC_LIMIT_POINTS) {
             let Some(data) = convert(family.get_field_type(), series, nanos(since), nanos(now)) else { continue };
             let (name, description) = (family.name().to_owned(), family.help().to_owned());
-            let metric = Metric { name, description, data: Some(data), ..Metric::default() }.encode_to_vec();
+            let unit = unit_of(&name).to_owned();
+            let metric = Metric { name, description, unit, data: Some(data), ..Metric::default() }.encode_to_vec();
             if open.bytes >= BATCH_BYTES {
                 batches.push(std::mem::take(&mut open));
             }
@@ -40,6 +41,15 @@ pub(super) fn batches(families: &[MetricFamily], since: Millis, now: Millis) -> 
     }
     batches.extend((open.points > 0).then_some(open));
     batches
+}
+
+/// Prometheus has a metric's unit in its name. OTLP has a field for it, in the symbols of UCUM.
+fn unit_of(name: &str) -> &'static str {
+    match name.trim_end_matches("_total").rsplit('_').next() {
+        Some("seconds") => "s",
+        Some("bytes") => "By",
+        _ => "",
+    }
 }
 
 fn convert(kind: MetricType, series: &[Series], start_time_unix_nano: u64, time_unix_nano: u64) -> Option<Data> {
@@ -118,6 +128,14 @@ mod tests {
             ..HistogramDataPoint::default()
         };
         assert_eq!(data_points, [expected]);
+    }
+
+    #[test]
+    fn the_unit_follows_from_the_name() {
+        for (name, unit) in [("a_seconds", "s"), ("a_seconds_total", "s"), ("a_bytes_total", "By"), ("a_total", "")] {
+            let found = batches(&prometheus::Counter::new(name, "help").unwrap().collect(), Millis(1), Millis(2));
+            assert_eq!(Metric::decode(found[0].metrics[0].as_slice()).unwrap().unit, unit, "{name}");
+        }
     }
 
     #[test]
