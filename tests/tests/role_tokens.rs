@@ -34,7 +34,7 @@ const VERIFY: &str = "import jwt, sys
 issuer, keys, *tokens = sys.argv[1:]
 for token in tokens:
     key = jwt.PyJWKSet.from_json(keys)[jwt.get_unverified_header(token)['kid']]
-    jwt.decode(token, key.key, algorithms=['ES256'], issuer=issuer, audience='shop')
+    jwt.decode(token, key.key, algorithms=[key.algorithm_name], issuer=issuer, audience='shop')
     print(key.key_id)";
 
 /// Returns the response of the admin listener, and its body.
@@ -144,6 +144,14 @@ async fn tokens_verify_with_the_keys_of_every_node_across_rotations() -> Outcome
     assert_eq!(signers(&tokens(&client, &receiver).await?)?, revoked);
     let refusal = verify(daemons[2], &second).err().context("a revoked key is still published")?;
     ensure!(refusal.to_string().contains("KeyError"), "{refusal}");
+
+    rotate_at(1, &["--algorithm", "rs256", "--revoke"])?;
+    let third = tokens(&client, &receiver).await?;
+    // The next key keeps the algorithm.
+    let (rotated, _) = rotate_at(2, &["--delay", "0"])?;
+    assert_eq!(signers(&[third, tokens(&client, &receiver).await?].concat())?, rotated);
+    ensure!(get(daemons[0], KEYS)?.1.matches("RS256").count() == 2);
+    ensure!(get(daemons[0], "/.well-known/openid-configuration")?.1.contains("RS256"));
     Ok(())
 }
 

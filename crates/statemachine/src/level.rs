@@ -92,6 +92,8 @@ pub enum Feature {
     GivenRetryValues,
     /// The origins of events and their attempts in Raft entries, and questions about events and metrics to all nodes.
     History,
+    /// Logins to Kafka with SASL extensions, and with AWS credentials.
+    KafkaLogins,
     /// Aliases of keys, and aliases such as `alias/aws/sqs` for the default encryption.
     KeyAliases,
     /// Automatic rotation of keys, and the list of a key's rotations.
@@ -144,12 +146,16 @@ pub enum Feature {
     RoleTokens,
     /// Rotation of the root key and the CA.
     Rotation,
+    /// Role tokens that are signed with RSA.
+    RsaRoleTokens,
     /// The account that created a rule. Older builds assume that it is the bus's account.
     RuleCreators,
     /// Apply checks that a rule and its targets are as they were when a change to them was authorized.
     RuleDigests,
     /// The runs of schedules, and the lanes that deliver them.
     ScheduleRuns,
+    /// The state of scheduled backups.
+    ScheduledBackups,
     /// Schedules and their groups.
     Scheduler,
     /// Schema registries and discovery.
@@ -256,6 +262,7 @@ impl Feature {
             Self::QueueAlarms | Self::ReusableRequestIds | Self::WebhookDeliveryIds => 3,
             Self::AutomaticLogGroups | Self::ClusterSettings | Self::Ordering => 3,
             Self::EarlyElections | Self::EncryptedQuotations | Self::SharedBodies => 3,
+            Self::KafkaLogins | Self::RsaRoleTokens | Self::ScheduledBackups => 3,
             Self::Unassigned => HIGHEST + 1,
         }
     }

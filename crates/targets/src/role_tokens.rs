@@ -16,6 +16,7 @@ use serde_json::json;
 use bascule_authz::target_authz::{self, DeliveryPermission};
 use bascule_keyring::provider::{KeyProvider, WrappedKey};
 use bascule_keyring::secret::KeyId;
+pub use bascule_keyring::token_key::Algorithm;
 use bascule_keyring::token_key::{TokenKey, WrappedTokenKey};
 use bascule_model::ambient::{Clock, Entropy, PortFuture};
 use bascule_model::connection::Secret;
@@ -124,7 +125,7 @@ impl TokenIssuer {
         let _creating = self.creating.lock().await;
         let mut view = self.ports.views.current();
         if stored_keys(&view)?.0.is_empty() {
-            let (account, kind) = (cluster(&view)?.scope.account().number(), Some(self.rotation(&view, None)?));
+            let (account, kind) = (cluster(&view)?.scope.account().number(), Some(self.rotation(&view, None, None)?));
             let command = Command { account, kind, ..Command::default() };
             let change = ControlChange { command, record: Bytes::new(), only_in_term: None };
             // The command is refused if another node was faster. That node's key is then in the view.
@@ -136,12 +137,18 @@ impl TokenIssuer {
     }
 
     /// Builds the command that adds a key, which signs after `delay_ms`. Without a delay, it replaces all keys at once.
+    /// Without an algorithm, the key gets that of the newest one.
     ///
     /// # Errors
     /// Fails if too many keys would be published, or if no key can be generated.
-    pub fn rotation(&self, view: &View, delay_ms: Option<u64>) -> Result<Kind, KeysError> {
+    pub fn rotation(
+        &self,
+        view: &View,
+        delay_ms: Option<u64>,
+        algorithm: Option<Algorithm>,
+    ) -> Result<Kind, KeysError> {
         let IssuerPorts { root, clock, entropy, .. } = &self.ports;
-        rotation::add_key(view, delay_ms, &**root, clock.wall(), &**entropy)
+        rotation::add_key(view, (delay_ms, algorithm), &**root, clock.wall(), &**entropy)
     }
 
     fn open(&self, cluster: ClusterId, stored: &StoredTokenKey) -> Result<Arc<TokenKey>, KeysError> {
@@ -151,7 +158,8 @@ impl TokenIssuer {
         }
         let parts = KeyId::from_slice(&stored.key_id).zip(WrappedKey::new(stored.wrapped.to_vec()));
         let (id, wrapped) = parts.ok_or_else(|| unavailable("the signing key is malformed"))?;
-        let key = WrappedTokenKey { id, public: stored.public.to_vec(), wrapped }.open(cluster, &*self.ports.root);
+        let (public, rsa_private) = (stored.public.to_vec(), stored.rsa_private.to_vec());
+        let key = WrappedTokenKey { id, public, wrapped, rsa_private }.open(cluster, &*self.ports.root);
         Ok(Arc::clone(unwrapped.insert(Arc::new(key.map_err(unavailable)?))))
     }
 

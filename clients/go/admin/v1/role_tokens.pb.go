@@ -82,6 +82,59 @@ func (RoleTokenKeyState) EnumDescriptor() ([]byte, []int) {
 	return file_bascule_admin_v1_role_tokens_proto_rawDescGZIP(), []int{0}
 }
 
+// How a key signs.
+type RoleTokenAlgorithm int32
+
+const (
+	// In a rotation: like the newest key.
+	RoleTokenAlgorithm_ROLE_TOKEN_ALGORITHM_UNSPECIFIED RoleTokenAlgorithm = 0
+	// ECDSA on P-256, like a cluster's first key.
+	RoleTokenAlgorithm_ROLE_TOKEN_ALGORITHM_ES256 RoleTokenAlgorithm = 1
+	// RSA with 2,048 bits. It needs feature level 3.
+	RoleTokenAlgorithm_ROLE_TOKEN_ALGORITHM_RS256 RoleTokenAlgorithm = 2
+)
+
+// Enum value maps for RoleTokenAlgorithm.
+var (
+	RoleTokenAlgorithm_name = map[int32]string{
+		0: "ROLE_TOKEN_ALGORITHM_UNSPECIFIED",
+		1: "ROLE_TOKEN_ALGORITHM_ES256",
+		2: "ROLE_TOKEN_ALGORITHM_RS256",
+	}
+	RoleTokenAlgorithm_value = map[string]int32{
+		"ROLE_TOKEN_ALGORITHM_UNSPECIFIED": 0,
+		"ROLE_TOKEN_ALGORITHM_ES256":       1,
+		"ROLE_TOKEN_ALGORITHM_RS256":       2,
+	}
+)
+
+func (x RoleTokenAlgorithm) Enum() *RoleTokenAlgorithm {
+	p := new(RoleTokenAlgorithm)
+	*p = x
+	return p
+}
+
+func (x RoleTokenAlgorithm) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (RoleTokenAlgorithm) Descriptor() protoreflect.EnumDescriptor {
+	return file_bascule_admin_v1_role_tokens_proto_enumTypes[1].Descriptor()
+}
+
+func (RoleTokenAlgorithm) Type() protoreflect.EnumType {
+	return &file_bascule_admin_v1_role_tokens_proto_enumTypes[1]
+}
+
+func (x RoleTokenAlgorithm) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use RoleTokenAlgorithm.Descriptor instead.
+func (RoleTokenAlgorithm) EnumDescriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_role_tokens_proto_rawDescGZIP(), []int{1}
+}
+
 // A published key.
 type RoleTokenKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -90,7 +143,9 @@ type RoleTokenKey struct {
 	// What it is used for.
 	State RoleTokenKeyState `protobuf:"varint,2,opt,name=state,proto3,enum=bascule.admin.v1.RoleTokenKeyState" json:"state,omitempty"`
 	// When it began, or will begin, to sign.
-	SigningTime   *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=signing_time,json=signingTime,proto3" json:"signing_time,omitempty"`
+	SigningTime *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=signing_time,json=signingTime,proto3" json:"signing_time,omitempty"`
+	// How it signs.
+	Algorithm     RoleTokenAlgorithm `protobuf:"varint,4,opt,name=algorithm,proto3,enum=bascule.admin.v1.RoleTokenAlgorithm" json:"algorithm,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -144,6 +199,13 @@ func (x *RoleTokenKey) GetSigningTime() *timestamppb.Timestamp {
 		return x.SigningTime
 	}
 	return nil
+}
+
+func (x *RoleTokenKey) GetAlgorithm() RoleTokenAlgorithm {
+	if x != nil {
+		return x.Algorithm
+	}
+	return RoleTokenAlgorithm_ROLE_TOKEN_ALGORITHM_UNSPECIFIED
 }
 
 // Asks for the issuer of the responding node.
@@ -272,6 +334,8 @@ type RotateRoleTokenKeyRequest struct {
 	DelaySeconds *uint32 `protobuf:"varint,1,opt,name=delay_seconds,json=delaySeconds,proto3,oneof" json:"delay_seconds,omitempty"`
 	// Withdraws all other keys, and signs with the new one at once. It cannot be combined with a delay.
 	Revoke bool `protobuf:"varint,2,opt,name=revoke,proto3" json:"revoke,omitempty"`
+	// How the new key signs.
+	Algorithm RoleTokenAlgorithm `protobuf:"varint,3,opt,name=algorithm,proto3,enum=bascule.admin.v1.RoleTokenAlgorithm" json:"algorithm,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// Dry run: authorizes and validates the request without changing anything.
@@ -322,6 +386,13 @@ func (x *RotateRoleTokenKeyRequest) GetRevoke() bool {
 		return x.Revoke
 	}
 	return false
+}
+
+func (x *RotateRoleTokenKeyRequest) GetAlgorithm() RoleTokenAlgorithm {
+	if x != nil {
+		return x.Algorithm
+	}
+	return RoleTokenAlgorithm_ROLE_TOKEN_ALGORITHM_UNSPECIFIED
 }
 
 func (x *RotateRoleTokenKeyRequest) GetRequestId() string {
@@ -397,11 +468,12 @@ var File_bascule_admin_v1_role_tokens_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_role_tokens_proto_rawDesc = "" +
 	"\n" +
-	"\"bascule/admin/v1/role_tokens.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9f\x01\n" +
+	"\"bascule/admin/v1/role_tokens.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe3\x01\n" +
 	"\fRoleTokenKey\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\tR\x05keyId\x129\n" +
 	"\x05state\x18\x02 \x01(\x0e2#.bascule.admin.v1.RoleTokenKeyStateR\x05state\x12=\n" +
-	"\fsigning_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\vsigningTime\"A\n" +
+	"\fsigning_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\vsigningTime\x12B\n" +
+	"\talgorithm\x18\x04 \x01(\x0e2$.bascule.admin.v1.RoleTokenAlgorithmR\talgorithm\"A\n" +
 	"\x1eDescribeRoleTokenIssuerRequest\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"\xb0\x01\n" +
@@ -409,10 +481,11 @@ const file_bascule_admin_v1_role_tokens_proto_rawDesc = "" +
 	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x122\n" +
 	"\x04keys\x18\x02 \x03(\v2\x1e.bascule.admin.v1.RoleTokenKeyR\x04keys\x12-\n" +
 	"\x12discovery_document\x18\x03 \x01(\tR\x11discoveryDocument\x12\x12\n" +
-	"\x04jwks\x18\x04 \x01(\tR\x04jwks\"\xb9\x01\n" +
+	"\x04jwks\x18\x04 \x01(\tR\x04jwks\"\xfd\x01\n" +
 	"\x19RotateRoleTokenKeyRequest\x12(\n" +
 	"\rdelay_seconds\x18\x01 \x01(\rH\x00R\fdelaySeconds\x88\x01\x01\x12\x16\n" +
-	"\x06revoke\x18\x02 \x01(\bR\x06revoke\x12#\n" +
+	"\x06revoke\x18\x02 \x01(\bR\x06revoke\x12B\n" +
+	"\talgorithm\x18\x03 \x01(\x0e2$.bascule.admin.v1.RoleTokenAlgorithmR\talgorithm\x12#\n" +
 	"\n" +
 	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x10\n" +
@@ -424,7 +497,11 @@ const file_bascule_admin_v1_role_tokens_proto_rawDesc = "" +
 	" ROLE_TOKEN_KEY_STATE_UNSPECIFIED\x10\x00\x12\x1d\n" +
 	"\x19ROLE_TOKEN_KEY_STATE_NEXT\x10\x01\x12 \n" +
 	"\x1cROLE_TOKEN_KEY_STATE_SIGNING\x10\x02\x12!\n" +
-	"\x1dROLE_TOKEN_KEY_STATE_PREVIOUS\x10\x032\xfd\x01\n" +
+	"\x1dROLE_TOKEN_KEY_STATE_PREVIOUS\x10\x03*z\n" +
+	"\x12RoleTokenAlgorithm\x12$\n" +
+	" ROLE_TOKEN_ALGORITHM_UNSPECIFIED\x10\x00\x12\x1e\n" +
+	"\x1aROLE_TOKEN_ALGORITHM_ES256\x10\x01\x12\x1e\n" +
+	"\x1aROLE_TOKEN_ALGORITHM_RS256\x10\x022\xfd\x01\n" +
 	"\n" +
 	"RoleTokens\x12~\n" +
 	"\x17DescribeRoleTokenIssuer\x120.bascule.admin.v1.DescribeRoleTokenIssuerRequest\x1a1.bascule.admin.v1.DescribeRoleTokenIssuerResponse\x12o\n" +
@@ -442,31 +519,34 @@ func file_bascule_admin_v1_role_tokens_proto_rawDescGZIP() []byte {
 	return file_bascule_admin_v1_role_tokens_proto_rawDescData
 }
 
-var file_bascule_admin_v1_role_tokens_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_bascule_admin_v1_role_tokens_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_bascule_admin_v1_role_tokens_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_bascule_admin_v1_role_tokens_proto_goTypes = []any{
 	(RoleTokenKeyState)(0),                  // 0: bascule.admin.v1.RoleTokenKeyState
-	(*RoleTokenKey)(nil),                    // 1: bascule.admin.v1.RoleTokenKey
-	(*DescribeRoleTokenIssuerRequest)(nil),  // 2: bascule.admin.v1.DescribeRoleTokenIssuerRequest
-	(*DescribeRoleTokenIssuerResponse)(nil), // 3: bascule.admin.v1.DescribeRoleTokenIssuerResponse
-	(*RotateRoleTokenKeyRequest)(nil),       // 4: bascule.admin.v1.RotateRoleTokenKeyRequest
-	(*RotateRoleTokenKeyResponse)(nil),      // 5: bascule.admin.v1.RotateRoleTokenKeyResponse
-	(*timestamppb.Timestamp)(nil),           // 6: google.protobuf.Timestamp
+	(RoleTokenAlgorithm)(0),                 // 1: bascule.admin.v1.RoleTokenAlgorithm
+	(*RoleTokenKey)(nil),                    // 2: bascule.admin.v1.RoleTokenKey
+	(*DescribeRoleTokenIssuerRequest)(nil),  // 3: bascule.admin.v1.DescribeRoleTokenIssuerRequest
+	(*DescribeRoleTokenIssuerResponse)(nil), // 4: bascule.admin.v1.DescribeRoleTokenIssuerResponse
+	(*RotateRoleTokenKeyRequest)(nil),       // 5: bascule.admin.v1.RotateRoleTokenKeyRequest
+	(*RotateRoleTokenKeyResponse)(nil),      // 6: bascule.admin.v1.RotateRoleTokenKeyResponse
+	(*timestamppb.Timestamp)(nil),           // 7: google.protobuf.Timestamp
 }
 var file_bascule_admin_v1_role_tokens_proto_depIdxs = []int32{
 	0, // 0: bascule.admin.v1.RoleTokenKey.state:type_name -> bascule.admin.v1.RoleTokenKeyState
-	6, // 1: bascule.admin.v1.RoleTokenKey.signing_time:type_name -> google.protobuf.Timestamp
-	1, // 2: bascule.admin.v1.DescribeRoleTokenIssuerResponse.keys:type_name -> bascule.admin.v1.RoleTokenKey
-	1, // 3: bascule.admin.v1.RotateRoleTokenKeyResponse.keys:type_name -> bascule.admin.v1.RoleTokenKey
-	2, // 4: bascule.admin.v1.RoleTokens.DescribeRoleTokenIssuer:input_type -> bascule.admin.v1.DescribeRoleTokenIssuerRequest
-	4, // 5: bascule.admin.v1.RoleTokens.RotateRoleTokenKey:input_type -> bascule.admin.v1.RotateRoleTokenKeyRequest
-	3, // 6: bascule.admin.v1.RoleTokens.DescribeRoleTokenIssuer:output_type -> bascule.admin.v1.DescribeRoleTokenIssuerResponse
-	5, // 7: bascule.admin.v1.RoleTokens.RotateRoleTokenKey:output_type -> bascule.admin.v1.RotateRoleTokenKeyResponse
-	6, // [6:8] is the sub-list for method output_type
-	4, // [4:6] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	7, // 1: bascule.admin.v1.RoleTokenKey.signing_time:type_name -> google.protobuf.Timestamp
+	1, // 2: bascule.admin.v1.RoleTokenKey.algorithm:type_name -> bascule.admin.v1.RoleTokenAlgorithm
+	2, // 3: bascule.admin.v1.DescribeRoleTokenIssuerResponse.keys:type_name -> bascule.admin.v1.RoleTokenKey
+	1, // 4: bascule.admin.v1.RotateRoleTokenKeyRequest.algorithm:type_name -> bascule.admin.v1.RoleTokenAlgorithm
+	2, // 5: bascule.admin.v1.RotateRoleTokenKeyResponse.keys:type_name -> bascule.admin.v1.RoleTokenKey
+	3, // 6: bascule.admin.v1.RoleTokens.DescribeRoleTokenIssuer:input_type -> bascule.admin.v1.DescribeRoleTokenIssuerRequest
+	5, // 7: bascule.admin.v1.RoleTokens.RotateRoleTokenKey:input_type -> bascule.admin.v1.RotateRoleTokenKeyRequest
+	4, // 8: bascule.admin.v1.RoleTokens.DescribeRoleTokenIssuer:output_type -> bascule.admin.v1.DescribeRoleTokenIssuerResponse
+	6, // 9: bascule.admin.v1.RoleTokens.RotateRoleTokenKey:output_type -> bascule.admin.v1.RotateRoleTokenKeyResponse
+	8, // [8:10] is the sub-list for method output_type
+	6, // [6:8] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_bascule_admin_v1_role_tokens_proto_init() }
@@ -480,7 +560,7 @@ func file_bascule_admin_v1_role_tokens_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_bascule_admin_v1_role_tokens_proto_rawDesc), len(file_bascule_admin_v1_role_tokens_proto_rawDesc)),
-			NumEnums:      1,
+			NumEnums:      2,
 			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -6,15 +6,19 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 
 use bascule_api::admin::v1::{
-    DescribeRoleTokenIssuerRequest, DescribeRoleTokenIssuerResponse, RoleTokenKey, RotateRoleTokenKeyRequest,
+    DescribeRoleTokenIssuerRequest, DescribeRoleTokenIssuerResponse, RoleTokenAlgorithm, RoleTokenKey,
+    RotateRoleTokenKeyRequest,
 };
 use bascule_cli_io::client::send_change;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::output::record::Record;
 use bascule_cli_io::output::{CommandOutput, OutputBlock, whole_rows};
 
+use crate::verbs::resource::flags::one_of;
 use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs};
 
+const ALGORITHMS: [(&str, RoleTokenAlgorithm); 2] =
+    [("ES256", RoleTokenAlgorithm::Es256), ("RS256", RoleTokenAlgorithm::Rs256)];
 const EXPORT_HINT: &str = "if you host the keys as static files, run `bascule role-token export` and upload them now";
 
 /// The subcommands for role tokens.
@@ -35,6 +39,9 @@ pub enum Verb {
         /// Withdraw all other keys and sign with the new one at once, as after a leak
         #[arg(long, conflicts_with = "delay")]
         revoke: bool,
+        /// How the key signs [default: like the newest key]
+        #[arg(long, value_name = "NAME", ignore_case = true, value_parser = one_of(ALGORITHMS))]
+        algorithm: Option<i32>,
         #[command(flatten)]
         writing: WriteArgs,
     },
@@ -53,8 +60,9 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             Ok(CliOutcome::done(CommandOutput::new(parts, Record::of(&issuer))))
         }
         Verb::Export { folder } => export(&client.read(DescribeRoleTokenIssuerRequest::default()).await?, &folder),
-        Verb::RotateKey { delay, revoke, writing } => {
-            let rotated = send_change!(client, writing, RotateRoleTokenKeyRequest { delay_seconds: delay, revoke });
+        Verb::RotateKey { delay: delay_seconds, revoke, algorithm, writing } => {
+            let algorithm = algorithm.unwrap_or_default();
+            let rotated = send_change!(client, writing, RotateRoleTokenKeyRequest { delay_seconds, revoke, algorithm });
             let parts = match writing.validate_only {
                 true => vec![OutputBlock::Line("the key can be rotated".to_owned())],
                 false => vec![table(&rotated.keys), OutputBlock::Line(EXPORT_HINT.to_owned())],
@@ -65,7 +73,10 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
 }
 
 fn table(keys: &[RoleTokenKey]) -> OutputBlock {
-    whole_rows(&Record::all(keys), &[("KEY", "KeyId"), ("STATE", "State"), ("SIGNS FROM", "SigningTime")])
+    whole_rows(
+        &Record::all(keys),
+        &[("KEY", "KeyId"), ("STATE", "State"), ("SIGNS FROM", "SigningTime"), ("ALGORITHM", "Algorithm")],
+    )
 }
 
 fn export(issuer: &DescribeRoleTokenIssuerResponse, folder: &Path) -> Result<CliOutcome, Error> {

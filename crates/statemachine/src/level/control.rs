@@ -92,7 +92,7 @@ levels! {
     struct partners::Offer: Partners { customer, lifetime_ms };
     struct partners::Consent: Partners { partner_account, deactivated_ms };
     struct token_keys::TokenKeys: RoleTokens { keys };
-    struct token_keys::StoredTokenKey: RoleTokens { key_id, public, wrapped, signs_from_ms };
+    struct token_keys::StoredTokenKey: RoleTokens { key_id, public, wrapped, signs_from_ms, rsa_private: RsaRoleTokens };
     struct audit_anchors::AnchoredHead: AuditAnchors { size, root };
     struct audit_anchors::AnchorAuditLog: AuditAnchors {
         node, data, compared_size, mismatch, head, ends: AuditCopies, is_complete: AuditCopies,

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use bascule_keyring::error::Error;
 use bascule_keyring::secret::KeyId;
-use bascule_keyring::token_key::TokenKey;
+use bascule_keyring::token_key::{Algorithm, RSA_EXPONENT, TokenKey};
 use bascule_model::connection::Secret;
 use bascule_statemachine::codec::control::token_keys::StoredTokenKey;
 
@@ -15,7 +15,6 @@ pub const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
 /// The path of the key set, below the issuer's URL.
 pub const KEYS_PATH: &str = "/.well-known/jwks.json";
 
-const ALGORITHM: &str = "ES256";
 const URL_LIMIT_CHARS: usize = 255;
 
 /// Checks an issuer's URL. Verifiers compare it as text, and append paths to it.
@@ -43,7 +42,7 @@ pub fn discovery(issuer: &str) -> String {
         "jwks_uri": format!("{issuer}{KEYS_PATH}"),
         "response_types_supported": ["id_token"],
         "subject_types_supported": ["public"],
-        "id_token_signing_alg_values_supported": [ALGORITHM],
+        "id_token_signing_alg_values_supported": [Algorithm::Es256.name(), Algorithm::Rs256.name()],
         "scopes_supported": ["openid"],
         "claims_supported": ["iss", "sub", "aud", "iat", "nbf", "exp", "jti", "account", "rule", "target", "role_id"],
     });
@@ -56,13 +55,24 @@ pub fn key_id(key: &StoredTokenKey) -> String {
     KeyId::from_slice(&key.key_id).map(|id| id.to_string()).unwrap_or_default()
 }
 
+/// Returns how a key signs.
+#[must_use]
+pub fn algorithm(key: &StoredTokenKey) -> Algorithm {
+    if key.rsa_private.is_empty() { Algorithm::Es256 } else { Algorithm::Rs256 }
+}
+
 /// Returns the key set.
 #[must_use]
 pub fn key_set(keys: &[StoredTokenKey]) -> String {
     let public = |key: &StoredTokenKey| {
+        let (alg, kid) = (algorithm(key).name(), key_id(key));
+        if algorithm(key) == Algorithm::Rs256 {
+            let (n, e) = (URL_SAFE_NO_PAD.encode(&key.public), URL_SAFE_NO_PAD.encode(RSA_EXPONENT));
+            return Some(json!({"kty": "RSA", "use": "sig", "alg": alg, "kid": kid, "n": n, "e": e}));
+        }
         let (x, y) = key.public.get(1..)?.split_at_checked(32)?;
         let (x, y) = (URL_SAFE_NO_PAD.encode(x), URL_SAFE_NO_PAD.encode(y));
-        Some(json!({"kty": "EC", "crv": "P-256", "use": "sig", "alg": ALGORITHM, "kid": key_id(key), "x": x, "y": y}))
+        Some(json!({"kty": "EC", "crv": "P-256", "use": "sig", "alg": alg, "kid": kid, "x": x, "y": y}))
     };
     let keys: Vec<Value> = keys.iter().filter_map(public).collect();
     format!("{:#}\n", json!({ "keys": keys }))
@@ -70,7 +80,7 @@ pub fn key_set(keys: &[StoredTokenKey]) -> String {
 
 pub(super) fn token(key: &TokenKey, claims: &Value) -> Result<Secret, Error> {
     let part = |value: &Value| URL_SAFE_NO_PAD.encode(value.to_string());
-    let header = json!({"alg": ALGORITHM, "typ": "JWT", "kid": key.id().to_string()});
+    let header = json!({"alg": key.algorithm().name(), "typ": "JWT", "kid": key.id().to_string()});
     let signed = format!("{}.{}", part(&header), part(claims));
     let signature = URL_SAFE_NO_PAD.encode(key.sign(signed.as_bytes())?);
     Ok(Secret::new(format!("{signed}.{signature}")))

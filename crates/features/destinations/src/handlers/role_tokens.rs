@@ -1,8 +1,8 @@
 //! Describes the issuer of role tokens, and rotates its signing key.
 
 use bascule_api::admin::v1::{
-    DescribeRoleTokenIssuerRequest, DescribeRoleTokenIssuerResponse, RoleTokenKey, RoleTokenKeyState,
-    RotateRoleTokenKeyRequest, RotateRoleTokenKeyResponse,
+    DescribeRoleTokenIssuerRequest, DescribeRoleTokenIssuerResponse, RoleTokenAlgorithm, RoleTokenKey,
+    RoleTokenKeyState, RotateRoleTokenKeyRequest, RotateRoleTokenKeyResponse,
 };
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
@@ -16,13 +16,20 @@ use bascule_model::time::Millis;
 use bascule_statemachine::codec::control::token_keys::StoredTokenKey;
 use bascule_statemachine::level::Feature;
 use bascule_targets::limits::{ROLE_TOKEN_KEY_DELAY_DEFAULT_SECONDS, ROLE_TOKEN_KEY_DELAY_LIMIT_SECONDS};
-use bascule_targets::role_tokens::{KeysError, NO_ISSUER, TokenIssuer, documents, schedule, stored_keys};
+use bascule_targets::role_tokens::{Algorithm, KeysError, NO_ISSUER, TokenIssuer, documents, schedule, stored_keys};
 use bascule_view::View;
 
 use crate::Handlers;
 
-/// Returns the delay in milliseconds, or `None` to revoke the other keys.
-fn check_rotate(_: &Authorized, request: RotateRoleTokenKeyRequest) -> Result<(Option<u64>, WriteOptions), Refusal> {
+/// A validated rotation.
+struct Rotation {
+    /// `None` revokes the other keys.
+    delay_ms: Option<u64>,
+    algorithm: Option<Algorithm>,
+    write_options: WriteOptions,
+}
+
+fn check_rotate(_: &Authorized, request: RotateRoleTokenKeyRequest) -> Result<Rotation, Refusal> {
     let delay = request.delay_seconds.unwrap_or(ROLE_TOKEN_KEY_DELAY_DEFAULT_SECONDS);
     if request.revoke && request.delay_seconds.is_some() {
         return Err(errors::field("DelaySeconds", "leave it out with Revoke, which acts at once", &delay.to_string()));
@@ -32,7 +39,14 @@ fn check_rotate(_: &Authorized, request: RotateRoleTokenKeyRequest) -> Result<(O
         return Err(errors::field("DelaySeconds", reason, &delay.to_string()));
     }
     let delay_ms = (!request.revoke).then_some(u64::from(delay) * 1_000);
-    Ok((delay_ms, request_fields::write_options(request.request_id, request.validate_only)?))
+    let algorithm = match RoleTokenAlgorithm::try_from(request.algorithm) {
+        Ok(RoleTokenAlgorithm::Unspecified) => None,
+        Ok(RoleTokenAlgorithm::Es256) => Some(Algorithm::Es256),
+        Ok(RoleTokenAlgorithm::Rs256) => Some(Algorithm::Rs256),
+        Err(_) => return Err(errors::field("Algorithm", "it must be ES256 or RS256", &request.algorithm.to_string())),
+    };
+    let write_options = request_fields::write_options(request.request_id, request.validate_only)?;
+    Ok(Rotation { delay_ms, algorithm, write_options })
 }
 
 fn refusal(error: KeysError) -> Refusal {
@@ -52,7 +66,11 @@ fn to_api(keys: &[StoredTokenKey], now: Millis) -> Vec<RoleTokenKey> {
             std::cmp::Ordering::Greater => RoleTokenKeyState::Next,
         };
         let signing_time = Some(timestamp(Millis(key.signs_from_ms)));
-        RoleTokenKey { key_id: documents::key_id(key), state: state.into(), signing_time }
+        let algorithm = match documents::algorithm(key) {
+            Algorithm::Es256 => RoleTokenAlgorithm::Es256,
+            Algorithm::Rs256 => RoleTokenAlgorithm::Rs256,
+        };
+        RoleTokenKey { key_id: documents::key_id(key), state: state.into(), signing_time, algorithm: algorithm.into() }
     };
     keys.iter().enumerate().map(describe).collect()
 }
@@ -79,16 +97,17 @@ impl Handlers {
         })
     }
 
-    async fn rotate_token_key(
-        &self,
-        validated: Validated<(Option<u64>, WriteOptions)>,
-    ) -> Result<RotateRoleTokenKeyResponse, Refusal> {
-        let (permit, (delay_ms, write_options)) = validated.into_parts();
+    async fn rotate_token_key(&self, validated: Validated<Rotation>) -> Result<RotateRoleTokenKeyResponse, Refusal> {
+        let (permit, Rotation { delay_ms, algorithm, write_options }) = validated.into_parts();
         let view = self.services.view(false).await?;
-        let command = self.token_issuer(&view)?.rotation(&view, delay_ms).map_err(refusal)?;
+        if algorithm == Some(Algorithm::Rs256) {
+            Services::require_feature(&view, Feature::RsaRoleTokens)?;
+        }
+        let command = self.token_issuer(&view)?.rotation(&view, delay_ms, algorithm).map_err(refusal)?;
         // Otherwise a concurrent rotation could bring a revoked key back.
         let write_options = WriteOptions { if_changed_at: stored_keys(&view).map_err(refusal)?.1, ..write_options };
-        let content = id::hash("content", &[b"role token key".as_slice(), &delay_ms.unwrap_or(u64::MAX).to_be_bytes()]);
+        let what = format!("role token key{}", algorithm.map_or("", Algorithm::name));
+        let content = id::hash("content", &[what.as_bytes(), &delay_ms.unwrap_or(u64::MAX).to_be_bytes()]);
         let changed = self.services.change(&permit, write_options, content, command).await?;
         let keys = to_api(&stored_keys(&changed.view).map_err(refusal)?.0, self.services.clock.wall());
         Ok(RotateRoleTokenKeyResponse { keys, control_index: changed.index.0 })

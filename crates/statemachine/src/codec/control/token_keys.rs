@@ -22,13 +22,16 @@ pub struct StoredTokenKey {
     /// Its id.
     #[prost(bytes = "bytes", tag = "1")]
     pub key_id: Bytes,
-    /// The public key: an uncompressed point on P-256.
+    /// The public key: an uncompressed point on P-256, or the modulus of an RSA key.
     #[prost(bytes = "bytes", tag = "2")]
     pub public: Bytes,
-    /// The private key, wrapped by the root key.
+    /// The private key, or the key that encrypts `rsa_private`, wrapped by the root key.
     #[prost(bytes = "bytes", tag = "3")]
     pub wrapped: Bytes,
     /// When it takes over from the key before it.
     #[prost(uint64, tag = "4")]
     pub signs_from_ms: u64,
+    /// The encrypted private key, if this is an RSA key.
+    #[prost(bytes = "bytes", tag = "5")]
+    pub rsa_private: Bytes,
 }
