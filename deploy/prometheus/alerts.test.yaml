@@ -94,3 +94,12 @@ tests:
       exp_annotations:
         summary: An event has waited five minutes for a target of rule r on bus busy.
         runbook_url: docs/troubleshooting.md#backlog
+# All nodes vanish from service discovery after ten minutes.
+- interval: 1m
+  input_series:
+  - {series: 'up{job="bascule", instance="a"}', values: '1x10 stale'}
+  promql_expr_test:
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 13m
+    exp_samples:
+    - {labels: '{alertname="BasculeClusterMissing"}', value: 1}

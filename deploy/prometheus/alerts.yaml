@@ -63,6 +63,14 @@ groups:
 
 - name: bascule-nodes
   rules:
+  # The other alerts need a series, so they end when service discovery drops all nodes.
+  - alert: BasculeClusterMissing
+    expr: absent(up{job="bascule"})
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: Prometheus knows no node of the cluster.
+      runbook_url: docs/troubleshooting.md#cluster-missing
   - alert: BasculeNodeDown
     expr: up{job="bascule"} == 0
     for: 1m
@@ -232,6 +240,20 @@ groups:
     annotations:
       summary: Node {{ $labels.instance }} has repaired itself; check its disk.
       runbook_url: docs/backup.md#repair
+  - alert: BasculeBackupFailing
+    expr: min(bascule_backup_failed) == 1
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: Scheduled backups fail.
+      runbook_url: docs/troubleshooting.md#backups-fail
+  - alert: BasculeBackupOverdue
+    expr: max(bascule_backup_overdue) == 1
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: No backup has been verified for two intervals.
+      runbook_url: docs/troubleshooting.md#backups-fail
   - alert: BasculeAlarmsFailing
     expr: increase(bascule_alarm_failures_total[2m]) > 0
     for: 5m

@@ -30,8 +30,13 @@ class Provider(Documents):
             and form["redirect_uri"] == asked["redirect_uri"]
             and self.headers["Authorization"] == "Basic " + base64.b64encode(b"console:s3cret%2F%2B").decode()
         )
-        self.server.documents["/token"] = {"id_token": token} if is_valid else {"error": "invalid_grant"}
+        tokens = {"id_token": token, "access_token": "access"}
+        self.server.documents["/token"] = tokens if is_valid else {"error": "invalid_grant"}
         self.do_GET()
+
+    def do_GET(self):
+        assert self.path != "/user" or self.headers["Authorization"] == "Bearer access"
+        super().do_GET()
 
 
 class Site:
@@ -43,7 +48,8 @@ class Site:
         name = f"127.0.0.1:{server.server_port}"
         self.url = f"https://{name}"
         endpoints = {"authorization_endpoint": "/authorize?tenant=1", "token_endpoint": "/token", "jwks_uri": "/keys"}
-        discovery = {"issuer": self.url} | {key: self.url + path for key, path in endpoints.items()}
+        discovery = {"issuer": self.url, "scopes_supported": ["openid", "email", "groups"]}
+        discovery |= {key: self.url + path for key, path in (endpoints | {"userinfo_endpoint": "/user"}).items()}
         server.documents = {"/.well-known/openid-configuration": discovery, "/keys": {"keys": [self.key.jwk]}}
         server.requests, server.codes = [], {}
         iam = daemon.client("iam")
@@ -70,6 +76,7 @@ class Site:
         started = self.get(f"/login/oidc?role={role}")
         assert started.headers["Location"].startswith(f"{self.url}/authorize?tenant=1&")
         asked, code = dict(parse_qsl(urlsplit(started.headers["Location"]).query)), unique()
+        assert asked["scope"] == "openid email groups"
         claims = {"iss": self.url, "sub": "id|7", "aud": asked["client_id"], "exp": int(time.time()) + 600}
         claims |= {"nonce": asked["nonce"], "email": "ada@example.com", "groups": ["platform"]} | changes
         self.server.codes[code] = asked, (key or self.key).sign(claims)
@@ -118,6 +125,20 @@ def test_a_login_gives_the_rights_of_the_role(site):
 def test_a_token_must_be_for_this_login_and_trusted_by_the_role(site, changes, says):
     refused = site.get(*site.authorize(**changes))
     assert (refused.status, refused.cookie) == (403, "") and says in refused.text
+
+
+@pytest.mark.parametrize(
+    ("user", "says"),
+    [
+        ({"sub": "id|7", "groups": ["platform"]}, None),
+        ({"sub": "id|7", "groups": ["sales"]}, "trust policy"),
+        ({"sub": "id|8", "groups": ["platform"]}, "another"),
+    ],
+)
+def test_claims_that_the_token_lacks_come_from_user_info(site, user, says):
+    site.server.documents["/user"] = user
+    login = site.get(*site.authorize(groups=None))
+    assert login.cookie if says is None else (not login.cookie and says in login.text), login.text
 
 
 def test_a_token_must_be_signed_by_the_provider(site):

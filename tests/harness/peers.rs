@@ -7,10 +7,12 @@
 pub mod aws;
 pub mod broker;
 pub mod grpc;
+pub mod http_proxy;
 pub mod kafka;
 pub mod nats;
 pub mod proxy;
 pub mod rabbitmq;
+pub mod s3;
 
 use std::env;
 use std::net::SocketAddr;

@@ -1,6 +1,8 @@
-//! Pauses a process, to simulate a hung machine.
+//! Runs the process of an outside server, and pauses a process to simulate a hung machine.
 
-use std::process::Child;
+use std::net::{SocketAddr, TcpStream};
+use std::path::Path;
+use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
@@ -8,7 +10,34 @@ use anyhow::{Context as _, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::Outcome;
-use crate::wait::WAIT_TIMEOUT;
+use crate::wait::{LONG_PAUSE, WAIT_TIMEOUT};
+
+/// An outside server, which is killed when this is dropped.
+pub struct Server(Child);
+
+impl Server {
+    /// Runs the command with its output in `log`, and waits until it listens at `address`.
+    ///
+    /// # Errors
+    /// Fails, with its output, if it ends or does not listen in time.
+    pub fn start(command: &mut Command, address: SocketAddr, log: &Path) -> Outcome<Self> {
+        let (output, began) = (fs::File::create(log)?, Instant::now());
+        let mut server = Self(command.stdout(output.try_clone()?).stderr(output).spawn()?);
+        while TcpStream::connect(address).is_err() {
+            let is_starting = server.0.try_wait()?.is_none() && began.elapsed() < 4 * WAIT_TIMEOUT;
+            ensure!(is_starting, "{:?} did not start: {}", command.get_program(), fs::read_to_string(log)?);
+            thread::sleep(LONG_PAUSE);
+        }
+        Ok(server)
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
 
 /// Sends SIGSTOP, and waits until every thread has stopped. On a busy machine, threads still answer requests for a
 /// while after the signal was sent.

@@ -214,6 +214,7 @@ NEVER = [
     # For brokers, services and signatures that have no mock here.
     "topic ServiceDestinations.key sasl_mechanism subject stream tls_first virtual_host exchange routing_key nkey tls",
     "plaintext services sqs_parameters kinesis_parameters message_group_id provider jwks thumbprints signature",
+    "sasl_extensions",
     "signature_header signature_prefix signature_delimiter signature_encoding algorithm signed_text timestamp_header",
     "timestamp_prefix secret_encoding id_from detail_type_from copied_headers",
     # Only for FIFO queues, which have other names.

@@ -6,7 +6,9 @@
 
 mod customer_keys;
 mod damage;
+mod piped;
 mod restored;
+mod scheduled;
 mod streaming;
 mod under_load;
 

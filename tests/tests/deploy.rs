@@ -4,6 +4,7 @@
 //! Out: a failure for each reference that systemd, the daemon or the code does not recognize.
 //! Never: installing a unit, starting a service, or changing a file in the repository.
 
+mod checks;
 mod doctor;
 mod examples;
 mod offline;

@@ -11,8 +11,9 @@ use std::{env, fs, future};
 use anyhow::{Context as _, ensure};
 use bascule_egress::aws::credentials::Credentials;
 use bascule_egress::aws::sigv4;
+use bascule_egress::host_list::HostList;
 use bascule_egress::limits::CONNECTION_AGE_LIMIT_MS;
-use bascule_egress::{Address, Egress, Failure, Outbound, Resolve, Security, TlsSettings};
+use bascule_egress::{Address, Egress, Failure, Outbound, Proxy, Resolve, Security, TlsSettings};
 use bascule_model::ambient::{Clock, PortFuture};
 use bascule_model::connection::Secret;
 use bascule_model::limits::CONCURRENT_LIMIT_CALLS;
@@ -23,6 +24,7 @@ use bascule_pki::authority::{Authority, IssuedCert, Leaf, Validity};
 use bascule_pki::client::{Roots, outbound};
 use bascule_pki::server::ServerTls;
 use bascule_tests::chance::{SystemAmbient, now_s};
+use bascule_tests::peers::http_proxy::{HttpProxy, KNOWN_NAME, LOGIN};
 use bascule_tests::tasks::Tasks;
 use bascule_tests::wait::{self, WAIT_TIMEOUT};
 use bascule_tests::{Outcome, skip};
@@ -125,6 +127,37 @@ async fn reach(node: &Outbound, protocol: Protocol, security: &Security, host: &
     let scheme = if matches!(security, Security::Plaintext) { "http" } else { "https" };
     let request = Request::get(format!("{scheme}://{to}/")).body(Full::default()).map_err(io::Error::other)?;
     assert_eq!(client.call_within(request, 8, WAIT_TIMEOUT).await?.body, version);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_proxy_gets_only_checked_addresses_and_listed_names() -> Outcome {
+    let (roots, port) = (Authority::create("node", this_hour(), [1; 16])?, server(None).await?);
+    let list = |entry: &str| HostList::parse(&[entry.to_owned()]);
+    let (allowed, unlisted): (&[&[&str]], _) = (&[&[ALLOWED]], "service.test");
+    // Each row has what the error says, and the host that the proxy is asked for.
+    for (host, answers, login, expected, asked) in [
+        (unlisted, allowed, LOGIN, None, Some(ALLOWED)),
+        ("a.direct.test", allowed, LOGIN, None, None),
+        (KNOWN_NAME, &[], LOGIN, None, Some(KNOWN_NAME)),
+        (unlisted, &[&[ALLOWED, FORBIDDEN]], LOGIN, Some("Forbidden"), None),
+        (FORBIDDEN, allowed, LOGIN, Some("PrivateAddress"), None),
+        (unlisted, &[], LOGIN, Some("`proxy.names`"), None),
+        (unlisted, allowed, "node:wrong", Some("`proxy.login_file`"), Some(ALLOWED)),
+    ] {
+        let server = HttpProxy::start(None)?;
+        let proxy = Proxy::new(&server.address.to_string(), list("direct.test")?, list(KNOWN_NAME)?);
+        let proxy = proxy.and_then(|proxy| proxy.with_login(login)).map_err(anyhow::Error::msg)?;
+        let node = node(&roots, answers)?.with_proxy(Some(Arc::new(proxy)));
+        let failure =
+            node.connect_tcp(&Address { host: host.to_owned(), port }).await.err().map(|it| format!("{it:?}"));
+        ensure!(failure.is_some() == expected.is_some(), "{host}: {failure:?}");
+        ensure!(failure.as_deref().unwrap_or_default().contains(expected.unwrap_or_default()), "{host}: {failure:?}");
+        assert_eq!(server.tunnels()?, Vec::from_iter(asked.map(|host| format!("{host}:{port}"))), "{host}");
+        // Plain text needs an address that the node has seen.
+        let plain = node.connect(&Address { host: KNOWN_NAME.to_owned(), port }, &Security::Plaintext).await;
+        ensure!(plain.is_err() || host == FORBIDDEN, "{host}");
+    }
     Ok(())
 }
 

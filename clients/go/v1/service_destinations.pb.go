@@ -102,6 +102,8 @@ type ServiceDestination struct {
 	Key string `protobuf:"bytes,21,opt,name=key,proto3" json:"key,omitempty"`
 	// Kafka: how a user name and password are sent.
 	SaslMechanism KafkaSaslMechanism `protobuf:"varint,22,opt,name=sasl_mechanism,json=saslMechanism,proto3,enum=bascule.v1.KafkaSaslMechanism" json:"sasl_mechanism,omitempty"`
+	// Kafka: SASL extensions for a login with a token, as `NAME=VALUE,NAME=VALUE`. They need feature level 3.
+	SaslExtensions string `protobuf:"bytes,23,opt,name=sasl_extensions,json=saslExtensions,proto3" json:"sasl_extensions,omitempty"`
 	// NATS: a template for the subject.
 	Subject string `protobuf:"bytes,30,opt,name=subject,proto3" json:"subject,omitempty"`
 	// NATS: the stream that must store the events. Empty means any.
@@ -215,6 +217,13 @@ func (x *ServiceDestination) GetSaslMechanism() KafkaSaslMechanism {
 	return KafkaSaslMechanism_KAFKA_SASL_MECHANISM_UNSPECIFIED
 }
 
+func (x *ServiceDestination) GetSaslExtensions() string {
+	if x != nil {
+		return x.SaslExtensions
+	}
+	return ""
+}
+
 func (x *ServiceDestination) GetSubject() string {
 	if x != nil {
 		return x.Subject
@@ -290,6 +299,8 @@ type CreateServiceDestinationRequest struct {
 	Key string `protobuf:"bytes,21,opt,name=key,proto3" json:"key,omitempty"`
 	// Kafka: how a user name and password are sent.
 	SaslMechanism KafkaSaslMechanism `protobuf:"varint,22,opt,name=sasl_mechanism,json=saslMechanism,proto3,enum=bascule.v1.KafkaSaslMechanism" json:"sasl_mechanism,omitempty"`
+	// Kafka: SASL extensions for a login with a token, as `NAME=VALUE,NAME=VALUE`. They need feature level 3.
+	SaslExtensions string `protobuf:"bytes,23,opt,name=sasl_extensions,json=saslExtensions,proto3" json:"sasl_extensions,omitempty"`
 	// NATS: a template for the subject.
 	Subject string `protobuf:"bytes,30,opt,name=subject,proto3" json:"subject,omitempty"`
 	// NATS: the stream that must store the events. Empty means any.
@@ -394,6 +405,13 @@ func (x *CreateServiceDestinationRequest) GetSaslMechanism() KafkaSaslMechanism 
 		return x.SaslMechanism
 	}
 	return KafkaSaslMechanism_KAFKA_SASL_MECHANISM_UNSPECIFIED
+}
+
+func (x *CreateServiceDestinationRequest) GetSaslExtensions() string {
+	if x != nil {
+		return x.SaslExtensions
+	}
+	return ""
 }
 
 func (x *CreateServiceDestinationRequest) GetSubject() string {
@@ -627,6 +645,8 @@ type UpdateServiceDestinationRequest struct {
 	Key *string `protobuf:"bytes,21,opt,name=key,proto3,oneof" json:"key,omitempty"`
 	// Kafka: how a user name and password are sent.
 	SaslMechanism *KafkaSaslMechanism `protobuf:"varint,22,opt,name=sasl_mechanism,json=saslMechanism,proto3,enum=bascule.v1.KafkaSaslMechanism,oneof" json:"sasl_mechanism,omitempty"`
+	// Kafka: SASL extensions for a login with a token, as `NAME=VALUE,NAME=VALUE`. They need feature level 3.
+	SaslExtensions *string `protobuf:"bytes,23,opt,name=sasl_extensions,json=saslExtensions,proto3,oneof" json:"sasl_extensions,omitempty"`
 	// NATS: a template for the subject.
 	Subject *string `protobuf:"bytes,30,opt,name=subject,proto3,oneof" json:"subject,omitempty"`
 	// NATS: the stream that must store the events. Empty means any.
@@ -731,6 +751,13 @@ func (x *UpdateServiceDestinationRequest) GetSaslMechanism() KafkaSaslMechanism 
 		return *x.SaslMechanism
 	}
 	return KafkaSaslMechanism_KAFKA_SASL_MECHANISM_UNSPECIFIED
+}
+
+func (x *UpdateServiceDestinationRequest) GetSaslExtensions() string {
+	if x != nil && x.SaslExtensions != nil {
+		return *x.SaslExtensions
+	}
+	return ""
 }
 
 func (x *UpdateServiceDestinationRequest) GetSubject() string {
@@ -1105,7 +1132,7 @@ var File_bascule_v1_service_destinations_proto protoreflect.FileDescriptor
 const file_bascule_v1_service_destinations_proto_rawDesc = "" +
 	"\n" +
 	"%bascule/v1/service_destinations.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe8\x04\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x91\x05\n" +
 	"\x12ServiceDestination\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\x06 \x01(\tR\x03arn\x12 \n" +
@@ -1115,7 +1142,8 @@ const file_bascule_v1_service_destinations_proto_rawDesc = "" +
 	"\tplaintext\x18\x05 \x01(\bR\tplaintext\x12\x14\n" +
 	"\x05topic\x18\x14 \x01(\tR\x05topic\x12\x10\n" +
 	"\x03key\x18\x15 \x01(\tR\x03key\x12E\n" +
-	"\x0esasl_mechanism\x18\x16 \x01(\x0e2\x1e.bascule.v1.KafkaSaslMechanismR\rsaslMechanism\x12\x18\n" +
+	"\x0esasl_mechanism\x18\x16 \x01(\x0e2\x1e.bascule.v1.KafkaSaslMechanismR\rsaslMechanism\x12'\n" +
+	"\x0fsasl_extensions\x18\x17 \x01(\tR\x0esaslExtensions\x12\x18\n" +
 	"\asubject\x18\x1e \x01(\tR\asubject\x12\x16\n" +
 	"\x06stream\x18\x1f \x01(\tR\x06stream\x12\x1b\n" +
 	"\ttls_first\x18  \x01(\bR\btlsFirst\x12!\n" +
@@ -1125,7 +1153,7 @@ const file_bascule_v1_service_destinations_proto_rawDesc = "" +
 	"routingKey\x12?\n" +
 	"\rcreation_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\x12H\n" +
 	"\x12last_modified_time\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\"\xe4\x04\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\"\x93\x05\n" +
 	"\x1fCreateServiceDestinationRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
 	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12+\n" +
@@ -1134,7 +1162,8 @@ const file_bascule_v1_service_destinations_proto_rawDesc = "" +
 	"\tplaintext\x18\x05 \x01(\bR\tplaintext\x12\x1a\n" +
 	"\x05topic\x18\x14 \x01(\tB\x04\xf0\xc1\x18\x01R\x05topic\x12\x16\n" +
 	"\x03key\x18\x15 \x01(\tB\x04\xf0\xc1\x18\x01R\x03key\x12E\n" +
-	"\x0esasl_mechanism\x18\x16 \x01(\x0e2\x1e.bascule.v1.KafkaSaslMechanismR\rsaslMechanism\x12\x1e\n" +
+	"\x0esasl_mechanism\x18\x16 \x01(\x0e2\x1e.bascule.v1.KafkaSaslMechanismR\rsaslMechanism\x12-\n" +
+	"\x0fsasl_extensions\x18\x17 \x01(\tB\x04\xf0\xc1\x18\x01R\x0esaslExtensions\x12\x1e\n" +
 	"\asubject\x18\x1e \x01(\tB\x04\xf0\xc1\x18\x01R\asubject\x12\x1c\n" +
 	"\x06stream\x18\x1f \x01(\tB\x04\xf0\xc1\x18\x01R\x06stream\x12\x1b\n" +
 	"\ttls_first\x18  \x01(\bR\btlsFirst\x12'\n" +
@@ -1153,7 +1182,7 @@ const file_bascule_v1_service_destinations_proto_rawDesc = "" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"{\n" +
 	"\"DescribeServiceDestinationResponse\x12U\n" +
-	"\x13service_destination\x18\x01 \x01(\v2\x1e.bascule.v1.ServiceDestinationB\x04\xd0\xc1\x18\x01R\x12serviceDestination\"\xc9\x06\n" +
+	"\x13service_destination\x18\x01 \x01(\v2\x1e.bascule.v1.ServiceDestinationB\x04\xd0\xc1\x18\x01R\x12serviceDestination\"\x91\a\n" +
 	"\x1fUpdateServiceDestinationRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
 	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x120\n" +
@@ -1162,14 +1191,15 @@ const file_bascule_v1_service_destinations_proto_rawDesc = "" +
 	"\tplaintext\x18\x05 \x01(\bH\x02R\tplaintext\x88\x01\x01\x12\x1f\n" +
 	"\x05topic\x18\x14 \x01(\tB\x04\xf0\xc1\x18\x01H\x03R\x05topic\x88\x01\x01\x12\x1b\n" +
 	"\x03key\x18\x15 \x01(\tB\x04\xf0\xc1\x18\x01H\x04R\x03key\x88\x01\x01\x12J\n" +
-	"\x0esasl_mechanism\x18\x16 \x01(\x0e2\x1e.bascule.v1.KafkaSaslMechanismH\x05R\rsaslMechanism\x88\x01\x01\x12#\n" +
-	"\asubject\x18\x1e \x01(\tB\x04\xf0\xc1\x18\x01H\x06R\asubject\x88\x01\x01\x12!\n" +
-	"\x06stream\x18\x1f \x01(\tB\x04\xf0\xc1\x18\x01H\aR\x06stream\x88\x01\x01\x12 \n" +
-	"\ttls_first\x18  \x01(\bH\bR\btlsFirst\x88\x01\x01\x12,\n" +
-	"\fvirtual_host\x18( \x01(\tB\x04\xf0\xc1\x18\x01H\tR\vvirtualHost\x88\x01\x01\x12%\n" +
-	"\bexchange\x18) \x01(\tB\x04\xf0\xc1\x18\x01H\n" +
-	"R\bexchange\x88\x01\x01\x12*\n" +
-	"\vrouting_key\x18* \x01(\tB\x04\xf0\xc1\x18\x01H\vR\n" +
+	"\x0esasl_mechanism\x18\x16 \x01(\x0e2\x1e.bascule.v1.KafkaSaslMechanismH\x05R\rsaslMechanism\x88\x01\x01\x122\n" +
+	"\x0fsasl_extensions\x18\x17 \x01(\tB\x04\xf0\xc1\x18\x01H\x06R\x0esaslExtensions\x88\x01\x01\x12#\n" +
+	"\asubject\x18\x1e \x01(\tB\x04\xf0\xc1\x18\x01H\aR\asubject\x88\x01\x01\x12!\n" +
+	"\x06stream\x18\x1f \x01(\tB\x04\xf0\xc1\x18\x01H\bR\x06stream\x88\x01\x01\x12 \n" +
+	"\ttls_first\x18  \x01(\bH\tR\btlsFirst\x88\x01\x01\x12,\n" +
+	"\fvirtual_host\x18( \x01(\tB\x04\xf0\xc1\x18\x01H\n" +
+	"R\vvirtualHost\x88\x01\x01\x12%\n" +
+	"\bexchange\x18) \x01(\tB\x04\xf0\xc1\x18\x01H\vR\bexchange\x88\x01\x01\x12*\n" +
+	"\vrouting_key\x18* \x01(\tB\x04\xf0\xc1\x18\x01H\fR\n" +
 	"routingKey\x88\x01\x01\x12#\n" +
 	"\n" +
 	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
@@ -1180,7 +1210,8 @@ const file_bascule_v1_service_destinations_proto_rawDesc = "" +
 	"_plaintextB\b\n" +
 	"\x06_topicB\x06\n" +
 	"\x04_keyB\x11\n" +
-	"\x0f_sasl_mechanismB\n" +
+	"\x0f_sasl_mechanismB\x12\n" +
+	"\x10_sasl_extensionsB\n" +
 	"\n" +
 	"\b_subjectB\t\n" +
 	"\a_streamB\f\n" +

@@ -11,6 +11,7 @@ mod event_bus;
 mod identity;
 mod kinesis;
 mod lambda;
+pub(crate) mod msk;
 mod service;
 mod sns;
 mod sqs;
@@ -63,9 +64,11 @@ impl Adapter for AwsAdapter {
             let message = "the target's connection has no AWS credentials. Update the connection".to_owned();
             return Err(AttemptOutcome::failed(DeadLetterCode::NoPermissions, message));
         };
-        let endpoint = Endpoint::new(&setup.target.arn, access.endpoint.as_deref());
+        let endpoint = Endpoint::new(setup.target.arn.region(), access.endpoint.as_deref());
         let service = (self.open)(&setup.target, &endpoint)?;
-        let client = Client::new(&self.ports.for_sink(&setup), &setup, access, endpoint)?;
+        let ports = self.ports.for_sink(&setup);
+        let http = setup.shared.get(|| ports.outbound.http(&setup.security))?;
+        let client = Client::new(&ports, &setup, access, (endpoint, http));
         let sink = Arc::new(AwsSink { service, client, target: setup.target });
         Ok(Arc::new(Batcher::<Message>::new(sink, setup.limits)))
     }

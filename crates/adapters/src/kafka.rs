@@ -57,8 +57,10 @@ impl Adapter for Kafka {
     fn open(&self, setup: SinkSetup) -> Result<Arc<dyn Sink>, AttemptOutcome> {
         let ports = self.0.for_sink(&setup);
         let ServiceSettings { addresses, protocol } = settings::of(&setup)?;
-        let Protocol::Kafka { topic, key, sasl_mechanism } = protocol else { return Err(settings::wrong_kind()) };
-        let login = Login::new(&setup.connection, sasl_mechanism, &setup.tokens)?;
+        let Protocol::Kafka { topic, key, sasl_mechanism, sasl_extensions } = protocol else {
+            return Err(settings::wrong_kind());
+        };
+        let login = Login::new(&ports, &setup, sasl_mechanism, sasl_extensions)?;
         let (AdapterPorts { clock, outbound, .. }, limits) = (&ports, setup.limits);
         let producer = setup.shared.get(|| Producer {
             topic: Arc::new(Topic {

@@ -6,6 +6,7 @@
 
 pub mod archive_gap;
 mod availability;
+pub mod backups;
 pub mod damage;
 
 use bascule_model::size;
@@ -53,6 +54,7 @@ pub fn find(response: &DescribeClusterResponse) -> Vec<String> {
     }
     lines.extend(availability::at_risk(response));
     lines.extend(response.ending_certificates.iter().map(expiry_warning));
+    lines.extend(backups::problem(response));
     lines
 }
 

@@ -24,8 +24,8 @@ use bascule_keyring::signature::{constant_time_eq, sha256_hex};
 use bascule_model::ambient::{Clock, Entropy};
 use bascule_model::arn::Arn;
 use bascule_model::time::BootMillis;
-use bascule_oidc::Verifier;
 use bascule_oidc::provider::{Configuration, request_json};
+use bascule_oidc::{Verifier, user_info};
 
 use crate::limits::{
     CLIENT_SECRET_LIMIT_BYTES, OIDC_CONFIGURATION_LIMIT_MS, OIDC_LOGIN_LIMIT_SECONDS, OIDC_LOGINS_LIMIT_COUNT,
@@ -47,6 +47,8 @@ pub struct OidcLogin {
     pub client_id: String,
     /// The file with the client secret. A public client has none.
     pub client_secret_file: Option<PathBuf>,
+    /// The scopes to ask for besides `openid`. If empty: `email`, and `groups` if the provider offers that.
+    pub scopes: Vec<String>,
     /// The roles that the login page offers.
     pub roles: Vec<Arn>,
 }
@@ -117,14 +119,23 @@ impl OidcClient {
         self.in_progress.try_acquire().map_err(busy)
     }
 
-    async fn endpoint(&self, name: &str) -> Result<String, String> {
+    async fn configuration(&self) -> Result<Arc<Configuration>, String> {
         let mut cached = self.configuration.lock().await;
         let fresh = cached.clone().filter(|(_, at)| self.clock.boot().since(*at) < OIDC_CONFIGURATION_LIMIT_MS);
         let (configuration, _) = cached.insert(match fresh {
             Some(fresh) => fresh,
             None => (Arc::new(Configuration::download(&self.http, &self.settings.provider).await?), self.clock.boot()),
         });
-        configuration.endpoint(name).map(str::to_owned)
+        Ok(Arc::clone(configuration))
+    }
+
+    /// Returns the scopes besides `openid`.
+    fn scopes(&self, configuration: &Configuration) -> Vec<&str> {
+        match self.settings.scopes.as_slice() {
+            [] if configuration.lists("scopes_supported", "groups") => vec!["email", "groups"],
+            [] => vec!["email"],
+            given => given.iter().map(String::as_str).filter(|scope| *scope != "openid").collect(),
+        }
     }
 
     /// Sends the browser to the provider.
@@ -132,11 +143,12 @@ impl OidcClient {
         let position = request.query.get("role").unwrap_or_default();
         let (_permit, _) = (self.admit()?, self.role(position)?);
         let seed = format!("{position}.{}", random_token(&*self.entropy)?.reveal());
-        let endpoint = self.endpoint("authorization_endpoint").await.map_err(provider_error)?;
+        let configuration = self.configuration().await.map_err(provider_error)?;
+        let endpoint = configuration.endpoint("authorization_endpoint").map_err(provider_error)?;
         let digest = hex::decode(sha256_hex(derive("verifier", &seed).as_bytes())).unwrap_or_default();
         let query = params::encode(&[
             ("response_type", "code"),
-            ("scope", "openid email"),
+            ("scope", &[vec!["openid"], self.scopes(&configuration)].concat().join(" ")),
             ("client_id", &self.settings.client_id),
             ("redirect_uri", &self.callback_url),
             ("state", &derive("state", &seed)),
@@ -156,18 +168,28 @@ impl OidcClient {
         let seed =
             seed.ok_or_else(|| refused("This login began in another browser, or took too long. Start again."))?;
         if let Some(error) = request.query.get("error") {
-            return Err(refused(format!("The identity provider refused the login: `{error:.64}`.")));
+            let advice = if error == "invalid_scope" { " An operator must correct `console.oidc_scopes`." } else { "" };
+            return Err(refused(format!("The identity provider refused the login: `{error:.64}`.{advice}")));
         }
         let (_permit, role) = (self.admit()?, self.role(seed.split('.').next().unwrap_or_default())?);
-        let token = self.redeem(request.query.get("code").unwrap_or_default(), seed).await.map_err(provider_error)?;
+        let (configuration, code) = (self.configuration().await.map_err(provider_error)?, request.query.get("code"));
+        let (token, access_token) =
+            self.redeem(&configuration, code.unwrap_or_default(), seed).await.map_err(provider_error)?;
         let identity = self.verifier.verify(&token, role.account().unwrap_or_default(), || api.view()).await;
-        let identity = identity.map_err(|error| refused(error.to_string()))?;
-        let claim = |name: &str| identity.claims.iter().find(|(it, _)| it == name).and_then(|(_, all)| all.first());
+        let mut identity = identity.map_err(|error| refused(error.to_string()))?;
         let is_ours = identity.provider == self.settings.provider && identity.audience == self.settings.client_id;
-        if !is_ours || claim("nonce") != Some(&derive("nonce", seed)) {
+        if !is_ours || claim(&identity.claims, "nonce") != Some(&derive("nonce", seed)) {
             return Err(refused("The identity provider returned a token that is not for this login."));
         }
-        let role_session_name = session_name(claim("email").unwrap_or(&identity.subject));
+        // Some providers leave the claims of further scopes out of the token. A `Deny` may depend on them, so the login
+        // fails if they cannot be read.
+        let is_missing = |scope: &str| scope != "email" && identity.claims.iter().all(|(name, _)| name != scope);
+        if self.scopes(&configuration).into_iter().any(is_missing) {
+            user_info::add_claims(&self.http, &configuration, &access_token, &mut identity)
+                .await
+                .map_err(provider_error)?;
+        }
+        let role_session_name = session_name(claim(&identity.claims, "email").unwrap_or(&identity.subject));
         let assume = AssumeRoleRequest { role_arn: role.to_string(), role_session_name, ..Default::default() };
         api.login_with_web_identity(request.browser.client, &identity, assume)
     }
@@ -177,12 +199,19 @@ impl OidcClient {
         self.cookie.set("", 0)
     }
 
-    /// Exchanges a code for an ID token.
-    async fn redeem(&self, code: &str, seed: &str) -> Result<String, String> {
+    /// Exchanges a code for an ID token and an access token.
+    async fn redeem(&self, configuration: &Configuration, code: &str, seed: &str) -> Result<(String, String), String> {
         let OidcLogin { client_id, client_secret_file, .. } = &self.settings;
-        let mut request = http::Request::post(self.endpoint("token_endpoint").await?);
-        if let Some(file) = client_secret_file {
-            let login = format!("{}:{}", params::escape(client_id), params::escape(&read_secret(file).await?));
+        let mut request = http::Request::post(configuration.endpoint("token_endpoint")?);
+        let secret = match client_secret_file {
+            Some(file) => Some(read_secret(file).await?),
+            None => None,
+        };
+        let offers = |method| configuration.lists("token_endpoint_auth_methods_supported", method);
+        let needs_body = offers("client_secret_post") && !offers("client_secret_basic");
+        let (in_header, in_body) = if needs_body { (None, secret) } else { (secret, None) };
+        if let Some(secret) = &in_header {
+            let login = format!("{}:{}", params::escape(client_id), params::escape(secret));
             request = request.header(AUTHORIZATION, format!("Basic {}", STANDARD.encode(login)));
         }
         let form = params::encode(&[
@@ -190,12 +219,18 @@ impl OidcClient {
             ("code", code),
             ("redirect_uri", &self.callback_url),
             ("code_verifier", &derive("verifier", seed)),
-            ("client_id", if client_secret_file.is_none() { client_id } else { "" }),
+            ("client_id", if in_header.is_none() { client_id } else { "" }),
+            ("client_secret", in_body.as_deref().unwrap_or_default()),
         ]);
         let request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
         let response = request_json(&self.http, request, form.into()).await?;
-        response["id_token"].as_str().map(str::to_owned).ok_or_else(|| "the response has no `id_token`".to_owned())
+        let token = response["id_token"].as_str().ok_or("the response has no `id_token`")?;
+        Ok((token.to_owned(), response["access_token"].as_str().unwrap_or_default().to_owned()))
     }
+}
+
+fn claim<'a>(claims: &'a [(String, Vec<String>)], name: &str) -> Option<&'a String> {
+    claims.iter().find(|(it, _)| it == name)?.1.first()
 }
 
 async fn read_secret(file: &Path) -> Result<String, String> {

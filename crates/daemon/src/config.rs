@@ -9,6 +9,7 @@ use std::fmt;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+pub mod backup;
 pub mod changes;
 pub mod console;
 pub(crate) mod forms;
@@ -18,6 +19,7 @@ pub mod layers;
 pub mod lending;
 pub mod otel_variables;
 pub mod otlp;
+pub mod proxy;
 mod reader;
 pub mod reference;
 pub mod registry;

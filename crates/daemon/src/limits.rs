@@ -192,6 +192,8 @@ pub const QUORUM_LOG_INTERVAL_MS: u64 = 10_000;
 
 /// How long a starting node waits for a majority before it opens the API port to serve `cluster status`.
 pub const EARLY_API_AFTER_MS: u64 = 3_000;
+/// How much longer it waits before it tells systemd and `/readyz` why. An election takes less.
+pub const REPORT_WAIT_AFTER_MS: u64 = 7_000;
 /// How often the file of peer addresses is compared with the view.
 pub const PEER_ADDRESSES_INTERVAL_MS: u64 = 1_000;
 /// Maximum number of bytes read from the peer address file.

@@ -11,6 +11,7 @@ mod join_record;
 pub mod key_providers;
 pub mod listener_certificates;
 pub mod node_settings;
+pub mod outbound_proxy;
 pub mod peer_probe;
 pub mod peer_setup;
 pub mod recovery_key;

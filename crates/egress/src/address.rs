@@ -41,7 +41,7 @@ impl fmt::Display for Address {
     }
 }
 
-fn is_name(host: &str) -> bool {
+pub(crate) fn is_name(host: &str) -> bool {
     (1..=HOST_LIMIT_BYTES).contains(&host.len())
         && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_'))
 }

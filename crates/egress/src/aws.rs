@@ -22,3 +22,10 @@ const DOMAINS: [(&str, &str); 6] = [
 pub fn domain(region: &str) -> &'static str {
     DOMAINS.into_iter().find(|(start, _)| region.starts_with(start)).map_or("amazonaws.com", |(_, domain)| domain)
 }
+
+/// Returns the text of the first XML element with this name. AWS gives the elements that we read no attributes.
+#[must_use]
+pub fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
+    let (_, rest) = xml.split_once(&format!("<{name}>"))?;
+    Some(rest.split_once(&format!("</{name}>"))?.0.trim())
+}

@@ -146,9 +146,35 @@ impl Http {
     /// Fails if the address is forbidden, the connection fails or the request times out.
     pub fn call_within(
         &self,
-        mut request: Request<Full<Bytes>>,
+        request: Request<Full<Bytes>>,
         limit_bytes: usize,
         timeout: Duration,
+    ) -> PortFuture<'_, Result<HttpResponse, Failure>> {
+        let body_limit = match self.protocol {
+            Protocol::Http1 => Duration::from_millis(HTTP_BODY_LIMIT_MS),
+            Protocol::Http2 => timeout,
+        };
+        self.exchange(request, limit_bytes, (timeout, body_limit))
+    }
+
+    /// Like [`Self::call_within`], but a large body gets `timeout` too.
+    ///
+    /// # Errors
+    /// Fails if the address is forbidden, the connection fails or the request times out.
+    pub fn download(
+        &self,
+        request: Request<Full<Bytes>>,
+        limit_bytes: usize,
+        timeout: Duration,
+    ) -> PortFuture<'_, Result<HttpResponse, Failure>> {
+        self.exchange(request, limit_bytes, (timeout, timeout))
+    }
+
+    fn exchange(
+        &self,
+        mut request: Request<Full<Bytes>>,
+        limit_bytes: usize,
+        (timeout, body_limit): (Duration, Duration),
     ) -> PortFuture<'_, Result<HttpResponse, Failure>> {
         Box::pin(async move {
             if self.protocol == Protocol::Http1 && !self.outbound().kept.has_room(self.outbound().account) {
@@ -158,10 +184,6 @@ impl Http {
             let response = tokio::time::timeout(timeout, pool.request(request)).await;
             let (head, body) =
                 response.map_err(|_| Failure::Timeout)?.map_err(|error| Failure::of(&error))?.into_parts();
-            let body_limit = match self.protocol {
-                Protocol::Http1 => Duration::from_millis(HTTP_BODY_LIMIT_MS),
-                Protocol::Http2 => timeout,
-            };
             let content = tokio::time::timeout(body_limit, read(body, limit_bytes)).await.ok().flatten();
             let is_complete = content.is_some();
             let (body, trailers) = content.unwrap_or_default();

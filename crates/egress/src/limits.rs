@@ -2,6 +2,10 @@
 
 /// Timeout for each step of connecting: the DNS lookup, TCP and the TLS handshake.
 pub const CONNECT_LIMIT_MS: u64 = 5_000;
+/// Maximum size of the headers with which a proxy responds.
+pub const PROXY_RESPONSE_LIMIT_BYTES: usize = 8 * 1_024;
+/// How many addresses of a host a proxy is asked for, one after the other.
+pub const PROXY_LIMIT_ADDRESSES: usize = 3;
 /// Timeout for connecting and receiving the response headers. Matches EventBridge's API destinations.
 pub const HTTP_LIMIT_MS: u64 = 5_000;
 /// Additional timeout for reading the response body.

@@ -1,4 +1,4 @@
-//! Opens connections: resolves the host once, checks every address, and dials only those addresses.
+//! Opens connections: resolves the host once, checks every address, and dials only those, directly or through a proxy.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -21,7 +21,8 @@ use crate::address::Address;
 use crate::failure::Failure;
 use crate::http::{Http, Protocol};
 use crate::kept_connections::KeptConnections;
-use crate::limits::{CONNECT_LIMIT_MS, HTTP_KEPT_LIMIT_CONNECTIONS};
+use crate::limits::{CONNECT_LIMIT_MS, HTTP_KEPT_LIMIT_CONNECTIONS, PROXY_LIMIT_ADDRESSES};
+use crate::proxy::{self, Proxy};
 use crate::resolver::{Resolve, SystemResolver};
 use crate::rules::Egress;
 use crate::stream::{Stream, Transport};
@@ -42,6 +43,7 @@ pub enum Security {
 pub struct Outbound {
     roots: OutboundConfig,
     rules: Arc<Egress>,
+    proxy: Option<Arc<Proxy>>,
     /// The account that the connections are for.
     pub(crate) account: Option<AccountId>,
     resolver: Arc<dyn Resolve>,
@@ -56,13 +58,25 @@ impl Outbound {
     pub fn new(roots: OutboundConfig, rules: Egress, clock: Arc<dyn Clock>, spawn: Arc<dyn Spawn>) -> Self {
         let resolver = Arc::new(SystemResolver::new(Arc::clone(&spawn)));
         let kept = KeptConnections::new(HTTP_KEPT_LIMIT_CONNECTIONS);
-        Self { roots, rules: Arc::new(rules), account: None, resolver, clock, spawn, kept }
+        Self { roots, rules: Arc::new(rules), proxy: None, account: None, resolver, clock, spawn, kept }
     }
 
     /// Replaces the limit on the HTTP connections that stay open between calls.
     #[must_use]
     pub fn with_kept_connections(self, limit: usize) -> Self {
         Self { kept: KeptConnections::new(limit), ..self }
+    }
+
+    /// Replaces the CAs that verify servers.
+    #[must_use]
+    pub fn with_roots(self, roots: OutboundConfig) -> Self {
+        Self { roots, ..self }
+    }
+
+    /// Replaces the proxy.
+    #[must_use]
+    pub fn with_proxy(self, proxy: Option<Arc<Proxy>>) -> Self {
+        Self { proxy, ..self }
     }
 
     /// Replaces the resolver.
@@ -137,7 +151,7 @@ impl Outbound {
             if !addresses.iter().all(|address| self.rules.allows_plaintext(*address, self.account)) {
                 return Err(Failure::PlaintextForbidden);
             }
-            Ok(Stream::new(Transport::Tcp(dial(addresses).await?)))
+            Ok(Stream::new(Transport::Tcp(self.reach(to, addresses).await?)))
         })
     }
 
@@ -154,7 +168,10 @@ impl Outbound {
     /// # Errors
     /// Fails if any address of the host is forbidden, or none can be reached.
     pub async fn connect_tcp(&self, to: &Address) -> Result<TcpStream, Failure> {
-        dial(self.checked_addresses(to).await?).await
+        match self.proxy_for(to).filter(|proxy| proxy.names.has_name(&to.host)) {
+            Some(proxy) => self.tunnel(proxy, vec![to.clone()]).await,
+            None => self.reach(to, self.checked_addresses(to).await?).await,
+        }
     }
 
     /// Performs the TLS handshake on a stream from [`Self::connect_before_tls`].
@@ -177,12 +194,65 @@ impl Outbound {
             return Ok(vec![SocketAddr::new(literal, to.port)]);
         }
         // The system also reads `0x7f.1` as an address. Such spellings take this path, and their result is checked.
-        let found = timeout(CONNECT_LIMIT, self.resolver.resolve(&to.host, self.account)).await;
-        let found = found.unwrap_or_else(|_| Err(io::Error::other("the DNS lookup timed out")))?;
+        let found = self.look_up(&to.host).await.map_err(|failure| match self.proxy_for(to) {
+            Some(_) => Failure::Connection(format!(
+                "{failure}. If only the node's proxy can look up this name, list its domain in `proxy.names`"
+            )),
+            None => failure,
+        })?;
         for address in &found {
             check(*address).map_err(|forbidden| Failure::Forbidden(forbidden.to_string()))?;
         }
         Ok(found.into_iter().map(|address| SocketAddr::new(address, to.port)).collect())
+    }
+
+    async fn look_up(&self, name: &str) -> Result<Vec<IpAddr>, Failure> {
+        let found = timeout(CONNECT_LIMIT, self.resolver.resolve(name, self.account)).await;
+        Ok(found.unwrap_or_else(|_| Err(io::Error::other("the DNS lookup timed out")))?)
+    }
+
+    fn proxy_for(&self, to: &Address) -> Option<&Proxy> {
+        self.proxy.as_deref().filter(|proxy| !proxy.bypass.has_name(&to.host))
+    }
+
+    /// Connects to one of the checked addresses of `to`. A proxy gets the address too, since its own lookup of the name
+    /// could give another.
+    async fn reach(&self, to: &Address, addresses: Vec<SocketAddr>) -> Result<TcpStream, Failure> {
+        let Some(proxy) = self.proxy_for(to) else { return dial(addresses).await };
+        let (direct, mut others): (Vec<_>, Vec<_>) = addresses.into_iter().partition(|it| proxy.bypasses(it.ip()));
+        if !direct.is_empty() {
+            return dial(direct).await;
+        }
+        // The resolver's order follows this machine's routes, and more proxies have IPv4 than IPv6.
+        others.sort_by_key(SocketAddr::is_ipv6);
+        let literal = |address: &SocketAddr| Address { host: address.ip().to_canonical().to_string(), port: to.port };
+        self.tunnel(proxy, others.iter().take(PROXY_LIMIT_ADDRESSES).map(literal).collect()).await
+    }
+
+    /// Opens a tunnel to the first of `hosts` that the proxy can reach.
+    async fn tunnel(&self, proxy: &Proxy, hosts: Vec<Address>) -> Result<TcpStream, Failure> {
+        let mut failure = Failure::from(io::Error::other("the host has no address"));
+        for host in hosts {
+            let dialed = self.dial_proxy(&proxy.address).await;
+            let mut tcp = dialed.map_err(|cause| proxy::failure(&format!("cannot be reached: {cause}")))?;
+            failure = match timeout(CONNECT_LIMIT, proxy.ask(&mut tcp, &host)).await {
+                Ok(Ok(200..=299)) => return Ok(tcp),
+                Ok(Ok(status @ 500..)) => proxy::refusal(status),
+                Ok(Ok(status)) => return Err(proxy::refusal(status)),
+                Ok(Err(failure)) => return Err(failure),
+                Err(_) => Failure::Timeout,
+            };
+        }
+        Err(failure)
+    }
+
+    /// The operator has chosen this address, so the rules do not apply to it.
+    async fn dial_proxy(&self, Address { host, port }: &Address) -> Result<TcpStream, Failure> {
+        let addresses = match host.parse() {
+            Ok(literal) => vec![literal],
+            Err(_) => self.look_up(host).await?,
+        };
+        dial(addresses.into_iter().map(|address| SocketAddr::new(address, *port)).collect()).await
     }
 }
 

@@ -161,6 +161,10 @@ impl CidrRange {
         Self { base: number(base), bits, is_v4: base.is_ipv4() }
     }
 
+    pub(crate) fn single(address: IpAddr) -> Self {
+        Self::of(address, if address.is_ipv4() { 32 } else { 128 })
+    }
+
     pub(crate) fn has(self, address: IpAddr) -> bool {
         let width = if self.is_v4 { 32 } else { 128 };
         let differs = self.base ^ number(address);

@@ -114,9 +114,7 @@ impl<'a> WebToken<'a> {
         if !self.header["crit"].is_null() {
             return Err(invalid("has a `crit` header, which is not supported"));
         }
-        // Ignoring these could bypass a Deny that depends on them.
-        let mut names = self.claims.as_object().into_iter().flat_map(serde_json::Map::keys);
-        if names.any(|name| name.starts_with("https://aws.amazon.com/")) {
+        if has_aws_claims(&self.claims) {
             return Err(invalid("has https://aws.amazon.com/ claims, such as session tags, which are not supported"));
         }
         self.check_lifetime(now)?;
@@ -129,7 +127,7 @@ impl<'a> WebToken<'a> {
             provider: self.provider()?.to_owned(),
             subject: subject.to_owned(),
             audience: audience.to_owned(),
-            claims: self.condition_values(audience),
+            claims: [vec![("aud".to_owned(), vec![audience.to_owned()])], claim_values(&self.claims)].concat(),
         })
     }
 
@@ -144,26 +142,6 @@ impl<'a> WebToken<'a> {
         };
         let found = given.iter().find_map(|audience| client_ids.iter().find(|id| audience == *id));
         found.map(String::as_str).ok_or_else(|| invalid(problem))
-    }
-
-    /// Returns the claims as policies see them: `aud` is the client, and `oaud` is the token's own `aud`.
-    fn condition_values(&self, audience: &str) -> Vec<(String, Vec<String>)> {
-        let text = |value: &Value| match value {
-            Value::String(text) => Some(text.clone()),
-            Value::Bool(_) | Value::Number(_) => Some(value.to_string()),
-            Value::Null | Value::Array(_) | Value::Object(_) => None,
-        };
-        let mut all = vec![("aud".to_owned(), vec![audience.to_owned()])];
-        let claims = self.claims.as_object().into_iter().flatten();
-        for (name, value) in claims.filter(|(name, value)| *name != "oaud" && !value.is_null()) {
-            let name = if name == "aud" { "oaud" } else { name.as_str() }.to_owned();
-            match items(value).iter().map(text).collect::<Option<Vec<String>>>() {
-                Some(texts) => all.push((name, texts)),
-                // Listed twice, so that a Deny that tests it applies, and an Allow does not.
-                None => all.extend([(name.clone(), Vec::new()), (name, Vec::new())]),
-            }
-        }
-        all
     }
 
     fn check_lifetime(&self, now: Millis) -> Result<(), Error> {
@@ -181,6 +159,33 @@ impl<'a> WebToken<'a> {
         }
         Ok(())
     }
+}
+
+/// Ignoring these claims could bypass a Deny that depends on them.
+pub(crate) fn has_aws_claims(claims: &Value) -> bool {
+    let mut names = claims.as_object().into_iter().flat_map(serde_json::Map::keys);
+    names.any(|name| name.starts_with("https://aws.amazon.com/"))
+}
+
+/// Returns claims as policies see them. There `aud` is the client, so the claim of that name becomes `oaud`.
+pub(crate) fn claim_values(claims: &Value) -> Vec<(String, Vec<String>)> {
+    let text = |value: &Value| match value {
+        Value::String(text) => Some(text.clone()),
+        Value::Bool(_) | Value::Number(_) => Some(value.to_string()),
+        Value::Null | Value::Array(_) | Value::Object(_) => None,
+    };
+    let mut all = Vec::new();
+    for (name, value) in
+        claims.as_object().into_iter().flatten().filter(|(name, value)| *name != "oaud" && !value.is_null())
+    {
+        let name = if name == "aud" { "oaud" } else { name.as_str() }.to_owned();
+        match items(value).iter().map(text).collect::<Option<Vec<String>>>() {
+            Some(texts) => all.push((name, texts)),
+            // Listed twice, so that a Deny that tests it applies, and an Allow does not.
+            None => all.extend([(name.clone(), Vec::new()), (name, Vec::new())]),
+        }
+    }
+    all
 }
 
 /// The items of a list, or else the value itself.

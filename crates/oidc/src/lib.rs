@@ -8,6 +8,7 @@ mod issuer_keys;
 mod jwt;
 mod limits;
 pub mod provider;
+pub mod user_info;
 
 use std::sync::Arc;
 

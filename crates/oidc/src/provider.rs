@@ -32,6 +32,16 @@ impl Configuration {
         Ok(Self { url, document })
     }
 
+    pub(crate) fn has(&self, name: &str) -> bool {
+        !self.document[name].is_null()
+    }
+
+    /// Whether a list of the document, such as `scopes_supported`, has this value.
+    #[must_use]
+    pub fn lists(&self, name: &str, value: &str) -> bool {
+        self.document[name].as_array().is_some_and(|all| all.iter().any(|it| it == value))
+    }
+
     /// Returns a URL of the document, such as `token_endpoint`.
     ///
     /// # Errors

@@ -100,8 +100,9 @@ impl<'a> UsedTarget<'a> {
         // A new target of a guest is refused without naming another account's connection.
         let connection = target_authz::connection_of(view, self.arn, self.route);
         if let Some(connection) = connection.filter(|connection| connection.account == self.account) {
-            // For a destination, the permission to invoke it is the `Allow`.
-            let requirement = if self.route == Route::Local { Requirement::NoDeny } else { Requirement::Allow };
+            // For a destination, the permission to invoke it is the `Allow`, unless it has AWS credentials.
+            let is_ordinary = self.route == Route::Local && connection.claim.is_none();
+            let requirement = if is_ordinary { Requirement::NoDeny } else { Requirement::Allow };
             all.extend(use_connection(connection, Some(&self.arn.to_string()), requirement, view, scope));
         }
         // Only the dead letters of a schedule are sent with its role.

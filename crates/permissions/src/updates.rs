@@ -206,8 +206,11 @@ fn destination_accesses(
     scope: &RequestScope,
 ) -> Vec<Access> {
     let Some(connection) = connection else { return Vec::new() };
-    let mut all = use_connection(connection, Some(&on.arn), Requirement::NoDeny, view, scope);
-    if credentials::kind(connection) == Some(AuthKind::RoleToken) {
+    // AWS credentials may reach far more than a destination needs.
+    let requirement = if connection.claim.is_some() { Requirement::Allow } else { Requirement::NoDeny };
+    let mut all = use_connection(connection, Some(&on.arn), requirement, view, scope);
+    let assumes_role = credentials::without_secrets(connection).is_some_and(|(_, login)| !login.audience.is_empty());
+    if assumes_role || credentials::kind(connection) == Some(AuthKind::RoleToken) {
         let targets =
             connection_users::of_account(view, on.owner).filter(|it| it.target.arn.canonical().to_string() == on.arn);
         all.extend(targets.flat_map(|user| pass_role(&user, view, scope)));

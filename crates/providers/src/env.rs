@@ -5,8 +5,10 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 use bascule_egress::aws::credentials::source::Variables;
+use bascule_egress::{Egress, Outbound, Proxy};
 use bascule_keyring::key_store::StoreError;
 use bascule_model::ambient::{Clock, Entropy, Spawn, TaskKind};
+use bascule_pki::client::OutboundConfig;
 
 /// What providers need from the process.
 #[derive(Clone)]
@@ -19,6 +21,16 @@ pub struct ProviderEnv {
     pub spawn: Arc<dyn Spawn>,
     /// The variables that say where an AWS role's credentials come from.
     pub aws_variables: Variables,
+    /// The node's outbound proxy.
+    pub proxy: Option<Arc<Proxy>>,
+}
+
+impl ProviderEnv {
+    /// Unlike a target's address, a provider's comes from the operator, so it may be private.
+    pub(crate) fn outbound(&self, roots: OutboundConfig) -> Outbound {
+        Outbound::new(roots, Egress::anywhere(), Arc::clone(&self.clock), Arc::clone(&self.spawn))
+            .with_proxy(self.proxy.clone())
+    }
 }
 
 /// Runs `work` on a thread that may block.

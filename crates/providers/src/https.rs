@@ -1,7 +1,6 @@
 //! Exchanges JSON with a provider over HTTPS.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
@@ -9,7 +8,7 @@ use http_body_util::Full;
 use serde_json::Value;
 use zeroize::{Zeroize, Zeroizing};
 
-use bascule_egress::{Egress, Failure, Http, Outbound};
+use bascule_egress::{Failure, Http};
 use bascule_keyring::key_store::StoreError;
 use bascule_keyring::secret::Secret;
 use bascule_pki::client::{Roots, outbound};
@@ -86,7 +85,7 @@ pub(crate) fn invalid_credentials() -> StoreError {
     unavailable("its credentials contain invalid characters")
 }
 
-/// The client for one provider. It follows no redirects and uses no proxy.
+/// The client for one provider. It follows no redirects.
 pub(crate) struct JsonClient(Http);
 
 impl JsonClient {
@@ -96,8 +95,7 @@ impl JsonClient {
         let tls = outbound(roots, &env.clock).map_err(|error| {
             format!("{error}; check `ca_file`, or install the system's CA certificates (ca-certificates)")
         })?;
-        // Unlike a target's address, this one comes from the operator, so it may be private.
-        Ok(Self(Outbound::new(tls, Egress::anywhere(), Arc::clone(&env.clock), Arc::clone(&env.spawn)).https()))
+        Ok(Self(env.outbound(tls).https()))
     }
 
     /// Sends one request.

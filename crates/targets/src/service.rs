@@ -14,6 +14,8 @@ pub const KAFKA_DEFAULT_KEY: &str = "$.id";
 const ADDRESSES_LIMIT_COUNT: usize = 16;
 /// Kafka's limit for the name of a topic.
 const TOPIC_LIMIT_CHARS: usize = 249;
+/// The length of all SASL extensions together.
+const EXTENSIONS_LIMIT_BYTES: usize = 1_024;
 /// The limit of AMQP's short strings, and of a stream's name in NATS.
 const NAME_LIMIT_BYTES: usize = 255;
 
@@ -37,6 +39,8 @@ pub enum Protocol {
         key: KeyTemplate,
         /// How a password is sent.
         sasl_mechanism: KafkaSaslMechanism,
+        /// What is sent with a token, each as `NAME=VALUE`.
+        sasl_extensions: Vec<String>,
     },
     /// NATS JetStream.
     Nats {
@@ -104,6 +108,7 @@ fn check_kind_of_settings(request: &Request, kind: &str) -> Result<(), Fault> {
         ("kafka", "Topic", request.topic.as_str()),
         ("kafka", "Key", request.key.as_str()),
         ("kafka", "SaslMechanism", mechanism.trim_start_matches("KAFKA_SASL_MECHANISM_")),
+        ("kafka", "SaslExtensions", request.sasl_extensions.as_str()),
         ("nats", "Subject", request.subject.as_str()),
         ("nats", "Stream", request.stream.as_str()),
         ("nats", "TlsFirst", if request.tls_first { "true" } else { "" }),
@@ -135,7 +140,30 @@ fn kafka(request: &Request) -> Result<Protocol, Fault> {
         return Err(Fault::invalid("Topic", reason, &topic));
     }
     let key = KeyTemplate::parse("Key", if request.key.is_empty() { KAFKA_DEFAULT_KEY } else { &request.key })?;
-    Ok(Protocol::Kafka { topic, key, sasl_mechanism: request.sasl_mechanism() })
+    let sasl_extensions = sasl_extensions(&request.sasl_extensions)?;
+    Ok(Protocol::Kafka { topic, key, sasl_mechanism: request.sasl_mechanism(), sasl_extensions })
+}
+
+/// Parses the form that librdkafka's `sasl.oauthbearer.extensions` has, in which `\,` is a comma within a value.
+fn sasl_extensions(text: &str) -> Result<Vec<String>, Fault> {
+    let invalid = |reason: String| Fault::invalid("SaslExtensions", reason, text);
+    if text.len() > EXTENSIONS_LIMIT_BYTES || !text.bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic()) {
+        return Err(invalid(format!("it must have at most {EXTENSIONS_LIMIT_BYTES} printable ASCII characters")));
+    }
+    let (mut names, mut all) = (Vec::new(), Vec::new());
+    let escaped = text.replace(r"\,", "\0");
+    for pair in escaped.split(',').map(str::trim).filter(|pair| !pair.is_empty()) {
+        let (name, value) = pair.split_once('=').map_or((pair, ""), |(name, value)| (name.trim(), value.trim()));
+        // RFC 7628 section 3.1 allows only letters, and `auth` holds the token.
+        let is_name = !name.is_empty() && name != "auth" && name.bytes().all(|byte| byte.is_ascii_alphabetic());
+        if !is_name || value.is_empty() || names.contains(&name) {
+            let reason = "it must be `NAME=VALUE,NAME=VALUE`, with different names of only letters, and not `auth`";
+            return Err(invalid(reason.to_owned()));
+        }
+        names.push(name);
+        all.push(format!("{name}={}", value.replace('\0', ",")));
+    }
+    Ok(all)
 }
 
 fn nats(request: &Request) -> Result<Protocol, Fault> {
@@ -185,6 +213,15 @@ fn short_name(field: &str, text: &str) -> Result<String, Fault> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn sasl_extensions_are_pairs_that_cannot_change_the_token() {
+        assert_eq!(sasl_extensions(r"a=1, bC = x=y\,z,").unwrap(), ["a=1", "bC=x=y,z"]);
+        assert!(sasl_extensions("").unwrap().is_empty());
+        for text in ["a", "a=", "=1", "a_b=1", "a=1,a=2", "auth=Bearer x", "a=1\u{1}auth=x", &"a".repeat(1_025)] {
+            assert!(sasl_extensions(text).is_err(), "{text}");
+        }
+    }
 
     #[test]
     fn errors_name_the_invalid_setting() {

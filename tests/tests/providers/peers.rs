@@ -228,6 +228,7 @@ pub fn provider_env() -> ProviderEnv {
         entropy: Arc::new(SystemAmbient),
         spawn: Arc::new(Tasks),
         aws_variables: Variables::default(),
+        proxy: None,
     }
 }
 

@@ -20,6 +20,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("replication", "ports statemachine pki api slots model"),
     ("audit-store", "audit storage keyring model"),
     ("providers", "egress api keyring pki slots model"),
+    ("backups", "providers egress keyring model"),
     ("view", "statemachine keyring policy schema pattern model"),
     ("authz", "view statemachine keyring policy model"),
     ("routing", "authz view ports statemachine keyring schema pattern model"),

@@ -49,7 +49,17 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("rand", Only(&["replication"]), "openraft's runtime needs its trait; our own randomness comes from a port"),
     (
         "prost",
-        Only(&["telemetry", "regions", "history", "quotas", "adapters", "statemachine", "api", "replication"]),
+        Only(&[
+            "telemetry",
+            "regions",
+            "history",
+            "quotas",
+            "adapters",
+            "statemachine",
+            "api",
+            "replication",
+            "backups",
+        ]),
         "canonical encoding and the API",
     ),
     ("prost-types", Only(&["aws", "api", "console"]), "well-known protobuf types of the API"),
@@ -68,6 +78,7 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     (
         "http",
         Only(&[
+            "backups",
             "telemetry",
             "regions",
             "adapters",
@@ -84,7 +95,18 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ),
     (
         "http-body-util",
-        Only(&["telemetry", "regions", "adapters", "egress", "providers", "aws", "ingress", "targets", "oidc"]),
+        Only(&[
+            "telemetry",
+            "regions",
+            "adapters",
+            "egress",
+            "providers",
+            "aws",
+            "ingress",
+            "targets",
+            "oidc",
+            "backups",
+        ]),
         "where HTTP is spoken",
     ),
     (
@@ -103,7 +125,7 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("httpdate", Only(&["targets"]), "`Retry-After` may be a date"),
     (
         "percent-encoding",
-        Only(&["telemetry", "adapters", "egress", "aws", "webhooks", "targets", "schema", "console"]),
+        Only(&["telemetry", "adapters", "egress", "aws", "webhooks", "targets", "schema", "console", "backups"]),
         "path values, queries, forms, and references in schemas",
     ),
     (
@@ -150,6 +172,7 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     (
         "base64",
         Only(&[
+            "egress",
             "routing",
             "telemetry",
             "adapters",

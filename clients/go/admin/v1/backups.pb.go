@@ -296,7 +296,9 @@ type BackupReport struct {
 	// The number of audit segments in the backup.
 	AuditSegments uint64 `protobuf:"varint,12,opt,name=audit_segments,json=auditSegments,proto3" json:"audit_segments,omitempty"`
 	// The audit records that the backup lacks, or may lack.
-	AuditGaps     []string `protobuf:"bytes,13,rep,name=audit_gaps,json=auditGaps,proto3" json:"audit_gaps,omitempty"`
+	AuditGaps []string `protobuf:"bytes,13,rep,name=audit_gaps,json=auditGaps,proto3" json:"audit_gaps,omitempty"`
+	// After verifying or restoring: the file or URL that was read.
+	File          string `protobuf:"bytes,14,opt,name=file,proto3" json:"file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -385,6 +387,13 @@ func (x *BackupReport) GetAuditGaps() []string {
 		return x.AuditGaps
 	}
 	return nil
+}
+
+func (x *BackupReport) GetFile() string {
+	if x != nil {
+		return x.File
+	}
+	return ""
 }
 
 // Request for a backup.
@@ -601,7 +610,7 @@ const file_bascule_admin_v1_backups_proto_rawDesc = "" +
 	"\x0epending_events\x18\x05 \x01(\x04R\rpendingEvents\x12%\n" +
 	"\x0equeue_messages\x18\x06 \x01(\x04R\rqueueMessages\x12!\n" +
 	"\fdead_letters\x18\a \x01(\x04R\vdeadLetters\x12'\n" +
-	"\x0farchived_events\x18\b \x01(\x04R\x0earchivedEvents\"\xdb\x03\n" +
+	"\x0farchived_events\x18\b \x01(\x04R\x0earchivedEvents\"\xef\x03\n" +
 	"\fBackupReport\x120\n" +
 	"\x06backup\x18\x01 \x01(\v2\x18.bascule.admin.v1.BackupR\x06backup\x12<\n" +
 	"\bcontents\x18\x02 \x01(\v2 .bascule.admin.v1.BackupContentsR\bcontents\x122\n" +
@@ -611,7 +620,8 @@ const file_bascule_admin_v1_backups_proto_rawDesc = "" +
 	"\fcontext_file\x18\x05 \x01(\tR\vcontextFile\x12%\n" +
 	"\x0eaudit_segments\x18\f \x01(\x04R\rauditSegments\x12\x1d\n" +
 	"\n" +
-	"audit_gaps\x18\r \x03(\tR\tauditGapsB\x15\n" +
+	"audit_gaps\x18\r \x03(\tR\tauditGaps\x12\x12\n" +
+	"\x04file\x18\x0e \x01(\tR\x04fileB\x15\n" +
 	"\x13_decrypted_payloadsB\x17\n" +
 	"\x15_payloads_without_keyB\x1a\n" +
 	"\x18_missing_archived_events\"\x15\n" +

@@ -1361,8 +1361,10 @@ type DescribeClusterResponse struct {
 	Storage []*NodeStorage `protobuf:"bytes,20,rep,name=storage,proto3" json:"storage,omitempty"`
 	// Set from a rotation, which every removal of a node starts, until the old keys are retired.
 	AcceptsOldKeys *bool `protobuf:"varint,32,opt,name=accepts_old_keys,json=acceptsOldKeys,proto3,oneof" json:"accepts_old_keys,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Set if the responding node has `backup.location`.
+	Backups       *ScheduledBackups `protobuf:"bytes,33,opt,name=backups,proto3" json:"backups,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeClusterResponse) Reset() {
@@ -1493,6 +1495,131 @@ func (x *DescribeClusterResponse) GetAcceptsOldKeys() bool {
 	return false
 }
 
+func (x *DescribeClusterResponse) GetBackups() *ScheduledBackups {
+	if x != nil {
+		return x.Backups
+	}
+	return nil
+}
+
+// The state of the backups that the cluster makes by itself.
+type ScheduledBackups struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The responding node's `backup.location`.
+	Location string `protobuf:"bytes,1,opt,name=location,proto3" json:"location,omitempty"`
+	// The last verified backup there, as `backup restore` takes it. Empty if there is none.
+	LastVerified string `protobuf:"bytes,2,opt,name=last_verified,json=lastVerified,proto3" json:"last_verified,omitempty"`
+	// When it began.
+	LastVerifiedTime *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=last_verified_time,json=lastVerifiedTime,proto3" json:"last_verified_time,omitempty"`
+	// The time since then.
+	AgeSeconds uint64 `protobuf:"varint,4,opt,name=age_seconds,json=ageSeconds,proto3" json:"age_seconds,omitempty"`
+	// Its size.
+	SizeBytes uint64 `protobuf:"varint,5,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	// How much of that the location did not have before.
+	SentBytes uint64 `protobuf:"varint,6,opt,name=sent_bytes,json=sentBytes,proto3" json:"sent_bytes,omitempty"`
+	// True if no backup has been verified for two intervals.
+	Overdue bool `protobuf:"varint,7,opt,name=overdue,proto3" json:"overdue,omitempty"`
+	// Why the last attempt failed. Empty if it did not.
+	Failure string `protobuf:"bytes,8,opt,name=failure,proto3" json:"failure,omitempty"`
+	// How much a running backup has saved. Unset if none has been running for ten seconds.
+	ProgressBytes *uint64 `protobuf:"varint,9,opt,name=progress_bytes,json=progressBytes,proto3,oneof" json:"progress_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScheduledBackups) Reset() {
+	*x = ScheduledBackups{}
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScheduledBackups) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScheduledBackups) ProtoMessage() {}
+
+func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
+func (*ScheduledBackups) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ScheduledBackups) GetLocation() string {
+	if x != nil {
+		return x.Location
+	}
+	return ""
+}
+
+func (x *ScheduledBackups) GetLastVerified() string {
+	if x != nil {
+		return x.LastVerified
+	}
+	return ""
+}
+
+func (x *ScheduledBackups) GetLastVerifiedTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastVerifiedTime
+	}
+	return nil
+}
+
+func (x *ScheduledBackups) GetAgeSeconds() uint64 {
+	if x != nil {
+		return x.AgeSeconds
+	}
+	return 0
+}
+
+func (x *ScheduledBackups) GetSizeBytes() uint64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
+}
+
+func (x *ScheduledBackups) GetSentBytes() uint64 {
+	if x != nil {
+		return x.SentBytes
+	}
+	return 0
+}
+
+func (x *ScheduledBackups) GetOverdue() bool {
+	if x != nil {
+		return x.Overdue
+	}
+	return false
+}
+
+func (x *ScheduledBackups) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
+func (x *ScheduledBackups) GetProgressBytes() uint64 {
+	if x != nil && x.ProgressBytes != nil {
+		return *x.ProgressBytes
+	}
+	return 0
+}
+
 // What a node knows about damage in its files.
 type NodeStorage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1516,7 +1643,7 @@ type NodeStorage struct {
 
 func (x *NodeStorage) Reset() {
 	*x = NodeStorage{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1528,7 +1655,7 @@ func (x *NodeStorage) String() string {
 func (*NodeStorage) ProtoMessage() {}
 
 func (x *NodeStorage) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1541,7 +1668,7 @@ func (x *NodeStorage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStorage.ProtoReflect.Descriptor instead.
 func (*NodeStorage) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *NodeStorage) GetNodeId() uint64 {
@@ -1610,7 +1737,7 @@ type IncompleteArchive struct {
 
 func (x *IncompleteArchive) Reset() {
 	*x = IncompleteArchive{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1622,7 +1749,7 @@ func (x *IncompleteArchive) String() string {
 func (*IncompleteArchive) ProtoMessage() {}
 
 func (x *IncompleteArchive) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1635,7 +1762,7 @@ func (x *IncompleteArchive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IncompleteArchive.ProtoReflect.Descriptor instead.
 func (*IncompleteArchive) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *IncompleteArchive) GetArchiveArn() string {
@@ -1689,7 +1816,7 @@ type Upgrade struct {
 
 func (x *Upgrade) Reset() {
 	*x = Upgrade{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1701,7 +1828,7 @@ func (x *Upgrade) String() string {
 func (*Upgrade) ProtoMessage() {}
 
 func (x *Upgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1714,7 +1841,7 @@ func (x *Upgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upgrade.ProtoReflect.Descriptor instead.
 func (*Upgrade) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Upgrade) GetLevel() uint32 {
@@ -1779,7 +1906,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1791,7 +1918,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1804,7 +1931,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FinishUpgradeRequest) GetRequestId() string {
@@ -1834,7 +1961,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1846,7 +1973,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1859,7 +1986,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FinishUpgradeResponse) GetLevel() uint32 {
@@ -1891,7 +2018,7 @@ type ListUpgradeChangesRequest struct {
 
 func (x *ListUpgradeChangesRequest) Reset() {
 	*x = ListUpgradeChangesRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1903,7 +2030,7 @@ func (x *ListUpgradeChangesRequest) String() string {
 func (*ListUpgradeChangesRequest) ProtoMessage() {}
 
 func (x *ListUpgradeChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1916,7 +2043,7 @@ func (x *ListUpgradeChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUpgradeChangesRequest.ProtoReflect.Descriptor instead.
 func (*ListUpgradeChangesRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListUpgradeChangesRequest) GetPageSize() uint32 {
@@ -1953,7 +2080,7 @@ type ListUpgradeChangesResponse struct {
 
 func (x *ListUpgradeChangesResponse) Reset() {
 	*x = ListUpgradeChangesResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1965,7 +2092,7 @@ func (x *ListUpgradeChangesResponse) String() string {
 func (*ListUpgradeChangesResponse) ProtoMessage() {}
 
 func (x *ListUpgradeChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1978,7 +2105,7 @@ func (x *ListUpgradeChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUpgradeChangesResponse.ProtoReflect.Descriptor instead.
 func (*ListUpgradeChangesResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListUpgradeChangesResponse) GetChanges() []*OutcomeChange {
@@ -2010,7 +2137,7 @@ type OutcomeChange struct {
 
 func (x *OutcomeChange) Reset() {
 	*x = OutcomeChange{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2022,7 +2149,7 @@ func (x *OutcomeChange) String() string {
 func (*OutcomeChange) ProtoMessage() {}
 
 func (x *OutcomeChange) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2035,7 +2162,7 @@ func (x *OutcomeChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutcomeChange.ProtoReflect.Descriptor instead.
 func (*OutcomeChange) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *OutcomeChange) GetArn() string {
@@ -2068,7 +2195,7 @@ type HoldUpgradeRequest struct {
 
 func (x *HoldUpgradeRequest) Reset() {
 	*x = HoldUpgradeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2080,7 +2207,7 @@ func (x *HoldUpgradeRequest) String() string {
 func (*HoldUpgradeRequest) ProtoMessage() {}
 
 func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2093,7 +2220,7 @@ func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 // The upgrade is held.
@@ -2107,7 +2234,7 @@ type HoldUpgradeResponse struct {
 
 func (x *HoldUpgradeResponse) Reset() {
 	*x = HoldUpgradeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2119,7 +2246,7 @@ func (x *HoldUpgradeResponse) String() string {
 func (*HoldUpgradeResponse) ProtoMessage() {}
 
 func (x *HoldUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2132,7 +2259,7 @@ func (x *HoldUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *HoldUpgradeResponse) GetUpgrade() *Upgrade {
@@ -2151,7 +2278,7 @@ type ResumeUpgradeRequest struct {
 
 func (x *ResumeUpgradeRequest) Reset() {
 	*x = ResumeUpgradeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2163,7 +2290,7 @@ func (x *ResumeUpgradeRequest) String() string {
 func (*ResumeUpgradeRequest) ProtoMessage() {}
 
 func (x *ResumeUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2176,7 +2303,7 @@ func (x *ResumeUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 // The upgrade is resumed.
@@ -2190,7 +2317,7 @@ type ResumeUpgradeResponse struct {
 
 func (x *ResumeUpgradeResponse) Reset() {
 	*x = ResumeUpgradeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2202,7 +2329,7 @@ func (x *ResumeUpgradeResponse) String() string {
 func (*ResumeUpgradeResponse) ProtoMessage() {}
 
 func (x *ResumeUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2215,7 +2342,7 @@ func (x *ResumeUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ResumeUpgradeResponse) GetUpgrade() *Upgrade {
@@ -2244,7 +2371,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2256,7 +2383,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2269,7 +2396,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *NodeDisk) GetNodeId() uint64 {
@@ -2324,7 +2451,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2336,7 +2463,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2349,7 +2476,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListNodesRequest) GetIncludeGone() bool {
@@ -2393,7 +2520,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2405,7 +2532,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2418,7 +2545,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -2454,7 +2581,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2466,7 +2593,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2479,7 +2606,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *JoinToken) GetId() string {
@@ -2534,7 +2661,7 @@ type CreateJoinTokenRequest struct {
 
 func (x *CreateJoinTokenRequest) Reset() {
 	*x = CreateJoinTokenRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2546,7 +2673,7 @@ func (x *CreateJoinTokenRequest) String() string {
 func (*CreateJoinTokenRequest) ProtoMessage() {}
 
 func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2559,7 +2686,7 @@ func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CreateJoinTokenRequest) GetZone() string {
@@ -2606,7 +2733,7 @@ type CreateJoinTokenResponse struct {
 
 func (x *CreateJoinTokenResponse) Reset() {
 	*x = CreateJoinTokenResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2618,7 +2745,7 @@ func (x *CreateJoinTokenResponse) String() string {
 func (*CreateJoinTokenResponse) ProtoMessage() {}
 
 func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2631,7 +2758,7 @@ func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CreateJoinTokenResponse) GetJoinToken() *JoinToken {
@@ -2670,7 +2797,7 @@ type ListJoinTokensRequest struct {
 
 func (x *ListJoinTokensRequest) Reset() {
 	*x = ListJoinTokensRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2682,7 +2809,7 @@ func (x *ListJoinTokensRequest) String() string {
 func (*ListJoinTokensRequest) ProtoMessage() {}
 
 func (x *ListJoinTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2695,7 +2822,7 @@ func (x *ListJoinTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJoinTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListJoinTokensRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListJoinTokensRequest) GetPageSize() uint32 {
@@ -2732,7 +2859,7 @@ type ListJoinTokensResponse struct {
 
 func (x *ListJoinTokensResponse) Reset() {
 	*x = ListJoinTokensResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2744,7 +2871,7 @@ func (x *ListJoinTokensResponse) String() string {
 func (*ListJoinTokensResponse) ProtoMessage() {}
 
 func (x *ListJoinTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2757,7 +2884,7 @@ func (x *ListJoinTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJoinTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListJoinTokensResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListJoinTokensResponse) GetJoinTokens() []*JoinToken {
@@ -2789,7 +2916,7 @@ type DeleteJoinTokenRequest struct {
 
 func (x *DeleteJoinTokenRequest) Reset() {
 	*x = DeleteJoinTokenRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2801,7 +2928,7 @@ func (x *DeleteJoinTokenRequest) String() string {
 func (*DeleteJoinTokenRequest) ProtoMessage() {}
 
 func (x *DeleteJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2814,7 +2941,7 @@ func (x *DeleteJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*DeleteJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DeleteJoinTokenRequest) GetTokenId() string {
@@ -2849,7 +2976,7 @@ type DeleteJoinTokenResponse struct {
 
 func (x *DeleteJoinTokenResponse) Reset() {
 	*x = DeleteJoinTokenResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2861,7 +2988,7 @@ func (x *DeleteJoinTokenResponse) String() string {
 func (*DeleteJoinTokenResponse) ProtoMessage() {}
 
 func (x *DeleteJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2874,7 +3001,7 @@ func (x *DeleteJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*DeleteJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DeleteJoinTokenResponse) GetControlIndex() uint64 {
@@ -2899,7 +3026,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2911,7 +3038,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2924,7 +3051,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DrainNodeRequest) GetNodeId() uint64 {
@@ -2963,7 +3090,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2975,7 +3102,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2988,7 +3115,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DrainNodeResponse) GetNode() *Node {
@@ -3027,7 +3154,7 @@ type ResumeNodeRequest struct {
 
 func (x *ResumeNodeRequest) Reset() {
 	*x = ResumeNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3039,7 +3166,7 @@ func (x *ResumeNodeRequest) String() string {
 func (*ResumeNodeRequest) ProtoMessage() {}
 
 func (x *ResumeNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3052,7 +3179,7 @@ func (x *ResumeNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeNodeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ResumeNodeRequest) GetNodeId() uint64 {
@@ -3091,7 +3218,7 @@ type ResumeNodeResponse struct {
 
 func (x *ResumeNodeResponse) Reset() {
 	*x = ResumeNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3103,7 +3230,7 @@ func (x *ResumeNodeResponse) String() string {
 func (*ResumeNodeResponse) ProtoMessage() {}
 
 func (x *ResumeNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3116,7 +3243,7 @@ func (x *ResumeNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeNodeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ResumeNodeResponse) GetNode() *Node {
@@ -3155,7 +3282,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3167,7 +3294,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3180,7 +3307,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RemoveNodeRequest) GetNodeId() uint64 {
@@ -3221,7 +3348,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3233,7 +3360,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3246,7 +3373,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RemoveNodeResponse) GetNode() *Node {
@@ -3288,7 +3415,7 @@ type CanStopNodeRequest struct {
 
 func (x *CanStopNodeRequest) Reset() {
 	*x = CanStopNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3300,7 +3427,7 @@ func (x *CanStopNodeRequest) String() string {
 func (*CanStopNodeRequest) ProtoMessage() {}
 
 func (x *CanStopNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3313,7 +3440,7 @@ func (x *CanStopNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanStopNodeRequest.ProtoReflect.Descriptor instead.
 func (*CanStopNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CanStopNodeRequest) GetNodeId() uint64 {
@@ -3338,7 +3465,7 @@ type CanStopNodeResponse struct {
 
 func (x *CanStopNodeResponse) Reset() {
 	*x = CanStopNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3350,7 +3477,7 @@ func (x *CanStopNodeResponse) String() string {
 func (*CanStopNodeResponse) ProtoMessage() {}
 
 func (x *CanStopNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3363,7 +3490,7 @@ func (x *CanStopNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanStopNodeResponse.ProtoReflect.Descriptor instead.
 func (*CanStopNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CanStopNodeResponse) GetCanStop() bool {
@@ -3483,7 +3610,7 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\rserial_number\x18\x03 \x01(\tR\fserialNumber\x12C\n" +
 	"\x0fexpiration_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x0eexpirationTime\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\"\x18\n" +
-	"\x16DescribeClusterRequest\"\x85\x06\n" +
+	"\x16DescribeClusterRequest\"\xc3\x06\n" +
 	"\x17DescribeClusterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x10\n" +
@@ -3500,8 +3627,23 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\x14majority_unconfirmed\x18\n" +
 	" \x01(\bR\x13majorityUnconfirmed\x127\n" +
 	"\astorage\x18\x14 \x03(\v2\x1d.bascule.admin.v1.NodeStorageR\astorage\x12-\n" +
-	"\x10accepts_old_keys\x18  \x01(\bH\x00R\x0eacceptsOldKeys\x88\x01\x01B\x13\n" +
-	"\x11_accepts_old_keys\"\x9a\x02\n" +
+	"\x10accepts_old_keys\x18  \x01(\bH\x00R\x0eacceptsOldKeys\x88\x01\x01\x12<\n" +
+	"\abackups\x18! \x01(\v2\".bascule.admin.v1.ScheduledBackupsR\abackupsB\x13\n" +
+	"\x11_accepts_old_keys\"\xef\x02\n" +
+	"\x10ScheduledBackups\x12\x1a\n" +
+	"\blocation\x18\x01 \x01(\tR\blocation\x12#\n" +
+	"\rlast_verified\x18\x02 \x01(\tR\flastVerified\x12H\n" +
+	"\x12last_verified_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x10lastVerifiedTime\x12\x1f\n" +
+	"\vage_seconds\x18\x04 \x01(\x04R\n" +
+	"ageSeconds\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\x05 \x01(\x04R\tsizeBytes\x12\x1d\n" +
+	"\n" +
+	"sent_bytes\x18\x06 \x01(\x04R\tsentBytes\x12\x18\n" +
+	"\aoverdue\x18\a \x01(\bR\aoverdue\x12\x18\n" +
+	"\afailure\x18\b \x01(\tR\afailure\x12*\n" +
+	"\x0eprogress_bytes\x18\t \x01(\x04H\x00R\rprogressBytes\x88\x01\x01B\x11\n" +
+	"\x0f_progress_bytes\"\x9a\x02\n" +
 	"\vNodeStorage\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x16\n" +
 	"\x06damage\x18\x02 \x01(\tR\x06damage\x129\n" +
@@ -3697,7 +3839,7 @@ func file_bascule_admin_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_bascule_admin_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_bascule_admin_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_bascule_admin_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_bascule_admin_v1_cluster_proto_goTypes = []any{
 	(NodeState)(0),                          // 0: bascule.admin.v1.NodeState
 	(PlanAction)(0),                         // 1: bascule.admin.v1.PlanAction
@@ -3718,117 +3860,120 @@ var file_bascule_admin_v1_cluster_proto_goTypes = []any{
 	(*EndingCertificate)(nil),               // 16: bascule.admin.v1.EndingCertificate
 	(*DescribeClusterRequest)(nil),          // 17: bascule.admin.v1.DescribeClusterRequest
 	(*DescribeClusterResponse)(nil),         // 18: bascule.admin.v1.DescribeClusterResponse
-	(*NodeStorage)(nil),                     // 19: bascule.admin.v1.NodeStorage
-	(*IncompleteArchive)(nil),               // 20: bascule.admin.v1.IncompleteArchive
-	(*Upgrade)(nil),                         // 21: bascule.admin.v1.Upgrade
-	(*FinishUpgradeRequest)(nil),            // 22: bascule.admin.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),           // 23: bascule.admin.v1.FinishUpgradeResponse
-	(*ListUpgradeChangesRequest)(nil),       // 24: bascule.admin.v1.ListUpgradeChangesRequest
-	(*ListUpgradeChangesResponse)(nil),      // 25: bascule.admin.v1.ListUpgradeChangesResponse
-	(*OutcomeChange)(nil),                   // 26: bascule.admin.v1.OutcomeChange
-	(*HoldUpgradeRequest)(nil),              // 27: bascule.admin.v1.HoldUpgradeRequest
-	(*HoldUpgradeResponse)(nil),             // 28: bascule.admin.v1.HoldUpgradeResponse
-	(*ResumeUpgradeRequest)(nil),            // 29: bascule.admin.v1.ResumeUpgradeRequest
-	(*ResumeUpgradeResponse)(nil),           // 30: bascule.admin.v1.ResumeUpgradeResponse
-	(*NodeDisk)(nil),                        // 31: bascule.admin.v1.NodeDisk
-	(*ListNodesRequest)(nil),                // 32: bascule.admin.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),               // 33: bascule.admin.v1.ListNodesResponse
-	(*JoinToken)(nil),                       // 34: bascule.admin.v1.JoinToken
-	(*CreateJoinTokenRequest)(nil),          // 35: bascule.admin.v1.CreateJoinTokenRequest
-	(*CreateJoinTokenResponse)(nil),         // 36: bascule.admin.v1.CreateJoinTokenResponse
-	(*ListJoinTokensRequest)(nil),           // 37: bascule.admin.v1.ListJoinTokensRequest
-	(*ListJoinTokensResponse)(nil),          // 38: bascule.admin.v1.ListJoinTokensResponse
-	(*DeleteJoinTokenRequest)(nil),          // 39: bascule.admin.v1.DeleteJoinTokenRequest
-	(*DeleteJoinTokenResponse)(nil),         // 40: bascule.admin.v1.DeleteJoinTokenResponse
-	(*DrainNodeRequest)(nil),                // 41: bascule.admin.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),               // 42: bascule.admin.v1.DrainNodeResponse
-	(*ResumeNodeRequest)(nil),               // 43: bascule.admin.v1.ResumeNodeRequest
-	(*ResumeNodeResponse)(nil),              // 44: bascule.admin.v1.ResumeNodeResponse
-	(*RemoveNodeRequest)(nil),               // 45: bascule.admin.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),              // 46: bascule.admin.v1.RemoveNodeResponse
-	(*CanStopNodeRequest)(nil),              // 47: bascule.admin.v1.CanStopNodeRequest
-	(*CanStopNodeResponse)(nil),             // 48: bascule.admin.v1.CanStopNodeResponse
-	(*timestamppb.Timestamp)(nil),           // 49: google.protobuf.Timestamp
-	(*v1.ArchiveGap)(nil),                   // 50: bascule.v1.ArchiveGap
-	(*v1.Warning)(nil),                      // 51: bascule.v1.Warning
+	(*ScheduledBackups)(nil),                // 19: bascule.admin.v1.ScheduledBackups
+	(*NodeStorage)(nil),                     // 20: bascule.admin.v1.NodeStorage
+	(*IncompleteArchive)(nil),               // 21: bascule.admin.v1.IncompleteArchive
+	(*Upgrade)(nil),                         // 22: bascule.admin.v1.Upgrade
+	(*FinishUpgradeRequest)(nil),            // 23: bascule.admin.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),           // 24: bascule.admin.v1.FinishUpgradeResponse
+	(*ListUpgradeChangesRequest)(nil),       // 25: bascule.admin.v1.ListUpgradeChangesRequest
+	(*ListUpgradeChangesResponse)(nil),      // 26: bascule.admin.v1.ListUpgradeChangesResponse
+	(*OutcomeChange)(nil),                   // 27: bascule.admin.v1.OutcomeChange
+	(*HoldUpgradeRequest)(nil),              // 28: bascule.admin.v1.HoldUpgradeRequest
+	(*HoldUpgradeResponse)(nil),             // 29: bascule.admin.v1.HoldUpgradeResponse
+	(*ResumeUpgradeRequest)(nil),            // 30: bascule.admin.v1.ResumeUpgradeRequest
+	(*ResumeUpgradeResponse)(nil),           // 31: bascule.admin.v1.ResumeUpgradeResponse
+	(*NodeDisk)(nil),                        // 32: bascule.admin.v1.NodeDisk
+	(*ListNodesRequest)(nil),                // 33: bascule.admin.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),               // 34: bascule.admin.v1.ListNodesResponse
+	(*JoinToken)(nil),                       // 35: bascule.admin.v1.JoinToken
+	(*CreateJoinTokenRequest)(nil),          // 36: bascule.admin.v1.CreateJoinTokenRequest
+	(*CreateJoinTokenResponse)(nil),         // 37: bascule.admin.v1.CreateJoinTokenResponse
+	(*ListJoinTokensRequest)(nil),           // 38: bascule.admin.v1.ListJoinTokensRequest
+	(*ListJoinTokensResponse)(nil),          // 39: bascule.admin.v1.ListJoinTokensResponse
+	(*DeleteJoinTokenRequest)(nil),          // 40: bascule.admin.v1.DeleteJoinTokenRequest
+	(*DeleteJoinTokenResponse)(nil),         // 41: bascule.admin.v1.DeleteJoinTokenResponse
+	(*DrainNodeRequest)(nil),                // 42: bascule.admin.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),               // 43: bascule.admin.v1.DrainNodeResponse
+	(*ResumeNodeRequest)(nil),               // 44: bascule.admin.v1.ResumeNodeRequest
+	(*ResumeNodeResponse)(nil),              // 45: bascule.admin.v1.ResumeNodeResponse
+	(*RemoveNodeRequest)(nil),               // 46: bascule.admin.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),              // 47: bascule.admin.v1.RemoveNodeResponse
+	(*CanStopNodeRequest)(nil),              // 48: bascule.admin.v1.CanStopNodeRequest
+	(*CanStopNodeResponse)(nil),             // 49: bascule.admin.v1.CanStopNodeResponse
+	(*timestamppb.Timestamp)(nil),           // 50: google.protobuf.Timestamp
+	(*v1.ArchiveGap)(nil),                   // 51: bascule.v1.ArchiveGap
+	(*v1.Warning)(nil),                      // 52: bascule.v1.Warning
 }
 var file_bascule_admin_v1_cluster_proto_depIdxs = []int32{
 	4,  // 0: bascule.admin.v1.DescribeClusterSettingsResponse.settings:type_name -> bascule.admin.v1.ClusterSettings
 	4,  // 1: bascule.admin.v1.UpdateClusterSettingsResponse.settings:type_name -> bascule.admin.v1.ClusterSettings
 	0,  // 2: bascule.admin.v1.Node.state:type_name -> bascule.admin.v1.NodeState
-	49, // 3: bascule.admin.v1.Node.joined_time:type_name -> google.protobuf.Timestamp
-	49, // 4: bascule.admin.v1.Node.last_modified_time:type_name -> google.protobuf.Timestamp
+	50, // 3: bascule.admin.v1.Node.joined_time:type_name -> google.protobuf.Timestamp
+	50, // 4: bascule.admin.v1.Node.last_modified_time:type_name -> google.protobuf.Timestamp
 	9,  // 5: bascule.admin.v1.NodeSight.node:type_name -> bascule.admin.v1.Node
-	49, // 6: bascule.admin.v1.NodeSight.began_time:type_name -> google.protobuf.Timestamp
+	50, // 6: bascule.admin.v1.NodeSight.began_time:type_name -> google.protobuf.Timestamp
 	11, // 7: bascule.admin.v1.Group.replicas:type_name -> bascule.admin.v1.GroupReplica
 	1,  // 8: bascule.admin.v1.PlanStep.action:type_name -> bascule.admin.v1.PlanAction
 	13, // 9: bascule.admin.v1.Plan.assignments:type_name -> bascule.admin.v1.GroupAssignment
 	14, // 10: bascule.admin.v1.Plan.steps:type_name -> bascule.admin.v1.PlanStep
 	2,  // 11: bascule.admin.v1.EndingCertificate.owner:type_name -> bascule.admin.v1.CertificateOwner
-	49, // 12: bascule.admin.v1.EndingCertificate.expiration_time:type_name -> google.protobuf.Timestamp
+	50, // 12: bascule.admin.v1.EndingCertificate.expiration_time:type_name -> google.protobuf.Timestamp
 	10, // 13: bascule.admin.v1.DescribeClusterResponse.nodes:type_name -> bascule.admin.v1.NodeSight
 	12, // 14: bascule.admin.v1.DescribeClusterResponse.groups:type_name -> bascule.admin.v1.Group
-	20, // 15: bascule.admin.v1.DescribeClusterResponse.incomplete_archives:type_name -> bascule.admin.v1.IncompleteArchive
+	21, // 15: bascule.admin.v1.DescribeClusterResponse.incomplete_archives:type_name -> bascule.admin.v1.IncompleteArchive
 	15, // 16: bascule.admin.v1.DescribeClusterResponse.plan:type_name -> bascule.admin.v1.Plan
-	31, // 17: bascule.admin.v1.DescribeClusterResponse.disks:type_name -> bascule.admin.v1.NodeDisk
-	21, // 18: bascule.admin.v1.DescribeClusterResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
+	32, // 17: bascule.admin.v1.DescribeClusterResponse.disks:type_name -> bascule.admin.v1.NodeDisk
+	22, // 18: bascule.admin.v1.DescribeClusterResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
 	16, // 19: bascule.admin.v1.DescribeClusterResponse.ending_certificates:type_name -> bascule.admin.v1.EndingCertificate
-	19, // 20: bascule.admin.v1.DescribeClusterResponse.storage:type_name -> bascule.admin.v1.NodeStorage
-	49, // 21: bascule.admin.v1.NodeStorage.scrub_time:type_name -> google.protobuf.Timestamp
-	49, // 22: bascule.admin.v1.NodeStorage.repair_time:type_name -> google.protobuf.Timestamp
-	50, // 23: bascule.admin.v1.IncompleteArchive.missing:type_name -> bascule.v1.ArchiveGap
-	49, // 24: bascule.admin.v1.Upgrade.raise_time:type_name -> google.protobuf.Timestamp
-	26, // 25: bascule.admin.v1.ListUpgradeChangesResponse.changes:type_name -> bascule.admin.v1.OutcomeChange
-	21, // 26: bascule.admin.v1.HoldUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
-	21, // 27: bascule.admin.v1.ResumeUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
-	3,  // 28: bascule.admin.v1.NodeDisk.stage:type_name -> bascule.admin.v1.DiskStage
-	9,  // 29: bascule.admin.v1.ListNodesResponse.nodes:type_name -> bascule.admin.v1.Node
-	49, // 30: bascule.admin.v1.JoinToken.creation_time:type_name -> google.protobuf.Timestamp
-	49, // 31: bascule.admin.v1.JoinToken.expiration_time:type_name -> google.protobuf.Timestamp
-	34, // 32: bascule.admin.v1.CreateJoinTokenResponse.join_token:type_name -> bascule.admin.v1.JoinToken
-	34, // 33: bascule.admin.v1.ListJoinTokensResponse.join_tokens:type_name -> bascule.admin.v1.JoinToken
-	9,  // 34: bascule.admin.v1.DrainNodeResponse.node:type_name -> bascule.admin.v1.Node
-	15, // 35: bascule.admin.v1.DrainNodeResponse.plan:type_name -> bascule.admin.v1.Plan
-	9,  // 36: bascule.admin.v1.ResumeNodeResponse.node:type_name -> bascule.admin.v1.Node
-	15, // 37: bascule.admin.v1.ResumeNodeResponse.plan:type_name -> bascule.admin.v1.Plan
-	9,  // 38: bascule.admin.v1.RemoveNodeResponse.node:type_name -> bascule.admin.v1.Node
-	15, // 39: bascule.admin.v1.RemoveNodeResponse.plan:type_name -> bascule.admin.v1.Plan
-	51, // 40: bascule.admin.v1.RemoveNodeResponse.warnings:type_name -> bascule.v1.Warning
-	17, // 41: bascule.admin.v1.Cluster.DescribeCluster:input_type -> bascule.admin.v1.DescribeClusterRequest
-	5,  // 42: bascule.admin.v1.Cluster.DescribeClusterSettings:input_type -> bascule.admin.v1.DescribeClusterSettingsRequest
-	7,  // 43: bascule.admin.v1.Cluster.UpdateClusterSettings:input_type -> bascule.admin.v1.UpdateClusterSettingsRequest
-	32, // 44: bascule.admin.v1.Cluster.ListNodes:input_type -> bascule.admin.v1.ListNodesRequest
-	35, // 45: bascule.admin.v1.Cluster.CreateJoinToken:input_type -> bascule.admin.v1.CreateJoinTokenRequest
-	37, // 46: bascule.admin.v1.Cluster.ListJoinTokens:input_type -> bascule.admin.v1.ListJoinTokensRequest
-	39, // 47: bascule.admin.v1.Cluster.DeleteJoinToken:input_type -> bascule.admin.v1.DeleteJoinTokenRequest
-	41, // 48: bascule.admin.v1.Cluster.DrainNode:input_type -> bascule.admin.v1.DrainNodeRequest
-	43, // 49: bascule.admin.v1.Cluster.ResumeNode:input_type -> bascule.admin.v1.ResumeNodeRequest
-	45, // 50: bascule.admin.v1.Cluster.RemoveNode:input_type -> bascule.admin.v1.RemoveNodeRequest
-	47, // 51: bascule.admin.v1.Cluster.CanStopNode:input_type -> bascule.admin.v1.CanStopNodeRequest
-	22, // 52: bascule.admin.v1.Cluster.FinishUpgrade:input_type -> bascule.admin.v1.FinishUpgradeRequest
-	27, // 53: bascule.admin.v1.Cluster.HoldUpgrade:input_type -> bascule.admin.v1.HoldUpgradeRequest
-	29, // 54: bascule.admin.v1.Cluster.ResumeUpgrade:input_type -> bascule.admin.v1.ResumeUpgradeRequest
-	24, // 55: bascule.admin.v1.Cluster.ListUpgradeChanges:input_type -> bascule.admin.v1.ListUpgradeChangesRequest
-	18, // 56: bascule.admin.v1.Cluster.DescribeCluster:output_type -> bascule.admin.v1.DescribeClusterResponse
-	6,  // 57: bascule.admin.v1.Cluster.DescribeClusterSettings:output_type -> bascule.admin.v1.DescribeClusterSettingsResponse
-	8,  // 58: bascule.admin.v1.Cluster.UpdateClusterSettings:output_type -> bascule.admin.v1.UpdateClusterSettingsResponse
-	33, // 59: bascule.admin.v1.Cluster.ListNodes:output_type -> bascule.admin.v1.ListNodesResponse
-	36, // 60: bascule.admin.v1.Cluster.CreateJoinToken:output_type -> bascule.admin.v1.CreateJoinTokenResponse
-	38, // 61: bascule.admin.v1.Cluster.ListJoinTokens:output_type -> bascule.admin.v1.ListJoinTokensResponse
-	40, // 62: bascule.admin.v1.Cluster.DeleteJoinToken:output_type -> bascule.admin.v1.DeleteJoinTokenResponse
-	42, // 63: bascule.admin.v1.Cluster.DrainNode:output_type -> bascule.admin.v1.DrainNodeResponse
-	44, // 64: bascule.admin.v1.Cluster.ResumeNode:output_type -> bascule.admin.v1.ResumeNodeResponse
-	46, // 65: bascule.admin.v1.Cluster.RemoveNode:output_type -> bascule.admin.v1.RemoveNodeResponse
-	48, // 66: bascule.admin.v1.Cluster.CanStopNode:output_type -> bascule.admin.v1.CanStopNodeResponse
-	23, // 67: bascule.admin.v1.Cluster.FinishUpgrade:output_type -> bascule.admin.v1.FinishUpgradeResponse
-	28, // 68: bascule.admin.v1.Cluster.HoldUpgrade:output_type -> bascule.admin.v1.HoldUpgradeResponse
-	30, // 69: bascule.admin.v1.Cluster.ResumeUpgrade:output_type -> bascule.admin.v1.ResumeUpgradeResponse
-	25, // 70: bascule.admin.v1.Cluster.ListUpgradeChanges:output_type -> bascule.admin.v1.ListUpgradeChangesResponse
-	56, // [56:71] is the sub-list for method output_type
-	41, // [41:56] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	20, // 20: bascule.admin.v1.DescribeClusterResponse.storage:type_name -> bascule.admin.v1.NodeStorage
+	19, // 21: bascule.admin.v1.DescribeClusterResponse.backups:type_name -> bascule.admin.v1.ScheduledBackups
+	50, // 22: bascule.admin.v1.ScheduledBackups.last_verified_time:type_name -> google.protobuf.Timestamp
+	50, // 23: bascule.admin.v1.NodeStorage.scrub_time:type_name -> google.protobuf.Timestamp
+	50, // 24: bascule.admin.v1.NodeStorage.repair_time:type_name -> google.protobuf.Timestamp
+	51, // 25: bascule.admin.v1.IncompleteArchive.missing:type_name -> bascule.v1.ArchiveGap
+	50, // 26: bascule.admin.v1.Upgrade.raise_time:type_name -> google.protobuf.Timestamp
+	27, // 27: bascule.admin.v1.ListUpgradeChangesResponse.changes:type_name -> bascule.admin.v1.OutcomeChange
+	22, // 28: bascule.admin.v1.HoldUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
+	22, // 29: bascule.admin.v1.ResumeUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
+	3,  // 30: bascule.admin.v1.NodeDisk.stage:type_name -> bascule.admin.v1.DiskStage
+	9,  // 31: bascule.admin.v1.ListNodesResponse.nodes:type_name -> bascule.admin.v1.Node
+	50, // 32: bascule.admin.v1.JoinToken.creation_time:type_name -> google.protobuf.Timestamp
+	50, // 33: bascule.admin.v1.JoinToken.expiration_time:type_name -> google.protobuf.Timestamp
+	35, // 34: bascule.admin.v1.CreateJoinTokenResponse.join_token:type_name -> bascule.admin.v1.JoinToken
+	35, // 35: bascule.admin.v1.ListJoinTokensResponse.join_tokens:type_name -> bascule.admin.v1.JoinToken
+	9,  // 36: bascule.admin.v1.DrainNodeResponse.node:type_name -> bascule.admin.v1.Node
+	15, // 37: bascule.admin.v1.DrainNodeResponse.plan:type_name -> bascule.admin.v1.Plan
+	9,  // 38: bascule.admin.v1.ResumeNodeResponse.node:type_name -> bascule.admin.v1.Node
+	15, // 39: bascule.admin.v1.ResumeNodeResponse.plan:type_name -> bascule.admin.v1.Plan
+	9,  // 40: bascule.admin.v1.RemoveNodeResponse.node:type_name -> bascule.admin.v1.Node
+	15, // 41: bascule.admin.v1.RemoveNodeResponse.plan:type_name -> bascule.admin.v1.Plan
+	52, // 42: bascule.admin.v1.RemoveNodeResponse.warnings:type_name -> bascule.v1.Warning
+	17, // 43: bascule.admin.v1.Cluster.DescribeCluster:input_type -> bascule.admin.v1.DescribeClusterRequest
+	5,  // 44: bascule.admin.v1.Cluster.DescribeClusterSettings:input_type -> bascule.admin.v1.DescribeClusterSettingsRequest
+	7,  // 45: bascule.admin.v1.Cluster.UpdateClusterSettings:input_type -> bascule.admin.v1.UpdateClusterSettingsRequest
+	33, // 46: bascule.admin.v1.Cluster.ListNodes:input_type -> bascule.admin.v1.ListNodesRequest
+	36, // 47: bascule.admin.v1.Cluster.CreateJoinToken:input_type -> bascule.admin.v1.CreateJoinTokenRequest
+	38, // 48: bascule.admin.v1.Cluster.ListJoinTokens:input_type -> bascule.admin.v1.ListJoinTokensRequest
+	40, // 49: bascule.admin.v1.Cluster.DeleteJoinToken:input_type -> bascule.admin.v1.DeleteJoinTokenRequest
+	42, // 50: bascule.admin.v1.Cluster.DrainNode:input_type -> bascule.admin.v1.DrainNodeRequest
+	44, // 51: bascule.admin.v1.Cluster.ResumeNode:input_type -> bascule.admin.v1.ResumeNodeRequest
+	46, // 52: bascule.admin.v1.Cluster.RemoveNode:input_type -> bascule.admin.v1.RemoveNodeRequest
+	48, // 53: bascule.admin.v1.Cluster.CanStopNode:input_type -> bascule.admin.v1.CanStopNodeRequest
+	23, // 54: bascule.admin.v1.Cluster.FinishUpgrade:input_type -> bascule.admin.v1.FinishUpgradeRequest
+	28, // 55: bascule.admin.v1.Cluster.HoldUpgrade:input_type -> bascule.admin.v1.HoldUpgradeRequest
+	30, // 56: bascule.admin.v1.Cluster.ResumeUpgrade:input_type -> bascule.admin.v1.ResumeUpgradeRequest
+	25, // 57: bascule.admin.v1.Cluster.ListUpgradeChanges:input_type -> bascule.admin.v1.ListUpgradeChangesRequest
+	18, // 58: bascule.admin.v1.Cluster.DescribeCluster:output_type -> bascule.admin.v1.DescribeClusterResponse
+	6,  // 59: bascule.admin.v1.Cluster.DescribeClusterSettings:output_type -> bascule.admin.v1.DescribeClusterSettingsResponse
+	8,  // 60: bascule.admin.v1.Cluster.UpdateClusterSettings:output_type -> bascule.admin.v1.UpdateClusterSettingsResponse
+	34, // 61: bascule.admin.v1.Cluster.ListNodes:output_type -> bascule.admin.v1.ListNodesResponse
+	37, // 62: bascule.admin.v1.Cluster.CreateJoinToken:output_type -> bascule.admin.v1.CreateJoinTokenResponse
+	39, // 63: bascule.admin.v1.Cluster.ListJoinTokens:output_type -> bascule.admin.v1.ListJoinTokensResponse
+	41, // 64: bascule.admin.v1.Cluster.DeleteJoinToken:output_type -> bascule.admin.v1.DeleteJoinTokenResponse
+	43, // 65: bascule.admin.v1.Cluster.DrainNode:output_type -> bascule.admin.v1.DrainNodeResponse
+	45, // 66: bascule.admin.v1.Cluster.ResumeNode:output_type -> bascule.admin.v1.ResumeNodeResponse
+	47, // 67: bascule.admin.v1.Cluster.RemoveNode:output_type -> bascule.admin.v1.RemoveNodeResponse
+	49, // 68: bascule.admin.v1.Cluster.CanStopNode:output_type -> bascule.admin.v1.CanStopNodeResponse
+	24, // 69: bascule.admin.v1.Cluster.FinishUpgrade:output_type -> bascule.admin.v1.FinishUpgradeResponse
+	29, // 70: bascule.admin.v1.Cluster.HoldUpgrade:output_type -> bascule.admin.v1.HoldUpgradeResponse
+	31, // 71: bascule.admin.v1.Cluster.ResumeUpgrade:output_type -> bascule.admin.v1.ResumeUpgradeResponse
+	26, // 72: bascule.admin.v1.Cluster.ListUpgradeChanges:output_type -> bascule.admin.v1.ListUpgradeChangesResponse
+	58, // [58:73] is the sub-list for method output_type
+	43, // [43:58] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_bascule_admin_v1_cluster_proto_init() }
@@ -3840,13 +3985,14 @@ func file_bascule_admin_v1_cluster_proto_init() {
 	file_bascule_admin_v1_cluster_proto_msgTypes[6].OneofWrappers = []any{}
 	file_bascule_admin_v1_cluster_proto_msgTypes[7].OneofWrappers = []any{}
 	file_bascule_admin_v1_cluster_proto_msgTypes[14].OneofWrappers = []any{}
+	file_bascule_admin_v1_cluster_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_bascule_admin_v1_cluster_proto_rawDesc), len(file_bascule_admin_v1_cluster_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   45,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

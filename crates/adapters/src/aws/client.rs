@@ -11,7 +11,6 @@ use http_body_util::Full;
 use bascule_egress::aws::credentials::Credentials;
 use bascule_egress::aws::{domain, sigv4};
 use bascule_egress::{Address, Http, HttpResponse, Security};
-use bascule_model::arn::Arn;
 use bascule_model::connection::AwsAccess;
 use bascule_targets::adapter::{AdapterPorts, SinkSetup};
 use bascule_targets::code::DeadLetterCode;
@@ -32,8 +31,8 @@ pub(super) struct Endpoint {
 }
 
 impl Endpoint {
-    pub(super) fn new(arn: &Arn, server: Option<&str>) -> Self {
-        Self { region: arn.region().to_owned(), server: server.map(str::to_owned) }
+    pub(super) fn new(region: &str, server: Option<&str>) -> Self {
+        Self { region: region.to_owned(), server: server.map(str::to_owned) }
     }
 
     pub(super) fn is_aws(&self) -> bool {
@@ -61,16 +60,16 @@ impl Client {
         ports: &AdapterPorts,
         setup: &SinkSetup,
         access: &AwsAccess,
-        endpoint: Endpoint,
-    ) -> Result<Self, AttemptOutcome> {
-        Ok(Self {
+        (endpoint, http): (Endpoint, Arc<Http>),
+    ) -> Self {
+        Self {
             ports: ports.clone(),
             security: setup.security.clone(),
-            http: setup.shared.get(|| ports.outbound.http(&setup.security))?,
+            http,
             timeout: setup.limits.timeout,
             endpoint,
             identity: Identity::new(ports, setup, &access.credentials),
-        })
+        }
     }
 
     /// Returns the reply, unless it is an error for the whole call.
@@ -82,7 +81,7 @@ impl Client {
         let reply = self.send(request).await?;
         let Some(rejection) = service.rejection(&reply) else { return Ok(reply) };
         if rejection.is_login {
-            self.identity.discard(&credentials).await;
+            self.discard(&credentials).await;
         }
         Err(rejection.outcome)
     }
@@ -99,8 +98,13 @@ impl Client {
         Ok(())
     }
 
-    async fn credentials(&self) -> Result<Arc<Credentials>, AttemptOutcome> {
+    pub(super) async fn credentials(&self) -> Result<Arc<Credentials>, AttemptOutcome> {
         Box::pin(self.identity.credentials(self)).await
+    }
+
+    /// Forgets temporary credentials that a service has rejected.
+    pub(super) async fn discard(&self, rejected: &Arc<Credentials>) {
+        self.identity.discard(rejected).await;
     }
 
     /// Calls STS without a signature.

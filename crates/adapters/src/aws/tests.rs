@@ -22,7 +22,7 @@ fn service_with(resource: &str, settings: KindSettings) -> Result<(Box<dyn Servi
     let arn = Arn::parse("Arn", &format!("arn:aws:{name}:eu-west-1:111122223333:{resource}")).unwrap();
     let target = Target { settings, ..Target::new(TargetId::parse("t").unwrap(), arn).unwrap() };
     let (_, open) = SERVICES.into_iter().find(|(known, _)| *known == label).unwrap();
-    Ok((open(&target, &Endpoint::new(&target.arn, None))?, target))
+    Ok((open(&target, &Endpoint::new(target.arn.region(), None))?, target))
 }
 
 fn message() -> Message {
@@ -232,6 +232,6 @@ fn each_partition_has_its_domain() {
         ("us-isob-east-1", "sc2s.sgov.gov"),
     ] {
         let arn = Arn::parse("Arn", &format!("arn:aws:sns:{region}:111122223333:t")).unwrap();
-        assert_eq!(Endpoint::new(&arn, None).url("sns"), format!("https://sns.{region}.{domain}"));
+        assert_eq!(Endpoint::new(arn.region(), None).url("sns"), format!("https://sns.{region}.{domain}"));
     }
 }

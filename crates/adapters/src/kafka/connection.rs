@@ -80,7 +80,7 @@ impl Brokers {
         let versions = Versions::from([(reply::API_VERSIONS.key, reply::API_VERSIONS.versions)]);
         let mut connection = Connection { stream, versions, correlation_id: 0 };
         connection.versions = connection.call(&reply::API_VERSIONS, &|_| ApiVersionsRequest::default()).await?;
-        self.login.log_in(&mut connection, &self.ports).await?;
+        self.login.log_in(&mut connection, broker, &self.ports).await?;
         let answer = connection.call(api, request).await?;
         self.idle.put((broker.clone(), opened, connection), opened);
         Ok(answer)

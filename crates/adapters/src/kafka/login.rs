@@ -4,14 +4,16 @@ use std::fmt;
 use std::sync::Arc;
 
 use bascule_api::v1::KafkaSaslMechanism;
+use bascule_egress::Address;
 use bascule_keyring::scram::Hash;
 use bascule_model::ambient::TaskKind;
-use bascule_model::connection::{self, Auth, Secret};
-use bascule_targets::adapter::{AdapterPorts, Tokens};
+use bascule_model::connection::{Auth, Secret};
+use bascule_targets::adapter::{AdapterPorts, SinkSetup, Tokens};
 use bascule_targets::outcome::AttemptOutcome;
 use bytes::Bytes;
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 
+use crate::aws::msk::MskTokens;
 use crate::failures::{denied, unusable_login};
 use crate::kafka::connection::Connection;
 use crate::kafka::reply;
@@ -22,16 +24,26 @@ pub(super) enum Login {
     None,
     Plain { user: String, password: Secret },
     Scram { user: String, password: Secret, hash: Hash },
-    Bearer(Arc<dyn Tokens>),
+    Bearer { tokens: Arc<dyn Tokens>, extensions: Vec<String> },
+    Aws(Box<MskTokens>),
 }
 
 impl Login {
     pub(super) fn new(
-        connection: &connection::Connection,
+        ports: &AdapterPorts,
+        setup: &SinkSetup,
         mechanism: KafkaSaslMechanism,
-        tokens: &Arc<dyn Tokens>,
+        extensions: Vec<String>,
     ) -> Result<Self, AttemptOutcome> {
-        match &connection.auth {
+        match &setup.connection.auth {
+            Auth::Oauth { .. } | Auth::RoleToken { .. } | Auth::Token { .. } => {
+                Ok(Self::Bearer { tokens: Arc::clone(&setup.tokens), extensions })
+            }
+            other if !extensions.is_empty() => Err(denied(format!(
+                "a login of the type {} has no SASL extensions. Change the connection, or remove them from the destination",
+                other.kind().word()
+            ))),
+            Auth::Aws(access) => Ok(Self::Aws(Box::new(MskTokens::new(ports, setup, access)))),
             Auth::None => Ok(Self::None),
             Auth::Basic { user, password } => {
                 let (user, password) = (user.clone(), password.clone());
@@ -43,7 +55,6 @@ impl Login {
                     }
                 })
             }
-            Auth::Oauth { .. } | Auth::RoleToken { .. } | Auth::Token { .. } => Ok(Self::Bearer(Arc::clone(tokens))),
             other => Err(unusable_login("Kafka", other)),
         }
     }
@@ -54,11 +65,16 @@ impl Login {
             Self::Plain { .. } => Some("PLAIN"),
             Self::Scram { hash: Hash::Sha256, .. } => Some("SCRAM-SHA-256"),
             Self::Scram { hash: Hash::Sha512, .. } => Some("SCRAM-SHA-512"),
-            Self::Bearer(_) => Some("OAUTHBEARER"),
+            Self::Bearer { .. } | Self::Aws(_) => Some("OAUTHBEARER"),
         }
     }
 
-    pub(super) async fn log_in(&self, connection: &mut Connection, ports: &AdapterPorts) -> Result<(), AttemptOutcome> {
+    pub(super) async fn log_in(
+        &self,
+        connection: &mut Connection,
+        broker: &Address,
+        ports: &AdapterPorts,
+    ) -> Result<(), AttemptOutcome> {
         let Some(mechanism) = self.mechanism() else { return Ok(()) };
         let request = |_: i16| SaslHandshakeRequest::default().with_mechanism(mechanism.into());
         let handshake = connection.call(&reply::SASL_HANDSHAKE, &request).await?;
@@ -87,13 +103,20 @@ impl Login {
                 let last = step(connection, answer.message.clone()).await?.ok_or_else(rejected)?;
                 answer.verify(&last).map_err(denied)?;
             }
-            Self::Bearer(tokens) => {
+            Self::Bearer { tokens, extensions } => {
                 let token = tokens.bearer().await?.ok_or_else(|| denied("the connection has no token".to_owned()))?;
-                let reply = step(connection, format!("n,,\x01auth=Bearer {}\x01\x01", token.reveal())).await?;
-                // A broker reports a bad token as a further challenge.
-                if reply.is_none_or(|challenge| !challenge.is_empty()) {
+                if !accepts_token(connection, &token, extensions).await? {
                     tokens.rejected();
                     return Err(rejected());
+                }
+            }
+            Self::Aws(tokens) => {
+                let token = tokens.issue(broker).await?;
+                if !accepts_token(connection, &token.text, &[]).await? {
+                    tokens.rejected(&token).await;
+                    return Err(denied(
+                        "it rejected the AWS credentials. They need `kafka-cluster:Connect`".to_owned(),
+                    ));
                 }
             }
         }
@@ -108,6 +131,17 @@ impl fmt::Display for Login {
             None => out.write_str("without SASL"),
         }
     }
+}
+
+async fn accepts_token(
+    connection: &mut Connection,
+    token: &Secret,
+    extensions: &[String],
+) -> Result<bool, AttemptOutcome> {
+    let extensions: String = extensions.iter().flat_map(|pair| [pair, "\x01"]).collect();
+    let reply = step(connection, format!("n,,\x01auth=Bearer {}\x01{extensions}\x01", token.reveal())).await?;
+    // A broker reports a bad token as a further challenge.
+    Ok(reply.is_some_and(|challenge| challenge.is_empty()))
 }
 
 /// Sends one SASL message. Returns the broker's, or `None` if it rejects the login.

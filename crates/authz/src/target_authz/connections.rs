@@ -1,7 +1,7 @@
 //! Decides whether a delivery may use the connection of its target.
 //!
-//! A `Deny` holds for every kind of target. A target in AWS without a role also needs an `Allow` in the connection's
-//! policy, because the connection's credentials may reach far more than its users should.
+//! A `Deny` holds for every kind of target. A target with AWS credentials and without a role also needs an `Allow` in
+//! the connection's policy, because those credentials may reach far more than its users should.
 
 use std::sync::Arc;
 
@@ -49,7 +49,7 @@ impl SourceRule {
         let mut keys = self.source();
         keys.push(("events:TargetArn", Values::One(Value::Text(invocation.arn))));
         let question = AuthzRequest { action: USE_CONNECTION, arn: &arn, owner, on, keys: &keys, ..*invocation };
-        if route != Route::Local {
+        if route != Route::Local || connection.claim.is_some() {
             self.check_consent(view, caller, &question)?;
         }
         if !view.has(Feature::DenyEverywhere) {

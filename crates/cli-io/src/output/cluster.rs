@@ -169,6 +169,7 @@ pub fn status(response: &DescribeClusterResponse) -> CommandOutput {
         false => OutputBlock::Block(wrong.clone()),
     });
     parts.extend(problems::old_keys(response).map(OutputBlock::Line));
+    parts.extend(problems::backups::summary(response).map(OutputBlock::Line));
     parts.extend(archive_gap::unchecked(response).map(OutputBlock::Line));
     if !nodes.is_empty() {
         parts.push(node_table(&nodes));
@@ -197,6 +198,7 @@ pub fn status(response: &DescribeClusterResponse) -> CommandOutput {
         .items("Groups", groups.into_iter().map(RecordValue::Record).collect())
         .record("Plan", response.plan.as_ref().map(Record::with_empty_lists).unwrap_or_default());
     let json = if response.accepts_old_keys() { json.flag("AcceptsOldKeys", true) } else { json };
+    let json = response.backups.iter().fold(json, |json, it| json.record("Backups", Record::of(it)));
     let json = match &response.upgrade {
         Some(it) => json.record("Upgrade", Record::with_empty_lists(it)),
         // Nodes with an older build do not report upgrades.

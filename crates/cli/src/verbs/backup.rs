@@ -25,9 +25,9 @@ const INCOMPLETE: &str = "warning: the backup was created without a majority, so
 /// The subcommands for backups.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Write an encrypted backup of the running cluster to a file
+    /// Write an encrypted backup of the running cluster to a file or a pipe
     Create {
-        /// The file to create
+        /// The file to create, or `-` for stdout; the report then goes to stderr
         file: PathBuf,
         /// Fail without a majority, instead of creating a backup that may lack acknowledged writes
         #[arg(long)]
@@ -37,11 +37,14 @@ pub enum Verb {
     Verify(offline::Verify),
     /// Create the first node of a new cluster from a backup. Runs `basculed` on this machine
     Restore(offline::Restore),
-    /// List the backups in a folder, oldest first, without verifying them
+    /// List the backups in a folder or a bucket, oldest first, without verifying them
     List {
-        /// A folder or a single file
+        /// A folder, a single file, or `s3://BUCKET/PREFIX`, which runs `basculed` on this machine
         #[arg(default_value = ".")]
         path: PathBuf,
+        /// A setting that says how the bucket is reached, such as `backup.endpoint`; may be repeated
+        #[arg(long, value_name = "SECTION.KEY=VALUE")]
+        set: Vec<String>,
     },
 }
 
@@ -64,7 +67,8 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
                 Some(id) => format!("restoring it needs recovery key {id}, or root key {key}"),
                 None => format!("restoring it needs root key {key}: keep a copy of `keys.root` apart from the backup"),
             };
-            describe(&file, "created", &report, Some(advice))
+            let output = describe(&file, "created", &report, Some(advice));
+            if file == Path::new(create::STDOUT) { to_stderr(&output, ctx).await } else { output }
         }
         Verb::Verify(it) => {
             let report = it.run(&ctx.variable)?;
@@ -74,20 +78,34 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
                      destroyed or unavailable; provide keys with `--set keys.folder=DIR` or `--set keys.providers=FILE`"
                 )
             });
-            describe(&it.source.file, "verified", &report, warning)
+            describe(read_from(&report, &it.source.file), "verified", &report, warning)
         }
         Verb::Restore(it) => {
             let report = it.run(&ctx.variable)?;
             let advice = "next: start the node, which then delivers the pending events, and join more nodes";
-            describe(&it.source.file, "restored", &report, Some(advice.to_owned()))
+            describe(read_from(&report, &it.source.file), "restored", &report, Some(advice.to_owned()))
         }
-        Verb::List { path } => list::list(&path)?,
+        Verb::List { path, set } => list::list(&path, &set, &ctx.variable)?,
     };
     Ok(CliOutcome::done(output))
 }
 
+/// Prints the report of a backup that has taken stdout.
+async fn to_stderr(output: &CommandOutput, ctx: &mut CliContext) -> CommandOutput {
+    let mut text = Vec::new();
+    // The backup is already made: a report that cannot be written does not make the command fail.
+    let _ = output.write(ctx.format, false, &mut text);
+    let _ = streaming::write_flushed(&mut ctx.stderr, &text).await;
+    CommandOutput::already_streamed()
+}
+
+/// Returns the backup that `basculed` has chosen. Older builds do not say, and take only files.
+fn read_from<'a>(report: &'a BackupReport, given: &'a Path) -> &'a Path {
+    if report.file.is_empty() { given } else { Path::new(&report.file) }
+}
+
 fn describe(file: &Path, done: &str, report: &BackupReport, advice: Option<String>) -> CommandOutput {
-    let record = with_file(Record::of(report), file);
+    let record = with_file(Record::of(&BackupReport { file: String::new(), ..report.clone() }), file);
     let mut fields = record.flat();
     fields.retain(|(name, _)| !name.starts_with("Backup.IncompleteGroups") && !name.starts_with("AuditGaps"));
     let mut parts = vec![OutputBlock::Line(format!("backup `{}` {done}", file.display())), OutputBlock::Fields(fields)];

@@ -41,6 +41,9 @@ commands! {
         #[arg(long, value_name = "NAME", ignore_case = true, hide_possible_values = true, help_heading = "Kafka")]
         #[arg(value_parser = one_of(MECHANISMS))]
         sasl_mechanism: i32 => sasl_mechanism,
+        /// SASL extensions for a login with a token, such as `logicalCluster=lkc-1,identityPoolId=pool-1`
+        #[arg(long, value_name = "NAME=VALUE,...", help_heading = "Kafka")]
+        sasl_extensions: String => sasl_extensions,
         /// The subject, such as `orders.<$.detail.region>`; required
         #[arg(long, value_name = "TEMPLATE", help_heading = "NATS")]
         subject: String => subject,

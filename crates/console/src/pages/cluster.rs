@@ -34,6 +34,7 @@ pub(super) fn health(status: &DescribeClusterResponse) -> Markup {
     html! {
         @for problem in &problems { p.notice.bad { (parts::prose(problem)) } }
         @if let Some(text) = problems::old_keys(status) { p.notice { (parts::prose(&text)) } }
+        @if let Some(text) = problems::backups::summary(status) { p.notice { (parts::prose(&text)) } }
         @if problems.is_empty() {
             p.notice.good {
                 "No problem was found in the groups, disks and certificates of "

@@ -52,6 +52,16 @@ impl SettingsReader {
         ConsoleConfig { url, oidc: self.oidc_login() }
     }
 
+    /// OAuth separates scopes by spaces, so an entry may hold several.
+    fn oidc_scopes(&mut self) -> Vec<String> {
+        let (texts, source) = self.texts("console.oidc_scopes");
+        let scopes: Vec<String> = texts.iter().flat_map(|text| text.split_whitespace()).map(str::to_owned).collect();
+        if let Some(wrong) = scopes.iter().find(|it| !it.is_ascii() || it.contains(['"', '\\', ','])) {
+            self.values.problem(source, format!("`console.oidc_scopes`: `{wrong}` is not a scope such as `groups`"));
+        }
+        scopes
+    }
+
     fn oidc_login(&mut self) -> Option<OidcLogin> {
         let provider = self.checked("console.oidc_issuer", |text| {
             let name = text.strip_prefix("https://").filter(|name| !name.is_empty());
@@ -59,6 +69,7 @@ impl SettingsReader {
         });
         let client_id = self.checked("console.oidc_client_id", |text| Ok(text.to_owned()));
         let client_secret_file = self.maybe_path("console.oidc_client_secret_file");
+        let scopes = self.oidc_scopes();
         let (texts, source) = self.texts("console.oidc_roles");
         let mut roles = Vec::new();
         for text in &texts {
@@ -71,7 +82,7 @@ impl SettingsReader {
         }
         match (provider, client_id, texts.is_empty()) {
             (Some(provider), Some(client_id), false) => {
-                Some(OidcLogin { provider, client_id, client_secret_file, roles })
+                Some(OidcLogin { provider, client_id, client_secret_file, scopes, roles })
             }
             (None, None, true) if client_secret_file.is_none() => None,
             _ => {

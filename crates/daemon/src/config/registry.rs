@@ -25,8 +25,10 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("storage", "Compression, memory and disk space thresholds."),
     ("audit", "The location and retention of the audit logs."),
     ("history", "The size and age of the history of events."),
+    ("backup", "Backups that the cluster makes by itself. Use the same settings on all nodes."),
     ("limits", "Connection limits, rate limits and the shutdown timeout."),
     ("delivery", "Delivery of events to targets."),
+    ("proxy", "An HTTP proxy for connections to outside services. `HTTPS_PROXY` and `NO_PROXY` are not read."),
     ("sandbox", "Restrictions that the node places on itself at startup."),
     ("log", "Log level and format."),
     ("otlp", "Export of traces, metrics and logs to an OpenTelemetry collector. `OTEL_*` variables override the file."),
@@ -114,6 +116,10 @@ pub const KEYS: &[ConfigKey] = &[
     ConfigKey::new("console.oidc_client_id", Text, Unset).about("The console's client id at that provider."),
     ConfigKey::new("console.oidc_client_secret_file", Path, Unset)
         .about("A file with the client secret, which is read at each login. A public client needs none."),
+    ConfigKey::new("console.oidc_scopes", Texts, Value("")).about(
+        "The scopes that the console asks for besides `openid`. If empty: `email`, and `groups` if the provider \
+         offers that.",
+    ),
     ConfigKey::new("console.oidc_roles", Texts, Value(""))
         .about("The ARNs of the roles that the login page offers. A role's trust policy decides who gets it."),
     ConfigKey::new("peers.address", Text, Unset).about(
@@ -255,6 +261,24 @@ pub const KEYS: &[ConfigKey] = &[
         "For how many events of one bus this node's history keeps the content each second, at 2 KiB each on average. \
          Further events are recorded without it. A higher value costs throughput at full load.",
     ),
+    ConfigKey::new("backup.location", Text, Unset).about(
+        "Where the backups go: `s3://BUCKET/PREFIX`, or the absolute path of a folder that all nodes share. If unset, \
+         the cluster makes none.",
+    ),
+    ConfigKey::new("backup.interval", Text, Value("1d"))
+        .about("The time between two backups, from `2s` to `365d`. The units are `s`, `m`, `h` and `d`."),
+    ConfigKey::new("backup.time", Text, Value("00:00"))
+        .about("A time of day in UTC at which a backup begins, if the interval divides a day or is whole days."),
+    ConfigKey::new("backup.keep", Count(2, 1_000), Value("7")).unit("backups").about("How many backups are kept."),
+    ConfigKey::new("backup.endpoint", Text, Unset).about(
+        "The URL of an S3-compatible server in place of AWS. `http://` is allowed only to private and loopback \
+         addresses.",
+    ),
+    ConfigKey::new("backup.region", Text, Unset).about("The bucket's region. Defaults to `node.region`."),
+    ConfigKey::new("backup.credentials_file", Path, Unset).about(
+        "A file like `~/.aws/credentials` with the profile `default`, closed to other users. If unset, the `AWS_*` \
+         variables must name a role.",
+    ),
     ConfigKey::new("limits.connections", Count(1, 1_000_000), Value(CONNECTIONS_DEFAULT_COUNT))
         .unit("connections")
         .about(
@@ -329,6 +353,18 @@ pub const KEYS: &[ConfigKey] = &[
     ConfigKey::new("delivery.log_folder", Path, Unset).about(
         "The directory for log target output, outside the data folder. Each log group has one JSON Lines \
          file, which is reopened on SIGHUP. It gets the events for missing groups, in plain text.",
+    ),
+    ConfigKey::new("proxy.url", Text, Unset).about(
+        "The proxy, as `http://HOST:PORT`. Targets, AWS, key providers, OIDC providers, the OTLP collector and other \
+         regions are reached through it with CONNECT. If unset, all connections are direct.",
+    ),
+    ConfigKey::new("proxy.login_file", Path, Unset)
+        .about("A file with the line `USER:PASSWORD`, for HTTP Basic. It must be closed to other users."),
+    ConfigKey::new("proxy.bypass", Texts, Value("10.0.0.0/8,100.64.0.0/10,172.16.0.0/12,192.168.0.0/16,fc00::/7"))
+        .about("The domains, addresses and ranges that are called directly. A domain includes all names below it."),
+    ConfigKey::new("proxy.names", Texts, Value("")).about(
+        "The domains whose names the proxy gets and looks up. The node cannot check their addresses, so the proxy must. \
+         For all other hosts, the proxy gets an address that the node has looked up and checked.",
     ),
     ConfigKey::new("sandbox.mode", OneOf(&["standard", "strict", "off"]), Value("standard")).about(
         "`standard` restricts file writes with Landlock and system calls with seccomp, if the kernel has them. \

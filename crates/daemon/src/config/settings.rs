@@ -22,11 +22,13 @@ use bascule_routing::put::SharedCapacities;
 use bascule_storage::tables::Compression;
 use bascule_targets::role_tokens::documents::check_url;
 
+use crate::config::backup::BackupConfig;
 use crate::config::console::ConsoleConfig;
 use crate::config::forms::ScrubConfig;
 use crate::config::layers::{ConfigValue, LayeredValues};
 use crate::config::lending::{self, Borrowers};
 use crate::config::otlp::OtlpConfig;
+use crate::config::proxy::ProxyConfig;
 use crate::config::reader::SettingsReader;
 use crate::config::sandbox::{SandboxConfig, SandboxMode};
 use crate::config::seal::SealConfig;
@@ -79,10 +81,14 @@ pub struct Settings {
     pub audit: AuditConfig,
     /// `[history]`.
     pub history: HistoryConfig,
+    /// `[backup]`.
+    pub backup: BackupConfig,
     /// `[limits]`.
     pub limits: LimitsConfig,
     /// `[delivery]`.
     pub delivery: DeliveryConfig,
+    /// `[proxy]`.
+    pub proxy: Option<ProxyConfig>,
     /// `[log]`.
     pub log: LoggingConfig,
     /// `[otlp]`.
@@ -240,17 +246,15 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
     };
     let row_memory_bytes = reading.size("storage.row_memory_mib").saturating_mul(1024 * 1024);
     let (scrub, space, history) = (reading.scrub(), reading.space(), reading.history());
-    let audit = reading.audit(node.as_ref().map(|node| node.data.as_path()));
-    let limits = reading.limits();
-    let delivery = reading.delivery();
+    let data = node.as_ref().map(|node| node.data.as_path());
+    let (audit, backup, limits) = (reading.audit(data), reading.backup(data), reading.limits());
+    let (delivery, proxy) = (reading.delivery(), reading.proxy());
     let (log, sandbox) = (reading.log(), reading.sandbox());
     let (timing, otlp) = (reading.timing(), reading.otlp());
     let start_limit = Duration::from_millis(reading.count("raft.start_limit_ms"));
     if let Some(node) = &node {
         reading.require_outside("keys.root", &root_key, &node.data);
-        if let Some(folder) = &key_folder {
-            reading.require_outside("keys.folder", folder, &node.data);
-        }
+        key_folder.iter().for_each(|folder| reading.require_outside("keys.folder", folder, &node.data));
         reading.require_outside("tls.folder", &tls.folder, &node.data);
         for (name, path) in [("delivery.log_folder", &delivery.log_folder), ("delivery.log_file", &delivery.log_file)] {
             path.iter().for_each(|path| reading.require_outside(name, path, &node.data));
@@ -279,8 +283,10 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
             space,
             audit,
             history,
+            backup,
             limits,
             delivery,
+            proxy,
             log,
             otlp,
             timing,

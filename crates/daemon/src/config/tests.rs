@@ -291,6 +291,14 @@ fn incomplete_seals_and_certificates_are_refused() {
         ("[tls]\nauthorities = '/a'", "`tls.operators`"),
         ("[listen]\nadmin = '0.0.0.0:1'\nadmin_token_file = '/t'", "`tls.admin_certificate`"),
         ("[delivery]\nallow_private = ['10.0.0.0/8 ports=1']", "`ports=1` is not a condition"),
+        ("[proxy]\nurl = 'http://me:5ec2e7@proxy.test:1'", "`proxy.url` must not contain a login"),
+        ("[proxy]\nurl = 'proxy.test:1'\nbypass = ['*']", "`proxy.bypass`: `*` is not a domain"),
+        ("[backup]\nlocation = 'backups'", "`backup.location` must be an absolute path"),
+        ("[backup]\nlocation = '/var/lib/bascule/backups'", "must be outside the data folder"),
+        ("[backup]\nendpoint = 'https://me:5ec2e7@s3.test'", "without a login or a path"),
+        ("[backup]\ntime = '24:00'", "must be a time in UTC"),
+        ("[proxy]\nnames = ['example.com']", "no effect without `proxy.url`"),
+        ("[console]\noidc_scopes = ['a\"b']", "is not a scope"),
     ] {
         let text = format!("[node]\nregion = 'eu-central-1'\naccount = '000000000000'\n{text}");
         let error = format!("{:?}", load_config(&text, &[], &[]).unwrap_err());

@@ -113,6 +113,12 @@ pub enum Error {
         /// The missing events.
         gaps: String,
     },
+    /// A bucket for backups has no source of credentials.
+    #[error("there are no credentials for the bucket with the backups: {why}")]
+    BackupCredentials {
+        /// What is wrong with the variables.
+        why: String,
+    },
     /// A backup cannot be verified or restored.
     #[error("cannot use the backup `{}`: {why}", path.display())]
     Backup {
@@ -431,6 +437,7 @@ impl Error {
             | Self::Egress(_)
             | Self::KeyProviders { .. }
             | Self::NothingToLend { .. }
+            | Self::BackupCredentials { .. }
             | Self::SecretExposed { .. }
             | Self::Damaged(_)
             | Self::DamageDetected { .. }

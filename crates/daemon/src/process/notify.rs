@@ -47,9 +47,11 @@ impl SystemdNotifier {
         self.send(&format!("RELOADING=1\nMONOTONIC_USEC={now_us}\nSTATUS=reloading"));
     }
 
-    /// Reports why the node is temporarily not serving.
+    /// Reports why the node is temporarily not serving. That ends the unit's start, because the machine's boot must not
+    /// depend on other machines, a key provider or free space.
     pub fn waiting(&self, why: &str) {
-        self.send(&format!("STATUS={why}"));
+        // A line break would begin another assignment.
+        self.send(&format!("READY=1\nSTATUS={}", why.replace('\n', " ")));
     }
 
     /// Reports the start of shutdown.
@@ -87,16 +89,17 @@ mod tests {
         let path = folder.path().join("notify");
         let socket = UnixDatagram::bind(&path).unwrap();
         let notify = SystemdNotifier::open(Some(path.as_os_str()));
+        notify.waiting("a\nb");
         notify.ready();
         notify.reloading(17);
         notify.stopping();
         let mut heard = Vec::new();
-        for _ in 0..3 {
+        for _ in 0..4 {
             let mut buffer = [0; 128];
             let length = socket.recv(&mut buffer).unwrap();
             heard.push(String::from_utf8(buffer[..length].to_vec()).unwrap());
         }
-        let begins = ["READY=1\n", "RELOADING=1\nMONOTONIC_USEC=17\n", "STOPPING=1\n"];
+        let begins = ["READY=1\nSTATUS=a b", "READY=1\n", "RELOADING=1\nMONOTONIC_USEC=17\n", "STOPPING=1\n"];
         assert!(heard.iter().zip(begins).all(|(text, begin)| text.starts_with(begin)), "{heard:?}");
         SystemdNotifier::open(None).ready();
     }

@@ -34,7 +34,7 @@ use crate::process::system::Env;
 use crate::services::log_target::{FileSink, StderrSink};
 use crate::trust::key_providers::KeyProviders;
 use crate::trust::renewal::RenewalService;
-use crate::trust::{certificates, listener_certificates};
+use crate::trust::{certificates, listener_certificates, outbound_proxy};
 
 /// The identity, keys and certificates from which the node's services are built.
 pub struct Bootstrap {
@@ -115,9 +115,10 @@ pub fn load(
     let tls = Arc::new(server_tls(&settings.tls, listener_certificates.clone(), env)?);
     let roots = outbound_tls(settings, &env.clock)?;
     let rules = Egress::new(settings.delivery.allow_private.clone())?;
-    let outbound = Outbound::new(roots, rules, Arc::clone(&env.clock), Arc::clone(&spawn));
+    let outbound = Outbound::new(roots, rules, Arc::clone(&env.clock), Arc::clone(&spawn))
+        .with_proxy(outbound_proxy::load(settings)?);
     let (clock, entropy) = (Arc::clone(&env.clock), Arc::clone(&env.entropy));
-    let lent = crate::services::lent_credentials::load(settings, &clock, &spawn)?;
+    let lent = crate::services::lent_credentials::load(settings, &clock, &outbound)?;
     let adapter_ports = AdapterPorts { outbound: outbound.clone(), clock, entropy, lent };
     let (sink, files): (Arc<dyn Sink>, _) = match &settings.delivery.log_folder {
         Some(logs) => {

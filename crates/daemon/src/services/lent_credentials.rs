@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bascule_egress::Outbound;
 use bascule_egress::aws::credentials::source::{Source, SourceKind};
 use bascule_egress::aws::credentials::{self, RoleCredentials};
-use bascule_model::ambient::{Clock, Spawn};
+use bascule_model::ambient::Clock;
 use bascule_pki::client::{Roots, outbound};
 use bascule_targets::adapter::LentCredentials;
 
 use crate::config::Settings;
 use crate::process::error::{Error, file};
-use crate::services::bootstrap::outbound_tls;
 use crate::trust::key_providers::aws_variables;
 
 /// Returns `None` if the node lends to no account. Contacts nothing.
@@ -21,7 +21,7 @@ use crate::trust::key_providers::aws_variables;
 pub fn load(
     settings: &Settings,
     clock: &Arc<dyn Clock>,
-    spawn: &Arc<dyn Spawn>,
+    of_targets: &Outbound,
 ) -> Result<Option<LentCredentials>, Error> {
     let accounts = settings.delivery.lend_aws_credentials.clone();
     if accounts.is_empty() {
@@ -40,14 +40,14 @@ pub fn load(
     let invalid = |error: credentials::Error| Error::NothingToLend { why: error.to_string() };
     let region = settings.node.scope.region();
     let source = Source::new(kind, &variables, region).map_err(invalid)?;
-    let tls = match variables.ca_bundle() {
+    let client = match variables.ca_bundle() {
         Some(path) => {
             let bundle = bascule_pki::pem::read(&path).map_err(file("read", &path))?;
-            outbound(Roots::Only(&bundle), clock).map_err(Error::TargetTrust)?
+            of_targets.clone().with_roots(outbound(Roots::Only(&bundle), clock).map_err(Error::TargetTrust)?)
         }
-        None => outbound_tls(settings, clock)?,
+        None => of_targets.clone(),
     };
-    let credentials = |source| RoleCredentials::new(source, tls.clone(), Arc::clone(clock), Arc::clone(spawn));
+    let credentials = |source| RoleCredentials::new(source, &client);
     let (own, mut lent) = (credentials(source), BTreeMap::new());
     for (account, role) in accounts {
         let assumed =

@@ -46,6 +46,8 @@ pub struct ApiListeners {
     pub addresses: ApiAddresses,
     /// The links to the console, if it is enabled.
     pub console_links: Option<Arc<ConsoleLinks>>,
+    /// Makes the backups that callers ask for, and the scheduled ones.
+    pub backups: BackupService,
     /// Stops them.
     pub handle: ServiceHandle,
 }
@@ -70,7 +72,8 @@ pub async fn open(
         let url = settings.console.url(bound, &settings.tls.names);
         Arc::new(ConsoleLinks::new(url, Arc::clone(&env.clock), Arc::clone(&env.entropy)))
     });
-    let api_services = api_services(settings, bootstrap, behind, env, meter, runtimes);
+    let backups = BackupService::new(settings, bootstrap, services, env, meter, runtimes.tasks());
+    let api_services = api_services(settings, bootstrap, behind, &backups, env, runtimes);
     let api_services = Services { console_links: console_links.clone(), ..api_services };
     let stack = stack(settings, bootstrap, services, &api_services, meter);
     let listener = |socket| ListenerOptions {
@@ -109,7 +112,7 @@ pub async fn open(
         // Responses can call the API until here.
         drop(responses);
     });
-    Ok(ApiListeners { addresses, console_links, handle })
+    Ok(ApiListeners { addresses, console_links, backups, handle })
 }
 
 async fn run(
@@ -172,8 +175,8 @@ fn api_services(
     settings: &Settings,
     bootstrap: &Bootstrap,
     (services, delivery, observers): (&BaseServices, &Service, &Observers),
+    backups: &BackupService,
     env: &Env,
-    meter: &Meter,
     runtimes: &Runtimes,
 ) -> Services {
     Services {
@@ -189,7 +192,7 @@ fn api_services(
         root_keys: Arc::clone(&bootstrap.keys.root),
         token_issuer: services.token_issuer.clone(),
         console_links: None,
-        backups: Arc::new(BackupService::new(settings.recovery_key, bootstrap, services, env, meter, runtimes.tasks())),
+        backups: Arc::new(backups.clone()),
         clock: Arc::clone(&env.clock),
         spawn: runtimes.tasks(),
         probe: delivery.probe(),

@@ -17,11 +17,12 @@ use bascule_statemachine::ports::cluster::NodeReadiness;
 use bascule_view::store::ViewStore;
 
 use crate::config::Settings;
+use crate::disk::archive_check;
 use crate::disk::data_dir::{self, DataDir};
 use crate::disk::databases::Databases;
 use crate::disk::peer_addresses;
 use crate::disk::space_watch::SpaceMonitor;
-use crate::limits::{EARLY_API_AFTER_MS, PEERS_POLL_MS};
+use crate::limits::{EARLY_API_AFTER_MS, PEERS_POLL_MS, REPORT_WAIT_AFTER_MS};
 use crate::process::error::Error;
 use crate::process::runtimes::Runtimes;
 use crate::process::service_handle::ServiceHandle;
@@ -48,15 +49,15 @@ pub struct RunningNode {
     /// The cluster-wide revocation status.
     pub revocations: Arc<RevocationStatus>,
     observers: Observers,
-    /// The evaluation of alarms, the discovery of schemas, and the measurement of quotas.
-    tasks: [ServiceHandle; 3],
+    /// The evaluation of alarms, the discovery of schemas, the measurement of quotas, and scheduled backups.
+    tasks: [ServiceHandle; 4],
     links: ServiceHandle,
     delivery: ServiceHandle,
     freshness: ServiceHandle,
 }
 
 impl RunningNode {
-    /// Starts all services. The node is serving requests when this returns.
+    /// Starts all services. The node is serving requests when this returns. `waiting` is told of a long wait for peers.
     ///
     /// # Errors
     /// Fails on the first startup error.
@@ -67,6 +68,7 @@ impl RunningNode {
         env: &Env,
         metrics: &MetricsRegistry,
         runtimes: &Runtimes,
+        waiting: &dyn Fn(&str),
     ) -> Result<Self, Error> {
         let (meter, storage, views) = (&metrics.meter(), (bootstrap, databases), ViewStore::start(runtimes.tasks()));
         // They start first, because the groups apply their logs again as they start.
@@ -85,8 +87,7 @@ impl RunningNode {
         let enforcer = enforce_revocations(settings, bootstrap, &services, env, runtimes);
         watch_disk_space(settings, databases, &services, env, meter, runtimes);
         let (shards, clock) = (bootstrap.identity.shards(), Arc::clone(&env.clock));
-        crate::disk::archive_check::start(shards, &databases.tables, &services.groups, clock, meter, runtimes.tasks())
-            .await;
+        archive_check::start(shards, &databases.tables, &services.groups, clock, meter, runtimes.tasks()).await;
         let delivery = delivery_service(settings, bootstrap, databases, &services, env, meter, runtimes);
         let behind = (&services, &delivery, &observers);
         let open_api = || Box::pin(api_listeners::open(settings, bootstrap, behind, env, meter, runtimes));
@@ -103,7 +104,7 @@ impl RunningNode {
                         enforcer.apply();
                         early_api = Some(open_api().await?);
                     }
-                    begin.await?
+                    reporting_wait(begin, waiting).await?
                 }
             }
         };
@@ -126,7 +127,8 @@ impl RunningNode {
         let revocations = Arc::clone(&enforcer.status);
         let alarms = observers.start_alarms(&services, env, meter, runtimes);
         let quotas = quotas::start(&services, Arc::clone(&databases.rows) as _, env, meter, runtimes);
-        let tasks = [alarms, observers.start_discovery(&services, runtimes), quotas];
+        let backups = crate::maintenance::backup::scheduled::start(settings, &api.backups, runtimes)?;
+        let tasks = [alarms, observers.start_discovery(&services, runtimes), quotas, backups];
         Ok(Self { services, api, region, revocations, observers, tasks, links, delivery, freshness })
     }
 
@@ -159,6 +161,15 @@ impl RunningNode {
         services.view_store.stop();
         orderly
     }
+}
+
+/// Waits for the majority that `confirmed` needs, and says so if that takes long.
+async fn reporting_wait<T>(mut confirmed: impl Future<Output = T> + Unpin, waiting: &dyn Fn(&str)) -> T {
+    if let Ok(result) = tokio::time::timeout(Duration::from_millis(REPORT_WAIT_AFTER_MS), &mut confirmed).await {
+        return result;
+    }
+    waiting("the node waits to reach a majority of the nodes, and to catch up with them; see `bascule cluster status`");
+    confirmed.await
 }
 
 /// Starts the tasks that need the node to be a member of its cluster, and that end with the runtime.

@@ -261,6 +261,7 @@ impl NodeRun<'_> {
         let mut signals = Signals::catch()?;
         let metrics = Arc::new(MetricsRegistry::start()?.showing_names(self.options.settings.listen.admin_bus_metrics));
         metrics::watch_process(&metrics.meter(), Arc::clone(&env.clock));
+        bascule_telemetry::process_metrics::watch(&metrics.meter(), env.clock.wall());
         let notify = SystemdNotifier::of_process();
         let (readiness, revocations, auditor) = Default::default();
         let context = ProcessContext { env, levels, notify, metrics, readiness, revocations, auditor };
@@ -429,7 +430,10 @@ impl NodeRun<'_> {
         }
         let storage = (&bootstrap, &*databases);
         let (folder, metrics) = (&self.options.folder, &context.metrics);
-        let running_node = RunningNode::build(settings, folder, storage, &context.env, metrics, &self.runtimes).await?;
+        let build = context.showing_waits(async |waiting| {
+            RunningNode::build(settings, folder, storage, &context.env, metrics, &self.runtimes, waiting).await
+        });
+        let running_node = build.await?;
         let scrub = self.watch_for_damage(context, storage, &running_node);
         Ok(StartedNode { bootstrap, running_node, reload_failures, _scrub: scrub })
     }

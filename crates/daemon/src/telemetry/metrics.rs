@@ -51,7 +51,7 @@ impl MetricsRegistry {
         Self { shows_names, ..self }
     }
 
-    /// Returns the meter for creating instruments, whose names must start with `bascule`.
+    /// Returns the meter for creating instruments, whose names start with `bascule`, except those of the process.
     #[must_use]
     pub fn meter(&self) -> Meter {
         self.provider.meter("bascule")

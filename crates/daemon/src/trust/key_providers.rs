@@ -26,6 +26,7 @@ use crate::config::Settings;
 use crate::disk::data_dir::NodeIdentity;
 use crate::process::error::Error;
 use crate::process::system::Env;
+use crate::trust::outbound_proxy;
 use crate::trust::peer_setup::PeerSetup;
 
 /// The keys that a node keeps or uses outside its data folder.
@@ -80,6 +81,7 @@ impl KeyProviders {
             entropy: Arc::clone(&env.entropy),
             spawn: Arc::clone(spawn),
             aws_variables: aws_variables(),
+            proxy: outbound_proxy::load(settings)?,
         };
         let registry = Registry::new(identity.cluster, configured(settings)?, Arc::clone(&files), &env);
         let registry = Arc::new(registry.map_err(|why| invalid(settings, why))?);

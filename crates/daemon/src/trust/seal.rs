@@ -24,7 +24,7 @@ use crate::process::error::Error;
 use crate::process::supplied_secret;
 use crate::process::system::{self, LeaderTaskLifetime, System, TaskMonitor, TaskSpawner};
 use crate::trust::certificates::OPERATOR_KEY;
-use crate::trust::key_providers;
+use crate::trust::{key_providers, outbound_proxy};
 
 use files::KeyFile;
 
@@ -179,8 +179,8 @@ struct Opener<'a> {
 
 impl<'a> Opener<'a> {
     fn new(settings: &'a Settings, recovery: Option<RecoveryKey>, spawn: Arc<dyn Spawn>) -> Result<Self, Error> {
-        let aws_variables = key_providers::aws_variables();
-        let env = ProviderEnv { clock: Arc::new(System), entropy: Arc::new(System), spawn, aws_variables };
+        let (aws_variables, proxy) = (key_providers::aws_variables(), outbound_proxy::load(settings)?);
+        let env = ProviderEnv { clock: Arc::new(System), entropy: Arc::new(System), spawn, aws_variables, proxy };
         let mut sealer = Sealer::new(key_providers::configured(settings)?, env);
         sealer.recovery = recovery;
         // The earlier secret may have been withdrawn after the start that needed it.

@@ -13,7 +13,8 @@ use crate::process::error::Error;
 use crate::trust::certificates::AUTHORITY_KEY;
 use crate::trust::key_providers;
 
-/// Checks the providers' credentials, the local keys, the CA's key and the console's client secret.
+/// Checks the providers' credentials, the local keys, the CA's key, the console's client secret and the credentials
+/// for backups.
 ///
 /// # Errors
 /// Fails if the provider file is invalid, or if one of these files is open to all users.
@@ -30,8 +31,12 @@ pub fn check(settings: &Settings) -> Result<(), Error> {
     let in_folder = settings.key_folder.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
     let local_keys = in_folder.filter(|path| path.extension().is_some_and(|extension| extension == "key"));
     let authority = (!settings.tls.external).then(|| settings.tls.folder.join(AUTHORITY_KEY));
-    for path in
-        credentials.into_iter().chain(local_keys).chain(authority).chain(settings.console.secret_file().cloned())
+    for path in credentials
+        .into_iter()
+        .chain(local_keys)
+        .chain(authority)
+        .chain(settings.console.secret_file().cloned())
+        .chain(settings.backup.credentials_file.clone())
     {
         let mode = path.metadata().map_or(0, |metadata| metadata.mode() & 0o7777);
         if is_open_to_all(mode) {

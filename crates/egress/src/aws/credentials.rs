@@ -6,6 +6,7 @@
 //! a secret in an error.
 
 mod fetch;
+mod profile;
 pub mod source;
 
 use std::sync::Arc;
@@ -15,7 +16,6 @@ use parking_lot::Mutex;
 use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
 use bascule_model::connection::Secret;
 use bascule_model::time::{BootMillis, Millis};
-use bascule_pki::client::OutboundConfig;
 
 use crate::aws::credentials::fetch::Fetcher;
 use crate::aws::credentials::source::Source;
@@ -75,11 +75,11 @@ impl Schedule {
 }
 
 impl RoleCredentials {
-    /// Contacts nothing. `tls` verifies a source that uses HTTPS.
+    /// Contacts nothing. The operator has chosen the source, so the rules of `outbound` do not apply to it.
     #[must_use]
-    pub fn new(source: Source, tls: OutboundConfig, clock: Arc<dyn Clock>, spawn: Arc<dyn Spawn>) -> Arc<Self> {
-        let fetcher =
-            Fetcher::new(source, &Outbound::new(tls, Egress::anywhere(), Arc::clone(&clock), Arc::clone(&spawn)));
+    pub fn new(source: Source, outbound: &Outbound) -> Arc<Self> {
+        let fetcher = Fetcher::new(source, &outbound.clone().with_rules(Egress::anywhere()));
+        let (clock, spawn) = (Arc::clone(&outbound.clock), Arc::clone(outbound.spawn()));
         Arc::new(Self { fetcher, cached: Mutex::new(None), turn: Arc::default(), clock, spawn })
     }
 

@@ -1,7 +1,7 @@
 //! Signs requests with AWS Signature Version 4
 //! (<https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_sigv-create-signed-request.html>).
 //!
-//! S3 has other rules for paths, and is not supported.
+//! S3 has other rules for paths, so its keys must have no character that needs escaping.
 
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, HOST};
@@ -9,6 +9,7 @@ use http::{HeaderMap, HeaderValue, Request};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 
 use bascule_keyring::signature::{sha256_hex, sigv4};
+use bascule_model::connection::Secret;
 use bascule_model::time::Millis;
 
 use crate::aws::credentials::Credentials;
@@ -39,7 +40,7 @@ pub fn sign(
     service: &str,
     now: Millis,
 ) -> Result<(), Error> {
-    let time = now.rfc3339_seconds().replace(['-', ':'], "");
+    let time = timestamp(now);
     let host = HeaderValue::from_str(request.uri().authority().map_or("", http::uri::Authority::as_str));
     let headers = request.headers_mut();
     headers.entry(HOST).or_insert(host.map_err(|_| Error)?);
@@ -52,13 +53,48 @@ pub fn sign(
     let (names, lines) = canonical_headers(request.headers());
     let (path, query) = (canonical_path(request.uri().path()), canonical_query(request.uri().query().unwrap_or("")));
     let canonical = format!("{}\n{path}\n{query}\n{lines}\n{names}\n{}", request.method(), sha256_hex(request.body()));
-    let scope = format!("{}/{region}/{service}/aws4_request", time.get(..8).unwrap_or_default());
-    let text = format!("{ALGORITHM}\n{time}\n{scope}\n{}", sha256_hex(canonical.as_bytes()));
-    let signature = hex::encode(sigv4(credentials.secret.reveal(), &scope, &text));
+    let scope = scope(&time, region, service);
+    let signature = signature(credentials, &time, &scope, &canonical);
     let key = &credentials.key_id;
     let value = format!("{ALGORITHM} Credential={key}/{scope}, SignedHeaders={names}, Signature={signature}");
     request.headers_mut().insert(AUTHORIZATION, sensitive(&value)?);
     Ok(())
+}
+
+/// Returns the URL of a `GET` of `/` at `server`, with `query` and a signature that lasts for `seconds`.
+#[must_use]
+pub fn presigned_url(
+    (server, query): (&str, &str),
+    credentials: &Credentials,
+    (region, service): (&str, &str),
+    now: Millis,
+    seconds: u32,
+) -> Secret {
+    let (time, host) = (timestamp(now), server.split_once("://").map_or(server, |(_, host)| host));
+    let (scope, escape) =
+        (scope(&time, region, service), |text: &str| percent_encode(text.as_bytes(), ESCAPED).to_string());
+    let token = credentials.session_token.as_ref().map(|it| format!("&X-Amz-Security-Token={}", escape(it.reveal())));
+    let query = canonical_query(&format!(
+        "{query}&X-Amz-Algorithm={ALGORITHM}&X-Amz-Credential={}&X-Amz-Date={time}&X-Amz-Expires={seconds}\
+         &X-Amz-SignedHeaders=host{}",
+        escape(&format!("{}/{scope}", credentials.key_id)),
+        token.unwrap_or_default(),
+    ));
+    let canonical = format!("GET\n/\n{query}\nhost:{host}\n\nhost\n{}", sha256_hex(b""));
+    Secret::new(format!("{server}/?{query}&X-Amz-Signature={}", signature(credentials, &time, &scope, &canonical)))
+}
+
+fn timestamp(now: Millis) -> String {
+    now.rfc3339_seconds().replace(['-', ':'], "")
+}
+
+fn scope(time: &str, region: &str, service: &str) -> String {
+    format!("{}/{region}/{service}/aws4_request", time.get(..8).unwrap_or_default())
+}
+
+fn signature(credentials: &Credentials, time: &str, scope: &str, canonical_request: &str) -> String {
+    let text = format!("{ALGORITHM}\n{time}\n{scope}\n{}", sha256_hex(canonical_request.as_bytes()));
+    hex::encode(sigv4(credentials.secret.reveal(), scope, &text))
 }
 
 /// A header value that `Debug` hides.
@@ -113,8 +149,6 @@ pub fn canonical_query(query: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use bascule_model::connection::Secret;
-
     use super::*;
 
     fn credentials(session_token: Option<&str>) -> Credentials {
@@ -160,6 +194,20 @@ mod tests {
             assert_eq!(request.uri().path_and_query().unwrap().as_str(), target);
             let shown = format!("{request:?}");
             assert!(!shown.contains("to/ken") && !shown.contains(signature), "{shown}");
+        }
+    }
+
+    #[test]
+    fn a_presigned_url_has_the_signature_of_the_signer_for_amazon_msk() {
+        let (to, now) = ("https://kafka.us-east-1.amazonaws.com", Millis::parse("2026-01-02T03:04:05Z").unwrap());
+        for (token, signature) in [
+            (None, "be543217ab07a3a3cc7bb496d375ef37bafc2e8843392b118493efabb6031448"),
+            (Some("to/ken+="), "f688e87f1641b5deaeab3a4611b58d3422c91cba0a2660ab756055f6a60e777a"),
+        ] {
+            let scope = ("us-east-1", "kafka-cluster");
+            let url = presigned_url((to, "Action=kafka-cluster:Connect"), &credentials(token), scope, now, 900);
+            assert!(url.reveal().starts_with(&format!("{to}/?Action=kafka-cluster%3AConnect&")), "{}", url.reveal());
+            assert!(url.reveal().ends_with(&format!("&X-Amz-Signature={signature}")), "{}", url.reveal());
         }
     }
 

@@ -9,6 +9,7 @@ pub mod delivery_log;
 mod handlers;
 pub mod metrics;
 pub mod otlp;
+pub mod process_metrics;
 pub mod spans;
 
 bascule_handlers::feature! {

@@ -5,13 +5,14 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_ingress::errors;
 use bascule_model::arn::{Arn, Scope};
-use bascule_model::connection::AuthKind;
+use bascule_model::connection::{AuthKind, AwsClaim};
 use bascule_model::fault::Fault;
 use bascule_model::name::BusName;
 use bascule_routing::credentials;
 use bascule_statemachine::codec::control::{self, PutResource, ResourceKey};
 use bascule_statemachine::control::archive::BUS_KIND;
 use bascule_statemachine::control::destination;
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::level::resources::ResourceLevels;
 use bascule_view::{Connection, Resource, View};
 
@@ -83,7 +84,7 @@ impl Referrer<'_> {
         let account = arn.account().ok_or_else(absent)?;
         if account == self.scope.account() {
             if let Some(stored) = self.view.connection(account, &key.name).filter(|_| key.kind == "connection") {
-                check_destination(&put.kind, &put.name, stored).map_err(errors::fault)?;
+                check_destination(self.view, &put.kind, &put.name, stored).map_err(errors::fault)?;
             }
             put.references.push(key);
             return Ok(());
@@ -107,11 +108,16 @@ pub(super) fn refers_to(view: &View, resource: &Resource, (arn, key): &(Arn, Res
     resource.references.iter().any(is_it)
 }
 
-/// Whether the API destination or service destination of this name can use a login.
-pub fn fits(kind: &str, name: &str, login: AuthKind) -> bool {
+/// Whether the API destination or service destination of this name can use a login. One for AWS has a `claim`.
+pub fn fits(view: &View, kind: &str, name: &str, login: AuthKind, claim: Option<&AwsClaim>) -> bool {
     let is_http = kind == destination::KIND;
     match login {
-        AuthKind::Aws => false,
+        // A connection that names its services is meant only for those.
+        AuthKind::Aws => {
+            name.starts_with("kafka/")
+                && view.has(Feature::KafkaLogins)
+                && claim.is_some_and(|it| it.services.is_empty())
+        }
         AuthKind::Nkey => name.starts_with("nats/"),
         AuthKind::ApiKey => is_http || name.starts_with("grpc/"),
         AuthKind::Signing => is_http,
@@ -119,11 +125,20 @@ pub fn fits(kind: &str, name: &str, login: AuthKind) -> bool {
     }
 }
 
+/// Names a login that does not fit the destination of this name.
+#[must_use]
+pub fn describe_unfit(name: &str, login: AuthKind) -> String {
+    let is_limited = login == AuthKind::Aws && name.starts_with("kafka/");
+    let condition = if is_limited { " that names services, or any below feature level 3" } else { "" };
+    format!("a login of type {}{condition}", login.word())
+}
+
 /// Fails if a destination that is about to be stored cannot use the connection's login. A deauthorized connection
 /// passes, because its next login is checked instead.
-pub(crate) fn check_destination(kind: &str, name: &str, stored: &Connection) -> Result<(), Fault> {
-    let unfit = credentials::kind(stored).filter(|login| stored.authorized && !fits(kind, name, *login));
+pub(crate) fn check_destination(view: &View, kind: &str, name: &str, stored: &Connection) -> Result<(), Fault> {
+    let unfit = credentials::kind(stored)
+        .filter(|login| stored.authorized && !fits(view, kind, name, *login, stored.claim.as_ref()));
     let Some(login) = unfit else { return Ok(()) };
-    let reason = format!("destination `{name}` cannot use a login of type {}; choose another connection", login.word());
+    let reason = format!("destination `{name}` cannot use {}; choose another connection", describe_unfit(name, login));
     Err(Fault::invalid("ConnectionArn", reason, stored.name.as_str()))
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bascule_api::admin::v1::CreateBackupResponse;
+use bascule_api::admin::v1::{CreateBackupResponse, ScheduledBackups};
 use bascule_api::status::Refusal;
 use bascule_model::ambient::PortFuture;
 use bascule_view::View;
@@ -14,6 +14,9 @@ pub trait Backups: Send + Sync {
 
     /// Like [`Backups::start`], but copies the groups that have no leader from this node's replicas.
     fn start_emergency(&self, level: u32) -> PortFuture<'_, Result<EmergencyBackup, Refusal>>;
+
+    /// Describes the scheduled backups, if this node is configured for them.
+    fn scheduled(&self) -> Option<ScheduledBackups>;
 }
 
 /// A backup that may lack acknowledged writes.

@@ -70,6 +70,7 @@ async fn an_account_does_not_wait_for_all_calls_of_another() {
         entropy: Arc::clone(&still) as _,
         spawn: still,
         aws_variables: Variables::default(),
+        proxy: None,
     };
     // The local provider has slots for its operations, and the others for their attempts.
     for slots in [Some(FairSlots::new(PROVIDER_LIMIT_CALLS)), None] {

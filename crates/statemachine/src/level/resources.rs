@@ -261,30 +261,36 @@ pub const SERVICE_DESTINATION: ResourceLevels = ResourceLevels {
     arn: ArnForm { label: Some("target"), names: NameForm::Pair, ..ArnForm::of("bascule") },
     feature: Feature::ServiceDestinations,
     request: "bascule.v1.CreateServiceDestinationRequest",
-    settings: &[(
-        Feature::ServiceDestinations,
-        &[
-            "name",
-            "description",
-            "connection_arn",
-            "addresses",
-            "plaintext",
-            "topic",
-            "key",
-            "sasl_mechanism",
-            "sasl_mechanism=KAFKA_SASL_MECHANISM_UNSPECIFIED",
-            "sasl_mechanism=KAFKA_SASL_MECHANISM_PLAIN",
-            "sasl_mechanism=KAFKA_SASL_MECHANISM_SCRAM_SHA_256",
-            "sasl_mechanism=KAFKA_SASL_MECHANISM_SCRAM_SHA_512",
-            "subject",
-            "stream",
-            "tls_first",
-            "virtual_host",
-            "exchange",
-            "routing_key",
-        ],
-    )],
+    settings: &[
+        (Feature::KafkaLogins, &["sasl_extensions"]),
+        (
+            Feature::ServiceDestinations,
+            &[
+                "name",
+                "description",
+                "connection_arn",
+                "addresses",
+                "plaintext",
+                "topic",
+                "key",
+                "sasl_mechanism",
+                "sasl_mechanism=KAFKA_SASL_MECHANISM_UNSPECIFIED",
+                "sasl_mechanism=KAFKA_SASL_MECHANISM_PLAIN",
+                "sasl_mechanism=KAFKA_SASL_MECHANISM_SCRAM_SHA_256",
+                "sasl_mechanism=KAFKA_SASL_MECHANISM_SCRAM_SHA_512",
+                "subject",
+                "stream",
+                "tls_first",
+                "virtual_host",
+                "exchange",
+                "routing_key",
+            ],
+        ),
+    ],
 };
+
+/// The kind, and also the name, of the state of scheduled backups.
+pub const BACKUP_RECORD_KIND: &str = "backup-record";
 
 /// Links to other regions.
 pub const REGION_LINK: ResourceLevels = ResourceLevels {
@@ -456,6 +462,7 @@ pub const API_KINDS: &[ResourceLevels] = &[
 pub(super) fn put_level(put: &PutResource) -> u32 {
     match put.kind.as_str() {
         keys::KIND => spec_level::<keys::KeySpec>(&put.spec),
+        BACKUP_RECORD_KIND => Feature::ScheduledBackups.level(),
         token_keys::KIND => spec_level::<token_keys::TokenKeys>(&put.spec),
         regions::LINK_PAIRING_KIND | regions::ACCEPTANCE_PAIRING_KIND => spec_level::<regions::Pairing>(&put.spec),
         alarms::RECORD_KIND => spec_level::<alarms::AlarmRecord>(&put.spec),

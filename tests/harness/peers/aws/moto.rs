@@ -1,13 +1,11 @@
 //! Runs moto's server, creates resources in it, and reads what they received.
 
 use std::cell::RefCell;
-use std::fs::{self, File};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::fs;
+use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::sync::{Arc, Weak};
-use std::thread;
-use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
 use base64::Engine;
@@ -19,14 +17,14 @@ use crate::peers::Arrival;
 use crate::peers::aws::fake::{arrival, bus_entry, items, record, text};
 use crate::peers::aws::wire::Request;
 use crate::peers::aws::{ACCOUNT, Resource, SQS_FIFO};
-use crate::wait::{LONG_PAUSE, WAIT_TIMEOUT};
+use crate::process::Server;
 
 /// The queue that receives from a topic.
 const INBOX: &str = "inbox";
 
 pub(super) struct Moto {
     pub(super) address: SocketAddr,
-    process: Child,
+    _process: Server,
     home: tempfile::TempDir,
 }
 
@@ -41,16 +39,11 @@ impl Moto {
             return Ok(moto);
         }
         let (home, address) = (tempfile::tempdir()?, TcpListener::bind("127.0.0.1:0")?.local_addr()?);
-        let (mut command, log) = (Command::new(program), File::create(home.path().join("log"))?);
+        let mut command = Command::new(program);
         command.env_clear().env("HOME", home.path()).env("AWS_EC2_METADATA_DISABLED", "true").current_dir(&home);
-        command.args(["-H", "127.0.0.1", "-p", &address.port().to_string()]).stdout(log.try_clone()?).stderr(log);
-        let moto = Arc::new(Self { address, process: command.spawn()?, home });
-        let began = Instant::now();
-        while TcpStream::connect(address).is_err() {
-            let log = fs::read_to_string(moto.home.path().join("log"))?;
-            ensure!(began.elapsed() < 2 * WAIT_TIMEOUT, "moto did not start: {log}");
-            thread::sleep(LONG_PAUSE);
-        }
+        command.args(["-H", "127.0.0.1", "-p", &address.port().to_string()]);
+        let process = Server::start(&mut command, address, &home.path().join("log"))?;
+        let moto = Arc::new(Self { address, _process: process, home });
         // Otherwise moto would try to run a function in Docker.
         moto.post("/moto-api/config", &[], json!({"lambda": {"use_docker": false}}).to_string())?;
         moto.post("/moto-api/recorder/start-recording", &[], String::new())?;
@@ -199,10 +192,4 @@ impl Moto {
 fn scope(resource: Resource, service: &str) -> String {
     let region = resource.region;
     format!("AWS4-HMAC-SHA256 Credential=x/20260101/{region}/{service}/aws4_request, SignedHeaders=host, Signature=0")
-}
-
-impl Drop for Moto {
-    fn drop(&mut self) {
-        let _ = self.process.kill().and_then(|()| self.process.wait());
-    }
 }

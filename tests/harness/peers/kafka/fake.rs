@@ -1,4 +1,4 @@
-//! A fake Kafka cluster that demands a PLAIN login. It reads and writes with the protocol library.
+//! A fake Kafka cluster that demands a PLAIN login, or any token. It reads and writes with the protocol library.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -49,6 +49,8 @@ pub struct State {
     pub throttle_ms: i32,
     /// Each stored record, with its broker.
     pub records: Vec<(i32, Arrival)>,
+    /// The first message of each OAUTHBEARER login.
+    pub token_logins: Vec<String>,
     behaviour: Behaviour,
     is_stopped: bool,
 }
@@ -130,15 +132,18 @@ fn serve(mut client: TcpStream, id: i32, state: &Mutex<State>) -> Outcome {
         match header.request_api_key {
             18 => state.versions().encode(&mut reply, version)?,
             17 => {
-                let is_plain = SaslHandshakeRequest::decode(request, version)?.mechanism.as_str() == "PLAIN";
+                let mechanism = SaslHandshakeRequest::decode(request, version)?.mechanism;
+                let is_offered = ["PLAIN", "OAUTHBEARER"].contains(&mechanism.as_str());
                 let answer = SaslHandshakeResponse::default().with_mechanisms(vec!["PLAIN".into()]);
-                answer.with_error_code(if is_plain { 0 } else { 33 }).encode(&mut reply, version)?;
+                answer.with_error_code(if is_offered { 0 } else { 33 }).encode(&mut reply, version)?;
             }
             36 => {
                 let given = SaslAuthenticateRequest::decode(request, version)?.auth_bytes;
-                is_logged_in = given == format!("\0app\0{PASSWORD}");
-                // A careless broker repeats the password.
                 let text = String::from_utf8_lossy(&given).into_owned();
+                let has_token = text.starts_with("n,,\x01auth=Bearer ");
+                state.token_logins.extend(has_token.then(|| text.clone()));
+                is_logged_in = has_token || text == format!("\0app\0{PASSWORD}");
+                // A careless broker repeats the password.
                 let answer = SaslAuthenticateResponse::default().with_error_message(Some(text.into()));
                 answer.with_error_code(if is_logged_in { 0 } else { 58 }).encode(&mut reply, version)?;
             }

@@ -14,7 +14,7 @@ use crate::verbs::cluster::offline::daemon_output;
 /// A backup and the key that opens it.
 #[derive(Debug, Args)]
 pub struct BackupSource {
-    /// The backup
+    /// The backup: a file, `-` for stdin, or a folder or `s3://BUCKET/PREFIX` for the newest scheduled one there
     pub file: PathBuf,
     /// A copy of the cluster's root key (`keys.root`) from the time of the backup or later
     #[arg(long, value_name = "FILE", required_unless_present = "recovery_key")]
@@ -22,7 +22,7 @@ pub struct BackupSource {
     /// The private half of the recovery key, in place of `--root-key`
     #[arg(long, value_name = "FILE", conflicts_with = "root_key")]
     recovery_key: Option<PathBuf>,
-    /// Override a setting of the node, such as `keys.folder`; may be repeated
+    /// Override a setting of the node, such as `keys.folder` or `backup.endpoint`; may be repeated
     #[arg(long, value_name = "SECTION.KEY=VALUE")]
     set: Vec<String>,
 }

@@ -4,7 +4,7 @@ use std::env;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use clap::Args;
 
@@ -66,7 +66,7 @@ fn exec_daemon(words: Vec<OsString>, secret: &[OsString], variable: &EnvLookup) 
     Error::DaemonNotRun { path: program, source }
 }
 
-/// Runs `basculed` and returns its standard output.
+/// Runs `basculed` on our standard input, and returns its standard output.
 ///
 /// # Errors
 /// Fails if it cannot be run, or with what `failed` makes of its error message.
@@ -76,7 +76,8 @@ pub fn daemon_output(
     failed: &dyn Fn(String) -> Error,
 ) -> Result<Vec<u8>, Error> {
     let path = find_daemon(words, &[], variable)?;
-    let output = Command::new(&path).args(words).output().map_err(|source| Error::DaemonNotRun { path, source })?;
+    let output = Command::new(&path).args(words).stdin(Stdio::inherit()).output();
+    let output = output.map_err(|source| Error::DaemonNotRun { path, source })?;
     if output.status.success() {
         return Ok(output.stdout);
     }

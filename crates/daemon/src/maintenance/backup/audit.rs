@@ -12,7 +12,6 @@ use bascule_audit::proof::manifest::restored_node;
 use bascule_audit::record::Log;
 use bascule_audit_store::{AuditFolder, Extent, LogId, PortableSegment};
 use bascule_keyring::at_rest::AtRestCipher;
-use bascule_keyring::error::Error as KeyError;
 use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::codec::control::audit_anchors::AuditAnchor;
@@ -22,7 +21,7 @@ use bascule_view::View;
 use crate::audit::copies::catalog::Catalog;
 use crate::audit::copies::{AuditCopies, anchor_of, ended_at, ended_logs, logs_of};
 use crate::maintenance::backup::audit_part::AuditPart;
-use crate::maintenance::backup::file::{BackupWriter, GroupRows};
+use crate::maintenance::backup::file::{Content, GroupRows};
 
 /// A record holds this much of a segment.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -70,14 +69,11 @@ impl AuditExport {
         Self { copies: Arc::clone(copies), anchors: Some((GroupId::CONTROL, rows)), logs, parts }
     }
 
-    /// Returns the next record of the file, or `None` after the last.
-    ///
-    /// # Errors
-    /// Fails if the crypto library does.
-    pub async fn write_next(&mut self, writer: &mut BackupWriter) -> Result<Option<Vec<u8>>, KeyError> {
+    /// Returns the content of the next record, or `None` after the last.
+    pub async fn next_content(&mut self) -> Option<Content> {
         match self.anchors.take() {
-            Some(rows) => writer.write(&rows).map(Some),
-            None => self.next().await.map(|part| writer.write_audit(&part)).transpose(),
+            Some(rows) => Some(Content::Rows(rows)),
+            None => self.next().await.map(Content::Audit),
         }
     }
 

@@ -3,7 +3,8 @@
 //! A file is a header (see `bascule_api::backup`) and encrypted records, each after its length (4 bytes, big-endian). A
 //! record holds a group's number (4) and rows of that group: the canonical key and the value, each after its length
 //! (4). An empty record ends the file. Rows are in their logical form, so the format does not depend on storage.
-//! Other records hold audit logs (see `audit_part`).
+//! Other records hold audit logs (see `audit_part`). In the index of a scheduled backup, each record names a part that
+//! holds the real one (see `bascule_backups::part`).
 
 use std::io::{self, ErrorKind, Read};
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use bytes::Bytes;
 
 use bascule_api::admin::v1::{Backup, BackupContents, BackupReport};
 use bascule_api::backup::{BackupHeader, HeaderError};
+use bascule_backups::part::Part;
 use bascule_keyring::backup::{BackupCipher, key_context, parse_id};
 use bascule_keyring::error::Error as KeyError;
 use bascule_keyring::provider::{KeyProvider, WrappedKey};
@@ -34,6 +36,17 @@ const RECORD_LIMIT_BYTES: usize = 16 << 20;
 
 /// Rows of one group.
 pub type GroupRows = (GroupId, Vec<(Key, Bytes)>);
+
+/// The content of one record.
+pub enum Content {
+    /// Rows.
+    Rows(GroupRows),
+    /// A piece of the audit logs.
+    Audit(AuditPart),
+}
+
+/// Reads and decrypts a part.
+pub type ReadPart = Box<dyn Fn(&Part) -> Result<Bytes, String>>;
 
 /// Why a backup cannot be read. Positions are in bytes from the start of the file.
 #[derive(Debug, thiserror::Error)]
@@ -64,6 +77,9 @@ pub enum FileError {
     /// The file continues after its last record.
     #[error("it is damaged: other data follows its end at byte {0}. Use another copy")]
     Trailing(u64),
+    /// The file is an index, and a part cannot be read.
+    #[error("it is the index of a scheduled backup, and {0}")]
+    Part(String),
     /// An audit segment cannot be stored.
     #[error("its audit logs cannot be restored: {0}")]
     Audit(io::Error),
@@ -115,21 +131,33 @@ impl BackupWriter {
         ))
     }
 
-    /// Returns the record for some rows of a group.
-    pub fn write(&mut self, (group, rows): &GroupRows) -> Result<Vec<u8>, KeyError> {
+    /// Counts some content, and returns the plain text of its record.
+    pub fn encode(&mut self, content: &Content) -> Vec<u8> {
+        let (group, rows) = match content {
+            Content::Rows(rows) => rows,
+            Content::Audit(part) => {
+                self.audit.count(part);
+                return part.encode();
+            }
+        };
         let mut plain = group.0.to_be_bytes().to_vec();
         for (key, value) in rows {
             count(&mut self.contents, key);
             plain.extend(record::field(&key.canonical()));
             plain.extend(record::field(value));
         }
+        plain
+    }
+
+    /// Returns the next record of the file.
+    pub fn encrypt(&mut self, plain: Vec<u8>) -> Result<Vec<u8>, KeyError> {
         Ok(record::field(&self.cipher.encrypt(plain)?))
     }
 
-    /// Returns the record for a part of the audit logs.
-    pub fn write_audit(&mut self, part: &AuditPart) -> Result<Vec<u8>, KeyError> {
-        self.audit.count(part);
-        Ok(record::field(&self.cipher.encrypt(part.encode())?))
+    /// Returns the next record of the file, with this content.
+    pub fn write(&mut self, content: &Content) -> Result<Vec<u8>, KeyError> {
+        let plain = self.encode(content);
+        self.encrypt(plain)
     }
 
     /// Returns the last record, and what was written.
@@ -164,6 +192,8 @@ pub struct BackupReader<R> {
     pub cluster: ClusterId,
     /// Takes the audit logs. Without it, they are only authenticated and counted.
     pub audit_import: Option<AuditImport>,
+    /// Needed if the file is an index.
+    pub read_part: Option<ReadPart>,
     audit: AuditTotals,
     contents: BackupContents,
     cipher: BackupCipher,
@@ -188,6 +218,7 @@ impl<R: Read> BackupReader<R> {
             backup,
             cluster,
             audit_import: None,
+            read_part: None,
             audit: AuditTotals::default(),
             contents,
             cipher,
@@ -204,14 +235,11 @@ impl<R: Read> BackupReader<R> {
 
     /// Returns the next rows. `None` means that the whole file is intact.
     pub fn read(&mut self) -> Result<Option<GroupRows>, FileError> {
-        let mut plain = match self.first_record.take() {
-            Some(first) => first,
-            None => self.read_record()?,
-        };
+        let mut plain = self.next_content()?;
         while let Some(part) = AuditPart::decode(&plain) {
             self.audit.count(&part);
             self.audit_import.as_mut().map_or(Ok(()), |import| import.add(part)).map_err(FileError::Audit)?;
-            plain = self.read_record()?;
+            plain = self.next_content()?;
         }
         if plain.is_empty() {
             return match self.fill(&mut [0]) {
@@ -226,9 +254,34 @@ impl<R: Read> BackupReader<R> {
         Ok(Some((group, rows)))
     }
 
+    /// Returns the parts that an index lists, without reading them.
+    pub fn parts(mut self) -> Result<Vec<Part>, FileError> {
+        let mut parts = Vec::new();
+        loop {
+            match self.next_record()? {
+                last if last.is_empty() => return Ok(parts),
+                record => parts.push(Part::decode(&record).ok_or_else(|| FileError::Newer(self.backup.build.clone()))?),
+            }
+        }
+    }
+
     /// Describes what was read.
     pub fn report(&self) -> BackupReport {
         self.audit.add_to(report(self.backup.clone(), self.contents))
+    }
+
+    /// Returns the next record, or the one in the part that it names.
+    fn next_content(&mut self) -> Result<Bytes, FileError> {
+        let record = self.next_record()?;
+        match (Part::decode(&record), &self.read_part) {
+            (None, _) => Ok(record),
+            (Some(part), Some(read)) => read(&part).map_err(FileError::Part),
+            (Some(_), None) => Err(FileError::Part("a pipe does not bring its parts. Name its location".to_owned())),
+        }
+    }
+
+    fn next_record(&mut self) -> Result<Bytes, FileError> {
+        self.first_record.take().map_or_else(|| self.read_record(), Ok)
     }
 
     fn read_record(&mut self) -> Result<Bytes, FileError> {

@@ -1,13 +1,14 @@
 //! Opens a backup file and a node's databases in a process that is not a running node.
 
 use std::fmt::Display;
-use std::fs::File;
+use std::io::{Cursor, Read};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use opentelemetry::metrics::Meter;
 
+use bascule_api::backup::BackupHeader;
 use bascule_keyring::mac::IndexKey;
 use bascule_keyring::node_keys::NodeKeys;
 use bascule_keyring::recovery::RecoveryKey;
@@ -29,27 +30,34 @@ use crate::process::system::{self, Env, System};
 use crate::telemetry::metrics::MetricsRegistry;
 use crate::trust::recovery_key;
 
+/// Reads a backup from wherever it is.
+pub(super) type Reader = BackupReader<Box<dyn Read>>;
+
 impl BackupSource {
     /// Opens the backup, and also returns its root keys. A file with them must be outside the existing folder `data`.
-    pub(super) fn open(&self, data: &Path) -> Result<(BackupReader<File>, RootKeys), Error> {
-        let (open, entropy) = (|| File::open(&self.file).map_err(FileError::Io), Arc::new(System) as _);
+    pub(super) fn open(&self, data: &Path) -> Result<(Reader, RootKeys), Error> {
+        let (mut from, entropy) =
+            (self.input.open().map_err(|error| self.error(FileError::Io(error)))?, Arc::new(System) as _);
+        // A pipe cannot be opened again, so the header is kept for the reader.
+        let (_, header) = BackupHeader::read(&mut from).map_err(|error| self.error(error))?;
         let root = if let Some(key) = self.recovery_key()? {
-            open()
-                .and_then(|mut file| recover_root_keys(&mut file, &key, &entropy))
-                .map_err(|error| self.error(error))?
+            recover_root_keys(&mut &header[..], &key, &entropy).map_err(|error| self.error(error))?
         } else {
-            let root = RootKeys::load(&self.root_key.clone().unwrap_or_default(), data, &Seal::default(), entropy);
+            let root = RootKeys::load(&self.args.root_key.clone().unwrap_or_default(), data, &Seal::default(), entropy);
             root.map_err(|error| self.error(format!("`--root-key`: {}", Error::Keys(error).chain())))?
         };
-        Ok((open().and_then(|file| BackupReader::open(file, &root)).map_err(|error| self.error(error))?, root))
+        let whole: Box<dyn Read> = Box::new(Cursor::new(header).chain(from));
+        let mut reader = BackupReader::open(whole, &root).map_err(|error| self.error(error))?;
+        reader.read_part = self.input.part_reader();
+        Ok((reader, root))
     }
 
     pub(super) fn recovery_key(&self) -> Result<Option<RecoveryKey>, Error> {
-        self.recovery_key.as_deref().map(recovery_key::read).transpose()
+        self.args.recovery_key.as_deref().map(recovery_key::read).transpose()
     }
 
     pub(super) fn error(&self, why: impl Display) -> Error {
-        Error::Backup { path: self.file.clone(), why: why.to_string() }
+        Error::Backup { path: self.input.name.clone(), why: why.to_string() }
     }
 }
 

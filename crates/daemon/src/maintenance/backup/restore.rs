@@ -3,7 +3,7 @@
 //! The cluster keeps its id and root key, to which all payloads are bound. It gets a new CA and new node keys, so the
 //! two clusters reject each other's nodes, certificates, sessions and receipt handles.
 
-use std::fs::{self, File};
+use std::fs;
 use std::sync::Arc;
 
 use bascule_keyring::ordering::OrderingSecrets;
@@ -32,15 +32,14 @@ use crate::disk::data_dir::{self, DataDir, InitState, NodeIdentity};
 use crate::disk::databases::Databases;
 use crate::maintenance::backup::BackupSource;
 use crate::maintenance::backup::audit::AuditImport;
-use crate::maintenance::backup::file::BackupReader;
-use crate::maintenance::backup::offline::with_node;
+use crate::maintenance::backup::offline::{Reader, with_node};
 use crate::maintenance::init;
 use crate::process::error::Error;
 use crate::process::system::System;
 use crate::trust::seal;
 
 /// Creates the data folder, keys and certificates, like `init`. A failure removes the files again.
-pub fn restore(source: &BackupSource, settings: &Settings) -> Result<BackupReport, Error> {
+pub(super) fn restore(source: &BackupSource, settings: &Settings) -> Result<BackupReport, Error> {
     let settings = &init::prepare(settings, source.recovery_key()?)?;
     let folder = DataDir::create(&settings.node.data)?;
     create_node(source, settings, &folder).inspect_err(|_| remove_created(settings))
@@ -63,9 +62,9 @@ fn create_node(source: &BackupSource, settings: &Settings, folder: &DataDir) -> 
 }
 
 /// Writes the node keys, certificates and databases. Returns the identity without storing it.
-pub fn write_node(
+pub(super) fn write_node(
     source: &BackupSource,
-    (reader, root): (&mut BackupReader<File>, &RootKeys),
+    (reader, root): (&mut Reader, &RootKeys),
     settings: &Settings,
     folder: &DataDir,
 ) -> Result<NodeIdentity, Error> {
@@ -87,7 +86,7 @@ pub fn write_node(
 
 async fn write_groups(
     source: &BackupSource,
-    (reader, root): (&mut BackupReader<File>, &RootKeys),
+    (reader, root): (&mut Reader, &RootKeys),
     settings: &Settings,
     databases: &Databases,
     secrets: &OrderingSecrets,

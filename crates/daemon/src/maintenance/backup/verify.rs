@@ -45,10 +45,12 @@ impl Drop for ScratchFolder {
 }
 
 /// Verifies the backup, using a new folder inside `parent`. Also describes the gaps in its archives, if it has any.
-pub fn verify(source: &BackupSource, parent: &Path) -> Result<(BackupReport, Option<String>), Error> {
+pub(super) fn verify(source: &mut BackupSource, parent: &Path) -> Result<(BackupReport, Option<String>), Error> {
     let parent = parent.canonicalize().map_err(file("found", parent))?;
     let scratch = ScratchFolder(parent.join(format!("bascule-verify-{}", KeyId::generate(&System)?)));
     data_dir::create_dir(&scratch.0)?;
+    source.input.make_repeatable(scratch.0.join("copy.backup"))?;
+    let source = &*source;
     let folder = DataDir::create(&scratch.0.join(DATA))?;
     let (mut reader, root) = source.open(folder.path())?;
     let settings = seal::open(scratch_settings(source, &reader.backup, &scratch.0)?, source.recovery_key()?)?;
@@ -78,7 +80,7 @@ fn scratch_settings(source: &BackupSource, backup: &Backup, scratch: &Path) -> R
     ];
     Ok(config::read(&ConfigSources {
         defaults: vec![("keys.folder", inside("managed"))],
-        flags: source.set.clone(),
+        flags: source.args.set.clone(),
         omitted: vec!["listen.peer"],
         forced: paths.into_iter().chain(fixed_settings(backup)).collect(),
         ..ConfigSources::default()

@@ -52,6 +52,7 @@ impl Error {
             Self::SuppliedSecret { .. } | Self::ListenerCertificate { .. } => "Correct the file or its path",
             Self::KeyProviders { .. } => "Correct the file; docs/key-providers.md describes it",
             Self::NothingToLend { .. } => "Correct the variables, or remove the setting; see docs/aws-targets.md",
+            Self::BackupCredentials { .. } => "Set `backup.credentials_file`; see docs/backup.md",
             Self::SecretExposed { .. } => "Replace the secret if another user may have read it",
             Self::Egress(_) => "Correct the ranges",
             Self::File { source, .. } => file_advice(source),

@@ -19,7 +19,7 @@ use bascule_model::time::Millis;
 
 use crate::aws::credentials::source::{Settings, Source};
 use crate::aws::credentials::{Credentials, Error};
-use crate::aws::sigv4;
+use crate::aws::{element, sigv4};
 use crate::failure::Failure;
 use crate::http::Http;
 use crate::limits::ROLE_DOCUMENT_LIMIT_BYTES;
@@ -35,14 +35,14 @@ type Issued = (Credentials, Option<Millis>);
 pub(super) struct Fetcher {
     settings: Settings,
     https: Http,
-    /// Most sources are on the node's host and have no TLS.
+    /// Most sources are on the node's host and have no TLS. A proxy could read their credentials, so none is used.
     http: Http,
     spawn: Arc<dyn Spawn>,
 }
 
 impl Fetcher {
     pub(super) fn new(source: Source, outbound: &Outbound) -> Self {
-        let (https, http) = (outbound.https(), outbound.http(&Security::Plaintext));
+        let (https, http) = (outbound.https(), outbound.clone().with_proxy(None).http(&Security::Plaintext));
         Self { settings: source.0, https, http, spawn: Arc::clone(outbound.spawn()) }
     }
 
@@ -168,12 +168,6 @@ pub fn web_identity_credentials(response: &str) -> Option<Credentials> {
 
 fn malformed(who: &str) -> Error {
     Error(format!("the response of {who} has no valid credentials"))
-}
-
-/// The text of the first XML element of this name. Credentials have no characters that XML escapes.
-fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
-    let (_, rest) = xml.split_once(&format!("<{name}>"))?;
-    Some(rest.split_once(&format!("</{name}>"))?.0.trim())
 }
 
 fn from_xml(text: &str) -> Option<Issued> {

@@ -22,7 +22,7 @@ fn parts(feature_level: u32) -> Vec<Vec<u8>> {
     let backup = Backup { feature_level, build: "9.9".to_owned(), ..Backup::default() };
     let (mut writer, header) = BackupWriter::start(backup, ClusterId([7; 16]), &root(1), None, &System).unwrap();
     let mut parts = vec![header];
-    parts.extend(sample().iter().map(|rows| writer.write(rows).unwrap()));
+    parts.extend(sample().into_iter().map(|rows| writer.write(&Content::Rows(rows)).unwrap()));
     parts.push(writer.finish().unwrap().0);
     parts
 }

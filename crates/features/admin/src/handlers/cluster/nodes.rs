@@ -104,6 +104,7 @@ impl Handlers {
         described.incomplete_archives = gaps.incomplete_archives(&view);
         described.unchecked_archive_node_ids = gaps.unchecked.iter().map(|node| node.0).collect();
         described.accepts_old_keys = self.services.key_status.summary().accepts_old_keys().then_some(true);
+        described.backups = self.services.backups.scheduled();
         let ending_certificates = self.services.expiring_certs.all().iter().map(to_api::expiring_certificate).collect();
         Ok(DescribeClusterResponse { ending_certificates, ..described })
     }

@@ -78,6 +78,7 @@ pub(super) fn cluster(
         upgrade: Some(upgrade(&status.upgrade)),
         ending_certificates: Vec::new(),
         accepts_old_keys: None,
+        backups: None,
     })
 }
 

@@ -1,6 +1,6 @@
 //! Refuses changes of a connection that would redirect or break the targets that use it.
 
-use bascule_handlers::resources::references::fits;
+use bascule_handlers::resources::references::{describe_unfit, fits};
 use bascule_model::connection::{self, Auth};
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::target::Route;
@@ -18,15 +18,18 @@ pub(super) fn check_delete(view: &View, stored: &Connection) -> Result<(), Fault
 
 /// Fails if a destination or a target that uses the connection cannot use the new login.
 pub(super) fn check_login(view: &View, stored: &Connection, new: &Auth) -> Result<(), Fault> {
-    if let Some(user) = view.users_of(stored.account, stored.uid).find(|user| !fits(&user.kind, &user.name, new.kind()))
-    {
-        let (name, login) = (&user.name, new.kind().word());
-        let reason = format!(
-            "is used by destination `{name}`, which cannot use a login of type {login}: create another connection"
-        );
+    let claim = if let Auth::Aws(access) = new { Some(access.claim()) } else { None };
+    let mut users = view.users_of(stored.account, stored.uid);
+    if let Some(user) = users.find(|user| !fits(view, &user.kind, &user.name, new.kind(), claim.as_ref())) {
+        let (name, login) = (&user.name, describe_unfit(&user.name, new.kind()));
+        let reason = format!("is used by destination `{name}`, which cannot use {login}: create another connection");
         return Err(Fault::invalid_state(Kind::Connection, stored.name.to_string(), reason));
     }
-    let claim = if let Auth::Aws(access) = new { Some(access.claim()) } else { None };
+    // Such a destination and its targets were stored without the permission that AWS credentials need.
+    if let Some(user) = view.users_of(stored.account, stored.uid).find(|_| claim.is_some() && stored.claim.is_none()) {
+        let reason = format!("is used by destination `{}`: for AWS credentials, create another connection", user.name);
+        return Err(Fault::invalid_state(Kind::Connection, stored.name.to_string(), reason));
+    }
     let is_unreachable = |user: &User<'_>| {
         matches!(user.target.route, Route::Aws { .. })
             && !user.is_left_over

@@ -1,0 +1,22 @@
+//! Gives the outbound proxy its login.
+
+use std::sync::Arc;
+
+use bascule_egress::Proxy;
+use bascule_providers::credentials::read_private;
+
+use crate::config::Settings;
+use crate::config::proxy::ProxyConfig;
+use crate::process::error::Error;
+
+/// Returns the proxy, if the node has one. Contacts nothing.
+///
+/// # Errors
+/// Fails if `proxy.login_file` is unreadable, open to all users, or has no login.
+pub fn load(settings: &Settings) -> Result<Option<Arc<Proxy>>, Error> {
+    let Some(ProxyConfig { proxy, login_file }) = settings.proxy.clone() else { return Ok(None) };
+    let Some(path) = login_file else { return Ok(Some(Arc::new(proxy))) };
+    let refused = |why: String| Error::SuppliedSecret { name: "`proxy.login_file`", path: path.clone(), why };
+    let login = read_private(&path).map_err(|error| refused(error.to_string()))?;
+    Ok(Some(Arc::new(proxy.with_login(&login).map_err(|why| refused(why.to_owned()))?)))
+}

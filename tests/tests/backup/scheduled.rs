@@ -1,0 +1,206 @@
+//! Checks the backups that a cluster makes by itself, in a folder and in a bucket.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Context as _, ensure};
+use bascule_api::admin::v1::{DescribeClusterRequest, ScheduledBackups};
+use bascule_tests::backup::TestBackup;
+use bascule_tests::chance::now_s;
+use bascule_tests::client::{Client, entry};
+use bascule_tests::command::{run, run_json, run_with_context};
+use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::nodes::{Nodes, Plan, Ways};
+use bascule_tests::peers::s3::{LOCATION, S3, SECRET};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
+use bascule_tests::{Outcome, orders, peers, skip};
+use serde_json::{Value, json};
+
+use super::{PATTERN, is_long};
+
+const EVENT_BYTES: usize = 50_000;
+
+/// Archives these events, which all differ, after those with lower numbers.
+async fn archive(client: &Client, numbers: std::ops::Range<u64>) -> Outcome {
+    let end = numbers.end;
+    for some in numbers.collect::<Vec<_>>().chunks(4) {
+        let detail = |number: &u64| json!({"text": orders::random_text(*number, EVENT_BYTES)}).to_string();
+        client.put(some.iter().map(|number| entry("test.backup", "t", &detail(number))).collect()).await?;
+    }
+    until("the archive", WAIT_TIMEOUT, async || Ok((client.archive_totals("all").await?.0 == end).then_some(()))).await
+}
+
+async fn state_with(
+    client: &Client,
+    what: &str,
+    holds: impl Fn(&ScheduledBackups) -> bool,
+) -> Outcome<ScheduledBackups> {
+    let state = async || -> Outcome<_> {
+        Ok(client.session().cluster().describe_cluster(DescribeClusterRequest::default()).await?.into_inner().backups)
+    };
+    match until(what, 8 * WAIT_TIMEOUT, async || Ok(state().await.ok().flatten().filter(&holds))).await {
+        Err(error) => Err(error.context(format!("{:?}", state().await))),
+        found => found,
+    }
+}
+
+/// Waits for a backup that begins after this call.
+async fn next_backup(client: &Client) -> Outcome<ScheduledBackups> {
+    let now = now_s();
+    state_with(client, "a new backup", |it| it.last_verified_time.is_some_and(|began| began.seconds > now)).await
+}
+
+/// Restarts the daemon with further settings, and waits for a backup other than `last`.
+async fn back_up(daemon: &mut Daemon, settings: &[&str], last: &str) -> Outcome<ScheduledBackups> {
+    daemon.terminate()?;
+    let starting = daemon.launch(&settings.iter().flat_map(|setting| ["--set", setting]).collect::<Vec<_>>())?;
+    daemon.wait_ready(&starting)?;
+    state_with(&Client::operator(daemon).await?, "a backup", |it| it.last_verified != last).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_later_backup_sends_only_what_is_new_and_notices_damage() -> Outcome {
+    let (count, percent) = if is_long() { (10_000, 5) } else { (500, 25) };
+    let (mut daemon, folder) = (Daemon::start(&Options::default().set("node.groups=2"))?, tempfile::tempdir()?);
+    let client = Client::operator(&daemon).await?;
+    client.archive("all", "default", PATTERN).await?;
+    archive(&client, 0..count).await?;
+    let location = format!("backup.location={}", folder.path().display());
+    let first = back_up(&mut daemon, &[&location, "backup.interval=365d"], "").await?;
+    ensure!(first.sent_bytes >= first.size_bytes && !first.overdue && first.failure.is_empty(), "{first:?}");
+    let began = first.last_verified_time.context("no time")?.seconds;
+    ensure!(daemon.metrics()?["bascule_backup_last_verified_timestamp_seconds"].to_string() == began.to_string());
+    archive(&Client::operator(&daemon).await?, count..count + count / 100).await?;
+    back_up(&mut daemon, &[&location, "backup.interval=2s", "backup.keep=1000"], &first.last_verified).await?;
+    daemon.terminate()?;
+
+    // A part's name begins with the time of the backup that wrote it.
+    let (mut written, mut oldest) = (BTreeMap::<String, u64>::new(), None);
+    for part in fs::read_dir(fs::read_dir(folder.path().join("parts"))?.next().context("no parts")??.path())? {
+        let part = part?;
+        let name = part.file_name().to_string_lossy().into_owned();
+        *written.entry(name.split('-').next().unwrap_or_default().to_owned()).or_default() += part.metadata()?.len();
+        oldest = oldest.take().into_iter().chain([part.path()]).min();
+    }
+    let sent: Vec<u64> = written.into_values().collect();
+    println!("the backups wrote {sent:?} bytes");
+    ensure!(sent[1] * 100 <= sent[0] * percent, "the backups wrote {sent:?} bytes");
+
+    let root_key = daemon.home().join("keys/root.key");
+    let newest = TestBackup { file: folder.path().to_owned(), root_key: root_key.clone() }.verify(&[])?;
+    ensure!(newest["Contents"]["ArchivedEvents"] == count + count / 100, "{newest}");
+    let (_, series) = first.last_verified.rsplit_once("Z-").context("no time in the name")?;
+    fs::copy(&first.last_verified, folder.path().join(format!("29990101T000000Z-{series}")))?;
+    let renamed = TestBackup { file: folder.path().to_owned(), root_key: root_key.clone() }.run("verify", &[])?;
+    ensure!(renamed.errors.contains("was renamed"), "{renamed:?}");
+    let oldest = oldest.context("no part")?;
+    let mut bytes = fs::read(&oldest)?;
+    bytes[20] ^= 1;
+    fs::write(&oldest, bytes)?;
+    let damaged = TestBackup { file: first.last_verified.into(), root_key }.run("verify", &[])?;
+    let name = oldest.file_name().unwrap_or_default().to_string_lossy();
+    ensure!(damaged.code == Some(1) && damaged.errors.contains(&*name), "{damaged:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_root_key_and_each_restore_share_no_parts_with_earlier_backups() -> Outcome {
+    let folder = tempfile::tempdir()?;
+    let location = format!("backup.location={}", folder.path().display());
+    let plan = Plan { groups: 1, ways: Ways::Straight, ..Plan::zones(1) }.set(&location).set("backup.interval=365d");
+    let mut original = Nodes::first(&plan)?;
+    let client = original.client(1).await?;
+    client.archive("all", "default", PATTERN).await?;
+    archive(&client, 0..40).await?;
+    let often = ["backup.interval=2s", "backup.keep=2"];
+    back_up(original.node_mut(1)?, &often, "").await?;
+    next_backup(&original.client(1).await?).await?;
+    let parts = fs::read_dir(folder.path().join("parts"))?.next().context("no parts")??.path();
+    let before: Vec<_> = fs::read_dir(parts)?.flatten().map(|part| part.path()).collect();
+    run_json(original.node(1)?, &["cluster", "rotation", "start", "root-key"])?;
+    let are_gone = async || Ok((!before.iter().any(|part| part.exists())).then_some(()));
+    until("the parts under the old key are deleted", 4 * WAIT_TIMEOUT, are_gone).await?;
+    original.node_mut(1)?.terminate()?;
+
+    let newest = TestBackup { file: folder.path().to_owned(), root_key: original.node(1)?.home().join("root.key") };
+    let backup = TestBackup { file: newest.verify(&[])?["File"].as_str().context("no file")?.into(), ..newest.clone() };
+    for _ in 0..2 {
+        let restored = Nodes::restore(&plan, &backup)?;
+        state_with(&restored.client(1).await?, "a backup", |it| it.last_verified_time.is_some()).await?;
+    }
+    ensure!(fs::read_dir(folder.path().join("parts"))?.count() == 3);
+    ensure!(newest.run("verify", &[])?.errors.contains("several clusters"));
+    Ok(())
+}
+
+async fn survive_the_leader_and_the_server(real: Option<&Path>) -> Outcome {
+    let mut s3 = S3::start(real).await?;
+    let mut plan = Plan { groups: 2, ways: Ways::Straight, ..Plan::zones(3) };
+    plan = plan.set(&format!("backup.location={LOCATION}")).set("backup.interval=3s").set("backup.keep=2");
+    plan.settings.extend(s3.settings());
+    let mut nodes = Nodes::form(&plan).await?;
+    let leader = nodes.leader(0, &nodes.numbers()).await?;
+    let asked = nodes.others(leader)[0];
+    let client = nodes.client(asked).await?;
+    client.archive("all", "default", PATTERN).await?;
+    archive(&client, 0..40).await?;
+    next_backup(&client).await?;
+
+    s3.hold_after(2);
+    archive(&client, 40..80).await?;
+    until("a backup is halfway", 4 * WAIT_TIMEOUT, async || Ok(s3.is_holding().then_some(()))).await?;
+    nodes.node_mut(leader)?.kill9()?;
+    s3.resume()?;
+    next_backup(&client).await?;
+
+    s3.hold_after(2);
+    archive(&client, 80..120).await?;
+    until("a backup is halfway", 4 * WAIT_TIMEOUT, async || Ok(s3.is_holding().then_some(()))).await?;
+    s3.kill();
+    state_with(&client, "the failure", |it| it.failure.contains(&s3.address.to_string()) && it.overdue).await?;
+    let status = run(nodes.node(asked)?, &["cluster", "status"])?.output;
+    ensure!(status.contains("#backups-fail") && !status.contains(SECRET), "{status}");
+    ensure!(nodes.node(asked)?.metrics()?["bascule_backup_failed"] > 0.0);
+    s3.resume()?;
+    next_backup(&client).await?;
+    ensure!(next_backup(&client).await?.failure.is_empty());
+    for number in nodes.others(leader) {
+        nodes.node_mut(number)?.kill9()?;
+    }
+
+    let (root_key, settings) =
+        (nodes.node(asked)?.home().join("root.key"), s3.settings().map(|it| format!("--set={it}")));
+    let settings = settings.each_ref().map(String::as_str);
+    let listed =
+        run_with_context(&root_key.with_extension("none"), &[&["backup", "list", LOCATION], &settings[..]].concat())?;
+    let report: Value = serde_json::from_str(&listed.output).with_context(|| format!("{listed:?}"))?;
+    let kept = report["Backups"].as_array().context("no list")?;
+    // The kill may have come between a backup and the deletion of the oldest.
+    ensure!((2..=3).contains(&kept.len()), "{report}");
+    for file in kept.iter().filter_map(|it| it["File"].as_str()) {
+        let verified = TestBackup { file: file.into(), root_key: root_key.clone() }.verify(&settings)?;
+        ensure!(verified["Contents"]["ArchivedEvents"] == 120, "{verified}");
+    }
+    let home = nodes.home().join("restored");
+    let config = ["--config", &bascule_tests::backup::write_config(&home)?, "--set=node.groups=2"];
+    let restored =
+        TestBackup { file: LOCATION.into(), root_key }.run("restore", &[config.as_slice(), &settings].concat())?;
+    ensure!(restored.code == Some(0), "{restored:?}");
+    let daemon = Daemon::start(&Options::default().home(&home).set("node.groups=2"))?;
+    ensure!(Client::operator(&daemon).await?.archive_totals("all").await?.0 == 120);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backups_to_a_bucket_survive_the_leader_and_the_server() -> Outcome {
+    survive_the_leader_and_the_server(None).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn real_bucket() -> Outcome {
+    match peers::installed("seaweedfs") {
+        Some(installed) => survive_the_leader_and_the_server(Some(&installed)).await,
+        None => Ok(skip("backup::scheduled::real_bucket", "`./x test --long` installs the peer")?),
+    }
+}
