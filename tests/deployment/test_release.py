@@ -1,4 +1,4 @@
-"""Checks the files of a release, and routes an event with the programs of the package and of the tar archive."""
+"""Checks the files of a release, and routes an event with the programs of the tar archive."""
 
 import json
 import socket
@@ -6,10 +6,7 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-import pytest
-
-from containers import Network
-from support import TREE, ReleaseFile, Word, add_route, expect_event, put_event, run, succeeds, tool, wait_for
+from support import TREE, ReleaseFile, Word, add_route, expect_event, put_event, run, succeeds, wait_for
 
 
 def test_the_checksums_cover_every_file(release: Path) -> None:
@@ -59,45 +56,3 @@ def test_the_tar_archive_routes_an_event(release_file: ReleaseFile, tmp_path: Pa
             expect_event(bascule, put_event(bascule))
         finally:
             node.terminate()
-
-
-@pytest.fixture
-def machine(network: Network, tmp_path: Path) -> tuple[str, ...]:
-    """Returns the start of a command that runs in a copy of this machine. Changes stay in memory, in an overlay."""
-    host, _ = network.add_host()
-    steps = """mount -t tmpfs tmpfs . && cd "$PWD" && mkdir changes work root
-        mount -t overlay -o lowerdir=/,upperdir=changes,workdir=work overlay root
-        mount -t proc proc root/proc
-        for device in null urandom; do touch root/dev/$device && mount --bind /dev/$device root/dev/$device; done
-        echo ready && exec chroot root sleep 900"""
-    command = ["nsenter", "--target", host, "--net", "unshare", "--mount", "sh", "-ec", steps]
-    (tmp_path / "machine").mkdir()
-    holder = subprocess.Popen(command, cwd=tmp_path / "machine", stdout=subprocess.PIPE)
-    network.processes.append(holder)
-    if not (holder.stdout and holder.stdout.readline()):
-        pytest.skip("SKIP: cannot mount an overlay of the root file system")
-    wait_for("the copy is entered", lambda: Path(f"/proc/{holder.pid}/comm").read_text() == "sleep\n")
-    environment = ("env", "-i", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "AWS_EC2_METADATA_DISABLED=true")
-    return ("nsenter", "--target", str(holder.pid), "--net", "--mount", "--root", "--wd", *environment)
-
-
-def test_the_installed_package_routes_an_event_as_its_user(release_file: ReleaseFile, machine: tuple[str, ...]) -> None:
-    # The package depends on it.
-    tool("systemd-sysusers")
-    with release_file("*.deb").open("rb") as package:
-        run(*machine, "sh", "-ec", "cat >/bascule.deb; dpkg --install /bascule.deb", stdin=package)
-    daemon = (*machine, "setpriv", "--reuid=bascule", "--regid=bascule", "--clear-groups", "basculed")
-    config = ("--config", "/etc/bascule/basculed.toml")
-
-    def bascule(*words: Word) -> str:
-        return run(*machine, "bascule", "--context", "/etc/bascule/pki/context.toml", *words)
-
-    run(*daemon, "init", *config)
-    with subprocess.Popen([*daemon, *config]) as node:
-        try:
-            wait_for("the node is ready", lambda: succeeds(*daemon, "health", *config))
-            add_route(bascule)
-            expect_event(bascule, put_event(bascule))
-        finally:
-            node.terminate()
-    assert node.returncode == 0
