@@ -313,7 +313,7 @@ check_other_languages() {
     fi
     say "release and deployment files"
     shellcheck --external-sources scripts/build-dist deploy/deb/* deploy/release/build deploy/release/version deploy/helm/bascule/scripts/* \
-        tests/deployment/run tests/deployment/install-tools tests/browser/install
+        tests/deployment/run tests/deployment/install-* tests/browser/install
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" deploy/release tests/deployment
     deploy/release/version >/dev/null
     say "tests of the test runner and of the license check"
@@ -623,13 +623,16 @@ real_peers() {
     [ ! -x "$BASCULE_PEERS/vault/bin/vault" ] || export BASCULE_VAULT="${BASCULE_VAULT:-$BASCULE_PEERS/vault/bin/vault}"
 }
 
-# Installs the tools of tests/deployment, and sets BASCULE_DEPLOYMENT_TOOLS to their folder.
+# Installs the tools of tests/deployment, and sets BASCULE_DEPLOYMENT_TOOLS and BASCULE_SYSTEMD to their folders.
 deployment_tools() {
     # Only root can run the tests that need these packages.
     [ "$(id -u)" != 0 ] || (PACKAGES="curl iproute2" && packages)
     tools="$cache/deployment-tools-$(checksum 16 <tests/deployment/install-tools)"
     locked deployment-tools tests/deployment/install-tools "$tools"
     export BASCULE_DEPLOYMENT_TOOLS="$tools/bin"
+    BASCULE_SYSTEMD="$cache/systemd-$(checksum 16 <tests/deployment/install-systemd)"
+    export BASCULE_SYSTEMD
+    locked systemd tests/deployment/install-systemd "$BASCULE_SYSTEMD"
 }
 
 # Installs Chromium, Playwright and axe, and sets BASCULE_BROWSER_PYTHON.
