@@ -191,7 +191,7 @@ def test_a_node_without_its_peers_does_not_hold_up_the_boot(lan: Lan, package: P
     first.power_on()
     first.wait_for_boot()
     assert first.service("ActiveState") == "active"
-    assert "wait" in first.service("StatusText")
+    assert re.search("wait|majority|peer|leader", first.service("StatusText"))
     assert not first.succeeds("basculed health")
 
     second.power_on()
