@@ -4,6 +4,8 @@ import os
 import shlex
 import signal
 import subprocess
+import threading
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -27,6 +29,7 @@ class Network:
     def __init__(self, folder: Path) -> None:
         self.folder, self.count = folder, 0
         self.processes: list[Process] = []
+        self.lock = threading.Lock()
         self.hosts = folder / "hosts"
         self.hosts.write_text("127.0.0.1 localhost\n")
         self.hosts.chmod(0o644)
@@ -35,20 +38,26 @@ class Network:
 
     def add_host(self) -> tuple[str, str]:
         """Returns the id of a process that holds a new network namespace, and its address."""
-        self.count += 1
-        holder = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; exec sleep 900"], stdout=subprocess.PIPE)
+        with self.lock:
+            self.count += 1
+            address = f"192.0.2.{self.count}"
+        holder = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; exec sleep 3600"], stdout=subprocess.PIPE)
         self.processes.append(holder)
         assert holder.stdout and holder.stdout.readline(), "cannot create a network namespace"
-        pid, link, address = str(holder.pid), f"host{holder.pid}", f"192.0.2.{self.count}"
+        pid, link = str(holder.pid), f"host{holder.pid}"
         run("ip", "link", "add", "name", link, "type", "veth", "peer", "name", "eth0", "netns", pid)
         run("ip", "link", "set", "dev", link, "master", "bridge0", "up")
         steps = f"link set dev lo up\naddress add {address}/24 dev eth0\nlink set dev eth0 up\n"
         run("nsenter", "--target", pid, "--net", "ip", "-batch", "-", input=steps)
         return pid, address
 
-    def set_name(self, name: str, address: str) -> None:
-        others = [line for line in self.hosts.read_text().splitlines(keepends=True) if line.split()[1] != name]
-        self.hosts.write_text("".join(others) + f"{address} {name}\n")
+    def set_name(self, name: str, address: str | None) -> None:
+        # Containers have mounted this file, so it can neither be replaced nor be empty for a moment.
+        with self.lock, self.hosts.open("r+") as file:
+            others = [line for line in file.readlines() if line.split()[1] != name]
+            file.seek(0)
+            file.write("".join(others) + (f"{address} {name}\n" if address else ""))
+            file.truncate()
 
     def close(self) -> None:
         for process in self.processes:
@@ -65,7 +74,8 @@ def send_signal(process: Process, number: int) -> None:
     """Signals process 1 of a container, which is the child of `unshare`."""
     if process.poll() is None:
         for child in Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().split():
-            os.kill(int(child), number)
+            with suppress(ProcessLookupError):
+                os.kill(int(child), number)
 
 
 def stop(process: Process) -> int:

@@ -22,9 +22,9 @@ ReleaseFile = Callable[[str], Path]
 Cli = Callable[..., str]
 
 
-def run(*command: Word, code: int = 0, **options: Any) -> str:
+def run(*command: Word, code: int = 0, timeout: int = 120, **options: Any) -> str:
     done: subprocess.CompletedProcess[str] = subprocess.run(
-        command, capture_output=True, text=True, timeout=120, **options
+        command, capture_output=True, text=True, timeout=timeout, **options
     )
     assert done.returncode == code, f"{command} exited with {done.returncode}:\n{done.stdout}{done.stderr}"
     return done.stdout if code == 0 else done.stdout + done.stderr
