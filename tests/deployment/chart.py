@@ -8,7 +8,8 @@ import yaml  # type: ignore[import-untyped]
 
 from support import Document, Word, run, tool
 
-IMAGE = ("--set", "image.repository=registry.example/bascule")
+REPOSITORY = "registry.example/bascule"
+IMAGE = ("--set", f"image.repository={REPOSITORY}")
 
 # By kind and name.
 Manifests = dict[tuple[str, str], Document]

@@ -1,8 +1,11 @@
 """Checks the packaged Helm chart without running it."""
 
+import json
+import shutil
 from pathlib import Path
 
 import pytest
+import yaml  # type: ignore[import-untyped]
 
 from chart import IMAGE, helm, manifests, template
 from support import TREE, ReleaseFile, Word, run, tool
@@ -10,7 +13,7 @@ from support import TREE, ReleaseFile, Word, run, tool
 VALUES: dict[str, tuple[Word, ...]] = {
     "defaults": (),
     "everything": ("--values", TREE / "tests/deployment/all-values.yaml"),
-    "least": ("--set", "formCluster=false,networkPolicy.enabled=false"),
+    "least": ("--set", "replicas=1,formCluster=false,networkPolicy.enabled=false,serviceAccount.create=false"),
 }
 
 
@@ -21,17 +24,22 @@ def test_the_chart_passes_lint(release_file: ReleaseFile, values: str) -> None:
 
 @pytest.mark.parametrize("values", VALUES)
 def test_the_manifests_match_the_schemas_of_kubernetes(release_file: ReleaseFile, tmp_path: Path, values: str) -> None:
-    text, path = template(release_file("*.tgz"), *IMAGE, *VALUES[values]), tmp_path / "all.yaml"
-    path.write_text(text)
+    rendered, path = manifests(release_file("*.tgz"), *VALUES[values]), tmp_path / "all.yaml"
+    built_in = [it for it in rendered.values() if it["kind"] not in ("Certificate", "PodMonitor", "PrometheusRule")]
+    path.write_text(yaml.safe_dump_all(built_in))
     report = run(tool("kubernetes-validate"), "--strict", path)
-    assert report.count(" passed for resource ") == text.count("\nkind: "), report
+    assert report.count(" passed for resource ") == len(built_in), report
 
 
 @pytest.mark.parametrize(
     ("words", "error"),
     [
         ((), "image.repository is not set"),
-        ((*IMAGE, "--set", "replicas=5"), "replicas"),
+        ((*IMAGE, "--set", "replica=5"), "replica"),
+        ((*IMAGE, "--set", "replicas=0"), "replicas"),
+        ((*IMAGE, "--set", "replicas=2"), "replicas"),
+        ((*IMAGE, "--set", "monitoring.podMonitor=true"), "networkPolicy.monitoring"),
+        ((*IMAGE, "--set", "serverCertificate.issuerRef.kind=Issuer"), "name"),
         ((*IMAGE, "--set-string", "account=12"), "account"),
         ((*IMAGE, "--set", "console.url=events.example"), "url"),
         ((*IMAGE, "--set", "drainSeconds=0"), "drainSeconds"),
@@ -51,7 +59,7 @@ def test_clients_reach_only_the_ports_that_are_turned_on(
     named = {port["name"]: port["containerPort"] for port in container["ports"]}
     services = [rendered[key] for key in [("Service", "bascule"), ("Service", "bascule-console")] if key in rendered]
     assert {named[port["targetPort"]] for service in services for port in service["spec"]["ports"]} == ports
-    nodes, clients, *_ = rendered["NetworkPolicy", "bascule"]["spec"]["ingress"]
+    nodes, _, clients, *_ = rendered["NetworkPolicy", "bascule"]["spec"]["ingress"]
     assert {port["port"] for port in clients["ports"]} == ports
     assert {port["port"] for port in nodes["ports"]} & ports == {6470}
     variables = {variable["name"]: variable.get("value") for variable in container["env"]}
@@ -61,3 +69,86 @@ def test_clients_reach_only_the_ports_that_are_turned_on(
     is_on = values == "everything"
     assert ("BASCULE__LISTEN__CONSOLE" in variables) == is_on
     assert variables.get("BASCULE__CONSOLE__URL") == ("https://events.example:6475" if is_on else None)
+
+
+@pytest.mark.parametrize("values", VALUES)
+def test_the_chart_renders_the_same_twice_and_names_its_namespace(release_file: ReleaseFile, values: str) -> None:
+    assert len({template(release_file("*.tgz"), *IMAGE, *VALUES[values]) for _ in range(2)}) == 1
+    for (kind, _), document in manifests(release_file("*.tgz"), *VALUES[values]).items():
+        assert kind != "Secret"
+        assert document["metadata"].get("namespace") == (None if kind.startswith("Cluster") else "events")
+
+
+@pytest.mark.parametrize("enabled", [True, False])
+def test_the_chart_is_an_optional_dependency(release_file: ReleaseFile, tmp_path: Path, enabled: bool) -> None:
+    (tmp_path / "charts").mkdir()
+    shutil.copy(release_file("*.tgz"), tmp_path / "charts")
+    dependency = {"name": "bascule", "version": "*", "condition": "bascule.enabled"}
+    parent = {"apiVersion": "v2", "name": "platform", "version": "1.0.0", "dependencies": [dependency]}
+    (tmp_path / "Chart.yaml").write_text(json.dumps(parent))
+    own = yaml.safe_load((TREE / "tests/deployment/all-values.yaml").read_text()) | {"enabled": enabled}
+    own["image"]["repository"] = "registry.example/bascule"
+    (tmp_path / "values.yaml").write_text(json.dumps({"bascule": own, "global": {"domain": "example"}}))
+    alone = manifests(release_file("*.tgz"), *VALUES["everything"]) if enabled else {}
+    nested = filter(None, yaml.safe_load_all(template(tmp_path)))
+    assert {(it["kind"], it["metadata"]["name"]): it for it in nested} == alone
+
+
+def test_the_defaults_of_the_templates_are_those_of_the_values(release_file: ReleaseFile) -> None:
+    """`--reuse-values` leaves out the values that the installed chart lacks."""
+    added = "replicas serverCertificate recoveryPublicKey seal drainCheckSeconds monitoring serviceAccount extraEnv"
+    added += " extraEnvFrom extraVolumes extraVolumeMounts commonLabels commonAnnotations podLabels"
+    without = ",".join(f"{name}=null" for name in added.split())
+    assert manifests(release_file("*.tgz"), "--set", without) == manifests(release_file("*.tgz"))
+
+
+def test_only_a_restart_brings_a_pod_other_settings(release_file: ReleaseFile) -> None:
+    def parts(values: str) -> tuple[object, object]:
+        rendered = manifests(release_file("*.tgz"), "--set", values)
+        maps = [it for (kind, _), it in rendered.items() if kind == "ConfigMap"]
+        return rendered["StatefulSet", "bascule"]["spec"]["template"], maps
+
+    pod, maps = parts("config=")
+    assert parts("config=mistake")[0] != pod and parts("config=mistake")[1] == maps
+    assert parts("replicas=5,formCluster=false,drainCheckSeconds=9")[0] == pod
+
+
+def test_the_hook_checks_every_pod_that_the_schema_allows(release_file: ReleaseFile) -> None:
+    schema = json.loads((TREE / "deploy/helm/bascule/values.schema.json").read_text())
+    (hook,) = manifests(release_file("*.tgz"))["Job", "bascule-hook"]["spec"]["template"]["spec"]["containers"]
+    assert {"name": "MAX_REPLICAS", "value": str(schema["properties"]["replicas"]["maximum"])} in hook["env"]
+
+
+def test_labels_and_annotations_reach_every_object_and_break_no_selector(release_file: ReleaseFile) -> None:
+    rendered = manifests(release_file("*.tgz"), *VALUES["everything"])
+    nodes, hook = (rendered[key]["spec"]["template"] for key in [("StatefulSet", "bascule"), ("Job", "bascule-hook")])
+    for document in [*rendered.values(), nodes, hook]:
+        assert document["metadata"]["labels"]["team"] == "events"
+        assert document["metadata"]["annotations"]["example.com/owner"] == "platform"
+    assert rendered["ServiceAccount", "team"]["metadata"]["annotations"]["example.com/role"] == "events"
+    assert nodes["spec"]["serviceAccountName"] == "team" and nodes["metadata"]["labels"]["tier"] == "backend"
+    selectors = [rendered[kind, "bascule"]["spec"]["selector"] for kind in ("PodDisruptionBudget", "PodMonitor")]
+    for selector in [rendered["Service", "bascule"]["spec"]["selector"], *(it["matchLabels"] for it in selectors)]:
+        assert selector.items() <= nodes["metadata"]["labels"].items()
+        assert not selector.items() <= hook["metadata"]["labels"].items()
+
+
+@pytest.mark.parametrize("job", ["bascule", "events/other"])
+def test_the_rules_are_the_projects_alerts_for_the_scraped_job(release_file: ReleaseFile, job: str) -> None:
+    rendered = manifests(release_file("*.tgz"), *VALUES["everything"], "--set", f"monitoring.job={job}")
+    monitor, rules = rendered["PodMonitor", "bascule"], rendered["PrometheusRule", "bascule"]
+    alerts = (TREE / "deploy/prometheus/alerts.yaml").read_text()
+    assert 'job="bascule"' in alerts
+    assert rules["spec"] == yaml.safe_load(alerts.replace('job="bascule"', f'job="{job}"'))
+    (endpoint,) = monitor["spec"]["podMetricsEndpoints"]
+    assert {"action": "replace", "targetLabel": "job", "replacement": job} in endpoint["relabelings"]
+    assert monitor["metadata"]["labels"]["release"] == rules["metadata"]["labels"]["release"] == "prometheus"
+
+
+def test_cert_manager_is_asked_for_all_names_and_writes_the_mounted_secret(release_file: ReleaseFile) -> None:
+    rendered = manifests(release_file("*.tgz"), *VALUES["everything"])
+    request = rendered["Certificate", "bascule"]["spec"]
+    assert request["ipAddresses"] == ["127.0.0.1", "192.0.2.7", "2001:db8::7"]
+    assert {"*.bascule-nodes.events.svc", "bascule.events.svc", "events.example"} <= set(request["dnsNames"])
+    volumes = rendered["StatefulSet", "bascule"]["spec"]["template"]["spec"]["volumes"]
+    assert {"name": "tls", "secret": {"secretName": request["secretName"], "defaultMode": 0o440}} in volumes

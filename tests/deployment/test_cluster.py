@@ -1,187 +1,377 @@
-"""Runs the chart's pods on the image's files, in network namespaces."""
+"""Installs, changes and upgrades the chart on a real control plane."""
 
 import json
+import lzma
+import os
+import secrets
+import shutil
 import subprocess
-from collections.abc import Callable
+import time
+from collections.abc import Iterator
 from functools import partial
+from pathlib import Path
 
 import pytest
 
-from chart import manifests
-from containers import Container, Image, Network
-from pods import Pod, wait_until_ready
-from support import ReleaseFile, add_route, expect_event, put_event, run, succeeds, tool, wait_for
+from chart import REPOSITORY
+from containers import Image, Network
+from control_plane import NAMESPACE, ControlPlane
+from installation import CONFIG, Installation
+from kubelet import Kubelet
+from support import TREE, ReleaseFile, expect_event, put_event, run, succeeds, tool, wait_for
 
-MakePods = Callable[..., list[Pod]]
+# The commit of version 0.3.0.
+PREVIOUS = "680f79c"
+# Longer than Kubernetes takes to call a pod unready.
+PROBES_SECONDS = 25
 
 
 @pytest.fixture
-def make_pods(release_file: ReleaseFile, image: Image, network: Network) -> MakePods:
-    def make(*values: str) -> list[Pod]:
-        # Fewer groups need less processor time.
-        rendered = manifests(release_file("*.tgz"), "--set", "config=node.groups = 2", *values)
-        return [Pod(index, rendered, image, network) for index in range(3)]
-
-    return make
+def cluster(release_file: ReleaseFile, image: Image, network: Network) -> Iterator[Installation]:
+    version = image.settings["Labels"]["org.opencontainers.image.version"]
+    kubelet = Kubelet(ControlPlane(network), {f"{REPOSITORY}:{version}": image})
+    yield Installation(release_file("*.tgz"), kubelet)
+    kubelet.close()
 
 
-def form_cluster(pods: list[Pod]) -> list[Pod]:
-    for pod in pods:
-        pod.create()
-    wait_until_ready(*pods)
-    add_route(pods[0].bascule)
-    return pods
+def new_certificate(folder: Path, name: str, *words: str | Path) -> tuple[str, str]:
+    """Writes NAME.crt and NAME.key, and returns their contents."""
+    certificate, key = folder / f"{name}.crt", folder / f"{name}.key"
+    new_key = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc", "-keyout", key)
+    run("openssl", "req", "-x509", "-subj", f"/CN={name}", *new_key, "-out", certificate, *words)
+    return certificate.read_text(), key.read_text()
 
 
-def is_whole(pod: Pod) -> bool:
-    status = pod.status()
-    states = [node["State"] for node in status["Nodes"] if node["State"] != "GONE"]
-    return states == ["ACTIVE"] * 3 and all(group["QuorumMargin"] == "1" for group in status["Groups"])
+def new_recovery_key(image: Image, folder: Path) -> str:
+    printed = run(image.root / "usr/bin/basculed", "recovery-key", "create", folder / "recovery.key")
+    return printed.split('recovery_public_key = "')[1].split('"')[0]
 
 
-def test_three_pods_form_a_cluster_and_drain_restart_and_rejoin(make_pods: MakePods) -> None:
-    cluster = form_cluster(make_pods())
-    assert len({pod.status()["ClusterId"] for pod in cluster}) == 1
-    assert [pod.node(pod)["Zone"] for pod in cluster] == ["zone-0", "zone-1", "zone-2"]
-    assert is_whole(cluster[0])
-    assert not any("bascule1." in pod.log() or "PRIVATE KEY" in pod.log() for pod in cluster), "a secret was logged"
+def is_sealed(cluster: Installation, index: int) -> bool:
+    return b"PRIVATE KEY" not in (cluster.pod(index).volumes["keys"] / "pki/authority.key").read_bytes()
+
+
+def test_a_mistake_stops_one_pod_and_its_correction_reaches_all(cluster: Installation) -> None:
+    cluster.form()
+    first, second, third = pods = [cluster.pod(index) for index in range(3)]
+    assert [cluster.node(index)["Zone"] for index in range(3)] == ["zone-0", "zone-1", "zone-2"]
+    assert len({pod.spec["nodeName"] for pod in pods}) == 3 and cluster.is_whole()
+    assert not any("bascule1." in pod.log() or "PRIVATE KEY" in pod.log() for pod in pods), "a secret was logged"
+    assert not cluster.api.get("serviceaccounts/bascule-hook"), "the hook keeps its rights"
+    (container,) = first.spec["containers"]
     for probe in ("startupProbe", "livenessProbe"):
-        get, ports = cluster[0].main[probe]["httpGet"], cluster[0].main["ports"]
-        (port,) = (port["containerPort"] for port in ports if port["name"] == get["port"])
-        url = f"http://{cluster[0].address}:{port}{get['path']}"
-        assert run("nsenter", "--target", cluster[1].host, "--net", tool("curl"), "-f", "--noproxy", "*", url) == "ok\n"
+        get = container[probe]["httpGet"]
+        (port,) = (port["containerPort"] for port in container["ports"] if port["name"] == get["port"])
+        assert run(tool("curl"), "-f", "--noproxy", "*", f"http://{first.address}:{port}{get['path']}") == "ok\n"
 
-    # The order of a rolling update.
-    for pod in reversed(cluster):
-        other = cluster[pod.index - 1]
-        before = pod.node(other)
-        assert "can be stopped now" in pod.pre_stop()
-        drained = pod.node(other)
-        assert (drained["State"], drained["LedGroupCount"]) == ("DRAINING", 0)
-        pod.stop()
-        order = put_event(other.bascule)
-        pod.create()
-        wait_until_ready(pod)
-        assert is_whole(pod) and pod.node(other)["Id"] == before["Id"]
-        expect_event(pod.bascule, order)
+    with cluster.traffic():
+        cluster.upgrade(config=CONFIG + 'log.levle = "debug"\n')
+        cluster.wait_for_log(2, "levle")
+        assert "can be stopped now" in third.pre_stop_output
+        time.sleep(PROBES_SECONDS)
+        assert first.is_ready and second.is_ready and not cluster.may_evict(0)
 
+    # A container that crashes meanwhile starts with the configuration that it had.
+    cluster.kubelet.down.add(second.name)
+    wait_for("the container has stopped", lambda: not second.is_ready)
+    cluster.kubelet.down.clear()
+    wait_for("both pods are ready again", lambda: first.is_ready and second.is_ready)
 
-def test_a_majority_is_ready_after_all_pods_stopped_and_an_operators_drain_lasts(make_pods: MakePods) -> None:
-    cluster = form_cluster(make_pods())
-    first, second, third = cluster
-    first.bascule("cluster", "drain", str(second.node(first)["Id"]))
-    second.pre_stop()
-    order = put_event(first.bascule)
-    for pod in cluster:
-        pod.stop()
-    first.create()
-    second.create()
-    wait_until_ready(first, second)
-    assert second.node(first)["State"] == "DRAINING"
-    expect_event(second.bascule, order)
+    with cluster.traffic():
+        cluster.upgrade("--wait", config=CONFIG + 'log.level = "info"\n', tlsNames=["events.example"])
+        cluster.wait_until_ready()
+    assert all("can be stopped now" in pod.pre_stop_output for pod in pods) and cluster.is_whole()
+    client = cluster.workstation("events.example:6470")
+    for index in range(3):
+        cluster.network.set_name("events.example", cluster.pod(index).address)
+        client.run("bascule", "whoami")
 
 
-def test_an_emptied_first_pod_creates_no_cluster_and_can_be_replaced(make_pods: MakePods) -> None:
-    cluster = form_cluster(make_pods())
-    first, second, third = cluster
-    identity, old = first.status()["ClusterId"], first.node(first)["Id"]
-    order = put_event(first.bascule)
+def test_a_drained_node_is_not_ready_and_stays_drained(cluster: Installation) -> None:
+    cluster.form(drainCheckSeconds=2)
+    node = str(cluster.node(1)["Id"])
+    wait_for("an eviction is allowed", lambda: cluster.may_evict(0))
+    cluster.cli("cluster", "drain", node)
+    wait_for("no other pod may be evicted", lambda: not cluster.may_evict(0))
+    assert "the node is DRAINING" in cluster.pod(1).probe_output and cluster.may_evict(1)
 
-    def restart_first(lost: list[str], expected: str) -> None:
-        first.stop()
-        first.lose(*lost)
-        first.create()
-        first.wait_for_log(expected)
-        assert not first.has_node()
+    cluster.recreate(1)
+    wait_for("the new pod knows", lambda: "the node is DRAINING" in cluster.pod(1).probe_output)
+    assert not cluster.pod(1).is_ready
+    cluster.cli("cluster", "resume", node)
+    cluster.wait_until_ready()
 
-    restart_first(["data"], "only a part")
-    restart_first(["data", "keys"], f"creates no cluster unless {second.host_name}")
-    second.stop()
-    third.stop()
-    restart_first(["data", "keys"], f"creates no cluster unless {second.host_name}")
-    second.create()
-    third.create()
-    wait_until_ready(second, third)
-    assert not first.has_node()
-
-    # The steps of the manual.
-    token = second.bascule("cluster", "token", "create", "--zone", "zone-0", "--output", "json")
-    first.container.run("/etc/bascule/join", input=token)
-    wait_until_ready(first)
-    second.bascule("cluster", "replace", str(old), "--yes")
-    wait_for("the cluster has three nodes", lambda: is_whole(first))
-    assert first.status()["ClusterId"] == identity and first.node(first)["Id"] != old
-    expect_event(first.bascule, order)
+    # After a power cut, a majority is enough to serve clients.
+    order = put_event(cluster.cli)
+    cluster.kubelet.down |= {f"bascule-{index}" for index in range(3)}
+    wait_for("all pods are down", lambda: not any(cluster.pod(index).is_ready for index in range(3)))
+    cluster.kubelet.down -= {"bascule-0", "bascule-1"}
+    wait_for("two pods are ready", lambda: cluster.pod(0).is_ready and cluster.pod(1).is_ready)
+    expect_event(cluster.cli, order)
+    assert not cluster.may_evict(0)
 
 
-def test_an_emptied_pod_gets_no_second_token(make_pods: MakePods) -> None:
-    cluster = form_cluster(make_pods())
-    first, second, _ = cluster
-    wait_for("the first pod has no more pods to invite", lambda: not list((first.folder / "data").glob("invite-*")))
-    second.stop()
-    second.lose("data", "keys")
-    second.create()
-    second.wait_for_log("waits for a join token")
-    assert first.container.run("/etc/bascule/invite", "1") == ""
-    assert not second.has_node() and len(first.status()["Nodes"]) == 3
+@pytest.mark.parametrize(("index", "volumes"), [(0, "data keys"), (1, "data"), (2, "keys")])
+def test_one_command_heals_a_lost_volume(cluster: Installation, index: int, volumes: str) -> None:
+    cluster.form()
+    other, identity, old = (index + 1) % 3, cluster.status()["ClusterId"], cluster.node(index)["Id"]
+    assert "does not wait for a node" in cluster.run(other, "/etc/bascule/replace", str(index), code=1)
+    with cluster.traffic():
+        cluster.lose(index, *volumes.split())
+        cluster.wait_for_log(index, f"/etc/bascule/replace {index}")
+        time.sleep(10)
+        assert "this pod is node" not in cluster.pod(index).log()
+        assert cluster.has_node(index) == (volumes == "keys")
+        cluster.run(other, "/etc/bascule/replace", str(index))
+        cluster.wait_until_ready()
+    assert cluster.is_whole() and cluster.status(index)["ClusterId"] == identity
+    assert cluster.node(index)["Id"] != old and cluster.node(index)["Zone"] == f"zone-{index}"
+    cluster.cli("cluster", "rotation", "status", "--wait", "100")
 
 
-@pytest.mark.parametrize("third_is", ["missing", "another pod", "of another release"])
-def test_no_cluster_is_created_until_both_other_pods_prove_that_they_are_empty(
-    make_pods: MakePods, third_is: str
-) -> None:
-    first, second, third = make_pods()
-    second.create()
-    if third_is == "another pod":
-        # An outdated DNS record can lead to any pod. This one answers with the second pod's certificate.
-        third.index = 1
-        third.create()
-    elif third_is == "of another release":
-        make_pods()[2].create()
-    first.create()
-    first.wait_for_log(f"creates no cluster unless {third.host_name}")
-    if third_is != "missing":
-        first.wait_for_log("certificate verify failed")
-    assert not first.has_node()
+def test_a_replaced_pod_is_not_ready_while_groups_have_no_margin(cluster: Installation) -> None:
+    cluster.form()
+    cluster.lose(1, "data", "keys")
+    cluster.wait_for_log(1, "waits for a join token")
+    time.sleep(10)
+    assert not cluster.has_node(1), "a pod that had a node was admitted without an operator"
+
+    # The first half of `replace`, as if that were interrupted.
+    cluster.run(0, "sh", "-c", ". /etc/bascule/definitions && admit 1 waiting")
+    wait_for("the node runs", lambda: "a voter to spare" in cluster.pod(1).probe_output)
+    time.sleep(PROBES_SECONDS)
+    assert "0" in [group["QuorumMargin"] for group in cluster.status()["Groups"]]
+    assert not cluster.pod(1).is_ready and not cluster.may_evict(0)
+
+    cluster.run(0, "/etc/bascule/replace", "1")
+    wait_for("an eviction is allowed", lambda: cluster.may_evict(0))
+    assert cluster.is_whole()
+
+    # Without a majority, the data that a pod still has may be the last copy.
+    cluster.kubelet.down.add("bascule-2")
+    cluster.lose(1, "keys")
+    cluster.wait_for_log(1, "only a part")
+    assert "no majority" in cluster.run(0, "/etc/bascule/replace", "1", code=1)
+    assert cluster.has_node(1)
 
 
-def test_no_cluster_is_created_when_that_is_turned_off(make_pods: MakePods) -> None:
-    pods = make_pods("--set", "formCluster=false")
-    for pod in pods:
-        pod.create()
-    for pod in pods:
-        pod.wait_for_log("formCluster is off")
-        assert not pod.has_node()
+def assert_zones_are_those_of_kubernetes(cluster: Installation, count: int) -> None:
+    pairs = {(cluster.node(index)["Zone"], cluster.pod(index).spec["nodeName"]) for index in range(count)}
+    assert len(pairs) == len({zone for zone, _ in pairs}) == len({machine for _, machine in pairs}) == 3
 
 
-def test_audit_records_name_the_client_behind_haproxy(make_pods: MakePods, image: Image, network: Network) -> None:
-    haproxy = tool("haproxy")
-    (balancer, balancer_address), (client, client_address) = network.add_host(), network.add_host()
-    network.set_name("events.example", balancer_address)
-    values = f"proxyProtocolFrom={{198.51.100.0/24,{balancer_address}}},tlsNames={{events.example}}"
-    cluster = form_cluster(make_pods("--set", values))
+def test_three_nodes_grow_to_five_and_shrink_to_three(cluster: Installation) -> None:
+    cluster.form()
+    pods = [cluster.pod(index) for index in range(3)]
+    with cluster.traffic():
+        cluster.upgrade("--wait", replicas=5, formCluster=False)
+        cluster.wait_until_ready()
+        wait_for("the replicas have moved", lambda: cluster.is_whole(5))
+        assert_zones_are_those_of_kubernetes(cluster, 5)
+
+        cluster.upgrade(replicas=3, code=1)
+        assert "/etc/bascule/shrink 3" in cluster.named("bascule-hook")[-1].log()
+        assert "below three" in cluster.run(0, "/etc/bascule/shrink", "1", code=1)
+        assert "removed too" in cluster.run(4, "/etc/bascule/shrink", "3", code=1)
+        assert cluster.is_whole(5)
+
+        cluster.run(0, "/etc/bascule/shrink", "3")
+        cluster.upgrade("--wait", replicas=3)
+        cluster.wait_until_ready()
+    assert cluster.is_whole() and all(pod.is_ready and not pod.is_deleted for pod in pods)
+    assert not cluster.api.get(f"/apis/rbac.authorization.k8s.io/v1/clusterroles/bascule.{NAMESPACE}")
+
+    for volume in ("data", "keys"):
+        cluster.api.delete(f"persistentvolumeclaims/{volume}-bascule-3")
+    wait_for("the volumes are gone", lambda: "bascule-3" not in json.dumps(cluster.api.get("persistentvolumeclaims")))
+    cluster.upgrade("--wait", replicas=4)
+    wait_for("the pod has joined again", lambda: cluster.is_whole(4))
+
+
+def test_five_new_pods_form_a_cluster_that_outlasts_a_zone(cluster: Installation) -> None:
+    cluster.form(replicas=5)
+    wait_for("the replicas have moved", lambda: cluster.is_whole(5))
+    assert_zones_are_those_of_kubernetes(cluster, 5)
+    cluster.lose(3, "data", "keys")
+    cluster.wait_for_log(3, "waits for a join token")
+    cluster.run(0, "/etc/bascule/replace", "3")
+    cluster.wait_until_ready()
+    wait_for("the replicas have moved", lambda: cluster.is_whole(5))
+    assert_zones_are_those_of_kubernetes(cluster, 5)
+
+    pods = [cluster.pod(index) for index in range(5)]
+    cluster.kubelet.down |= {pod.name for pod in pods if pod.spec["nodeName"] == pods[4].spec["nodeName"]}
+    assert len(cluster.kubelet.down) == 2
+    wait_for("the zone is down", lambda: not pods[4].is_ready)
+    cli = partial(cluster.cli, index=next(it for it in range(5) if pods[it].name not in cluster.kubelet.down))
+    expect_event(cli, put_event(cli))
+
+
+def test_one_sealed_node_with_a_teams_own_objects_grows_to_three(cluster: Installation, image: Image) -> None:
+    folder = cluster.network.folder
+    ca, _ = new_certificate(folder, "ca")
+
+    def server_secret() -> dict[str, str]:
+        issuer = ("-CA", folder / "ca.crt", "-CAkey", folder / "ca.key", "-addext", "basicConstraints=CA:FALSE")
+        names = ("-addext", f"subjectAltName=IP:127.0.0.1,DNS:*.bascule-nodes.{NAMESPACE}.svc")
+        certificate, key = new_certificate(folder, "server", *issuer, *names)
+        return {"ca.crt": ca, "tls.crt": certificate, "tls.key": key}
+
+    cluster.add_secret("server", server_secret())
+    cluster.add_secret("seal", {"secret": secrets.token_hex()})
+    cluster.add_secret("admin", {"token": secrets.token_hex()})
+    cluster.add_secret("variables", {"BASCULE__LOG__FORMAT": "text"})
+    cluster.api.create("serviceaccounts", {"metadata": {"name": "team"}})
+    cluster.form(
+        replicas=1,
+        serverCertificate={"secretName": "server"},
+        seal={"secretName": "seal"},
+        recoveryPublicKey=new_recovery_key(image, folder),
+        serviceAccount={"create": False, "name": "team"},
+        commonLabels={"team": "events"},
+        extraEnv=[{"name": "BASCULE__LISTEN__ADMIN_TOKEN_FILE", "value": "/run/admin/token"}],
+        extraEnvFrom=[{"secretRef": {"name": "variables"}}],
+        extraVolumes=[{"name": "admin", "secret": {"secretName": "admin", "defaultMode": 0o440}}],
+        extraVolumeMounts=[{"name": "admin", "mountPath": "/run/admin", "readOnly": True}],
+    )
+    pod, order = cluster.pod(0), put_event(cluster.cli)
+    assert pod.spec["serviceAccountName"] == "team" and pod.metadata["labels"]["team"] == "events"
+    assert '{"' not in pod.log()
+    assert "401" in run(tool("curl"), "-f", "--noproxy", "*", f"http://{pod.address}:6472/metrics", code=22)
+
+    cluster.upgrade("--wait", replicas=3)
+    cluster.wait_until_ready()
+    assert cluster.is_whole() and all(is_sealed(cluster, index) for index in range(3))
+    client = cluster.workstation(f"{cluster.pod(2).host_name}:6470", ca=ca)
+    expect_event(partial(client.run, "bascule"), order)
+
+    # cert-manager renews a certificate by changing its Secret.
+    renewed = server_secret()
+    assert cluster.api.call("PATCH", "secrets/server", {"stringData": renewed})[0] == 200
+    connect = ("openssl", "s_client", "-connect", f"{pod.address}:6470")
+    served = partial(subprocess.run, connect, input="", capture_output=True, text=True, timeout=30)
+    wait_for("the node serves the new certificate", lambda: renewed["tls.crt"] in served().stdout)
+    assert not pod.is_deleted
+
+
+def test_a_running_node_is_sealed_and_its_seal_changed(cluster: Installation, image: Image) -> None:
+    cluster.form(replicas=1)
+    order = put_event(cluster.cli)
+    assert not is_sealed(cluster, 0)
+    for name in ("first", "second"):
+        cluster.add_secret(name, {"secret": secrets.token_hex()})
+    cluster.run(0, "rm", "/var/lib/bascule-keys/pki/operator.key")
+    # New names make the init container use the CA's key, before the daemon has changed the seal.
+    for values in (
+        {"seal": {"secretName": "first"}, "recoveryPublicKey": new_recovery_key(image, cluster.network.folder)},
+        {"seal": {"secretName": "second", "previousSecretName": "first"}},
+        {"seal": {"previousSecretName": ""}},
+    ):
+        name = f"{secrets.token_hex(4)}.example"
+        cluster.upgrade("--wait", code=0, tlsNames=[name], **values)
+        cluster.wait_until_ready()
+        cluster.network.set_name(name, cluster.pod(0).address)
+        cluster.workstation(f"{name}:6470").run("bascule", "whoami")
+        assert is_sealed(cluster, 0)
+    expect_event(cluster.cli, order)
+
+
+def previous_image(image: Image, folder: Path) -> Image:
+    """Has the programs of 0.3.0 if BASCULE_RELEASED has them, and otherwise the current ones."""
+    if "BASCULE_RELEASED" not in os.environ:
+        return image
+    shutil.copytree(image.root, folder, symlinks=True)
+    for program in ("basculed", "bascule"):
+        packed = Path(os.environ["BASCULE_RELEASED"], PREVIOUS, f"{program}.xz").read_bytes()
+        (folder / "usr/bin" / program).write_bytes(lzma.decompress(packed))
+    return Image(folder, image.settings)
+
+
+def test_an_installation_of_the_previous_chart_is_upgraded(cluster: Installation, image: Image) -> None:
+    current, cluster.chart = cluster.chart, cluster.network.folder / "previous.tgz"
+    archive = ("archive", "--prefix=bascule/", "--output", cluster.chart, f"{PREVIOUS}:deploy/helm/bascule")
+    if not succeeds(tool("git"), "-C", TREE, *archive):
+        pytest.skip(f"SKIP: this clone lacks the commit {PREVIOUS}")
+    cluster.kubelet.images[f"{REPOSITORY}:0.3.0"] = previous_image(image, cluster.network.folder / "previous")
+    cluster.form(awsEndpoint=True, tlsNames=["events.example"], podAnnotations={"example.com/team": "events"})
+    nodes = [cluster.node(index)["Id"] for index in range(3)]
+
+    with cluster.traffic():
+        cluster.chart = current
+        cluster.upgrade("--wait")
+        cluster.wait_until_ready()
+    assert cluster.is_whole() and [cluster.node(index)["Id"] for index in range(3)] == nodes
+    assert len({node["Build"] for node in cluster.status()["Nodes"]}) == 1
+    assert not cluster.api.get("secrets/bascule-formation")
+
+    cluster.upgrade("--wait", replicas=4)
+    wait_for("the new pod has joined", lambda: cluster.is_whole(4))
+    assert_zones_are_those_of_kubernetes(cluster, 4)
+
+
+def test_no_cluster_is_created_until_all_other_pods_prove_that_they_are_empty(cluster: Installation) -> None:
+    def expect_refusal(text: str) -> None:
+        cluster.recreate(0)
+        cluster.kubelet.down.discard("bascule-0")
+        cluster.wait_for_log(0, text)
+        assert not cluster.has_node(0)
+        cluster.kubelet.down.add("bascule-0")
+
+    cluster.kubelet.down |= {"bascule-0", "bascule-2"}
+    cluster.install(formCluster=False)
+    second, third = cluster.pod(1), cluster.pod(2)
+    expect_refusal("formCluster is off")
+
+    cluster.upgrade(formCluster=True)
+    expect_refusal(f"creates no cluster unless {third.host_name}")
+
+    # An outdated DNS record can lead to any pod.
+    cluster.network.set_name(third.host_name, second.address)
+    expect_refusal("certificate verify failed")
+    cluster.network.set_name(third.host_name, third.address)
+
+    # A part of a node.
+    (third.volumes["data"] / "data").mkdir()
+    (third.volumes["data"] / "data/identity").touch()
+    cluster.kubelet.down.remove(third.name)
+    cluster.wait_for_log(2, "only a part")
+    expect_refusal("certificate verify failed")
+
+    # The CA of another release.
+    third.follows_api = False
+    new_certificate(third.volumes["pod-ca"], "tls")
+    (third.volumes["pod-ca"] / "tls.key").chmod(0o440)
+    shutil.rmtree(third.volumes["data"] / "data")
+    cluster.wait_for_log(2, "waits for a join token")
+    expect_refusal("certificate verify failed")
+
+    third.follows_api = True
+    cluster.kubelet.down.clear()
+    cluster.wait_until_ready()
+
+
+def test_audit_records_name_the_client_behind_haproxy(cluster: Installation) -> None:
+    haproxy, network = tool("haproxy"), cluster.network
+    balancer, address = network.add_host()
+    network.set_name("events.example", address)
+    cluster.form(replicas=1, proxyProtocolFrom=["198.51.100.0/24", address], tlsNames=["events.example"])
 
     ports = {"send-proxy": 7001, "send-proxy-v2": 7002}
     lines = ["defaults", "mode tcp", "timeout connect 5s", "timeout client 60s", "timeout server 60s"]
     for version, port in ports.items():
-        lines += [f"listen {version}", f"bind {balancer_address}:{port}"]
-        lines += [f"server {pod.name} {pod.address}:6470 {version} check" for pod in cluster]
+        lines += [f"listen {version}", f"bind {address}:{port}"]
+        lines += [f"server node {cluster.pod(0).address}:6470 {version} check"]
     config = network.folder / "haproxy.cfg"
     config.write_text("\n".join(lines) + "\n")
     network.processes.append(subprocess.Popen(["nsenter", "--target", balancer, "--net", haproxy, "-f", config]))
 
-    home = network.folder / "operator"
-    run("cp", "--archive", cluster[0].folder / "keys/pki", home)
-    workstation = Container(image, network, client, {"/tmp": (home, False)}, {"XDG_CONFIG_HOME": "/tmp"})
-    files = ("--ca", "/tmp/authority.pem", "--certificate", "/tmp/operator.pem", "--key", "/tmp/operator.key")
-
     def sources(bus: str) -> set[str]:
-        found = cluster[1].bascule("audit", "lookup", "--resource-name", bus, "--read-only", "false", "-o", "jsonl")
+        found = cluster.cli("audit", "lookup", "--resource-name", bus, "--read-only", "false", "-o", "jsonl")
         return {json.loads(line)["sourceIPAddress"] for line in found.splitlines()}
 
     for name, port in ports.items():
-        workstation.run("bascule", "context", "add", name, "--use", *files, f"--endpoint=https://events.example:{port}")
-        wait_for("HAProxy answers", lambda: succeeds(*workstation.command("bascule", "whoami")))
-        workstation.run("bascule", "bus", "create", name)
+        client = cluster.workstation(f"events.example:{port}")
+        wait_for("HAProxy answers", partial(succeeds, *client.command("bascule", "whoami")))
+        client.run("bascule", "bus", "create", name)
         wait_for("the call is in the audit log", partial(sources, name))
-        assert sources(name) == {client_address}
+        assert sources(name) == {client.environment["ADDRESS"]}

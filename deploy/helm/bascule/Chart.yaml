@@ -1,7 +1,7 @@
 # The Helm chart's name and versions. deploy/release/version requires both versions to be that of the programs.
 apiVersion: v2
 name: bascule
-description: A self-hosted event backbone, as three nodes in three zones
+description: A self-hosted event backbone, as one node or as three or more in three zones
 type: application
 version: 0.4.0
 appVersion: 0.4.0

@@ -13,16 +13,36 @@ image:
 region: eu-central-1
 account: "000000000000"
 
-# Whether three pods with empty volumes form a new cluster. Turn it off once the cluster exists, and to restore a backup.
+# The number of nodes: 1, or 3 to 15. Before you lower it, see docs/deploy.md#change-the-number-of-nodes.
+replicas: 3
+
+# Whether a new cluster forms if the volumes of all pods are empty. Turn it off once the cluster exists.
 formCluster: true
 
-# The text of basculed.toml; see docs/configuration.md. It is stored in a ConfigMap, so put no secret here.
+# The text of basculed.toml; see docs/configuration.md. It is stored in an annotation of each pod, so put no secret here.
 # Keep `limits.stop_ms` below 90000, or Kubernetes may kill a node that is stopping.
 # The chart overrides the listeners, the paths of data and keys, and the names and zone of each node.
 config: ""
 
-# Further names for the server certificates, such as that of a load balancer. Set them before the first start.
+# Further names for the server certificates, such as that of a load balancer.
 tlsNames: []
+
+# A server certificate from another CA than the cluster's; see docs/deploy.md#server-certificates.
+serverCertificate:
+  # A Secret with tls.crt, tls.key and ca.crt.
+  secretName: ""
+  # Has cert-manager write that Secret, which then needs no name. For example: {kind: ClusterIssuer, name: company}
+  issuerRef: {}
+
+# The public half of the recovery key; see docs/backup.md#the-recovery-key.
+recoveryPublicKey: ""
+
+# Encrypts the key files; see docs/deploy.md#the-seal. It needs a recovery key.
+seal:
+  # A Secret whose entry `secret` has at least 32 random characters.
+  secretName: ""
+  # While you change the seal: the earlier Secret.
+  previousSecretName: ""
 
 # Whether to serve the AWS endpoint, on port 6471.
 awsEndpoint: false
@@ -42,7 +62,8 @@ service:
 # The addresses or ranges of load balancers that send the PROXY protocol; see docs/deploy.md#load-balancers.
 proxyProtocolFrom: []
 
-# The node label whose values must differ between the three pods. With kubernetes.io/hostname, one zone is enough.
+# The label of machines over whose values the pods are spread evenly. It needs three values.
+# With kubernetes.io/hostname, one zone is enough.
 topologyKey: topology.kubernetes.io/zone
 
 # Each pod has two volumes, so that a snapshot of the data does not include its keys. They cannot be changed by an
@@ -62,6 +83,8 @@ resources:
 
 # How long a pod that is told to stop waits until that is safe.
 drainSeconds: 120
+# How often a pod asks whether an operator has drained its node. Each time leaves an audit record.
+drainCheckSeconds: 30
 
 networkPolicy:
   enabled: true
@@ -71,6 +94,36 @@ networkPolicy:
   # Who may read the metrics on port 6472, which has no authentication. If empty, nobody may.
   monitoring: []
 
+# For the Prometheus Operator.
+monitoring:
+  # Whether to create a PodMonitor. It needs networkPolicy.monitoring.
+  podMonitor: false
+  # Whether to create a PrometheusRule with Bascule's alerts.
+  rules: false
+  # The labels by which your Prometheus selects both.
+  labels: {}
+  # The value of the label `job`. Clusters that share a Prometheus need different ones.
+  job: bascule
+
+serviceAccount:
+  create: true
+  # Defaults to the name of the StatefulSet, or to `default` if `create` is off.
+  name: ""
+  annotations: {}
+
+# For both containers of each node's pod, in the form of Kubernetes' env, envFrom, volumes and volumeMounts.
+# Give a Secret's volume `defaultMode: 0440`, because a node refuses keys that all users may read.
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# For all objects of the release, and their pods.
+commonLabels: {}
+commonAnnotations: {}
+
+# These also apply to the pod of the hook.
+podLabels: {}
 podAnnotations: {}
 nodeSelector: {}
 tolerations: []

@@ -1,9 +1,15 @@
-{{- /* The contents of /etc/bascule: the configuration and the scripts. */ -}}
+{{- /* The scripts in /etc/bascule. An upgrade keeps the earlier ones, because pods that it has not replaced yet need them to start. */ -}}
 apiVersion: v1
 kind: ConfigMap
-metadata:
-  name: {{ include "bascule.name" . }}
-  labels: {{- include "bascule.labels" . | nindent 4 }}
+metadata: {{- include "bascule.metadata" (dict "root" . "suffix" (include "bascule.scriptsSuffix" .) "annotations" (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
+immutable: true
+data: {{- (.Files.Glob "scripts/*").AsConfig | nindent 2 }}
+---
+{{- /* The values that running pods follow. The schema checks each, so that a mistake cannot reach all pods at once. */}}
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "bascule.metadata" (dict "root" . "suffix" "-live") | nindent 2 }}
 data:
-  basculed.toml: {{ .Values.config | quote }}
-  {{- (.Files.Glob "scripts/*").AsConfig | nindent 2 }}
+  replicas: {{ include "bascule.replicas" . | quote }}
+  formCluster: {{ .Values.formCluster | quote }}
+  drainCheckSeconds: {{ .Values.drainCheckSeconds | default 30 | quote }}

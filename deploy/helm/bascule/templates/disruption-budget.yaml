@@ -1,9 +1,7 @@
 {{- /* Keeps evictions from taking away the majority. */ -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata:
-  name: {{ include "bascule.name" . }}
-  labels: {{- include "bascule.labels" . | nindent 4 }}
+metadata: {{- include "bascule.metadata" (dict "root" .) | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:

@@ -2,9 +2,7 @@
 {{- if .Values.networkPolicy.enabled -}}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata:
-  name: {{ include "bascule.name" . }}
-  labels: {{- include "bascule.labels" . | nindent 4 }}
+metadata: {{- include "bascule.metadata" (dict "root" .) | nindent 2 }}
 spec:
   podSelector:
     matchLabels: {{- include "bascule.selector" . | nindent 6 }}
@@ -14,6 +12,10 @@ spec:
       from:
         - podSelector:
             matchLabels: {{- include "bascule.selector" . | nindent 14 }}
+    - ports: [{port: 6470}]
+      from:
+        - podSelector:
+            matchLabels: {{- include "bascule.hookSelector" . | nindent 14 }}
     - ports:
         - {port: 6470}
         {{- if .Values.awsEndpoint }}

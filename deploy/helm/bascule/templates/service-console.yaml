@@ -2,12 +2,7 @@
 {{- if .Values.console.enabled }}
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ include "bascule.name" . }}-console
-  labels: {{- include "bascule.labels" . | nindent 4 }}
-  {{- with .Values.service.annotations }}
-  annotations: {{- toYaml . | nindent 4 }}
-  {{- end }}
+metadata: {{- include "bascule.metadata" (dict "root" . "suffix" "-console" "annotations" .Values.service.annotations) | nindent 2 }}
 spec:
   type: {{ .Values.service.type }}
   {{- if ne .Values.service.type "ClusterIP" }}

@@ -1,9 +1,7 @@
 {{- /* A DNS name for each pod. */ -}}
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ include "bascule.name" . }}-nodes
-  labels: {{- include "bascule.labels" . | nindent 4 }}
+metadata: {{- include "bascule.metadata" (dict "root" . "suffix" "-nodes") | nindent 2 }}
 spec:
   clusterIP: None
   # Nodes must find each other in order to become ready.

@@ -1,12 +1,7 @@
 {{- /* One address for clients, which leads to the ready nodes. */ -}}
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ include "bascule.name" . }}
-  labels: {{- include "bascule.labels" . | nindent 4 }}
-  {{- with .Values.service.annotations }}
-  annotations: {{- toYaml . | nindent 4 }}
-  {{- end }}
+metadata: {{- include "bascule.metadata" (dict "root" . "annotations" .Values.service.annotations) | nindent 2 }}
 spec:
   type: {{ .Values.service.type }}
   {{- if ne .Values.service.type "ClusterIP" }}

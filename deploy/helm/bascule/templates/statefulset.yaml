@@ -1,12 +1,15 @@
-{{- /* The three nodes. */ -}}
+{{- /* The nodes. Nothing in the pod's template depends on `replicas` or `formCluster`, so changing them restarts no pod. */ -}}
 {{- $name := include "bascule.name" . -}}
+{{- /*
+Kubernetes would put a changed ConfigMap into the running pods, where a mistake would fail all probes at once. An
+annotation belongs to one revision of the pod.
+*/ -}}
+{{- $annotations := dict "bascule/config" (.Values.config | default "\n") "kubectl.kubernetes.io/default-container" "bascule" -}}
 apiVersion: apps/v1
 kind: StatefulSet
-metadata:
-  name: {{ $name }}
-  labels: {{- include "bascule.labels" . | nindent 4 }}
+metadata: {{- include "bascule.metadata" (dict "root" .) | nindent 2 }}
 spec:
-  replicas: 3
+  replicas: {{ include "bascule.replicas" . }}
   serviceName: {{ $name }}-nodes
   # No node is ready without a majority, so the pods must start together. Upgrades still replace one at a time.
   podManagementPolicy: Parallel
@@ -15,27 +18,12 @@ spec:
   selector:
     matchLabels: {{- include "bascule.selector" . | nindent 6 }}
   template:
-    metadata:
-      labels: {{- include "bascule.labels" . | nindent 8 }}
-      annotations:
-        kubectl.kubernetes.io/default-container: bascule
-        # Most settings take effect at a start, so a change must replace the pods.
-        checksum/config: {{ include (print .Template.BasePath "/configmap.yaml") . | sha256sum | quote }}
-        {{- with .Values.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+    metadata: {{- include "bascule.podMetadata" (dict "root" . "selector" (include "bascule.selector" .) "annotations" $annotations) | nindent 6 }}
     spec:
-      automountServiceAccountToken: false
-      enableServiceLinks: false
+      {{- include "bascule.pod" . | nindent 6 }}
+      serviceAccountName: {{ include "bascule.serviceAccount" . | quote }}
       # The drain, the calls before it, and a clean stop, which can take `limits.stop_ms` (40 s).
       terminationGracePeriodSeconds: {{ add .Values.drainSeconds 120 }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
         - topologyKey: {{ .Values.topologyKey | quote }}
           maxSkew: 1
@@ -43,25 +31,19 @@ spec:
           whenUnsatisfiable: DoNotSchedule
           labelSelector:
             matchLabels: {{- include "bascule.selector" . | nindent 14 }}
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets:
-        {{- range . }}
-        - name: {{ . | quote }}
-        {{- end }}
-      {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ . | quote }}
-      {{- end }}
+        # These three remain when the cluster shrinks.
+        - topologyKey: {{ .Values.topologyKey | quote }}
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "bascule.selector" . | nindent 14 }}
+            matchExpressions:
+              - {key: apps.kubernetes.io/pod-index, operator: In, values: ["0", "1", "2"]}
       initContainers:
         - name: prepare
           command: [/etc/bascule/prepare]
           {{- include "bascule.container" . | nindent 10 }}
+            - {name: account, mountPath: /run/bascule-account, readOnly: true}
       containers:
         - name: bascule
           command: [/etc/bascule/start]
@@ -95,12 +77,26 @@ spec:
               exec: {command: [/etc/bascule/drain, {{ .Values.drainSeconds | quote }}]}
       volumes:
         - name: config
-          configMap: {name: {{ $name }}, defaultMode: 0555}
-        - name: formation
-          secret: {secretName: {{ $name }}-formation, defaultMode: 0440, optional: true}
-        # In memory, because it briefly holds keys.
-        - name: tmp
-          emptyDir: {medium: Memory, sizeLimit: 16Mi}
+          projected:
+            defaultMode: 0555
+            sources:
+              - configMap: {name: {{ $name }}{{ include "bascule.scriptsSuffix" . }}}
+              - downwardAPI:
+                  items:
+                    - {path: basculed.toml, mode: 0444, fieldRef: {fieldPath: "metadata.annotations['bascule/config']"}}
+        - name: live
+          configMap: {name: {{ $name }}-live}
+        # A pod that has a node starts without it.
+        - name: pod-ca
+          secret: {secretName: {{ $name }}-pod-ca, defaultMode: 0440, optional: true}
+        {{- include "bascule.sharedVolumes" . | nindent 8 }}
+        {{- range $volume, $secret := include "bascule.secrets" . | fromYaml }}
+        - name: {{ $volume }}
+          secret: {secretName: {{ $secret | quote }}, defaultMode: 0440}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
   volumeClaimTemplates:
     {{- range $volume, $storage := .Values.storage }}
     - metadata:
