@@ -18,7 +18,7 @@ from support import Document, Word, add_route, put_event, run, wait_for
 
 # Fewer groups need less processor time.
 CONFIG = "node.groups = 2\n"
-ROLLOUT_SECONDS = 400
+ROLLOUT_SECONDS = 300
 
 
 class Installation:

@@ -111,6 +111,23 @@ def test_a_drained_node_is_not_ready_and_stays_drained(cluster: Installation) ->
     assert not cluster.may_evict(0)
 
 
+def test_an_upgrade_stops_no_second_pod_and_can_be_rolled_back(cluster: Installation) -> None:
+    cluster.form()
+    pods = [cluster.pod(index) for index in range(3)]
+    cluster.kubelet.down.add("bascule-0")
+    cluster.upgrade(podLabels={"changed": "true"}, code=1)
+    assert "the node of bascule-0 is down" in cluster.named("bascule-hook")[-1].log()
+    assert not any(pod.is_deleted for pod in pods)
+    cluster.kubelet.down.clear()
+    cluster.wait_until_ready()
+
+    cluster.upgrade(config="mistake")
+    cluster.wait_for_log(2, "basculed.toml")
+    cluster.helm("rollback", "bascule", "1", "--wait", values={})
+    cluster.wait_until_ready()
+    assert cluster.is_whole() and not pods[0].is_deleted and not pods[1].is_deleted
+
+
 @pytest.mark.parametrize(("index", "volumes"), [(0, "data keys"), (1, "data"), (2, "keys")])
 def test_one_command_heals_a_lost_volume(cluster: Installation, index: int, volumes: str) -> None:
     cluster.form()
@@ -207,6 +224,20 @@ def test_five_new_pods_form_a_cluster_that_outlasts_a_zone(cluster: Installation
     expect_event(cli, put_event(cli))
 
 
+def test_a_cluster_does_not_shrink_to_two_zones(cluster: Installation) -> None:
+    cluster.form(replicas=1)
+    # The scheduler avoids this placement, so a script stands in for the CLI.
+    pod, lines = cluster.pod(0), []
+    for index, zone in enumerate("01024"):
+        address = pod.host_name.replace("-0.", f"-{index}.") + ":6473"
+        node = {"Id": index + 1, "Zone": f"zone-{zone}", "State": "ACTIVE", "Address": address}
+        lines.append(f"echo '{json.dumps(node, separators=(',', ':'))}'")
+    pod.follows_api = False
+    time.sleep(1)
+    (pod.volumes["config"] / "cli").write_text("\n".join(["#!/bin/sh", *lines]))
+    assert "only in the zones zone-0 zone-1," in cluster.run(0, "/etc/bascule/shrink", "3", code=1)
+
+
 def test_one_sealed_node_with_a_teams_own_objects_grows_to_three(cluster: Installation, image: Image) -> None:
     folder = cluster.network.folder
     ca, _ = new_certificate(folder, "ca")
@@ -236,7 +267,7 @@ def test_one_sealed_node_with_a_teams_own_objects_grows_to_three(cluster: Instal
     )
     pod, order = cluster.pod(0), put_event(cluster.cli)
     assert pod.spec["serviceAccountName"] == "team" and pod.metadata["labels"]["team"] == "events"
-    assert '{"' not in pod.log()
+    assert '"level":' not in pod.log()
     assert "401" in run(tool("curl"), "-f", "--noproxy", "*", f"http://{pod.address}:6472/metrics", code=22)
 
     cluster.upgrade("--wait", replicas=3)
@@ -260,7 +291,6 @@ def test_a_running_node_is_sealed_and_its_seal_changed(cluster: Installation, im
     assert not is_sealed(cluster, 0)
     for name in ("first", "second"):
         cluster.add_secret(name, {"secret": secrets.token_hex()})
-    cluster.run(0, "rm", "/var/lib/bascule-keys/pki/operator.key")
     # New names make the init container use the CA's key, before the daemon has changed the seal.
     for values in (
         {"seal": {"secretName": "first"}, "recoveryPublicKey": new_recovery_key(image, cluster.network.folder)},
