@@ -241,14 +241,14 @@ groups:
       summary: Node {{ $labels.instance }} has repaired itself; check its disk.
       runbook_url: docs/backup.md#repair
   - alert: BasculeBackupFailing
-    expr: min(bascule_backup_failed) == 1
+    expr: min by (job) (bascule_backup_failed) == 1
     for: 15m
     labels: {severity: warning}
     annotations:
       summary: Scheduled backups fail.
       runbook_url: docs/troubleshooting.md#backups-fail
   - alert: BasculeBackupOverdue
-    expr: max(bascule_backup_overdue) == 1
+    expr: max by (job) (bascule_backup_overdue) == 1
     for: 5m
     labels: {severity: critical}
     annotations:

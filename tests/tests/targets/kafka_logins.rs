@@ -92,7 +92,7 @@ async fn aws_credentials_need_the_right_to_use_their_connection() -> Outcome {
 
     let lane = Lane::of(operator, "no-role", without_role).await?;
     lane.put(&[json!({})]).await?;
-    lane.until(|it| it.last_error_message.contains("bascule:UseConnection")).await?;
+    lane.until(|it| it.reason.contains("bascule:UseConnection")).await?;
     ensure!(cluster.state().token_logins.is_empty(), "a rule that the connection does not allow has used it");
     daemon.end()
 }
