@@ -284,7 +284,8 @@ impl Nodes {
     /// Fails if the receiver does not start.
     pub fn receiver(&self) -> Outcome<Receiver> {
         let pki = self.node(1)?.pki();
-        let (certificate, key) = TestCertificates::of(self.node(1)?)?.new_server()?;
+        // Campaigns run for hours.
+        let (certificate, key) = TestCertificates::of(self.node(1)?)?.server_for_seconds(30 * 24 * 3_600)?;
         fs::write(pki.join("receiver.pem"), certificate)?;
         fs::write(pki.join("receiver.key"), key)?;
         let receiver = Receiver::within(&self.home.join("receiver"), &pki, &[SECRET])?;
