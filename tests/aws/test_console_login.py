@@ -132,7 +132,7 @@ def test_a_token_must_be_for_this_login_and_trusted_by_the_role(site, changes, s
     [
         ({"sub": "id|7", "groups": ["platform"]}, None),
         ({"sub": "id|7", "groups": ["sales"]}, "trust policy"),
-        ({"sub": "id|8", "groups": ["platform"]}, "another"),
+        ({"sub": "id|8", "groups": ["platform"]}, "identity provider failed"),
     ],
 )
 def test_claims_that_the_token_lacks_come_from_user_info(site, user, says):
