@@ -131,7 +131,8 @@ class Machine:
 
     def run(self, script: str, code: int = 0, **options: Any) -> str:
         """Runs a shell script as root. Unless there is input, a question gets no answer."""
-        return run(*self.shell(script), code=code, **{"input": ""} | options)
+        options.setdefault("input", "")
+        return run(*self.shell(script), code=code, **options)
 
     def succeeds(self, script: str) -> bool:
         return succeeds(*self.shell(script), input=b"")
