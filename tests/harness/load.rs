@@ -102,8 +102,15 @@ impl Load {
         for arrived in &taken {
             ledger.delivered("hook", arrived);
         }
-        for arrived in asked.drain("kept").await?.iter().filter_map(|message| read_event(&message.body)) {
-            ledger.delivered("kept", &arrived);
+        // While leaders move, a receive can be empty although there are messages, and one whose reply is lost hides some.
+        let began = Instant::now();
+        loop {
+            for arrived in asked.drain("kept").await?.iter().filter_map(|message| read_event(&message.body)) {
+                ledger.delivered("kept", &arrived);
+            }
+            if ledger.report().ensure_complete().is_ok() || began.elapsed() > 2 * WAIT_TIMEOUT {
+                break;
+            }
         }
         ledger.report().ensure_complete()?;
         Ok(LoadResult { sent, taken })
