@@ -28,7 +28,7 @@ impl HostList {
     /// Parses domains, addresses and ranges.
     ///
     /// # Errors
-    /// Fails on the first entry that is none of them.
+    /// Fails on the first entry that is not a domain, an address or a range.
     pub fn parse(entries: &[String]) -> Result<Self, InvalidHost> {
         let mut list = Self::default();
         for entry in entries.iter().map(|entry| entry.trim()) {

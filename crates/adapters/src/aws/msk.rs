@@ -72,8 +72,8 @@ impl MskTokens {
     }
 }
 
-/// A token does not name its broker, so whoever gets one can use it at every cluster of the region. A destination or a
-/// broker's metadata can name any host, and therefore only the connection decides who gets it.
+/// A token does not name its broker, so it works at every cluster of the region. A destination or a broker's metadata
+/// can name any host, so only the connection decides which hosts get it.
 fn check_receiver(host: &str, has_tls: bool, region: &str, server: Option<&str>) -> Result<(), String> {
     let host = host.trim_end_matches('.').to_ascii_lowercase();
     if let Some(server) = server {

@@ -126,7 +126,7 @@ impl ScheduleState {
     pub(super) fn is_due(&self) -> bool {
         self.view().filter(|view| view.has(Feature::ScheduledBackups)).is_some_and(|view| {
             let record = self.record(&view);
-            // Whoever restarts the node may have corrected the cause, and should not have to wait.
+            // A restart may have corrected the cause, so an earlier failure does not delay the next attempt.
             let failed = time(record.failed_ms).filter(|failed| *failed >= self.started);
             let verified = time(record.verified_ms).filter(|_| !self.lacks_recovery_key(&record));
             self.timetable.is_due(verified, failed, self.clock.wall())
