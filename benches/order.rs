@@ -22,6 +22,8 @@ const BATCH: u64 = 10;
 const ROUNDS: usize = 6;
 const LIMIT: Duration = Duration::from_secs(600);
 
+const SAMPLES: usize = 5;
+const PUTS_PER_NODE: usize = 250;
 const WINDOW_SECONDS: u64 = 60;
 const TOKENS_PER_SECOND: u64 = 4_000;
 const PARTS: [&str; 4] = ["deliveries", "puts", "blocked", "tokens"];
@@ -113,30 +115,46 @@ async fn compare(rows: [(&str, With, u64); 3], measure: impl AsyncFn(&Nodes, Wit
     Ok(())
 }
 
-/// Prints the time from put to arrival for the keys that work, and the memory of the largest node.
-async fn observe(when: &str, nodes: &Nodes, receiver: &Receiver) -> Outcome {
-    wait::let_pass(Duration::from_secs(20), "the compactions of earlier puts must not be measured").await;
-    let (client, mut sent) = (nodes.client(1).await?, BTreeMap::new());
-    for _ in 0..1_500 {
-        let began_us = now_us();
-        sent.extend(client.put(request("hook", With::Keys(1_000)).entries).await?.into_iter().map(|id| (id, began_us)));
-        wait::let_pass(Duration::from_millis(15), "the load is light").await;
+/// Returns the times from put to arrival, in microseconds, of keys that work.
+async fn latencies(nodes: &Nodes, receiver: &Receiver) -> Outcome<Vec<u64>> {
+    let mut sent = BTreeMap::new();
+    // Which node leads differs after a restart, so each node takes a third of the puts.
+    for number in nodes.numbers() {
+        let client = nodes.client(number).await?;
+        for _ in 0..PUTS_PER_NODE {
+            let began_us = now_us();
+            let ids = client.put(request("hook", With::Keys(1_000)).entries).await?;
+            sent.extend(ids.into_iter().map(|id| (id, began_us)));
+            wait::let_pass(Duration::from_millis(15), "the load is light").await;
+        }
     }
-    let mut times = wait::until("all have arrived", LIMIT, async || {
+    wait::until("all have arrived", LIMIT, async || {
         let records = receiver.records()?;
         let times: Vec<u64> =
             records.iter().filter_map(|it| Some(it.time_us.saturating_sub(*sent.get(&it.event_id)?))).collect();
         Ok((times.len() >= sent.len()).then_some(times))
     })
-    .await?;
-    times.sort_unstable();
-    let memory = nodes.numbers().into_iter().filter_map(|number| nodes.node(number).ok()?.rss_bytes().ok()).max();
-    let [p50, p99] = [50, 99].map(|percent| times[times.len() * percent / 100] as f64 / 1e3);
-    Ok(writeln!(
-        io::stdout(),
-        "{when:<32}p50 {p50:.1} ms, p99 {p99:.1} ms, {} MiB",
-        memory.context("no node runs")? >> 20
-    )?)
+    .await
+}
+
+/// Prints the p99 of all samples and of each, the nodes' processor time, and the memory of the largest node.
+async fn observe(when: &str, nodes: &Nodes, receiver: &Receiver) -> Outcome {
+    wait::let_pass(Duration::from_secs(20), "the compactions of earlier puts must not be measured").await;
+    let daemons: Vec<_> = nodes.numbers().into_iter().map(|number| nodes.node(number)).collect::<Outcome<_>>()?;
+    let processor_time = || daemons.iter().map(|it| it.processor_time()).sum::<Outcome<Duration>>();
+    let (before, mut samples) = (processor_time()?, Vec::new());
+    for _ in 0..SAMPLES {
+        samples.push(latencies(nodes, receiver).await?);
+    }
+    let seconds = processor_time()?.saturating_sub(before).as_secs();
+    let memory = daemons.iter().filter_map(|it| it.rss_bytes().ok()).max().context("no node runs")? >> 20;
+    let (all, each) = (p99_ms(samples.concat()), samples.into_iter().map(p99_ms).collect::<Vec<_>>());
+    Ok(writeln!(io::stdout(), "{when:<32}p99 {all:.1} ms {each:.1?}, {seconds} processor seconds, {memory} MiB")?)
+}
+
+fn p99_ms(mut times_us: Vec<u64>) -> f64 {
+    times_us.sort_unstable();
+    times_us[times_us.len() * 99 / 100] as f64 / 1e3
 }
 
 async fn start() -> Outcome<(Nodes, Receiver)> {
@@ -151,18 +169,22 @@ async fn start() -> Outcome<(Nodes, Receiver)> {
     Ok((nodes, receiver))
 }
 
-async fn blocked((mut nodes, receiver): (Nodes, Receiver)) -> Outcome {
-    observe("no key is blocked", &nodes, &receiver).await?;
-    for when in ["half a million are blocked", "a million events are blocked"] {
-        put(&nodes, "hook", With::FailingKey, 500_000).await?;
-        observe(when, &nodes, &receiver).await?;
-    }
+async fn kill_each(nodes: &mut Nodes) -> Outcome {
     for number in nodes.numbers() {
         nodes.node_mut(number)?.kill9()?;
         block_in_place(|| nodes.node_mut(number)?.start_again())?;
         nodes.whole(LIMIT).await?;
     }
-    observe("  after each node was killed", &nodes, &receiver).await?;
+    Ok(())
+}
+
+async fn blocked((mut nodes, receiver): (Nodes, Receiver)) -> Outcome {
+    for (when, events) in [("no key is blocked", 0), ("a million events are blocked", 1_000_000)] {
+        put(&nodes, "hook", With::FailingKey, events).await?;
+        observe(when, &nodes, &receiver).await?;
+        kill_each(&mut nodes).await?;
+        observe("  after each node was killed", &nodes, &receiver).await?;
+    }
     nodes.end()
 }
 
