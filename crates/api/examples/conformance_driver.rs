@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use bascule_api::client::consumer::ConsumeOptions;
+use bascule_api::client::credentials::CredentialFiles;
 use bascule_api::client::endpoints::Endpoints;
 use bascule_api::client::retry::Repeat;
 use bascule_api::client::subscription::{Following, Subscription};
@@ -199,23 +200,22 @@ fn failure(error: &Error) -> Value {
 }
 
 /// Reads a context file in which each value is also valid JSON, as in those that the suite and `basculed` write.
-fn read_contexts(file: &Path) -> Result<Vec<Context>, Fatal> {
+fn read_contexts(file: &Path) -> Result<(Vec<Context>, CredentialFiles), Fatal> {
     let content = fs::read_to_string(file)?;
     let mut values: BTreeMap<&str, Value> = BTreeMap::new();
     for (key, value) in content.lines().filter_map(|line| line.split_once(" = ")) {
         values.insert(key, serde_json::from_str(value)?);
     }
-    let read = |key: &str| {
-        let name = values.get(key).and_then(Value::as_str).unwrap_or_default();
-        fs::read(file.parent().unwrap_or(file).join(name))
-    };
-    let (ca, cert, key) = (read("ca")?, read("certificate")?, read("key")?);
+    let path =
+        |key: &str| file.parent().unwrap_or(file).join(values.get(key).and_then(Value::as_str).unwrap_or_default());
+    let files = CredentialFiles { ca: path("ca"), cert: path("certificate"), key: path("key") };
+    let (ca, cert, key) = (fs::read(&files.ca)?, fs::read(&files.cert)?, fs::read(&files.key)?);
     let endpoints: Vec<String> = match values.get("endpoint") {
         Some(Value::String(endpoint)) => vec![endpoint.clone()],
         other => serde_json::from_value(other.cloned().unwrap_or_default())?,
     };
     let context = |endpoint| Context { endpoint, ca: ca.clone(), cert: cert.clone(), key: key.clone() };
-    Ok(endpoints.into_iter().map(context).collect())
+    Ok((endpoints.into_iter().map(context).collect(), files))
 }
 
 #[tokio::main]
@@ -225,8 +225,10 @@ async fn main() -> Result<(), Fatal> {
         return Err("usage: conformance_driver CONTEXT_FILE ATTEMPT_MS CALL_MS".into());
     };
     let deadlines = Deadlines { attempt_ms: attempt_ms.parse()?, call_ms: call_ms.parse()? };
-    let contexts = read_contexts(Path::new(file))?;
-    let endpoints = Endpoints::new(&contexts, Arc::new(System), Arc::new(System))?.with_deadlines(deadlines);
+    let (contexts, files) = read_contexts(Path::new(file))?;
+    let endpoints = Endpoints::new(&contexts, Arc::new(System), Arc::new(System))?
+        .with_deadlines(deadlines)
+        .with_credential_files(files);
     let mut driver = Driver {
         endpoints,
         deadlines,

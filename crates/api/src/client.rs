@@ -2,7 +2,7 @@
 //!
 //! In: an endpoint, PEM certificate, key and CA, and a source of randomness.
 //! Out: a [`Session`] with one stub per service, and [`Session::call`] that retries.
-//! Never: reads files, connects without TLS, omits a deadline (except on [`subscription`] and [`tail`] streams), or
+//! Never: reads files other than its [`credentials`], connects without TLS, omits a deadline (except on [`subscription`] and [`tail`] streams), or
 //! retries a publish that may have succeeded.
 
 use std::fmt;
@@ -28,6 +28,7 @@ mod audit;
 mod backup;
 mod batches;
 pub mod consumer;
+pub mod credentials;
 pub mod endpoints;
 pub mod failover;
 pub mod publisher;

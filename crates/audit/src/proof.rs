@@ -4,6 +4,7 @@
 //! Out: hashes, signed notes, files to write, and findings.
 //! Never: opens a file, reads a clock, or holds a whole log in memory.
 
+pub mod acknowledgement;
 mod comparison;
 pub mod finding;
 pub mod manifest;

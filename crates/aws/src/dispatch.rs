@@ -27,7 +27,7 @@ use crate::query::excerpt;
 use crate::replay::{Attempt, ReplayCache};
 use crate::service::{Context, Request, Response};
 use crate::sigv4::{self, Signature};
-use crate::sts::{self, web_identity::WebIdentities};
+use crate::sts::{self, role_certificate, web_identity::WebIdentities};
 
 /// The XML namespace of errors that occur before the service is known.
 const FAULT_NAMESPACE: &str = "http://webservices.amazon.com/AWSFault/2005-15-09";
@@ -154,7 +154,7 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     pub(crate) fn new(listener: &ListenerOptions, options: EndpointOptions) -> Self {
-        let EndpointOptions { region, http, dev, index_key } = options;
+        let EndpointOptions { region, http, kubernetes, dev, index_key } = options;
         let requests = listener.meter.u64_counter("bascule.aws.requests");
         let requests = requests.with_description("Requests to the AWS endpoint, by service and outcome.").build();
         for service in AwsService::ALL {
@@ -171,7 +171,7 @@ impl Endpoint {
             request_memory: MemoryBudget::default(),
             response_memory: MemoryBudget::default(),
             api: SignedApi::new(&listener.stack, &listener.services),
-            web_identities: WebIdentities::new(http, Arc::clone(&clock), Arc::clone(&listener.spawn)),
+            web_identities: WebIdentities::new(http, kubernetes, Arc::clone(&clock), Arc::clone(&listener.spawn)),
             replays: Mutex::default(),
             region,
             dev,
@@ -250,6 +250,10 @@ impl Endpoint {
         }
         if let Some(params) = WebIdentities::parameters(request) {
             let result = Box::pin(self.web_identities.assume_role(&self.api, client, params, request_id)).await?;
+            return Ok((Some(AwsService::Sts), Ok(result)));
+        }
+        if role_certificate::is_addressed(request) {
+            let result = Box::pin(role_certificate::handle(&self.web_identities, &self.api, client, request)).await?;
             return Ok((Some(AwsService::Sts), Ok(result)));
         }
         let (service, caller) = match request.headers.contains_key(AUTHORIZATION) {

@@ -36,6 +36,7 @@ use bascule_egress::Http;
 use bascule_ingress::listener::grpc::ListenerOptions;
 use bascule_ingress::listener::https::{self, HttpHandler};
 use bascule_keyring::mac::IndexKey;
+use bascule_oidc::kubernetes::KubernetesApi;
 
 pub use dev::{DEV_ACCESS_KEY_ID, DevAccess};
 
@@ -45,6 +46,8 @@ pub struct EndpointOptions {
     pub region: String,
     /// Downloads the keys of OpenID Connect issuers.
     pub http: Http,
+    /// Has the keys of the Kubernetes cluster that the node runs in.
+    pub kubernetes: Option<KubernetesApi>,
     /// Set only by `basculed dev`.
     pub dev: Option<DevAccess>,
     /// Hides the ids by which repeated webhooks are recognized.

@@ -4,6 +4,7 @@
 //! Out: XML responses with credentials.
 //! Never: a secret or a token in an error or a log.
 
+pub(crate) mod role_certificate;
 pub(crate) mod web_identity;
 
 use std::time::Duration;

@@ -3,6 +3,7 @@
 use std::sync::LazyLock;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
+use bascule_model::ambient::Clock;
 use bascule_model::time::{BootMillis, Millis};
 
 /// Returns the present time.
@@ -15,4 +16,17 @@ pub fn now() -> Millis {
 pub(crate) fn steady() -> BootMillis {
     static START: LazyLock<Instant> = LazyLock::new(Instant::now);
     BootMillis(u64::try_from(START.elapsed().as_millis()).unwrap_or(u64::MAX))
+}
+
+/// This machine's clock, for libraries that take one.
+pub(crate) struct SystemClock;
+
+impl Clock for SystemClock {
+    fn wall(&self) -> Millis {
+        now()
+    }
+
+    fn boot(&self) -> BootMillis {
+        steady()
+    }
 }

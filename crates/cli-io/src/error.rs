@@ -356,6 +356,22 @@ pub enum Error {
     /// A rolling restart was requested on a single-node cluster.
     #[error("a rolling restart needs more than one node, but this cluster has only one")]
     SingleNode,
+    /// The cluster refused to exchange a token for a certificate.
+    #[error("the login was refused ({code})")]
+    LoginRefused {
+        /// The error code of the AWS endpoint.
+        code: String,
+        /// Its message.
+        message: String,
+    },
+    /// A login failed for a reason that may pass.
+    #[error("cannot log in at `{url}`")]
+    LoginUnavailable {
+        /// The address of the AWS endpoint.
+        url: String,
+        /// The cause.
+        why: String,
+    },
     /// A backup command failed on this machine.
     #[error("the backup could not be {verb}")]
     Backup {

@@ -156,10 +156,8 @@ pub fn explain(error: &Error) -> ErrorReport {
         Error::StdinTwice { .. } => {
             here("STDIN_TAKEN", String::new(), "use `-` for only one argument, and files for the others")
         }
-        Error::Pattern { .. } | Error::Input { .. } | Error::Encoding { .. } | Error::Located { .. } => {
-            input::explain(error)
-        }
-        Error::SecretMultiline { .. } | Error::PruneUnsafe { .. } => input::explain(error),
+        Error::Pattern { .. } | Error::Input { .. } | Error::Encoding { .. } => input::explain(error),
+        Error::Located { .. } | Error::SecretMultiline { .. } | Error::PruneUnsafe { .. } => input::explain(error),
         Error::NoEndpoint { failures } => no_endpoint(what, failures),
         Error::Folder { .. }
         | Error::IdUnknown { .. }
@@ -185,6 +183,8 @@ pub fn explain(error: &Error) -> ErrorReport {
         Error::NoDaemon { .. } | Error::DaemonNotRun { .. } | Error::SingleNode | Error::RestartHalted { .. } => {
             node(error)
         }
+        Error::LoginRefused { message, .. } => login(what, "LOGIN_REFUSED", message, Exit::Refused),
+        Error::LoginUnavailable { why, .. } => login(what, "UNREACHABLE", why, Exit::Unreachable),
         Error::Recovery { why } => here("RECOVERY_FAILED", why.clone(), hints::RECOVERY).with_exit(Exit::Negative),
         Error::Backup { why, .. } => here("BACKUP_FAILED", why.clone(), hints::BACKUP).with_exit(Exit::Negative),
         Error::Stopped => {
@@ -201,6 +201,11 @@ pub fn explain(error: &Error) -> ErrorReport {
             here("OUTPUT_FAILED", source.to_string(), "check the file or pipe that receives the output")
         }
     }
+}
+
+fn login(what: String, code: &str, why: &str, exit: Exit) -> ErrorReport {
+    let hint = if exit == Exit::Refused { hints::LOGIN_REFUSED } else { hints::LOGIN_UNAVAILABLE };
+    ErrorReport::new(code, what, why, hint).with_exit(exit)
 }
 
 /// Explains errors from running `basculed` or restarting nodes.

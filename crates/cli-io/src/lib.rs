@@ -12,5 +12,6 @@ pub mod error;
 pub mod explain;
 pub mod inputs;
 pub mod limits;
+pub mod login;
 pub mod output;
 pub mod session;

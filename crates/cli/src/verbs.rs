@@ -49,6 +49,7 @@ pub mod key_alias;
 pub mod log_delivery;
 pub mod log_group;
 pub mod log_policy;
+pub mod login;
 pub mod metric;
 pub mod node;
 pub mod oidc_provider;
@@ -346,6 +347,8 @@ pub enum Noun {
     Debug(debug::Verb),
     /// Print a one-time link to the web console.
     Console,
+    /// Exchange a workload's token for a short-lived certificate of a role.
+    Login(login::LoginArgs),
     /// Show your current identity.
     #[command(after_help = whoami::AFTER_HELP)]
     Whoami,
@@ -397,6 +400,7 @@ pub async fn run(noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
 fn dispatch(noun: Noun, ctx: &mut CliContext) -> Pending<'_, CliOutcome> {
     match noun {
         Noun::Whoami => Box::pin(whoami::run(ctx)),
+        Noun::Login(args) => Box::pin(login::run(args, ctx)),
         Noun::Console => Box::pin(console::run(ctx)),
         Noun::Schedule(verb) => Box::pin(schedule::run(verb, ctx)),
         Noun::ScheduleGroup(verb) => Box::pin(schedule_group::run(verb, ctx)),

@@ -50,7 +50,14 @@ pub enum Verb {
     /// Check the machine, disk, certificates and ports, and suggest fixes.
     Doctor(Doctor),
     /// Check whether the running node is ready. Exits with 0 if it is and 1 if not.
-    Health(OptionalConfigArgs),
+    Health {
+        /// The node.
+        #[command(flatten)]
+        looking: OptionalConfigArgs,
+        /// Also exit with 1 while the node is drained, joining or leaving.
+        #[arg(long)]
+        active: bool,
+    },
     /// Show the available settings or their effective values.
     Config(Config),
     /// Renew the node, server and operator certificates and re-sign the revocation list. A running daemon reloads them

@@ -15,6 +15,7 @@ pub mod console;
 pub(crate) mod forms;
 mod history;
 pub mod keys;
+mod kubernetes;
 pub mod layers;
 pub mod lending;
 pub mod otel_variables;

@@ -36,7 +36,7 @@ use crate::process::{crash_dumps, health};
 use crate::startup::dev::{self, DevOptions};
 use crate::startup::run::{self, RunOptions};
 use crate::trust::certificates::{self, issue, propagation, revoke};
-use crate::trust::{node_settings, recovery_key, seal, secret_files};
+use crate::trust::{listener_certificates, node_settings, recovery_key, seal, secret_files};
 
 mod args;
 mod audit;
@@ -94,7 +94,9 @@ fn dispatch(arguments: Arguments) -> Result<(), Error> {
             write_stdout(&recovery::run(&seal::open(node_settings::read(&mut sources(configured)?)?, None)?, yes)?)
         }
         Some(Verb::Doctor(args)) => run_doctor(args),
-        Some(Verb::Health(OptionalConfigArgs { config, set })) => health::health(&sources_or_default(config, set)?),
+        Some(Verb::Health { looking, active }) => {
+            health::health(&sources_or_default(looking.config, looking.set)?, active)
+        }
         Some(Verb::Config(Config { what })) => configuration(what),
         Some(Verb::Renew(configured)) => renew(configured),
         Some(Verb::Issue(args)) => issue_one(args),
@@ -114,6 +116,10 @@ fn dispatch(arguments: Arguments) -> Result<(), Error> {
 fn check(settings: &Settings) -> Result<(), Error> {
     secret_files::check(settings)?;
     seal::check(settings)?;
+    // Before `init`, the files may still be to come.
+    if data_dir::identity(&settings.node.data).is_ok() {
+        listener_certificates::check(&settings.tls, &(Arc::new(System) as _))?;
+    }
     let mut warnings = settings.otlp.warnings.clone();
     warnings.extend(settings.otlp.export.destinations.iter().filter_map(|destination| destination.check_files().err()));
     let missing = settings.sealing.files().filter(|path| !path.exists());

@@ -9,7 +9,7 @@ use bascule_api::admin::v1::ClusterAuthority;
 use bascule_model::ambient::Clock;
 use bascule_model::name::AccountId;
 use bascule_model::shares::{Accounts, Lease, Pool};
-use bascule_model::time::BootMillis;
+use bascule_model::time::{BootMillis, Millis};
 use bascule_pki::peer::TlsPeer;
 
 /// How long a client is remembered after it connected.
@@ -59,7 +59,7 @@ pub struct KeyStatus {
 
 struct SeenClient {
     issuer: Vec<u8>,
-    at: BootMillis,
+    until: BootMillis,
     share: Lease,
 }
 
@@ -87,15 +87,24 @@ impl KeyStatus {
     }
 
     pub(crate) fn observe_client(&self, peer: &TlsPeer, owner: (AccountId, Accounts)) {
-        let Ok(identity) = peer.identities() else { return };
-        self.record(identity.as_str().chars().take(IDENTITY_LIMIT_CHARS).collect(), peer.issuer(), owner);
+        let (name, kept_ms) = match (peer.role.as_deref(), peer.identities()) {
+            // Workloads come and go, and each of them logs in again before its certificate ends.
+            (Some((names, _)), _) => {
+                let until = Millis(peer.not_after_unix_s.unsigned_abs().saturating_mul(1_000));
+                (names.session_arn.clone(), until.since(self.clock.wall()).min(REMEMBERED_MS))
+            }
+            (None, Ok(identity)) => (identity.as_str().to_owned(), REMEMBERED_MS),
+            (None, Err(_)) => return,
+        };
+        self.record(name.chars().take(IDENTITY_LIMIT_CHARS).collect(), peer.issuer(), kept_ms, owner);
     }
 
-    fn record(&self, identity: String, issuer: &[u8], (account, accounts): (AccountId, Accounts)) {
+    fn record(&self, identity: String, issuer: &[u8], kept_ms: u64, (account, accounts): (AccountId, Accounts)) {
         let mut clients = self.clients.lock();
         let known = clients.remove(&identity).map(|known| known.share);
         if let Some(share) = known.or_else(|| self.shares.take(account, 1, accounts).ok()) {
-            clients.insert(identity, SeenClient { issuer: issuer.to_vec(), at: self.clock.boot(), share });
+            let until = BootMillis(self.clock.boot().0.saturating_add(kept_ms));
+            clients.insert(identity, SeenClient { issuer: issuer.to_vec(), until, share });
         }
     }
 
@@ -105,7 +114,7 @@ impl KeyStatus {
         let summary = self.summary();
         let mut clients = self.clients.lock();
         let now = self.clock.boot();
-        clients.retain(|_, seen| now.since(seen.at) < REMEMBERED_MS);
+        clients.retain(|_, seen| now < seen.until);
         let old = clients.iter().filter(|(_, seen)| summary.is_old(&seen.issuer));
         old.map(|(identity, _)| identity.clone()).take(REPORTED_LIMIT_COUNT).collect()
     }
@@ -120,8 +129,9 @@ mod tests {
     fn one_accounts_many_clients_do_not_hide_an_old_client_of_another() {
         let status = KeyStatus::new(Arc::new(ManualClock::default()));
         status.set_summary(KeySummary { old_issuers: vec![b"old".into()], ..KeySummary::default() });
-        (0..CLIENTS_LIMIT_COUNT).for_each(|number| status.record(number.to_string(), b"new", one_of(3, 1)));
-        status.record("quiet".to_owned(), b"old", one_of(3, 2));
+        (0..CLIENTS_LIMIT_COUNT).for_each(|number| status.record(number.to_string(), b"new", 1, one_of(3, 1)));
+        status.record("quiet".to_owned(), b"old", 1, one_of(3, 2));
+        status.record("ended".to_owned(), b"old", 0, one_of(3, 2));
         assert_eq!(status.old_clients(), ["quiet"]);
     }
 }

@@ -9,3 +9,4 @@ pub mod history;
 pub mod metrics;
 pub mod recent_events;
 pub mod region_status;
+pub mod role_certificates;

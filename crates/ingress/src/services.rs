@@ -39,6 +39,7 @@ use crate::ports::history::EventHistory;
 use crate::ports::metrics::MetricSource;
 use crate::ports::recent_events::RecentEvents;
 use crate::ports::region_status::RegionStatus;
+use crate::ports::role_certificates::RoleCertificates;
 use crate::stack::Authorized;
 use crate::{errors, routes};
 
@@ -71,6 +72,8 @@ pub struct Services {
     pub console_links: Option<Arc<ConsoleLinks>>,
     /// Creates backups.
     pub backups: Arc<dyn Backups>,
+    /// Signs role certificates.
+    pub role_certificates: Arc<dyn RoleCertificates>,
     /// The clock.
     pub clock: Arc<dyn Clock>,
     /// Starts tasks.

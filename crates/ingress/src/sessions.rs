@@ -179,8 +179,11 @@ impl Handlers {
 
     async fn assume(&self, validated: Validated<AssumeRoleInput>) -> Result<AssumeRoleResponse, Refusal> {
         let (permit, input) = validated.into_parts();
-        let no_certificate = || errors::internal("a bearer token was requested without a client certificate");
-        let identity = permit.principal().identity().ok_or_else(no_certificate)?;
+        let no_identity = || {
+            let message = "a role certificate cannot assume another role: log in with that role instead";
+            Refusal::new(Reason::AccessDenied, message)
+        };
+        let identity = permit.principal().identity().ok_or_else(no_identity)?;
         let claims = self.start_session(&permit, input)?;
         let warnings = warnings::of(&claims.policy, &self.services.view_store.current());
         let (session_token, bytes) = claims.encrypt(&self.services.sessions, identity).map_err(|why| {

@@ -6,6 +6,7 @@
 
 mod browser;
 mod for_rule;
+mod role_certificate;
 mod temporary;
 
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use crate::{audit, errors, sessions};
 
 pub use browser::{Browser, Login};
 pub use for_rule::{RESPONSE_LISTENER, RuleSession};
+pub use role_certificate::RoleCertificate;
 pub use temporary::{RoleCredentials, TemporaryCredentials};
 
 /// Verified in place of the secret of an unknown key, so that both cases do the same work. The result is discarded.
@@ -172,7 +174,10 @@ impl SignedApi {
         let signer = signer.map(Arc::new);
         let principal = match &signer {
             Some(signer) => AuthenticatedPrincipal::signed(signer),
-            None => AuthenticatedPrincipal::of_client(client).ok_or_else(invalid_credentials)?,
+            None => match Signer::of_certificate(client, &self.services.sessions)? {
+                Some(certified) => AuthenticatedPrincipal::signed(&Arc::new(certified)),
+                None => AuthenticatedPrincipal::of_client(client).ok_or_else(invalid_credentials)?,
+            },
         };
         let resolved = principal.resolve(&view.iam);
         principal.note(resolved.as_ref().ok());

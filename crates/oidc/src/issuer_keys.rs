@@ -13,6 +13,7 @@ use bascule_model::shares;
 use bascule_model::time::BootMillis;
 
 use crate::jwt::{KeySet, WebToken};
+use crate::kubernetes::KubernetesApi;
 use crate::limits::{
     ISSUER_DOWNLOAD_WAIT_MS, ISSUER_FETCH_INTERVAL_MS, ISSUER_KEYS_LIMIT_MS, ISSUER_OUTAGE_LIMIT_MS,
     ISSUER_REFRESH_WAIT_MS, ISSUERS_LIMIT_COUNT,
@@ -81,11 +82,12 @@ pub(crate) struct IssuerKeys {
     clock: Arc<dyn Clock>,
     spawn: Arc<dyn Spawn>,
     issuers: parking_lot::Mutex<Issuers>,
+    pub(crate) kubernetes: Option<KubernetesApi>,
 }
 
 impl IssuerKeys {
     pub(crate) fn new(http: Arc<Http>, clock: Arc<dyn Clock>, spawn: Arc<dyn Spawn>) -> Self {
-        Self { http, clock, spawn, issuers: parking_lot::Mutex::default() }
+        Self { http, clock, spawn, issuers: parking_lot::Mutex::default(), kubernetes: None }
     }
 
     /// The keys of a registered provider. They are downloaded again if they are old or the token names a new key, and
@@ -107,10 +109,17 @@ impl IssuerKeys {
         if last_attempt.is_some_and(|at| self.clock.boot().since(at) < ISSUER_FETCH_INTERVAL_MS) {
             return;
         }
-        let clock = Arc::clone(&self.clock);
+        let (clock, kubernetes) = (Arc::clone(&self.clock), self.kubernetes.clone());
         let (provider, shared) = (provider.to_owned(), Arc::clone(entry));
         let download = async move {
-            let result = provider::keys(&http, &provider).await;
+            let own = match &kubernetes {
+                Some(api) => api.keys(http.outbound(), &provider).await,
+                None => None,
+            };
+            let result = match own {
+                Some(result) => result,
+                None => provider::keys(&http, &provider).await,
+            };
             let mut cached = shared.cached.lock();
             (cached.last_attempt, cached.is_down) = (Some(clock.boot()), result.is_err());
             match result {

@@ -6,6 +6,7 @@
 
 mod issuer_keys;
 mod jwt;
+pub mod kubernetes;
 mod limits;
 pub mod provider;
 pub mod user_info;
@@ -15,7 +16,7 @@ use std::sync::Arc;
 use bascule_api::fields;
 use bascule_api::iam::v1::CreateOidcProviderRequest;
 use bascule_api::status::Refusal;
-use bascule_authz::web_identity::WebIdentity;
+pub use bascule_authz::web_identity::WebIdentity;
 use bascule_egress::Http;
 use bascule_model::ambient::{Clock, Spawn};
 use bascule_model::name::AccountId;
@@ -23,6 +24,7 @@ use bascule_view::View;
 
 use crate::issuer_keys::IssuerKeys;
 use crate::jwt::{KeySet, WebToken, untrusted};
+use crate::kubernetes::KubernetesApi;
 
 /// The kind of resource that registers a provider in an account.
 pub const PROVIDER_KIND: &str = "oidc-provider";
@@ -55,6 +57,13 @@ impl Verifier {
     #[must_use]
     pub fn new(http: Arc<Http>, clock: Arc<dyn Clock>, spawn: Arc<dyn Spawn>) -> Self {
         Self { keys: IssuerKeys::new(http, Arc::clone(&clock), spawn), clock }
+    }
+
+    /// Gets the keys of the node's own Kubernetes cluster from this API.
+    #[must_use]
+    pub fn with_kubernetes(mut self, api: Option<KubernetesApi>) -> Self {
+        self.keys.kubernetes = api;
+        self
     }
 
     /// Verifies a token against the providers of `account`. `view` returns the current view.

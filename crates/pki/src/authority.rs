@@ -18,6 +18,7 @@ use crate::error::Error;
 use crate::identity;
 use crate::inventory;
 use crate::request;
+use crate::role::RoleNames;
 use crate::secret::PrivateKey;
 use crate::spiffe::SpiffeId;
 
@@ -59,6 +60,8 @@ pub enum Leaf {
     Named(String),
     /// A cluster node, which serves under these names and connects to peers with this SPIFFE ID.
     Node(Vec<String>, SpiffeId),
+    /// A client that acts in a role session.
+    Role(RoleNames),
 }
 
 /// A newly issued leaf certificate and its key.
@@ -205,11 +208,12 @@ impl fmt::Debug for Authority {
 /// Builds the parameters of a leaf certificate.
 fn params(leaf: &Leaf, validity: Validity, serial: [u8; 16]) -> Result<CertificateParams, Error> {
     let mut params = base_params(validity, serial)?;
-    let (names, spiffe): (&[String], _) = match leaf {
-        Leaf::Server(names) => (names, None),
-        Leaf::Client(id) => (&[], Some(id)),
-        Leaf::Named(name) => (std::slice::from_ref(name), None),
-        Leaf::Node(names, id) => (names, Some(id)),
+    let (names, uris): (&[String], Vec<String>) = match leaf {
+        Leaf::Server(names) => (names, Vec::new()),
+        Leaf::Client(id) => (&[], vec![id.to_string()]),
+        Leaf::Named(name) => (std::slice::from_ref(name), Vec::new()),
+        Leaf::Node(names, id) => (names, vec![id.to_string()]),
+        Leaf::Role(role) => (&[], role.uris().into()),
     };
     if let Leaf::Named(name) = leaf {
         // Reject a name that would not be accepted as a client identity.
@@ -221,14 +225,13 @@ fn params(leaf: &Leaf, validity: Validity, serial: [u8; 16]) -> Result<Certifica
     for name in names {
         params.subject_alt_names.push(subject_alt_name(name)?);
     }
-    if let Some(id) = spiffe {
-        let uri = id.as_str().try_into().map_err(Error::Issue)?;
-        params.subject_alt_names.push(SanType::URI(uri));
+    for uri in &uris {
+        params.subject_alt_names.push(SanType::URI(uri.as_str().try_into().map_err(Error::Issue)?));
     }
     params.extended_key_usages = key_usages(leaf);
     // The common name is informational, but some TLS libraries treat it as a host name if there is no DNS name.
-    // Certificates with a SPIFFE ID therefore get one that is not a valid host name.
-    params.distinguished_name = named(spiffe.map_or_else(|| names[0].as_str(), |_| CALLER_OR_NODE));
+    // Certificates with a URI therefore get one that is not a valid host name.
+    params.distinguished_name = named(if uris.is_empty() { &names[0] } else { CALLER_OR_NODE });
     params.is_ca = IsCa::ExplicitNoCa;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.use_authority_key_identifier_extension = true;
@@ -242,12 +245,12 @@ fn key_usages(leaf: &Leaf) -> Vec<ExtendedKeyUsagePurpose> {
     use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
     match leaf {
         Leaf::Server(_) => vec![ServerAuth],
-        Leaf::Named(_) => vec![ClientAuth],
+        Leaf::Named(_) | Leaf::Role(_) => vec![ClientAuth],
         Leaf::Client(_) | Leaf::Node(..) => vec![ServerAuth, ClientAuth],
     }
 }
 
-/// Common name of certificates with a SPIFFE ID.
+/// Common name of certificates with a URI.
 const CALLER_OR_NODE: &str = "a caller or node of bascule";
 
 fn base_params(validity: Validity, mut serial: [u8; 16]) -> Result<CertificateParams, Error> {

@@ -28,6 +28,7 @@ pub mod peering;
 pub mod pem;
 pub mod request;
 pub mod revoked;
+pub mod role;
 pub mod secret;
 pub mod server;
 pub mod server_certificate;

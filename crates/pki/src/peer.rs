@@ -5,11 +5,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use rustls::crypto::aws_lc_rs::cipher_suite::TLS13_AES_128_GCM_SHA256;
 use rustls::pki_types::CertificateDer;
+use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use crate::error::Error;
 use crate::identity::{self, PeerIdentity};
 use crate::inventory;
 use crate::leaf;
+use crate::role::RoleNames;
 use crate::spiffe::SpiffeId;
 
 /// A verified peer. It keeps the presented chain so that an open connection can be verified again.
@@ -25,6 +27,8 @@ pub struct TlsPeer {
     pub not_after_unix_s: i64,
     /// The DNS names in the leaf, for principals mapped from a name.
     pub dns: Vec<String>,
+    /// The names of a role certificate, and the SHA-256 of its public key.
+    pub role: Option<Box<(RoleNames, [u8; 32])>>,
     uris: Vec<String>,
     issuer: Vec<u8>,
     chain: Arc<[CertificateDer<'static>]>,
@@ -77,6 +81,9 @@ impl TlsPeer {
             serial: info.serial,
             not_before_unix_s: info.not_before_unix_s,
             not_after_unix_s: info.not_after_unix_s,
+            role: RoleNames::parse(&info.uris)
+                .map(|names| key_sha256(leaf).map(|key| Box::new((names, key))))
+                .transpose()?,
             dns: info.dns,
             uris: info.uris,
             issuer: inventory::issuer_and_serial(leaf)?.0,
@@ -106,4 +113,9 @@ pub(crate) fn sha256(bytes: &[u8]) -> Result<[u8; 32], Error> {
     // Fail instead of using a placeholder, which would give different peers the same fingerprint.
     let suite = TLS13_AES_128_GCM_SHA256.tls13().ok_or_else(missing)?;
     suite.common.hash_provider.hash(bytes).as_ref().try_into().map_err(|_| missing())
+}
+
+fn key_sha256(certificate: &CertificateDer<'_>) -> Result<[u8; 32], Error> {
+    let (_, parsed) = X509Certificate::from_der(certificate).map_err(|_| Error::BadPem { what: "certificate" })?;
+    sha256(&parsed.public_key().subject_public_key.data)
 }

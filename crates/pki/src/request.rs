@@ -27,6 +27,14 @@ pub fn certificate_request() -> Result<(String, PrivateKey), Error> {
     Ok((request, PrivateKey::from_pem(pair.serialize_pem())?))
 }
 
+/// Returns the SHA-256 of the public key that a certificate for this request will have.
+///
+/// # Errors
+/// Fails with [`Error::BadRequest`].
+pub fn key_sha256(pem: &str) -> Result<[u8; 32], Error> {
+    crate::peer::sha256(public_key(pem)?.der_bytes())
+}
+
 /// Verifies a request's signature and returns its public key.
 ///
 /// Requested names and extensions are rejected instead of ignored, because the sender would expect them in the

@@ -1,7 +1,7 @@
 //! The interfaces between a node's parts that the state machines do not use themselves.
 //!
 //! In: the state machines' types.
-//! Out: traits for the Raft log, snapshots, audit records, effects, backlogs and questions to all nodes.
+//! Out: traits for the Raft log, snapshots, audit records, effects, backlogs, views and questions to all nodes.
 //! Never: an implementation, or I/O.
 
 pub mod audit;
@@ -10,3 +10,4 @@ pub mod log;
 pub mod node_queries;
 pub mod shard_observer;
 pub mod snapshots;
+pub mod views;

@@ -51,6 +51,7 @@ use bascule_ports::log::Log;
 use bascule_ports::node_queries::TopicHandler;
 use bascule_ports::shard_observer::ShardObserver;
 use bascule_ports::snapshots::Snapshots;
+use bascule_ports::views::Views;
 use bascule_statemachine::codec;
 use bascule_statemachine::codec::control::Entry;
 use bascule_statemachine::control;
@@ -59,7 +60,6 @@ use bascule_statemachine::ports::cluster::StorageHealth;
 use bascule_statemachine::ports::propose::{ControlChange, ProposeError};
 use bascule_statemachine::ports::query::LeaderQueries;
 use bascule_statemachine::ports::tables::Tables;
-use bascule_statemachine::ports::views::Views;
 use bascule_statemachine::shard::archive_check::ArchiveReport;
 
 use crate::command_gate::CommandGate;

@@ -6,10 +6,10 @@ use bytes::Bytes;
 
 use bascule_model::uid::{ControlIndex, GroupId};
 use bascule_ports::shard_observer::{AppliedEntries, ShardObserver};
+use bascule_ports::views::Views;
 use bascule_statemachine::codec;
 use bascule_statemachine::overlay::Overlay;
 use bascule_statemachine::ports::tables::Read;
-use bascule_statemachine::ports::views::Views;
 use bascule_statemachine::{control, shard};
 
 use crate::machine::{ApplyError, ApplyReply, EntryPosition, Machine};

@@ -19,11 +19,11 @@ use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, GroupId, NodeId};
 use bascule_ports::log::Log;
 use bascule_ports::shard_observer::{AppliedEntries, ShardObserver};
+use bascule_ports::views::Views;
 use bascule_statemachine::control::state::{Effect, State};
 use bascule_statemachine::control::topology;
 use bascule_statemachine::overlay::Overlay;
 use bascule_statemachine::ports::tables::{AppliedState, Read, Tables};
-use bascule_statemachine::ports::views::Views;
 use bascule_statemachine::{codec, shard};
 
 use crate::encode;

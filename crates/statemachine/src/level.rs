@@ -42,6 +42,8 @@ pub enum Feature {
     ArchiveGaps,
     /// Archives.
     Archives,
+    /// Acknowledgements of lost audit records.
+    AuditAcknowledgements,
     /// The heads of the nodes' audit logs in the control state.
     AuditAnchors,
     /// Copies of audit logs on other nodes and in backups, and the hand-over before a node is removed.
@@ -142,6 +144,8 @@ pub enum Feature {
     ReusableRequestIds,
     /// Certificate revocations that apply to all nodes.
     Revocations,
+    /// Client certificates that carry a role session. Older builds refuse their calls.
+    RoleCertificates,
     /// The keys that sign role tokens.
     RoleTokens,
     /// Rotation of the root key and the CA.
@@ -263,6 +267,7 @@ impl Feature {
             Self::AutomaticLogGroups | Self::ClusterSettings | Self::Ordering => 3,
             Self::EarlyElections | Self::EncryptedQuotations | Self::SharedBodies => 3,
             Self::KafkaLogins | Self::RsaRoleTokens | Self::ScheduledBackups => 3,
+            Self::AuditAcknowledgements | Self::RoleCertificates => 3,
             Self::Unassigned => HIGHEST + 1,
         }
     }

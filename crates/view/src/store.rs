@@ -11,8 +11,8 @@ use tokio::sync::watch;
 use bascule_model::ambient::{Spawn, TaskKind};
 use bascule_model::uid::{ControlIndex, Uid};
 use bascule_pattern::matcher::{Merge, MergeResult};
+use bascule_ports::views::Views;
 use bascule_statemachine::control::state::{Effect, State};
-use bascule_statemachine::ports::views::Views;
 
 use crate::View;
 use crate::freshness::Freshness;

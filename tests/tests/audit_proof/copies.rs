@@ -16,7 +16,7 @@ use bascule_tests::wait::{LONG_PAUSE, WAIT_TIMEOUT, until_every};
 use bascule_tests::{Outcome, audit, command};
 use serde_json::Value;
 
-use super::nodes::{Auditor, await_metric};
+use super::nodes::{Auditor, acknowledge_all, await_metric};
 
 /// Three nodes at first. A data segment is closed after 128 KiB.
 async fn three_of(count: u32) -> Outcome<Nodes> {
@@ -144,6 +144,7 @@ async fn a_dead_node_leaves_its_copies_a_warning_and_a_gap_in_exports_and_backup
     assert_eq!(refusals(nodes.node(1)?).await?, 10);
     auditor.export(nodes.node(1)?, "after", &[], 0)?;
     auditor.verify("after", None, &["gap node-3/data", "gap node-3/management"])?;
+    acknowledge_all(&auditor, nodes.node(1)?, "after")?;
 
     let file = nodes.home().join("backup").display().to_string();
     let report = command::run_json(nodes.node(1)?, &["backup", "create", &file])?;
@@ -158,7 +159,8 @@ async fn a_dead_node_leaves_its_copies_a_warning_and_a_gap_in_exports_and_backup
     let gap = format!("{:#}", refusals(nodes.node(1)?).await.err().context("the look-up names no gap")?);
     ensure!(gap.contains("no node that answers has a copy"), "{gap}");
     auditor.export(nodes.node(1)?, "lost", &[], 1)?;
-    auditor.verify("lost", None, &["missing-log node-3/data", "missing-log node-3/management"]).map(drop)
+    auditor.verify("lost", None, &["missing-log node-3/data", "missing-log node-3/management"])?;
+    acknowledge_all(&auditor, nodes.node(1)?, "lost")
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -134,7 +134,53 @@ async fn a_deleted_log_is_reported_even_after_it_has_grown_again() -> Outcome {
         auditor.export(&node, name, &[], 0)?;
         auditor.verify(name, None, &["anchor-mismatch node-1/data", "anchor-mismatch node-1/management"])?;
     }
+    acknowledge_all(&auditor, &node, "longer")?;
+    let is_calm = async || {
+        let is_raised =
+            |(key, value): (&String, &f64)| key.starts_with("bascule_audit_anchor_mismatch") && *value > 0.0;
+        Ok((!node.metrics()?.iter().any(is_raised)).then_some(()))
+    };
+    wait::until("the alert has ended", FORM_LIMIT, is_calm).await?;
     node.end()
+}
+
+/// Acknowledges the findings of an export one by one. A new export must pass only after the last, and only if asked to.
+pub fn acknowledge_all(auditor: &Auditor, node: &Daemon, export: &str) -> Outcome {
+    let acknowledge =
+        |loss: &str, reason: &str| command::run(node, &["audit", "acknowledge", loss, "--reason", reason]);
+    let report: Value = serde_json::from_str(&auditor.run_verify(export, &[])?.output)?;
+    let findings = report["Findings"].as_array().context("findings")?;
+    let mut name = String::new();
+    for (count, finding) in (1..).zip(findings) {
+        let last = finding.get("Last").map(|last| format!(":{}", last.to_string().trim_matches('"')));
+        let loss = format!("{}{}", finding["Log"].as_str().context("log")?, last.unwrap_or_default());
+        for (loss, reason) in [(&*format!("{loss}0"), "known"), ("node-1/data", "known"), (&loss, " "), (&loss, "a\nb")]
+        {
+            let said = acknowledge(loss, reason)?;
+            ensure!(said.code == Some(3) && format!("{said:?}").contains("VALIDATION_FAILED"), "{loss}: {said:?}");
+        }
+        ensure!(acknowledge(&loss, "the disk broke")?.code == Some(0));
+        ensure!(format!("{:?}", acknowledge(&loss, "another story")?).contains("RESOURCE_ALREADY_EXISTS"));
+        name = format!("{export}-{count}");
+        command::run(node, &["audit", "export-tiles", &auditor.path(&name)])?;
+        let said = auditor.run_verify(&name, &["--accept-acknowledged"])?;
+        ensure!(said.code == Some(i32::from(count < findings.len())), "{said:?}");
+    }
+    let said = auditor.run_verify(&name, &[])?;
+    let shown = serde_json::from_str::<Value>(&said.output)?;
+    let first = &shown["Acknowledgements"][0];
+    ensure!(said.code == Some(1) && shown["Findings"] == report["Findings"], "{said:?}");
+    ensure!(
+        first["Reason"] == "the disk broke" && first["Caller"].to_string().contains("user/administrator"),
+        "{first}"
+    );
+    let records = command::run_json(node, &["audit", "lookup", "--event-name", "AcknowledgeAuditLoss"])?;
+    ensure!(records.to_string().contains("the disk broke"), "{records}");
+
+    fs::copy(auditor.path(&format!("{name}/acknowledgements")), auditor.path(&format!("{export}/acknowledgements")))?;
+    let said = auditor.run_verify(export, &["--accept-acknowledged"])?;
+    ensure!(said.code == Some(1) && said.output.contains("bad-signature"), "it fits another manifest: {said:?}");
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

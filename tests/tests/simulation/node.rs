@@ -15,6 +15,7 @@ use bascule_model::uid::{ControlIndex, GroupId, NodeId};
 use bascule_ports::log::Log;
 use bascule_ports::shard_observer::{AppliedEntries, ShardObserver};
 use bascule_ports::snapshots::Snapshots;
+use bascule_ports::views::Views;
 use bascule_replication::group::Timing;
 use bascule_replication::groups::log_compaction::LogRetention;
 use bascule_replication::groups::stop_cause::StopCauseSlot;
@@ -23,7 +24,6 @@ use bascule_replication::raft::Peer;
 use bascule_replication::upgrade::NoopHoldFile;
 use bascule_statemachine::control::state;
 use bascule_statemachine::ports::tables::Tables;
-use bascule_statemachine::ports::views::Views;
 use bascule_storage::raftlog::{LogOptions, Logs, SyncMode};
 
 use super::clock::{NodeClock, SyncThreadClock, Time};

@@ -78,6 +78,7 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     (
         "http",
         Only(&[
+            "cli-io",
             "backups",
             "telemetry",
             "regions",
@@ -96,6 +97,7 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     (
         "http-body-util",
         Only(&[
+            "cli-io",
             "telemetry",
             "regions",
             "adapters",
@@ -220,9 +222,9 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("opentelemetry-prometheus", Only(&["daemon"]), "metrics export is configured in one place"),
     ("prometheus", Only(&["telemetry", "daemon"]), "one registry serves Prometheus and OTLP"),
     ("rustix", Only(&["daemon"]), "the system's clocks, random bytes and limits of the process, without `unsafe`"),
-    ("landlock", Only(&["daemon"]), "the sandbox's file rules"),
-    ("seccompiler", Only(&["daemon"]), "the sandbox's system call filter"),
-    ("libc", Only(&["daemon"]), "the numbers of system calls"),
+    ("landlock", Only(&["sandbox"]), "the sandbox's file rules"),
+    ("seccompiler", Only(&["sandbox"]), "the sandbox's system call filter"),
+    ("libc", Only(&["sandbox"]), "the numbers of system calls"),
     ("tikv-jemallocator", Only(&["daemon"]), "a program has one allocator, and its main chooses it"),
     ("anyhow", Only(&["daemon"]), "for main functions; library crates use error enums"),
     ("clap", Only(&["daemon", "cli", "cli-io"]), "command lines"),

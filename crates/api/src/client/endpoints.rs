@@ -17,6 +17,7 @@ use tokio::time::timeout;
 use tonic::transport::Endpoint;
 use tonic::{Code, Request, Response, Status};
 
+use crate::client::credentials::{CredentialFiles, Renewal};
 use crate::client::put::Put;
 use crate::client::put_stream::PutStream;
 use crate::client::retry::{self, Repeat, Schedule};
@@ -43,11 +44,13 @@ pub struct Endpoints {
     pub(super) resolve_ms: u64,
     /// The session token, if calls act as a role.
     token: Option<SessionToken>,
+    renewal: Option<Arc<Mutex<Renewal>>>,
 }
 
 /// One node.
 struct PooledNode {
-    endpoint: Endpoint,
+    /// Replaced with the credentials.
+    endpoint: Mutex<Arc<Endpoint>>,
     state: Mutex<PooledNodeState>,
     /// The number of calls in flight.
     open: AtomicUsize,
@@ -117,7 +120,7 @@ impl Endpoints {
 
     pub(in crate::client) fn over(endpoints: Vec<Endpoint>, clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
         let place = |endpoint| PooledNode {
-            endpoint,
+            endpoint: Mutex::new(Arc::new(endpoint)),
             state: Mutex::default(),
             open: AtomicUsize::new(0),
             dialing: AtomicUsize::new(0),
@@ -130,6 +133,7 @@ impl Endpoints {
             deadlines: Deadlines::default(),
             schedule: Schedule::default(),
             token: None,
+            renewal: None,
             resolve_ms: RESOLVE_MAX_MS,
         }
     }
@@ -140,6 +144,13 @@ impl Endpoints {
     /// Fails with [`Error::Token`] if the token is malformed.
     pub fn with_session_token(self, token: &str) -> Result<Self, Error> {
         Ok(Self { token: Some(SessionToken::read(token)?), ..self })
+    }
+
+    /// Picks up renewed credentials: a call reads these files if none has in the last second. If they have changed and
+    /// can be used, later calls open new connections with them. Calls and streams in progress finish on the old ones.
+    #[must_use]
+    pub fn with_credential_files(self, files: CredentialFiles) -> Self {
+        Self { renewal: Some(Arc::new(Mutex::new(Renewal::new(files)))), ..self }
     }
 
     /// Sets the deadlines. The attempt deadline applies to each node separately.
@@ -374,28 +385,48 @@ impl Endpoints {
     }
 
     async fn connected(&self, at: usize) -> Result<Session, Error> {
+        self.renew();
         let place = &self.places[at];
         if let Some(session) = place.state().session.clone() {
             return Ok(session);
         }
+        let endpoint = place.endpoint();
         let limit_ms = ENDPOINT_CONNECT_MAX_MS.min(self.deadlines.attempt_ms());
         let dialing = CounterGuard::new(&place.dialing);
-        let connected = timeout(Duration::from_millis(limit_ms), place.endpoint.connect()).await;
+        let connected = timeout(Duration::from_millis(limit_ms), endpoint.connect()).await;
         drop(dialing);
         let channel = match connected {
             Ok(Ok(channel)) => channel,
             Ok(Err(source)) => {
                 self.back_off(at);
-                return Err(Error::Unreachable { endpoint: place.endpoint.uri().to_string(), source });
+                return Err(Error::Unreachable { endpoint: endpoint.uri().to_string(), source });
             }
             Err(_) => {
                 self.back_off(at);
-                return Err(Error::Silent { endpoint: place.endpoint.uri().to_string(), deadline_ms: limit_ms });
+                return Err(Error::Silent { endpoint: endpoint.uri().to_string(), deadline_ms: limit_ms });
             }
         };
         let session = Session::over(channel, Arc::clone(&self.entropy)).with_deadlines(self.deadlines);
-        place.state().session = Some(session.clone());
+        let mut state = place.state();
+        // The credentials may have been replaced during the handshake.
+        if Arc::ptr_eq(&endpoint, &place.endpoint()) {
+            state.session = Some(session.clone());
+        }
         Ok(session)
+    }
+
+    /// Switches to new credentials, if the files have some.
+    fn renew(&self) {
+        let Some(renewal) = &self.renewal else { return };
+        let mut renewal = renewal.lock().unwrap_or_else(PoisonError::into_inner);
+        let address = |place: &PooledNode| place.endpoint().uri().to_string();
+        let Some(context) = renewal.changed(self.now(), || address(&self.places[0])) else { return };
+        for place in self.places.iter() {
+            if let Ok(endpoint) = (Context { endpoint: address(place), ..context.clone() }).endpoint() {
+                *place.endpoint.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(endpoint);
+            }
+        }
+        self.disconnect();
     }
 
     /// Puts a node into exponential backoff.
@@ -451,12 +482,16 @@ impl Endpoints {
 
 impl fmt::Debug for Endpoints {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let places: Vec<String> = self.places.iter().map(|place| place.endpoint.uri().to_string()).collect();
+        let places: Vec<String> = self.places.iter().map(|place| place.endpoint().uri().to_string()).collect();
         f.debug_struct("Endpoints").field("places", &places).finish_non_exhaustive()
     }
 }
 
 impl PooledNode {
+    fn endpoint(&self) -> Arc<Endpoint> {
+        Arc::clone(&self.endpoint.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
     fn state(&self) -> MutexGuard<'_, PooledNodeState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

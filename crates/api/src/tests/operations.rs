@@ -358,7 +358,12 @@ pub(super) const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
     ("bascule.admin.v1.Rotation", &[("StartRotation", true), ("DescribeRotation", false), ("RetireOldKeys", true)]),
     (
         "bascule.admin.v1.AuditProofs",
-        &[("GetAuditPublicKey", false), ("GetAuditManifest", false), ("ReadAuditLog", false)],
+        &[
+            ("GetAuditPublicKey", false),
+            ("GetAuditManifest", false),
+            ("ReadAuditLog", false),
+            ("AcknowledgeAuditLoss", true),
+        ],
     ),
     ("bascule.v1.Metrics", &[("ListMetrics", false), ("GetMetricData", false)]),
     (

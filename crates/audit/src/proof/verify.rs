@@ -3,6 +3,7 @@
 use std::io;
 use std::ops::Range;
 
+use super::acknowledgement::{self, ACKNOWLEDGEMENTS_FILE, Acknowledgement};
 use super::comparison::Comparison;
 use super::finding::{FindingKind, Findings};
 use super::manifest::{CHECKPOINT_FILE, Checkpoint, Gap, ListedLog, LogState, MANIFEST_FILE, Manifest, TreeHead};
@@ -32,6 +33,8 @@ pub struct Report {
     pub manifest: Option<Manifest>,
     /// What is wrong.
     pub findings: Findings,
+    /// The losses that the cluster's operators have acknowledged. They are still among the findings.
+    pub acknowledgements: Vec<Acknowledgement>,
 }
 
 /// Returns the heads in a saved manifest or checkpoint.
@@ -62,7 +65,7 @@ pub fn verify(files: &dyn ExportFiles, expected: Expectations<'_>) -> io::Result
         other => {
             let problem = other.and_then(Result::err).map_or("is missing".to_owned(), |error| error.to_string());
             findings.add(FindingKind::BadSignature, "", NO_RECORDS, &format!("the manifest {problem}"));
-            return Ok(Report { manifest: None, findings });
+            return Ok(Report { manifest: None, findings, acknowledgements: Vec::new() });
         }
     };
     let renamed = |head: &Checkpoint| Checkpoint {
@@ -86,7 +89,17 @@ pub fn verify(files: &dyn ExportFiles, expected: Expectations<'_>) -> io::Result
             }
         })?;
     }
-    Ok(Report { manifest: Some(manifest), findings })
+    let open = |note: Vec<u8>| acknowledgement::parse(&whole, expected.key.open(&note).ok()?);
+    let acknowledgements = files.read(ACKNOWLEDGEMENTS_FILE)?.map_or(Some(Vec::new()), open).unwrap_or_else(|| {
+        findings.add(
+            FindingKind::BadSignature,
+            "",
+            NO_RECORDS,
+            "the acknowledgements are not signed for this manifest",
+        );
+        Vec::new()
+    });
+    Ok(Report { manifest: Some(manifest), findings, acknowledgements })
 }
 
 fn has_file(log: &ListedLog, path: &str) -> bool {

@@ -7,7 +7,8 @@ use bascule_ingress::signed::SignedApi;
 use bascule_ingress::stack::ClientInfo;
 use bascule_model::ambient::{Clock, Spawn};
 use bascule_model::arn::Arn;
-use bascule_oidc::{Error, Verifier};
+use bascule_oidc::kubernetes::KubernetesApi;
+use bascule_oidc::{Error, Verifier, WebIdentity};
 
 use crate::errors::AwsError;
 use crate::limits::SMALL_BODY_BYTES;
@@ -16,14 +17,26 @@ use crate::service::{Request, Response, respond};
 use crate::sts::{NAMESPACE, role_request, role_result, to_error};
 use crate::xml;
 
-const ACTION: &str = "AssumeRoleWithWebIdentity";
+pub(super) const ACTION: &str = "AssumeRoleWithWebIdentity";
 
 /// Exchanges tokens for role credentials.
 pub(crate) struct WebIdentities(Verifier);
 
 impl WebIdentities {
-    pub(crate) fn new(http: Http, clock: Arc<dyn Clock>, spawn: Arc<dyn Spawn>) -> Self {
-        Self(Verifier::new(Arc::new(http), clock, spawn))
+    pub(crate) fn new(
+        http: Http,
+        kubernetes: Option<KubernetesApi>,
+        clock: Arc<dyn Clock>,
+        spawn: Arc<dyn Spawn>,
+    ) -> Self {
+        Self(Verifier::new(Arc::new(http), clock, spawn).with_kubernetes(kubernetes))
+    }
+
+    /// Verifies a token against the providers in the role's account.
+    pub(super) async fn verify(&self, api: &SignedApi, token: &str, role_arn: &str) -> Result<WebIdentity, AwsError> {
+        let account = Arn::parse("RoleArn", role_arn).ok().and_then(|arn| arn.account());
+        let account = account.ok_or_else(|| query::invalid("RoleArn", "must be the ARN of a role"))?;
+        self.0.verify(token, account, || api.view()).await.map_err(token_error)
     }
 
     /// The parameters, if the request is for this action. Large forms are not parsed before authentication.
@@ -44,9 +57,7 @@ impl WebIdentities {
     ) -> Result<Response, AwsError> {
         let (request, token) = (role_request(&mut params)?, params.required("WebIdentityToken")?);
         params.finish()?;
-        let account = Arn::parse("RoleArn", &request.role_arn).ok().and_then(|arn| arn.account());
-        let account = account.ok_or_else(|| query::invalid("RoleArn", "must be the ARN of a role"))?;
-        let identity = self.0.verify(&token, account, || api.view()).await.map_err(token_error)?;
+        let identity = self.verify(api, &token, &request.role_arn).await?;
         let mut result = role_result(&api.assume_role_with_web_identity(client, &identity, request).map_err(to_error)?);
         result["SubjectFromWebIdentityToken"] = identity.subject.into();
         result["Audience"] = identity.audience.into();

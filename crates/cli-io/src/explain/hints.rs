@@ -14,6 +14,12 @@ pub(super) const ENTROPY: &str = "check that /dev/urandom can be read";
 /// The hint for a recovery that was refused or has failed.
 pub(super) const RECOVERY: &str =
     "run the command on the surviving node, as the daemon's user, while the node is stopped";
+/// For a refused `bascule login`.
+pub const LOGIN_REFUSED: &str = "check the token's issuer and audience with `bascule oidc-provider list`, and the \
+                                 role's trust policy; see docs/workload-login.md";
+/// For a `bascule login` without a usable answer.
+pub const LOGIN_UNAVAILABLE: &str = "check that `--url` is the AWS endpoint (`listen.aws`), and that `--ca` has the CA \
+                                     of its certificate; then try again";
 /// The hint for a backup command that failed on this machine.
 pub(super) const BACKUP: &str = "fix the cause and run the command again; see docs/backup.md";
 /// The hint for a second connection to the same AWS account, region and services.

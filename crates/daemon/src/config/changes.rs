@@ -26,6 +26,7 @@ pub fn changed_sections(now: &Settings, next: &Settings) -> Vec<&'static str> {
         ("limits", now.limits != next.limits),
         ("delivery", now.delivery != next.delivery),
         ("proxy", now.proxy != next.proxy),
+        ("kubernetes", now.kubernetes != next.kubernetes),
         ("sandbox", now.sandbox != next.sandbox),
         ("log", now.log.format != next.log.format),
         ("otlp", now.otlp != next.otlp),

@@ -29,6 +29,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("limits", "Connection limits, rate limits and the shutdown timeout."),
     ("delivery", "Delivery of events to targets."),
     ("proxy", "An HTTP proxy for connections to outside services. `HTTPS_PROXY` and `NO_PROXY` are not read."),
+    ("kubernetes", "The Kubernetes cluster that the node runs in, so that its pods can log in with their tokens."),
     ("sandbox", "Restrictions that the node places on itself at startup."),
     ("log", "Log level and format."),
     ("otlp", "Export of traces, metrics and logs to an OpenTelemetry collector. `OTEL_*` variables override the file."),
@@ -366,6 +367,12 @@ pub const KEYS: &[ConfigKey] = &[
         "The domains whose names the proxy gets and looks up. The node cannot check their addresses, so the proxy must. \
          For all other hosts, the proxy gets an address that the node has looked up and checked.",
     ),
+    ConfigKey::new("kubernetes.api_url", Text, Unset).about(
+        "The API server, usually `https://kubernetes.default.svc`. The node gets the keys of the cluster's own issuer \
+         there, without the proxy or `delivery.allow_private`. If unset, that issuer is treated like any other.",
+    ),
+    ConfigKey::new("kubernetes.credentials", Path, Value("/var/run/secrets/kubernetes.io/serviceaccount"))
+        .about("The folder with the files `token` and `ca.crt` of a service account. It needs no permission of its own."),
     ConfigKey::new("sandbox.mode", OneOf(&["standard", "strict", "off"]), Value("standard")).about(
         "`standard` restricts file writes with Landlock and system calls with seccomp, if the kernel has them. \
          `strict` also restricts reads, and refuses to start without both.",

@@ -89,6 +89,8 @@ pub struct Settings {
     pub delivery: DeliveryConfig,
     /// `[proxy]`.
     pub proxy: Option<ProxyConfig>,
+    /// `[kubernetes]`.
+    pub kubernetes: Option<bascule_oidc::kubernetes::KubernetesApi>,
     /// `[log]`.
     pub log: LoggingConfig,
     /// `[otlp]`.
@@ -248,7 +250,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
     let (scrub, space, history) = (reading.scrub(), reading.space(), reading.history());
     let data = node.as_ref().map(|node| node.data.as_path());
     let (audit, backup, limits) = (reading.audit(data), reading.backup(data), reading.limits());
-    let (delivery, proxy) = (reading.delivery(), reading.proxy());
+    let (delivery, proxy, kubernetes) = (reading.delivery(), reading.proxy(), reading.kubernetes());
     let (log, sandbox) = (reading.log(), reading.sandbox());
     let (timing, otlp) = (reading.timing(), reading.otlp());
     let start_limit = Duration::from_millis(reading.count("raft.start_limit_ms"));
@@ -287,6 +289,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
             limits,
             delivery,
             proxy,
+            kubernetes,
             log,
             otlp,
             timing,

@@ -14,14 +14,14 @@ use crate::process::supplied_secret::admin_token;
 ///
 /// # Errors
 /// Fails if the configuration is invalid, or if the node is unreachable or not ready.
-pub fn health(sources: &ConfigSources) -> Result<(), Error> {
+pub fn health(sources: &ConfigSources, must_be_active: bool) -> Result<(), Error> {
     let address = config::read(sources)?.listen.admin;
     let refused = |why: String| Error::NotReady { address, why };
     if address.port() == 0 {
         return Err(refused("`listen.admin` has port 0, so the actual port is unknown: set a fixed port".to_owned()));
     }
-    match query_readiness(address) {
-        Ok(answer) => answer.map_err(refused),
+    match get(address, None, if must_be_active { "/readyz/active" } else { "/readyz" }) {
+        Ok(answer) => parse_readiness(&answer).map_err(refused),
         Err(error) => Err(refused(error.to_string())),
     }
 }

@@ -60,7 +60,8 @@ fn router(admin: Admin) -> Router {
     Router::new()
         .route("/archives", get(archives))
         .route("/healthz", get(|| async { "ok\n" }))
-        .route("/readyz", get(ready))
+        .route("/readyz", get(|State(admin): State<Admin>| async move { ready(admin.readiness.check()) }))
+        .route("/readyz/active", get(|State(admin): State<Admin>| async move { ready(admin.readiness.check_active()) }))
         .route("/metrics", get(metrics))
         .route("/revoked/{serial}", get(revoked))
         .route(DISCOVERY_PATH, get(token_issuer::serve))
@@ -72,7 +73,8 @@ fn router(admin: Admin) -> Router {
 
 /// Supervisors, load balancers and verifiers of role tokens send no credentials, so their paths stay open.
 async fn authenticate(State(admin): State<Admin>, request: Request, next: Next) -> Response {
-    let is_public = matches!(request.uri().path(), "/healthz" | "/readyz" | DISCOVERY_PATH | KEYS_PATH);
+    let is_public =
+        matches!(request.uri().path(), "/healthz" | "/readyz" | "/readyz/active" | DISCOVERY_PATH | KEYS_PATH);
     if is_public || admin.access.allows(request.headers()) {
         return next.run(request).await;
     }
@@ -90,7 +92,7 @@ async fn count(
     let name = match request.uri().path() {
         "/archives" => "GetArchiveGaps",
         "/healthz" => "GetHealth",
-        "/readyz" => "GetReadiness",
+        "/readyz" | "/readyz/active" => "GetReadiness",
         "/metrics" => "GetMetrics",
         DISCOVERY_PATH | KEYS_PATH => "GetRoleTokenKeys",
         path if path.starts_with("/revoked/") => "GetRevocationStatus",
@@ -109,8 +111,8 @@ async fn count(
     response
 }
 
-async fn ready(State(admin): State<Admin>) -> Response {
-    match admin.readiness.check() {
+fn ready(checked: Result<(), String>) -> Response {
+    match checked {
         Ok(()) => "ready\n".into_response(),
         Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
     }
@@ -186,6 +188,7 @@ mod tests {
         for (path, status, text) in [
             ("/healthz", "200", "ok\n"),
             ("/readyz", "503", "the node is starting\n"),
+            ("/readyz/active", "503", "the node is starting\n"),
             ("/metrics", "200", ""),
             ("/archives", "503", "the node is starting\n"),
             ("/revoked/4a01", "503", "the node is starting\n"),

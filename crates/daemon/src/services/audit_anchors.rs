@@ -7,8 +7,11 @@ use bytes::Bytes;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Gauge, Meter};
 
+use bascule_audit::proof::acknowledgement::loss_name;
+use bascule_audit::proof::manifest::log_name;
 use bascule_audit::reader::{LogReader, ReadError};
 use bascule_audit::record::Log;
+use bascule_audit_logs::handlers::acknowledgements;
 use bascule_model::ambient::{Clock, TaskKind};
 use bascule_model::time::BootMillis;
 use bascule_model::uid::NodeId;
@@ -28,7 +31,7 @@ const REPAIR_LIMIT_MS: u64 = 600_000;
 pub fn start(node: NodeId, interval: Duration, services: &BaseServices, meter: &Meter, runtimes: &Runtimes) {
     let mismatch = meter
         .u64_gauge("bascule_audit_anchor_mismatch")
-        .with_description("1 if this node's audit log has ever failed to match its anchor.")
+        .with_description("1 if this node's audit log has failed to match its anchor, until that is acknowledged.")
         .build();
     let anchored = meter
         .u64_gauge("bascule_audit_anchored_records")
@@ -90,7 +93,10 @@ impl AnchorTask {
             Some(head) => !self.matches(head).await.map_err(|error| error.to_string())?,
             None => false,
         };
-        self.mismatch.record(u64::from(mismatch || anchor.mismatch_size > 0), &labels);
+        let last = if mismatch { anchor.size() } else { anchor.mismatch_size }.checked_sub(1);
+        let loss = last.map(|last| loss_name(&log_name(self.node.0, data), Some(last)));
+        let is_open = loss.is_some_and(|loss| acknowledgements::find(&view, loss).is_none());
+        self.mismatch.record(u64::from(is_open), &labels);
         self.anchored.record(anchor.size(), &labels);
         let own = self.reader.head(self.log);
         let head = (advance && own.size > anchor.size())

@@ -7,6 +7,7 @@ use bascule_audit::record::Log;
 use bascule_audit::recorder::{Priority, Recorder};
 use bascule_model::ambient::Clock;
 use bascule_replication::groups::Groups;
+use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::ports::propose::Propose;
 use bascule_targets::role_tokens::TokenIssuer;
 use bascule_view::store::ViewStore;
@@ -100,6 +101,24 @@ impl Readiness {
             (LifecyclePhase::Waiting(why), _) => Err(why.clone()),
             (LifecyclePhase::Stopping, _) => Err("the node is stopping".to_owned()),
             (LifecyclePhase::Serving, Some(watched)) => watched.check(),
+        }
+    }
+
+    /// Like [`Readiness::check`], and the cluster must also count the node as active.
+    ///
+    /// # Errors
+    /// Fails with a human-readable reason.
+    pub fn check_active(&self) -> Result<(), String> {
+        self.check()?;
+        let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
+        let running = inner.1.as_ref().and_then(|it| Some((it.groups.upgrade()?.node(), it.view_store.upgrade()?)));
+        let (node, view_store) = running.ok_or("the groups have stopped")?;
+        match view_store.current().members.nodes().find(|it| it.id == node).map(|it| it.state) {
+            Some(NodeState::Active) => Ok(()),
+            Some(NodeState::Draining) => {
+                Err(format!("the node is drained; to end that: bascule cluster resume {}", node.0))
+            }
+            _ => Err("the node is joining or leaving the cluster".to_owned()),
         }
     }
 }

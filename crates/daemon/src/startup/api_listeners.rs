@@ -28,6 +28,7 @@ use crate::services::base::BaseServices;
 use crate::services::bootstrap::Bootstrap;
 use crate::services::features;
 use crate::services::observers::Observers;
+use crate::trust::certificates::role::RoleSigner;
 
 /// The bound addresses of the listeners.
 #[derive(Debug, Clone, Copy)]
@@ -93,6 +94,7 @@ pub async fn open(
     let endpoint = || bascule_aws::EndpointOptions {
         region: bootstrap.identity.scope.region().to_owned(),
         http: bootstrap.outbound.https(),
+        kubernetes: settings.kubernetes.clone(),
         dev: settings.dev_access.clone(),
         index_key: Arc::clone(&bootstrap.index_key),
     };
@@ -193,6 +195,11 @@ fn api_services(
         token_issuer: services.token_issuer.clone(),
         console_links: None,
         backups: Arc::new(backups.clone()),
+        role_certificates: Arc::new(RoleSigner {
+            renewal: Arc::clone(&bootstrap.renewal),
+            env: env.clone(),
+            spawn: runtimes.tasks(),
+        }),
         clock: Arc::clone(&env.clock),
         spawn: runtimes.tasks(),
         probe: delivery.probe(),

@@ -8,6 +8,7 @@ pub mod issue;
 pub mod propagation;
 pub mod renewal;
 pub mod revoke;
+pub mod role;
 pub mod rotation;
 
 use std::fs;

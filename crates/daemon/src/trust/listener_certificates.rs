@@ -27,6 +27,24 @@ pub fn load(
     loaded.transpose().map_err(|source| Error::ListenerCertificate { listener, source })
 }
 
+/// Checks all server certificates that the operator provides.
+///
+/// # Errors
+/// Fails with [`Error::Listener`], or like [`load`].
+pub fn check(tls: &TlsConfig, clock: &Arc<dyn Clock>) -> Result<(), Error> {
+    if tls.external_server {
+        let TlsConfig { certificate: chain, key, authorities, .. } = tls.clone();
+        let files = CertificateFiles { chain: chain.clone(), key: key.clone() };
+        ServerCertificate::load(files, Arc::clone(clock)).map_err(|source| Error::Listener {
+            chain,
+            key,
+            authorities,
+            source,
+        })?;
+    }
+    tls.listeners().try_for_each(|(listener, files)| load(listener, Some(files), clock).map(drop))
+}
+
 /// Loads the certificates of the AWS endpoint and the console.
 ///
 /// # Errors

@@ -61,7 +61,12 @@ impl RenewalService {
     /// Keeps other threads from changing the node's certificates and keys, and returns the TLS settings. May block.
     pub fn lock_files(&self) -> (MutexGuard<'_, ()>, TlsConfig) {
         let lock = self.files.lock().unwrap_or_else(PoisonError::into_inner);
-        (lock, self.tls.lock().unwrap_or_else(PoisonError::into_inner).clone())
+        (lock, self.settings())
+    }
+
+    /// Returns the current TLS settings.
+    pub fn settings(&self) -> TlsConfig {
+        self.tls.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Renews the certificates that are due. Performs blocking file I/O.

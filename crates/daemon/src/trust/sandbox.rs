@@ -4,18 +4,17 @@
 //! Out: restrictions that last until the process exits; one log line.
 //! Never: stops a node because the kernel lacks a feature, unless `sandbox.mode` is `strict`.
 
-pub mod files;
 pub mod plan;
-pub mod system_calls;
 
 use std::path::Path;
+
+use bascule_sandbox::{files, system_calls};
 
 use crate::config::sandbox::SandboxMode;
 use crate::config::{ConfigError, InvalidConfig, Settings, ValueSource};
 use crate::disk::data_dir;
 use crate::process::error::Error;
 use crate::process::notify::SystemdNotifier;
-use crate::trust::sandbox::plan::Plan;
 
 /// Restricts this process. Call it before the first thread starts: on most kernels, Landlock covers only the calling
 /// thread and those that it starts later.
@@ -27,7 +26,7 @@ pub fn enter(settings: &Settings, config_file: Option<&Path>) -> Result<(), Erro
         tracing::warn!("the sandbox is off, because `sandbox.mode` is `off`");
         return Ok(());
     }
-    let plan = Plan::of(settings, config_file)?;
+    let plan = plan::of(settings, config_file)?;
     for folder in plan.folders_to_create() {
         // The code that uses the folder reports a failure, if the folder is ever needed.
         let _ = data_dir::create_dir(folder);
@@ -57,6 +56,3 @@ pub fn check_reload(now: &Settings, next: &Settings) {
         tracing::warn!("`tls.folder` changed; restart the node, so that the sandbox lets it renew certificates there");
     }
 }
-
-#[cfg(test)]
-mod tests;

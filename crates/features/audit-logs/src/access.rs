@@ -21,7 +21,7 @@ fn accesses(operation: Operation, filter: Option<&AuditFilter>, scope: &RequestS
 requires_permission! {
     |request, scope, access|
     LookupEvents | TailAuditRecords: scope.everything() => accesses(Self::OPERATION, request.filter.as_ref(), scope);
-    GetAuditPublicKey | GetAuditManifest: scope.whole_cluster();
+    GetAuditPublicKey | GetAuditManifest | AcknowledgeAuditLoss: scope.whole_cluster();
     ReadAuditLog: scope.whole_cluster() => {
         Accesses::one(access)
             .and((request.log == "data").then(|| Access::to("bascule:ReadAuditData", scope.everything())))

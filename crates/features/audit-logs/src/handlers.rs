@@ -4,5 +4,6 @@
 //! Out: responses from the view or from a proposal's result.
 //! Never: handling a request that has bypassed the request stack.
 
+pub mod acknowledgements;
 mod proofs;
 pub mod records;

@@ -29,7 +29,7 @@ use crate::audit::entrances::{self, EntranceSummaries};
 use crate::audit::operations::OWN_SOURCE;
 use crate::audit::summaries::{RefusalLimit, Summaries};
 use crate::limits::OPEN_LIMIT_CHANGES;
-use crate::stack::authenticated::peer_identity;
+use crate::stack::authenticated::certificate_account;
 use crate::suspension::{SuspendableRecorder, Suspension};
 
 /// How long calls are counted before their summaries are written.
@@ -121,9 +121,8 @@ impl Auditor {
     /// The account for whose share a certificate counts. Without a user, that is the management account.
     pub(crate) fn owner_of(&self, peer: &TlsPeer) -> (AccountId, Accounts) {
         let view = self.view();
-        let user = peer_identity(peer).ok().and_then(|identity| view.iam.user_of(&identity));
         let accounts = view.sharing_accounts();
-        (user.map_or(accounts.management, |user| user.account), accounts)
+        (certificate_account(peer, &view.iam).unwrap_or(accounts.management), accounts)
     }
 
     /// Sets the accounts' shares of the management log, from its size and the space into which it can grow.

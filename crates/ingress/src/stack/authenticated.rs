@@ -1,5 +1,5 @@
-//! Second stage: identifies the caller by a verified request signature, or by client certificate and optional session
-//! token. Rejects certificates revoked since the handshake.
+//! Second stage: identifies the caller by a verified request signature, a role certificate, or a client certificate and
+//! optional session token. Rejects certificates revoked since the handshake.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use bascule_api::status::Refusal;
 use bascule_audit::record::Identity as RecordedIdentity;
 use bascule_authz::{Caller, UnknownPrincipal};
 use bascule_keyring::session::SessionKeys;
+use bascule_model::arn::Arn;
 use bascule_model::identity::{Identity, IdentityKind};
 use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
@@ -140,6 +141,14 @@ impl Authenticated {
         if let Some(signer) = &call.client().signer {
             return Ok(Self { principal: AuthenticatedPrincipal::signed(signer), call });
         }
+        if let Some(signer) = Signer::of_certificate(call.client(), sessions)? {
+            signer.check_validity(now)?;
+            // Ignoring a token would run the call with other rights than the caller expects.
+            return match call.token() {
+                Ok(None) => Ok(Self { principal: AuthenticatedPrincipal::signed(&Arc::new(signer)), call }),
+                _ => Err(reject_session(&call, SessionTokenError::Unauthentic)),
+            };
+        }
         let identity = certificate_identity(call.client()).map_err(|why| reject_certificate(&call, &why))?;
         // An invalid token fails the call. There is no fallback to the certificate's own user.
         let open = |token: &[u8]| Claims::decrypt(sessions, &identity, token, now);
@@ -178,7 +187,15 @@ fn certificate_identity(client: &ClientInfo) -> Result<Identity, String> {
     peer_identity(client.peer.as_ref().ok_or("no client certificate")?)
 }
 
-pub(crate) fn peer_identity(peer: &TlsPeer) -> Result<Identity, String> {
+/// The account for whose share of the node a certificate counts. Never use it for a decision.
+pub(crate) fn certificate_account(peer: &TlsPeer, iam: &IamIndex) -> Option<AccountId> {
+    match peer.role.as_deref() {
+        Some((names, _)) => Arn::parse("", &names.session_arn).ok()?.account().filter(|it| iam.account(*it).is_some()),
+        None => Some(iam.user_of(&peer_identity(peer).ok()?)?.account),
+    }
+}
+
+fn peer_identity(peer: &TlsPeer) -> Result<Identity, String> {
     let named = peer.identities().map_err(|why| why.to_string())?;
     let kind = match &named {
         PeerIdentity::Spiffe(_) => IdentityKind::Spiffe,

@@ -12,9 +12,10 @@ use bascule_pki::peer::TlsPeer;
 
 use crate::audit::{Auditor, CallAudit, Connection};
 use crate::listener::{AbortSignal, ConnectionShare, DrainSignal};
+use crate::stack::AwsOperation;
+use crate::stack::authenticated::certificate_account;
 use crate::stack::session::SessionTokenError;
 use crate::stack::signer::Signer;
-use crate::stack::{AuthenticatedPrincipal, AwsOperation};
 
 /// The client at the other end of a connection.
 #[derive(Debug, Clone)]
@@ -45,10 +46,9 @@ impl ClientInfo {
 
     /// Counts a connection with a certificate at once, because it may never make a call. Its calls get the refusal.
     pub(crate) fn count_for_certificate(&self, auditor: &Auditor) {
-        if self.has_certificate() {
+        if let Some(peer) = &self.peer {
             let view = auditor.view();
-            let account = || AuthenticatedPrincipal::of_client(self).and_then(|it| it.account(&view.iam));
-            let _ = self.share.take(account, view.sharing_accounts());
+            let _ = self.share.take(|| certificate_account(peer, &view.iam), view.sharing_accounts());
         }
     }
 

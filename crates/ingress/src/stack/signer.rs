@@ -1,17 +1,20 @@
-//! The principal behind a verified request signature.
+//! The principal behind a verified request signature or a role certificate.
 
 use serde::{Deserialize, Serialize};
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_authz::{Caller, UnknownPrincipal};
+use bascule_keyring::session::SessionKeys;
 use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use bascule_view::iam_index::IamIndex;
 
+use crate::audit;
+use crate::stack::ClientInfo;
 use crate::stack::session::Claims;
 
-/// Who signed a request. Temporary credentials carry it in their token, so all nodes must be able to read it.
+/// Who signed a request. Temporary credentials and role certificates carry it, so all nodes must be able to read it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Signer {
@@ -36,7 +39,32 @@ pub(crate) enum Subject {
     DevUser { account: u64, name: String },
 }
 
+/// Binds a session to a public key, so that not even another trusted CA can copy it into a certificate of its own. No
+/// certificate identity has this prefix.
+fn binding(key_sha256: [u8; 32]) -> String {
+    format!("key:{}", hex::encode(key_sha256))
+}
+
 impl Signer {
+    /// Encrypts the session for a role certificate with this public key.
+    pub(crate) fn encrypt_for_key(&self, keys: &SessionKeys, key_sha256: [u8; 32]) -> Result<Vec<u8>, String> {
+        let plain = serde_json::to_vec(self).map_err(|error| error.to_string())?;
+        keys.encrypt(&binding(key_sha256), &plain).map_err(|error| error.to_string())
+    }
+
+    /// Returns the session in the client's certificate, if that is a role certificate, and notes its origin.
+    pub(crate) fn of_certificate(client: &ClientInfo, keys: &SessionKeys) -> Result<Option<Self>, Refusal> {
+        let Some((names, key)) = client.peer.as_ref().and_then(|peer| peer.role.as_deref()) else { return Ok(None) };
+        let plain = keys.decrypt(&binding(*key), &names.session).ok();
+        let signer = plain.and_then(|plain| serde_json::from_slice::<Self>(&plain).ok()).ok_or_else(|| {
+            let message =
+                "the session in this certificate is not from this cluster, or its key was retired: log in again";
+            Refusal::new(Reason::Unauthenticated, message)
+        })?;
+        audit::note(|facts| facts.set_origin(&signer.origin));
+        Ok(Some(signer))
+    }
+
     /// Looks the signer up for each decision, so that revocation also stops calls in progress.
     pub(crate) fn resolve(&self, iam: &IamIndex) -> Result<Caller, UnknownPrincipal> {
         let user = match &self.subject {

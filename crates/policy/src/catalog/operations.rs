@@ -315,6 +315,7 @@ operations! {
     GetAuditPublicKey "bascule:GetAuditPublicKey" reads [CLUSTER];
     GetAuditManifest "bascule:GetAuditManifest" reads [CLUSTER];
     ReadAuditLog "bascule:ReadAuditLog" reads [CLUSTER];
+    AcknowledgeAuditLoss "bascule:AcknowledgeAuditLoss" changes [CLUSTER];
     DrainNode "bascule:DrainNode" changes [NODE];
     ResumeNode "bascule:ResumeNode" changes [NODE];
     RemoveNode "bascule:RemoveNode" changes [NODE];

@@ -291,6 +291,8 @@ pub const SERVICE_DESTINATION: ResourceLevels = ResourceLevels {
 
 /// The kind, and also the name, of the state of scheduled backups.
 pub const BACKUP_RECORD_KIND: &str = "backup-record";
+/// The kind of the acknowledgements of lost audit records.
+pub const AUDIT_ACKNOWLEDGEMENT_KIND: &str = "audit-acknowledgement";
 
 /// Links to other regions.
 pub const REGION_LINK: ResourceLevels = ResourceLevels {
@@ -462,6 +464,7 @@ pub const API_KINDS: &[ResourceLevels] = &[
 pub(super) fn put_level(put: &PutResource) -> u32 {
     match put.kind.as_str() {
         keys::KIND => spec_level::<keys::KeySpec>(&put.spec),
+        AUDIT_ACKNOWLEDGEMENT_KIND => Feature::AuditAcknowledgements.level(),
         BACKUP_RECORD_KIND => Feature::ScheduledBackups.level(),
         token_keys::KIND => spec_level::<token_keys::TokenKeys>(&put.spec),
         regions::LINK_PAIRING_KIND | regions::ACCEPTANCE_PAIRING_KIND => spec_level::<regions::Pairing>(&put.spec),

@@ -9,4 +9,3 @@ pub mod disk_space;
 pub mod propose;
 pub mod query;
 pub mod tables;
-pub mod views;

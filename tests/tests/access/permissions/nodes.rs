@@ -102,13 +102,14 @@ fn tokens_and_links(cluster: &str) -> [Row; 3] {
     ]
 }
 
-fn audit_proofs(cluster: &str) -> [Row; 3] {
+fn audit_proofs(cluster: &str) -> [Row; 4] {
     let (key, manifest) = (GetAuditPublicKeyRequest {}, GetAuditManifestRequest::default());
     let read = ReadAuditLogRequest { node_id: 1, log: "data".to_owned(), ..ReadAuditLogRequest::default() };
     [
         row(&key, &[("bascule:GetAuditPublicKey", cluster)]),
         row(&manifest, &[("bascule:GetAuditManifest", cluster)]),
         row(&read, &[("bascule:ReadAuditLog", cluster), ("bascule:ReadAuditData", "*")]),
+        row!(AcknowledgeAuditLoss { loss: text("node-1/data:1"), reason: text("known") } => [("bascule:AcknowledgeAuditLoss", cluster)]),
     ]
 }
 

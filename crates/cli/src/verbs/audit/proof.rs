@@ -1,4 +1,4 @@
-//! `bascule audit public-key`, `export-tiles` and `verify`.
+//! `bascule audit public-key`, `export-tiles`, `verify` and `acknowledge`.
 //!
 //! In: signed heads and records from the cluster, or an exported folder and a public key.
 //! Out: a folder of tiles, or findings.
@@ -6,12 +6,13 @@
 
 use clap::Subcommand;
 
-use bascule_api::admin::v1::GetAuditPublicKeyRequest;
+use bascule_api::admin::v1::{AcknowledgeAuditLossRequest, GetAuditPublicKeyRequest};
+use bascule_cli_io::client::send_change;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::output::CommandOutput;
 use bascule_cli_io::output::record::Record;
 
-use crate::verbs::{CliContext, CliOutcome};
+use crate::verbs::{CliContext, CliOutcome, WriteArgs};
 
 mod export;
 mod verify;
@@ -29,6 +30,17 @@ pub enum Verb {
     ExportTiles(export::ExportTiles),
     /// Check the output of `export-tiles` without the cluster; exits with 1 if it was altered
     Verify(verify::Verify),
+    /// Record that you have looked into a gap, missing log or anchor mismatch; this cannot be undone
+    Acknowledge {
+        /// The finding's LOG, and its LAST if it has one
+        #[arg(value_name = "LOG[:LAST]")]
+        loss: String,
+        /// Why the records were lost
+        #[arg(long)]
+        reason: String,
+        #[command(flatten)]
+        writing: WriteArgs,
+    },
 }
 
 /// Runs the subcommand.
@@ -45,5 +57,13 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         }
         Verb::ExportTiles(export) => export.run(&ctx.connector.connect().await?).await,
         Verb::Verify(verify) => verify.run(&mut ctx.inputs),
+        Verb::Acknowledge { loss, reason, writing } => {
+            let client = ctx.connector.connect().await?;
+            let response =
+                send_change!(client, writing, AcknowledgeAuditLossRequest { loss: loss.clone(), reason: reason });
+            let text =
+                format!("the loss `{loss}` {} acknowledged", if writing.validate_only { "would be" } else { "is" });
+            Ok(CliOutcome::changed(text, Record::new().text("Loss", &loss), response.control_index))
+        }
     }
 }

@@ -2,15 +2,16 @@
 
 use std::path::Path;
 
+use bascule_sandbox::files;
+
 use crate::config::Settings;
 use crate::doctor::read::{error_chain, text_of};
 use crate::doctor::readings::{LockHolder, SandboxReadings};
-use crate::trust::sandbox::files;
-use crate::trust::sandbox::plan::Plan;
+use crate::trust::sandbox::plan;
 
 /// Inspects the kernel and the running daemon. Restricts nothing.
 pub fn read(settings: &Settings, holder: &LockHolder) -> SandboxReadings {
-    let landlock = Plan::of(settings, None).map_err(error_chain).and_then(|plan| files::prepare(&plan));
+    let landlock = plan::of(settings, None).map_err(error_chain).and_then(|plan| files::prepare(&plan));
     let no_seccomp = || seccomp_mode("self").is_none().then(|| "the kernel has no seccomp".to_owned());
     SandboxReadings {
         mode: settings.sandbox.mode,

@@ -5,6 +5,7 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 use bascule_providers::config::ProviderConfig;
+use bascule_sandbox::Plan;
 use bascule_telemetry::otlp::destination::Destination;
 
 use crate::config::Settings;
@@ -16,74 +17,42 @@ use crate::trust::key_providers;
 /// Name resolution, trusted CAs, shared libraries and process metrics need these.
 const SYSTEM_PATHS: [&str; 8] = ["/etc", "/usr", "/lib", "/lib64", "/proc", "/sys", "/dev/urandom", "/dev/random"];
 
-/// What the sandbox allows. A folder includes everything below it.
-#[derive(Debug, Default)]
-pub struct Plan {
-    /// Paths that may be read and written.
-    pub writable: Vec<PathBuf>,
-    /// The writable folders that the node creates on first use.
-    pub created: Vec<PathBuf>,
-    /// Further paths that may be read. `None` allows all.
-    pub readable: Option<Vec<PathBuf>>,
-    /// A folder in which empty folders may be removed, so that a dev node can remove its own.
-    pub dev_parent: Option<PathBuf>,
-    /// Whether programs may be started, as some PKCS#11 modules do.
-    pub allow_programs: bool,
-    /// Whether Unix sockets may be opened. PKCS#11 modules reach their hardware's service through one.
-    pub allow_unix_sockets: bool,
-    /// Whether files may get any mode, as PKCS#11 modules need for their own.
-    pub allow_modes: bool,
-    /// Whether files may get another owner. A node that runs as root gives new files to the owner of their folder.
-    pub allow_owners: bool,
-    /// The TCP ports that may be bound. `None` allows all, because the kernel chooses one of them.
-    pub ports: Option<Vec<u16>>,
-    /// Whether a PKCS#11 module may need to write files that no setting names.
-    pub has_unknown_paths: bool,
-}
-
-impl Plan {
-    /// The plan for a node with these settings.
-    ///
-    /// # Errors
-    /// Fails if the key provider file is invalid.
-    pub fn of(settings: &Settings, config_file: Option<&Path>) -> Result<Self, Error> {
-        let providers = key_providers::configured(settings)?;
-        let strict = settings.sandbox.mode == SandboxMode::Strict;
-        let loads_module = providers.iter().any(ProviderConfig::loads_module);
-        let allow_programs = !strict && loads_module;
-        let mut created = vec![settings.key_folder.clone(), settings.audit.dir.clone()];
-        created.extend(settings.delivery.log_folder.clone());
-        // Rotation replaces the file, so a rule for the file itself would not last.
-        let log_file = settings.delivery.log_file.as_ref().and_then(|file| std::path::absolute(file).ok());
-        created.extend(log_file.as_deref().and_then(Path::parent).map(Path::to_owned));
-        let mut writable = vec![settings.node.data.clone(), settings.tls.folder.clone(), "/dev/null".into()];
-        // An operator may have moved a part of the data to another disk.
-        let parts = settings.node.data.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
-        writable.extend(parts.filter(|path| path.is_symlink()));
-        writable.extend(folders_of(&settings.root_key));
-        writable.extend(settings.backup.folder().cloned());
-        writable.extend(created.iter().chain(&settings.sandbox.write_paths).chain(&settings.dev_folder).cloned());
-        writable.sort();
-        writable.dedup();
-        let is_socket = |path: &PathBuf| path.metadata().is_ok_and(|facts| facts.file_type().is_socket());
-        Ok(Self {
-            allow_unix_sockets: loads_module || settings.sandbox.write_paths.iter().any(is_socket),
-            allow_modes: loads_module,
-            allow_owners: loads_module || rustix::process::geteuid().is_root(),
-            ports: ports(&settings.listen),
-            writable,
-            created,
-            readable: strict.then(|| readable(settings, config_file, &providers)),
-            dev_parent: settings.dev_folder.as_deref().and_then(Path::parent).map(Path::to_owned),
-            allow_programs,
-            has_unknown_paths: allow_programs && settings.sandbox.write_paths.is_empty(),
-        })
-    }
-
-    /// The folders that cannot be created later, because they are in no other writable folder.
-    pub fn folders_to_create(&self) -> impl Iterator<Item = &PathBuf> {
-        self.created.iter().filter(|folder| !self.writable.iter().any(|it| it != *folder && folder.starts_with(it)))
-    }
+/// The plan for a node with these settings.
+///
+/// # Errors
+/// Fails if the key provider file is invalid.
+pub fn of(settings: &Settings, config_file: Option<&Path>) -> Result<Plan, Error> {
+    let providers = key_providers::configured(settings)?;
+    let strict = settings.sandbox.mode == SandboxMode::Strict;
+    let loads_module = providers.iter().any(ProviderConfig::loads_module);
+    let allow_programs = !strict && loads_module;
+    let mut created = vec![settings.key_folder.clone(), settings.audit.dir.clone()];
+    created.extend(settings.delivery.log_folder.clone());
+    // Rotation replaces the file, so a rule for the file itself would not last.
+    let log_file = settings.delivery.log_file.as_ref().and_then(|file| std::path::absolute(file).ok());
+    created.extend(log_file.as_deref().and_then(Path::parent).map(Path::to_owned));
+    let mut writable = vec![settings.node.data.clone(), settings.tls.folder.clone(), "/dev/null".into()];
+    // An operator may have moved a part of the data to another disk.
+    let parts = settings.node.data.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
+    writable.extend(parts.filter(|path| path.is_symlink()));
+    writable.extend(folders_of(&settings.root_key));
+    writable.extend(settings.backup.folder().cloned());
+    writable.extend(created.iter().chain(&settings.sandbox.write_paths).chain(&settings.dev_folder).cloned());
+    writable.sort();
+    writable.dedup();
+    let is_socket = |path: &PathBuf| path.metadata().is_ok_and(|facts| facts.file_type().is_socket());
+    Ok(Plan {
+        allow_unix_sockets: loads_module || settings.sandbox.write_paths.iter().any(is_socket),
+        allow_modes: loads_module,
+        allow_owners: loads_module || rustix::process::geteuid().is_root(),
+        ports: ports(&settings.listen),
+        writable,
+        created,
+        readable: strict.then(|| readable(settings, config_file, &providers)),
+        dev_parent: settings.dev_folder.as_deref().and_then(Path::parent).map(Path::to_owned),
+        allow_programs,
+        has_unknown_paths: allow_programs && settings.sandbox.write_paths.is_empty(),
+    })
 }
 
 fn ports(listen: &ListenConfig) -> Option<Vec<u16>> {
@@ -113,6 +82,7 @@ fn readable(settings: &Settings, config_file: Option<&Path>, providers: &[Provid
     let otlp_files = settings.otlp.export.destinations.iter().flat_map(Destination::files);
     paths.extend(otlp_files.map(PathBuf::as_path).flat_map(folders_of));
     paths.extend(env::var_os("SSL_CERT_DIR").iter().flat_map(env::split_paths));
+    paths.extend(settings.kubernetes.iter().map(|api| api.credentials.clone()));
     paths.extend(SYSTEM_PATHS.map(PathBuf::from));
     paths.extend_from_slice(&settings.sandbox.read_paths);
     paths

@@ -10,6 +10,7 @@ use bascule_api::admin::v1::{
 };
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
+use bascule_audit::proof::acknowledgement;
 use bascule_audit::proof::manifest::{Gap, ListedLog, LogState, Manifest, TreeHead, log_name};
 use bascule_audit::proof::note::{self, SigningKey};
 use bascule_audit::reader::{Filter, ReadError};
@@ -25,6 +26,7 @@ use bascule_model::uid::NodeId;
 use bascule_view::View;
 
 use crate::Handlers;
+use crate::handlers::acknowledgements;
 use crate::handlers::records::recorded_events;
 
 const READ_LIMIT_RECORDS: u64 = 10_000;
@@ -58,14 +60,7 @@ impl Handlers {
         let (_, allow_stale) = validated.into_parts();
         // The view comes first, so that no anchor is newer than its log's head.
         let view = self.services.view(allow_stale).await?;
-        let members = self.services.audit_logs.nodes().into_iter();
-        let mut all: BTreeMap<_, _> = members.flat_map(|node| Log::ALL.map(|log| ((node, log), None))).collect();
-        all.extend(self.services.audit_logs.ended().await.iter().map(|it| ((it.node, it.log), Some(it.state))));
-        let mut asked = Vec::new();
-        for ((node, log), ended) in all {
-            asked.push(self.list_audit_log(&view, node, log, ended));
-        }
-        let answers = join_all(asked).await;
+        let answers = self.list_audit_logs(&view).await;
         let id = Services::cluster(&view)?.id;
         let (keys, cluster) = (self.audit_signing_keys(id)?, format!("bascule/{id}/{}", view.index.incarnation()));
         let mut manifest = Manifest { cluster, time_ms: self.services.clock.wall().0, logs: Vec::new() };
@@ -79,7 +74,25 @@ impl Handlers {
             }
             manifest.logs.push(listed);
         }
-        Ok(GetAuditManifestResponse { manifest: note::sign(&manifest.to_string(), &keys), logs })
+        let losses = manifest.logs.iter().flat_map(ListedLog::losses);
+        let acknowledged: Vec<_> = losses.filter_map(|loss| acknowledgements::find(&view, loss)).collect();
+        let acknowledgements = match acknowledged.is_empty() {
+            true => String::new(),
+            false => note::sign(&acknowledgement::to_text(&manifest, &acknowledged), &keys),
+        };
+        Ok(GetAuditManifestResponse { manifest: note::sign(&manifest.to_string(), &keys), logs, acknowledgements })
+    }
+
+    /// Asks for the heads of the logs of all present and former nodes.
+    pub(super) async fn list_audit_logs(&self, view: &View) -> Vec<(ListedLog, Option<AuditLogHead>)> {
+        let members = self.services.audit_logs.nodes().into_iter();
+        let mut all: BTreeMap<_, _> = members.flat_map(|node| Log::ALL.map(|log| ((node, log), None))).collect();
+        all.extend(self.services.audit_logs.ended().await.iter().map(|it| ((it.node, it.log), Some(it.state))));
+        let mut asked = Vec::new();
+        for ((node, log), ended) in all {
+            asked.push(self.list_audit_log(view, node, log, ended));
+        }
+        join_all(asked).await
     }
 
     async fn list_audit_log(

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use bascule_api::admin::v1::{AuditLogHead, GetAuditManifestRequest, ReadAuditLogRequest};
+use bascule_audit::proof::acknowledgement::ACKNOWLEDGEMENTS_FILE;
 use bascule_audit::proof::manifest::{CHECKPOINT_FILE, MANIFEST_FILE, log_name};
 use bascule_audit::proof::tiles::{TileFile, TileWriter};
 use bascule_audit::proof::tree::Tree;
@@ -54,6 +55,9 @@ impl ExportTiles {
                     write(&self.folder.join(&download.name).join(path), &content)?;
                 }
             }
+        }
+        if !self.manifest_only && !signed.acknowledgements.is_empty() {
+            write(&self.folder.join(ACKNOWLEDGEMENTS_FILE), signed.acknowledgements.as_bytes())?;
         }
         write(&self.folder.join(MANIFEST_FILE), signed.manifest.as_bytes())?;
         let complete = downloads.iter().all(|download| download.head.problem.is_empty());

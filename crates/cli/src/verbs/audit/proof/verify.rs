@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use bascule_audit::proof::finding::{Finding, FindingKind};
+use bascule_audit::proof::acknowledgement::Acknowledgement;
+use bascule_audit::proof::finding::Finding;
 use bascule_audit::proof::manifest::{Checkpoint, ListedLog};
 use bascule_audit::proof::note::PublicKey;
 use bascule_audit::proof::tiles::FILE_LIMIT_BYTES;
@@ -24,6 +25,8 @@ const LOG_COLUMNS: &[Column] =
     &[("LOG", "Log"), ("STATE", "State"), ("SIZE", "Size"), ("EXPIRED", "Expired"), ("ANCHORED", "Anchored")];
 const FINDING_COLUMNS: &[Column] =
     &[("FINDING", "Kind"), ("LOG", "Log"), ("FIRST", "First"), ("LAST", "Last"), ("DETAIL", "Detail")];
+const ACKNOWLEDGEMENT_COLUMNS: &[Column] =
+    &[("ACKNOWLEDGED", "Loss"), ("TIME", "Time"), ("BY", "Caller"), ("REASON", "Reason")];
 
 /// The arguments of `verify`.
 #[derive(Debug, Args)]
@@ -43,6 +46,9 @@ pub struct Verify {
     /// repeated
     #[arg(long, value_name = "LOG[:LAST]")]
     accept_loss: Vec<String>,
+    /// Exit with 0 despite the losses that were acknowledged with `bascule audit acknowledge`
+    #[arg(long)]
+    accept_acknowledged: bool,
 }
 
 impl Verify {
@@ -60,14 +66,10 @@ impl Verify {
         let report = fs::read_dir(&self.folder).and_then(|_| verify(&Folder(&self.folder), expected));
         let report =
             report.map_err(|source| Error::Unreadable { what: "export", path: self.folder.clone(), source })?;
-        let is_accepted = report.findings.omitted == 0 && report.findings.listed.iter().all(|it| self.accepts(it));
-        Ok(describe(&report, is_accepted))
-    }
-
-    fn accepts(&self, Finding { kind, log, records, .. }: &Finding) -> bool {
-        let name = if records.is_empty() { log.clone() } else { format!("{log}:{}", records.end - 1) };
-        matches!(kind, FindingKind::Gap | FindingKind::MissingLog | FindingKind::AnchorMismatch)
-            && self.accept_loss.contains(&name)
+        let acknowledged = report.acknowledgements.iter().filter(|_| self.accept_acknowledged).map(|it| &it.loss);
+        let accepted: Vec<&String> = self.accept_loss.iter().chain(acknowledged).collect();
+        let accepts = |finding: &Finding| finding.loss().is_some_and(|loss| accepted.contains(&&loss));
+        Ok(describe(&report, report.findings.omitted == 0 && report.findings.listed.iter().all(accepts)))
     }
 
     fn earlier_heads(&self, inputs: &mut Inputs, key: &PublicKey) -> Result<Vec<Checkpoint>, Error> {
@@ -84,7 +86,7 @@ impl Verify {
     }
 }
 
-fn describe(Report { manifest, findings }: &Report, is_accepted: bool) -> CliOutcome {
+fn describe(Report { manifest, findings, acknowledgements }: &Report, is_accepted: bool) -> CliOutcome {
     let verified = findings.listed.is_empty();
     let (mut parts, mut json) = (Vec::new(), Record::new().flag("Verified", verified));
     if let Some(manifest) = manifest {
@@ -97,6 +99,11 @@ fn describe(Report { manifest, findings }: &Report, is_accepted: bool) -> CliOut
     }
     let listed: Vec<Record> = findings.listed.iter().map(finding_record).collect();
     parts.extend((!verified).then(|| output::whole_rows(&listed, FINDING_COLUMNS)));
+    if !acknowledgements.is_empty() {
+        let records: Vec<Record> = acknowledgements.iter().map(acknowledgement_record).collect();
+        parts.push(output::whole_rows(&records, ACKNOWLEDGEMENT_COLUMNS));
+        json = json.items("Acknowledgements", records.into_iter().map(RecordValue::Record).collect());
+    }
     parts.push(OutputBlock::Line(match (verified, findings.omitted) {
         (true, _) => "verified: the records are those that were signed".to_owned(),
         _ if is_accepted => "the logs are incomplete, but only by the losses that you have accepted".to_owned(),
@@ -111,6 +118,11 @@ fn describe(Report { manifest, findings }: &Report, is_accepted: bool) -> CliOut
 fn log_record(log: &ListedLog) -> Record {
     let record = Record::new().text("Log", &log.name).text("State", log.state.name());
     record.number("Size", log.head.size).number("Expired", log.first).number("Anchored", log.anchor.size)
+}
+
+fn acknowledgement_record(Acknowledgement { loss, time_ms, caller, reason }: &Acknowledgement) -> Record {
+    let record = Record::new().text("Loss", loss).text("Time", &Millis(*time_ms).rfc3339_seconds());
+    record.text("Caller", caller).text("Reason", reason)
 }
 
 fn finding_record(Finding { kind, log, records, detail }: &Finding) -> Record {

@@ -1,8 +1,7 @@
 //! The port through which the control group updates or rebuilds a node's view.
 
 use bascule_model::uid::ControlIndex;
-
-use crate::control::state::{Effect, State};
+use bascule_statemachine::control::state::{Effect, State};
 
 /// Maintains the view. Called from apply in index order, so methods must not block.
 pub trait Views: Send + Sync {

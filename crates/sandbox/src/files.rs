@@ -5,7 +5,7 @@ use landlock::{
     RulesetCreatedAttr, RulesetError, RulesetStatus, Scope, path_beneath_rules,
 };
 
-use crate::trust::sandbox::plan::Plan;
+use crate::Plan;
 
 /// Checks that a plan can be enforced, without enforcing it.
 ///

@@ -26,7 +26,7 @@ fn in_new_thread(work: impl FnOnce() + Send) {
 #[test]
 fn files_outside_the_plan_are_protected_from_later_threads() {
     if let Err(why) = files::prepare(&Plan::default()) {
-        let name = "sandbox::tests::files_outside_the_plan_are_protected_from_later_threads";
+        let name = "tests::files_outside_the_plan_are_protected_from_later_threads";
         return bascule_skip::skip(name, &format!("the kernel has no Landlock: {why}")).unwrap();
     }
     for strict in [false, true] {
@@ -61,7 +61,7 @@ fn only_the_configured_ports_can_be_bound() {
     let plan = Plan { ports: Some(vec![own.port()]), ..Plan::default() };
     let exact = Ruleset::default().set_compatibility(CompatLevel::HardRequirement);
     if let Err(why) = exact.handle_access(AccessNet::BindTcp) {
-        let name = "sandbox::tests::only_the_configured_ports_can_be_bound";
+        let name = "tests::only_the_configured_ports_can_be_bound";
         return bascule_skip::skip(name, &format!("the kernel has no Landlock for ports: {why}")).unwrap();
     }
     in_new_thread(|| {

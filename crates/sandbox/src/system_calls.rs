@@ -9,7 +9,7 @@ use seccompiler::{
     SeccompRule, sock_filter,
 };
 
-use crate::trust::sandbox::plan::Plan;
+use crate::Plan;
 
 const DENIED: &[i64] = &[
     // Other processes.
