@@ -168,9 +168,11 @@ type GetAuditManifestResponse struct {
 	// A signed note that lists the logs of all present and former nodes.
 	Manifest string `protobuf:"bytes,1,opt,name=manifest,proto3" json:"manifest,omitempty"`
 	// The logs of the members, and those of removed nodes and from a backup that are still kept.
-	Logs          []*AuditLogHead `protobuf:"bytes,2,rep,name=logs,proto3" json:"logs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Logs []*AuditLogHead `protobuf:"bytes,2,rep,name=logs,proto3" json:"logs,omitempty"`
+	// A signed note that lists the acknowledged losses of this manifest. Empty if there are none.
+	Acknowledgements string `protobuf:"bytes,3,opt,name=acknowledgements,proto3" json:"acknowledgements,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *GetAuditManifestResponse) Reset() {
@@ -217,6 +219,132 @@ func (x *GetAuditManifestResponse) GetLogs() []*AuditLogHead {
 	return nil
 }
 
+func (x *GetAuditManifestResponse) GetAcknowledgements() string {
+	if x != nil {
+		return x.Acknowledgements
+	}
+	return ""
+}
+
+// The loss, and what is known about it.
+type AcknowledgeAuditLossRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The log, and the last record of the finding if it has one, as verification prints them: `node-3/management:254`.
+	Loss string `protobuf:"bytes,1,opt,name=loss,proto3" json:"loss,omitempty"`
+	// Why the records were lost: one line of 1 to 512 characters.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Makes the call idempotent for 24 hours: empty, or 1 to 64 of `A-Za-z0-9_-`.
+	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Authorizes and validates the request without changing anything.
+	ValidateOnly  bool `protobuf:"varint,15,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AcknowledgeAuditLossRequest) Reset() {
+	*x = AcknowledgeAuditLossRequest{}
+	mi := &file_bascule_admin_v1_audit_proofs_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AcknowledgeAuditLossRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AcknowledgeAuditLossRequest) ProtoMessage() {}
+
+func (x *AcknowledgeAuditLossRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_audit_proofs_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AcknowledgeAuditLossRequest.ProtoReflect.Descriptor instead.
+func (*AcknowledgeAuditLossRequest) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_audit_proofs_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *AcknowledgeAuditLossRequest) GetLoss() string {
+	if x != nil {
+		return x.Loss
+	}
+	return ""
+}
+
+func (x *AcknowledgeAuditLossRequest) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *AcknowledgeAuditLossRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *AcknowledgeAuditLossRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+// The result of an acknowledgement.
+type AcknowledgeAuditLossResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Control index of the change, or of the view that validated the request.
+	ControlIndex  uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AcknowledgeAuditLossResponse) Reset() {
+	*x = AcknowledgeAuditLossResponse{}
+	mi := &file_bascule_admin_v1_audit_proofs_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AcknowledgeAuditLossResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AcknowledgeAuditLossResponse) ProtoMessage() {}
+
+func (x *AcknowledgeAuditLossResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_audit_proofs_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AcknowledgeAuditLossResponse.ProtoReflect.Descriptor instead.
+func (*AcknowledgeAuditLossResponse) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_audit_proofs_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *AcknowledgeAuditLossResponse) GetControlIndex() uint64 {
+	if x != nil {
+		return x.ControlIndex
+	}
+	return 0
+}
+
 // The state of one log.
 type AuditLogHead struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -240,7 +368,7 @@ type AuditLogHead struct {
 
 func (x *AuditLogHead) Reset() {
 	*x = AuditLogHead{}
-	mi := &file_bascule_admin_v1_audit_proofs_proto_msgTypes[4]
+	mi := &file_bascule_admin_v1_audit_proofs_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -252,7 +380,7 @@ func (x *AuditLogHead) String() string {
 func (*AuditLogHead) ProtoMessage() {}
 
 func (x *AuditLogHead) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_audit_proofs_proto_msgTypes[4]
+	mi := &file_bascule_admin_v1_audit_proofs_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -265,7 +393,7 @@ func (x *AuditLogHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditLogHead.ProtoReflect.Descriptor instead.
 func (*AuditLogHead) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_audit_proofs_proto_rawDescGZIP(), []int{4}
+	return file_bascule_admin_v1_audit_proofs_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *AuditLogHead) GetNodeId() uint64 {
@@ -336,7 +464,7 @@ type ReadAuditLogRequest struct {
 
 func (x *ReadAuditLogRequest) Reset() {
 	*x = ReadAuditLogRequest{}
-	mi := &file_bascule_admin_v1_audit_proofs_proto_msgTypes[5]
+	mi := &file_bascule_admin_v1_audit_proofs_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -348,7 +476,7 @@ func (x *ReadAuditLogRequest) String() string {
 func (*ReadAuditLogRequest) ProtoMessage() {}
 
 func (x *ReadAuditLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_audit_proofs_proto_msgTypes[5]
+	mi := &file_bascule_admin_v1_audit_proofs_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -361,7 +489,7 @@ func (x *ReadAuditLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAuditLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadAuditLogRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_audit_proofs_proto_rawDescGZIP(), []int{5}
+	return file_bascule_admin_v1_audit_proofs_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReadAuditLogRequest) GetNodeId() uint64 {
@@ -417,7 +545,7 @@ type ReadAuditLogResponse struct {
 
 func (x *ReadAuditLogResponse) Reset() {
 	*x = ReadAuditLogResponse{}
-	mi := &file_bascule_admin_v1_audit_proofs_proto_msgTypes[6]
+	mi := &file_bascule_admin_v1_audit_proofs_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -429,7 +557,7 @@ func (x *ReadAuditLogResponse) String() string {
 func (*ReadAuditLogResponse) ProtoMessage() {}
 
 func (x *ReadAuditLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_audit_proofs_proto_msgTypes[6]
+	mi := &file_bascule_admin_v1_audit_proofs_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -442,7 +570,7 @@ func (x *ReadAuditLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAuditLogResponse.ProtoReflect.Descriptor instead.
 func (*ReadAuditLogResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_audit_proofs_proto_rawDescGZIP(), []int{6}
+	return file_bascule_admin_v1_audit_proofs_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ReadAuditLogResponse) GetRecords() []string {
@@ -485,10 +613,19 @@ const file_bascule_admin_v1_audit_proofs_proto_rawDesc = "" +
 	"\x12current_public_key\x18\x02 \x01(\tR\x10currentPublicKey\":\n" +
 	"\x17GetAuditManifestRequest\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\"j\n" +
+	"allowStale\"\x96\x01\n" +
 	"\x18GetAuditManifestResponse\x12\x1a\n" +
 	"\bmanifest\x18\x01 \x01(\tR\bmanifest\x122\n" +
-	"\x04logs\x18\x02 \x03(\v2\x1e.bascule.admin.v1.AuditLogHeadR\x04logs\"\xc3\x01\n" +
+	"\x04logs\x18\x02 \x03(\v2\x1e.bascule.admin.v1.AuditLogHeadR\x04logs\x12*\n" +
+	"\x10acknowledgements\x18\x03 \x01(\tR\x10acknowledgements\"\x9f\x01\n" +
+	"\x1bAcknowledgeAuditLossRequest\x12\x18\n" +
+	"\x04loss\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04loss\x12\x1c\n" +
+	"\x06reason\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x06reason\x12#\n" +
+	"\n" +
+	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
+	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"C\n" +
+	"\x1cAcknowledgeAuditLossResponse\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc3\x01\n" +
 	"\fAuditLogHead\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x10\n" +
 	"\x03log\x18\x02 \x01(\tR\x03log\x12\x1f\n" +
@@ -512,11 +649,12 @@ const file_bascule_admin_v1_audit_proofs_proto_rawDesc = "" +
 	"\n" +
 	"next_index\x18\x02 \x01(\x04R\tnextIndex\x12\x12\n" +
 	"\x04tree\x18\x03 \x01(\fR\x04tree\x12\x18\n" +
-	"\aproblem\x18\x04 \x01(\tR\aproblem2\xc5\x02\n" +
+	"\aproblem\x18\x04 \x01(\tR\aproblem2\xbc\x03\n" +
 	"\vAuditProofs\x12l\n" +
 	"\x11GetAuditPublicKey\x12*.bascule.admin.v1.GetAuditPublicKeyRequest\x1a+.bascule.admin.v1.GetAuditPublicKeyResponse\x12i\n" +
 	"\x10GetAuditManifest\x12).bascule.admin.v1.GetAuditManifestRequest\x1a*.bascule.admin.v1.GetAuditManifestResponse\x12]\n" +
-	"\fReadAuditLog\x12%.bascule.admin.v1.ReadAuditLogRequest\x1a&.bascule.admin.v1.ReadAuditLogResponseb\x06proto3"
+	"\fReadAuditLog\x12%.bascule.admin.v1.ReadAuditLogRequest\x1a&.bascule.admin.v1.ReadAuditLogResponse\x12u\n" +
+	"\x14AcknowledgeAuditLoss\x12-.bascule.admin.v1.AcknowledgeAuditLossRequest\x1a..bascule.admin.v1.AcknowledgeAuditLossResponseb\x06proto3"
 
 var (
 	file_bascule_admin_v1_audit_proofs_proto_rawDescOnce sync.Once
@@ -530,26 +668,30 @@ func file_bascule_admin_v1_audit_proofs_proto_rawDescGZIP() []byte {
 	return file_bascule_admin_v1_audit_proofs_proto_rawDescData
 }
 
-var file_bascule_admin_v1_audit_proofs_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_bascule_admin_v1_audit_proofs_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_bascule_admin_v1_audit_proofs_proto_goTypes = []any{
-	(*GetAuditPublicKeyRequest)(nil),  // 0: bascule.admin.v1.GetAuditPublicKeyRequest
-	(*GetAuditPublicKeyResponse)(nil), // 1: bascule.admin.v1.GetAuditPublicKeyResponse
-	(*GetAuditManifestRequest)(nil),   // 2: bascule.admin.v1.GetAuditManifestRequest
-	(*GetAuditManifestResponse)(nil),  // 3: bascule.admin.v1.GetAuditManifestResponse
-	(*AuditLogHead)(nil),              // 4: bascule.admin.v1.AuditLogHead
-	(*ReadAuditLogRequest)(nil),       // 5: bascule.admin.v1.ReadAuditLogRequest
-	(*ReadAuditLogResponse)(nil),      // 6: bascule.admin.v1.ReadAuditLogResponse
+	(*GetAuditPublicKeyRequest)(nil),     // 0: bascule.admin.v1.GetAuditPublicKeyRequest
+	(*GetAuditPublicKeyResponse)(nil),    // 1: bascule.admin.v1.GetAuditPublicKeyResponse
+	(*GetAuditManifestRequest)(nil),      // 2: bascule.admin.v1.GetAuditManifestRequest
+	(*GetAuditManifestResponse)(nil),     // 3: bascule.admin.v1.GetAuditManifestResponse
+	(*AcknowledgeAuditLossRequest)(nil),  // 4: bascule.admin.v1.AcknowledgeAuditLossRequest
+	(*AcknowledgeAuditLossResponse)(nil), // 5: bascule.admin.v1.AcknowledgeAuditLossResponse
+	(*AuditLogHead)(nil),                 // 6: bascule.admin.v1.AuditLogHead
+	(*ReadAuditLogRequest)(nil),          // 7: bascule.admin.v1.ReadAuditLogRequest
+	(*ReadAuditLogResponse)(nil),         // 8: bascule.admin.v1.ReadAuditLogResponse
 }
 var file_bascule_admin_v1_audit_proofs_proto_depIdxs = []int32{
-	4, // 0: bascule.admin.v1.GetAuditManifestResponse.logs:type_name -> bascule.admin.v1.AuditLogHead
+	6, // 0: bascule.admin.v1.GetAuditManifestResponse.logs:type_name -> bascule.admin.v1.AuditLogHead
 	0, // 1: bascule.admin.v1.AuditProofs.GetAuditPublicKey:input_type -> bascule.admin.v1.GetAuditPublicKeyRequest
 	2, // 2: bascule.admin.v1.AuditProofs.GetAuditManifest:input_type -> bascule.admin.v1.GetAuditManifestRequest
-	5, // 3: bascule.admin.v1.AuditProofs.ReadAuditLog:input_type -> bascule.admin.v1.ReadAuditLogRequest
-	1, // 4: bascule.admin.v1.AuditProofs.GetAuditPublicKey:output_type -> bascule.admin.v1.GetAuditPublicKeyResponse
-	3, // 5: bascule.admin.v1.AuditProofs.GetAuditManifest:output_type -> bascule.admin.v1.GetAuditManifestResponse
-	6, // 6: bascule.admin.v1.AuditProofs.ReadAuditLog:output_type -> bascule.admin.v1.ReadAuditLogResponse
-	4, // [4:7] is the sub-list for method output_type
-	1, // [1:4] is the sub-list for method input_type
+	7, // 3: bascule.admin.v1.AuditProofs.ReadAuditLog:input_type -> bascule.admin.v1.ReadAuditLogRequest
+	4, // 4: bascule.admin.v1.AuditProofs.AcknowledgeAuditLoss:input_type -> bascule.admin.v1.AcknowledgeAuditLossRequest
+	1, // 5: bascule.admin.v1.AuditProofs.GetAuditPublicKey:output_type -> bascule.admin.v1.GetAuditPublicKeyResponse
+	3, // 6: bascule.admin.v1.AuditProofs.GetAuditManifest:output_type -> bascule.admin.v1.GetAuditManifestResponse
+	8, // 7: bascule.admin.v1.AuditProofs.ReadAuditLog:output_type -> bascule.admin.v1.ReadAuditLogResponse
+	5, // 8: bascule.admin.v1.AuditProofs.AcknowledgeAuditLoss:output_type -> bascule.admin.v1.AcknowledgeAuditLossResponse
+	5, // [5:9] is the sub-list for method output_type
+	1, // [1:5] is the sub-list for method input_type
 	1, // [1:1] is the sub-list for extension type_name
 	1, // [1:1] is the sub-list for extension extendee
 	0, // [0:1] is the sub-list for field type_name
@@ -566,7 +708,7 @@ func file_bascule_admin_v1_audit_proofs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_bascule_admin_v1_audit_proofs_proto_rawDesc), len(file_bascule_admin_v1_audit_proofs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

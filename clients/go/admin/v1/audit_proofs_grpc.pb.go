@@ -21,9 +21,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	AuditProofs_GetAuditPublicKey_FullMethodName = "/bascule.admin.v1.AuditProofs/GetAuditPublicKey"
-	AuditProofs_GetAuditManifest_FullMethodName  = "/bascule.admin.v1.AuditProofs/GetAuditManifest"
-	AuditProofs_ReadAuditLog_FullMethodName      = "/bascule.admin.v1.AuditProofs/ReadAuditLog"
+	AuditProofs_GetAuditPublicKey_FullMethodName    = "/bascule.admin.v1.AuditProofs/GetAuditPublicKey"
+	AuditProofs_GetAuditManifest_FullMethodName     = "/bascule.admin.v1.AuditProofs/GetAuditManifest"
+	AuditProofs_ReadAuditLog_FullMethodName         = "/bascule.admin.v1.AuditProofs/ReadAuditLog"
+	AuditProofs_AcknowledgeAuditLoss_FullMethodName = "/bascule.admin.v1.AuditProofs/AcknowledgeAuditLoss"
 )
 
 // AuditProofsClient is the client API for AuditProofs service.
@@ -38,6 +39,9 @@ type AuditProofsClient interface {
 	GetAuditManifest(ctx context.Context, in *GetAuditManifestRequest, opts ...grpc.CallOption) (*GetAuditManifestResponse, error)
 	// Returns consecutive records of one log, exactly as they were hashed.
 	ReadAuditLog(ctx context.Context, in *ReadAuditLogRequest, opts ...grpc.CallOption) (*ReadAuditLogResponse, error)
+	// Records who has looked into a loss of audit records, when, and what they found. The loss must be in the current
+	// manifest, and stays there. An acknowledgement cannot be changed or deleted. Needs feature level 3.
+	AcknowledgeAuditLoss(ctx context.Context, in *AcknowledgeAuditLossRequest, opts ...grpc.CallOption) (*AcknowledgeAuditLossResponse, error)
 }
 
 type auditProofsClient struct {
@@ -78,6 +82,16 @@ func (c *auditProofsClient) ReadAuditLog(ctx context.Context, in *ReadAuditLogRe
 	return out, nil
 }
 
+func (c *auditProofsClient) AcknowledgeAuditLoss(ctx context.Context, in *AcknowledgeAuditLossRequest, opts ...grpc.CallOption) (*AcknowledgeAuditLossResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AcknowledgeAuditLossResponse)
+	err := c.cc.Invoke(ctx, AuditProofs_AcknowledgeAuditLoss_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AuditProofsServer is the server API for AuditProofs service.
 // All implementations must embed UnimplementedAuditProofsServer
 // for forward compatibility.
@@ -90,6 +104,9 @@ type AuditProofsServer interface {
 	GetAuditManifest(context.Context, *GetAuditManifestRequest) (*GetAuditManifestResponse, error)
 	// Returns consecutive records of one log, exactly as they were hashed.
 	ReadAuditLog(context.Context, *ReadAuditLogRequest) (*ReadAuditLogResponse, error)
+	// Records who has looked into a loss of audit records, when, and what they found. The loss must be in the current
+	// manifest, and stays there. An acknowledgement cannot be changed or deleted. Needs feature level 3.
+	AcknowledgeAuditLoss(context.Context, *AcknowledgeAuditLossRequest) (*AcknowledgeAuditLossResponse, error)
 	mustEmbedUnimplementedAuditProofsServer()
 }
 
@@ -108,6 +125,9 @@ func (UnimplementedAuditProofsServer) GetAuditManifest(context.Context, *GetAudi
 }
 func (UnimplementedAuditProofsServer) ReadAuditLog(context.Context, *ReadAuditLogRequest) (*ReadAuditLogResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadAuditLog not implemented")
+}
+func (UnimplementedAuditProofsServer) AcknowledgeAuditLoss(context.Context, *AcknowledgeAuditLossRequest) (*AcknowledgeAuditLossResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method AcknowledgeAuditLoss not implemented")
 }
 func (UnimplementedAuditProofsServer) mustEmbedUnimplementedAuditProofsServer() {}
 func (UnimplementedAuditProofsServer) testEmbeddedByValue()                     {}
@@ -184,6 +204,24 @@ func _AuditProofs_ReadAuditLog_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AuditProofs_AcknowledgeAuditLoss_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AcknowledgeAuditLossRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AuditProofsServer).AcknowledgeAuditLoss(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AuditProofs_AcknowledgeAuditLoss_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AuditProofsServer).AcknowledgeAuditLoss(ctx, req.(*AcknowledgeAuditLossRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // AuditProofs_ServiceDesc is the grpc.ServiceDesc for AuditProofs service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -202,6 +240,10 @@ var AuditProofs_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReadAuditLog",
 			Handler:    _AuditProofs_ReadAuditLog_Handler,
+		},
+		{
+			MethodName: "AcknowledgeAuditLoss",
+			Handler:    _AuditProofs_AcknowledgeAuditLoss_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},
