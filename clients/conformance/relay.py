@@ -21,6 +21,10 @@ class Relay:
         """Until this call, connections get no response."""
         self._thread.start()
 
+    def connections(self) -> int:
+        """The number of clients' connections that are open."""
+        return len(self._peers) // 2
+
     def silence(self) -> None:
         """Disconnects from the node, so that it sends no more messages, but tells the clients nothing."""
         self._silent.set()

@@ -30,7 +30,6 @@ type Options struct {
 
 // Client connects to the endpoints of a [Context] on first use. It is safe for concurrent use.
 type Client struct {
-	tls                         *tls.Config
 	attemptTimeout, callTimeout time.Duration
 	// A function, so that printing the client does not show the token.
 	token func() string
@@ -38,8 +37,11 @@ type Client struct {
 	end   context.CancelFunc
 	// Its keys are the open feeds.
 	feeds sync.Map
+	// It is nil unless the credentials are from files.
+	renewal *renewal
 
 	mutex sync.Mutex
+	tls   *tls.Config
 	nodes []*node
 	turn  uint
 }
@@ -61,6 +63,7 @@ func NewRoleClient(cluster Context, sessionToken string, options Options) (*Clie
 	}
 	c := &Client{
 		tls:            cluster.TLS.Clone(),
+		renewal:        newRenewal(cluster.TLS),
 		attemptTimeout: min(cmp.Or(options.AttemptTimeout, 10*time.Second), attemptTimeoutMax),
 		callTimeout:    cmp.Or(options.CallTimeout, 30*time.Second),
 		token:          func() string { return sessionToken },
@@ -90,6 +93,11 @@ func (c *Client) Close() {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	c.end()
+	c.disconnect()
+}
+
+// disconnect closes each connection once its calls have ended. The caller holds the mutex.
+func (c *Client) disconnect() {
 	for _, node := range c.nodes {
 		if node.connection != nil {
 			node.connection.release()

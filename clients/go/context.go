@@ -44,6 +44,8 @@ type Context struct {
 }
 
 // LoadContext reads a context file, such as `basculed issue` writes. It fails with an [*Error] of [KindContext].
+//
+// A client picks up renewed credentials from the files that it names, unless you change TLS.RootCAs or TLS.Certificates.
 func LoadContext(file string) (Context, error) {
 	file = expandHome(file)
 	text, err := readText("the context file "+file, file, contextMaxBytes)
@@ -54,24 +56,70 @@ func LoadContext(file string) (Context, error) {
 	if err != nil {
 		return Context{}, err
 	}
-	name := func(key string) string { return fmt.Sprintf("the file %s (`%s` in %s)", paths[key], key, file) }
-	pem := map[string][]byte{}
-	for _, key := range fileKeys {
-		if pem[key], err = readText(name(key), paths[key], pemMaxBytes); err != nil {
-			return Context{}, err
-		}
-		if key != "key" && !x509.NewCertPool().AppendCertsFromPEM(pem[key]) {
-			return Context{}, unusable(name(key), "has no valid certificate; check that it is the right file")
-		}
+	files := credentialFiles{paths: map[string]string{}, names: map[string]string{}}
+	for key, path := range paths {
+		files.paths[key], files.names[key] = absolute(path), fmt.Sprintf("the file %s (`%s` in %s)", path, key, file)
 	}
-	identity, err := tls.X509KeyPair(pem["certificate"], pem["key"])
+	if files, err = files.read(); err != nil {
+		return Context{}, err
+	}
+	config, err := files.config()
 	if err != nil {
-		problem := "is not the unencrypted private key of " + paths["certificate"] + "; use the key issued with it"
-		return Context{}, unusable(name("key"), problem)
+		return Context{}, err
 	}
+	rememberOrigin(config.Certificates[0].Leaf, files)
+	return Context{endpoints, config}, nil
+}
+
+// credentialFiles has, for each of fileKeys, the path, what errors call it, and its content.
+type credentialFiles struct {
+	paths, names map[string]string
+	pem          map[string][]byte
+}
+
+// read returns a copy with the present content.
+func (f credentialFiles) read() (_ credentialFiles, err error) {
+	f.pem = map[string][]byte{}
+	for _, key := range fileKeys {
+		if f.pem[key], err = readText(f.names[key], f.paths[key], pemMaxBytes); err != nil {
+			return credentialFiles{}, err
+		}
+	}
+	return f, nil
+}
+
+func (f credentialFiles) config() (*tls.Config, error) {
+	for _, key := range []string{"ca", "certificate"} {
+		if !x509.NewCertPool().AppendCertsFromPEM(f.pem[key]) {
+			return nil, unusable(f.names[key], "has no valid certificate; check that it is the right file")
+		}
+	}
+	identity, err := tls.X509KeyPair(f.pem["certificate"], f.pem["key"])
+	if err == nil && identity.Leaf == nil {
+		// GODEBUG can keep X509KeyPair from setting it.
+		identity.Leaf, err = x509.ParseCertificate(identity.Certificate[0])
+	}
+	if err != nil {
+		problem := "is not the unencrypted private key of " + f.paths["certificate"] + "; use the key issued with it"
+		return nil, unusable(f.names["key"], problem)
+	}
+	return &tls.Config{RootCAs: f.roots(), Certificates: []tls.Certificate{identity}}, nil
+}
+
+func (f credentialFiles) roots() *x509.CertPool {
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(pem["ca"])
-	return Context{endpoints, &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{identity}}}, nil
+	roots.AppendCertsFromPEM(f.pem["ca"])
+	return roots
+}
+
+// absolute keeps a path valid if the program changes its working directory. Unlike filepath.Abs, it keeps "..".
+func absolute(path string) string {
+	folder, err := os.Getwd()
+	// On Windows, a path that is not absolute can still start with a drive or a separator.
+	if err != nil || filepath.VolumeName(path) != "" || os.IsPathSeparator(path[0]) {
+		return path
+	}
+	return folder + string(filepath.Separator) + path
 }
 
 // address returns the host:port of an endpoint, or "" if it is malformed.

@@ -161,6 +161,7 @@ func sleep(ctx context.Context, wait time.Duration) bool {
 }
 
 func (c *Client) try(ctx context.Context, node *node, limit time.Duration, send sender) *Error {
+	c.renew()
 	connection, failure := c.acquire(node)
 	if failure != nil {
 		return failure

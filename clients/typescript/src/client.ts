@@ -16,6 +16,7 @@ import type { QueueMessage } from "./generated/bascule/v1/queues_pb.js";
 import { Inbox } from "./inbox.js";
 import { Pool } from "./pool.js";
 import { PutResults } from "./put.js";
+import { Renewal } from "./renewal.js";
 import type { Repeat } from "./retry.js";
 import { type SubscribeOptions, Subscription } from "./subscription.js";
 
@@ -40,7 +41,7 @@ export class Client {
     }
     if (context.endpoints.length === 0) throw new RangeError("the context has no endpoints; give it at least one");
     const endpoints = context.endpoints.map((url) => new Endpoint(url, context.tls));
-    this.#pool = new Pool(endpoints, Math.min(attemptMs, ATTEMPT_MAX_MS), callMs);
+    this.#pool = new Pool(endpoints, Math.min(attemptMs, ATTEMPT_MAX_MS), callMs, Renewal.of(context.tls, endpoints));
   }
 
   /** Sends any unary request, as in `call(Queues.method.describeQueue, { queueName: "orders" }, "freely")`. */

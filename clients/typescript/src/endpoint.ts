@@ -1,4 +1,4 @@
-// The connection to one node, which is opened on first use and replaced after it fails.
+// The connection to one node, which is opened on first use and replaced after a failure or a renewal.
 import { isIP } from "node:net";
 import { checkServerIdentity, type SecureContext } from "node:tls";
 import { ChannelCredentials, type ChannelOptions, Client, connectivityState } from "@grpc/grpc-js";
@@ -30,25 +30,26 @@ const OPTIONS_FOR_ADDRESS: ChannelOptions = { ...OPTIONS, "grpc.ssl_target_name_
 export class Endpoint {
   readonly health = new Health();
   readonly #url: string;
-  readonly #credentials: ChannelCredentials;
+  readonly #host: string;
   readonly #options: ChannelOptions;
+  /** The number of attempts in progress, for each open client that has some. */
+  readonly #attempts = new Map<Client, number>();
+  #credentials: ChannelCredentials;
   #client: Client | undefined;
   #createdAt = 0;
 
   constructor(url: string, tls: SecureContext) {
-    const host = url.slice("https://".length, url.lastIndexOf(":")).replace(/^\[|\]$/g, "");
+    this.#host = url.slice("https://".length, url.lastIndexOf(":")).replace(/^\[|\]$/g, "");
     this.#url = url;
-    this.#options = isIP(host) ? OPTIONS_FOR_ADDRESS : OPTIONS;
-    // The certificate must be for the endpoint's host, whatever name was sent.
-    this.#credentials = ChannelCredentials.createFromSecureContext(tls, {
-      checkServerIdentity: (_name, certificate) => checkServerIdentity(host, certificate),
-    });
+    this.#options = isIP(this.#host) ? OPTIONS_FOR_ADDRESS : OPTIONS;
+    this.#credentials = credentialsFor(this.#host, tls);
   }
 
   /** Connects if necessary, and runs `send`. Both together may take `limitMs`. */
   async attempt<T>(limitMs: number, send: (attempt: Attempt) => Promise<T>): Promise<T> {
     const start = performance.now();
     const client = this.#open(start);
+    this.#attempts.set(client, (this.#attempts.get(client) ?? 0) + 1);
     this.health.callsInFlight += 1;
     try {
       const waitMs = Math.ceil(Math.min(limitMs, CONNECT_WAIT_MS));
@@ -59,18 +60,26 @@ export class Endpoint {
         if (performance.now() - this.#createdAt > CONNECT_MAX_MS) this.#discard(client);
         throw unreachable(this.#url, `no connection within ${waitMs} ms`);
       }
-      if (client !== this.#client) throw unreachable(this.#url, "the connection failed for another call");
+      if (!this.#attempts.has(client)) throw unreachable(this.#url, "the connection failed for another call");
       // If connecting has failed, the call fails at once, with a status that says why.
       return await this.#send(client, new Attempt(client, this.#url, start + limitMs - performance.now()), send);
     } finally {
       this.health.callsInFlight -= 1;
+      this.#release(client);
     }
+  }
+
+  /** Makes later attempts connect with these credentials. Attempts and streams in progress keep their connection. */
+  renew(tls: SecureContext): void {
+    this.#credentials = credentialsFor(this.#host, tls);
+    // A closed client finishes its calls, but fails those that have not started yet.
+    if (this.#client && !this.#attempts.has(this.#client)) this.#client.close();
+    this.#client = undefined;
   }
 
   /** Closes the connection once its calls have ended. */
   close(): void {
-    this.#client?.close();
-    this.#client = undefined;
+    if (this.#client) this.#discard(this.#client);
   }
 
   async #send<T>(client: Client, attempt: Attempt, send: (attempt: Attempt) => Promise<T>): Promise<T> {
@@ -96,9 +105,30 @@ export class Endpoint {
     return this.#client;
   }
 
-  #discard(client: Client): void {
-    if (client === this.#client) this.close();
+  #release(client: Client): void {
+    const count = this.#attempts.get(client);
+    if (count === undefined) return;
+    if (count > 1) {
+      this.#attempts.set(client, count - 1);
+    } else {
+      this.#attempts.delete(client);
+      if (client !== this.#client) client.close();
+    }
   }
+
+  #discard(client: Client): void {
+    if (client !== this.#client) return;
+    this.#attempts.delete(client);
+    this.#client = undefined;
+    client.close();
+  }
+}
+
+/** The certificate must be for the endpoint's host, whatever name was sent. */
+function credentialsFor(host: string, tls: SecureContext): ChannelCredentials {
+  return ChannelCredentials.createFromSecureContext(tls, {
+    checkServerIdentity: (_name, certificate) => checkServerIdentity(host, certificate),
+  });
 }
 
 function isConnecting(client: Client): boolean {

@@ -4,6 +4,7 @@ import type { Attempt } from "./attempt.js";
 import type { Endpoint } from "./endpoint.js";
 import { BasculeError, withUnknownOutcome } from "./error.js";
 import { inOrder } from "./health.js";
+import type { Renewal } from "./renewal.js";
 import { pauseMs, type Policy, waitMs } from "./retry.js";
 
 const ROUNDS_MAX_COUNT = 4;
@@ -25,13 +26,15 @@ export class Pool {
   readonly #endpoints: readonly Endpoint[];
   readonly #attemptMs: number;
   readonly #callMs: number;
+  readonly #renewal: Renewal | undefined;
   #turn = 0;
   #closed = false;
 
-  constructor(endpoints: readonly Endpoint[], attemptMs: number, callMs: number) {
+  constructor(endpoints: readonly Endpoint[], attemptMs: number, callMs: number, renewal?: Renewal) {
     this.#endpoints = endpoints;
     this.#attemptMs = attemptMs;
     this.#callMs = callMs;
+    this.#renewal = renewal;
   }
 
   /** Returns the first answer of `send`, or throws its last failure. */
@@ -43,6 +46,7 @@ export class Pool {
     for (let round = 1; ; round++) {
       const endpoints = inOrder(this.#endpoints, this.#turn++, performance.now());
       for (const endpoint of endpoints) {
+        if (this.#renewal && !this.#closed) await this.#renewal.check();
         if (this.#closed) throw closedError(outcomeUnknown);
         signal?.throwIfAborted();
         try {

@@ -6,6 +6,7 @@ import ssl
 import tomllib
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import NamedTuple
 
 from .errors import Error, Kind
 
@@ -18,6 +19,36 @@ _PEM_BLOCK = re.compile(r"^-----BEGIN [A-Z0-9 ]+-----\n[A-Za-z0-9+/=\s]+-----END
 _KEY_MATERIAL = re.compile(r"-----BEGIN|[\x00-\x1f]|^[A-Za-z0-9+=][A-Za-z0-9+/=]{63,}$")
 
 
+class Credentials(NamedTuple):
+    """The content of the three PEM files."""
+
+    ca: bytes
+    certificate: bytes
+    key: bytes
+
+
+@dataclass(frozen=True)
+class CredentialFiles:
+    """The path for each of `FILE_KEYS`, and what errors call it."""
+
+    paths: dict[str, Path]
+    names: dict[str, str]
+
+    def read(self, *, again: bool = False) -> Credentials:
+        return Credentials(*(_pem(self.names[key], self.paths[key], again).encode() for key in FILE_KEYS))
+
+    def check(self, found: Credentials) -> None:
+        paths, names = self.paths, self.names
+        _check_certificates(names["ca"], found.ca.decode())
+        _check_certificates(names["certificate"], found.certificate.decode())
+        try:
+            # The empty password keeps OpenSSL from prompting for one.
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(paths["certificate"], paths["key"], lambda: b"")
+        except OSError:
+            problem = f"is not the unencrypted private key of {paths['certificate']}; use the key issued with it"
+            raise _unusable(names["key"], problem) from None
+
+
 @dataclass(frozen=True)
 class Context:
     """A cluster's endpoints, as `https://host:port`, and the client's credentials in PEM."""
@@ -26,23 +57,28 @@ class Context:
     ca: bytes = field(repr=False)
     certificate: bytes = field(repr=False)
     key: bytes = field(repr=False)
+    _origin: tuple[CredentialFiles, Credentials] | None = field(default=None, repr=False, compare=False, kw_only=True)
 
     @staticmethod
     def load(path: str | os.PathLike[str]) -> "Context":
-        """Reads a context file, such as `basculed issue` writes. Raises an `Error` of the kind `CONTEXT`."""
+        """Reads a context file, such as `basculed issue` writes. Raises an `Error` of the kind `CONTEXT`.
+
+        A client with this context picks up renewed credentials from the files that it names.
+        """
         file = Path(os.path.expanduser(path))
         endpoints, paths = parse(file, _text(f"the context file {file}", file, CONTEXT_MAX_BYTES))
         names = {key: f"the file {paths[key]} (`{key}` in {file})" for key in FILE_KEYS}
-        ca, certificate, key = (_pem(names[key], paths[key]) for key in FILE_KEYS)
-        _check_certificates(names["ca"], ca)
-        _check_certificates(names["certificate"], certificate)
-        try:
-            # The empty password keeps OpenSSL from prompting for one.
-            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(paths["certificate"], paths["key"], lambda: b"")
-        except OSError:
-            problem = f"is not the unencrypted private key of {paths['certificate']}; use the key issued with it"
-            raise _unusable(names["key"], problem) from None
-        return Context(endpoints, ca.encode(), certificate.encode(), key.encode())
+        # The program may change its working directory before a renewal.
+        files = CredentialFiles({key: path.absolute() for key, path in paths.items()}, names)
+        found = files.read()
+        files.check(found)
+        return Context(endpoints, *found, _origin=(files, found))
+
+
+def origin(context: Context) -> tuple[CredentialFiles, Credentials] | None:
+    """The files of a context and what they held, unless its credentials were built or replaced in code."""
+    loaded = context._origin
+    return loaded if loaded and loaded[1] == (context.ca, context.certificate, context.key) else None
 
 
 def address(endpoint: str) -> str | None:
@@ -101,8 +137,14 @@ def _text(name: str, path: Path, max_bytes: int) -> str:
     raise _unusable(name, "is not UTF-8 text; save it as UTF-8")
 
 
-def _pem(name: str, path: Path) -> str:
-    lines = (line.strip() for line in _text(name, path, PEM_MAX_BYTES).splitlines())
+def _pem(name: str, path: Path, again: bool) -> str:
+    # Reading a pipe again would block.
+    if again and not os.path.isfile(path):
+        raise _unusable(name, "is not a regular file")
+    text = _text(name, path, PEM_MAX_BYTES)
+    if again and text.count("-----BEGIN ") != text.count("-----END "):
+        raise _unusable(name, "is half-written")
+    lines = (line.strip() for line in text.splitlines())
     blocks = _PEM_BLOCK.findall("\n".join(lines))
     if not blocks:
         raise _unusable(name, "has no complete, unencrypted PEM block; check that it is the right file")

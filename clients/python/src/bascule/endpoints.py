@@ -11,8 +11,9 @@ from typing import TypeVar
 import grpc
 
 from . import errors, retry
-from .context import Context, address
+from .context import Context, address, origin
 from .errors import Error, Kind
+from .renewal import Renewal
 from .retry import Repeat
 
 AVOID_FIRST = 0.25
@@ -35,14 +36,39 @@ CHANNEL_OPTIONS = (
 T = TypeVar("T")
 
 
+class Connection:
+    """Is closed when its node, attempts and streams have all released it, so that replacing it cancels no call."""
+
+    def __init__(self, channel: grpc.Channel) -> None:
+        self.channel = channel
+        self._lock = threading.Lock()
+        self._users = 1
+
+    def hold(self) -> None:
+        with self._lock:
+            self._users += 1
+
+    def release(self) -> None:
+        with self._lock:
+            self._users -= 1
+            unused = self._users == 0
+        if unused:
+            self.channel.close()
+
+
 @dataclass
 class Node:
     """One endpoint, with its connection and recent failures."""
 
     endpoint: str
-    channel: grpc.Channel | None = None
+    connection: Connection | None = None
     failures: int = 0
     avoid_until: float = 0
+
+    def disconnect(self) -> None:
+        connection, self.connection = self.connection, None
+        if connection:
+            connection.release()
 
 
 class Attempt(grpc.AuthMetadataPlugin):
@@ -52,8 +78,8 @@ class Attempt(grpc.AuthMetadataPlugin):
     request certainly was not sent. No status code tells that.
     """
 
-    def __init__(self, node: Node, channel: grpc.Channel, timeout: float, token: str | None) -> None:
-        self.node, self.channel, self.timeout = node, channel, timeout
+    def __init__(self, node: Node, connection: Connection, timeout: float, token: str | None) -> None:
+        self.node, self.connection, self.channel, self.timeout = node, connection, connection.channel, timeout
         self._token = token
         self._connected = False
 
@@ -85,6 +111,8 @@ class Endpoints:
         self._tls = grpc.ssl_channel_credentials(context.ca, context.key, context.certificate)
         self._attempt_timeout, self._call_timeout, self._token = attempt_timeout, call_timeout, token
         self._lock = threading.Lock()
+        loaded = origin(context)
+        self._renewal, self._renewal_lock = Renewal(*loaded) if loaded else None, threading.Lock()
         self._turn = 0
         self._closed = False
 
@@ -111,6 +139,7 @@ class Endpoints:
             if wait:
                 time.sleep(wait)
             limit = HURRIED_ATTEMPT if hurry and number == 1 and not ends_round else self._attempt_timeout
+            self._renew()
             attempt = self._start(node, min(limit, self._attempt_timeout, deadline - time.monotonic()))
             try:
                 result = send(attempt)
@@ -121,6 +150,8 @@ class Endpoints:
             else:
                 node.failures = 0
                 return result
+            finally:
+                attempt.connection.release()
             self.note_failure(attempt, last)
             # A later refusal does not undo an earlier attempt that may have taken effect.
             unknown = last.outcome_unknown = unknown or last.outcome_unknown
@@ -138,17 +169,25 @@ class Endpoints:
         with self._lock:
             node.avoid_until = time.monotonic() + min(AVOID_FIRST * 2 ** min(node.failures, 16), AVOID_MAX)
             node.failures += 1
-            if error.kind != Kind.REFUSED and node.channel is attempt.channel:
-                # Closing it would cancel the calls of other threads. gRPC closes it when the last one lets go.
-                node.channel = None
+            if error.kind != Kind.REFUSED and node.connection is attempt.connection:
+                node.disconnect()
 
     def close(self) -> None:
         with self._lock:
             self._closed = True
             for node in self._nodes:
-                if node.channel:
-                    node.channel.close()
-                node.channel = None
+                if node.connection:
+                    node.connection.channel.close()
+                node.connection = None
+
+    def _renew(self) -> None:
+        """Switches to new credentials, if the files have some. Other calls wait, as the old ones may have expired."""
+        with self._renewal_lock:
+            if self._renewal and (found := self._renewal.changed(time.monotonic())):
+                with self._lock:
+                    self._tls = grpc.ssl_channel_credentials(found.ca, found.key, found.certificate)
+                    for node in self._nodes:
+                        node.disconnect()
 
     def _turns(self, rounds: int | None, extra: Callable[[], int]) -> Iterator[tuple[int, Node, bool]]:
         for number in itertools.takewhile(lambda it: rounds is None or it <= rounds + extra(), itertools.count(1)):
@@ -162,9 +201,11 @@ class Endpoints:
         with self._lock:
             if self._closed:
                 raise ValueError("the client is closed; create a new one")
-            if node.channel is None:
-                node.channel = grpc.secure_channel(f"dns:///{address(node.endpoint)}", self._tls, CHANNEL_OPTIONS)
-            return Attempt(node, node.channel, timeout, self._token)
+            if node.connection is None:
+                target = f"dns:///{address(node.endpoint)}"
+                node.connection = Connection(grpc.secure_channel(target, self._tls, CHANNEL_OPTIONS))
+            node.connection.hold()
+            return Attempt(node, node.connection, timeout, self._token)
 
 
 def order(nodes: list[Node], turn: int, now: float) -> list[Node]:

@@ -168,7 +168,7 @@ class Feed:
         """Returns whether the inbox had asked for the end."""
         with self._changed:
             if self._stream:
-                self._stream.cancel()
+                self._stream.close()
             self._stream, was_asked = None, self._inbox.ending
             self._inbox.end_stream()
             self._readable.notify()

@@ -40,6 +40,7 @@ class Stream:
         self._call = QueuesStub(attempt.channel).Subscribe(requests, credentials=attempt.credentials())
         self._heard = self._cancel_at = math.inf
         self._probing = False
+        attempt.connection.hold()
 
     def read_first(self) -> pb.SubscribeResponse:
         """Waits for as long as an attempt may take, because the call itself has no deadline."""
@@ -75,6 +76,11 @@ class Stream:
         # Ends the thread in which gRPC waits for requests.
         self._credits.put(None)
 
+    def close(self) -> None:
+        """Cancels the call and releases its connection. Call it once."""
+        self.cancel()
+        self.attempt.connection.release()
+
     def watch(self, now: float) -> None:
         if now > self._cancel_at:
             self.cancel()
@@ -92,6 +98,6 @@ class Stream:
             if failure.code() == grpc.StatusCode.DEADLINE_EXCEEDED and self._heard == heard:
                 self.cancel()
         except ValueError:
-            # The client was closed.
+            # The connection was closed.
             return
         self._heard, self._probing = time.monotonic(), False

@@ -25,8 +25,9 @@ public final class Client implements AutoCloseable {
 
     /** Creates a client with deadlines of your own. */
     public Client(Context context, Deadlines deadlines) {
-        var endpoints = context.endpoints().stream().map(address -> new Endpoint(address, context.credentials()));
-        pool = new Pool(endpoints.toList(), deadlines);
+        var credentials = context.credentials();
+        var endpoints = context.endpoints().stream().map(address -> new Endpoint(address, credentials)).toList();
+        pool = new Pool(endpoints, deadlines, Renewal.of(credentials, endpoints));
     }
 
     /** Sends any unary request, as in {@code call(QueuesGrpc.getDescribeQueueMethod(), request, Repeat.FREELY)}. */

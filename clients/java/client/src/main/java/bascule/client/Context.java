@@ -13,7 +13,6 @@ import java.util.List;
  */
 public record Context(List<URI> endpoints, ChannelCredentials credentials) {
     private static final int CONTEXT_MAX_BYTES = 64 * 1024;
-    private static final int PEM_MAX_BYTES = 1024 * 1024;
 
     /** Copies the endpoints, and refuses an empty list. */
     public Context {
@@ -24,26 +23,21 @@ public record Context(List<URI> endpoints, ChannelCredentials credentials) {
     }
 
     /**
-     * Loads a {@code context.toml}, as written by {@code basculed issue}.
+     * Loads a {@code context.toml}, as written by {@code basculed issue}. A client with these credentials picks up
+     * renewed ones from the files that it names.
      *
      * @throws BasculeException of the kind {@code CONTEXT}, if the file or one that it names is unusable
      */
     public static Context load(Path file) {
         String text = TextFile.read(file, file.toString(), CONTEXT_MAX_BYTES).text();
         Settings settings = Settings.parse(file, text, home());
-        TextFile ca = pem(settings.ca(), "ca", file);
-        TextFile certificate = pem(settings.certificate(), "certificate", file);
-        TextFile key = pem(settings.key(), "key", file);
-        return new Context(settings.endpoints(), Pem.credentials(ca, certificate, key));
+        var files = new CredentialFiles(file, settings.ca(), settings.certificate(), settings.key());
+        return new Context(settings.endpoints(), Renewal.load(files));
     }
 
     @Override
     public String toString() {
         return "Context" + endpoints;
-    }
-
-    private static TextFile pem(Path path, String key, Path context) {
-        return TextFile.read(path, path + " (`" + key + "` in " + context + ")", PEM_MAX_BYTES);
     }
 
     /** The CLI goes by HOME, which Java's own property ignores. */

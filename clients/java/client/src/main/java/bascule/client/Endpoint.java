@@ -5,10 +5,12 @@ import io.grpc.ConnectivityState;
 import io.grpc.Grpc;
 import io.grpc.ManagedChannel;
 import java.net.URI;
+import java.util.HashMap;
+import java.util.Map;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 
-/** The connection to one node, which is opened on first use and replaced after it fails. */
+/** The connection to one node, which is opened on first use and replaced after a failure or a renewal. */
 class Endpoint {
     /** How long one attempt waits for a connection. */
     private static final long CONNECT_WAIT_MS = 1_000;
@@ -19,7 +21,9 @@ class Endpoint {
 
     private final Health health = new Health();
     private final URI address;
-    private final ChannelCredentials credentials;
+    /** The number of attempts in progress, for each channel that has some. */
+    private final Map<ManagedChannel, Integer> attempts = new HashMap<>();
+    private ChannelCredentials credentials;
     private ManagedChannel current;
     private volatile long createdAt;
     private boolean closed;
@@ -49,7 +53,18 @@ class Endpoint {
             return run(channel, new Attempt(this, channel, limitMs - (now() - start)), action);
         } finally {
             health.addCalls(-1);
+            release(channel);
         }
+    }
+
+    /** Makes later attempts connect with these credentials. Attempts and streams in progress keep their connection. */
+    synchronized void renew(ChannelCredentials renewed) {
+        credentials = renewed;
+        // A channel that is shut down finishes its calls, but refuses those of attempts that are still connecting.
+        if (!attempts.containsKey(current)) {
+            discard(current);
+        }
+        current = null;
     }
 
     /** Closes the connection once its calls have ended. */
@@ -112,7 +127,15 @@ class Endpoint {
                     .build();
             createdAt = now();
         }
+        attempts.merge(current, 1, Integer::sum);
         return current;
+    }
+
+    private synchronized void release(ManagedChannel channel) {
+        Integer left = attempts.compute(channel, (same, count) -> count == 1 ? null : count - 1);
+        if (left == null && channel != current) {
+            channel.shutdown();
+        }
     }
 
     private synchronized void discard(ManagedChannel channel) {

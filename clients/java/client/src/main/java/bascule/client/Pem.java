@@ -45,6 +45,11 @@ final class Pem {
         }
     }
 
+    /** Whether each block has an end. The first certificates of a half-written file would pass the other checks. */
+    static boolean isComplete(TextFile file) {
+        return file.text().split("-----BEGIN ", -1).length == file.text().split("-----END ", -1).length;
+    }
+
     private static PublicKey firstPublicKey(TextFile file) {
         String problem = "it contains no certificate in PEM, or a damaged one; name a file with valid certificates";
         try {

@@ -22,12 +22,14 @@ final class Pool {
 
     private final List<Endpoint> endpoints;
     private final Deadlines deadlines;
+    private final Runnable renew;
     private final AtomicInteger turn = new AtomicInteger();
     private volatile boolean closed;
 
-    Pool(List<Endpoint> endpoints, Deadlines deadlines) {
+    Pool(List<Endpoint> endpoints, Deadlines deadlines, Runnable renew) {
         this.endpoints = endpoints;
         this.deadlines = deadlines;
+        this.renew = renew;
     }
 
     /** Returns the first answer of the action, or throws its last failure. */
@@ -57,6 +59,7 @@ final class Pool {
                 if (closed) {
                     throw BasculeException.closed().after(outcomeUnknown);
                 }
+                renew.run();
                 boolean endsRound = endpoint == order.get(order.size() - 1);
                 try {
                     long leftMs = callMs - (Endpoint.now() - start);

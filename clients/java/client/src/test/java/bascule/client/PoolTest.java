@@ -38,7 +38,7 @@ class PoolTest {
             RetryPolicy policy, String failures, String attempts, BasculeException.Kind kind, boolean unknown) {
         script.addAll(List.of(failures.split(" ")));
         var deadlines = new Deadlines(Duration.ofSeconds(1), Duration.ofSeconds(18));
-        var pool = new Pool(List.of(endpoint("a"), endpoint("b")), deadlines);
+        var pool = new Pool(List.of(endpoint("a"), endpoint("b")), deadlines, () -> { });
         var failure = assertThrows(
                 BasculeException.class, () -> pool.run(policy, Pool.Until.LAST_ROUND_OR_DEADLINE, attempt -> 0));
         assertEquals(attempts, tried.toString());
