@@ -67,6 +67,8 @@ help() {
                      compare deliveries, live and from a backlog, with a NATS consumer that feeds the same receiver
 ./x bench aws [--events N] [--processes N] [--timeout SECONDS]
                      put 100,000 events from 16 processes with boto3, then with gRPC
+./x bench backups [MB]
+                     back up an archive of 5,000 MB to SeaweedFS twice: the bytes sent, and the nodes' memory
 ./x bench regions [--events N] [--groups N]
                      the rate of a link between two regions, with delay and, as root, with packet loss
 ./x bench schedules [--count N] [--rate R] [--seconds S] [--kills K]
@@ -574,6 +576,9 @@ bench() {
     if [ "${1:-}" = batches ]; then
         python_env
         real_peers
+    elif [ "${1:-}" = backups ]; then
+        export BASCULE_PEERS="$cache/peers"
+        locked peers tests/peers/install-seaweedfs "$BASCULE_PEERS/seaweedfs"
     fi
     if [ $# -gt 0 ]; then
         name=$1

@@ -8,7 +8,7 @@ from pathlib import Path
 TREE = Path(__file__).resolve().parents[2]
 USER = 65532
 # What the Helm chart's scripts and the Compose file run.
-TOOLS = ("cat", "dash", "grep", "ls", "mkfifo", "mktemp", "openssl", "rm", "sed", "sleep", "timeout", "tr")
+TOOLS = ("cat", "dash", "grep", "ls", "mkdir", "mkfifo", "mktemp", "openssl", "rm", "sed", "sleep", "timeout", "tr")
 # The machine's own bundle is not used, because it may hold CAs that its administrator added.
 PUBLIC_CAS = Path("/usr/share/ca-certificates/mozilla")
 

@@ -61,6 +61,18 @@ def test_the_aws_endpoint_has_its_own_certificate_and_reloads_it(tmp_path):
         eventually(lambda: get(address, "/", second))
 
 
+@pytest.mark.parametrize("prefix", ["", "aws_"])
+def test_a_check_finds_a_certificate_that_a_reload_would_refuse(daemon, tmp_path, prefix):
+    node = [f"--set=node.data={daemon.folder}/data", f"--set=tls.folder={daemon.folder}/pki"]
+    node += ["--set=node.region=us-east-1", "--set=node.account=000000000000", "--config=/dev/null"]
+    certify(tmp_path, "public", "first")
+    assert "is valid" in basculed("check", *node, *settings(tmp_path, prefix))
+    (tmp_path / "public.key").write_text("damaged")
+    with pytest.raises(subprocess.CalledProcessError) as failed:
+        basculed("check", *node, *settings(tmp_path, prefix))
+    assert "cannot load" in failed.value.stderr
+
+
 def test_the_console_has_its_own_certificate_and_reloads_it(tmp_path):
     first, config, ready = certify(tmp_path, "public", "first"), tmp_path / "basculed.toml", tmp_path / "ready"
     # The console uses TLS on every address but 127.0.0.0/8 and ::1, so also on the IPv6 form of 127.0.0.1.

@@ -20,7 +20,9 @@ replicas: 5
 serverCertificate: {issuerRef: {kind: ClusterIssuer, name: company}}
 recoveryPublicKey: example
 seal: {secretName: seal, previousSecretName: earlier-seal}
-drainCheckSeconds: 60
+backup: {location: s3://backups/prod, interval: 6h, time: "03:30", keep: 28, credentialsSecretName: bucket}
+restore: {from: s3://backups/old, secretName: keys}
+workloadLogin: true
 monitoring: {podMonitor: true, rules: true, labels: {release: prometheus}, job: events}
 serviceAccount: {name: team, annotations: {example.com/role: events}}
 extraEnv: [{name: BASCULE__LOG__LEVEL, value: debug}]

@@ -78,11 +78,6 @@ def send_signal(process: Process, number: int) -> None:
                 os.kill(int(child), number)
 
 
-def stop(process: Process) -> int:
-    send_signal(process, signal.SIGTERM)
-    return process.wait(60)
-
-
 class Container:
     def __init__(self, image: Image, network: Network, host: str, mounts: Mounts, environment: dict[str, str]) -> None:
         self.image, self.network, self.host = image, network, host

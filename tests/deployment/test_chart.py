@@ -96,8 +96,8 @@ def test_the_chart_is_an_optional_dependency(release_file: ReleaseFile, tmp_path
 
 def test_the_defaults_of_the_templates_are_those_of_the_values(release_file: ReleaseFile) -> None:
     """`--reuse-values` leaves out the values that the installed chart lacks."""
-    added = "replicas serverCertificate recoveryPublicKey seal drainCheckSeconds monitoring serviceAccount extraEnv"
-    added += " extraEnvFrom extraVolumes extraVolumeMounts commonLabels commonAnnotations podLabels"
+    added = "replicas serverCertificate recoveryPublicKey seal backup restore monitoring serviceAccount extraEnv"
+    added += " extraEnvFrom extraVolumes extraVolumeMounts commonLabels commonAnnotations podLabels workloadLogin"
     without = ",".join(f"{name}=null" for name in added.split())
     assert manifests(release_file("*.tgz"), "--set", without) == manifests(release_file("*.tgz"))
 
@@ -110,7 +110,7 @@ def test_only_a_restart_brings_a_pod_other_settings(release_file: ReleaseFile) -
 
     pod, maps = parts("config=")
     assert parts("config=mistake")[0] != pod and parts("config=mistake")[1] == maps
-    assert parts("replicas=5,formCluster=false,drainCheckSeconds=9")[0] == pod
+    assert parts("replicas=5,formCluster=false")[0] == pod
 
 
 def test_the_hook_checks_every_pod_that_the_schema_allows(release_file: ReleaseFile) -> None:

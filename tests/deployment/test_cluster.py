@@ -88,15 +88,15 @@ def test_a_mistake_stops_one_pod_and_its_correction_reaches_all(cluster: Install
 
 
 def test_a_drained_node_is_not_ready_and_stays_drained(cluster: Installation) -> None:
-    cluster.form(drainCheckSeconds=2)
+    cluster.form()
     node = str(cluster.node(1)["Id"])
     wait_for("an eviction is allowed", lambda: cluster.may_evict(0))
     cluster.cli("cluster", "drain", node)
     wait_for("no other pod may be evicted", lambda: not cluster.may_evict(0))
-    assert "the node is DRAINING" in cluster.pod(1).probe_output and cluster.may_evict(1)
+    assert "the node is drained" in cluster.pod(1).probe_output and cluster.may_evict(1)
 
     cluster.recreate(1)
-    wait_for("the new pod knows", lambda: "the node is DRAINING" in cluster.pod(1).probe_output)
+    wait_for("the new pod knows", lambda: "the node is drained" in cluster.pod(1).probe_output)
     assert not cluster.pod(1).is_ready
     cluster.cli("cluster", "resume", node)
     cluster.wait_until_ready()
@@ -304,6 +304,77 @@ def test_a_running_node_is_sealed_and_its_seal_changed(cluster: Installation, im
         cluster.workstation(f"{name}:6470").run("bascule", "whoami")
         assert is_sealed(cluster, 0)
     expect_event(cluster.cli, order)
+
+
+def test_a_cluster_is_backed_up_and_restored(cluster: Installation, image: Image) -> None:
+    claim = {"storageClassName": "", "accessModes": ["ReadWriteMany"]}
+    volume = claim | {"capacity": {"storage": "1Gi"}, "nfs": {"server": "unused", "path": "/unused"}}
+    cluster.api.create("/api/v1/persistentvolumes", {"metadata": {"name": "shared"}, "spec": volume})
+    wanted = claim | {"resources": {"requests": {"storage": "1Gi"}}}
+    cluster.api.create("persistentvolumeclaims", {"metadata": {"name": "backups"}, "spec": wanted})
+    common = {
+        "recoveryPublicKey": new_recovery_key(image, cluster.network.folder),
+        "extraVolumes": [{"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}}],
+        "extraVolumeMounts": [{"name": "backups", "mountPath": "/backups"}],
+    }
+    cluster.form(backup={"location": "/backups", "interval": "5s", "keep": 2}, drainSeconds=5, **common)
+    cluster.cli("encryption-key", "create", "orders")
+    cluster.cli("queue", "update", "orders", "--kms-key-identifier", "orders")
+    order, backups = put_event(cluster.cli), set[str]()
+    wait_for(
+        "a backup has begun since the put",
+        lambda: backups.add(cluster.status()["Backups"].get("LastVerified", "")) or len(backups) > 2,
+    )
+    keys = {path.name: path.read_text() for path in (cluster.pod(0).volumes["keys"] / "keys/managed").glob("*.key")}
+    assert keys
+
+    cluster.helm("uninstall", "bascule", "--wait", values={})
+    for name in (f"{volume}-bascule-{index}" for volume in ("data", "keys") for index in range(3)):
+        cluster.api.delete(f"persistentvolumeclaims/{name}")
+    wait_for("the volumes are gone", lambda: len(cluster.api.get("persistentvolumeclaims")["items"]) == 1)
+    recovery_key = (cluster.network.folder / "recovery.key").read_text()
+    cluster.add_secret("keys", keys | {"recovery.key": "not the key"})
+    cluster.install(restore={"from": "/backups", "secretName": "keys"}, **common)
+    cluster.wait_for_log(0, "the last restore has not finished")
+    assert not cluster.has_node(0), "a failed restore left a node"
+    assert cluster.api.call("PATCH", "secrets/keys", {"stringData": {"recovery.key": recovery_key}})[0] == 200
+    cluster.wait_until_ready()
+    assert cluster.is_whole()
+
+    cluster.api.delete("secrets/keys")
+    cluster.recreate(0)
+    cluster.wait_until_ready()
+    expect_event(partial(cluster.cli, index=1), order)
+
+
+def test_a_pod_logs_in_with_its_token(cluster: Installation) -> None:
+    cluster.form(replicas=1, workloadLogin=True)
+    issuer, host = cluster.api.url.removeprefix("https://"), cluster.pod(0).host_name
+    anonymous = (tool("curl"), "-f", "--noproxy", "*", "--cacert", cluster.api.ca, f"{cluster.api.url}/openid/v1/jwks")
+    assert "403" in run(*anonymous, code=22)
+    trust = {
+        "Effect": "Allow",
+        "Action": "sts:AssumeRoleWithWebIdentity",
+        "Principal": {"Federated": f"arn:aws:iam::000000000000:oidc-provider/{issuer}"},
+        "Condition": {"StringEquals": {f"{issuer}:sub": f"system:serviceaccount:{NAMESPACE}:checkout"}},
+    }
+    cluster.cli("oidc-provider", "create", issuer, "--client-id", "bascule")
+    policy = json.dumps({"Version": "2012-10-17", "Statement": trust})
+    cluster.run(0, "/etc/bascule/cli", "role", "create", "checkout", "--trust=-", input=policy)
+    cluster.cli("role", "attach", "checkout", "BasculePublisher")
+
+    client = cluster.workstation(f"{host}:6470")
+    home, _ = client.mounts["/tmp"]
+    role = "arn:aws:iam::000000000000:role/checkout"
+    where = ("--url", f"https://{host}:6471", "--ca", "/tmp/authority.pem", "--token-file", "/tmp/token")
+    for account, code in [("other", 3), ("checkout", 0)]:
+        cluster.api.create("serviceaccounts", {"metadata": {"name": account}})
+        issued = cluster.api.create(f"serviceaccounts/{account}/token", {"spec": {"audiences": ["bascule"]}})
+        (home / "token").write_text(issued["status"]["token"])
+        client.run("bascule", "login", *where, "--role", role, "--out", "/tmp/login", code=code)
+    as_role = partial(client.run, "bascule", "--context", "/tmp/login/context.toml")
+    expect_event(cluster.cli, put_event(as_role))
+    assert "ACCESS_DENIED" in as_role("queue", "list", code=3)
 
 
 def previous_image(image: Image, folder: Path) -> Image:

@@ -44,8 +44,32 @@ seal:
   # While you change the seal: the earlier Secret.
   previousSecretName: ""
 
+# Scheduled backups; see docs/deploy.md#backups. They need a recovery key. Empty values and 0 keep the daemon's defaults.
+backup:
+  # s3://BUCKET/PREFIX, or the path of a volume in extraVolumeMounts that all pods share. If empty, there are none.
+  location: ""
+  interval: ""
+  time: ""
+  keep: 0
+  # For a bucket.
+  endpoint: ""
+  region: ""
+  # A Secret whose entry `credentials` has the form of ~/.aws/credentials. Without it, the ServiceAccount needs a role.
+  credentialsSecretName: ""
+
+# Makes a new cluster begin from a backup; see docs/deploy.md#restore. It never changes a cluster that exists.
+restore:
+  # A location, for its newest backup, or a name that `bascule backup list` shows.
+  from: ""
+  # A Secret with the entry `recovery.key` or `root.key`, and with the files of customer-managed keys.
+  secretName: ""
+
 # Whether to serve the AWS endpoint, on port 6471.
 awsEndpoint: false
+
+# Lets the pods of this Kubernetes cluster log in with their tokens; see docs/workload-login.md.
+# It also serves the AWS endpoint, and gives the nodes the token of their ServiceAccount.
+workloadLogin: false
 
 console:
   # Whether to serve the web console, with TLS on port 6475.
@@ -83,8 +107,6 @@ resources:
 
 # How long a pod that is told to stop waits until that is safe.
 drainSeconds: 120
-# How often a pod asks whether an operator has drained its node. Each time leaves an audit record.
-drainCheckSeconds: 30
 
 networkPolicy:
   enabled: true

@@ -134,6 +134,8 @@ async fn a_dead_node_leaves_its_copies_a_warning_and_a_gap_in_exports_and_backup
     let plan = until_every(LONG_PAUSE, "a plan", FORM_LIMIT, async || {
         Ok(command::run_json(nodes.node(1)?, &["cluster", "remove", "3"]).ok())
     });
+    let early = command::run(nodes.node(1)?, &["audit", "acknowledge", "node-3/data", "--reason", "it is down"])?;
+    ensure!(early.code != Some(0), "the log of a member counts as lost: {early:?}");
     let warning = plan.await?["Warnings"][0]["WarningMessage"].to_string();
     ensure!(
         warning.contains("node 3 does not answer") && warning.contains("records of its management log"),

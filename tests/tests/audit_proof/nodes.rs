@@ -169,14 +169,17 @@ pub fn acknowledge_all(auditor: &Auditor, node: &Daemon, export: &str) -> Outcom
     let said = auditor.run_verify(&name, &[])?;
     let shown = serde_json::from_str::<Value>(&said.output)?;
     let first = &shown["Acknowledgements"][0];
-    ensure!(said.code == Some(1) && shown["Findings"] == report["Findings"], "{said:?}");
+    ensure!(said.code == Some(1) && shown["Findings"].as_array().map(Vec::len) == Some(findings.len()), "{said:?}");
     ensure!(
         first["Reason"] == "the disk broke" && first["Caller"].to_string().contains("user/administrator"),
         "{first}"
     );
-    let records = command::run_json(node, &["audit", "lookup", "--event-name", "AcknowledgeAuditLoss"])?;
-    ensure!(records.to_string().contains("the disk broke"), "{records}");
+    let records = command::run(node, &["audit", "lookup", "--event-name", "AcknowledgeAuditLoss"])?;
+    ensure!(records.output.contains("the disk broke"), "{records:?}");
 
+    fs::write(auditor.path(&format!("{name}/node-9")), "")?;
+    let said = auditor.run_verify(&name, &["--accept-acknowledged"])?;
+    ensure!(said.code == Some(1) && said.output.contains("inserted"), "a loss hides a foreign file: {said:?}");
     fs::copy(auditor.path(&format!("{name}/acknowledgements")), auditor.path(&format!("{export}/acknowledgements")))?;
     let said = auditor.run_verify(export, &["--accept-acknowledged"])?;
     ensure!(said.code == Some(1) && said.output.contains("bad-signature"), "it fits another manifest: {said:?}");

@@ -221,7 +221,11 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("opentelemetry-proto", Only(&["telemetry"]), "the messages of OTLP; its exporters do not connect through egress"),
     ("opentelemetry-prometheus", Only(&["daemon"]), "metrics export is configured in one place"),
     ("prometheus", Only(&["telemetry", "daemon"]), "one registry serves Prometheus and OTLP"),
-    ("rustix", Only(&["daemon"]), "the system's clocks, random bytes and limits of the process, without `unsafe`"),
+    (
+        "rustix",
+        Only(&["daemon", "sandbox"]),
+        "the system's clocks, random bytes and limits of the process, without `unsafe`",
+    ),
     ("landlock", Only(&["sandbox"]), "the sandbox's file rules"),
     ("seccompiler", Only(&["sandbox"]), "the sandbox's system call filter"),
     ("libc", Only(&["sandbox"]), "the numbers of system calls"),

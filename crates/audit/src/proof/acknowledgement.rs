@@ -10,11 +10,23 @@ pub const ACKNOWLEDGEMENTS_FILE: &str = "acknowledgements";
 
 const HEADER: &str = "bascule audit acknowledgements v1";
 
+/// The kinds of finding that the cluster itself can cause.
+const KINDS: [FindingKind; 3] = [FindingKind::Gap, FindingKind::MissingLog, FindingKind::AnchorMismatch];
+
+/// A place where records were lost.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Loss {
+    /// How they were lost.
+    pub kind: FindingKind,
+    /// The log, and the last record of the finding if it has one: `node-3/management:254`.
+    pub name: String,
+}
+
 /// What someone has said about a loss.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Acknowledgement {
-    /// The result of [`loss_name`].
-    pub loss: String,
+    /// The loss.
+    pub loss: Loss,
     /// When, in milliseconds since 1970.
     pub time_ms: u64,
     /// The ARN of the user or session.
@@ -23,35 +35,36 @@ pub struct Acknowledgement {
     pub reason: String,
 }
 
-/// Names a loss by its log, and its last record if that is known.
-#[must_use]
-pub fn loss_name(log: &str, last: Option<u64>) -> String {
-    last.map_or_else(|| log.to_owned(), |last| format!("{log}:{last}"))
+impl Loss {
+    /// A loss in `log` that ends with the record `last`, if that is known.
+    #[must_use]
+    pub fn new(kind: FindingKind, log: &str, last: Option<u64>) -> Self {
+        Self { kind, name: last.map_or_else(|| log.to_owned(), |last| format!("{log}:{last}")) }
+    }
 }
 
 impl Finding {
-    /// Names the loss, unless this is a kind of finding that the cluster itself does not cause.
+    /// Returns the loss, unless the cluster itself cannot cause this kind of finding.
     #[must_use]
-    pub fn loss(&self) -> Option<String> {
-        let is_loss = matches!(self.kind, FindingKind::Gap | FindingKind::MissingLog | FindingKind::AnchorMismatch);
-        is_loss.then(|| loss_name(&self.log, self.records.clone().next_back()))
+    pub fn loss(&self) -> Option<Loss> {
+        KINDS.contains(&self.kind).then(|| Loss::new(self.kind, &self.log, self.records.clone().next_back()))
     }
 }
 
 impl ListedLog {
-    /// Names the losses that the cluster reports for this log.
-    pub fn losses(&self) -> impl Iterator<Item = String> {
+    /// Returns the losses that the cluster reports for this log.
+    pub fn losses(&self) -> impl Iterator<Item = Loss> {
         let gaps = self.gaps.iter().map(|gap| match gap {
-            Gap::Before(index) => Some(*index),
-            Gap::End => Some(self.head.size),
+            Gap::Before(index) => (FindingKind::Gap, Some(*index)),
+            Gap::End => (FindingKind::Gap, Some(self.head.size)),
         });
+        let mismatch_size = if self.anchor.size > self.head.size { self.anchor.size } else { self.mismatch_size };
         let whole = match self.state {
-            LogState::Present if self.anchor.size > self.head.size => Some(Some(self.anchor.size - 1)),
-            LogState::Present => self.mismatch_size.checked_sub(1).map(Some),
+            LogState::Present => mismatch_size.checked_sub(1).map(|last| (FindingKind::AnchorMismatch, Some(last))),
             LogState::Removed if self.first >= self.anchor.size => None,
-            LogState::Removed | LogState::Unavailable => Some(None),
+            LogState::Removed | LogState::Unavailable => Some((FindingKind::MissingLog, None)),
         };
-        gaps.chain(whole).map(|last| loss_name(&self.name, last))
+        gaps.chain(whole).map(|(kind, last)| Loss::new(kind, &self.name, last))
     }
 }
 
@@ -63,7 +76,9 @@ fn head(manifest: &Manifest) -> String {
 /// Returns the text to sign.
 #[must_use]
 pub fn to_text(manifest: &Manifest, all: &[Acknowledgement]) -> String {
-    let lines = all.iter().map(|it| format!("{} {} {} {}\n", it.loss, it.time_ms, it.caller, it.reason));
+    let lines = all.iter().map(|Acknowledgement { loss, time_ms, caller, reason }| {
+        format!("{} {} {time_ms} {caller} {reason}\n", loss.kind.name(), loss.name)
+    });
     std::iter::once(head(manifest)).chain(lines).collect()
 }
 
@@ -71,8 +86,9 @@ pub fn to_text(manifest: &Manifest, all: &[Acknowledgement]) -> String {
 #[must_use]
 pub fn parse(manifest: &Manifest, text: &str) -> Option<Vec<Acknowledgement>> {
     let parse_line = |line: &str| {
-        let [loss, time, caller, reason] = line.splitn(4, ' ').collect::<Vec<_>>()[..] else { return None };
-        let [loss, caller, reason] = [loss, caller, reason].map(str::to_owned);
+        let [kind, name, time, caller, reason] = line.splitn(5, ' ').collect::<Vec<_>>()[..] else { return None };
+        let [name, caller, reason] = [name, caller, reason].map(str::to_owned);
+        let loss = Loss { kind: KINDS.into_iter().find(|known| known.name() == kind)?, name };
         Some(Acknowledgement { loss, time_ms: time.parse().ok()?, caller, reason })
     };
     text.strip_prefix(&head(manifest))?.lines().map(parse_line).collect()
@@ -86,12 +102,13 @@ mod tests {
     #[test]
     fn a_list_belongs_to_one_manifest() {
         let manifest = Manifest { cluster: "bascule/c/0".to_owned(), time_ms: 5, logs: Vec::new() };
-        let [loss, caller, reason] = ["node-3/data:7", "arn:a", "the disk  broke "].map(str::to_owned);
+        let [caller, reason] = ["arn:a", "the disk  broke "].map(str::to_owned);
+        let loss = Loss::new(FindingKind::Gap, "node-3/data", Some(7));
         let all = vec![Acknowledgement { loss, time_ms: 4, caller, reason }];
         let text = to_text(&manifest, &all);
         assert_eq!(parse(&manifest, &text), Some(all));
         assert_eq!(parse(&Manifest { time_ms: 55, ..manifest.clone() }, &text), None);
-        assert_eq!(parse(&manifest, &format!("{text}node-3/data 1 arn:a\n")), None);
+        assert_eq!(parse(&manifest, &format!("{text}changed node-3/data 1 arn:a known\n")), None);
     }
 
     #[test]
@@ -106,7 +123,7 @@ mod tests {
             (ListedLog { state: LogState::Unavailable, ..whole.clone() }, "a"),
             (ListedLog { state: LogState::Removed, first: 8, ..whole }, ""),
         ] {
-            assert_eq!(log.losses().collect::<Vec<_>>().join(" "), expected, "{log:?}");
+            assert_eq!(log.losses().map(|loss| loss.name).collect::<Vec<_>>().join(" "), expected, "{log:?}");
         }
     }
 }

@@ -81,7 +81,9 @@ pub fn verify(files: &dyn ExportFiles, expected: Expectations<'_>) -> io::Result
         verifier.check_log(log, &manifest.checkpoint(log))?;
     }
     let mut findings = verifier.finish(&manifest);
-    if findings.listed.is_empty() {
+    // Foreign files are usually a side effect of another finding, but an accepted loss must not hide them.
+    let reported: Vec<_> = whole.logs.iter().flat_map(ListedLog::losses).collect();
+    if findings.listed.iter().all(|finding| finding.loss().is_some_and(|loss| reported.contains(&loss))) {
         files.list(&mut |path| {
             if path.starts_with("node-") && !whole.logs.iter().any(|log| has_file(log, path)) {
                 let log = whole.logs.iter().find(|log| path.starts_with(&log.name)).map_or("", |log| &log.name);

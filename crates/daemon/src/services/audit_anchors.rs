@@ -7,7 +7,8 @@ use bytes::Bytes;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Gauge, Meter};
 
-use bascule_audit::proof::acknowledgement::loss_name;
+use bascule_audit::proof::acknowledgement::Loss;
+use bascule_audit::proof::finding::FindingKind;
 use bascule_audit::proof::manifest::log_name;
 use bascule_audit::reader::{LogReader, ReadError};
 use bascule_audit::record::Log;
@@ -94,7 +95,7 @@ impl AnchorTask {
             None => false,
         };
         let last = if mismatch { anchor.size() } else { anchor.mismatch_size }.checked_sub(1);
-        let loss = last.map(|last| loss_name(&log_name(self.node.0, data), Some(last)));
+        let loss = last.map(|last| Loss::new(FindingKind::AnchorMismatch, &log_name(self.node.0, data), Some(last)));
         let is_open = loss.is_some_and(|loss| acknowledgements::find(&view, loss).is_none());
         self.mismatch.record(u64::from(is_open), &labels);
         self.anchored.record(anchor.size(), &labels);

@@ -59,7 +59,7 @@ impl Signer {
         let signer = plain.and_then(|plain| serde_json::from_slice::<Self>(&plain).ok()).ok_or_else(|| {
             let message =
                 "the session in this certificate is not from this cluster, or its key was retired: log in again";
-            Refusal::new(Reason::Unauthenticated, message)
+            Refusal::new(Reason::CredentialsExpired, message)
         })?;
         audit::note(|facts| facts.set_origin(&signer.origin));
         Ok(Some(signer))

@@ -77,7 +77,7 @@ annotations: {{- toYaml . | nindent 2 }}
 
 {{/* The Secrets that the values name, by the name of their volume. */}}
 {{- define "bascule.secrets" -}}
-{{- range $volume, $secret := dict "tls" (include "bascule.tlsSecret" .) "seal" (.Values.seal).secretName "previous-seal" (.Values.seal).previousSecretName }}
+{{- range $volume, $secret := dict "tls" (include "bascule.tlsSecret" .) "seal" (.Values.seal).secretName "previous-seal" (.Values.seal).previousSecretName "backup" (.Values.backup).credentialsSecretName }}
 {{- with $secret }}
 {{ $volume }}: {{ . | quote }}
 {{- end }}
@@ -173,7 +173,7 @@ env:
   - {name: BASCULE__TLS__NAMES, value: "{{ $host }},{{ include "bascule.serverNames" . }}"}
   - {name: BASCULE__PEERS__ADDRESS, value: "{{ $host }}:6473"}
   - {name: BASCULE__LISTEN__GRPC, value: "0.0.0.0:6470"}
-  {{- if .Values.awsEndpoint }}
+  {{- if or .Values.awsEndpoint .Values.workloadLogin }}
   - {name: BASCULE__LISTEN__AWS, value: "0.0.0.0:6471"}
   {{- end }}
   {{- if .Values.console.enabled }}
@@ -200,6 +200,20 @@ env:
   {{- end }}
   {{- if $seal.previousSecretName }}
   - {name: BASCULE__SEAL__PREVIOUS_SECRET_FILE, value: /run/bascule-previous-seal/secret}
+  {{- end }}
+  {{- range $key, $value := omit (.Values.backup | default dict) "credentialsSecretName" }}
+  {{- with $value }}
+  - {name: BASCULE__BACKUP__{{ upper $key }}, value: {{ . | toString | quote }}}
+  {{- end }}
+  {{- end }}
+  {{- if (.Values.backup).credentialsSecretName }}
+  - {name: BASCULE__BACKUP__CREDENTIALS_FILE, value: /run/bascule-backup/credentials}
+  {{- end }}
+  {{- with (.Values.restore).from }}
+  - {name: RESTORE_FROM, value: {{ . | quote }}}
+  {{- end }}
+  {{- if .Values.workloadLogin }}
+  - {name: BASCULE__KUBERNETES__CREDENTIALS, value: /run/bascule-account}
   {{- end }}
   {{- with .Values.extraEnv }}
   {{- toYaml . | nindent 2 }}

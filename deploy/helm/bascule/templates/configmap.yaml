@@ -12,4 +12,3 @@ metadata: {{- include "bascule.metadata" (dict "root" . "suffix" "-live") | nind
 data:
   replicas: {{ include "bascule.replicas" . | quote }}
   formCluster: {{ .Values.formCluster | quote }}
-  drainCheckSeconds: {{ .Values.drainCheckSeconds | default 30 | quote }}

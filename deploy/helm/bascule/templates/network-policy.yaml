@@ -18,7 +18,7 @@ spec:
             matchLabels: {{- include "bascule.hookSelector" . | nindent 14 }}
     - ports:
         - {port: 6470}
-        {{- if .Values.awsEndpoint }}
+        {{- if or .Values.awsEndpoint .Values.workloadLogin }}
         - {port: 6471}
         {{- end }}
         {{- if .Values.console.enabled }}

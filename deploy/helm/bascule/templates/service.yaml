@@ -10,6 +10,6 @@ spec:
   selector: {{- include "bascule.selector" . | nindent 4 }}
   ports:
     - {name: grpc, port: 6470, targetPort: grpc}
-    {{- if .Values.awsEndpoint }}
+    {{- if or .Values.awsEndpoint .Values.workloadLogin }}
     - {name: aws, port: 6471, targetPort: aws}
     {{- end }}

@@ -44,13 +44,19 @@ spec:
           command: [/etc/bascule/prepare]
           {{- include "bascule.container" . | nindent 10 }}
             - {name: account, mountPath: /run/bascule-account, readOnly: true}
+            {{- if (.Values.restore).from }}
+            - {name: restore, mountPath: /run/bascule-restore, readOnly: true}
+            {{- end }}
       containers:
         - name: bascule
           command: [/etc/bascule/start]
           {{- include "bascule.container" . | nindent 10 }}
+            {{- if .Values.workloadLogin }}
+            - {name: account, mountPath: /run/bascule-account, readOnly: true}
+            {{- end }}
           ports:
             - {name: grpc, containerPort: 6470}
-            {{- if .Values.awsEndpoint }}
+            {{- if or .Values.awsEndpoint .Values.workloadLogin }}
             - {name: aws, containerPort: 6471}
             {{- end }}
             - {name: admin, containerPort: 6472}
@@ -89,6 +95,14 @@ spec:
         # A pod that has a node starts without it.
         - name: pod-ca
           secret: {secretName: {{ $name }}-pod-ca, defaultMode: 0440, optional: true}
+        {{- if (.Values.restore).from }}
+        # Pods must still start once it has been deleted.
+        - name: restore
+          secret:
+            secretName: {{ required "restore.from needs restore.secretName, the Secret with the backup's key" .Values.restore.secretName | quote }}
+            defaultMode: 0440
+            optional: true
+        {{- end }}
         {{- include "bascule.sharedVolumes" . | nindent 8 }}
         {{- range $volume, $secret := include "bascule.secrets" . | fromYaml }}
         - name: {{ $volume }}

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use bascule_audit::proof::acknowledgement::Acknowledgement;
+use bascule_audit::proof::acknowledgement::{Acknowledgement, Loss};
 use bascule_audit::proof::finding::Finding;
 use bascule_audit::proof::manifest::{Checkpoint, ListedLog};
 use bascule_audit::proof::note::PublicKey;
@@ -26,7 +26,7 @@ const LOG_COLUMNS: &[Column] =
 const FINDING_COLUMNS: &[Column] =
     &[("FINDING", "Kind"), ("LOG", "Log"), ("FIRST", "First"), ("LAST", "Last"), ("DETAIL", "Detail")];
 const ACKNOWLEDGEMENT_COLUMNS: &[Column] =
-    &[("ACKNOWLEDGED", "Loss"), ("TIME", "Time"), ("BY", "Caller"), ("REASON", "Reason")];
+    &[("ACKNOWLEDGED", "Kind"), ("LOSS", "Loss"), ("TIME", "Time"), ("BY", "Caller"), ("REASON", "Reason")];
 
 /// The arguments of `verify`.
 #[derive(Debug, Args)]
@@ -66,9 +66,11 @@ impl Verify {
         let report = fs::read_dir(&self.folder).and_then(|_| verify(&Folder(&self.folder), expected));
         let report =
             report.map_err(|source| Error::Unreadable { what: "export", path: self.folder.clone(), source })?;
-        let acknowledged = report.acknowledgements.iter().filter(|_| self.accept_acknowledged).map(|it| &it.loss);
-        let accepted: Vec<&String> = self.accept_loss.iter().chain(acknowledged).collect();
-        let accepts = |finding: &Finding| finding.loss().is_some_and(|loss| accepted.contains(&&loss));
+        let is_acknowledged =
+            |loss: &Loss| self.accept_acknowledged && report.acknowledgements.iter().any(|it| it.loss == *loss);
+        let accepts = |finding: &Finding| {
+            finding.loss().is_some_and(|loss| self.accept_loss.contains(&loss.name) || is_acknowledged(&loss))
+        };
         Ok(describe(&report, report.findings.omitted == 0 && report.findings.listed.iter().all(accepts)))
     }
 
@@ -121,8 +123,8 @@ fn log_record(log: &ListedLog) -> Record {
 }
 
 fn acknowledgement_record(Acknowledgement { loss, time_ms, caller, reason }: &Acknowledgement) -> Record {
-    let record = Record::new().text("Loss", loss).text("Time", &Millis(*time_ms).rfc3339_seconds());
-    record.text("Caller", caller).text("Reason", reason)
+    let record = Record::new().text("Kind", loss.kind.name()).text("Loss", &loss.name);
+    record.text("Time", &Millis(*time_ms).rfc3339_seconds()).text("Caller", caller).text("Reason", reason)
 }
 
 fn finding_record(Finding { kind, log, records, detail }: &Finding) -> Record {

@@ -1,0 +1,186 @@
+"""`bascule login`, which exchanges a token for a certificate of a role."""
+
+import http.server
+import json
+import os
+import shutil
+import subprocess
+
+import pytest
+
+from harness import eventually, policy, unique
+from harness.daemon import TIMEOUT_SECONDS, Daemon
+from harness.issuer import Documents, Key, openssl, serve
+
+ISSUER, SUBJECT = "kubernetes.default.svc.cluster.local", "system:serviceaccount:shop:checkout"
+PUT = ("event", "put", "--source", "shop", "--detail-type", "Order", "--detail", "{}")
+TARGET = {"X-Amz-Target": "Bascule.AssumeRoleWithWebIdentity"}
+
+
+def bascule(*words, code=0, **variables):
+    command = [os.environ["BASCULE"], "-o", "json", *map(str, words)]
+    done = subprocess.run(command, capture_output=True, text=True, env=variables, timeout=TIMEOUT_SECONDS)
+    assert done.returncode == code, done
+    return json.loads(done.stdout) if code == 0 else done.stderr
+
+
+class Workload:
+    """A provider, a role that may put events, and the token of a pod."""
+
+    def __init__(self, daemon, folder, issuer=None):
+        self.daemon, self.folder, self.out = daemon, folder, folder / "login"
+        self.key, self.issuer, self.name = Key(folder, "ES256"), issuer or f"{unique()}.example", unique()
+        keys = [] if issuer else ["--jwks", json.dumps({"keys": [self.key.jwk]})]
+        daemon.bascule("oidc-provider", "create", self.issuer, "--client-id", "bascule", *keys)
+        trust = {
+            "Principal": {"Federated": f"arn:aws:iam::{daemon.account}:oidc-provider/{self.issuer}"},
+            "Action": "sts:AssumeRoleWithWebIdentity",
+            "Condition": {"StringEquals": {f"{self.issuer}:sub": SUBJECT}},
+        }
+        (folder / "trust").write_text(policy(trust))
+        daemon.bascule("role", "create", self.name, "--trust", folder / "trust")
+        daemon.bascule("role", "attach", self.name, "BasculePublisher")
+        self.role = f"arn:aws:iam::{daemon.account}:role/{self.name}"
+        self.write_token()
+
+    def write_token(self, **changes):
+        claims = {"iss": f"https://{self.issuer}", "sub": SUBJECT, "aud": ["bascule"], "exp": 4_000_000_000}
+        self.token = self.key.sign(claims | changes)
+        (self.folder / "token").write_text(self.token + "\r\n")
+
+    def words(self):
+        where = ("--url", self.daemon.endpoint, "--ca", self.daemon.ca_bundle, "--out", self.out)
+        grpc = ("--endpoint", f"https://{self.daemon.ready['grpc']}")
+        return "login", *where, *grpc, "--role", self.role, "--token-file", self.folder / "token"
+
+    def log_in(self, *more, code=0):
+        return bascule(*self.words(), *more, code=code, HOSTNAME="checkout-0")
+
+    def run(self, *words, **options):
+        return bascule("--context", self.out / "context.toml", *words, **options)
+
+
+@pytest.fixture
+def pod(daemon, tmp_path):
+    return Workload(daemon, tmp_path)
+
+
+def test_the_certificate_has_the_permissions_of_the_role(daemon, pod):
+    session = f"arn:aws:sts::{daemon.account}:assumed-role/{pod.name}/checkout-0"
+    assert pod.log_in()["AssumedRoleArn"] == pod.run("whoami")["Arn"] == session
+    assert (pod.out / "client.key").stat().st_mode & 0o777 == 0o600
+    pod.run(*PUT)
+    assert "ACCESS_DENIED" in pod.run("queue", "create", pod.name, code=3)
+    assert "UNAUTHENTICATED" in pod.run("whoami", code=3, BASCULE_SESSION_TOKEN="AAAA")
+
+    serial = openssl("x509", "-in", pod.out / "client.pem", "-noout", "-serial").decode().strip()[7:].lower()
+    for name in ("AssumeRoleWithWebIdentity", "CreateQueue"):
+        records = daemon.bascule("audit", "lookup", "--event-name", name)["Records"]
+        [record] = [json.dumps(it) for it in records if serial in json.dumps(it)]
+        assert session in record and SUBJECT in record and pod.token[-20:] not in record
+    assert pod.token[-20:] not in daemon.log.read_text()
+
+    for suffix in ("pem", "key"):
+        shutil.copy(pod.out / f"client.{suffix}", daemon.folder / f"pki/{pod.name}.{suffix}")
+    entries = json.dumps({"Entries": [{"Source": "shop", "DetailType": "Order", "Detail": "{}"}]})
+    for operation, body, status in [("PutEvents", entries, 200), ("ListRules", "{}", 400)]:
+        assert daemon.send(body, {"X-Amz-Target": f"AWSEvents.{operation}"}, certificate=pod.name).status == status
+
+
+def test_it_cannot_assume_a_role_that_trusts_its_own(iam, pod):
+    trust = policy({"Principal": {"AWS": pod.role}, "Action": "sts:AssumeRole"})
+    other = iam.create_role(RoleName=unique(), AssumeRolePolicyDocument=trust)["Role"]["Arn"]
+    pod.log_in()
+    refusal = pod.run("role", "assume", other, code=3)
+    assert "log in with that role instead" in refusal
+
+
+@pytest.mark.parametrize("end", ["sessions", "provider", "certificate"])
+def test_it_ends_with_what_it_came_from(daemon, pod, end):
+    pod.log_in()
+    pod.run(*PUT)
+    words = {
+        "sessions": ("role", "revoke-sessions", pod.name),
+        "provider": ("oidc-provider", "delete", pod.issuer),
+        "certificate": ("certificate", "revoke", pod.out / "client.pem"),
+    }
+    daemon.bascule(*words[end])
+    put = [os.environ["BASCULE"], "--context", pod.out / "context.toml", *PUT]
+    eventually(lambda: subprocess.run(put, capture_output=True, env={}, timeout=TIMEOUT_SECONDS).returncode != 0)
+
+
+def test_its_session_does_not_work_with_another_key(daemon, pod):
+    pod.log_in()
+    names = openssl("x509", "-in", pod.out / "client.pem", "-noout", "-ext", "subjectAltName").decode().split("\n")[1]
+    issuer = ("-CA", daemon.folder / "pki/authority.pem", "-CAkey", daemon.folder / "pki/authority.key")
+    extensions = [f"subjectAltName={names.strip()}", "extendedKeyUsage=clientAuth", "basicConstraints=CA:FALSE"]
+    request = ("req", "-config", "/dev/null", "-x509", *issuer, "-subj", "/CN=copy", "-out", pod.out / "client.pem")
+    request += tuple(word for extension in extensions for word in ("-addext", extension))
+    openssl(*request, "-key", pod.out / "client.key")
+    pod.run(*PUT)
+    openssl(*request, "-newkey", "rsa:2048", "-noenc", "-keyout", pod.out / "client.key")
+    assert "log in again" in pod.run(*PUT, code=3)
+
+
+def test_refusals_name_their_cause_and_write_nothing(daemon, pod):
+    for claims, words, code, text in [
+        ({"sub": "system:serviceaccount:shop:other"}, (), 3, "AccessDenied"),
+        ({"aud": "other"}, (), 3, "InvalidIdentityToken"),
+        ({"exp": 1}, ("--renew",), 3, "ExpiredToken"),
+        ({}, ("--duration", "2h"), 3, "at most 3600 seconds"),
+        ({}, ("--duration", "1m"), 3, "900"),
+        ({}, ("--session-name", "a b"), 3, "RoleSessionName"),
+    ]:
+        pod.write_token(**claims)
+        assert text in pod.log_in(*words, code=code) and not pod.out.exists()
+    members = {"RoleArn": pod.role, "RoleSessionName": "pod", "WebIdentityToken": pod.token}
+    private_key = pod.key.path.read_text()
+    for body in [members, members | {"CertificateRequest": private_key}, [pod.token], {"RoleArn": "x" * 40_000}]:
+        response = daemon.send(json.dumps(body), TARGET)
+        assert (response.status, response.json()["__type"]) == (400, "ValidationException")
+        assert "BEGIN" not in response.json()["message"] and pod.token[-20:] not in response.json()["message"]
+
+    pod.out.mkdir()
+    (pod.out / "client.key").write_text("the only copy")
+    assert "name another folder" in pod.log_in(code=2) and (pod.out / "client.key").read_text() == "the only copy"
+
+
+def test_a_sidecar_replaces_the_files_and_stops_on_a_signal(pod):
+    pod.log_in()
+    key = (pod.out / "client.key").read_text()
+    command = [os.environ["BASCULE"], *pod.words(), "--renew"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env={}) as sidecar:
+        try:
+            assert "/workload until" in sidecar.stdout.readline() and (pod.out / "client.key").read_text() != key
+            pod.run(*PUT)
+        finally:
+            sidecar.terminate()
+    assert sidecar.returncode == 0
+
+
+class Kubernetes(Documents):
+    def do_GET(self):
+        self.server.tokens.append(self.headers["Authorization"])
+        super().do_GET()
+
+
+def test_the_nodes_token_goes_only_to_the_configured_api(tmp_path):
+    (account := tmp_path / "account").mkdir()
+    api = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Kubernetes)
+    api.requests, api.tokens, url = [], [], f"https://127.0.0.1:{api.server_port}"
+    settings = [f"--set=kubernetes.api_url={url}", f"--set=kubernetes.credentials={account}"]
+    with Daemon(tmp_path, *settings) as node, serve(node, Kubernetes, api):
+        shutil.copy(node.ca_bundle, account / "ca.crt")
+        pod = Workload(node, tmp_path, ISSUER)
+        (account / "token").write_text(own := pod.key.sign({"iss": f"https://{ISSUER}"}))
+        api.documents = {"/openid/v1/jwks": {"keys": [pod.key.jwk]}}
+        pod.log_in()
+        assert api.tokens == [f"Bearer {own}"]
+
+        other = Workload(node, tmp_path, url.removeprefix("https://"))
+        api.documents = {
+            "/.well-known/openid-configuration": {"issuer": url, "jwks_uri": f"{url}/keys"},
+            "/keys": {"keys": [other.key.jwk]},
+        }
+        other.log_in()
+        assert api.tokens[1:] == [None, None] and own not in node.log.read_text()
