@@ -10,54 +10,12 @@ import pytest
 
 from harness import eventually, policy, unique
 from harness.daemon import TIMEOUT_SECONDS, Daemon
-from harness.issuer import Documents, Key, openssl, serve
+from harness.issuer import Documents, openssl, serve
+from harness.workload import SUBJECT, Workload
 
-ISSUER, SUBJECT = "kubernetes.default.svc.cluster.local", "system:serviceaccount:shop:checkout"
+ISSUER = "kubernetes.default.svc.cluster.local"
 PUT = ("event", "put", "--source", "shop", "--detail-type", "Order", "--detail", "{}")
 TARGET = {"X-Amz-Target": "Bascule.AssumeRoleWithWebIdentity"}
-
-
-def bascule(*words, code=0, **variables):
-    command = [os.environ["BASCULE"], "-o", "json", *map(str, words)]
-    done = subprocess.run(command, capture_output=True, text=True, env=variables, timeout=TIMEOUT_SECONDS)
-    assert done.returncode == code, done
-    return json.loads(done.stdout) if code == 0 else done.stderr
-
-
-class Workload:
-    """A provider, a role that may put events, and the token of a pod."""
-
-    def __init__(self, daemon, folder, issuer=None):
-        self.daemon, self.folder, self.out = daemon, folder, folder / "login"
-        self.key, self.issuer, self.name = Key(folder, "ES256"), issuer or f"{unique()}.example", unique()
-        keys = [] if issuer else ["--jwks", json.dumps({"keys": [self.key.jwk]})]
-        daemon.bascule("oidc-provider", "create", self.issuer, "--client-id", "bascule", *keys)
-        trust = {
-            "Principal": {"Federated": f"arn:aws:iam::{daemon.account}:oidc-provider/{self.issuer}"},
-            "Action": "sts:AssumeRoleWithWebIdentity",
-            "Condition": {"StringEquals": {f"{self.issuer}:sub": SUBJECT}},
-        }
-        (folder / "trust").write_text(policy(trust))
-        daemon.bascule("role", "create", self.name, "--trust", folder / "trust")
-        daemon.bascule("role", "attach", self.name, "BasculePublisher")
-        self.role = f"arn:aws:iam::{daemon.account}:role/{self.name}"
-        self.write_token()
-
-    def write_token(self, **changes):
-        claims = {"iss": f"https://{self.issuer}", "sub": SUBJECT, "aud": ["bascule"], "exp": 4_000_000_000}
-        self.token = self.key.sign(claims | changes)
-        (self.folder / "token").write_text(self.token + "\r\n")
-
-    def words(self):
-        where = ("--url", self.daemon.endpoint, "--ca", self.daemon.ca_bundle, "--out", self.out)
-        grpc = ("--endpoint", f"https://{self.daemon.ready['grpc']}")
-        return "login", *where, *grpc, "--role", self.role, "--token-file", self.folder / "token"
-
-    def log_in(self, *more, code=0):
-        return bascule(*self.words(), *more, code=code, HOSTNAME="checkout-0")
-
-    def run(self, *words, **options):
-        return bascule("--context", self.out / "context.toml", *words, **options)
 
 
 @pytest.fixture
@@ -119,7 +77,7 @@ def test_its_session_does_not_work_with_another_key(daemon, pod):
     openssl(*request, "-key", pod.out / "client.key")
     pod.run(*PUT)
     openssl(*request, "-newkey", "rsa:2048", "-noenc", "-keyout", pod.out / "client.key")
-    assert "log in again" in pod.run(*PUT, code=3)
+    assert "CREDENTIALS_EXPIRED" in pod.run(*PUT, code=3)
 
 
 def test_refusals_name_their_cause_and_write_nothing(daemon, pod):
