@@ -20,7 +20,8 @@ use bascule_statemachine::shard::{Error, read};
 use crate::context::DeliveryContext;
 use crate::leadership::Leadership;
 use crate::limits::{
-    BACKLOG_INTERVAL_MS, BACKLOG_PAUSE_FACTOR, COUNT_LIMIT_SLICES, COUNT_PAUSE_DIVISOR, COUNT_SLICE_MS,
+    BACKLOG_INTERVAL_MS, BACKLOG_PAUSE_FACTOR, BACKLOG_PAUSE_LIMIT_MS, COUNT_LIMIT_SLICES, COUNT_PAUSE_DIVISOR,
+    COUNT_SLICE_MS,
 };
 use crate::row_counts::CountSource;
 use crate::row_counts::backlog::{HasTime, quick_depth, quick_references};
@@ -100,16 +101,21 @@ impl BacklogGauges {
                 }
                 Ok(Ok(None)) | Err(_) => {}
             }
-            let other_ms = context.clock.boot().since(began).saturating_sub(counting_ms);
-            let pause_ms = (other_ms + counting_ms / COUNT_PAUSE_DIVISOR).saturating_mul(BACKLOG_PAUSE_FACTOR);
-            // A process that was suspended during a sample must not stop sampling for hours.
-            let pause =
-                Duration::from_millis(pause_ms.clamp(BACKLOG_INTERVAL_MS, BACKLOG_INTERVAL_MS * BACKLOG_PAUSE_FACTOR));
+            let pause = Duration::from_millis(pause_ms(context.clock.boot().since(began), counting_ms));
             if tokio::time::timeout(pause, stop.wait_for(|stop| *stop)).await.is_ok() {
                 return;
             }
         }
     }
+}
+
+/// The pause after a sample that took `took_ms`, of which it spent `counting_ms` on counting large backlogs.
+fn pause_ms(took_ms: u64, counting_ms: u64) -> u64 {
+    let for_sampling = took_ms.saturating_sub(counting_ms).saturating_mul(BACKLOG_PAUSE_FACTOR);
+    let for_counting = (counting_ms / COUNT_PAUSE_DIVISOR).saturating_mul(BACKLOG_PAUSE_FACTOR);
+    // A process that was suspended during a sample must not stop sampling for hours.
+    (for_sampling.min(BACKLOG_PAUSE_LIMIT_MS).saturating_add(for_counting))
+        .clamp(BACKLOG_INTERVAL_MS, BACKLOG_INTERVAL_MS * BACKLOG_PAUSE_FACTOR)
 }
 
 /// Reads the backlog. Returns `None` if the node is stopping, so that the databases can be closed.
@@ -206,4 +212,15 @@ fn oldest_pending(rows: &dyn Read) -> Result<Option<Millis>, Error> {
     }
     let Some(sequence) = oldest else { return Ok(None) };
     Ok(read::event(rows, sequence)?.map(|event| event.accepted))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_sample_delays_the_next_by_at_most_half_a_minute() {
+        assert_eq!([1, 200, 2_400, u64::MAX].map(|took_ms| pause_ms(took_ms, 0)), [5_000, 10_000, 30_000, 30_000]);
+        assert_eq!([2_000, u64::MAX].map(|counting_ms| pause_ms(counting_ms, counting_ms)), [10_000, 250_000]);
+    }
 }

@@ -177,5 +177,8 @@ pub const PURGE_CHUNK_ROWS: usize = 64;
 pub const BACKLOG_INTERVAL_MS: u64 = 5_000;
 /// Maximum rules in the sample of a group's backlog. Further ones count only for their bus.
 pub const BACKLOG_LIMIT_RULES: usize = 1_000;
-/// The pause is at least this many times as long as the last sample took, which limits sampling to 2 % of one core.
+/// The pause is this many times as long as the last sample took, which usually limits sampling to 2 % of one core.
 pub const BACKLOG_PAUSE_FACTOR: u64 = 50;
+/// The longest pause, unless a large backlog was counted. One account's many failing targets make every sample slow, and
+/// must not delay the alarms of the others.
+pub const BACKLOG_PAUSE_LIMIT_MS: u64 = 30_000;
