@@ -57,7 +57,8 @@ class Podman:
         """Returns the command that runs a program beside podman."""
         variables = ["PATH=/run/bin:/usr/sbin:/usr/bin", f"HOME={self.folder}", f"DOCKER_HOST={SOCKET}"]
         variables += [f"CONTAINERS_CONF={self.folder}/containers.conf", "AWS_EC2_METADATA_DISABLED=true"]
-        return ["nsenter", "--target", self.first, "--net", "--mount", "--cgroup", "--pid", "env", "-i", *variables, *words]
+        enter = ("nsenter", "--target", self.first, "--net", "--mount", "--cgroup", "--pid")
+        return [*enter, "env", "-i", *variables, *words]
 
     def __call__(self, *words: Word, **options: Any) -> str:
         return run(*self.command("podman", *words), **options)

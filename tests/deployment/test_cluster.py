@@ -321,10 +321,13 @@ def test_a_cluster_is_backed_up_and_restored(cluster: Installation, image: Image
     cluster.cli("encryption-key", "create", "orders")
     cluster.cli("queue", "update", "orders", "--kms-key-identifier", "orders")
     order, backups = put_event(cluster.cli), set[str]()
-    wait_for(
-        "a backup has begun since the put",
-        lambda: backups.add(cluster.status()["Backups"].get("LastVerified", "")) or len(backups) > 2,
-    )
+
+    def has_later_backup() -> bool:
+        # The second may have begun before the put.
+        backups.add(cluster.status()["Backups"].get("LastVerified", ""))
+        return len(backups) > 2
+
+    wait_for("a backup has begun since the put", has_later_backup)
     keys = {path.name: path.read_text() for path in (cluster.pod(0).volumes["keys"] / "keys/managed").glob("*.key")}
     assert keys
 
