@@ -13,6 +13,7 @@ use bascule_tests::client::entry;
 use bascule_tests::nodes::{Nodes, Plan, Ways};
 use bascule_tests::peers::s3::{LOCATION, S3};
 use bascule_tests::{Outcome, orders, peers, wait};
+use serde_json::json;
 use tokio::task::{JoinSet, block_in_place};
 
 const EVENT_BYTES: u64 = 50_000;
@@ -27,7 +28,7 @@ async fn archive(nodes: &Nodes, numbers: Range<u64>) -> Outcome {
     for producer in 0..PRODUCERS {
         let (client, Range { start, end }) = (nodes.client(1 + producer % 3).await?, numbers.clone());
         producers.spawn(async move {
-            let detail = |number| format!(r#"{{"text":"{}"}}"#, orders::random_text(number, EVENT_BYTES as usize));
+            let detail = |number| json!({"text": orders::random_text(number, EVENT_BYTES as usize)}).to_string();
             for first in (start + producer * BATCH..end).step_by((PRODUCERS * BATCH) as usize) {
                 let batch = first..end.min(first + BATCH);
                 client.put(batch.map(|number| entry("shop", "order", &detail(number))).collect()).await?;
@@ -77,9 +78,11 @@ async fn main() -> Outcome {
     let first = back_up(&mut nodes, &every("365d"), "").await?;
     archive(&nodes, count..count + count / 100).await?;
     let second = back_up(&mut nodes, &every("2s"), &first.last_verified).await?;
-    block_in_place(|| nodes.stop_all())?;
+    let folder = tempfile::tempdir()?;
+    let backup = TestBackup { file: second.last_verified.into(), root_key: folder.path().join("root.key") };
+    std::fs::copy(nodes.node(1)?.home().join("root.key"), &backup.root_key)?;
+    nodes.end()?;
 
-    let backup = TestBackup { file: second.last_verified.into(), root_key: nodes.node(1)?.home().join("root.key") };
     let settings = s3.settings().map(|it| format!("--set={it}"));
     let report = block_in_place(|| backup.verify(&settings.each_ref().map(String::as_str)))?;
     ensure!(report["Contents"]["ArchivedEvents"] == count + count / 100, "{report}");
