@@ -342,16 +342,25 @@ impl Client {
         Ok(drained)
     }
 
-    /// Deletes messages that were received.
+    /// Deletes messages that were received, also while their leader changes.
     ///
     /// # Errors
     /// Fails if the call or any receipt handle is rejected.
-    pub async fn delete(&self, queue: &str, receipt_handles: Vec<String>) -> Outcome {
-        let request =
-            DeleteMessageRequest { queue_name: queue.to_owned(), receipt_handles, ..DeleteMessageRequest::default() };
-        let answer = self.session.queues().delete_message(request).await?.into_inner();
-        ensure!(answer.failed_entry_count == 0, "receipts were refused: {:?}", answer.results);
-        Ok(())
+    pub async fn delete(&self, queue: &str, mut receipt_handles: Vec<String>) -> Outcome {
+        // A future with the closure of `wait::until` could not be sent to another task.
+        let deadline = std::time::Instant::now() + wait::WAIT_TIMEOUT;
+        loop {
+            let request = DeleteMessageRequest { queue_name: queue.to_owned(), receipt_handles, ..Default::default() };
+            let mut refused = self.session.queues().delete_message(request).await?.into_inner().results;
+            refused.retain(|it| !it.error_code.is_empty());
+            if refused.is_empty() {
+                return Ok(());
+            }
+            let may_pass = refused.iter().all(|it| it.error_code == "NO_LEADER");
+            ensure!(may_pass && std::time::Instant::now() < deadline, "receipts were refused: {refused:?}");
+            receipt_handles = refused.into_iter().map(|it| it.receipt_handle).collect();
+            wait::let_pass(wait::LONG_PAUSE, "a refused call is not repeated at once").await;
+        }
     }
 
     /// Returns the delivery counters of each target of a rule.

@@ -145,6 +145,7 @@ ALWAYS: dict[str, Values] = {
     "metric_name metric_names": ["FailedInvocations", "MatchedEvents"],
     "log_type": ["ERROR_LOGS", "INFO_LOGS", "TRACE_LOGS"],
     "log": ["management", "data"],
+    "loss": ["node-1/management:1"],
     "attribute_key": ["EventName"],
     "attribute_value": lambda d: d.random.choice(d.pools.owners_operations),
     "redrive_permission": ["allowAll"],

@@ -247,6 +247,7 @@ fn example_config_is_valid_and_lists_every_default() {
 fn commented(line: &str) -> Option<&str> {
     let starts = [
         "address = ",
+        "api_url = ",
         "aws = ",
         "console = ",
         "endpoint = ",

@@ -109,7 +109,8 @@ fn audit_proofs(cluster: &str) -> [Row; 4] {
         row(&key, &[("bascule:GetAuditPublicKey", cluster)]),
         row(&manifest, &[("bascule:GetAuditManifest", cluster)]),
         row(&read, &[("bascule:ReadAuditLog", cluster), ("bascule:ReadAuditData", "*")]),
-        row!(AcknowledgeAuditLoss { loss: text("node-1/data:1"), reason: text("known") } => [("bascule:AcknowledgeAuditLoss", cluster)]),
+        row!(AcknowledgeAuditLoss { loss: text("node-1/data:1"), reason: text("known") } => [("bascule:AcknowledgeAuditLoss", cluster)])
+            .then_refused("VALIDATION_FAILED"),
     ]
 }
 

@@ -242,6 +242,8 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("audit public-key", "tests/audit_proof"),
     ("audit export-tiles", "tests/audit_proof"),
     ("audit verify", "tests/audit_proof"),
+    ("audit acknowledge", "tests/audit_proof"),
+    ("login", "tests/aws/test_workload_login.py"),
     ("role-token describe", "tests/role_tokens"),
     ("role-token export", "tests/role_tokens"),
     ("role-token rotate-key", "tests/role_tokens"),
