@@ -146,6 +146,7 @@ ALWAYS: dict[str, Values] = {
     "log_type": ["ERROR_LOGS", "INFO_LOGS", "TRACE_LOGS"],
     "log": ["management", "data"],
     "loss": ["node-1/management:1"],
+    "AcknowledgeAuditLoss.reason": lambda d: d.text,
     "attribute_key": ["EventName"],
     "attribute_value": lambda d: d.random.choice(d.pools.owners_operations),
     "redrive_permission": ["allowAll"],

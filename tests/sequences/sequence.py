@@ -24,6 +24,8 @@ EXCUSED = {
     # Only the emulator records deliveries, and only another cluster can issue a token.
     "ListRecordedDeliveries": "INVALID_ARGUMENT",
     "RedeemRegionLinkToken": "INVALID_ARGUMENT",
+    # No audit record was lost.
+    "AcknowledgeAuditLoss": "INVALID_ARGUMENT",
     # The cluster has one node.
     **dict.fromkeys(["DrainNode", "RemoveNode"], "FAILED_PRECONDITION"),
     # Whether the work is still running depends on the machine's speed.
