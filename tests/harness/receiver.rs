@@ -102,6 +102,8 @@ pub struct Receiver {
     folder: PathBuf,
     address: SocketAddr,
     read: Mutex<(u64, Vec<Record>)>,
+    /// Locked until the file is written, so that two changes at once do not undo each other.
+    behaviours: Mutex<BTreeMap<String, String>>,
 }
 
 impl Receiver {
@@ -152,6 +154,7 @@ impl Receiver {
             folder: folder.to_owned(),
             address: unknown,
             read: Mutex::new((0, Vec::new())),
+            behaviours: Mutex::default(),
         };
         let (send, lines) = mpsc::channel();
         thread::spawn(move || {
@@ -189,13 +192,10 @@ impl Receiver {
     pub fn behave(&self, path: &str, like: &str) -> Outcome {
         ensure!(behaviour::Behaviour::read(like).is_some(), "`{like}` is no behaviour");
         let file = self.folder.join(BEHAVIOUR);
-        let mut rows: BTreeMap<String, String> = match fs::read_to_string(&file) {
-            Ok(text) => serde_json::from_str(&text)?,
-            Err(_) => BTreeMap::new(),
-        };
+        let mut rows = self.behaviours.lock().unwrap_or_else(PoisonError::into_inner);
         rows.insert(path.to_owned(), like.to_owned());
         let next = self.folder.join("behaviour.next");
-        fs::write(&next, serde_json::to_string(&rows)?)?;
+        fs::write(&next, serde_json::to_string(&*rows)?)?;
         Ok(fs::rename(next, file)?)
     }
 
