@@ -255,7 +255,7 @@ impl<'a> Verifier<'a> {
             }
         }
         for (log, path) in self.malformed {
-            if !findings.listed.iter().any(|finding| finding.log == log) {
+            if !findings.listed.iter().any(|finding| finding.log == log && finding.loss().is_none()) {
                 findings.add(FindingKind::BadTile, log, NO_RECORDS, &format!("{path} is malformed"));
             }
         }

@@ -55,7 +55,9 @@ impl Handlers {
             return Err(errors::field("Loss", format!("it must be a loss that the cluster reports: {known}"), name));
         };
         // A member that is down may have the log or its copy. Acknowledging that would excuse a real loss later.
-        let is_down = |node: &NodeId| losses.iter().any(|loss| loss.name == log_name(node.0, false));
+        let is_down = |node: &NodeId| {
+            losses.iter().any(|loss| [false, true].map(|data| log_name(node.0, data)).contains(&loss.name))
+        };
         match self.services.audit_logs.nodes().into_iter().find(is_down) {
             Some(NodeId(node)) if loss.kind == FindingKind::MissingLog => {
                 let reason =
