@@ -116,6 +116,36 @@ def test_a_sidecar_replaces_the_files_and_stops_on_a_signal(pod):
     assert sidecar.returncode == 0
 
 
+def test_a_subscription_of_the_cli_outlasts_its_first_certificate(daemon, pod, tmp_path):
+    daemon.bascule("role", "attach", pod.name, "BasculeConsumer")
+    daemon.bascule("queue", "create", pod.name)
+    pod.log_in()
+    first = shutil.copy(pod.out / "client.pem", tmp_path / "first.pem")
+    subscribe = ("--context", pod.out / "context.toml", "queue", "subscribe", pod.name, "--delete")
+    output = tmp_path / "output"
+    with output.open("w") as out, subprocess.Popen([os.environ["BASCULE"], *subscribe], stdout=out, env={}) as consumer:
+        try:
+            daemon.bascule("queue", "send", pod.name, "--body", "before")
+            eventually(lambda: "before" in output.read_text())
+            pod.log_in()
+            shutil.copytree(pod.out, old := tmp_path / "old")
+            pod.log_in()
+            for certificate in (first, old / "client.pem"):
+                daemon.bascule("certificate", "revoke", certificate)
+            whoami = [os.environ["BASCULE"], "--context", old / "context.toml", "whoami"]
+            eventually(lambda: subprocess.run(whoami, capture_output=True, env={}, timeout=TIMEOUT_SECONDS).returncode)
+            daemon.bascule("queue", "send", pod.name, "--body", "afterwards")
+            eventually(lambda: "afterwards" in output.read_text())
+        finally:
+            consumer.terminate()
+
+
+def test_openssl_can_make_the_certificate_request(daemon, pod):
+    request = openssl("req", "-config", "/dev/null", "-new", "-key", pod.key.path, "-subj", "/").decode()
+    body = {"RoleArn": pod.role, "RoleSessionName": "pod", "WebIdentityToken": pod.token, "CertificateRequest": request}
+    assert "BEGIN CERTIFICATE" in daemon.send(json.dumps(body), TARGET).json()["Certificate"]
+
+
 class Kubernetes(Documents):
     def do_GET(self):
         self.server.tokens.append(self.headers["Authorization"])

@@ -12,6 +12,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 
+use bascule_api::client::credentials::CredentialFiles;
 use bascule_api::client::endpoints::Endpoints;
 use bascule_api::client::retry::Repeat;
 use bascule_api::client::{Deadlines, Session};
@@ -118,7 +119,9 @@ impl ClientConnector {
         let location = context::find(named.as_deref(), &**variable, &store, Path::is_file)?;
         let settings = context::settings(&location, &store)?;
         let deadlines = deadlines(*timeout_seconds);
-        let (session, failover) = Failover::connect(context::load(&settings)?, entropy, deadlines.call_ms).await?;
+        let contexts = context::load(&settings)?;
+        let files = CredentialFiles { ca: settings.ca, cert: settings.certificate, key: settings.key };
+        let (session, failover) = Failover::connect(contexts, files, entropy, deadlines.call_ms).await?;
         let client =
             ApiClient { session: session.with_deadlines(deadlines), entropy: entropy.clone(), deadlines, failover };
         Ok((client, settings.role))
@@ -191,7 +194,7 @@ impl ApiClient {
         Ok(Self { session, ..self })
     }
 
-    /// Returns the endpoints between which a subscription can move, if the context has several.
+    /// Returns the endpoints between which a subscription can move, unless the session was given from outside.
     ///
     /// # Errors
     /// Fails with [`Error::Connect`] if one is invalid.

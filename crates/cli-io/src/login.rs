@@ -50,6 +50,7 @@ impl Login {
     /// # Errors
     /// Fails if a file cannot be read or written, or the cluster gives no certificate.
     pub async fn run(&mut self) -> Result<Issued, Error> {
+        folder::check_unused(&self.out)?;
         // Both files are read each time, because the kubelet replaces them.
         let token = inputs::text("token file", &self.token_file, PEM_FILE_MAX_BYTES)?;
         let read = |path: &PathBuf| inputs::pem("CA file", path, &inputs::bytes("CA file", path, PEM_FILE_MAX_BYTES)?);

@@ -1,6 +1,6 @@
 //! Notices when the files of a client's certificate were replaced.
 
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
@@ -54,6 +54,8 @@ impl Renewal {
 }
 
 fn read(path: &Path) -> Option<Vec<u8>> {
+    // Opening a pipe would block.
+    path.metadata().ok().filter(Metadata::is_file)?;
     let mut bytes = Vec::new();
     File::open(path).ok()?.take(FILE_LIMIT_BYTES).read_to_end(&mut bytes).ok()?;
     Some(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).to_vec())

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use bascule_api::client::credentials::CredentialFiles;
 use bascule_api::client::endpoints::Endpoints;
 use bascule_api::client::{Context, Session};
 use bascule_api::error::Error as Failure;
@@ -17,6 +18,7 @@ use crate::limits::ENDPOINT_CONNECT_MAX_MS;
 #[derive(Default)]
 pub struct Failover {
     contexts: Vec<Context>,
+    files: Option<CredentialFiles>,
     current: AtomicUsize,
 }
 
@@ -28,6 +30,7 @@ impl Failover {
     /// is reported as [`Error::NoEndpoint`].
     pub async fn connect(
         contexts: Vec<Context>,
+        files: CredentialFiles,
         entropy: &Arc<dyn Entropy>,
         limit_ms: u64,
     ) -> Result<(Session, Self), Error> {
@@ -40,7 +43,7 @@ impl Failover {
             // A paused node accepts the connection but never completes the handshake.
             let opened = timeout(Duration::from_millis(deadline_ms), context.connect(entropy.clone())).await;
             match opened.unwrap_or(Err(Failure::Deadline { deadline_ms })) {
-                Ok(session) => return Ok((session, Self { contexts, current: index.into() })),
+                Ok(session) => return Ok((session, Self { contexts, files: Some(files), current: index.into() })),
                 Err(source @ (Failure::Unreachable { .. } | Failure::Deadline { .. })) if contexts.len() > 1 => {
                     failures.push((context.endpoint.clone(), source));
                 }
@@ -50,13 +53,15 @@ impl Failover {
         Err(Error::NoEndpoint { failures })
     }
 
-    /// Returns a pool of all endpoints that begins with `session`, or nothing if there is no other endpoint.
+    /// Returns a pool of all endpoints that begins with `session` and picks up renewed certificates, or nothing if there is
+    /// no context.
     ///
     /// # Errors
     /// Fails with [`Error::Connect`] if an endpoint is invalid.
     pub fn pool(&self, session: &Session) -> Result<Option<Endpoints>, Error> {
-        let pool = (self.contexts.len() > 1).then(|| Endpoints::around(session, &self.contexts, self.current()));
-        pool.transpose().map_err(|source| Error::Connect { source })
+        let Some(files) = self.files.clone() else { return Ok(None) };
+        let pool = Endpoints::around(session, &self.contexts, self.current());
+        Ok(Some(pool.map_err(|source| Error::Connect { source })?.with_credential_files(files)))
     }
 
     /// The index of the endpoint in use.

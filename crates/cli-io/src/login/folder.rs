@@ -43,7 +43,7 @@ pub(super) fn write(
 }
 
 /// `basculed issue` uses the same names, and its key may be the only copy.
-fn check_unused(folder: &Path) -> Result<(), Error> {
+pub(super) fn check_unused(folder: &Path) -> Result<(), Error> {
     let is_own = |name: &str| fs::read_to_string(folder.join(name)).is_ok_and(|text| text.starts_with(FIRST_LINE));
     let is_free =
         [CONTEXT, AUTHORITY, CERTIFICATE, KEY].iter().all(|name| folder.join(name).symlink_metadata().is_err());

@@ -1,6 +1,7 @@
 //! `bascule login`: exchanges a workload's token for a short-lived certificate of a role.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 use tonic::transport::Uri;
@@ -17,6 +18,7 @@ use crate::verbs::streaming::{InterruptListener, write_flushed};
 use crate::verbs::{CliContext, CliOutcome};
 
 const GRPC_PORT: u16 = 6470;
+const OUTPUT_LIMIT: Duration = Duration::from_secs(5);
 const SESSION_NAME_LIMIT_CHARS: usize = 64;
 
 /// The arguments of `login`.
@@ -118,8 +120,8 @@ async fn keep_renewed(login: &mut Login, ctx: &mut CliContext) -> Error {
                     Ok(issued) => (describe(login, &issued).write(ctx.format, false, &mut text), &mut ctx.out),
                     Err(error) => (explain(&error).write(ctx.format, false, &mut text), &mut ctx.stderr),
                 };
-                // The certificate must be renewed even if nobody reads the output.
-                let _ = write_flushed(to, &text).await;
+                // A full or closed pipe must not stop the renewals.
+                let _ = tokio::time::timeout(OUTPUT_LIMIT, write_flushed(to, &text)).await;
                 pause.unwrap_or_default()
             }
         };
