@@ -20,6 +20,7 @@ const EVENT_BYTES: u64 = 50_000;
 const PRODUCERS: u64 = 8;
 const BATCH: u64 = 4;
 const LIMIT: Duration = Duration::from_secs(1_800);
+const MEMORY_LIMIT_MIB: u64 = 512;
 const POLL: Duration = Duration::from_millis(250);
 
 /// Archives these events, after those with lower numbers. Their random text can neither be shared nor compressed much.
@@ -60,6 +61,7 @@ async fn back_up(nodes: &mut Nodes, settings: &[String], last: &str) -> Outcome<
     let [size, sent] = [state.size_bytes, state.sent_bytes].map(|bytes| bytes as f64 / 1e6);
     let (percent, seconds) = (100.0 * sent / size, began.elapsed().as_secs());
     writeln!(io::stdout(), "{size:.0} MB, sent {sent:.0} MB ({percent:.1} %) in {seconds} s, largest node {most} MiB")?;
+    ensure!(most <= MEMORY_LIMIT_MIB, "a node took more than {MEMORY_LIMIT_MIB} MiB");
     Ok(state)
 }
 
@@ -78,6 +80,7 @@ async fn main() -> Outcome {
     let first = back_up(&mut nodes, &every("365d"), "").await?;
     archive(&nodes, count..count + count / 100).await?;
     let second = back_up(&mut nodes, &every("2s"), &first.last_verified).await?;
+    ensure!(second.sent_bytes * 20 <= second.size_bytes, "the second backup sent more than 5 %");
     let folder = tempfile::tempdir()?;
     let backup = TestBackup { file: second.last_verified.into(), root_key: folder.path().join("root.key") };
     std::fs::copy(nodes.node(1)?.home().join("root.key"), &backup.root_key)?;

@@ -180,17 +180,18 @@ async fn survive_the_leader_and_the_server(real: Option<&Path>) -> Outcome {
     let kept = report["Backups"].as_array().context("no list")?;
     // The kill may have come between a backup and the deletion of the oldest.
     ensure!((2..=3).contains(&kept.len()), "{report}");
-    for (age, file) in kept.iter().rev().filter_map(|it| it["File"].as_str()).enumerate() {
-        let verified = TestBackup { file: file.into(), root_key: root_key.clone() }.verify(&settings)?;
-        ensure!(age == 2 || verified["Contents"]["ArchivedEvents"] == 120, "{verified}");
+    // The location itself stands for the newest backup.
+    let older = kept.iter().rev().skip(1).filter_map(|it| it["File"].as_str());
+    for (age, file) in std::iter::once(LOCATION).chain(older).enumerate() {
+        let home = nodes.home().join(format!("restored-{age}"));
+        let config = ["--config", &bascule_tests::backup::write_config(&home)?, "--set=node.groups=2"];
+        let backup = TestBackup { file: file.into(), root_key: root_key.clone() };
+        let restored = backup.run("restore", &[config.as_slice(), &settings].concat())?;
+        ensure!(restored.code == Some(0), "{restored:?}");
+        let daemon = Daemon::start(&Options::default().home(&home).set("node.groups=2"))?;
+        let count = Client::operator(&daemon).await?.archive_totals("all").await?.0;
+        ensure!(count == 120 || (age == 2 && count >= 80), "`{file}` has {count} events");
     }
-    let home = nodes.home().join("restored");
-    let config = ["--config", &bascule_tests::backup::write_config(&home)?, "--set=node.groups=2"];
-    let restored =
-        TestBackup { file: LOCATION.into(), root_key }.run("restore", &[config.as_slice(), &settings].concat())?;
-    ensure!(restored.code == Some(0), "{restored:?}");
-    let daemon = Daemon::start(&Options::default().home(&home).set("node.groups=2"))?;
-    ensure!(Client::operator(&daemon).await?.archive_totals("all").await?.0 == 120);
     Ok(())
 }
 

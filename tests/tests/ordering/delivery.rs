@@ -70,11 +70,15 @@ async fn a_failing_event_holds_back_only_its_key_until_it_is_given_up_or_retried
     let form = browser.get(&format!("/do/retry-head?bus=default&rule=hook&target=hook&event={}", ids[1])).await?;
     browser.confirm(&form, &[]).await?.ensure_shows("scheduled for a retry")?;
     browser.get("/target?bus=default&rule=hook&target=hook").await?.ensure_shows("Give up")?;
+    let form = browser.get(&format!("/do/give-up-head?bus=default&rule=hook&target=hook&event={}", ids[1])).await?;
+    browser.confirm(&form, &[]).await?.ensure_shows("made a dead letter")?;
+    blocked_by(&client, &ids[2]).await?;
     receiver.behave("/ok/bad", "/ok")?;
     assert_eq!(attempts_until(&receiver, "bad", 3).await?, [0, 1, 2, 3]);
     let letters = client.dead_letters("").await?;
-    assert!(matches!(&letters[..], [it] if it.event_id == ids[0] && it.error_code == "GIVEN_UP"), "{letters:?}");
-    assert_eq!(client.settled("", "hook", WAIT_TIMEOUT).await?[0].delivered, 13);
+    let is_given_up = |id| letters.iter().any(|it| it.event_id == *id && it.error_code == "GIVEN_UP");
+    assert!(letters.len() == 2 && ids[..2].iter().all(is_given_up), "{letters:?}");
+    assert_eq!(client.settled("", "hook", WAIT_TIMEOUT).await?[0].delivered, 12);
     daemon.end()
 }
 
