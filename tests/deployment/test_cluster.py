@@ -188,7 +188,7 @@ def test_three_nodes_grow_to_five_and_shrink_to_three(cluster: Installation) -> 
 
         cluster.upgrade(replicas=3, code=1)
         assert "/etc/bascule/shrink 3" in cluster.named("bascule-hook")[-1].log()
-        assert "below three" in cluster.run(0, "/etc/bascule/shrink", "1", code=1)
+        assert "--without-redundancy" in cluster.run(0, "/etc/bascule/shrink", "1", code=1)
         assert "removed too" in cluster.run(4, "/etc/bascule/shrink", "3", code=1)
         assert cluster.is_whole(5)
 
@@ -203,6 +203,18 @@ def test_three_nodes_grow_to_five_and_shrink_to_three(cluster: Installation) -> 
     wait_for("the volumes are gone", lambda: "bascule-3" not in json.dumps(cluster.api.get("persistentvolumeclaims")))
     cluster.upgrade("--wait", replicas=4)
     wait_for("the pod has joined again", lambda: cluster.is_whole(4))
+
+
+def test_three_nodes_shrink_to_one(cluster: Installation) -> None:
+    cluster.form()
+    pod, order = cluster.pod(0), put_event(cluster.cli)
+    cluster.run(0, "/etc/bascule/shrink", "1", "--without-redundancy")
+    cluster.upgrade("--wait", replicas=1)
+    assert pod.is_ready and not pod.is_deleted
+    cluster.api.delete("pods/bascule-0")
+    wait_for("the pod is replaced", lambda: pod.is_deleted)
+    cluster.wait_until_ready()
+    expect_event(cluster.cli, order)
 
 
 def test_five_new_pods_form_a_cluster_that_outlasts_a_zone(cluster: Installation) -> None:

@@ -516,14 +516,19 @@ fn health_problem(status: &DescribeClusterResponse, count: usize) -> Option<Stri
         if let Some(reason) = &sight.not_ready_reason {
             return Some(format!("node {number} is not ready: {reason}"));
         }
-        if !sight.reachable || sight.led_group_count == 0 {
+        // Of two nodes, one may have all voters.
+        if !sight.reachable || (sight.led_group_count == 0 && count != 2) {
             let (reached, led) = (sight.reachable, sight.led_group_count);
             return Some(format!("node {number}: reachable {reached}, leads {led}"));
         }
     }
     for group in &status.groups {
         let ready = group.replicas.iter().filter(|replica| replica.votes && replica.caught_up).count();
-        let wanted = if group.id == 0 && count >= CONTROL_REPLICAS { CONTROL_REPLICAS } else { count.min(REPLICAS) };
+        let wanted = match count {
+            CONTROL_REPLICAS.. if group.id == 0 => CONTROL_REPLICAS,
+            REPLICAS.. => REPLICAS,
+            _ => 1,
+        };
         if ready != wanted || group.leader_node_id == 0 {
             return Some(format!("`{}`: {ready} voters, led by {}", group.name, group.leader_node_id));
         }

@@ -11,6 +11,7 @@ pub mod file_copies;
 pub mod log_format;
 pub mod node_audit;
 pub mod peer_addresses;
+pub mod removal;
 pub mod scrub;
 pub mod space_watch;
 pub mod upgrade;

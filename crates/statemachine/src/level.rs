@@ -172,6 +172,8 @@ pub enum Feature {
     SharedBodies,
     /// ARNs with fewer than six parts in policies, such as `arn:aws:sqs`.
     ShortArns,
+    /// The removal of one node of three.
+    ShrinkBelowThree,
     /// Tags on queues and policies.
     Tags,
     /// Paused targets, resent events, and circuit breakers in a target's status.
@@ -267,7 +269,7 @@ impl Feature {
             Self::AutomaticLogGroups | Self::ClusterSettings | Self::Ordering => 3,
             Self::EarlyElections | Self::EncryptedQuotations | Self::SharedBodies => 3,
             Self::KafkaLogins | Self::RsaRoleTokens | Self::ScheduledBackups => 3,
-            Self::AuditAcknowledgements | Self::RoleCertificates => 3,
+            Self::AuditAcknowledgements | Self::RoleCertificates | Self::ShrinkBelowThree => 3,
             Self::Unassigned => HIGHEST + 1,
         }
     }

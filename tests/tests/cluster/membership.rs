@@ -31,10 +31,13 @@ async fn ensure_zone_spread(nodes: &Nodes, asked: u64) -> Outcome {
 
 /// Removes a node through the CLI and waits until it has left the cluster and exited.
 async fn remove(nodes: &mut Nodes, number: u64, left: &[u64]) -> Outcome {
-    let asked = nodes.node(left[0])?;
-    let shown = command::run_json(asked, &["cluster", "remove", &number.to_string()])?;
+    let (asked, id) = (nodes.node(left[0])?, number.to_string());
+    let mut words = vec!["cluster", "remove", &id];
+    words.extend((left.len() == 2).then_some("--without-redundancy"));
+    let shown = command::run_json(asked, &words)?;
     ensure!(shown["State"] == "ACTIVE", "it was removed without `--yes`: {shown}");
-    let done = command::run_json(asked, &["cluster", "remove", &number.to_string(), "--yes", "--wait", "120"])?;
+    words.extend(["--yes", "--wait", "120"]);
+    let done = command::run_json(asked, &words)?;
     let members = command::run_json(asked, &["cluster", "members"])?;
     ensure!(done["Removed"] == true && !members.to_string().contains("LEAVING"), "{done} {members}");
     nodes.whole_among(left, FORM_LIMIT).await?;
@@ -78,5 +81,41 @@ async fn three_nodes_become_five_and_three_again_under_load() -> Outcome {
     ensure!(format!("{again:#}").contains(&EXIT_NO_RESTART.to_string()), "{again:#}");
     ensure_removal_logged(&nodes, 1)?;
     ensure!(silence < time_limit(SILENCE_LIMIT), "nothing was acknowledged for {silence:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn three_nodes_become_one_only_on_request_and_the_others_stay_removed() -> Outcome {
+    let mut nodes = Nodes::form(&Plan::zones(3)).await?;
+    let refusal = |nodes: &Nodes, more: &[&str]| {
+        let words = [&["cluster", "remove", "1"], more].concat();
+        command::run_json(nodes.node(3)?, &words).err().map(|error| format!("{error:#}")).context("it was not refused")
+    };
+    let unasked = refusal(&nodes, &["--yes"])?;
+    ensure!(unasked.contains("`2` nodes would be left"), "{unasked}");
+    nodes.node_mut(2)?.terminate()?;
+    let is_refused = || refusal(&nodes, &["--without-redundancy"]).ok().filter(|it| it.contains("Wait for node 2"));
+    wait::until("a node that is down forbids it", FORM_LIMIT, async || Ok(is_refused().map(drop))).await?;
+    nodes.node_mut(2)?.start_again()?;
+    nodes.whole_among(&[1, 2, 3], FORM_LIMIT).await?;
+
+    let load = Load::start(&nodes, nodes.planned_contexts()?).await?;
+    load.await_progress("by three nodes").await?;
+    for (number, left) in [(1, [3, 2].as_slice()), (2, &[3])] {
+        remove(&mut nodes, number, left).await?;
+        load.await_progress(&format!("without node {number}")).await?;
+        command::run_json(nodes.node(3)?, &["cluster", "rotation", "status", "--wait", "120"])?;
+    }
+    load.end(&nodes.client(3).await?).await?.ensure_acknowledged()?;
+
+    // No peer is left to tell a removed node so.
+    nodes.node_mut(3)?.terminate()?;
+    let again = nodes.node_mut(1)?.start_again().err().context("a removed node serves")?;
+    ensure!(format!("{again:#}").contains(&EXIT_NO_RESTART.to_string()), "{again:#}");
+    let config = nodes.node(1)?.home().join("node.toml").display().to_string();
+    let said = command::run(nodes.node(3)?, &["cluster", "recover", "--config", &config, "--yes"])?;
+    ensure!(said.code != Some(0) && said.errors.contains("was removed from the cluster"), "{said:?}");
+    nodes.node_mut(3)?.start_again()?;
+    nodes.whole_among(&[3], FORM_LIMIT).await?;
     Ok(())
 }

@@ -110,7 +110,7 @@ async fn certificate_of_a_removed_node_is_rejected() -> Outcome {
         ensure!(fetch(number).await?.part.is_some_and(|part| !part.data.is_empty()), "no audit file of node {number}");
         open.push((number, hold(&tls, &nodes, number).await?));
     }
-    let request = RemoveNodeRequest { node_id: REMOVED_NODE, request_id: "remove".to_owned(), validate_only: false };
+    let request = RemoveNodeRequest { node_id: REMOVED_NODE, request_id: "remove".to_owned(), ..Default::default() };
     nodes.client(1).await?.session().cluster().remove_node(request).await?;
     for number in nodes.others(REMOVED_NODE) {
         wait::until("the node is gone", FORM_LIMIT, async || {

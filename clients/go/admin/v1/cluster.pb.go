@@ -3272,6 +3272,9 @@ type RemoveNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its id.
 	NodeId uint64 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// Allows the removal even if only two nodes remain. Each group then has one voter, so an event is acknowledged once
+	// it is on one disk. Needs feature level 3.
+	WithoutRedundancy bool `protobuf:"varint,2,opt,name=without_redundancy,json=withoutRedundancy,proto3" json:"without_redundancy,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// Dry run: authorizes and validates the request without changing anything.
@@ -3315,6 +3318,13 @@ func (x *RemoveNodeRequest) GetNodeId() uint64 {
 		return x.NodeId
 	}
 	return 0
+}
+
+func (x *RemoveNodeRequest) GetWithoutRedundancy() bool {
+	if x != nil {
+		return x.WithoutRedundancy
+	}
+	return false
 }
 
 func (x *RemoveNodeRequest) GetRequestId() string {
@@ -3765,9 +3775,10 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\x12ResumeNodeResponse\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.bascule.admin.v1.NodeR\x04node\x12*\n" +
 	"\x04plan\x18\x02 \x01(\v2\x16.bascule.admin.v1.PlanR\x04plan\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"v\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa5\x01\n" +
 	"\x11RemoveNodeRequest\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12#\n" +
+	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12-\n" +
+	"\x12without_redundancy\x18\x02 \x01(\bR\x11withoutRedundancy\x12#\n" +
 	"\n" +
 	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xc2\x01\n" +

@@ -65,7 +65,8 @@ type ClusterClient interface {
 	// Lets a drained node lead again.
 	ResumeNode(ctx context.Context, in *ResumeNodeRequest, opts ...grpc.CallOption) (*ResumeNodeResponse, error)
 	// Permanently removes a node. Its replicas are moved to other nodes first, one at a time, and its id is never reused.
-	// Fails with INVALID_STATE if a cluster of three or more nodes would drop below three; add a node first.
+	// Fails with INVALID_STATE if a cluster of three or more nodes would drop below three, unless `without_redundancy` is
+	// set.
 	RemoveNode(ctx context.Context, in *RemoveNodeRequest, opts ...grpc.CallOption) (*RemoveNodeResponse, error)
 	// Reports whether a node can be stopped now without any group losing its majority or its leader, and if not, why.
 	CanStopNode(ctx context.Context, in *CanStopNodeRequest, opts ...grpc.CallOption) (*CanStopNodeResponse, error)
@@ -267,7 +268,8 @@ type ClusterServer interface {
 	// Lets a drained node lead again.
 	ResumeNode(context.Context, *ResumeNodeRequest) (*ResumeNodeResponse, error)
 	// Permanently removes a node. Its replicas are moved to other nodes first, one at a time, and its id is never reused.
-	// Fails with INVALID_STATE if a cluster of three or more nodes would drop below three; add a node first.
+	// Fails with INVALID_STATE if a cluster of three or more nodes would drop below three, unless `without_redundancy` is
+	// set.
 	RemoveNode(context.Context, *RemoveNodeRequest) (*RemoveNodeResponse, error)
 	// Reports whether a node can be stopped now without any group losing its majority or its leader, and if not, why.
 	CanStopNode(context.Context, *CanStopNodeRequest) (*CanStopNodeResponse, error)

@@ -21,6 +21,7 @@ use bascule_model::uid::name_nodes;
 
 use crate::config::Settings;
 use crate::disk::data_dir::{self, DataDir, UNFINISHED};
+use crate::disk::removal;
 use crate::process::error::{Error, file};
 use crate::process::system::{Env, System};
 use crate::services::bootstrap;
@@ -36,6 +37,7 @@ pub fn run(settings: &Settings, is_confirmed: bool) -> Result<String, Error> {
     let folder = DataDir::open(&settings.node.data)?;
     let identity = folder.identity()?;
     bootstrap::check_identity(settings, &identity)?;
+    removal::check(folder.path()).map_err(|error| refused(error.chain()))?;
     check_user(folder.path())?;
     let env = Env { clock: Arc::new(System), entropy: Arc::new(System) };
     CertIssuer::open(&settings.tls, &System, &System).map_err(|error| {

@@ -289,7 +289,8 @@ pub enum Error {
     /// The log is missing synced writes on a node of a multi-node cluster.
     #[error(
         "acknowledged writes are missing from this node's disk, but its peers have them; restore the data, or \
-         rejoin with an empty data folder and remove node {} with `bascule cluster replace`", node.0
+         rejoin with an empty data folder and remove node {} with `bascule cluster replace`. If no other node is \
+         left, keep the folder, and restore a backup", node.0
     )]
     LossOfMember {
         /// This node.
@@ -301,7 +302,8 @@ pub enum Error {
     /// `--accept-loss` was used in a multi-node cluster.
     #[error(
         "`--accept-loss` is only for single-node clusters, and this node's peers still have the missing data. \
-         Rejoin with an empty data folder, and remove node {} with `bascule cluster replace`", node.0
+         Rejoin with an empty data folder, and remove node {} with `bascule cluster replace`. If no other node is \
+         left, keep the folder, and restore a backup", node.0
     )]
     LossInCluster {
         /// This node.
@@ -381,9 +383,15 @@ pub enum Error {
     /// A critical task exited, and no cause was recorded.
     #[error("critical task `{:?}` {}", .0.kind, if .0.panicked { "panicked" } else { "exited unexpectedly" })]
     TaskExited(TaskExit),
-    /// This node was removed from the cluster, or its log conflicts with what its peers have recorded.
+    /// This node was removed from the cluster.
+    #[error(
+        "this node was removed from the cluster and cannot rejoin; to reuse the machine, empty its folders and join it \
+         as a new node"
+    )]
+    Removed,
+    /// This node's build is too old for the cluster, or its log conflicts with what its peers have recorded.
     #[error("{why}")]
-    Removed {
+    Excluded {
         /// Why the node cannot continue under its id, and what to do.
         why: String,
     },
@@ -444,7 +452,8 @@ impl Error {
             | Self::Loss(_)
             | Self::LossOfMember { .. }
             | Self::LossInCluster { .. }
-            | Self::Removed { .. } => EXIT_CONFIG,
+            | Self::Removed
+            | Self::Excluded { .. } => EXIT_CONFIG,
             Self::InUse { .. }
             | Self::NoMember { .. }
             | Self::HalfJoined { .. }
@@ -479,7 +488,8 @@ impl Error {
             return self;
         }
         match (cause, failure, panic, &self) {
-            (Some(GroupStopCause::Removed(why)), ..) => Self::Removed { why: why.clone() },
+            (Some(GroupStopCause::Removed), ..) => Self::Removed,
+            (Some(GroupStopCause::Excluded(why)), ..) => Self::Excluded { why: why.clone() },
             (_, Some(why), ..) => Self::Disk { why },
             (_, _, Some(why), Self::TaskExited(TaskExit { panicked: true, .. })) => {
                 Self::Panicked { why: why.to_owned() }

@@ -17,7 +17,7 @@ use bascule_ingress::audit::Auditor;
 use bascule_ingress::logins::ConsoleLinks;
 use bascule_keyring::seal::Seal;
 use bascule_model::ambient::TaskKind;
-use bascule_replication::groups::stop_cause::StopCauseSlot;
+use bascule_replication::groups::stop_cause::{GroupStopCause, StopCauseSlot};
 
 use crate::audit::copies;
 use crate::config::changes::changed_sections;
@@ -27,7 +27,7 @@ use crate::disk::data_dir::DataDir;
 use crate::disk::databases::{self, Databases, LossPolicy};
 use crate::disk::node_audit::NodeAudit;
 use crate::disk::scrub::Scrub;
-use crate::disk::{file_copies, log_format};
+use crate::disk::{file_copies, log_format, removal};
 use crate::limits::{ADMIN_STOP_LIMIT_MS, FULL_STOP_LIMIT_MS, RELEASE_LIMIT_MS, START_ERROR_LIMIT_MS};
 use crate::maintenance::repair::monitor::RepairMonitor;
 use crate::maintenance::repair::{self, RepairOutcome};
@@ -116,6 +116,7 @@ pub fn run(options: RunOptions) -> Result<(), Error> {
 fn run_with_restarts(mut options: RunOptions, env: &Env, levels: &LogLevelHandle) -> Result<&'static str, Error> {
     sandbox::enter(&options.settings, options.sources.file.as_deref())?;
     loop {
+        removal::check(options.folder.path())?;
         let mut state = RunState::default();
         let error = match run_once(&mut options, env, levels, &mut state) {
             Ok(signal) => return Ok(signal),
@@ -181,6 +182,9 @@ fn run_once(
     let runtimes = Runtimes { main: handles.0, raft: handles.1, monitor: monitor.clone(), ending: ending.clone() };
     let node_run = NodeRun { options, runtimes };
     let result = main.block_on(Box::pin(node_run.run((env.clone(), levels.clone()), state)));
+    if ending.cause() == Some(&GroupStopCause::Removed) {
+        removal::record(options.folder.path());
+    }
     // Stop all tasks before closing the databases, and close those before releasing the directory lock.
     monitor.stopping();
     let limit = Duration::from_millis(RELEASE_LIMIT_MS);

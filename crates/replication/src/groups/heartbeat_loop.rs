@@ -122,18 +122,16 @@ pub(super) async fn run(groups: Arc<Groups>, mut stopped: watch::Receiver<bool>)
                  Start build `{needed}` or later with the same data folder",
                 groups.advertised.build
             );
-            return groups.ending.record(GroupStopCause::Removed(why));
+            return groups.ending.record(GroupStopCause::Excluded(why));
         }
         if whole {
             gather = Duration::from_millis(GATHER_LIMIT_MS);
             groups.known.retain(|node| others.contains(&node));
             if groups.is_removed(&round.removed_by) {
-                let why = "this node was removed from the cluster and cannot rejoin; to reuse the machine, empty its \
-                     folders and join it as a new node";
-                return groups.ending.record(GroupStopCause::Removed(why.to_owned()));
+                return groups.ending.record(GroupStopCause::Removed);
             }
             if let Some(certain) = suspected.confirm(&groups.states()) {
-                return groups.ending.record(GroupStopCause::Removed(loss_message(certain)));
+                return groups.ending.record(GroupStopCause::Excluded(loss_message(certain)));
             }
         }
         round.open_gate(&groups, &suspected);

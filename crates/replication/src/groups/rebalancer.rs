@@ -141,7 +141,7 @@ impl Groups {
         self.propose_as_cluster(
             topology,
             row.changed_at.0,
-            Kind::ChangeNode(ChangeNode { node: row.id.0, state: to.into() }),
+            Kind::ChangeNode(ChangeNode { node: row.id.0, state: to.into(), without_redundancy: false }),
         )
         .await;
     }

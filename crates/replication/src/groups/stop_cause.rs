@@ -11,8 +11,10 @@ pub struct StopCauseSlot(Arc<OnceLock<GroupStopCause>>);
 /// Why the groups stopped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum GroupStopCause {
-    /// The node must not continue under its id. The text gives the reason and the remedy.
-    Removed(String),
+    /// The node was removed from the cluster, which is final.
+    Removed,
+    /// The node must not continue with this build or this data. The text gives the reason and the remedy.
+    Excluded(String),
     /// A group failed.
     Stopped {
         /// The group.

@@ -110,7 +110,7 @@ pub(super) fn change(
         check_another_active(ctx, &row, to)?;
     }
     match to {
-        NodeState::Leaving if is_usable(&row) => check_enough_remain(ctx, &row)?,
+        NodeState::Leaving if is_usable(&row) => check_enough_remain(ctx, &row, change)?,
         NodeState::Leaving => audit_anchor::store_unused(ctx, row.id)?,
         NodeState::Gone => assignment::check_unassigned(ctx, &row)?,
         _ => {}
@@ -137,11 +137,11 @@ fn check_another_active(ctx: &CommandContext<'_, '_>, row: &NodeRow, to: NodeSta
     Err(invalid_state(row, format!("can't become `{}` since no other node is active.", state_name(to))))
 }
 
-/// INVARIANT CO-13: once a cluster has three usable nodes, it keeps at least three.
-fn check_enough_remain(ctx: &CommandContext<'_, '_>, row: &NodeRow) -> Result<(), CommandAbort> {
+/// INVARIANT CO-13: once a cluster has three usable nodes, it keeps at least three, unless a removal says otherwise.
+fn check_enough_remain(ctx: &CommandContext<'_, '_>, row: &NodeRow, it: &wire::ChangeNode) -> Result<(), CommandAbort> {
     let now = usable(ctx)?;
     let left = now.saturating_sub(1);
-    if left >= VOTERS_LEAST_COUNT || (now < VOTERS_LEAST_COUNT && left > 0) {
+    if left >= VOTERS_LEAST_COUNT || ((now < VOTERS_LEAST_COUNT || it.without_redundancy) && left > 0) {
         return Ok(());
     }
     let reason = format!(

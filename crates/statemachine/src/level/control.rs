@@ -185,7 +185,7 @@ levels! {
     struct AdmitNode: Base { token, secret_hash, zone, facts };
     struct AdmitFirst: Base { node, zone, facts };
     struct AnnounceNode: Base { node, facts };
-    struct ChangeNode: Base { node, state as NodeState };
+    struct ChangeNode: Base { node, state as NodeState, without_redundancy: ShrinkBelowThree };
     struct Assignment: Base { group, voters, learners };
     struct Assign: Base { assignments };
     struct Organize: Base { id, root, account_name, administrator, administrator_policy };

@@ -24,6 +24,9 @@ pub struct Remove {
     /// Remove the node instead of only showing the plan
     #[arg(long)]
     yes: bool,
+    /// Remove it even if only two nodes remain; each event is then acknowledged once it is on one disk
+    #[arg(long)]
+    without_redundancy: bool,
     /// How long to wait until the node is gone, or 0 to skip waiting; exits with 1 on timeout [default: wait 30 seconds,
     /// then report the state and exit with 0]
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(..=REPLACE_WAIT_MAX_SECONDS))]
@@ -34,7 +37,8 @@ pub struct Remove {
 
 pub(super) async fn run(it: Remove, client: &ApiClient) -> Result<CliOutcome, Error> {
     let (node, writing) = (it.node, WriteArgs { validate_only: it.writing.validate_only || !it.yes, ..it.writing });
-    let response = send_change!(client, writing, RemoveNodeRequest { node_id: node });
+    let response =
+        send_change!(client, writing, RemoveNodeRequest { node_id: node, without_redundancy: it.without_redundancy });
     let report = |done: &str| {
         let text = change_message(&writing, "node", &node.to_string(), done);
         plan_outcome(text, response.node.as_ref(), response.plan.as_ref(), response.control_index)

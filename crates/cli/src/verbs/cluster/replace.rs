@@ -140,7 +140,8 @@ pub(super) async fn run(it: Replace, client: &ApiClient, ctx: &mut CliContext) -
         let stage = poll_stage(client, it.node, asked).await?;
         match &stage {
             ReplaceStage::Ready if !asked => {
-                let response = send_change!(client, writing, RemoveNodeRequest { node_id: it.node });
+                let response =
+                    send_change!(client, writing, RemoveNodeRequest { node_id: it.node, without_redundancy: false });
                 let text = change_message(&writing, "node", &it.node.to_string(), "replaced");
                 let outcome =
                     plan_outcome(text, response.node.as_ref(), response.plan.as_ref(), response.control_index);

@@ -13,7 +13,7 @@ use bascule_keyring::node_keys::{self, NodeKeys};
 use bascule_keyring::root_keys::RootKeys;
 
 use crate::config::Settings;
-use crate::disk::data_dir;
+use crate::disk::{data_dir, removal};
 use crate::doctor::read::{error_chain, text_of};
 use crate::doctor::readings::{
     DataDirReadings, DataDirState, FileAccess, KeyFile, LockHolder, LogDirReadings, Observation, RootKeyMatch,
@@ -53,7 +53,7 @@ fn state(settings: &Settings, path: &Path) -> DataDirState {
         Err(error) => return DataDirState::Invalid(format!("cannot list `{}`: {error}", path.display())),
     }
     let known = data_dir::identity(path).and_then(|known| bootstrap::check_identity(settings, &known).map(|()| known));
-    match known {
+    match known.and_then(|known| removal::check(path).map(|()| known)) {
         Ok(known) => DataDirState::Initialized { cluster: known.cluster.to_string() },
         Err(Error::File { source, .. }) if source.kind() == ErrorKind::PermissionDenied => {
             DataDirState::Inaccessible(permission_denied(path))

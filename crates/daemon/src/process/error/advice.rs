@@ -86,7 +86,8 @@ impl Error {
             | Self::LossInCluster { .. }
             | Self::Damaged(_)
             | Self::DamageDetected { .. }
-            | Self::Removed { .. }
+            | Self::Removed
+            | Self::Excluded { .. }
             | Self::NotReady { .. }
             | Self::AlreadyReported { .. }
             | Self::ShutdownTimeout => "",
@@ -170,11 +171,10 @@ mod tests {
         let ended = |panicked| Error::TaskExited(TaskExit { kind: TaskKind::Leading, panicked });
         let full = || Some("No space left on device".to_owned());
         let stopped = GroupStopCause::Stopped { group: GroupId(3), why: "an unknown command".to_owned() };
-        let outcast = GroupStopCause::Removed("this node was removed".to_owned());
         for (error, failure, cause, panic, expected) in [
             (ended(false), full(), Some(&stopped), None, "No space left"),
             (ended(false), None, Some(&stopped), None, "shard-3 has failed on this node: an unknown command"),
-            (ended(false), full(), Some(&outcast), None, "this node was removed"),
+            (ended(false), full(), Some(&GroupStopCause::Removed), None, "this node was removed"),
             (ended(true), None, None, Some("index out of bounds, at a.rs:1:1"), "a.rs:1:1"),
             (ended(false), None, None, None, "exited unexpectedly"),
             (Error::ShutdownTimeout, full(), None, None, "No space left"),

@@ -44,8 +44,8 @@ impl World {
         let next = match (self.nodes[place].state, rng.below(2)) {
             (Joining, _) | (Draining, 0) => Active,
             (Active, 0) if others > 0 => Draining,
-            (Active, _) if others > 0 && usable > 1 && usable != 3 => Leaving,
-            (Draining, _) if usable > 1 && usable != 3 => Leaving,
+            (Active, _) if others > 0 && usable > 1 => Leaving,
+            (Draining, _) if usable > 1 => Leaving,
             (Leaving, _) if !assigned => Gone,
             (same, _) => same,
         };

@@ -112,6 +112,9 @@ pub struct ChangeNode {
     /// The state.
     #[prost(enumeration = "NodeState", tag = "2")]
     pub state: i32,
+    /// Whether it may leave a cluster of three.
+    #[prost(bool, tag = "3")]
+    pub without_redundancy: bool,
 }
 
 /// The nodes that should host a group.

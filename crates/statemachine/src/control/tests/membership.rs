@@ -119,7 +119,7 @@ fn announce(node: u64, address: &str) -> Kind {
 }
 
 pub(super) fn to(node: u64, state: NodeState) -> Kind {
-    Kind::ChangeNode(wire::ChangeNode { node, state: state as i32 })
+    Kind::ChangeNode(wire::ChangeNode { node, state: state as i32, without_redundancy: false })
 }
 
 pub(super) fn assign(list: &[TestAssignment<'_>]) -> Kind {
@@ -367,6 +367,14 @@ fn node_state_transitions_are_enforced() {
     // One of two nodes may leave.
     let mut world = World::of(2);
     world.check_errors(MANAGEMENT, vec![(to(2, Leaving), ""), (to(2, Gone), "")]);
+}
+
+#[test]
+fn a_removal_without_redundancy_leaves_at_least_one_node() {
+    let leave =
+        |node| Kind::ChangeNode(wire::ChangeNode { node, state: NodeState::Leaving as i32, without_redundancy: true });
+    let last = "node `1` can't become `leaving` since no other node is active.";
+    World::of(3).check_errors(MANAGEMENT, vec![(leave(3), ""), (leave(2), ""), (leave(1), last)]);
 }
 
 #[test]

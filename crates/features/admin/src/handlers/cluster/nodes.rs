@@ -42,6 +42,7 @@ enum RemovedNodeFilter {
 pub(super) struct NodeStateInput {
     node: NodeId,
     state: NodeState,
+    without_redundancy: bool,
     write_options: WriteOptions,
 }
 
@@ -60,7 +61,7 @@ fn node(id: u64) -> Result<NodeId, Refusal> {
 }
 
 fn state_input(id: u64, state: NodeState, write_options: WriteOptions) -> Result<NodeStateInput, Refusal> {
-    Ok(NodeStateInput { node: node(id)?, state, write_options })
+    Ok(NodeStateInput { node: node(id)?, state, without_redundancy: false, write_options })
 }
 
 pub(super) fn check_list(permit: &Authorized, request: ListNodesRequest) -> Result<ListNodesInput, Refusal> {
@@ -81,7 +82,8 @@ pub(super) fn check_resume(_: &Authorized, request: ResumeNodeRequest) -> Result
 
 pub(super) fn check_remove(_: &Authorized, request: RemoveNodeRequest) -> Result<NodeStateInput, Refusal> {
     let write_options = request_fields::write_options(request.request_id, request.validate_only)?;
-    state_input(request.node_id, NodeState::Leaving, write_options)
+    let input = state_input(request.node_id, NodeState::Leaving, write_options)?;
+    Ok(NodeStateInput { without_redundancy: request.without_redundancy, ..input })
 }
 
 pub(super) fn check_can_stop(_: &Authorized, request: CanStopNodeRequest) -> Result<NodeId, Refusal> {
@@ -129,10 +131,13 @@ impl Handlers {
         &self,
         validated: Validated<NodeStateInput>,
     ) -> Result<NodeStateResult, Refusal> {
-        let (permit, NodeStateInput { node, state, write_options }) = validated.into_parts();
+        let (permit, NodeStateInput { node, state, without_redundancy, write_options }) = validated.into_parts();
+        if state == NodeState::Leaving {
+            self.check_removal(node, without_redundancy).await?;
+        }
         let plan = self.services.nodes.plan(PlanScenario::State { node, state }).await;
         let plan = plan.map_err(|error| errors::query_error(&error))?;
-        let kind = Kind::ChangeNode(ChangeNode { node: node.0, state: state.into() });
+        let kind = Kind::ChangeNode(ChangeNode { node: node.0, state: state.into(), without_redundancy });
         let changed = self.services.change(&permit, write_options, [0; 16], kind).await?;
         let scope = &Services::cluster(&changed.view)?.scope;
         let node = changed.view.members.node(node).map(|row| to_api::node(scope, row));

@@ -59,6 +59,21 @@ impl Handlers {
             tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
         }
     }
+
+    /// Refuses a removal that needs a node which does not work: one that is the only voter of a group, or may become it.
+    pub(super) async fn check_removal(&self, node: NodeId, without_redundancy: bool) -> Result<(), Refusal> {
+        let view = self.services.view_store.current();
+        let votes_alone = view.members.assignments().any(|assignment| assignment.voters == [node]);
+        if !votes_alone && !without_redundancy {
+            return Ok(());
+        }
+        let status = self.services.nodes.status().await.map_err(|error| errors::query_error(&error))?;
+        let mut needed =
+            status.nodes.iter().filter(|(id, _)| if *id == node { votes_alone } else { without_redundancy });
+        let Some(advice) = needed.find_map(|(id, seen)| failure(*id, seen, u64::MAX)) else { return Ok(()) };
+        let reason = format!("can't leave since a group would depend on one node that does not work. {advice}.");
+        Err(errors::fault(Fault::invalid_state(Noun::Node, node.0.to_string(), reason)))
+    }
 }
 
 fn decide(mut status: Status, members: &[&ClusterNode], node: NodeId, silent_limit_ms: u64) -> CanStopNodeResponse {
