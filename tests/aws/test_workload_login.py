@@ -116,25 +116,29 @@ def test_a_sidecar_replaces_the_files_and_stops_on_a_signal(pod):
     assert sidecar.returncode == 0
 
 
-def test_a_subscription_of_the_cli_outlasts_its_first_certificate(daemon, pod, tmp_path):
-    daemon.bascule("role", "attach", pod.name, "BasculeConsumer")
-    daemon.bascule("queue", "create", pod.name)
-    pod.log_in()
-    first = shutil.copy(pod.out / "client.pem", tmp_path / "first.pem")
-    subscribe = ("--context", pod.out / "context.toml", "queue", "subscribe", pod.name, "--delete")
-    output = tmp_path / "output"
-    with output.open("w") as out, subprocess.Popen([os.environ["BASCULE"], *subscribe], stdout=out, env={}) as consumer:
+def test_a_subscription_of_the_cli_outlasts_its_first_certificate(daemon, tmp_path):
+    def issue(name, valid):
+        words = ("issue", "--dev", daemon.folder, "--operator", "--valid", valid, "--out", tmp_path / name)
+        subprocess.run([os.environ["BASCULED"], *words], check=True, capture_output=True, timeout=TIMEOUT_SECONDS)
+        endpoint = f'endpoint = "https://{daemon.ready["grpc"]}"'
+        lines = (endpoint, 'ca = "authority.pem"', 'certificate = "client.pem"', 'key = "client.key"')
+        (tmp_path / name / "context.toml").write_text("\n".join(lines))
+        return tmp_path / name
+
+    def cli(folder, *words):
+        return [os.environ["BASCULE"], "--context", folder / "context.toml", *words]
+
+    daemon.bascule("queue", "create", queue := unique())
+    first, output = issue("first", "20s"), tmp_path / "output"
+    used = shutil.copytree(first, tmp_path / "used")
+    subscribe = cli(used, "queue", "subscribe", queue, "--delete")
+    with output.open("w") as out, subprocess.Popen(subscribe, stdout=out, env={}) as consumer:
         try:
-            daemon.bascule("queue", "send", pod.name, "--body", "before")
+            daemon.bascule("queue", "send", queue, "--body", "before")
             eventually(lambda: "before" in output.read_text())
-            pod.log_in()
-            shutil.copytree(pod.out, old := tmp_path / "old")
-            pod.log_in()
-            for certificate in (first, old / "client.pem"):
-                daemon.bascule("certificate", "revoke", certificate)
-            whoami = [os.environ["BASCULE"], "--context", old / "context.toml", "whoami"]
-            eventually(lambda: subprocess.run(whoami, capture_output=True, env={}, timeout=TIMEOUT_SECONDS).returncode)
-            daemon.bascule("queue", "send", pod.name, "--body", "afterwards")
+            shutil.copytree(issue("second", "1h"), used, dirs_exist_ok=True)
+            eventually(lambda: subprocess.run(cli(first, "whoami"), capture_output=True, env={}).returncode)
+            daemon.bascule("queue", "send", queue, "--body", "afterwards")
             eventually(lambda: "afterwards" in output.read_text())
         finally:
             consumer.terminate()

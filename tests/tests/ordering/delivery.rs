@@ -76,7 +76,7 @@ async fn a_failing_event_holds_back_only_its_key_until_it_is_given_up_or_retried
     receiver.behave("/ok/bad", "/ok")?;
     assert_eq!(attempts_until(&receiver, "bad", 3).await?, [0, 1, 2, 3]);
     let letters = client.dead_letters("").await?;
-    let is_given_up = |id| letters.iter().any(|it| it.event_id == *id && it.error_code == "GIVEN_UP");
+    let is_given_up = |id: &String| letters.iter().any(|it| it.event_id == *id && it.error_code == "GIVEN_UP");
     assert!(letters.len() == 2 && ids[..2].iter().all(is_given_up), "{letters:?}");
     assert_eq!(client.settled("", "hook", WAIT_TIMEOUT).await?[0].delivered, 12);
     daemon.end()

@@ -119,8 +119,9 @@ async fn survivor_keeps_its_whole_log_and_lost_nodes_cannot_return() -> Outcome 
         Ok(nodes.status(2).await?.groups.iter().map(|group| group.term).collect())
     };
     let undisturbed = terms(&nodes).await?;
-    expect_removed(&mut nodes, [1, 3])?;
     expect_refusal(&nodes, 1, "can still reach node 2")?;
+    expect_removed(&mut nodes, [1, 3])?;
+    expect_refusal(&nodes, 1, "was removed from the cluster")?;
     assert_eq!(terms(&nodes).await?, undisturbed);
     let mut all = put(&client, 4).await?;
     expect_events(&client, &all).await?;
