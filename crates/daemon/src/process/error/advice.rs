@@ -7,6 +7,10 @@ use bascule_replication::group::StartError;
 use crate::config::space::is_full;
 use crate::process::error::Error;
 
+const CERTIFICATE_ADVICE: &str = "Check that the certificate, key and CA files are readable by the daemon's user, match \
+     each other and have not expired. `basculed doctor` finds the problem, and `basculed renew` reissues the node's \
+     certificates";
+
 impl Error {
     /// Formats the error, its causes and the advice on one line.
     #[must_use]
@@ -43,11 +47,7 @@ impl Error {
                  to a PEM file of CAs. If SSL_CERT_FILE or SSL_CERT_DIR is set, check it too"
             }
             Self::TargetTrust(_) => "Check that `delivery.roots` is a PEM file of unexpired CA certificates",
-            Self::Pki(_) | Self::Listener { .. } => {
-                "Check that the certificate, key and CA files are readable by the daemon's user, match each \
-                 other and have not expired. `basculed doctor` finds the problem, and `basculed renew` \
-                 reissues the node's certificates"
-            }
+            Self::Pki(_) | Self::Listener { .. } => CERTIFICATE_ADVICE,
             Self::Seal { .. } => "See docs/seal.md",
             Self::SuppliedSecret { .. } | Self::ListenerCertificate { .. } => "Correct the file or its path",
             Self::KeyProviders { .. } => "Correct the file; docs/key-providers.md describes it",
