@@ -247,7 +247,8 @@ type WebhookSource struct {
 	Algorithm WebhookAlgorithm `protobuf:"varint,24,opt,name=algorithm,proto3,enum=bascule.v1.WebhookAlgorithm" json:"algorithm,omitempty"`
 	// What is signed: text with `{id}` and `{timestamp}` at most once, ending in `{body}`. Empty means `{body}`.
 	SignedText string `protobuf:"bytes,25,opt,name=signed_text,json=signedText,proto3" json:"signed_text,omitempty"`
-	// The header with the time in seconds since 1970. Required if `signed_text` has `{timestamp}`.
+	// The header with the time: seconds or milliseconds since 1970, or RFC 3339. Required if `signed_text` has
+	// `{timestamp}`.
 	TimestampHeader string `protobuf:"bytes,26,opt,name=timestamp_header,json=timestampHeader,proto3" json:"timestamp_header,omitempty"`
 	// The text before the time, such as `t=`, if it shares the header of the signature.
 	TimestampPrefix string `protobuf:"bytes,27,opt,name=timestamp_prefix,json=timestampPrefix,proto3" json:"timestamp_prefix,omitempty"`
@@ -551,7 +552,8 @@ type CreateWebhookSourceRequest struct {
 	Algorithm WebhookAlgorithm `protobuf:"varint,24,opt,name=algorithm,proto3,enum=bascule.v1.WebhookAlgorithm" json:"algorithm,omitempty"`
 	// What is signed: text with `{id}` and `{timestamp}` at most once, ending in `{body}`. Empty means `{body}`.
 	SignedText string `protobuf:"bytes,25,opt,name=signed_text,json=signedText,proto3" json:"signed_text,omitempty"`
-	// The header with the time in seconds since 1970. Required if `signed_text` has `{timestamp}`.
+	// The header with the time: seconds or milliseconds since 1970, or RFC 3339. Required if `signed_text` has
+	// `{timestamp}`.
 	TimestampHeader string `protobuf:"bytes,26,opt,name=timestamp_header,json=timestampHeader,proto3" json:"timestamp_header,omitempty"`
 	// The text before the time, such as `t=`, if it shares the header of the signature.
 	TimestampPrefix string `protobuf:"bytes,27,opt,name=timestamp_prefix,json=timestampPrefix,proto3" json:"timestamp_prefix,omitempty"`
@@ -1007,7 +1009,8 @@ type UpdateWebhookSourceRequest struct {
 	Algorithm *WebhookAlgorithm `protobuf:"varint,24,opt,name=algorithm,proto3,enum=bascule.v1.WebhookAlgorithm,oneof" json:"algorithm,omitempty"`
 	// What is signed: text with `{id}` and `{timestamp}` at most once, ending in `{body}`. Empty means `{body}`.
 	SignedText *string `protobuf:"bytes,25,opt,name=signed_text,json=signedText,proto3,oneof" json:"signed_text,omitempty"`
-	// The header with the time in seconds since 1970. Required if `signed_text` has `{timestamp}`.
+	// The header with the time: seconds or milliseconds since 1970, or RFC 3339. Required if `signed_text` has
+	// `{timestamp}`.
 	TimestampHeader *string `protobuf:"bytes,26,opt,name=timestamp_header,json=timestampHeader,proto3,oneof" json:"timestamp_header,omitempty"`
 	// The text before the time, such as `t=`, if it shares the header of the signature.
 	TimestampPrefix *string `protobuf:"bytes,27,opt,name=timestamp_prefix,json=timestampPrefix,proto3,oneof" json:"timestamp_prefix,omitempty"`

@@ -96,7 +96,7 @@ commands! {
         /// What is signed, such as `{id}.{timestamp}.{body}`; defaults to the body alone
         #[arg(long, value_name = "TEMPLATE", help_heading = CUSTOM)]
         signed_text: String => signed_text,
-        /// The header with the signed time, in seconds since 1970
+        /// The header with the signed time: seconds or milliseconds since 1970, or RFC 3339
         #[arg(long, value_name = "NAME", help_heading = CUSTOM)]
         timestamp_header: String => timestamp_header,
         /// The text before the time, such as `t=`

@@ -23,6 +23,7 @@ use opentelemetry::metrics::Counter;
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
+use bascule_api::v1::WebhookPreset;
 use bascule_ingress::listener::anonymous::Authentication;
 use bascule_ingress::listener::grpc::ListenerOptions;
 use bascule_ingress::stack::ClientInfo;
@@ -87,6 +88,8 @@ impl Receiver {
         body: Result<Bytes, Refusal>,
     ) -> Result<Reply, Refusal> {
         let (body, settings, now) = (body?, &source.settings, self.clock.wall());
+        let renamed = (settings.preset == WebhookPreset::Standard).then(|| verifier::with_standard_names(headers));
+        let headers = renamed.as_deref().unwrap_or(headers);
         let signed = verifier::verify(&settings.signing, &source.keys(now), headers, &body, now)
             .map_err(|why| Refusal::new(Reason::Unauthenticated, why))?;
         source.count_connection(client, authentication)?;

@@ -107,7 +107,7 @@ fn a_webhook_may_have_several_signatures_and_another_hash() {
     let stripe = |header: &str| check(&preset(WebhookPreset::Stripe), &[("stripe-signature", header)]);
     assert_eq!(stripe(&format!("v1=00, {STRIPE},v0=00")), Ok(()));
     assert!(stripe(&STRIPE.replace("v1=", "v0=")).unwrap_err().contains("expected form"));
-    assert!(stripe(&STRIPE.replace("t=", "t=0")).unwrap_err().contains("number of seconds"));
+    assert!(stripe(&STRIPE.replace("t=", "t=0")).unwrap_err().contains("must be seconds"));
     assert!(stripe(&STRIPE.replace(TIME, &u64::MAX.to_string())).unwrap_err().contains("the limit is 300"));
     // Computed with Python's `hmac`.
     let sha512 = "708dd88ef57f9d74223bc8f55037629c76cf0b0fd05de9182acd25724cfe51482439d9a6cd029e833cd275e36bbd1336\
@@ -215,5 +215,48 @@ fn a_new_delivery_id_makes_a_webhook_new() {
     for strict_deduplication in [false, true] {
         let without_id = settings(CreateWebhookSourceRequest { strict_deduplication, ..custom() });
         assert_eq!(identity(&without_id, &[], "{}").is_some(), strict_deduplication);
+    }
+}
+
+#[test]
+fn the_headers_of_svix_count_unless_there_is_a_standard_signature() {
+    let svix = [("svix-signature", STANDARD), ("svix-id", "msg_1"), ("svix-timestamp", TIME)];
+    let settings = preset(WebhookPreset::Standard);
+    let keys = [settings.signing.key(SECRET).unwrap()];
+    for (more, expected) in
+        [(None, true), (Some(("webhook-id", "other")), true), (Some(("webhook-signature", "v1,AA")), false)]
+    {
+        let headers = header_map(&svix.into_iter().chain(more).collect::<Vec<_>>());
+        let headers = verifier::with_standard_names(&headers);
+        assert!(!headers.contains_key("svix-signature"));
+        let signed = verifier::verify(&settings.signing, &keys, &headers, BODY.as_bytes(), Millis(NOW_MS));
+        assert_eq!(signed.ok().and_then(|it| it.id), expected.then_some("msg_1"), "{more:?}");
+    }
+}
+
+#[test]
+fn a_timestamp_can_be_in_seconds_milliseconds_or_rfc_3339() {
+    let (apart, joined, ms) = ("{timestamp}.{body}", "{id}{timestamp}{body}", "1700000000123");
+    for (template, time, expected) in [
+        (joined, TIME, ""),
+        (joined, "2023-11-14T22:13:20.634234626Z", ""),
+        (apart, "2023-11-14T23:13:20+01:00", ""),
+        (apart, ms, ""),
+        ("{id}:{timestamp}:{body}", ms, ""),
+        (apart, "1700000300001", "the limit is 300"),
+        (apart, "2023-11-14T22:13:20+01:00", "the limit is 300"),
+        (apart, "2023-11-14T22:13:20", "RFC 3339"),
+        (joined, ms, "needs a separator"),
+        ("{timestamp}{id}.{body}", ms, "needs a separator"),
+        ("{id}{timestamp}.{body}", ms, "needs a separator"),
+    ] {
+        let (signed_text, timestamp_header, id_from) = (template.into(), "x-time".into(), "x-id".into());
+        let settings = settings(CreateWebhookSourceRequest { signed_text, timestamp_header, id_from, ..custom() });
+        let text = template.replace("{id}", "a").replace("{timestamp}", time).replace("{body}", BODY);
+        let signature =
+            bascule_keyring::webhook::hmac(settings.signing.algorithm, SECRET.as_bytes(), &[text.as_bytes()]);
+        let headers = [("x-sig", &*hex::encode(signature)), ("x-time", time), ("x-id", "a")];
+        let why = verify(&settings, &[SECRET], &headers, BODY, NOW_MS).err().unwrap_or_default();
+        assert!(why.contains(expected) && why.is_empty() == expected.is_empty(), "{template} {time}: {why}");
     }
 }

@@ -1,5 +1,7 @@
 //! Verifies the HMAC and the time of a request.
 
+use std::borrow::Cow;
+
 use http::{HeaderMap, HeaderName};
 
 use bascule_keyring::signature::constant_time_eq;
@@ -7,6 +9,28 @@ use bascule_keyring::webhook;
 use bascule_model::time::Millis;
 
 use crate::sources::settings::{self, SignedPart, Signing};
+
+/// As milliseconds, a number below this would be a time before March 1973.
+const SECONDS_BELOW: u64 = 100_000_000_000;
+/// The headers of Standard Webhooks, each with the name that Svix gives it.
+const SVIX_HEADERS: [(&str, &str); 3] =
+    [("webhook-signature", "svix-signature"), ("webhook-id", "svix-id"), ("webhook-timestamp", "svix-timestamp")];
+
+/// Gives the headers of a request from Svix their standard names. A standard signature comes first.
+pub(crate) fn with_standard_names(headers: &HeaderMap) -> Cow<'_, HeaderMap> {
+    let mut renamed = Cow::Borrowed(headers);
+    for (standard, svix) in SVIX_HEADERS.into_iter().filter(|_| !headers.contains_key(SVIX_HEADERS[0].0)) {
+        if let Some(value) = headers.get(svix) {
+            // A map that is full keeps its names, and then fails the verification.
+            let _ = renamed.to_mut().try_insert(standard, value.clone());
+        }
+    }
+    // It must not be copied into the event.
+    if headers.contains_key(SVIX_HEADERS[0].1) {
+        renamed.to_mut().remove(SVIX_HEADERS[0].1);
+    }
+    renamed
+}
 
 /// What a valid signature covers besides the body.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -36,7 +60,7 @@ pub(crate) fn verify<'a>(
             SignedPart::Id(name) => signed.id.insert(value(headers, name)?),
             SignedPart::Timestamp(name, before) => {
                 let timestamp = values(headers, name, delimiter, before)?.first().copied().unwrap_or_default();
-                check_time(timestamp, signing.tolerance_seconds, now)?;
+                check_time(timestamp, signing, now)?;
                 signed.timestamp.insert(timestamp)
             }
         });
@@ -68,12 +92,31 @@ fn values<'a>(
     Ok(all.into_iter().filter_map(|value| value.trim().strip_prefix(prefix)).collect())
 }
 
-fn check_time(timestamp: &str, tolerance_seconds: u32, now: Millis) -> Result<(), String> {
+/// Whether other text separates the timestamp from the id and the body. If not, three digits could be moved into a time in
+/// seconds without changing the signed text, and a repeat would pass for a new request.
+fn is_timestamp_delimited(parts: &[SignedPart]) -> bool {
+    parts.windows(3).enumerate().any(|(at, around)| match around {
+        [SignedPart::Text(before), SignedPart::Timestamp(..), SignedPart::Text(after)] => {
+            [after].into_iter().chain((at > 0).then_some(before)).all(|it| it.contains(|c: char| !c.is_ascii_digit()))
+        }
+        _ => false,
+    })
+}
+
+fn check_time(timestamp: &str, Signing { tolerance_seconds, parts, .. }: &Signing, now: Millis) -> Result<(), String> {
     // With leading zeros, the end of an id could be moved into the timestamp without changing the signed text.
-    let seconds = timestamp.parse::<u64>().ok().filter(|seconds| seconds.to_string() == timestamp);
-    let seconds = seconds.ok_or("the timestamp must be a number of seconds since 1970")?;
-    let off_ms = seconds.saturating_mul(1_000).abs_diff(now.0);
-    if off_ms > u64::from(tolerance_seconds) * 1_000 {
+    let time_ms = match timestamp.parse::<u64>().ok().filter(|number| number.to_string() == timestamp) {
+        Some(seconds @ ..SECONDS_BELOW) => Ok(seconds * 1_000),
+        Some(ms) if is_timestamp_delimited(parts) => Ok(ms),
+        Some(_) => {
+            Err("a timestamp in milliseconds needs a separator in the signed text, such as `{timestamp}.{body}`")
+        }
+        None => Millis::parse(timestamp)
+            .map(|time| time.0)
+            .map_err(|_| "the timestamp must be seconds or milliseconds since 1970, or a time in RFC 3339 form"),
+    }?;
+    let off_ms = time_ms.abs_diff(now.0);
+    if off_ms > u64::from(*tolerance_seconds) * 1_000 {
         let off = off_ms.div_ceil(1_000);
         return Err(format!("the timestamp is {off} seconds from this node's clock; the limit is {tolerance_seconds}"));
     }

@@ -39,7 +39,7 @@ pub enum SignedPart {
     Text(String),
     /// The sender's id, from this header.
     Id(HeaderName),
-    /// The time in seconds, from this header, after this prefix.
+    /// The time, from this header, after this prefix.
     Timestamp(HeaderName, String),
 }
 
