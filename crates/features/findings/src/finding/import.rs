@@ -15,6 +15,8 @@ const FINDING_LIMIT_BYTES: usize = 240 * 1_024;
 const ASFF_VERSION: &str = "2018-10-08";
 /// The latest time that an event can have, at the end of the year 9999.
 const TIME_LIMIT_MS: u64 = 253_402_207_200_000;
+/// Prowler and others write seconds. As milliseconds, a number below this would be a time before March 1973.
+const SECONDS_BELOW: u64 = 100_000_000_000;
 
 /// Returns a finding with the time of its last update.
 pub(crate) fn parse(text: &str) -> Result<(Finding, Millis), String> {
@@ -143,7 +145,8 @@ fn ocsf(document: &Document<'_>) -> Result<(Finding, Millis), String> {
     }
     let activity = document.number("/activity_id").ok_or_else(|| document.invalid("/activity_id", "a number"))?;
     let time = document.number("/time").filter(|time| *time <= TIME_LIMIT_MS);
-    let time = time.ok_or_else(|| document.invalid("/time", "a number of milliseconds since 1970"))?;
+    let time = time.ok_or_else(|| document.invalid("/time", "a number of milliseconds or seconds since 1970"))?;
+    let time = if time < SECONDS_BELOW { time * 1_000 } else { time };
     let severity = match document.number("/severity_id") {
         Some(0 | 99) => Severity::Unknown,
         Some(1) => Severity::Informational,
@@ -185,7 +188,7 @@ mod tests {
     fn asff() -> Value {
         json!({
             "SchemaVersion": "2018-10-08", "Id": "f-1", "ProductArn": "p", "GeneratorId": "g", "AwsAccountId": "1",
-            "CreatedAt": "1970-01-01T00:00:01Z", "UpdatedAt": "1970-01-01T01:00:02.5+01:00", "Title": "Leak",
+            "CreatedAt": "1970-01-01T00:00:01Z", "UpdatedAt": "2023-11-14T23:13:22+01:00", "Title": "Leak",
             "Description": "d", "Types": ["TTPs"], "Severity": {"Label": "HIGH"},
             "Resources": [{"Type": "AwsIamAccessKey", "Id": "AWS::IAM::AccessKey:K"}, {"Type": "AwsIamUser", "Id": "u"}],
         })
@@ -193,7 +196,7 @@ mod tests {
 
     fn ocsf() -> Value {
         json!({
-            "class_uid": 2004, "activity_id": 1, "time": 2_500, "severity_id": 4,
+            "class_uid": 2004, "activity_id": 1, "time": 1_700_000_002_000_u64, "severity_id": 4,
             "metadata": {"version": "1.3.0", "product": {"name": "p"}},
             "finding_info": {"uid": "f-1", "title": "Leak", "types": ["TTPs"]}, "resources": [{"uid": "r"}],
             "evidences": [{}, {"actor": {"user": {"uid": "arn:u", "credential_uid": "K"}}}],
@@ -205,7 +208,7 @@ mod tests {
         document.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
         let (finding, time) = parse(&document.to_string())?;
         let entry = finding.to_entry(time);
-        assert_eq!((entry.source.as_str(), entry.time), ("bascule.findings", Some(Millis(2_500))));
+        assert_eq!((entry.source.as_str(), entry.time), ("bascule.findings", Some(Millis(1_700_000_002_000))));
         assert_eq!(finding.original, document);
         Ok(serde_json::from_str(&entry.detail).unwrap())
     }
@@ -228,6 +231,7 @@ mod tests {
             ),
             (asff(), json!({"Resources": named}), json!({"accessKeyId": "L", "resource": "r", "principal": null})),
             (asff(), json!({"Resources": [{"Type": "Other", "Id": "r"}]}), json!({"accessKeyId": null})),
+            (ocsf(), json!({"time": 1_700_000_002}), json!({"status": "ACTIVE"})),
             (asff(), json!({"RecordState": "ARCHIVED"}), closed.clone()),
             (asff(), json!({"Workflow": {"Status": "SUPPRESSED"}}), closed.clone()),
             (asff(), json!({"Compliance": {"Status": "PASSED"}}), closed.clone()),
