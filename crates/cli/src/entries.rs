@@ -156,6 +156,10 @@ mod tests {
             (r#"{"Detail":[1]}"#, "||[1]|[]|None||".to_owned()),
             (r#"{"source":"a","detail-type":"b","Resources":"r"}"#, r#"a|b||["r"]|None||"#.to_owned()),
             (r#"{"Resources":null,"EventBusName":null,"Time":1767323045123}"#, "|||[]|Some(1767323045)||".to_owned()),
+            (
+                r#"{"version":"0","id":"1","detail-type":"b","source":"a","account":"2","region":"r","detail":{}}"#,
+                "a|b|{}|[]|None||".to_owned(),
+            ),
             (r#"{"Time":1.7e9}"#, "|||[]|Some(1700000000)||".to_owned()),
             (r#"{"Source":"a","Source":"b"}"#, "error: line 1: the key `Source` appears twice".to_owned()),
             ("{\n\"Source\":7}", "error: line 2: `Source`: expected a string, found a number".to_owned()),

@@ -26,12 +26,14 @@ const KEYS: [&str; 11] = [
     "OrderingKey",
     "ClientToken",
 ];
+/// The members of a delivered event that the cluster sets anew.
+const ENVELOPE_KEYS: [&str; 5] = ["version", "id", "account", "region", "replay-name"];
 /// The start of the year 10000 in Unix seconds. Larger numbers are read as milliseconds.
 const SECONDS_END: f64 = 253_402_300_800.0;
 /// The year 2286 in Unix milliseconds. Larger numbers are probably in another unit, or dates without separators.
 const MILLISECONDS_END: f64 = 1e13;
 
-/// Parses an entry. Letter case, `-` and `_` in keys do not matter, and `null` means absent.
+/// Parses an entry, or a whole event as a target gets it. Letter case, `-` and `_` in keys do not matter, and `null` means absent.
 ///
 /// # Errors
 /// The first mistake.
@@ -41,7 +43,8 @@ pub fn entry(item: &Item) -> Result<PutEventsRequestEntry, Problem> {
     let members = members
         .map_err(|_| Problem::new(item.origin.line, format!("expected an event object, found {}", type_name(text))))?;
     let (mut entry, mut seen) = (PutEventsRequestEntry::default(), Vec::new());
-    for (name, value) in members {
+    let is_whole_event = members.iter().any(|(name, _)| name == "detail-type");
+    for (name, value) in members.into_iter().filter(|(name, _)| !is_whole_event || !ENVELOPE_KEYS.contains(&&**name)) {
         let json = value.get();
         let line = || {
             let offset = json.as_ptr().addr() - text.as_ptr().addr();
