@@ -6,7 +6,7 @@
 //! Out: a setup, and a report of what was left out or changed.
 //! Never: calls AWS.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bascule_cli_io::error::Error;
 use bascule_model::arn::Scope;
@@ -58,11 +58,22 @@ pub fn import(
     let complete = |error| template::add_missing_values(error, &templates, options, &relocation);
     resources.extend(template::resources(&templates, options, &relocation, report).map_err(complete)?);
     if resources.is_empty() {
-        let problem =
-            "found no resources; give a CloudFormation template, or AWS CLI output in JSON or YAML".to_owned();
-        return Err(Error::Argument { flag: "SOURCE", problem });
+        return Err(Error::Argument { flag: "SOURCE", problem: why_empty(&templates, report) });
     }
     convert::setup(resources, options, &relocation, report).map_err(complete)
+}
+
+fn why_empty(templates: &[&SourceDocument], report: &ImportReport) -> String {
+    let resources = templates.iter().flat_map(|it| it.node.items("Resources"));
+    let conditions = BTreeSet::from_iter(resources.filter_map(|it| it.get("Condition")?.scalar()));
+    if conditions.is_empty() || !report.0.is_empty() {
+        return "found no resources; give a CloudFormation template, or AWS CLI output in JSON or YAML".to_owned();
+    }
+    let names = Vec::from_iter(conditions).join("`, `");
+    format!(
+        "every resource is switched off, because these conditions are false: `{names:.500}`. Give the parameters that \
+         they test with `--parameter NAME=VALUE`"
+    )
 }
 
 #[cfg(test)]

@@ -67,6 +67,14 @@ fn evaluate(expression: &str, parameters: &str) -> String {
 }
 
 #[test]
+fn a_template_whose_conditions_switch_everything_off_says_so() {
+    let text = "Parameters: {Use: {Type: String, Default: 'no'}}\nConditions: {Wanted: !Equals [!Ref Use, 'yes']}\n\
+                Resources: {Queue: {Type: AWS::SQS::Queue, Condition: Wanted}}";
+    check(&imported(&[("t.yaml", text)], ""), "error: these conditions are false: `Wanted`");
+    check(&imported(&[("t.yaml", text)], r#"{"Use":"yes"}"#), "Queue");
+}
+
+#[test]
 fn functions_are_evaluated() {
     for (expression, expected) in [
         ("!Ref Version, null, 5, !Ref AWS::NoValue", r#"["1.10",null,5]"#),
