@@ -1085,7 +1085,7 @@ func (x *StopDiscovererResponse) GetControlIndex() uint64 {
 // The events to infer a schema from.
 type GetDiscoveredSchemaRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 to 10 events as JSON, each with `source`, `detail-type` and `detail`. Required.
+	// 1 to 10 events as JSON, each with `source`, `detail-type` and `detail`; or only their details. Required.
 	Events []string `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
 	// The language of the schema. The default is `OPEN_API3`.
 	Type          SchemaType `protobuf:"varint,2,opt,name=type,proto3,enum=bascule.v1.SchemaType" json:"type,omitempty"`

@@ -1615,6 +1615,8 @@ type CreateSchemaResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The schema.
 	Schema *Schema `protobuf:"bytes,1,opt,name=schema,proto3" json:"schema,omitempty"`
+	// Up to 10 keywords of a new version that check nothing, with the code KEYWORD_IGNORED.
+	Warnings []*Warning `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Control index of the change. For a dry run, the index of the view that was checked.
 	ControlIndex  uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1654,6 +1656,13 @@ func (*CreateSchemaResponse) Descriptor() ([]byte, []int) {
 func (x *CreateSchemaResponse) GetSchema() *Schema {
 	if x != nil {
 		return x.Schema
+	}
+	return nil
+}
+
+func (x *CreateSchemaResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -1898,6 +1907,8 @@ type UpdateSchemaResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The schema.
 	Schema *Schema `protobuf:"bytes,1,opt,name=schema,proto3" json:"schema,omitempty"`
+	// Up to 10 keywords of a new version that check nothing, with the code KEYWORD_IGNORED.
+	Warnings []*Warning `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Control index of the change. For a dry run, the index of the view that was checked.
 	ControlIndex  uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1937,6 +1948,13 @@ func (*UpdateSchemaResponse) Descriptor() ([]byte, []int) {
 func (x *UpdateSchemaResponse) GetSchema() *Schema {
 	if x != nil {
 		return x.Schema
+	}
+	return nil
+}
+
+func (x *UpdateSchemaResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -2959,7 +2977,7 @@ var File_bascule_v1_schemas_proto protoreflect.FileDescriptor
 const file_bascule_v1_schemas_proto_rawDesc = "" +
 	"\n" +
 	"\x18bascule/v1/schemas.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x03\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x03\n" +
 	"\bRegistry\x12$\n" +
 	"\x04name\x18\x01 \x01(\tB\x10\xca\xc1\x18\fRegistryNameR\x04name\x12!\n" +
 	"\x03arn\x18\x02 \x01(\tB\x0f\xca\xc1\x18\vRegistryArnR\x03arn\x12 \n" +
@@ -3091,9 +3109,10 @@ const file_bascule_v1_schemas_proto_rawDesc = "" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"m\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9e\x01\n" +
 	"\x14CreateSchemaResponse\x120\n" +
-	"\x06schema\x18\x01 \x01(\v2\x12.bascule.v1.SchemaB\x04\xd0\xc1\x18\x01R\x06schema\x12#\n" +
+	"\x06schema\x18\x01 \x01(\v2\x12.bascule.v1.SchemaB\x04\xd0\xc1\x18\x01R\x06schema\x12/\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb2\x01\n" +
 	"\x15DescribeSchemaRequest\x12)\n" +
 	"\rregistry_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\fregistryName\x12&\n" +
@@ -3117,9 +3136,10 @@ const file_bascule_v1_schemas_proto_rawDesc = "" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\n" +
 	"\n" +
-	"\b_content\"m\n" +
+	"\b_content\"\x9e\x01\n" +
 	"\x14UpdateSchemaResponse\x120\n" +
-	"\x06schema\x18\x01 \x01(\v2\x12.bascule.v1.SchemaB\x04\xd0\xc1\x18\x01R\x06schema\x12#\n" +
+	"\x06schema\x18\x01 \x01(\v2\x12.bascule.v1.SchemaB\x04\xd0\xc1\x18\x01R\x06schema\x12/\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb2\x01\n" +
 	"\x13DeleteSchemaRequest\x12)\n" +
 	"\rregistry_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\fregistryName\x12&\n" +
@@ -3300,6 +3320,7 @@ var file_bascule_v1_schemas_proto_goTypes = []any{
 	nil,                                  // 45: bascule.v1.CreateSchemaRequest.TagsEntry
 	(*timestamppb.Timestamp)(nil),        // 46: google.protobuf.Timestamp
 	(*PolicyWarning)(nil),                // 47: bascule.v1.PolicyWarning
+	(*Warning)(nil),                      // 48: bascule.v1.Warning
 }
 var file_bascule_v1_schemas_proto_depIdxs = []int32{
 	42, // 0: bascule.v1.Registry.tags:type_name -> bascule.v1.Registry.TagsEntry
@@ -3324,57 +3345,59 @@ var file_bascule_v1_schemas_proto_depIdxs = []int32{
 	1,  // 19: bascule.v1.CreateSchemaRequest.compatibility:type_name -> bascule.v1.SchemaCompatibility
 	45, // 20: bascule.v1.CreateSchemaRequest.tags:type_name -> bascule.v1.CreateSchemaRequest.TagsEntry
 	20, // 21: bascule.v1.CreateSchemaResponse.schema:type_name -> bascule.v1.Schema
-	20, // 22: bascule.v1.DescribeSchemaResponse.schema:type_name -> bascule.v1.Schema
-	0,  // 23: bascule.v1.UpdateSchemaRequest.type:type_name -> bascule.v1.SchemaType
-	1,  // 24: bascule.v1.UpdateSchemaRequest.compatibility:type_name -> bascule.v1.SchemaCompatibility
-	20, // 25: bascule.v1.UpdateSchemaResponse.schema:type_name -> bascule.v1.Schema
-	20, // 26: bascule.v1.ListSchemasResponse.schemas:type_name -> bascule.v1.Schema
-	0,  // 27: bascule.v1.SchemaVersion.type:type_name -> bascule.v1.SchemaType
-	46, // 28: bascule.v1.SchemaVersion.creation_time:type_name -> google.protobuf.Timestamp
-	31, // 29: bascule.v1.ListSchemaVersionsResponse.schema_versions:type_name -> bascule.v1.SchemaVersion
-	20, // 30: bascule.v1.FoundSchema.schema:type_name -> bascule.v1.Schema
-	31, // 31: bascule.v1.FoundSchema.schema_versions:type_name -> bascule.v1.SchemaVersion
-	37, // 32: bascule.v1.SearchSchemasResponse.schemas:type_name -> bascule.v1.FoundSchema
-	40, // 33: bascule.v1.CheckEventResponse.violation:type_name -> bascule.v1.SchemaViolation
-	4,  // 34: bascule.v1.Schemas.CreateRegistry:input_type -> bascule.v1.CreateRegistryRequest
-	6,  // 35: bascule.v1.Schemas.DescribeRegistry:input_type -> bascule.v1.DescribeRegistryRequest
-	8,  // 36: bascule.v1.Schemas.UpdateRegistry:input_type -> bascule.v1.UpdateRegistryRequest
-	10, // 37: bascule.v1.Schemas.DeleteRegistry:input_type -> bascule.v1.DeleteRegistryRequest
-	12, // 38: bascule.v1.Schemas.ListRegistries:input_type -> bascule.v1.ListRegistriesRequest
-	14, // 39: bascule.v1.Schemas.PutRegistryPolicy:input_type -> bascule.v1.PutRegistryPolicyRequest
-	16, // 40: bascule.v1.Schemas.GetRegistryPolicy:input_type -> bascule.v1.GetRegistryPolicyRequest
-	18, // 41: bascule.v1.Schemas.DeleteRegistryPolicy:input_type -> bascule.v1.DeleteRegistryPolicyRequest
-	21, // 42: bascule.v1.Schemas.CreateSchema:input_type -> bascule.v1.CreateSchemaRequest
-	23, // 43: bascule.v1.Schemas.DescribeSchema:input_type -> bascule.v1.DescribeSchemaRequest
-	25, // 44: bascule.v1.Schemas.UpdateSchema:input_type -> bascule.v1.UpdateSchemaRequest
-	27, // 45: bascule.v1.Schemas.DeleteSchema:input_type -> bascule.v1.DeleteSchemaRequest
-	29, // 46: bascule.v1.Schemas.ListSchemas:input_type -> bascule.v1.ListSchemasRequest
-	32, // 47: bascule.v1.Schemas.ListSchemaVersions:input_type -> bascule.v1.ListSchemaVersionsRequest
-	34, // 48: bascule.v1.Schemas.DeleteSchemaVersion:input_type -> bascule.v1.DeleteSchemaVersionRequest
-	36, // 49: bascule.v1.Schemas.SearchSchemas:input_type -> bascule.v1.SearchSchemasRequest
-	39, // 50: bascule.v1.Schemas.CheckEvent:input_type -> bascule.v1.CheckEventRequest
-	5,  // 51: bascule.v1.Schemas.CreateRegistry:output_type -> bascule.v1.CreateRegistryResponse
-	7,  // 52: bascule.v1.Schemas.DescribeRegistry:output_type -> bascule.v1.DescribeRegistryResponse
-	9,  // 53: bascule.v1.Schemas.UpdateRegistry:output_type -> bascule.v1.UpdateRegistryResponse
-	11, // 54: bascule.v1.Schemas.DeleteRegistry:output_type -> bascule.v1.DeleteRegistryResponse
-	13, // 55: bascule.v1.Schemas.ListRegistries:output_type -> bascule.v1.ListRegistriesResponse
-	15, // 56: bascule.v1.Schemas.PutRegistryPolicy:output_type -> bascule.v1.PutRegistryPolicyResponse
-	17, // 57: bascule.v1.Schemas.GetRegistryPolicy:output_type -> bascule.v1.GetRegistryPolicyResponse
-	19, // 58: bascule.v1.Schemas.DeleteRegistryPolicy:output_type -> bascule.v1.DeleteRegistryPolicyResponse
-	22, // 59: bascule.v1.Schemas.CreateSchema:output_type -> bascule.v1.CreateSchemaResponse
-	24, // 60: bascule.v1.Schemas.DescribeSchema:output_type -> bascule.v1.DescribeSchemaResponse
-	26, // 61: bascule.v1.Schemas.UpdateSchema:output_type -> bascule.v1.UpdateSchemaResponse
-	28, // 62: bascule.v1.Schemas.DeleteSchema:output_type -> bascule.v1.DeleteSchemaResponse
-	30, // 63: bascule.v1.Schemas.ListSchemas:output_type -> bascule.v1.ListSchemasResponse
-	33, // 64: bascule.v1.Schemas.ListSchemaVersions:output_type -> bascule.v1.ListSchemaVersionsResponse
-	35, // 65: bascule.v1.Schemas.DeleteSchemaVersion:output_type -> bascule.v1.DeleteSchemaVersionResponse
-	38, // 66: bascule.v1.Schemas.SearchSchemas:output_type -> bascule.v1.SearchSchemasResponse
-	41, // 67: bascule.v1.Schemas.CheckEvent:output_type -> bascule.v1.CheckEventResponse
-	51, // [51:68] is the sub-list for method output_type
-	34, // [34:51] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	48, // 22: bascule.v1.CreateSchemaResponse.warnings:type_name -> bascule.v1.Warning
+	20, // 23: bascule.v1.DescribeSchemaResponse.schema:type_name -> bascule.v1.Schema
+	0,  // 24: bascule.v1.UpdateSchemaRequest.type:type_name -> bascule.v1.SchemaType
+	1,  // 25: bascule.v1.UpdateSchemaRequest.compatibility:type_name -> bascule.v1.SchemaCompatibility
+	20, // 26: bascule.v1.UpdateSchemaResponse.schema:type_name -> bascule.v1.Schema
+	48, // 27: bascule.v1.UpdateSchemaResponse.warnings:type_name -> bascule.v1.Warning
+	20, // 28: bascule.v1.ListSchemasResponse.schemas:type_name -> bascule.v1.Schema
+	0,  // 29: bascule.v1.SchemaVersion.type:type_name -> bascule.v1.SchemaType
+	46, // 30: bascule.v1.SchemaVersion.creation_time:type_name -> google.protobuf.Timestamp
+	31, // 31: bascule.v1.ListSchemaVersionsResponse.schema_versions:type_name -> bascule.v1.SchemaVersion
+	20, // 32: bascule.v1.FoundSchema.schema:type_name -> bascule.v1.Schema
+	31, // 33: bascule.v1.FoundSchema.schema_versions:type_name -> bascule.v1.SchemaVersion
+	37, // 34: bascule.v1.SearchSchemasResponse.schemas:type_name -> bascule.v1.FoundSchema
+	40, // 35: bascule.v1.CheckEventResponse.violation:type_name -> bascule.v1.SchemaViolation
+	4,  // 36: bascule.v1.Schemas.CreateRegistry:input_type -> bascule.v1.CreateRegistryRequest
+	6,  // 37: bascule.v1.Schemas.DescribeRegistry:input_type -> bascule.v1.DescribeRegistryRequest
+	8,  // 38: bascule.v1.Schemas.UpdateRegistry:input_type -> bascule.v1.UpdateRegistryRequest
+	10, // 39: bascule.v1.Schemas.DeleteRegistry:input_type -> bascule.v1.DeleteRegistryRequest
+	12, // 40: bascule.v1.Schemas.ListRegistries:input_type -> bascule.v1.ListRegistriesRequest
+	14, // 41: bascule.v1.Schemas.PutRegistryPolicy:input_type -> bascule.v1.PutRegistryPolicyRequest
+	16, // 42: bascule.v1.Schemas.GetRegistryPolicy:input_type -> bascule.v1.GetRegistryPolicyRequest
+	18, // 43: bascule.v1.Schemas.DeleteRegistryPolicy:input_type -> bascule.v1.DeleteRegistryPolicyRequest
+	21, // 44: bascule.v1.Schemas.CreateSchema:input_type -> bascule.v1.CreateSchemaRequest
+	23, // 45: bascule.v1.Schemas.DescribeSchema:input_type -> bascule.v1.DescribeSchemaRequest
+	25, // 46: bascule.v1.Schemas.UpdateSchema:input_type -> bascule.v1.UpdateSchemaRequest
+	27, // 47: bascule.v1.Schemas.DeleteSchema:input_type -> bascule.v1.DeleteSchemaRequest
+	29, // 48: bascule.v1.Schemas.ListSchemas:input_type -> bascule.v1.ListSchemasRequest
+	32, // 49: bascule.v1.Schemas.ListSchemaVersions:input_type -> bascule.v1.ListSchemaVersionsRequest
+	34, // 50: bascule.v1.Schemas.DeleteSchemaVersion:input_type -> bascule.v1.DeleteSchemaVersionRequest
+	36, // 51: bascule.v1.Schemas.SearchSchemas:input_type -> bascule.v1.SearchSchemasRequest
+	39, // 52: bascule.v1.Schemas.CheckEvent:input_type -> bascule.v1.CheckEventRequest
+	5,  // 53: bascule.v1.Schemas.CreateRegistry:output_type -> bascule.v1.CreateRegistryResponse
+	7,  // 54: bascule.v1.Schemas.DescribeRegistry:output_type -> bascule.v1.DescribeRegistryResponse
+	9,  // 55: bascule.v1.Schemas.UpdateRegistry:output_type -> bascule.v1.UpdateRegistryResponse
+	11, // 56: bascule.v1.Schemas.DeleteRegistry:output_type -> bascule.v1.DeleteRegistryResponse
+	13, // 57: bascule.v1.Schemas.ListRegistries:output_type -> bascule.v1.ListRegistriesResponse
+	15, // 58: bascule.v1.Schemas.PutRegistryPolicy:output_type -> bascule.v1.PutRegistryPolicyResponse
+	17, // 59: bascule.v1.Schemas.GetRegistryPolicy:output_type -> bascule.v1.GetRegistryPolicyResponse
+	19, // 60: bascule.v1.Schemas.DeleteRegistryPolicy:output_type -> bascule.v1.DeleteRegistryPolicyResponse
+	22, // 61: bascule.v1.Schemas.CreateSchema:output_type -> bascule.v1.CreateSchemaResponse
+	24, // 62: bascule.v1.Schemas.DescribeSchema:output_type -> bascule.v1.DescribeSchemaResponse
+	26, // 63: bascule.v1.Schemas.UpdateSchema:output_type -> bascule.v1.UpdateSchemaResponse
+	28, // 64: bascule.v1.Schemas.DeleteSchema:output_type -> bascule.v1.DeleteSchemaResponse
+	30, // 65: bascule.v1.Schemas.ListSchemas:output_type -> bascule.v1.ListSchemasResponse
+	33, // 66: bascule.v1.Schemas.ListSchemaVersions:output_type -> bascule.v1.ListSchemaVersionsResponse
+	35, // 67: bascule.v1.Schemas.DeleteSchemaVersion:output_type -> bascule.v1.DeleteSchemaVersionResponse
+	38, // 68: bascule.v1.Schemas.SearchSchemas:output_type -> bascule.v1.SearchSchemasResponse
+	41, // 69: bascule.v1.Schemas.CheckEvent:output_type -> bascule.v1.CheckEventResponse
+	53, // [53:70] is the sub-list for method output_type
+	36, // [36:53] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_bascule_v1_schemas_proto_init() }
@@ -3385,6 +3408,7 @@ func file_bascule_v1_schemas_proto_init() {
 	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_policy_warning_proto_init()
+	file_bascule_v1_warning_proto_init()
 	file_bascule_v1_schemas_proto_msgTypes[5].OneofWrappers = []any{}
 	file_bascule_v1_schemas_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use bascule_cli_io::explain::chain;
-use bascule_cli_io::inputs::yaml::{Node, Value};
+use bascule_cli_io::inputs::yaml::{self, Node, Value};
 use bascule_cli_io::inputs::{self, Problem};
 use bascule_cli_io::limits::DOCUMENT_MAX_BYTES;
 
@@ -64,7 +64,12 @@ fn resource(kind: &'static ResourceType, item: &Node, folder: &Path) -> Result<D
 fn document_file(entry: &Node, folder: &Path) -> Result<(PathBuf, String), Problem> {
     let path = folder.join(inputs::expand_home(entry.read::<String>()?));
     match inputs::text("file", &path, DOCUMENT_MAX_BYTES) {
-        Ok(content) => Ok((path, content)),
+        Ok(content) => {
+            let located =
+                |it: Problem| format!("`{}`: line {} of `{}`: {}", entry.key, it.line, path.display(), it.text);
+            let content = yaml::mapping_as_json(content).map_err(|it| Problem::new(entry.line, located(it)))?;
+            Ok((path, content))
+        }
         Err(error) => Err(Problem::new(entry.line, format!("`{}`: {}", entry.key, chain(&error)))
             .with_hint("the path is relative to the folder of this file")),
     }

@@ -37,6 +37,9 @@ pub enum InferError {
         "an event needs `source` and `detail-type`, of at most {NAME_LIMIT_CHARS} characters, and an object `detail`"
     )]
     NotAnEvent,
+    /// It is a whole event, or no object.
+    #[error("it must be a JSON object without an envelope, like the first; give only whole events, or only details")]
+    NotADetail,
 }
 
 /// What some events have in common. Merging only ever widens it, so it stops changing.
@@ -54,8 +57,7 @@ impl Shape {
     /// # Errors
     /// Fails if the text is not an event with its envelope.
     pub fn of(event: &str) -> Result<Self, InferError> {
-        let event: Value = serde_json::from_str(event)
-            .map_err(|error| InferError::NotJson { line: error.line(), column: error.column() })?;
+        let event = parse(event)?;
         let text =
             |name: &str| event[name].as_str().filter(|it| it.chars().count() <= NAME_LIMIT_CHARS).map(str::to_owned);
         let (source, detail_type) = (text("source"), text("detail-type"));
@@ -65,6 +67,28 @@ impl Shape {
         let mut detail = Node::of(&event["detail"], SHAPE_LIMIT_DEPTH);
         detail.fit();
         Ok(Self { source, detail_type, detail })
+    }
+
+    /// The shape of a JSON object that has no envelope.
+    ///
+    /// # Errors
+    /// Fails if the text is no object, or looks like a whole event.
+    pub fn of_detail(detail: &str) -> Result<Self, InferError> {
+        let has_envelope =
+            |it: &Value| it.get("detail-type").is_some() || it.get("source").and(it.get("detail")).is_some();
+        let value = Some(parse(detail)?).filter(|it| it.is_object() && !has_envelope(it));
+        let mut detail = Node::of(&value.ok_or(InferError::NotADetail)?, SHAPE_LIMIT_DEPTH);
+        detail.fit();
+        Ok(Self { source: None, detail_type: None, detail })
+    }
+
+    /// Writes a schema of the detail alone.
+    #[must_use]
+    pub fn to_detail_schema(&self, format: Format) -> String {
+        let mut detail = self.detail.to_schema(format);
+        let Some(draft) = draft_of(format) else { return openapi("Event", &json!({"Event": detail})) };
+        detail["$schema"] = json!(draft);
+        detail.to_string()
     }
 
     /// Widens the shape so that it covers `other` too.
@@ -100,15 +124,10 @@ impl Shape {
             }
         }
         let detail = self.detail.to_schema(format);
-        let draft = match format {
-            Format::Draft4 => "http://json-schema.org/draft-04/schema#",
-            Format::Draft2020 => "https://json-schema.org/draft/2020-12/schema",
-            Format::OpenApi3 => {
-                event["properties"]["detail"] = json!({"$ref": "#/components/schemas/Detail"});
-                let info = json!({"version": "1.0.0", "title": self.detail_type.as_deref().unwrap_or("Event")});
-                let components = json!({"schemas": {"AWSEvent": event, "Detail": detail}});
-                return json!({"openapi": "3.0.0", "info": info, "paths": {}, "components": components}).to_string();
-            }
+        let Some(draft) = draft_of(format) else {
+            event["properties"]["detail"] = json!({"$ref": "#/components/schemas/Detail"});
+            let title = self.detail_type.as_deref().unwrap_or("Event");
+            return openapi(title, &json!({"AWSEvent": event, "Detail": detail}));
         };
         event["$schema"] = json!(draft);
         event["properties"]["detail"] = detail;
@@ -126,6 +145,24 @@ impl Shape {
         let written: Value = serde_json::from_str(&shape.to_schema(Format::OpenApi3)).ok()?;
         (written == document).then_some(shape)
     }
+}
+
+fn parse(text: &str) -> Result<Value, InferError> {
+    serde_json::from_str(text).map_err(|error| InferError::NotJson { line: error.line(), column: error.column() })
+}
+
+/// The value of `$schema`, which OpenAPI does not have.
+const fn draft_of(format: Format) -> Option<&'static str> {
+    match format {
+        Format::Draft4 => Some("http://json-schema.org/draft-04/schema#"),
+        Format::Draft2020 => Some("https://json-schema.org/draft/2020-12/schema"),
+        Format::OpenApi3 => None,
+    }
+}
+
+fn openapi(title: &str, schemas: &Value) -> String {
+    let info = json!({"version": "1.0.0", "title": title});
+    json!({"openapi": "3.0.0", "info": info, "paths": {}, "components": {"schemas": schemas}}).to_string()
 }
 
 /// The values that were seen at one place. The default has seen no value, like the items of an empty array.

@@ -130,6 +130,11 @@ impl Schema {
         self.describes
     }
 
+    /// The first few keywords that check nothing although they seem to, such as misspelled ones.
+    pub fn ignored_keywords(&self) -> &[SchemaError] {
+        &self.graph.ignored
+    }
+
     /// The value of `x-amazon-events-source`.
     pub fn source(&self) -> Option<&str> {
         self.annotation(keywords::SOURCE)

@@ -255,3 +255,29 @@ async fn folders_work_without_rights_to_schemas() -> Outcome {
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_schema_can_be_yaml_and_its_misspelled_keywords_are_named() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let terminal = terminal(&daemon)?;
+    let (folder, broken) = (terminal.path("folder"), terminal.path("broken.yaml"));
+    fs::create_dir(&folder)?;
+    let yaml =
+        "\u{feff}openapi: 3.0.3\r\ncomponents:\r\n  schemas:\r\n    Order: {required: [id], maxProperteis: 2}\r\n";
+    fs::write(folder.join("api.txt"), yaml)?;
+    fs::write(&broken, "openapi: 3.0.3\nopenapi: 3.1.0\n")?;
+    let schemas = "Schemas: [{SchemaName: A, RegistryName: shop, Type: OpenApi3, ContentFile: api.txt}]";
+    fs::write(folder.join("all.yaml"), format!("Registries: [{{RegistryName: shop}}]\n{schemas}"))?;
+    let (create, at) = ("schema create A --registry shop --type openapi3 --content", folder.display());
+    check(
+        &terminal,
+        &[
+            ("registry create shop", 0, "created"),
+            (&format!("{create} @{}", broken.display()), 2, "line 2"),
+            (&format!("{create} @{at}/api.txt"), 0, "Did you mean `maxProperties`?"),
+            (r#"schema check A --registry shop --detail {"a":1}"#, 1, "id"),
+            (&format!("plan {at}"), 0, "nothing to do"),
+            (r#"schema infer --event {"key":"value"}"#, 0, r#""key""#),
+        ],
+    )
+}

@@ -93,6 +93,21 @@ pub fn documents(text: &str) -> Result<Vec<Node>, Problem> {
     parse(text, tagged)
 }
 
+/// Converts a YAML mapping to JSON. Any other text is returned unchanged, so that its reader can explain what is wrong.
+///
+/// # Errors
+/// Fails if the text starts like a mapping but is invalid, or has several documents.
+pub fn mapping_as_json(text: String) -> Result<String, Problem> {
+    if text.trim_start().starts_with(['{', '[', '"']) || !text.contains(':') {
+        return Ok(text);
+    }
+    match &documents(&text)?[..] {
+        [only @ Node { value: Value::Map(_), .. }] => Ok(only.read::<serde_json::Value>()?.to_string()),
+        [_, second, ..] => Err(Problem::new(second.line, "a second YAML document starts here; give only one")),
+        _ => Ok(text),
+    }
+}
+
 /// Like [`documents`], and expands CloudFormation's tags: `!Sub x` becomes `{Fn::Sub: x}`.
 ///
 /// # Errors

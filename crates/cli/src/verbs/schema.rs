@@ -17,7 +17,7 @@ use bascule_cli_io::output::record::Record;
 use bascule_cli_io::output::{Column, CommandOutput, OutputBlock};
 use bascule_plan::catalog::schemas::SCHEMA;
 
-use crate::verbs::resource::flags::{document, one_of, pairs};
+use crate::verbs::resource::flags::{json_or_yaml, one_of, pairs};
 use crate::verbs::resource::{commands, with_document};
 use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message};
 
@@ -58,9 +58,9 @@ commands! {
         /// The schema's language: JSON Schema Draft 4 or 2020-12, or OpenAPI 3
         #[arg(long = "type", value_name = "TYPE", ignore_case = true, value_parser = one_of(TYPES))]
         language: i32 => r#type,
-        /// The schema: JSON, `@FILE`, or `-` for stdin
+        /// The schema: JSON or YAML, `@FILE`, or `-` for stdin
         #[arg(long, value_name = "JSON")]
-        content: String => content = document("--content"),
+        content: String => content = json_or_yaml("--content"),
     },
     optional: {
         /// What a new version must have in common with the one before; none for a new schema

@@ -67,7 +67,20 @@ fn large_and_deep_events_give_a_schema_that_compiles() {
 }
 
 #[test]
+fn an_object_without_an_envelope_gives_a_schema_of_the_detail() {
+    let shape = Shape::of_detail(r#"{"amount":5}"#).unwrap();
+    for format in [Format::Draft4, Format::Draft2020, Format::OpenApi3] {
+        let schema = crate::Schema::compile(format, &shape.to_detail_schema(format)).unwrap();
+        assert!(schema.validate(r#"{"amount":6}"#).is_ok() && schema.validate(r#"{"amount":"6"}"#).is_err());
+        assert_eq!((schema.describes(), schema.ignored_keywords()), (crate::Describes::Detail, &[][..]));
+    }
+}
+
+#[test]
 fn other_texts_are_refused() {
+    for text in ["[]", r#"{"detail-type":"a"}"#, r#"{"source":"a","detailType":"b","detail":{}}"#] {
+        assert_eq!(Shape::of_detail(text), Err(InferError::NotADetail));
+    }
     assert_eq!(Shape::of(r#"{"amount":5}"#), Err(InferError::NotAnEvent));
     assert_eq!(Shape::of("{"), Err(InferError::NotJson { line: 1, column: 1 }));
     let edited =

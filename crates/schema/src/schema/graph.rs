@@ -19,11 +19,14 @@ use crate::limits::{
 
 /// The address of a schema that has no identifier.
 const BASE: &str = "json-schema:///";
+const IGNORED_LIMIT_KEYWORDS: usize = 10;
 
 pub(super) struct Graph {
     pub draft: Draft,
     /// The root is the first.
     pub subschemas: Vec<Subschema>,
+    /// The first few keywords that check nothing although they seem to.
+    pub ignored: Vec<SchemaError>,
 }
 
 pub(super) struct Subschema {
@@ -85,8 +88,8 @@ impl Graph {
             resolver.in_subresource(resource).and_then(|own| own.lookup(&format!("#{path}"))).map_err(refuse)?;
         let asserts = draft != referencing::Draft::Draft202012
             || registry.find_vocabularies(draft, document).contains(&Vocabulary::Validation);
-        let mut reader =
-            Reader { registry: &registry, root, asserts, pointers, found: Vec::new(), indexes: HashMap::new() };
+        let (found, indexes, ignored) = Default::default();
+        let mut reader = Reader { registry: &registry, root, asserts, pointers, found, indexes, ignored };
         reader.add(start.contents(), start.resolver(), &Scope::new(), &root.pointer)?;
         let (mut subschemas, mut bytes) = (Vec::new(), 0);
         while let Some(found) = reader.found.get(subschemas.len()).cloned() {
@@ -101,7 +104,7 @@ impl Graph {
             }
             subschemas.push(subschema);
         }
-        Ok(Self { draft: root.draft, subschemas })
+        Ok(Self { draft: root.draft, subschemas, ignored: reader.ignored })
     }
 
     /// Follows subschemas that are nothing but a reference. A cycle of them ends anywhere; `units` refuses it.
@@ -131,6 +134,7 @@ struct Reader<'a> {
     pointers: HashMap<*const Value, String>,
     found: Vec<Found<'a>>,
     indexes: HashMap<(*const Value, Scope<'a>), usize>,
+    ignored: Vec<SchemaError>,
 }
 
 impl<'a> Reader<'a> {
@@ -184,6 +188,7 @@ impl<'a> Reader<'a> {
         for (keyword, value) in written {
             let name =
                 translated_from.map_or(Some(keyword.as_str()), |from| keywords::translated(from, keyword, written));
+            self.note_if_ignored(found, keyword, name.and_then(|name| keywords::role(draft, name)), ignores_siblings);
             let Some(keyword) = name else { continue };
             match keywords::role(draft, keyword) {
                 Some(Role::Annotation) if keyword == "default" || value.is_string() => {
@@ -227,6 +232,19 @@ impl<'a> Reader<'a> {
             subschema.body["allOf"] = all.into();
         }
         Ok(subschema)
+    }
+
+    fn note_if_ignored(&mut self, found: &Found<'a>, keyword: &str, role: Option<Role>, ignores_siblings: bool) {
+        let why = match role {
+            _ if self.ignored.len() == IGNORED_LIMIT_KEYWORDS || (keyword == "nullable" && self.root.has_nullable) => {
+                None
+            }
+            None => keywords::why_ignored(keyword),
+            Some(Role::Annotation) => None,
+            Some(_) => ignores_siblings.then(|| "it stands beside a `$ref`. Put both into an `allOf`".to_owned()),
+        };
+        let place = || format!("{}/{}", found.pointer, escaped(keyword));
+        self.ignored.extend(why.map(|why| SchemaError::new(&place(), why)).filter(|it| !self.ignored.contains(it)));
     }
 
     fn check_dialect(&self, found: &Found<'a>) -> Result<(), SchemaError> {

@@ -39,6 +39,33 @@ pub(super) fn role(draft: Draft, keyword: &str) -> Option<Role> {
     }
 }
 
+/// The keywords that decide validity in some draft, to suggest in place of a misspelled one.
+const DECIDING: &str = "type enum const multipleOf minimum maximum exclusiveMinimum exclusiveMaximum pattern minLength \
+    maxLength minItems maxItems uniqueItems required minProperties maxProperties minContains maxContains \
+    dependentRequired allOf anyOf oneOf not if then else dependentSchemas dependencies properties patternProperties \
+    additionalProperties items prefixItems contains propertyNames unevaluatedItems unevaluatedProperties additionalItems \
+    nullable $ref";
+/// The keywords without a [`Role`] that no author expects to check anything.
+const HARMLESS: &str = "$schema $id id $ref $dynamicRef $anchor $dynamicAnchor $vocabulary $comment $defs definitions \
+    example examples deprecated readOnly writeOnly discriminator xml externalDocs contentEncoding contentMediaType \
+    contentSchema";
+
+/// Says why a keyword that has no role is ignored, unless its author can be expected to know.
+pub(super) fn why_ignored(keyword: &str) -> Option<String> {
+    if keyword.starts_with("x-") || HARMLESS.split(' ').any(|it| it == keyword) {
+        return None;
+    }
+    if DECIDING.split(' ').any(|it| it == keyword) {
+        return Some("it has no effect here in this version of JSON Schema".to_owned());
+    }
+    let plain = keyword.chars().take(32).collect::<String>().to_ascii_lowercase();
+    let distances = DECIDING.split(' ').map(|it| (strsim::osa_distance(&plain, &it.to_ascii_lowercase()), it));
+    Some(match distances.min().filter(|(distance, _)| *distance <= plain.len() / 4) {
+        Some((_, similar)) => format!("it is not a keyword. Did you mean `{similar}`?"),
+        None => "it is not a keyword. The name of a field belongs inside `properties`".to_owned(),
+    })
+}
+
 /// The name in 2020-12 of a keyword in a subschema of Draft 6 or 7, or `None` if that draft ignores it there.
 pub(super) fn translated<'a>(
     from: referencing::Draft,

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser, ValueParser};
 
 use bascule_cli_io::error::Error;
-use bascule_cli_io::inputs::Inputs;
+use bascule_cli_io::inputs::{Inputs, yaml};
 
 use crate::verbs::pairs::parse_pairs;
 
@@ -29,6 +29,17 @@ pub fn one_of<E: Into<i32> + 'static>(choices: impl IntoIterator<Item = (&'stati
 /// Fails if the input is unreadable, empty, too large or not text.
 pub fn document(flag: &'static str, argument: String, inputs: &mut Inputs) -> Result<String, Error> {
     inputs.document(flag, &argument)
+}
+
+/// Reads a [`document`], and converts it to JSON if it is YAML.
+///
+/// # Errors
+/// Fails like [`document`], or if the YAML is invalid.
+pub fn json_or_yaml(flag: &'static str, argument: String, inputs: &mut Inputs) -> Result<String, Error> {
+    yaml::mapping_as_json(document(flag, argument, inputs)?).map_err(|it| Error::Argument {
+        flag,
+        problem: format!("it is neither JSON nor valid YAML: line {}: {}", it.line, it.text),
+    })
 }
 
 /// Reads repeated `KEY=VALUE` arguments, such as tags.

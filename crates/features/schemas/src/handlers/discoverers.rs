@@ -127,12 +127,14 @@ fn check_infer(_: &Authorized, request: GetDiscoveredSchemaRequest) -> Result<(F
 
 fn infer(format: Format, events: &[String]) -> Result<String, Refusal> {
     let mut merged: Option<Shape> = None;
+    let are_details = events.first().is_some_and(|first| Shape::of_detail(first).is_ok());
     for (index, event) in events.iter().enumerate() {
-        let shape = Shape::of(event)
+        let shape = if are_details { Shape::of_detail(event) } else { Shape::of(event) }
             .map_err(|why| errors::field(&format!("Events[{index}]"), why.to_string(), "").because(Cause::NotJson))?;
         merged.get_or_insert_with(|| shape.clone()).merge(shape);
     }
-    Ok(merged.map(|shape| shape.to_schema(format)).unwrap_or_default())
+    let write = if are_details { Shape::to_detail_schema } else { Shape::to_schema };
+    Ok(merged.map(|shape| write(&shape, format)).unwrap_or_default())
 }
 
 impl Handlers {

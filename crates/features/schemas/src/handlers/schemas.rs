@@ -14,7 +14,7 @@ use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
 use bascule_api::v1::{
     self, CreateSchemaRequest, DeleteSchemaRequest, DeleteSchemaVersionRequest, DeleteSchemaVersionResponse,
-    ListSchemasRequest, SchemaCompatibility, SchemaDescribes, SchemaType, UpdateSchemaRequest,
+    ListSchemasRequest, SchemaCompatibility, SchemaDescribes, SchemaType, UpdateSchemaRequest, Warning,
 };
 use bascule_handlers::resource_handlers;
 use bascule_handlers::resources::{Draft, ResourceChange, ResourceDefinition, check_change, specialize_error};
@@ -81,7 +81,7 @@ impl ResourceDefinition for Schemas {
         }
         let mode = draft.resource.compatibility();
         let encode = move || new_version(format, &content, mode, newest.as_ref());
-        draft.version = SCHEMAS.run(&*draft.services.spawn, encode).await??;
+        (draft.version, draft.warnings) = SCHEMAS.run(&*draft.services.spawn, encode).await??;
         Ok(())
     }
 
@@ -141,7 +141,7 @@ fn new_version(
     content: &str,
     mode: SchemaCompatibility,
     newest: Option<&SchemaVersion>,
-) -> Result<Bytes, Refusal> {
+) -> Result<(Bytes, Vec<Warning>), Refusal> {
     let new = Schema::compile(format, content).map_err(|why| {
         errors::field("Content", format!("at {why}"), "").because(why.is_syntax.then_some(Cause::SchemaNotJson))
     })?;
@@ -165,7 +165,13 @@ fn new_version(
             return Err(errors::field("Content", reason, "").with_metadata("compatibility", mode));
         }
     }
-    Ok(SchemaVersion::encode(format, content, &new))
+    let warnings = new.ignored_keywords().iter().map(|it| Warning {
+        warning_code: "KEYWORD_IGNORED".to_owned(),
+        subject: it.place.clone(),
+        warning_message: format!("`{}` is ignored: {}", it.place, it.cause),
+        ..Warning::default()
+    });
+    Ok((SchemaVersion::encode(format, content, &new), warnings.collect()))
 }
 
 /// Fails if a resource of the schema's account names this version in its field `schema_version`.

@@ -152,3 +152,24 @@ fn long_names_and_values_are_shortened() {
     }
     assert!(violation.rule.ends_with("/enum"), "{violation}");
 }
+
+#[test]
+fn keywords_that_check_nothing_are_listed() {
+    let (old, new) = (Format::Draft4, Format::Draft2020);
+    for (format, content, place, why) in [
+        (new, r#"{"requried":["id"]}"#, "#/requried", "Did you mean `required`?"),
+        (new, r#"{"properties":{"a":{"min_length":1}}}"#, "#/properties/a/min_length", "`minLength`"),
+        (new, r#"{"type":"object","amount":{"type":"number"}}"#, "#/amount", "inside `properties`"),
+        (old, r#"{"const":1}"#, "#/const", "no effect"),
+        (new, r#"{"type":"string","nullable":true}"#, "#/nullable", "no effect"),
+        (old, r##"{"$ref":"#/definitions/a","minimum":1,"definitions":{"a":{}}}"##, "#/minimum", "beside a `$ref`"),
+        (new, r#"{"$comment":"","x-own":1,"examples":[],"title":"t","properties":{"requried":{}}}"#, "", ""),
+    ] {
+        let schema = Schema::compile(format, content).unwrap();
+        match schema.ignored_keywords() {
+            [] => assert_eq!(place, "", "{content}"),
+            [only] => assert!(only.place == place && only.cause.contains(why), "{only}"),
+            all => panic!("{all:?}"),
+        }
+    }
+}
