@@ -49,6 +49,8 @@ pub struct ResourceType {
     pub automatic_parents: &'static [&'static str],
     /// A list request that leaves out the resources that are neither exported nor pruned.
     pub list_filter: Option<fn() -> Fields>,
+    /// Whether a described resource has done its work, and could not be created again. It is neither exported nor pruned.
+    pub has_ended: fn(&Fields) -> bool,
     /// A create request with the defaults that the cluster fills in. They are not exported, and an update sends them.
     pub defaults: Option<fn() -> Fields>,
     /// Checks a resource in a file.
@@ -86,6 +88,7 @@ impl ResourceType {
             automatic: &[],
             automatic_parents: &[],
             list_filter: None,
+            has_ended: |_| false,
             defaults: None,
             check: |_| Ok(()),
             normalize: |settings, _| settings,

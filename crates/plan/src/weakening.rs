@@ -47,7 +47,7 @@ pub fn of(step: &ApplyStep, wanted: &Setup, live: &Setup, home: Option<&Scope>) 
         (StepResource::Generic(it), StepAction::Delete) if *it.kind == SCHEMA => review.add("deletes all its versions"),
         (StepResource::Generic(it), StepAction::Delete) if *it.kind == LOG_POLICY => review.log_denials(it, ""),
         (StepResource::Generic(it), StepAction::Delete) if *it.kind == crate::catalog::schedules::GROUP => {
-            review.add("deletes its one-time schedules too");
+            review.add("deletes its one-time schedules too, and those that have ended");
         }
         (_, StepAction::Delete) => {}
         (thing, _) => {

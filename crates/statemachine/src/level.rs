@@ -158,6 +158,8 @@ pub enum Feature {
     RuleDigests,
     /// The runs of schedules, and the lanes that deliver them.
     ScheduleRuns,
+    /// Schedules with words in capitals, or with an offset as their time zone.
+    ScheduleSpellings,
     /// The state of scheduled backups.
     ScheduledBackups,
     /// Schedules and their groups.
@@ -203,7 +205,7 @@ impl Feature {
         match self {
             Self::Base => 0,
             Self::DeadLetterQueueRedrive | Self::DeadLettersUnlimited => 3,
-            Self::DenyEverywhere | Self::TargetRecovery => 3,
+            Self::DenyEverywhere | Self::ScheduleSpellings | Self::TargetRecovery => 3,
             Self::UniqueIdentities | Self::AccountQuotas => 3,
             // Release 0.2.0.
             Self::Archives

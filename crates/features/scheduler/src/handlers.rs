@@ -160,6 +160,10 @@ impl Handlers {
         let (mut spec, target) = forms::from_api(&input.given, &scope)?;
         let group = Arn::parse("GroupName", &SCHEDULE_GROUP.arn_of(&scope, split(&input.name).0));
         let old = view.schedule(permit.account(), &input.name).map(|old| spec_of(old)).transpose()?;
+        if spec.timing().has_newer_spelling() {
+            Services::require_feature(view, Feature::ScheduleSpellings)?;
+        }
+        forms::check_will_run(&spec, old.as_ref(), self.services.clock.wall())?;
         let warnings = targets::resolve(
             (&self.services, view.as_ref()),
             &group.map_err(errors::fault)?,

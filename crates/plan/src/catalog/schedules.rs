@@ -34,6 +34,10 @@ pub static SCHEDULE: ResourceType = ResourceType {
     required: &["schedule_expression", "target"],
     needs_describe: true,
     list_filter: Some(|| Fields::of(&v1::ListSchedulesRequest { recurring_only: true, ..Default::default() })),
+    has_ended: |shown| {
+        let schedule: v1::Schedule = shown.message();
+        schedule.state() == ScheduleState::Enabled && schedule.next_runs.is_empty()
+    },
     normalize: without_defaults,
     ..ResourceType::new(
         "schedule",

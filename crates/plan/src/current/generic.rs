@@ -39,6 +39,9 @@ pub async fn list(
                 continue;
             }
             let shown = if kind.needs_describe { describe(kind, &listed, client).await? } else { listed };
+            if (kind.has_ended)(&shown) && !is_in_folder {
+                continue;
+            }
             let mut definition = Definition::new(kind, settings(kind, &shown, client).await?, None);
             for secret in &secrets {
                 let label = format!("{}_{}_{}", kind.noun, definition.name, secret.field);

@@ -186,6 +186,23 @@ pub fn check_content(spec: &ScheduleSpec, scope: &Scope) -> Result<(), Fault> {
     }
 }
 
+/// Checks that a schedule's input is JSON once its placeholders are replaced.
+///
+/// # Errors
+/// Fails with the place of the mistake, but without the input.
+pub fn check_json(spec: &ScheduleSpec) -> Result<(), Fault> {
+    match serde_json::from_str::<serde_json::Value>(&spec.input.replace(ATTEMPT_NUMBER, "1")) {
+        Err(error) if !spec.input.is_empty() => {
+            let (line, column) = (error.line(), error.column());
+            let reason = format!(
+                "a function or a state machine takes only JSON: see line {line}, column {column}. Put text in quotes"
+            );
+            Err(Fault::invalid("Target.Input", reason, ""))
+        }
+        _ => Ok(()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

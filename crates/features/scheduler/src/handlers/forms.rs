@@ -7,7 +7,7 @@ use bascule_ingress::errors;
 use bascule_model::arn::Scope;
 use bascule_model::fault::Fault;
 use bascule_model::limits::{DESCRIPTION_LIMIT_CHARS, SCHEDULE_INPUT_LIMIT_BYTES};
-use bascule_model::schedule::timetable::{Timetable, WINDOW_LIMIT_MINUTES};
+use bascule_model::schedule::timetable::{Timetable, Timing, WINDOW_LIMIT_MINUTES};
 use bascule_model::time::Millis;
 use bascule_permissions::universal_targets;
 use bascule_statemachine::codec::control::schedules::ScheduleSpec;
@@ -60,6 +60,30 @@ pub(super) fn from_api(
     }
     let shared = split_target(ordinary.unwrap_or_else(|| target.clone()), &mut spec)?;
     Ok((spec, shared))
+}
+
+/// Refuses a recurring schedule that would never run. One that has ended can still be disabled, or changed otherwise.
+pub(super) fn check_will_run(spec: &ScheduleSpec, old: Option<&ScheduleSpec>, now: Millis) -> Result<(), Refusal> {
+    let times =
+        |it: &ScheduleSpec| (it.expression.clone(), it.time_zone.clone(), it.start_ms, it.end_ms, it.is_disabled);
+    if spec.is_disabled || spec.at_ms.is_some() || old.map(times) == Some(times(spec)) {
+        return Ok(());
+    }
+    let is_due = |end| {
+        let table = Timetable::parse(&Timing { since: now, end, ..spec.timing() });
+        table.is_ok_and(|table| table.next_after(Millis(0)).is_some())
+    };
+    match spec.end_ms.map(Millis) {
+        end if is_due(end) => Ok(()),
+        Some(end) if is_due(None) => {
+            let reason = format!("the schedule would never run: it has no due time between now, {now}, and this date");
+            Err(errors::field("EndDate", reason, &end.to_string()))
+        }
+        _ => {
+            let reason = "the schedule would never run: the expression has no due time after now and the start date";
+            Err(errors::field("ScheduleExpression", reason, &spec.expression))
+        }
+    }
 }
 
 pub(super) fn state_of(number: i32) -> Result<ScheduleState, Refusal> {
@@ -163,6 +187,28 @@ mod tests {
     use bascule_model::name::AccountId;
 
     use super::*;
+
+    #[test]
+    fn a_schedule_that_would_never_run_is_refused() {
+        let now = Millis::parse("2027-01-01T00:30:00Z").unwrap();
+        let spec =
+            |expression: &str, end_ms| ScheduleSpec { expression: expression.to_owned(), end_ms, ..Default::default() };
+        let (ended, soon) = (spec("rate(1 hour)", Some(1)), Some(now.0 + 60_000));
+        let disabled = ScheduleSpec { is_disabled: true, ..ended.clone() };
+        for (new, old, expected) in [
+            (&spec("rate(1 hour)", soon), None, ""),
+            (&spec("cron(0 * * * ? *)", soon), None, "EndDate"),
+            (&spec("cron(0 0 1 1 ? 2020)", soon), None, "ScheduleExpression"),
+            (&spec("cron(0 0 30 2 ? *)", None), None, "ScheduleExpression"),
+            (&ended, None, "EndDate"),
+            (&ended, Some(&ended), ""),
+            (&disabled, Some(&ended), ""),
+            (&ended, Some(&disabled), "EndDate"),
+        ] {
+            let field = check_will_run(new, old, now).err().map(|refusal| refusal.fields[0].subject.clone());
+            assert_eq!(field.unwrap_or_default(), expected, "{}", new.expression);
+        }
+    }
 
     #[test]
     fn an_invalid_definition_is_refused_with_its_field() {

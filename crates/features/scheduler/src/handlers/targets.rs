@@ -48,6 +48,11 @@ pub(crate) fn resolve(
         return Err(errors::field("Target.EventBridgeParameters", reason, &arn));
     }
     runs::check_content(spec, scope).map_err(errors::fault)?;
+    // Earlier releases stored any input, and such a schedule must stay changeable.
+    let is_unchanged = old.is_some_and(|old| old.input == spec.input) && stored.iter().any(|it| it.arn == target.arn);
+    if matches!(target.arn.service(), "lambda" | "states") && !is_unchanged {
+        runs::check_json(spec).map_err(errors::fault)?;
+    }
     target.settings = match target.arn.service() {
         _ if spec.key.is_empty() => KindSettings::None,
         "kinesis" => KindSettings::Kinesis { partition_key_path: KEY_PATH.to_owned() },
